@@ -383,9 +383,12 @@ export ASAN_OPTIONS  := abort_on_error=1:detect_leaks=1:detect_stack_use_after_r
 export UBSAN_OPTIONS := abort_on_error=1:print_stacktrace=1
 
 .PHONY: check unit servers tests layers style sim chaos released compat cost fuzz fuzz-corpus fuzz-targets
-.PHONY: soak bench check-bare
-check: ## build everything and run every test; ends with "N passed, N failed"
+.PHONY: soak bench check-long check-bare
+check: ## build and run the first stage of the tests; ends with "N passed, N failed"
 	@tests/run
+
+check-long: ## the second stage: longer suites; needs the git history
+	@tests/run --long
 
 unit: $(UNIT_BIN) ## run the unit tests only (sanitizer build)
 	@tests/run unit

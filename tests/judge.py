@@ -4,8 +4,12 @@ A program says how it went in one of three ways: Criterion's synthesis line, a l
 "N passed, N failed" with perhaps ", N skipped" behind, or nothing but its exit code, which then
 counts as one test. An exit code other than 0 is never green, whatever was printed: that is how
 a leak, which is found after Criterion has counted, turns a run red.
+
+The reason for a skipped test is taken from unittest's verbose output, or from a line
+"skipped: REASON".
 """
 
+import collections
 import os
 import re
 import signal
@@ -15,6 +19,7 @@ import time
 SYNTHESIS = re.compile(
     r"Synthesis: Tested: (\d+) \| Passing: (\d+) \| Failing: (\d+) \| Crashing: (\d+)")
 SUMMARY = re.compile(r"^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?\s*$", re.MULTILINE)
+SKIP_REASON = re.compile(r"""(?:^|\.\.\. )skipped(?:: (.+)| ['"](.*)['"])$""", re.MULTILINE)
 COLOURS = re.compile(r"\x1b\[[0-9;]*m")
 
 # Sanitizers must end the process, or Criterion does not notice them.
@@ -33,6 +38,7 @@ class Verdict:
         self.seconds = seconds
         self.reason = reason  # why it failed, beyond failed tests; or ""
         self.output = output
+        self.skipped = skipped(output)
 
 
 def count(output, code):
@@ -55,6 +61,17 @@ def count(output, code):
     if code != 0 and failed == 0:
         reason = "exit code %d" % code if code > 0 else signal.Signals(-code).name
     return passed, failed + (1 if reason else 0), reason
+
+
+def skipped(output):
+    """Returns the number of skipped tests for each reason."""
+    output = COLOURS.sub("", output)
+    reasons = collections.Counter(plain or quoted for plain, quoted in SKIP_REASON.findall(output))
+    summary = SUMMARY.findall(output)
+    unexplained = int(summary[-1][2] or 0) - sum(reasons.values()) if summary else 0
+    if unexplained > 0:
+        reasons["no reason given"] = unexplained
+    return reasons
 
 
 def stop(process):

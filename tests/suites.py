@@ -2,6 +2,10 @@
 
 Long ones come first, so that all lanes end at about the same time. A suite that measures time
 or memory runs alone. Those with real members mostly wait for them.
+
+There are two stages. The first, ./tests/check, takes about 10 minutes on two cores including the
+build. The second, make check-long, has the suites created with long=True or named in SECOND_STAGE.
+Continuous integration runs both, within 30 minutes.
 """
 
 import glob
@@ -68,14 +72,22 @@ SANITIZED["soak"] = SANITIZED["check"] + (
     "cluster/hostile", "cluster/watch_streams", "interop/lock_service", "interop/random_requests",
     "interop/tls_clients")
 
+# Suites of the second stage, among those that are found by their file names.
+SECOND_STAGE = (
+    "cluster/floods",
+)
+
 
 class Suite:
-    def __init__(self, name, command, limit_seconds, alone=False, variables=None):
+    def __init__(self, name, command, limit_seconds, alone=False, variables=None, long=False,
+                 needs=()):
         self.name = name
         self.command = command
         self.limit_seconds = limit_seconds
         self.alone = alone
         self.variables = variables or {}
+        self.long = long or name in SECOND_STAGE
+        self.needs = needs  # make targets besides the servers and the command itself
         self.members = False  # whether it starts real ones
 
 
@@ -149,7 +161,8 @@ def fuzzing(effort):
         return [Suite("fuzz/" + name, [path("build/san/tests/fuzz/fuzz_" + name),
                                        path("tests/fuzz/corpus", name), FUZZ_MS], 120)
                 for name in names]
-    return [Suite("fuzz/" + name, [path("tests/fuzz/run"), "--seconds", FUZZ_SECONDS, name], 1200)
+    return [Suite("fuzz/" + name, [path("tests/fuzz/run"), "--seconds", FUZZ_SECONDS, name], 1200,
+                  needs=["fuzz-targets"])
             for name in names]
 
 
@@ -196,16 +209,16 @@ def compatibility(effort):
             found.append(Suite(
                 "compat/%s-%s" % (name, commit),
                 [PYTHON, path("tests/compat/promised"), os.path.join(tree, file)], 300,
-                variables={"KVCTL": kvctl + "/kvctl", "SERVER": server + "/kvd"}))
+                variables={"KVCTL": kvctl + "/kvctl", "SERVER": server + "/kvd"}, needs=["released"]))
 
         found.append(script("compat/upgrade-" + commit, "tests/compat/test_upgrade.py", 600,
-                            variables={"RELEASED": tree}))
+                            variables={"RELEASED": tree}, needs=["released", "tests"]))
         for name in ("kvctl", "watch_lock"):
             file = "tests/cli/test_%s.py" % name
             promised("old-" + name, file, old, new)
             promised("new-" + name, file, new, old)
         found.append(script("compat/libkvd-" + commit, "tests/lib/test_libkvd.py", 300,
-                            variables={"RELEASED": tree}))
+                            variables={"RELEASED": tree}, needs=["released"]))
     return found
 
 
@@ -260,7 +273,8 @@ def targets(chosen):
     for suite in chosen:
         program = os.path.relpath(suite.command[0], ROOT)
         if suite.name.split("/")[0] in ("canary", "chaos", "cost"):
-            return ["tests"]
+            found.add("tests")
+        found.update(suite.needs)
         if suite.name.startswith("bench/"):
             found.add("build/rel/bench/load")
         if program.startswith("build/"):

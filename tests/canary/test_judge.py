@@ -31,6 +31,18 @@ CASES = (
     ("killed", "", -6, 0, 1),
 )
 
+# name, output, skipped tests by reason
+SKIPS = (
+    ("unittest_reasons", "a (T.a) ... skipped 'no root'\nb (T.b) ... skipped \"kvd's own\"\n"
+     "c (T.c) ... skipped 'no root'\n1 passed, 0 failed, 3 skipped\n",
+     {"no root": 2, "kvd's own": 1}),
+    ("whole_class", "skipped 'no loop device'\n0 passed, 0 failed, 1 skipped\n",
+     {"no loop device": 1}),
+    ("plain_reason", "skipped: needs root\n0 passed, 0 failed, 1 skipped\n", {"needs root": 1}),
+    ("without_reason", "3 passed, 0 failed, 2 skipped\n", {"no reason given": 2}),
+    ("word_in_a_test_name", "test_ids_are_skipped (T) ... ok\n1 passed, 0 failed\n", {}),
+)
+
 
 def main():
     failed = 0
@@ -39,11 +51,15 @@ def main():
         good = (passed, failures) == (want_passed, want_failed)
         print("%s: %s" % (name, "ok" if good else "counted %d, %d" % (passed, failures)))
         failed += not good
+    for name, output, want in SKIPS:
+        found = judge.skipped(output)
+        print("%s: %s" % (name, "ok" if found == want else "found %r" % found))
+        failed += found != want
     late = judge.run(["sleep", "60"], 0.2, os.path.join(TESTS, "../build/check/late.log"))
     good = (late.passed, late.failed) == (0, 1)
     print("too_long: %s" % ("ok" if good else "counted %d, %d" % (late.passed, late.failed)))
     failed += not good
-    print("%d passed, %d failed" % (len(CASES) + 1 - failed, failed))
+    print("%d passed, %d failed" % (len(CASES) + len(SKIPS) + 1 - failed, failed))
     return 1 if failed else 0
 
 
