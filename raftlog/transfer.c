@@ -85,8 +85,3 @@ void transfer_turn(struct raftlog *log)
         tell(log, now_ms);
     }
 }
-
-uint64_t transfer_deadline_ms(const struct raftlog *log)
-{
-    return log->transfer.to != 0 ? log->transfer.until_ms : UINT64_MAX;
-}

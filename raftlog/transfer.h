@@ -25,6 +25,5 @@ struct transfer {
 
 /* After the turn's entries were sent. */
 void transfer_turn(struct raftlog *log);
-uint64_t transfer_deadline_ms(const struct raftlog *log);
 
 #endif

@@ -209,7 +209,8 @@ def compatibility(effort):
             found.append(Suite(
                 "compat/%s-%s" % (name, commit),
                 [PYTHON, path("tests/compat/promised"), os.path.join(tree, file)], 300,
-                variables={"KVCTL": kvctl + "/kvctl", "SERVER": server + "/kvd"}, needs=["released"]))
+                variables={"KVCTL": kvctl + "/kvctl", "SERVER": server + "/kvd"},
+                needs=["released"]))
 
         found.append(script("compat/upgrade-" + commit, "tests/compat/test_upgrade.py", 600,
                             variables={"RELEASED": tree}, needs=["released", "tests"]))
@@ -229,6 +230,7 @@ def repository(effort):
               variables={"PATHS": "1"} if long else {}),
         Suite("layers", [path("tests/layers")], 60),
         Suite("style", [path("tests/style")], 120),
+        Suite("symbols", [path("tests/symbols")], 60),
         Suite("proof", [path("tests/proof")], 60),
         script("canary", "tests/canary/test_canary.py", 120),
         Suite("console", ["nodejs", path("tests/unit/node/pages/console.mjs")], 30),

@@ -151,8 +151,8 @@ static int open_tls(struct client *client, const struct tls_options *options,
                     struct err *err)
 {
     for (size_t i = 0; i < client->options.n_endpoints; i++) {
-        if (tls_wanted(options, &client->endpoints[i])) {
-            return tls_open(options, &client->tls, err);
+        if (client_tls_wanted(options, &client->endpoints[i])) {
+            return client_tls_open(options, &client->tls, err);
         }
     }
     return 0;
@@ -203,7 +203,7 @@ void client_close(struct client *client)
         return;
     }
     io_close(client->io);
-    tls_close(client->tls);
+    client_tls_close(client->tls);
     free(client->endpoints);
     free(client);
 }

@@ -327,7 +327,8 @@ static const struct tls *tls_for(const struct io *io, const struct endpoint *ep)
 {
     struct err err;
 
-    if (io->options.tls == NULL || !tls_wanted(tls_options_of(io->options.tls), ep)) {
+    if (io->options.tls == NULL ||
+        !client_tls_wanted(tls_options_of(io->options.tls), ep)) {
         return NULL;
     }
     if (tls_renew(io->options.tls, &err) != 0) {

@@ -32,7 +32,7 @@ struct tls {
     SSL_CTX *context;
 };
 
-bool tls_wanted(const struct tls_options *options, const struct endpoint *ep)
+bool client_tls_wanted(const struct tls_options *options, const struct endpoint *ep)
 {
     bool configured = options->always || options->ca_file != NULL ||
                       options->cert_file != NULL || options->key_file != NULL;
@@ -272,7 +272,7 @@ static char *copy_of(const char *path)
     return path != NULL ? mem_strdup(path) : NULL;
 }
 
-int tls_open(const struct tls_options *options, struct tls **out, struct err *err)
+int client_tls_open(const struct tls_options *options, struct tls **out, struct err *err)
 {
     struct tls *tls;
     int rc;
@@ -291,14 +291,14 @@ int tls_open(const struct tls_options *options, struct tls **out, struct err *er
     tls->options.key_file = tls->paths[KEY] = copy_of(options->key_file);
     rc = load(tls, err);
     if (rc != 0) {
-        tls_close(tls);
+        client_tls_close(tls);
         return rc;
     }
     *out = tls;
     return 0;
 }
 
-void tls_close(struct tls *tls)
+void client_tls_close(struct tls *tls)
 {
     if (tls == NULL) {
         return;

@@ -26,11 +26,11 @@ struct tls_options {
 
 /* Does an endpoint speak TLS with these options? Without a scheme it does when one of the
  * files is named. */
-bool tls_wanted(const struct tls_options *options, const struct endpoint *ep);
+bool client_tls_wanted(const struct tls_options *options, const struct endpoint *ep);
 
 /* ERR_INVALID names the file that cannot be used, and why. */
-int tls_open(const struct tls_options *options, struct tls **out, struct err *err);
-void tls_close(struct tls *tls);
+int client_tls_open(const struct tls_options *options, struct tls **out, struct err *err);
+void client_tls_close(struct tls *tls);
 
 /* Reads the files anew if they have changed. On failure what was read before stays. */
 int tls_renew(struct tls *tls, struct err *err);

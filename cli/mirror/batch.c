@@ -7,20 +7,20 @@
 #include "base/mem.h"
 #include "cli/mirror/scope.h"
 
-void batch_open(struct batch *batch)
+void mirror_batch_open(struct batch *batch)
 {
     *batch = (struct batch){0};
     arena_init(&batch->arena, LIMIT_CLIENT_ARENA);
 }
 
-void batch_close(struct batch *batch)
+void mirror_batch_close(struct batch *batch)
 {
     free(batch->changes);
     arena_close(&batch->arena);
     *batch = (struct batch){0};
 }
 
-void batch_clear(struct batch *batch)
+void mirror_batch_clear(struct batch *batch)
 {
     arena_reset(&batch->arena);
     batch->n = 0;
@@ -64,8 +64,8 @@ static bool may_merge(const struct batch *batch, const struct change *change)
            !has_made_in_line(batch, line);
 }
 
-bool batch_takes(const struct batch *batch, const struct change *more, size_t n,
-                 const struct batch_limits *limits)
+bool mirror_batch_takes(const struct batch *batch, const struct change *more, size_t n,
+                        const struct batch_limits *limits)
 {
     size_t bytes = batch->bytes;
 
@@ -97,7 +97,7 @@ static void fill(struct batch *batch, struct change *to, const struct change *fr
     batch->bytes += from->key.len + from->value.len;
 }
 
-void batch_append(struct batch *batch, const struct change *change)
+void mirror_batch_append(struct batch *batch, const struct change *change)
 {
     if (batch->n == batch->room) {
         batch->room = batch->room > 0 ? 2 * batch->room : 128;
@@ -107,7 +107,7 @@ void batch_append(struct batch *batch, const struct change *change)
     fill(batch, &batch->changes[batch->n++], change);
 }
 
-void batch_add(struct batch *batch, const struct change *more, size_t n)
+void mirror_batch_add(struct batch *batch, const struct change *more, size_t n)
 {
     size_t before = batch->n;
 
@@ -117,7 +117,7 @@ void batch_add(struct batch *batch, const struct change *more, size_t n)
         if (old != NULL) {
             fill(batch, old, &more[i]);
         } else {
-            batch_append(batch, &more[i]);
+            mirror_batch_append(batch, &more[i]);
         }
     }
 }

@@ -32,18 +32,18 @@ struct batch_limits {
     size_t bytes;
 };
 
-void batch_open(struct batch *batch);
-void batch_close(struct batch *batch);
-void batch_clear(struct batch *batch);
+void mirror_batch_open(struct batch *batch);
+void mirror_batch_close(struct batch *batch);
+void mirror_batch_clear(struct batch *batch);
 
 /* Whether the changes of one more revision may come to it. An empty one takes any. */
-bool batch_takes(const struct batch *batch, const struct change *more, size_t n,
-                 const struct batch_limits *limits);
+bool mirror_batch_takes(const struct batch *batch, const struct change *more, size_t n,
+                        const struct batch_limits *limits);
 
 /* Copies them. */
-void batch_add(struct batch *batch, const struct change *more, size_t n);
+void mirror_batch_add(struct batch *batch, const struct change *more, size_t n);
 
 /* One of a key that is not in it. */
-void batch_append(struct batch *batch, const struct change *change);
+void mirror_batch_append(struct batch *batch, const struct change *change);
 
 #endif

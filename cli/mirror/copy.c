@@ -30,7 +30,7 @@ static int write_batch(struct pool_job *job, struct err *err)
     struct copy_job *it = container_of(job, struct copy_job, job);
     int rc = apply_changes(it->m, it->batch.changes, it->batch.n, err);
 
-    batch_close(&it->batch);
+    mirror_batch_close(&it->batch);
     free(it);
     return rc;
 }
@@ -57,16 +57,16 @@ static void write_change(struct copy *copy, const struct change *change)
 {
     const struct batch_limits *limits = &copy->m->limits;
 
-    if (copy->job != NULL && !batch_takes(&copy->job->batch, change, 1, limits)) {
+    if (copy->job != NULL && !mirror_batch_takes(&copy->job->batch, change, 1, limits)) {
         send(copy);
     }
     if (copy->job == NULL) {
         copy->job = mem_zero(sizeof(*copy->job));
         copy->job->job.run = write_batch;
         copy->job->m = copy->m;
-        batch_open(&copy->job->batch);
+        mirror_batch_open(&copy->job->batch);
     }
-    batch_append(&copy->job->batch, change);
+    mirror_batch_append(&copy->job->batch, change);
     copy->written++;
     count(copy->m, change);
 }
@@ -146,24 +146,24 @@ static int write_lines(struct copy *copy, struct err *err)
     }
     send(copy);
     rc = pool_wait(copy->m->pool, err);
-    batch_open(&batch);
+    mirror_batch_open(&batch);
     for (size_t i = 0; rc == 0 && i < lines->n; i++) {
         const struct change *change = &lines->keys[i].change;
 
         if (!line_key_differs(&lines->keys[i])) {
             continue;
         }
-        if (!batch_takes(&batch, change, 1, &copy->m->limits)) {
+        if (!mirror_batch_takes(&batch, change, 1, &copy->m->limits)) {
             rc = apply_changes(copy->m, batch.changes, batch.n, err);
-            batch_clear(&batch);
+            mirror_batch_clear(&batch);
         }
-        batch_append(&batch, change);
+        mirror_batch_append(&batch, change);
         copy->written++;
         count(copy->m, change);
         rc = rc == 0 ? mirror_tick(copy->m, err) : rc;
     }
     rc = rc == 0 ? apply_changes(copy->m, batch.changes, batch.n, err) : rc;
-    batch_close(&batch);
+    mirror_batch_close(&batch);
     return rc;
 }
 

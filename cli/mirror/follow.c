@@ -51,7 +51,7 @@ static int flush(struct follow *f, struct err *err)
     }
     m->report.bytes += rc == 0 ? f->batch.bytes : 0;
     m->report.revision = rc == 0 ? f->revision : m->report.revision;
-    batch_clear(&f->batch);
+    mirror_batch_clear(&f->batch);
     return rc;
 }
 
@@ -86,11 +86,11 @@ static int take_revision(struct follow *f, const struct kvd_event *events, size_
             rc = change_of(f, &events[i], &f->changes[n_changes++], err);
         }
     }
-    if (rc == 0 && !batch_takes(&f->batch, f->changes, n_changes, &f->m->limits)) {
+    if (rc == 0 && !mirror_batch_takes(&f->batch, f->changes, n_changes, &f->m->limits)) {
         rc = flush(f, err);
     }
     if (rc == 0) {
-        batch_add(&f->batch, f->changes, n_changes);
+        mirror_batch_add(&f->batch, f->changes, n_changes);
         f->revision = events[0].kv.mod_revision;
     }
     return rc;
@@ -205,11 +205,11 @@ int follow_run(struct mirror *m, struct err *err)
     m->report.phase = PHASE_FOLLOWING;
     m->report.revision = m->mark.revision;
     m->report.source_revision = m->from.revision;
-    batch_open(&f.batch);
+    mirror_batch_open(&f.batch);
     arena_init(&f.arena, LIMIT_CLIENT_ARENA);
     rc = loop(&f, err);
     kvd_watch_close(f.watch);
-    batch_close(&f.batch);
+    mirror_batch_close(&f.batch);
     arena_close(&f.arena);
     free(f.changes);
     return rc;

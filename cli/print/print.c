@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
 

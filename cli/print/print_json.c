@@ -1,5 +1,6 @@
 /* json and json-base64: etcdctl's objects. Fields that are zero, false or empty are left
  * out, as there. */
+#include "base/utf8.h"
 #include "cli/print/key_range.h"
 #include "cli/print/print_lock.h"
 #include "cli/print/print_ops.h"

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "cli/print/print_lock.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"

@@ -61,20 +61,6 @@ size_t utf8_decode(struct slice bytes, uint32_t *rune)
     return len;
 }
 
-bool utf8_valid(struct slice bytes)
-{
-    while (bytes.len > 0) {
-        uint32_t rune;
-        size_t len = bytes.ptr[0] < 0x80 ? 1 : utf8_decode(bytes, &rune);
-
-        if (len == 0) {
-            return false;
-        }
-        bytes = slice_of(bytes.ptr + len, bytes.len - len);
-    }
-    return true;
-}
-
 static bool rune_visible(uint32_t rune)
 {
     for (size_t i = 0; i < ARRAY_LEN(invisible); i++) {

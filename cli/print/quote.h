@@ -1,5 +1,5 @@
 /* Bytes as text: the quoting that etcdctl prints in its `fields` format and reads in
- * transactions (Go's "%q"), the \x61 notation of --hex, and the test for UTF-8. */
+ * transactions (Go's "%q"), the \x61 notation of --hex, and decoding of UTF-8. */
 #ifndef KVD_CLI_PRINT_QUOTE_H
 #define KVD_CLI_PRINT_QUOTE_H
 
@@ -13,7 +13,6 @@
 /* Length of the UTF-8 character at the start of bytes, its code point in rune; 0 when the
  * bytes are not UTF-8 (overlong, surrogate, cut) or empty. */
 size_t utf8_decode(struct slice bytes, uint32_t *rune);
-bool utf8_valid(struct slice bytes);
 
 /* Writes bytes between double quotes, what is not printable as escapes. */
 void quote_write(FILE *out, struct slice bytes);

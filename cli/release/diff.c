@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "cli/print/quote.h"
 #include "cli/release/text_diff.h"
 #include "cli/run/memory_file.h"

@@ -10,6 +10,7 @@
 
 #include "api/status.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "cli/print/key_range.h"
 #include "cli/print/quote.h"
 #include "cli/release/whose.h"

@@ -213,9 +213,9 @@ static int take_once(struct held_lock *tenure, bool *contact)
         return acquire(tenure);
     }
     beside.lease = kvd_lease_id(tenure->lease);
-    lock_wait_begin(&wait, &beside);
+    run_lock_wait_begin(&wait, &beside);
     rc = options->election ? campaign(tenure, tenure->wait_ms) : acquire(tenure);
-    if (!lock_wait_end(&wait, &tenure->error)) {
+    if (!run_lock_wait_end(&wait, &tenure->error)) {
         return rc;
     }
     if (rc == 0) {

@@ -217,7 +217,7 @@ static void start(struct lock_wait *wait, void *(*run)(void *))
     }
 }
 
-void lock_wait_begin(struct lock_wait *wait, const struct lock_wait_options *options)
+void run_lock_wait_begin(struct lock_wait *wait, const struct lock_wait_options *options)
 {
     *wait = (struct lock_wait){.options = *options};
     pthread_mutex_init(&wait->mutex, NULL);
@@ -235,7 +235,7 @@ void lock_wait_begin(struct lock_wait *wait, const struct lock_wait_options *opt
     }
 }
 
-bool lock_wait_end(struct lock_wait *wait, struct kvd_error *why)
+bool run_lock_wait_end(struct lock_wait *wait, struct kvd_error *why)
 {
     pthread_mutex_lock(&wait->mutex);
     wait->over = true;

@@ -39,9 +39,9 @@ struct lock_wait {
 };
 
 /* Without threads nothing goes on: that is no failure. */
-void lock_wait_begin(struct lock_wait *wait, const struct lock_wait_options *options);
+void run_lock_wait_begin(struct lock_wait *wait, const struct lock_wait_options *options);
 
 /* True: the wait was ended since it would have lasted for ever, and *why says so. */
-bool lock_wait_end(struct lock_wait *wait, struct kvd_error *why);
+bool run_lock_wait_end(struct lock_wait *wait, struct kvd_error *why);
 
 #endif

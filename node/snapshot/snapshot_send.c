@@ -514,11 +514,6 @@ void snapshot_send_accept(struct snapshot_send *server, uint64_t member,
     }
 }
 
-size_t snapshot_send_count(const struct snapshot_send *server)
-{
-    return server->n;
-}
-
 bool snapshot_send_idle(const struct snapshot_send *server)
 {
     LIST_FOREACH (pos, &server->streams) {

@@ -48,9 +48,6 @@ void snapshot_send_accept(struct snapshot_send *server, uint64_t member,
 void snapshot_send_continue(struct snapshot_send *server, uint64_t now_ms);
 uint64_t snapshot_send_deadline_ms(const struct snapshot_send *server);
 
-/* Members that fetch now. */
-size_t snapshot_send_count(const struct snapshot_send *server);
-
 /* No job is under way. */
 bool snapshot_send_idle(const struct snapshot_send *server);
 void snapshot_send_close(struct snapshot_send *server);

@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "cli/lib/endpoint.h"
 #include "cli/option.h"
 #include "cli/print/json.h"

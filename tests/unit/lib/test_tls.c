@@ -246,12 +246,12 @@ Test(tls, the_final_dot_of_a_name_is_not_looked_for_in_a_certificate)
     SSL *ssl;
 
     cr_assert_eq(endpoint_parse("https://m1.example.:2379", &ep, &err), 0);
-    cr_assert_eq(tls_open(&TRUSTING, &tls, &err), 0, "%s", err.text);
+    cr_assert_eq(client_tls_open(&TRUSTING, &tls, &err), 0, "%s", err.text);
     ssl = tls_session(tls, &ep, &judgement);
     cr_assert_str_eq(X509_VERIFY_PARAM_get0_host(SSL_get0_param(ssl), 0), "m1.example");
     cr_assert_str_eq(SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name), "m1.example");
     SSL_free(ssl);
-    tls_close(tls);
+    client_tls_close(tls);
 }
 
 Test(tls, an_endpoint_without_a_scheme_speaks_it_when_a_file_is_named)
@@ -536,7 +536,7 @@ static void refuse_files(struct tls_options options, const char *why)
     struct tls *tls;
 
     options.ca_file = options.ca_file != NULL ? options.ca_file : file("ca.crt");
-    cr_assert_eq(tls_open(&options, &tls, &err), ERR_INVALID, "%s", why);
+    cr_assert_eq(client_tls_open(&options, &tls, &err), ERR_INVALID, "%s", why);
     cr_assert_not_null(strstr(err.text, why), "\"%s\" is not in: %s", why, err.text);
 }
 

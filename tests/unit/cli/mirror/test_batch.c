@@ -7,12 +7,12 @@ static struct batch batch;
 
 static void start(void)
 {
-    batch_open(&batch);
+    mirror_batch_open(&batch);
 }
 
 static void stop(void)
 {
-    batch_close(&batch);
+    mirror_batch_close(&batch);
 }
 
 TestSuite(mirror_batch, .init = start, .fini = stop);
@@ -34,12 +34,12 @@ static struct change gone(const char *key)
 
 static void add(struct change change)
 {
-    batch_add(&batch, &change, 1);
+    mirror_batch_add(&batch, &change, 1);
 }
 
 static bool takes(struct change change)
 {
-    return batch_takes(&batch, &change, 1, &limits);
+    return mirror_batch_takes(&batch, &change, 1, &limits);
 }
 
 Test(mirror_batch, only_the_last_value_of_a_key_is_kept)
@@ -78,11 +78,11 @@ Test(mirror_batch, revisions_stay_whole)
 
     memset(large, 'x', 100);
     large[100] = '\0';
-    cr_assert(batch_takes(&batch, five, 5, &limits), "the first comes whole");
+    cr_assert(mirror_batch_takes(&batch, five, 5, &limits), "the first comes whole");
     add(put("z", ""));
-    cr_assert_not(batch_takes(&batch, five, 5, &limits));
-    cr_assert_not(batch_takes(&batch, five, 4, &limits));
-    cr_assert(batch_takes(&batch, five, 3, &limits));
+    cr_assert_not(mirror_batch_takes(&batch, five, 5, &limits));
+    cr_assert_not(mirror_batch_takes(&batch, five, 4, &limits));
+    cr_assert(mirror_batch_takes(&batch, five, 3, &limits));
     cr_assert_not(takes(put("y", large)));
 }
 

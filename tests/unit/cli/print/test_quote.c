@@ -131,16 +131,26 @@ Test(quote, malformed_texts_are_refused)
     arena_close(&arena);
 }
 
+static size_t decoded_len(const char *text)
+{
+    uint32_t rune;
+
+    return utf8_decode(slice_str(text), &rune);
+}
+
 Test(quote, utf8_is_told_from_other_bytes)
 {
-    cr_assert(utf8_valid(slice_str("")));
-    cr_assert(utf8_valid(slice_str("aä€😀")));
-    cr_assert_not(utf8_valid(slice_of("\xc0\x80", 2)), "overlong");
-    cr_assert_not(utf8_valid(slice_of("\xe0\x80\x80", 3)), "overlong");
-    cr_assert_not(utf8_valid(slice_of("\xed\xa0\x80", 3)), "surrogate");
-    cr_assert_not(utf8_valid(slice_of("\xf4\x90\x80\x80", 4)), "beyond Unicode");
-    cr_assert_not(utf8_valid(slice_of("\xe2\x82", 2)), "cut");
-    cr_assert_not(utf8_valid(slice_of("\x80", 1)), "stray");
+    cr_assert_eq(decoded_len("a"), 1);
+    cr_assert_eq(decoded_len("ä"), 2);
+    cr_assert_eq(decoded_len("€"), 3);
+    cr_assert_eq(decoded_len("😀"), 4);
+    cr_assert_eq(decoded_len(""), 0);
+    cr_assert_eq(decoded_len("\xc0\x80"), 0, "overlong");
+    cr_assert_eq(decoded_len("\xe0\x80\x80"), 0, "overlong");
+    cr_assert_eq(decoded_len("\xed\xa0\x80"), 0, "surrogate");
+    cr_assert_eq(decoded_len("\xf4\x90\x80\x80"), 0, "beyond Unicode");
+    cr_assert_eq(decoded_len("\xe2\x82"), 0, "cut");
+    cr_assert_eq(decoded_len("\x80"), 0, "stray");
 }
 
 Test(quote, plain_text_keeps_what_can_be_seen)
