@@ -148,9 +148,6 @@ static int open_own(struct kv *kv, uint32_t *version, struct err *err)
         (rc = damage_check(disk, kv->path, err)) != 0) {
         return rc;
     }
-    if ((rc = wal_forget(disk, kv->path)) < 0) {
-        return err_set(err, ERR_IO, "remove the index of its WAL: %s", strerror(-rc));
-    }
     return schema_open(&kv->db, kv->path, disk->sqlite_vfs, version, err);
 }
 
@@ -238,23 +235,48 @@ bool kv_idle(const struct kv *kv)
            !checkpoint_is_busy(kv) && !cold_is_busy(kv);
 }
 
-void kv_close(struct kv *kv)
+/* sqlite3_close would run this checkpoint too, but does not report its errors. */
+static int final_checkpoint(struct kv *kv, struct err *err)
 {
-    if (kv == NULL) {
-        return;
+    int rc = 0;
+
+    if (!sqlite3_get_autocommit(kv->db.conn)) {
+        rc = db_exec(&kv->db, "ROLLBACK", "end the open transaction", err);
     }
-    CHECK(kv_idle(kv) && (kv->copy.file == NULL || kv->copy.ended));
-    applying_close(kv);
-    copy_step(kv);
-    if (kv->dead && kv->db.conn != NULL) {
+    return rc == 0 ? db_checkpoint(&kv->db, err) : rc;
+}
+
+/* The WAL is removed only after all of it is durable in the database file. After an error
+ * the files stay as a crash would leave them, and the next start recovers. */
+static int close_database(struct kv *kv, struct err *err)
+{
+    int rc = checkpoint_close(kv, err);
+
+    cold_close(kv);
+    if (rc == 0 && !kv->dead) {
+        rc = final_checkpoint(kv, err);
+    }
+    if ((rc != 0 || kv->dead) && kv->db.conn != NULL) {
         db_abandon(&kv->db);
     }
-    checkpoint_close(kv);
-    cold_close(kv);
     db_close(&kv->db);
     if (kv->file != NULL) {
         kv->env->disk->ops->close(kv->file);
     }
+    return rc == 0 ? 0 : err_prefix(err, rc, "%s", kv->path);
+}
+
+int kv_close_checked(struct kv *kv, struct err *err)
+{
+    int rc;
+
+    if (kv == NULL) {
+        return 0;
+    }
+    CHECK(kv_idle(kv) && (kv->copy.file == NULL || kv->copy.ended));
+    applying_close(kv);
+    copy_step(kv);
+    rc = close_database(kv, err);
     durable_close(&kv->durable);
     compact_close(kv);
     members_close(kv);
@@ -267,6 +289,12 @@ void kv_close(struct kv *kv)
     arena_close(&kv->command);
     free(kv->path);
     free(kv);
+    return rc;
+}
+
+void kv_close(struct kv *kv)
+{
+    (void)kv_close_checked(kv, NULL);
 }
 
 /* ---- batches ---- */

@@ -68,7 +68,11 @@ struct kv_options {
 int kv_open(struct kv **out, const struct kv_options *options, struct err *err);
 
 /* Commits nothing. Background jobs must have ended, and no copy be under way: see
- * kv_idle. On any thread. NULL is fine. */
+ * kv_idle. On any thread. NULL is fine. An error means that a write or sync failed: the
+ * store is closed, but its database file is incomplete without the WAL beside it. */
+int kv_close_checked(struct kv *kv, struct err *err);
+
+/* kv_close_checked for a store that is discarded, or when an error is reported anyway. */
 void kv_close(struct kv *kv);
 bool kv_idle(const struct kv *kv);
 
@@ -455,7 +459,7 @@ void kv_give_way(struct kv *kv);
 struct kv_wal {
     int64_t bytes;         /* in use */
     int64_t pending_bytes; /* of these, not in the database file yet */
-    bool pinned;           /* another process reads what was before them */
+    bool pinned;           /* another connection reads what was before them */
 };
 void kv_get_wal(struct kv *kv, struct kv_wal *out);
 

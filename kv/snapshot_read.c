@@ -9,8 +9,7 @@
  *
  * The file is read with a connection of its own, since only SQLite may open and close it:
  * to close it ourselves would drop SQLite's locks. What can fail: reading, and the room
- * for pages that are kept; then the copy fails, not the checkpoint. Another process that
- * makes checkpoints spoils a copy; who gets it finds that out. */
+ * for pages that are kept; then the copy fails, not the checkpoint. */
 #include "kv/snapshot_read.h"
 
 #include <errno.h>

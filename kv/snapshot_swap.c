@@ -78,6 +78,6 @@ void kv_replace(struct kv *kv, struct kv *fresh)
     }
     auth_tell(kv, KV_AUTH_ALL_OUT, NULL, NULL);
     kv->loses_next = INJECTED(kv->plants, KV_PLANT_COPY_BEHIND);
-    /* Its file has no future. */
-    db_abandon(&fresh->db);
+    /* The old database is about to be removed: close it without a checkpoint. */
+    fresh->dead = true;
 }

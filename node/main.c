@@ -331,8 +331,15 @@ static int run(struct daemon *daemon)
         daemon->loading = true;
         load_state(daemon);
         env_uv_run(daemon->uv, &hooks, daemon);
-        node_close(daemon->node);
-        log_info("stopped", "stopped");
+        rc = node_close_checked(daemon->node, &err);
+        if (rc == 0) {
+            log_info("stopped", "stopped");
+        } else {
+            log_error("stop-failed",
+                      "cannot write the database at shutdown; keep its -wal file and fix "
+                      "the disk: the next start recovers",
+                      LOG_TEXT("error", err.text));
+        }
     }
     tls_close(daemon->tls);
     env_uv_close(daemon->uv);

@@ -738,12 +738,13 @@ bool node_idle(const struct node *node)
            notes_idle(&node->self_notes.notes);
 }
 
-void node_close(struct node *node)
+int node_close_checked(struct node *node, struct err *err)
 {
     bool whole;
+    int rc;
 
     if (node == NULL) {
-        return;
+        return 0;
     }
     whole = node->proposals != NULL;
     if (whole) {
@@ -769,7 +770,7 @@ void node_close(struct node *node)
     }
     reseed_close(&node->reseed);
     raftlog_close(node->log);
-    kv_close(node->kv);
+    rc = kv_close_checked(node->kv, err);
     authn_close(&node->authn);
     audit_close(&node->audit);
     join_close(&node->join);
@@ -780,4 +781,10 @@ void node_close(struct node *node)
         datadir_close(&node->dir);
     }
     free(node);
+    return rc;
+}
+
+void node_close(struct node *node)
+{
+    (void)node_close_checked(node, NULL);
 }

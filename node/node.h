@@ -64,6 +64,9 @@ bool node_stopped(const struct node *node);
 bool node_idle(const struct node *node);
 void node_close(struct node *node);
 
+/* node_close that reports a failed write or sync of the database. */
+int node_close_checked(struct node *node, struct err *err);
+
 /* Planted bugs, for tests only: see raftlog_set_plants and kv_set_plants. */
 void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants);
 

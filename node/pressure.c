@@ -42,23 +42,6 @@ static enum news look_at(struct pressure_news *news, bool is, uint64_t patience_
     return NEWS_BEGIN;
 }
 
-static void tell_of_reader(struct pressure *pressure, const struct kv_wal *wal,
-                           const char *path, uint64_t now_ms)
-{
-    bool much = wal->bytes > pressure->limit || pressure->reader.told;
-    enum news news = look_at(&pressure->reader, wal->pinned && much, 0, now_ms);
-
-    if (news == NEWS_BEGIN) {
-        log_warn("foreign-reader",
-                 "another process reads the live database: until it ends that read, the "
-                 "file's -wal grows with every write; \"fuser -v\" on it tells who it is",
-                 LOG_TEXT("file", path), LOG_INT("wal_bytes", wal->bytes));
-    } else if (news == NEWS_END) {
-        log_info("foreign-reader-ended",
-                 "the other process has ended its read of the live database");
-    }
-}
-
 static void tell_of_disk(struct pressure *pressure, bool slow, const struct kv_wal *wal,
                          uint64_t now_ms)
 {
@@ -74,13 +57,12 @@ static void tell_of_disk(struct pressure *pressure, bool slow, const struct kv_w
 }
 
 void pressure_observe(struct pressure *pressure, const struct kv_wal *wal,
-                      const char *path, uint64_t now_ms)
+                      uint64_t now_ms)
 {
     int64_t written = wal->bytes - pressure->wal_bytes;
     int64_t moved = wal->bytes - wal->pending_bytes;
     int64_t behind = wal->pending_bytes + moved / MOVED_SHARE - pressure->limit;
 
-    tell_of_reader(pressure, wal, path, now_ms);
     tell_of_disk(pressure, behind > 0 && !wal->pinned, wal, now_ms);
     pressure->wal_bytes = wal->bytes;
     if (written > 0 && behind > 0 && !wal->pinned) {

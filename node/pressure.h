@@ -4,9 +4,8 @@
  * is behind. Writers wait for their answers, so they slow down to what the disk can do:
  * nobody is refused, and nothing stands still.
  *
- * Another process that reads the live database keeps what was written since in the log,
- * however quick the disk is. Resting would not help, so the log grows, up to the disk's
- * reserve (disk_health.h), and the operator is told. */
+ * Frames that a read transaction pins stay in the log however fast the disk is. Resting
+ * would not help, so they cause no pressure. */
 #ifndef KVD_NODE_PRESSURE_H
 #define KVD_NODE_PRESSURE_H
 
@@ -26,7 +25,6 @@ struct pressure {
     int64_t limit;               /* private, as all below: bytes that may be behind */
     int64_t wal_bytes;           /* after the last transaction */
     uint64_t until_ms;           /* the state machine rests until then; 0: it does not */
-    struct pressure_news reader; /* another process reads */
     struct pressure_news slow;   /* the disk is */
 };
 
@@ -35,9 +33,9 @@ void pressure_init(struct pressure *pressure);
 /* For tests: not LIMIT_WAL_BYTES. */
 void pressure_set_limit(struct pressure *pressure, int64_t bytes);
 
-/* Once a turn, when no transaction is open. path: of the database, for people. */
+/* Once a turn, when no transaction is open. */
 void pressure_observe(struct pressure *pressure, const struct kv_wal *wal,
-                      const char *path, uint64_t now_ms);
+                      uint64_t now_ms);
 
 /* Once a turn, before the state machine does anything: whether it rests. */
 bool pressure_turn(struct pressure *pressure, uint64_t now_ms);

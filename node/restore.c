@@ -371,7 +371,11 @@ static int make_state(struct restore *restore, const struct backup_replay *repla
     }
     rc = work_on_state(restore, kv, replay, of, members, err);
     *revision = kv_revision(kv);
-    kv_close(kv);
+    if (rc == 0) {
+        rc = kv_close_checked(kv, err); /* only the database file is kept, not its WAL */
+    } else {
+        kv_close(kv);
+    }
     if (restore->fatal.code != 0) {
         *err = restore->fatal;
         rc = err->code;

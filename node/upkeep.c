@@ -156,7 +156,7 @@ bool upkeep_run(struct node *node, uint64_t now_ms)
     /* A checkpoint has ended: what waited for that is applied in the next turn. */
     more |= rested && kv_may_begin(node->kv);
     kv_get_wal(node->kv, &wal);
-    pressure_observe(&node->disk_health.pressure, &wal, node->dir.state_path, now_ms);
+    pressure_observe(&node->disk_health.pressure, &wal, now_ms);
     make_durable(node);
     look_at_sizes(node, now_ms);
     more |= quota_notice_turn(node);

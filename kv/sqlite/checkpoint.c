@@ -8,9 +8,9 @@
  * file in memory: it is synced before the WAL is overwritten (pace.h). No pass is made on
  * the loop, which would wait for the disk.
  *
- * What can be in the way: a reader of another process, which pins old frames, or a disk
- * without room; everything is in the WAL still. The next try comes with kv_checkpoint.
- * Another error of SQLite is fatal.
+ * What can be in the way: a reader on another connection, which pins old frames, or a
+ * disk without room; everything is in the WAL still. The next try comes with
+ * kv_checkpoint. Another error of SQLite is fatal.
  *
  * When all was moved and much of the file is free, that room goes back to the file system
  * (holes.c).
@@ -20,6 +20,7 @@
  * WAL-reset bug). So we keep count of what was moved. */
 #include "kv/sqlite/checkpoint.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -211,14 +212,18 @@ int checkpoint_open(struct kv *kv, const char *path, const char *vfs, struct err
     return 0;
 }
 
-void checkpoint_close(struct kv *kv)
+int checkpoint_close(struct kv *kv, struct err *err)
 {
-    wal_writer_close(kv->checkpoint.wal);
+    int rc = wal_writer_close(kv->checkpoint.wal);
+
     pace_close(kv->checkpoint.pace);
     sqlite3_close_v2(kv->checkpoint.conn);
     kv->checkpoint.wal = NULL;
     kv->checkpoint.pace = NULL;
     kv->checkpoint.conn = NULL;
+    return rc == 0 ? 0
+                   : err_set(err, rc == -ENOSPC ? ERR_FULL : ERR_IO,
+                             "flush the SQLite WAL: %s", strerror(-rc));
 }
 
 /* ---- how much there is to do ---- */
@@ -377,16 +382,6 @@ bool kv_may_begin(const struct kv *kv)
     return kv->checkpoint.state != CHECKPOINT_ENDING &&
            kv->checkpoint.state != CHECKPOINT_ENDED &&
            !wal_writer_lags(kv->checkpoint.wal);
-}
-
-bool checkpoint_whole(struct kv *kv)
-{
-    int frames = 0;
-    int moved = 0;
-
-    return sqlite3_wal_checkpoint_v2(kv->db.conn, "main", SQLITE_CHECKPOINT_PASSIVE,
-                                     &frames, &moved) == SQLITE_OK &&
-           moved == frames;
 }
 
 bool checkpoint_all(struct kv *kv)

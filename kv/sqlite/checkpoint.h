@@ -55,7 +55,9 @@ struct checkpoint {
 
 /* Opens the second connection. */
 int checkpoint_open(struct kv *kv, const char *path, const char *vfs, struct err *err);
-void checkpoint_close(struct kv *kv);
+
+/* Writes what is queued for the WAL. After an error see wal_writer_close. */
+int checkpoint_close(struct kv *kv, struct err *err);
 
 /* Starts one when the WAL is long, goes on with one that ran. Not inside a batch. */
 void checkpoint_step(struct kv *kv);
@@ -75,11 +77,6 @@ bool checkpoint_is_behind(struct kv *kv);
 
 /* Frames that are in the WAL alone; 1 when they were not counted yet. */
 int checkpoint_pending(struct kv *kv);
-
-/* At open, when nothing was written yet: brings what an earlier run left in the WAL into
- * the database file. False: not all of it can be: another process reads, or the disk has
- * no room. */
-bool checkpoint_whole(struct kv *kv);
 
 /* Has the room of all free pages given back as soon as that can be. */
 void checkpoint_clear(struct kv *kv);

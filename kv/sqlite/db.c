@@ -8,7 +8,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#define BUSY_MS 5000 /* for a person with sqlite3 on the live file */
+#define BUSY_MS 5000 /* at open, for another process to close the file */
+
+/* Commits reach the WAL file late (wal_queue.h), so a client in another process would
+ * read stale frames and checkpoint them into the database. This VFS locks the file from
+ * the first read until our last connection closes, and keeps the WAL index on the heap.
+ * The lock is a POSIX lock: closing any descriptor of the file in this process drops it.
+ */
+#define EXCLUSIVE_VFS "unix-excl"
 
 #define CACHE      "PRAGMA cache_size = -16384;"
 #define CACHE_LEAN "PRAGMA cache_size = -2048;"
@@ -75,7 +82,9 @@ int db_error(const struct db *db, struct err *err, const char *what)
         return err_set(err, ERR_FULL, "%s: %s; free some disk space", what, text);
     case SQLITE_BUSY:
     case SQLITE_LOCKED:
-        return err_set(err, ERR_BUSY, "%s: %s; another process uses the file", what,
+        return err_set(err, ERR_BUSY,
+                       "%s: another process has the file open; close that program "
+                       "(\"fuser -v\" on the file names it) and try again",
                        text);
     default:
         return err_set(err, ERR_IO, "%s: %s", what, text);
@@ -142,6 +151,7 @@ int db_open(struct db *db, const char *path, const char *vfs, struct err *err)
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
 
     *db = (struct db){0};
+    vfs = vfs != NULL ? vfs : EXCLUSIVE_VFS;
     if (sqlite3_open_v2(path, &db->conn, flags, vfs) != SQLITE_OK) {
         int rc = db_error(db, err, "open");
 
@@ -229,6 +239,20 @@ int db_prepare(struct db *db, struct err *err)
         }
     }
     return 0;
+}
+
+int db_checkpoint(struct db *db, struct err *err)
+{
+    int frames = 0;
+    int moved = 0;
+
+    if (sqlite3_wal_checkpoint_v2(db->conn, "main", SQLITE_CHECKPOINT_PASSIVE, &frames,
+                                  &moved) != SQLITE_OK) {
+        return db_error(db, err, "checkpoint the SQLite WAL");
+    }
+    return moved == frames
+               ? 0
+               : err_set(err, ERR_BUSY, "checkpoint the SQLite WAL: a reader pins it");
 }
 
 void db_close(struct db *db)

@@ -52,7 +52,8 @@ struct db {
 };
 
 /* Opens the file, made when missing, for a check by schema.c; closing leaves the file and
- * its WAL as they are until db_keep was called. */
+ * its WAL as they are until db_keep was called. vfs NULL: the real file system, with
+ * other processes locked out. */
 int db_open(struct db *db, const char *path, const char *vfs, struct err *err);
 
 /* The file is ours: WAL mode, settings; closing the last connection folds the WAL in. */
@@ -66,6 +67,10 @@ void db_lean(struct db *db, bool lean);
 
 /* The struct was moved, by assignment. */
 void db_moved(struct db *db);
+
+/* Moves the whole WAL into the database file and syncs it, on this thread and outside a
+ * transaction. ERR_BUSY: another connection pins frames. The WAL survives every error. */
+int db_checkpoint(struct db *db, struct err *err);
 
 /* Before db_close: leaves the WAL as it is. */
 void db_abandon(struct db *db);

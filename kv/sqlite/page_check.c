@@ -210,8 +210,12 @@ int tree_check(struct kv *kv, struct err *err)
     int64_t pages = 0;
     int rc = db_int(&kv->db, "PRAGMA page_count", &pages, err);
 
-    if (rc != 0 || !checkpoint_whole(kv)) {
-        return rc;
+    if (rc == 0) {
+        rc = db_checkpoint(&kv->db, err);
+    }
+    if (rc != 0) {
+        /* A member must be able to start on a full disk. */
+        return rc == ERR_FULL || rc == ERR_BUSY ? 0 : rc;
     }
     CHECK(sqlite3_file_control(kv->db.conn, "main", SQLITE_FCNTL_FILE_POINTER,
                                &tree.file) == SQLITE_OK);

@@ -11,7 +11,7 @@
 struct kv;
 
 /* Reads all pages of all tables from the database file, unless a part of it must stay in
- * the WAL (checkpoint_whole). ERR_CORRUPT names the page that lies. */
+ * the WAL (db_checkpoint). ERR_CORRUPT names the page that lies. */
 int tree_check(struct kv *kv, struct err *err);
 
 #endif

@@ -35,15 +35,6 @@ struct wal_writer {
     atomic_uint_fast64_t reserved; /* bytes */
 };
 
-int wal_forget(struct disk *disk, const char *path)
-{
-    char *index = mem_printf("%s-shm", path);
-    int rc = disk->ops->unlink(disk, index);
-
-    free(index);
-    return rc == -ENOENT ? 0 : rc;
-}
-
 /* ---- as SQLite sees the file ---- */
 
 static struct wal_writer *of_writer(sqlite3_file *file)
@@ -222,19 +213,19 @@ struct wal_writer *wal_writer_open(sqlite3 *writer, sqlite3 *checkpointer,
     return wal;
 }
 
-/* What cannot be written is in the log. */
-void wal_writer_close(struct wal_writer *wal)
+int wal_writer_close(struct wal_writer *wal)
 {
+    int rc;
+
     if (wal == NULL) {
-        return;
+        return 0;
     }
-    if (wal->queue.file != NULL) {
-        (void)wal_queue_write(&wal->queue);
-    }
+    rc = wal->queue.file != NULL ? wal_queue_write(&wal->queue) : 0;
     wal_queue_close(&wal->queue);
     file_unwrap(&wal->writer);
     file_unwrap(&wal->checkpointer);
     free(wal);
+    return rc;
 }
 
 void wal_writer_step(struct kv *kv)

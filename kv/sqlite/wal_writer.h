@@ -7,8 +7,8 @@
  * put that over newer pages. That sync, too, is only noted, and made in its place.
  *
  * What a killed process had not written is lost, as by a power cut. It is in the log, and
- * is applied again. But SQLite's index of the WAL may know of it, which therefore does
- * not outlive a process (wal_forget). */
+ * is applied again. SQLite's index of the WAL refers to such frames, so it must be
+ * private to this process (see db_open). */
 #ifndef KVD_KV_SQLITE_WAL_WRITER_H
 #define KVD_KV_SQLITE_WAL_WRITER_H
 
@@ -23,9 +23,6 @@ struct kv;
 struct pace;
 struct wal_writer;
 
-/* Before a database is opened that only this process uses. 0 or a negative errno. */
-int wal_forget(struct disk *disk, const char *path);
-
 /* pace: of the checkpointer. What it owes is settled before the WAL is overwritten.
  * path: of the WAL, whose entry in its directory must be durable before anything is
  * committed. NULL: one of the two does not have the WAL open, as it has when it has read.
@@ -33,7 +30,10 @@ int wal_forget(struct disk *disk, const char *path);
 struct wal_writer *wal_writer_open(sqlite3 *writer, sqlite3 *checkpointer,
                                    struct pace *pace, struct disk *disk,
                                    const char *path);
-void wal_writer_close(struct wal_writer *wal);
+
+/* 0 or a negative errno. After an error SQLite's index of the WAL refers to frames that
+ * are not in the file: the connections must be closed without a checkpoint. */
+int wal_writer_close(struct wal_writer *wal);
 
 /* Has what was committed written on its lane, when that is much or a second has passed:
  * nobody waits for it. Not inside a batch. */

@@ -539,12 +539,16 @@ static void start_loading(struct snapshot_receive *fetch, uint64_t now_ms)
 
 static void loaded(struct snapshot_receive *fetch, uint64_t now_ms)
 {
-    if (fetch->rc != 0 && fetch->rc != ERR_CORRUPT) {
+    if (fetch->rc != 0 && fetch->rc != ERR_CORRUPT && fetch->rc != ERR_BUSY) {
         disk_failed(fetch, fetch->rc, fetch->err.text, now_ms);
         return;
     }
     if (fetch->rc != 0) {
-        say(fetch, "the state that a member sent is damaged", fetch->err.text);
+        /* The next attempt uses another file name. */
+        say(fetch,
+            fetch->rc == ERR_BUSY ? "another process opened the received snapshot"
+                                  : "the state that a member sent is damaged",
+            fetch->err.text);
         metrics_add(fetch->options.metrics, METRIC_FETCHES_FAILED, 1);
         leave_source(fetch, now_ms);
         drop_fetched(fetch);

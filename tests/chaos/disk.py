@@ -86,6 +86,9 @@ class Disk:
                 except OSError:
                     room //= 2
 
+    def is_filled(self):
+        return os.path.exists(os.path.join(self.folder, FILLER))
+
     def make_room(self):
         """What fill() took."""
         path = os.path.join(self.folder, FILLER)

@@ -132,12 +132,19 @@ class RollingRestart(Fault):
             if not member.serving():
                 continue
             code = member.terminate(STOP_SECONDS)
-            if code != 0:
+            if code != 0 and not self.disk_explains(member, code):
                 self.setting.broken("SIGTERM ends a member in good order",
                                     "%s: exit code %s after up to %d s" % (
                                         member.name, code, STOP_SECONDS))
             self.group.start([member])
             self.wait(member)
+
+    @staticmethod
+    def disk_explains(member, code):
+        """Whether a concurrent disk fault made the last writes of the shutdown fail."""
+        last = (member.log_tail(1) or [""])[0]
+        return code == 1 and "stop-failed" in last and (member.disk.is_filled() or any(
+            allowed(code, last) for allowed in member.allowed.values()))
 
     @staticmethod
     def wait(member):

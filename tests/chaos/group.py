@@ -14,6 +14,7 @@ SEED_SECONDS = 30  # the same for a member that fetches the whole state
 EQUAL_SECONDS = 10
 SPARE = 1  # machines without a member, for those that come
 POLL = 0.02
+STATE_POLL = 0.25  # reading a state copies its WAL
 
 
 class Broken(Exception):
@@ -150,7 +151,7 @@ def check_equal(members):
                          "after %g s they are at %s" % (EQUAL_SECONDS, ", ".join(
                              "%s: %s" % (name, state and state["applied_index"])
                              for name, state in states.items())))
-        time.sleep(POLL)
+        time.sleep(STATE_POLL)
     for member in members:
         for name in ("kvd_diverged", "kvd_states_outvoted_total"):  # also when it was mended
             if (member.metric(name) or [0])[0]:

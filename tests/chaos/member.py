@@ -7,6 +7,7 @@ import shutil
 import signal
 import sqlite3
 import subprocess
+import tempfile
 import time
 
 import world
@@ -16,23 +17,36 @@ from pace import PACE
 PAGE_SECONDS = 2
 FREEZE_SECONDS = 5
 FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+HEAD_BYTES = 256 * 1024  # of a database: its schema and meta table are in the first pages
 STATE_COLUMNS = ("applied_index", "applied_term", "cluster_ms", "revision", "compact_revision",
                  "seq", "state_sum", "lease_sum", "auth_enabled", "auth_revision", "auth_sum")
 
 
+def copy_head(path, copy):
+    """Copies the WAL and the first pages of a database; the other pages read as zeros."""
+    if os.path.exists(path + "-wal"):
+        shutil.copyfile(path + "-wal", copy + "-wal")
+    with open(path, "rb") as source, open(copy, "wb") as target:
+        target.write(source.read(HEAD_BYTES))
+        target.truncate(os.fstat(source.fileno()).st_size)
+
+
 def state_in(data_dir):
     """The row of a member's database that says what it has applied and the hashes of its state;
-    None while it cannot be read."""
+    None while it cannot be read. A running member locks its database, so this reads a copy. The
+    row fits in one page: a concurrent checkpoint can make it stale, but not inconsistent."""
     try:
         with open(os.path.join(data_dir, "CURRENT"), encoding="ascii") as current:
             name = current.readline().strip()
-        path = os.path.join(data_dir, name)
-        database = sqlite3.connect("file:%s?mode=ro" % path, uri=True, timeout=1)
-        try:
-            row = database.execute("SELECT %s FROM meta" % ", ".join(STATE_COLUMNS))
-            return dict(zip(STATE_COLUMNS, row.fetchone()))
-        finally:
-            database.close()
+        with tempfile.TemporaryDirectory() as folder:
+            copy = os.path.join(folder, name)
+            copy_head(os.path.join(data_dir, name), copy)
+            database = sqlite3.connect("file:%s?mode=ro" % copy, uri=True)
+            try:
+                row = database.execute("SELECT %s FROM meta" % ", ".join(STATE_COLUMNS))
+                return dict(zip(STATE_COLUMNS, row.fetchone()))
+            finally:
+                database.close()
     except (OSError, sqlite3.Error):
         return None
 

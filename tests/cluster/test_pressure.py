@@ -1,11 +1,8 @@
 #!/usr/bin/python3
 """A disk that lags behind never stops writes: after a delete that fills SQLite's write-ahead log
-at once, and while another process reads the live database, the next write is taken. Members that
-are all busy with one huge delete keep their leader."""
+at once, the next write is taken. Members that are all busy with one huge delete keep their
+leader."""
 
-import glob
-import os
-import sqlite3
 import time
 import unittest
 
@@ -15,7 +12,6 @@ from cluster import Cluster, eventually
 
 KEYS = 110
 KEY_BYTES = 1400 * 1024  # a delete writes each key once more
-MUCH = 128 << 20  # members of the first release refused all writes from there on
 SOON_SECONDS = 5  # others may use the disk as well
 WAL_KEPT = 64 << 20
 
@@ -54,19 +50,7 @@ class Pressure(unittest.TestCase):
         with Cluster("pressure", size=1) as cluster:
             cluster.start_and_wait()
             member, = cluster.members
-            database, = glob.glob(member.data_dir + "/state-*.db")
-            reader = sqlite3.connect("file:%s?mode=ro" % database, uri=True, isolation_level=None)
-            reader.execute("BEGIN")
-            reader.execute("SELECT count(*) FROM history").fetchone()
             fill(member)
-            self.assertGreater(os.path.getsize(database + "-wal"), MUCH)
-            self.assert_writable(member)
-            eventually("the reader is told of",
-                       lambda: "another process reads the live database" in member.log_text())
-            reader.close()
-            eventually("the log is short again",
-                       lambda: os.path.getsize(database + "-wal") < WAL_KEPT)
-
             self.assertEqual(member.client.delete(b"big/", b"big0", timeout=60), KEYS)
             self.assert_writable(member)
             eventually("nothing is pending",

@@ -26,17 +26,13 @@ static struct kv_stats stats(void)
 /* Rows in the file. */
 static int64_t n_rows(void)
 {
-    char command[256];
-    char line[32] = "";
-    FILE *pipe;
+    struct db db;
+    int64_t n = 0;
 
-    snprintf(command, sizeof(command), "sqlite3 %s 'SELECT count(*) FROM history'",
-             fx.path);
-    pipe = popen(command, "r");
-    cr_assert_not_null(pipe);
-    cr_assert_not_null(fgets(line, sizeof(line), pipe));
-    pclose(pipe);
-    return atoll(line);
+    cr_assert_eq(db_open(&db, fx.path, NULL, NULL), 0);
+    cr_assert_eq(db_int(&db, "SELECT count(*) FROM history", &n, NULL), 0);
+    db_close(&db);
+    return n;
 }
 
 Test(compact, revision_zero_is_accepted_once)

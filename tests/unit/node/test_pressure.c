@@ -35,7 +35,7 @@ static uint64_t write_mib(int64_t mib)
 {
     wal.bytes += mib * (int64_t)MIB;
     wal.pending_bytes += mib * (int64_t)MIB;
-    pressure_observe(&pressure, &wal, "/data/state-1.db", now_ms);
+    pressure_observe(&pressure, &wal, now_ms);
     return pressure_turn(&pressure, now_ms) ? pressure_deadline_ms(&pressure) - now_ms
                                             : 0;
 }
@@ -70,7 +70,7 @@ Test(pressure, lets_small_writes_pass_after_a_huge_one)
     now_ms += 250;
     wal.bytes += 8192;
     wal.pending_bytes += 8192;
-    pressure_observe(&pressure, &wal, "/data/state-1.db", now_ms);
+    pressure_observe(&pressure, &wal, now_ms);
     cr_expect_not(pressure_turn(&pressure, now_ms + 20));
 }
 
@@ -123,23 +123,12 @@ Test(pressure, is_told_when_it_lasts)
     cr_expect_eq(n_lines, 2, "%s", lines);
 }
 
-Test(pressure, is_none_for_what_another_process_holds)
+Test(pressure, is_none_for_what_a_reader_pins)
 {
     wal.pinned = true;
     cr_expect_eq(write_mib(100), 0);
     cr_expect_eq(n_lines, 0);
     cr_expect_eq(write_mib(1000), 0);
     cr_expect_eq(write_mib(1000), 0);
-    cr_expect_eq(n_lines, 1, "%s", lines);
-    cr_expect_not_null(strstr(lines, "another process reads the live database"));
-    cr_expect_not_null(strstr(lines, "/data/state-1.db"));
-
-    now_ms += 3600000;
-    write_mib(1);
-    cr_expect_eq(n_lines, 2, "again after a while");
-    wal.pinned = false;
-    write_mib(1);
-    write_mib(1);
-    cr_expect_eq(n_lines, 3);
-    cr_expect_not_null(strstr(lines, "has ended its read"));
+    cr_expect_eq(n_lines, 0, "%s", lines);
 }
