@@ -52,6 +52,7 @@ enum exit_code program_start(struct reload *r, struct err *err)
                               .mask = &r->signals.old,
                               .stdin_fd = -1,
                               .group = true,
+                              .job = true,
                               .no_login = true};
     struct variables env;
     int rc = program_environment(r, &r->place.now, r->place.swap.folder, &env, err);
@@ -69,6 +70,13 @@ enum exit_code program_start(struct reload *r, struct err *err)
                                      : EXIT_ERROR;
 }
 
+void program_stop(struct reload *r)
+{
+    child_signal_group(&r->child, SIGTERM);
+    child_signal_group(&r->child, SIGCONT);
+    r->kill_at_ms = clock_ms() + r->options->grace_ms;
+}
+
 enum exit_code program_tell(struct reload *r, struct err *err)
 {
     r->fresh = true;
@@ -77,13 +85,14 @@ enum exit_code program_tell(struct reload *r, struct err *err)
     if (r->child.pid == 0) {
         return program_start(r, err);
     }
+    if (r->child.draining) {
+        return EXIT_OK; /* it is started again when the rest of its job has exited */
+    }
     if (r->options->signal != 0) {
         child_signal(&r->child, r->options->signal);
         begin_trial(r);
     } else if (r->kill_at_ms == 0 && !r->options->each) {
-        child_signal_group(&r->child, SIGTERM);
-        child_signal_group(&r->child, SIGCONT);
-        r->kill_at_ms = clock_ms() + r->options->grace_ms;
+        program_stop(r);
     }
     return EXIT_OK; /* it is started again when it has ended */
 }

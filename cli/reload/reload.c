@@ -16,6 +16,20 @@
 
 #define EDITED_EVERY_MS 60000
 
+/* The program has exited and left processes behind. They must not run beside the next
+ * instance or outlive kvctl; only a program run with --each may leave some on purpose. */
+static bool drain(struct reload *r, enum exit_code *code, struct err *err)
+{
+    if (r->options->each && r->ended_by == 0) {
+        child_abandon(&r->child);
+        return program_ended(r, code, err);
+    }
+    if (r->kill_at_ms == 0 && r->ended_by != SIGTERM) { /* else they have had SIGTERM */
+        program_stop(r);
+    }
+    return false;
+}
+
 static bool hear_signals(struct reload *r, enum exit_code *code, struct err *err)
 {
     int number;
@@ -43,6 +57,8 @@ static bool hear_signals(struct reload *r, enum exit_code *code, struct err *err
     switch (child_check(&r->child)) {
     case CHILD_ENDED:
         return program_ended(r, code, err);
+    case CHILD_DRAINING:
+        return drain(r, code, err);
     case CHILD_STOPPED:
         child_stop_with(&r->child);
         return false;
@@ -52,13 +68,19 @@ static bool hear_signals(struct reload *r, enum exit_code *code, struct err *err
     return false;
 }
 
+/* A trial does not end in success while the job of a program that has exited drains. */
+static int64_t trial_end_ms(const struct reload *r)
+{
+    return r->child.draining ? 0 : r->proof_at_ms;
+}
+
 /* The time until something is due; -1: nothing is. */
 static int wait_ms(const struct reload *r)
 {
-    const int64_t due[] = {r->proof_at_ms, r->child.pid != 0 ? r->kill_at_ms : 0,
+    const int64_t due[] = {trial_end_ms(r), r->child.pid != 0 ? r->kill_at_ms : 0,
                            r->checks ? r->check.until_ms : 0};
     int64_t now = clock_ms();
-    int64_t left = -1;
+    int64_t left = r->child.draining ? JOB_POLL_MS : -1;
 
     for (size_t i = 0; i < ARRAY_LEN(due); i++) {
         int64_t this = due[i] > now ? due[i] - now : 0;
@@ -81,7 +103,7 @@ static void do_what_is_due(struct reload *r)
         child_signal_group(&r->child, SIGKILL);
         r->kill_at_ms = clock_ms() + r->options->grace_ms;
     }
-    if (is_due(r->proof_at_ms)) {
+    if (is_due(trial_end_ms(r))) {
         program_end_trial(r);
     }
     news_end_turn(r);

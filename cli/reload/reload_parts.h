@@ -47,6 +47,9 @@ int program_environment(const struct reload *r, const struct config_version *pla
                         const char *folder, struct variables *env, struct err *err);
 enum exit_code program_start(struct reload *r, struct err *err);
 
+/* SIGTERM to its job now, SIGKILL after the grace time. */
+void program_stop(struct reload *r);
+
 /* The program is to see what is in place. */
 enum exit_code program_tell(struct reload *r, struct err *err);
 

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -112,8 +113,9 @@ static bool is_login(const char *variable)
     return false;
 }
 
-/* Our environment with `extra` in place of variables of the same names. */
-static char **merge_environment(const char *const *extra, bool no_login)
+/* Our environment with `extra` and `jobs` (may be NULL) in place of variables of the same
+ * names. */
+static char **merge_environment(const char *const *extra, char *jobs, bool no_login)
 {
     size_t n = 0, n_extra = 0, kept = 0;
     char **merged;
@@ -124,10 +126,14 @@ static char **merge_environment(const char *const *extra, bool no_login)
     while (extra != NULL && extra[n_extra] != NULL) {
         n_extra++;
     }
-    merged = mem_alloc((n + n_extra + 1) * sizeof(*merged));
+    merged = mem_alloc((n + n_extra + 2) * sizeof(*merged));
+    if (jobs != NULL) {
+        merged[kept++] = jobs;
+    }
     for (size_t i = 0; i < n; i++) {
         size_t name = strcspn(environ[i], "=") + 1;
-        bool replaced = no_login && is_login(environ[i]);
+        bool replaced = (no_login && is_login(environ[i])) ||
+                        (jobs != NULL && strncmp(environ[i], jobs, name) == 0);
 
         for (size_t e = 0; e < n_extra && !replaced; e++) {
             replaced = strncmp(environ[i], extra[e], name) == 0;
@@ -182,8 +188,10 @@ int child_fork(struct child *child, const struct child_spec *spec, struct err *e
     bool foreground = spec->group && terminal_is_ours_alone();
     pid_t parent = getpid();
     char **environment;
+    char *jobs;
     int go[2], failed[2];
 
+    CHECK(spec->group || !spec->job);
     *child = (struct child){.group = spec->group, .go = -1, .failed = -1};
     if (pipe2(go, O_CLOEXEC) != 0) {
         return err_set(err, ERR_IO, "pipe: %s", strerror(errno));
@@ -193,13 +201,15 @@ int child_fork(struct child *child, const struct child_spec *spec, struct err *e
         close(go[1]);
         return err_set(err, ERR_IO, "pipe: %s", strerror(errno));
     }
-    environment = merge_environment(spec->env, spec->no_login);
+    jobs = spec->job ? job_init(&child->job) : NULL;
+    environment = merge_environment(spec->env, jobs, spec->no_login);
     child->pid = fork();
     if (child->pid == 0) {
         close(go[1]); /* our death must be the end of what it reads */
         become(spec, environment, parent, foreground, go[0], failed[1]);
     }
     free(environment);
+    free(jobs);
     close(go[0]);
     close(failed[1]);
     child->go = go[1];
@@ -212,6 +222,7 @@ int child_fork(struct child *child, const struct child_spec *spec, struct err *e
     }
     if (spec->group) {
         setpgid(child->pid, child->pid); /* whoever of the two comes first */
+        job_set_group(&child->job, child->pid);
     }
     return 0;
 }
@@ -249,6 +260,22 @@ int child_start(struct child *child, const struct child_spec *spec, struct err *
 
 /* ---- life ---- */
 
+void child_abandon(struct child *child)
+{
+    child->draining = false;
+    child->pid = 0;
+}
+
+static enum child_state check_job(struct child *child)
+{
+    child->draining = child->job.id[0] != '\0' && job_is_running(&child->job);
+    if (child->draining) {
+        return CHILD_DRAINING;
+    }
+    child->pid = 0;
+    return CHILD_ENDED;
+}
+
 static enum child_state note_status(struct child *child, int status)
 {
     if (WIFSTOPPED(status)) {
@@ -257,8 +284,7 @@ static enum child_state note_status(struct child *child, int status)
     }
     child->exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     take_terminal(child);
-    child->pid = 0;
-    return CHILD_ENDED;
+    return check_job(child);
 }
 
 enum child_state child_check(struct child *child)
@@ -268,6 +294,9 @@ enum child_state child_check(struct child *child)
     if (child->pid == 0) {
         return CHILD_ENDED;
     }
+    if (child->draining) {
+        return check_job(child);
+    }
     if (waitpid(child->pid, &status, WNOHANG | WUNTRACED) != child->pid) {
         return CHILD_RUNS;
     }
@@ -276,10 +305,14 @@ enum child_state child_check(struct child *child)
 
 void child_wait(struct child *child)
 {
+    const struct timespec pause = {.tv_nsec = JOB_POLL_MS * 1000000L};
     int status;
 
     while (child->pid > 0) {
-        if (waitpid(child->pid, &status, 0) == child->pid) {
+        if (child->draining) {
+            nanosleep(&pause, NULL);
+            check_job(child);
+        } else if (waitpid(child->pid, &status, 0) == child->pid) {
             note_status(child, status);
         } else if (errno != EINTR) {
             child->pid = 0;
@@ -289,15 +322,17 @@ void child_wait(struct child *child)
 
 void child_signal(const struct child *child, int number)
 {
-    if (child->pid > 0) {
+    if (child->pid > 0 && !child->draining) {
         kill(child->pid, number);
     }
 }
 
 void child_signal_group(const struct child *child, int number)
 {
-    if (child->pid > 0) {
-        kill(child->group ? -child->pid : child->pid, number);
+    if (child->pid > 0 && child->group) {
+        job_signal(&child->job, number);
+    } else {
+        child_signal(child, number);
     }
 }
 
@@ -306,6 +341,12 @@ void child_pass_on(const struct child *child, int number)
     if (number == SIGUSR1 || number == SIGUSR2) {
         child_signal(child, number);
         return;
+    }
+    if (child->draining && number == SIGTSTP) {
+        return; /* the stop would not be reported to us, so nothing would continue it */
+    }
+    if (child->draining && (number == SIGINT || number == SIGQUIT)) {
+        number = SIGTERM;
     }
     child_signal_group(child, number);
     if (number != SIGTSTP) {

@@ -7,7 +7,9 @@
  *
  * With `group` it leads a process group of its own, so that it can be signalled together
  * with what it starts. It then also gets the terminal, if we are in the foreground:
- * Ctrl-C and Ctrl-Z go to it and not to us. When kvctl dies, it gets SIGTERM. */
+ * Ctrl-C and Ctrl-Z go to it and not to us. When kvctl dies, it gets SIGTERM.
+ *
+ * With `job` it has ended only when all processes of its job have (cli/run/job.h). */
 #ifndef KVD_CLI_RUN_CHILD_H
 #define KVD_CLI_RUN_CHILD_H
 
@@ -17,6 +19,7 @@
 
 #include "base/err.h"
 #include "base/slice.h"
+#include "cli/run/job.h"
 
 /* What the shell says of a command that cannot be run, and of one that is not found. */
 #define CHILD_CANNOT_RUN 126
@@ -30,18 +33,22 @@ struct child_spec {
     int stdout_fd;          /* 0: ours */
     int stderr_fd;          /* 0: ours */
     bool group;
+    bool job;      /* requires group */
     bool no_login; /* without KVCTL_USER, KVCTL_PASSWORD and those of etcdctl */
 };
 
 enum child_state {
     CHILD_RUNS,
-    CHILD_STOPPED, /* told once for each stop */
+    CHILD_STOPPED,  /* told once for each stop */
+    CHILD_DRAINING, /* the program has exited, other processes of its job have not */
     CHILD_ENDED,
 };
 
 struct child {
     pid_t pid; /* 0: none */
     bool group;
+    bool draining; /* see CHILD_DRAINING; check again every JOB_POLL_MS */
+    struct job job;
     int exit_code;  /* of one that ended; 128 + the signal that killed it */
     int stopped_by; /* the signal of the last CHILD_STOPPED */
     int go;         /* private: it starts when this is written to */
@@ -64,12 +71,16 @@ enum child_state child_check(struct child *child);
 /* Blocks until it has ended. */
 void child_wait(struct child *child);
 
-/* To the program alone, and to its whole group. */
+/* After CHILD_DRAINING: it counts as ended, and the remaining processes keep running. */
+void child_abandon(struct child *child);
+
+/* To the program alone, and to its whole group or job. */
 void child_signal(const struct child *child, int number);
 void child_signal_group(const struct child *child, int number);
 
 /* What a signal to kvctl means for the program: USR1 and USR2 are for it alone, others
- * for its group, which goes on if it was stopped, so that it can act on them. */
+ * for its group, which goes on if it was stopped, so that it can act on them. A draining
+ * job gets SIGTERM for INT and QUIT, which shells make background processes ignore. */
 void child_pass_on(const struct child *child, int number);
 
 /* After CHILD_STOPPED: gives it the terminal when it asked for that; else we stop, too,

@@ -18,6 +18,8 @@
 #define TICK_MAX_MS 500
 
 #define GRACE_MAX_MS 10000
+#define DRAIN_NOTICE_MS                                                                  \
+    1000 /* of waiting for the rest of the job before it is reported */
 
 #define RELEASE_MS      5000 /* for giving back */
 #define RELEASE_LOST_MS 500  /* the same, of what is lost */
@@ -31,6 +33,7 @@ struct holding {
     bool stopping;    /* it is lost: the command was told to end */
     bool told_to_end; /* by a signal to us */
     bool ended;
+    int64_t notice_at_ms; /* 0: the command runs; INT64_MAX: the notice was printed */
 };
 
 static char *text_of(struct arena *arena, const char *format, ...)
@@ -111,6 +114,21 @@ static void stop_with_child(struct holding *h)
     child_stop_with(&h->child);
 }
 
+static void report_draining(struct holding *h)
+{
+    int64_t now_ms = watchdog_now_ms();
+
+    if (h->notice_at_ms == 0) {
+        h->notice_at_ms = now_ms + DRAIN_NOTICE_MS;
+    } else if (now_ms >= h->notice_at_ms) {
+        h->notice_at_ms = INT64_MAX;
+        fprintf(stderr,
+                "The command has exited; holding \"%s\" until the processes that it "
+                "started have exited too.\n",
+                held_lock_name(h->tenure));
+    }
+}
+
 static void hear_signals(struct holding *h)
 {
     int number;
@@ -124,6 +142,13 @@ static void hear_signals(struct holding *h)
     switch (child_check(&h->child)) {
     case CHILD_ENDED:
         h->ended = true;
+        break;
+    case CHILD_DRAINING:
+        if (h->stopping) {
+            h->ended = true; /* watchdog_end waits for the rest, or kills it */
+        } else {
+            report_draining(h);
+        }
         break;
     case CHILD_STOPPED:
         stop_with_child(h);
@@ -158,7 +183,10 @@ static void watch_child(struct holding *h, struct err *err)
                             {.fd = held_lock_lost_fd(h->tenure), .events = POLLIN}};
 
     while (!h->ended) {
-        poll(wait, h->stopping ? 1 : 2, tick_ms(held_lock_left_ms(h->tenure)));
+        int tick = tick_ms(held_lock_left_ms(h->tenure));
+
+        poll(wait, h->stopping ? 1 : 2,
+             h->child.draining && tick > JOB_POLL_MS ? JOB_POLL_MS : tick);
         hear_signals(h);
         if (!h->ended && !h->stopping && !still_held(h, err)) {
             h->stopping = true;
@@ -180,7 +208,7 @@ static enum exit_code start_child(struct holding *h, const struct child_spec *sp
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    rc = watchdog_start(&h->guard, h->child.pid, times_of(h, left_ms), err);
+    rc = watchdog_start(&h->guard, h->child.job, times_of(h, left_ms), err);
     if (rc != 0) {
         kill(h->child.pid, SIGKILL);
         child_wait(&h->child);
@@ -215,7 +243,8 @@ enum exit_code hold_run(struct held_lock *tenure, struct signals *signals,
                               .env = environment,
                               .mask = &signals->old,
                               .stdin_fd = -1,
-                              .group = true};
+                              .group = true,
+                              .job = true};
     enum exit_code code = start_child(&h, &spec, err);
 
     if (code == EXIT_LOST) {

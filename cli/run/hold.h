@@ -4,7 +4,9 @@
  * The command leads a process group of its own and is watched over by a guard
  * (cli/run/watchdog.h), so that it never outlives the lease: when contact is lost it gets
  * SIGTERM, and SIGKILL after the grace time, both before the servers can end the lease.
- * Signals to kvctl are passed on to it. */
+ * Signals to kvctl are passed on to it. The lock or leadership is kept until every
+ * process of the command's job (cli/run/job.h) has exited, however the command itself
+ * ended. */
 #ifndef KVD_CLI_RUN_HOLD_H
 #define KVD_CLI_RUN_HOLD_H
 
@@ -19,7 +21,7 @@ const char *const *hold_environment(const struct held_lock *tenure, bool electio
 /* How long before the end SIGTERM comes, when nothing else was asked for. */
 int64_t hold_grace_ms(int64_t ttl_ms);
 
-/* Runs the command to its end. Its exit code; EXIT_LOST with a sentence when it was
+/* Runs the command's job to its end. Its exit code; EXIT_LOST with a sentence when it was
  * stopped because what is held was lost. */
 enum exit_code hold_run(struct held_lock *tenure, struct signals *signals,
                         const char *const *argv, const char *const *environment,

@@ -17,7 +17,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-#define GUARD_LOOK_MS 20 /* how often it looks whether the group is gone */
+#define GUARD_LOOK_MS 20 /* how often it looks whether the job is gone */
 
 int64_t watchdog_now_ms(void)
 {
@@ -70,31 +70,30 @@ static bool guard_wait(int fd, int timer, int64_t at_ms)
     return wait[0].revents != 0;
 }
 
-static bool group_is_gone(pid_t group)
-{
-    return kill(-group, 0) != 0 && errno == ESRCH;
-}
-
-/* A group that was told to end has until then. */
-static void await_end_of_group(pid_t group, int64_t kill_at_ms)
+/* A job that was told to end has until then. Returns when none of it is left. */
+static void await_end_of_job(const struct job *job, int64_t kill_at_ms)
 {
     const struct timespec look = {.tv_nsec = GUARD_LOOK_MS * 1000000};
 
-    while (watchdog_now_ms() < kill_at_ms && !group_is_gone(group)) {
+    while (watchdog_now_ms() < kill_at_ms) {
+        if (!job_is_running(job)) {
+            return;
+        }
         nanosleep(&look, NULL);
     }
-    kill(-group, SIGKILL);
+    job_kill(job);
 }
 
-/* SIGTERM now, SIGKILL at kill_at_ms, and not before the group is gone it rests. */
-static void guard_stop_group(pid_t group, int64_t kill_at_ms)
+/* SIGTERM now, SIGKILL at kill_at_ms. */
+static void guard_stop_job(const struct job *job, int64_t kill_at_ms)
 {
-    kill(-group, SIGTERM);
-    kill(-group, SIGCONT);
-    await_end_of_group(group, kill_at_ms);
+    job_signal(job, SIGTERM);
+    job_signal(job, SIGCONT);
+    await_end_of_job(job, kill_at_ms);
 }
 
-static _Noreturn void guard_run(int fd, pid_t group, struct watchdog_times times)
+static _Noreturn void guard_run(int fd, const struct job *job,
+                                struct watchdog_times times)
 {
     int timer;
 
@@ -104,14 +103,14 @@ static _Noreturn void guard_run(int fd, pid_t group, struct watchdog_times times
         ssize_t n;
 
         if (!guard_wait(fd, timer, times.term_at_ms)) {
-            guard_stop_group(group, times.kill_at_ms);
+            guard_stop_job(job, times.kill_at_ms);
             _exit(0);
         }
         n = read(fd, &news, sizeof(news));
         if (n == sizeof(news)) {
             times = news;
         } else if (n == 0) { /* kvctl is dead */
-            guard_stop_group(group, times.told_to_end ? 0 : guard_kill_at(times));
+            guard_stop_job(job, times.told_to_end ? 0 : guard_kill_at(times));
             _exit(0);
         }
     }
@@ -119,19 +118,19 @@ static _Noreturn void guard_run(int fd, pid_t group, struct watchdog_times times
 
 /* ---- kvctl's side ---- */
 
-int watchdog_start(struct watchdog *guard, pid_t group, struct watchdog_times times,
+int watchdog_start(struct watchdog *guard, struct job job, struct watchdog_times times,
                    struct err *err)
 {
     int ends[2];
 
-    CHECK(group > 1 && times.kill_at_ms > 0 && times.kill_at_ms >= times.term_at_ms);
-    *guard = (struct watchdog){.fd = -1, .group = group, .times = times};
+    CHECK(job.group > 1 && times.kill_at_ms > 0 && times.kill_at_ms >= times.term_at_ms);
+    *guard = (struct watchdog){.fd = -1, .job = job, .times = times};
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
         return err_set(err, ERR_IO, "make a socket: %s", strerror(errno));
     }
     guard->pid = fork();
     if (guard->pid == 0) {
-        guard_run(ends[0], group, times);
+        guard_run(ends[0], &job, times);
     }
     close(ends[0]);
     if (guard->pid < 0) {
@@ -158,7 +157,7 @@ int watchdog_tell(struct watchdog *guard, struct watchdog_times times, struct er
     if (guard->pid != 0 && waitpid(guard->pid, &status, WNOHANG) == guard->pid) {
         close(guard->fd);
         if (WIFSIGNALED(status)) {
-            return watchdog_start(guard, guard->group, times, err);
+            return watchdog_start(guard, guard->job, times, err);
         }
         guard->pid = 0;
         guard->fd = -1;
@@ -188,7 +187,7 @@ bool watchdog_fired(const struct watchdog *guard)
 void watchdog_end(struct watchdog *guard, bool remains)
 {
     if (remains) {
-        await_end_of_group(guard->group, guard->times.kill_at_ms);
+        await_end_of_job(&guard->job, guard->times.kill_at_ms);
     }
     if (guard->pid == 0) {
         return;

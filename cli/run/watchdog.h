@@ -1,5 +1,5 @@
 /* A small process beside a child that must not outlive a lease. It stops the child's
- * process group when the time is over, and keeps to that also when kvctl itself cannot:
+ * job when the time is over, and keeps to that also when kvctl itself cannot:
  * because it is stopped, hangs, or was killed.
  *
  * kvctl tells it now and then until when all is well. Told nothing new, the guard sends
@@ -17,6 +17,7 @@
 #include <sys/types.h>
 
 #include "base/err.h"
+#include "cli/run/job.h"
 
 struct watchdog_times {
     int64_t term_at_ms;
@@ -28,14 +29,14 @@ struct watchdog {
     pid_t pid;                   /* 0: none */
     bool fired;                  /* it had to stop the group by itself */
     int fd;                      /* private: to the guard */
-    pid_t group;                 /* private: that it watches */
+    struct job job;              /* private: that it watches */
     struct watchdog_times times; /* private: the last that it was told */
 };
 
 int64_t watchdog_now_ms(void);
 
 /* ERR_IO. */
-int watchdog_start(struct watchdog *guard, pid_t group, struct watchdog_times times,
+int watchdog_start(struct watchdog *guard, struct job job, struct watchdog_times times,
                    struct err *err);
 
 /* New times. A guard that somebody killed is replaced; one that fired is left alone.

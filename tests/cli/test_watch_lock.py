@@ -663,6 +663,114 @@ class Protection(Case):
         self.assertEqual(holder.wait(), 6)
 
 
+class Jobs(Case):
+    """A job is the command and all that it started; kvctl supervises it until all have exited."""
+
+    name = BASE + "/job"
+    # Reports the signals that it receives, and exits only when the test creates "finish".
+    WORKER = """
+        for signal in TERM INT HUP QUIT; do trap "echo got $signal" $signal; done
+        echo $$ > pid; echo working
+        while [ -e pid ] && [ ! -e finish ]; do sleep 0.05; done"""
+
+    def job(self, text):
+        """A wrapper script, which dies of any signal, around the worker."""
+        self.write("worker", self.WORKER)
+        if os.path.exists(self.path("finish")):
+            os.remove(self.path("finish"))
+        return ["env", "--default-signal", "sh", "-c",
+                "ulimit -c 0; cd %s; %s" % (self.folder, text)]
+
+    def tearDown(self):
+        self.write("finish")
+        super().tearDown()
+
+    def supervise(self, command, text, *options):
+        value = ["value"] if command == "elect" else []
+        holder = self.start(command, self.name, *value, *options, "--", *self.job(text))
+        holder.wait_line("working")
+        return holder
+
+    def assert_held_until_the_worker_exits(self, holder, code):
+        eventually("kvctl notices that the command has exited", lambda: (
+            holder.process.poll() is not None or "has exited" in "".join(holder.errors)))
+        self.expect(NOT_ACQUIRED, "lock", self.name, "--try", "--", "true")
+        self.assertTrue(self.alive())
+        self.write("finish")
+        self.assertEqual(holder.wait(), code)
+        self.assertFalse(self.alive())
+        self.expect(OK, "lock", self.name, "--try", "--", "true")
+
+    def test_a_signal_does_not_release_the_lock_before_the_job_has_exited(self):
+        for command, name in (("lock", "TERM"), ("lock", "INT"), ("lock", "HUP"),
+                              ("lock", "QUIT"), ("elect", "TERM")):
+            number = signal.Signals["SIG" + name]
+            holder = self.supervise(command, "sh worker & wait")
+            holder.signal(number)
+            self.assert_held_until_the_worker_exits(holder, 128 + number)
+
+    def test_a_background_process_keeps_the_lock(self):
+        self.assert_held_until_the_worker_exits(self.supervise("lock", "sh worker & exit 3"), 3)
+
+    def test_an_interrupt_reaches_background_processes_as_sigterm(self):
+        holder = self.supervise("lock", "sh worker & exit 3")
+        eventually("the command has exited", lambda: holder.errors)
+        holder.signal(signal.SIGINT)
+        holder.wait_line("got TERM")
+
+    def test_a_process_in_another_group_is_signalled_and_keeps_the_lock(self):
+        holder = self.supervise("lock", "timeout 600 sh worker; exit")
+        holder.signal(signal.SIGTERM)
+        holder.wait_line("got TERM")
+        self.assert_held_until_the_worker_exits(holder, 128 + signal.SIGTERM)
+
+    def test_a_process_in_another_group_does_not_outlive_a_killed_kvctl(self):
+        holder = self.supervise("lock", "echo $KVD_LOCK_LEASE; timeout 600 sh worker; exit",
+                                "--grace", "300ms")
+        holder.signal(signal.SIGKILL)
+        eventually("the worker is killed", lambda: not self.alive())
+        run(["lease", "revoke", holder.lines[0]])  # for the next test
+
+    def test_the_rest_of_a_job_is_killed_when_the_lock_is_lost(self):
+        holder = self.supervise("lock", "echo $KVD_LOCK_TOKEN; timeout 600 sh worker & exit",
+                                "--grace", "300ms")
+        self.out("lock", "release", self.name, "--token", holder.lines[0], "--reason", "x", "--yes")
+        self.assertEqual(holder.wait(), LOST)
+        self.assertFalse(self.alive())
+
+    def test_a_daemon_in_its_own_session_is_not_part_of_the_job(self):
+        holder = self.supervise("lock", "setsid --fork sh worker")
+        self.assertEqual(holder.wait(), OK)
+        self.assertTrue(self.alive())
+
+    def reload(self, text, *options):
+        self.put("/conf/a", "1")
+        return self.start("reload", "--prefix", BASE + "/conf", "--into", self.path("into"),
+                          "--debounce", "100ms", *options, "--", *self.job(text))
+
+    def test_reload_starts_no_instance_beside_the_workers_of_the_previous_one(self):
+        running = self.reload("[ -e pid ] && grep -qs ') [^Z]' /proc/$(cat pid)/stat &&"
+                              " echo overlap; echo runs $(cat into/a); sh worker; exit",
+                              "--grace", "500ms")
+        running.wait_line("working")
+        self.put("/conf/a", "2")
+        running.wait_line("runs 2")
+        self.assertNotIn("overlap", running.lines)
+
+    def test_reload_stops_what_its_program_leaves_behind(self):
+        running = self.reload("sh worker & until [ -s pid ]; do sleep 0.05; done; exit 6",
+                              "--grace", "300ms")
+        self.assertEqual(running.wait(), 6)
+        self.assertFalse(self.alive())
+
+    def test_reload_each_may_leave_processes_running(self):
+        running = self.reload("echo runs $(cat into/a); [ -e pid ] || sh worker &", "--each")
+        running.wait_line("working")
+        self.put("/conf/a", "2")
+        running.wait_line("runs 2")
+        self.assertTrue(self.alive())
+
+
 class Elections(Case):
     name = BASE + "/election"
 

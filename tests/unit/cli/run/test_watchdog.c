@@ -10,6 +10,7 @@
 /* A group of its own that ends by SIGTERM, unless it is stubborn. */
 struct victim {
     pid_t pid;
+    struct job job;
     int out;
 };
 
@@ -37,6 +38,7 @@ static struct victim victim_start(bool stubborn)
         }
     }
     close(ends[1]);
+    victim.job = (struct job){.group = victim.pid};
     victim.out = ends[0];
     cr_assert_eq(read(ends[0], &(char){0}, 1), 1); /* it is ready */
     return victim;
@@ -65,7 +67,7 @@ Test(guard, term_comes_when_the_time_is_over_and_not_before)
     int64_t began = watchdog_now_ms();
     struct watchdog guard;
 
-    cr_assert_eq(watchdog_start(&guard, victim.pid, times_in(200, 2000), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(200, 2000), NULL), 0);
 
     cr_assert_eq(WEXITSTATUS(victim_wait(&victim)), 5);
     cr_assert_geq(watchdog_now_ms() - began, 200);
@@ -80,7 +82,7 @@ Test(guard, kill_comes_to_those_that_do_not_end)
     int64_t began = watchdog_now_ms();
     struct watchdog guard;
 
-    cr_assert_eq(watchdog_start(&guard, victim.pid, times_in(50, 300), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(50, 300), NULL), 0);
 
     cr_assert_eq(WTERMSIG(victim_wait(&victim)), SIGKILL);
     cr_assert_geq(watchdog_now_ms() - began, 300);
@@ -93,7 +95,7 @@ Test(guard, stopped_group_is_continued_to_notice)
     struct watchdog guard;
 
     kill(victim.pid, SIGSTOP);
-    cr_assert_eq(watchdog_start(&guard, victim.pid, times_in(50, 5000), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(50, 5000), NULL), 0);
 
     cr_assert_eq(WEXITSTATUS(victim_wait(&victim)), 5);
     watchdog_end(&guard, true);
@@ -105,7 +107,7 @@ Test(guard, new_times_put_it_off)
     int64_t began = watchdog_now_ms();
     struct watchdog guard;
 
-    cr_assert_eq(watchdog_start(&guard, victim.pid, times_in(100, 2000), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(100, 2000), NULL), 0);
     cr_assert_eq(watchdog_tell(&guard, times_in(400, 2000), NULL), 0);
 
     victim_wait(&victim);
@@ -122,7 +124,7 @@ Test(guard, death_of_the_owner_stops_the_group_at_once)
     if (owner == 0) {
         struct watchdog guard;
 
-        _exit(watchdog_start(&guard, victim.pid, times_in(60000, 61000), NULL) == 0 ? 0
+        _exit(watchdog_start(&guard, victim.job, times_in(60000, 61000), NULL) == 0 ? 0
                                                                                     : 1);
     }
     cr_assert_eq(waitpid(owner, NULL, 0), owner);
@@ -136,7 +138,7 @@ Test(guard, one_that_was_killed_is_replaced)
     struct victim victim = victim_start(false);
     struct watchdog guard;
 
-    cr_assert_eq(watchdog_start(&guard, victim.pid, times_in(60000, 61000), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(60000, 61000), NULL), 0);
     for (int i = 0; i < 50; i++) { /* it is told while it dies, too */
         pid_t first = guard.pid;
 
@@ -156,7 +158,7 @@ Test(guard, end_leaves_the_group_alone)
     struct victim victim = victim_start(false);
     struct watchdog guard;
 
-    cr_assert_eq(watchdog_start(&guard, victim.pid, times_in(50, 60), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(50, 60), NULL), 0);
     watchdog_end(&guard, false);
     usleep(150000);
 
@@ -171,7 +173,7 @@ Test(guard, stop_now_does_not_wait_for_the_time)
     int64_t began = watchdog_now_ms();
     struct watchdog guard;
 
-    cr_assert_eq(watchdog_start(&guard, victim.pid, times_in(60000, 61000), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(60000, 61000), NULL), 0);
     watchdog_stop_now(&guard);
 
     cr_assert_eq(WEXITSTATUS(victim_wait(&victim)), 5);
