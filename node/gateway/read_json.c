@@ -567,6 +567,15 @@ static int read_member(struct reader *r, const ProtobufCMessageDescriptor *type,
         return rc != 0 ? rc : not_json(r);
     }
     field = find_field(type, name);
+    /* Unknown fields are skipped, but a client relies on its fence. */
+    if (field == NULL && type != NULL && slice_eq(name, slice_str("fence")) &&
+        !is_next(r, 'n')) {
+        return err_set(
+            r->err, ERR_INVALID,
+            "kvd: fence: only Put, DeleteRange and Txn requests can be fenced, "
+            "not %s",
+            type->short_name);
+    }
     if (field == NULL || is_next(r, 'n')) { /* null */
         return pass_over(r);
     }

@@ -1,29 +1,27 @@
 #include "node/http/headers.h"
 
-#include <strings.h>
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/mem.h"
+#include "wire/wire.h"
 
-/* As grpc-gateway passes them on. */
-static const struct {
-    const char *name;
-    const char *metadata; /* NULL: not for the call */
-} known[NHEADERS] = {
-    [HEADER_EXPECT] = {"expect", NULL},
-    [HEADER_ORIGIN] = {"origin", NULL},
-    [HEADER_HOST] = {"host", NULL},
-    [HEADER_IF_NONE_MATCH] = {"if-none-match", NULL},
-    [HEADER_AUTHORIZATION] = {"authorization", "authorization"},
-    [HEADER_TIMEOUT] = {"grpc-timeout", "grpc-timeout"},
-    [HEADER_TOKEN] = {"grpc-metadata-token", "token"},
-    [HEADER_HAS_LEADER] = {"grpc-metadata-hasleader", "hasleader"},
-    [HEADER_FENCE] = {"grpc-metadata-kvd-fence", "kvd-fence"},
+#define METADATA_PREFIX "grpc-metadata-"
+
+static const char *const known[NHEADERS] = {
+    [HEADER_EXPECT] = "expect",
+    [HEADER_ORIGIN] = "origin",
+    [HEADER_HOST] = "host",
+    [HEADER_IF_NONE_MATCH] = "if-none-match",
 };
 
 void headers_init(struct headers *headers)
 {
-    *headers = (struct headers){.current = NHEADERS};
+    *headers = (struct headers){.current = NHEADERS,
+                                .metadata = BUF_SECRET(2 * LIMIT_HEADER_BYTES)};
     for (int i = 0; i < NHEADERS; i++) {
         headers->values[i] = BUF_SECRET(2 * LIMIT_HEADER_BYTES);
     }
@@ -34,6 +32,8 @@ void headers_clear(struct headers *headers)
     for (int i = 0; i < NHEADERS; i++) {
         buf_close(&headers->values[i]);
     }
+    buf_close(&headers->metadata);
+    free(headers->list);
     headers_init(headers);
 }
 
@@ -48,8 +48,9 @@ void headers_add_name(struct headers *headers, struct slice piece)
     }
     /* One that is cut is none of those known. */
     piece.len = piece.len < room ? piece.len : room;
-    memcpy(headers->name + headers->name_len, piece.ptr, piece.len);
-    headers->name_len += piece.len;
+    for (size_t i = 0; i < piece.len; i++) {
+        headers->name[headers->name_len++] = (char)tolower(piece.ptr[i]);
+    }
     headers->name[headers->name_len] = '\0';
 }
 
@@ -57,10 +58,26 @@ static enum header find(const char *name)
 {
     int i = 0;
 
-    while (i < NHEADERS && strcasecmp(known[i].name, name) != 0) {
+    while (i < NHEADERS && strcmp(known[i], name) != 0) {
         i++;
     }
     return (enum header)i;
+}
+
+/* False: a header of this name is not metadata. */
+static bool begin_metadata(struct headers *headers, const char *name)
+{
+    if (strncmp(name, METADATA_PREFIX, strlen(METADATA_PREFIX)) == 0) {
+        name += strlen(METADATA_PREFIX);
+    }
+    if (!wire_is_metadata(slice_str(name))) {
+        return false;
+    }
+    if (headers->n_metadata++ > 0) {
+        CHECK(buf_append(&headers->metadata, "", 1) == 0); /* ends the previous value */
+    }
+    CHECK(buf_append(&headers->metadata, name, strlen(name) + 1) == 0);
+    return true;
 }
 
 void headers_add_value(struct headers *headers, struct slice piece)
@@ -68,6 +85,7 @@ void headers_add_value(struct headers *headers, struct slice piece)
     if (headers->in_name) {
         headers->in_name = false;
         headers->current = find(headers->name);
+        headers->in_metadata = begin_metadata(headers, headers->name);
         if (headers->current != NHEADERS && headers_have(headers, headers->current)) {
             CHECK(buf_append(&headers->values[headers->current], ", ", 2) == 0);
         }
@@ -75,6 +93,8 @@ void headers_add_value(struct headers *headers, struct slice piece)
     if (headers->current != NHEADERS) {
         /* All headers together have a limit, which is less. */
         CHECK(buf_append(&headers->values[headers->current], piece.ptr, piece.len) == 0);
+    } else if (headers->in_metadata) {
+        CHECK(buf_append(&headers->metadata, piece.ptr, piece.len) == 0);
     }
 }
 
@@ -91,17 +111,25 @@ struct slice headers_get(const struct headers *headers, enum header which)
 const char *const *headers_metadata(struct headers *headers)
 {
     size_t n = 0;
+    char *text;
 
+    CHECK(headers->list == NULL);
+    CHECK(buf_append(&headers->metadata, "", 1) == 0);
+    text = (char *)buf_slice(&headers->metadata).ptr;
+    headers->list = mem_alloc((2 * headers->n_metadata + 3) * sizeof(*headers->list));
     /* So that a proxy's certificate does not speak for those behind it. */
-    headers->metadata[n++] = "grpcgateway-accept";
-    headers->metadata[n++] = "*/*";
-    for (int i = 0; i < NHEADERS; i++) {
-        if (known[i].metadata != NULL && headers_have(headers, (enum header)i)) {
-            CHECK(buf_append(&headers->values[i], "", 1) == 0);
-            headers->metadata[n++] = known[i].metadata;
-            headers->metadata[n++] = (const char *)buf_slice(&headers->values[i]).ptr;
+    headers->list[n++] = "grpcgateway-accept";
+    headers->list[n++] = "*/*";
+    for (size_t i = 0; i < 2 * headers->n_metadata; i++) {
+        size_t len = strlen(text);
+
+        /* The parser leaves trailing white space on a value. */
+        for (size_t end = len; end > 0 && isblank((unsigned char)text[end - 1]); end--) {
+            text[end - 1] = '\0';
         }
+        headers->list[n++] = text;
+        text += len + 1;
     }
-    headers->metadata[n] = NULL;
-    return headers->metadata;
+    headers->list[n] = NULL;
+    return headers->list;
 }

@@ -11,21 +11,19 @@ enum header {
     HEADER_ORIGIN,
     HEADER_HOST,
     HEADER_IF_NONE_MATCH,
-    HEADER_AUTHORIZATION, /* metadata of a call, as all below */
-    HEADER_TIMEOUT,
-    HEADER_TOKEN,
-    HEADER_HAS_LEADER,
-    HEADER_FENCE,
     NHEADERS,
 };
 
 struct headers {
     enum header current; /* whose value comes; NHEADERS: nobody's */
     bool in_name;
-    char name[32];
+    bool in_metadata; /* the value that comes is metadata of a call */
+    char name[64];
     size_t name_len;
-    struct buf values[NHEADERS]; /* as C strings, once they are read */
-    const char *metadata[2 * NHEADERS + 3];
+    struct buf values[NHEADERS];
+    struct buf metadata; /* name, NUL, value, NUL, ... in the order of arrival */
+    size_t n_metadata;
+    const char **list; /* owned: what headers_metadata returned */
 };
 
 void headers_init(struct headers *headers);
@@ -42,7 +40,9 @@ bool headers_have(const struct headers *headers, enum header which);
 /* Empty without one; valid until they change. */
 struct slice headers_get(const struct headers *headers, enum header which);
 
-/* What a call takes of them, for wire_accept: valid until they change. */
+/* For wire_accept, once per request: every header that gRPC would take as metadata, named
+ * with or without grpc-gateway's prefix "Grpc-Metadata-". Empty and repeated headers are
+ * included, so that the call judges them as it does in gRPC. Valid until they change. */
 const char *const *headers_metadata(struct headers *headers);
 
 #endif

@@ -229,6 +229,14 @@ static const struct field *find_field(struct slice name)
 
 /* ---- public ---- */
 
+bool wire_is_metadata(struct slice name)
+{
+    const struct field *field = find_field(name);
+
+    return field != NULL && field->once == 0 && field->take != take_content_type &&
+           field->take != take_encoding;
+}
+
 void request_init(struct request *request, size_t size_max)
 {
     request->md.path[0] = '\0';

@@ -64,6 +64,9 @@ struct wire_metadata {
     bool two_fences;   /* kvd-fence came more than once */
 };
 
+/* Does a header of this name, in lower case, contribute to struct wire_metadata? */
+bool wire_is_metadata(struct slice name);
+
 /* A server's requests that are no calls of gRPC: for pages, or in JSON, as text of
  * HTTP/1. closed is called once for each that was asked, and last. */
 struct wire_web {

@@ -15,6 +15,7 @@ MIB = 1 << 20
 LARGE = 1536 * 1024  # --max-request-bytes
 KEY = {"key": b64("k")}
 REQUEST = "POST /v3/kv/range HTTP/%s\r\n%s\r\n%s"
+FENCE_HEADERS = ("kvd-fence", "KVD-Fence", "Grpc-Metadata-Kvd-Fence")
 SLOW_BYTES = 24 * MIB  # beyond what sockets hold
 
 
@@ -106,6 +107,68 @@ class JsonGateway(unittest.TestCase):
             told = 0
             while told < SLOW_BYTES // MIB:
                 told += len(json.loads(reply.readline())["result"].get("events", ()))
+
+    def post(self, path, body, *headers):
+        """Status and reply of a request with exactly these header lines."""
+        body = json.dumps(body)
+        lines = ["POST /v3/%s HTTP/1.0" % path, "Content-Length: %d" % len(body), *headers]
+        head, _, reply = raw(self.member, "\r\n".join(lines + ["", body])).partition("\r\n\r\n")
+        return int(head.split()[1]), json.loads(reply)
+
+    def acquire(self, name):
+        """The lock's key and its fencing token."""
+        key = self.rest.call("lock/lock", {"name": b64(name)})[1]["key"]
+        return key, int(self.rest.call("kv/range", {"key": key})[1]["kvs"][0]["create_revision"])
+
+    def test_a_fence_header_guards_every_write(self):
+        put = {"key": b64("fenced"), "value": b64("v")}
+        writes = (("kv/deleterange", {"key": put["key"]}), ("kv/put", put),
+                  ("kv/txn", {"success": [{"request_put": put}]}))
+        for name in FENCE_HEADERS:
+            key, token = self.acquire("guard")
+            header = "%s: guard:%d " % (name, token)
+            for path, body in writes:
+                self.assertEqual(self.post(path, body, header)[0], 200, (name, path))
+            revision = self.rest.call("lock/unlock", {"key": key})[1]["header"]["revision"]
+            for path, body in writes:
+                status, reply = self.post(path, body, header)
+                self.assertEqual((status, reply.get("code")), (400, 9), (name, path))
+            self.assertEqual(self.rest.call("kv/range", KEY)[1]["header"]["revision"], revision)
+
+    def test_an_empty_malformed_or_repeated_fence_header_is_rejected(self):
+        good = "twice:%d" % self.acquire("twice")[1]
+        cases = [["%s:%s" % (name, value)] for name in FENCE_HEADERS for value in ("", " ", " x")]
+        cases += [["%s: %s" % (first, value), "%s: %s" % (second, good)]
+                  for first in FENCE_HEADERS for second in FENCE_HEADERS for value in (good, "")]
+        for headers in cases:
+            status, reply = self.post("kv/put", {"key": b64("unwritten")}, *headers)
+            self.assertEqual(status, 400, headers)
+            self.assertIn("kvd-fence must be given once", reply["message"], headers)
+
+    def test_a_fence_on_a_call_that_cannot_be_fenced_is_rejected(self):
+        lease = {"ID": self.rest.call("lease/grant", {"TTL": 600})[1]["ID"]}
+        fence = {"name": b64("lost"), "token": 1}
+        nested = {"success": [{"request_put": {"key": b64("unwritten")}, "fence": fence}]}
+        cases = [("lease/revoke", lease, name + ": lost:1") for name in FENCE_HEADERS]
+        cases += [("lease/revoke", dict(lease, fence=fence)), ("kv/txn", nested)]
+        for case in cases:
+            status, reply = self.post(*case)
+            self.assertEqual(status, 400, case)
+            self.assertIn("can be fenced", reply["message"])
+        self.assertEqual(self.rest.call("lease/revoke", lease)[0], 200)
+
+    def test_other_metadata_is_honoured_with_and_without_the_prefix(self):
+        with Cluster("json-gateway-no-leader", size=3) as cluster:
+            self.member = cluster.start_and_wait().members[0]
+            for other in cluster.members[1:]:
+                other.kill()
+            read = dict(KEY, serializable=True)
+            for prefix in ("", "Grpc-Metadata-"):
+                eventually("it requires a leader", lambda prefix=prefix: self.post(
+                    "kv/range", read, prefix + "hasleader: true")[0] == 503)
+                self.assertIn("malformed grpc-timeout", self.post(
+                    "kv/range", read, prefix + "grpc-timeout: soon")[1]["message"])
+            self.assertEqual(self.post("kv/range", read)[0], 200)
 
     def test_a_web_page_makes_no_calls(self):
         self.rest.headers["Origin"] = "http://example.com"
