@@ -142,6 +142,26 @@ static bool take_name(const char *prefix, const char *name, struct issuers_claim
     return len > 0 && (size_t)len < size;
 }
 
+/* The claim, unless the token marks it as unverified. OpenID Connect Core, section 5.1,
+ * pairs email and phone_number with NAME_verified; some providers send that as a string.
+ * Many omit it, which is accepted for every user but root. */
+static const json_t *find_verified(const json_t *claims, const char *path, bool for_root)
+{
+    const char *last = path + strlen(path);
+    char *flag_path = mem_printf("%s_verified", path);
+    const json_t *flag = find_claim(claims, flag_path);
+    bool needs_flag;
+
+    free(flag_path);
+    while (last > path && strchr("./:", last[-1]) == NULL) {
+        last--;
+    }
+    needs_flag =
+        for_root && (strcmp(last, "email") == 0 || strcmp(last, "phone_number") == 0);
+    return (flag != NULL ? is_like(flag, "true") : !needs_flag) ? find_claim(claims, path)
+                                                                : NULL;
+}
+
 static enum api_status find_user(const struct issuer *issuer, const json_t *claims,
                                  struct issuers_claims *out)
 {
@@ -150,19 +170,18 @@ static enum api_status find_user(const struct issuer *issuer, const json_t *clai
 
     for (size_t i = 0; i < issuer->n_rules; i++) {
         const struct issuer_rule *rule = &issuer->rules[i];
+        bool for_root = strcmp(rule->user, KV_AUTH_ROOT) == 0;
 
-        if (has_value(find_claim(claims, rule->claim), rule->value)) {
+        if (has_value(find_verified(claims, rule->claim, for_root), rule->value)) {
             return take_name("", rule->user, out) ? API_OK : API_TOKEN_USER;
         }
     }
     if (issuer->user == NULL) {
         return API_TOKEN_USER;
     }
-    name = json_string_value(find_claim(claims, issuer->user));
+    name = json_string_value(find_verified(claims, issuer->user, false));
     if (name == NULL || name[0] == '\0' || !take_name(prefix, name, out) ||
-        strcmp(out->user, KV_AUTH_ROOT) == 0 ||
-        (strcmp(issuer->user, "email") == 0 &&
-         json_is_false(json_object_get(claims, "email_verified")))) {
+        strcmp(out->user, KV_AUTH_ROOT) == 0) {
         return API_TOKEN_USER;
     }
     return API_OK;

@@ -130,6 +130,44 @@ Test(issuers, an_address_that_nobody_checked_is_no_name)
     is_nobody("\"email\":\"x@y\",\"email_verified\":false");
 }
 
+Test(issuers, only_true_marks_a_claim_as_verified)
+{
+    read_with("  user: email\n");
+    is_user("\"email\":\"x@y\",\"email_verified\":\"true\"", "x@y");
+    is_nobody("\"email\":\"x@y\",\"email_verified\":\"false\"");
+    is_nobody("\"email\":\"x@y\",\"email_verified\":0");
+    is_nobody("\"email\":\"x@y\",\"email_verified\":null");
+    is_nobody("\"email\":\"x@y\",\"email_verified\":[true]");
+}
+
+Test(issuers, no_rule_matches_an_unverified_claim)
+{
+    read_with("  users:\n"
+              "    - {claim: email, value: 'x@*', user: mail}\n"
+              "    - {claim: phone_number, value: '1', user: phone}\n"
+              "    - {claim: profile.email, value: x@y, user: inner}\n"
+              "    - {claim: sub, value: s, user: other}\n");
+    is_user("\"email\":\"x@y\",\"email_verified\":true", "mail");
+    is_user("\"email\":\"x@y\"", "mail");
+    is_nobody("\"email\":\"x@y\",\"email_verified\":false");
+    is_user("\"email\":\"x@y\",\"email_verified\":false,\"sub\":\"s\"", "other");
+    is_user("\"phone_number\":\"1\",\"phone_number_verified\":true", "phone");
+    is_nobody("\"phone_number\":\"1\",\"phone_number_verified\":false");
+    is_user("\"profile\":{\"email\":\"x@y\",\"email_verified\":true}", "inner");
+    is_nobody("\"profile\":{\"email\":\"x@y\",\"email_verified\":false}");
+}
+
+Test(issuers, root_requires_an_address_that_is_marked_as_verified)
+{
+    read_with("  users:\n"
+              "    - {claim: email, value: x@y, user: root}\n"
+              "    - {claim: 'https://a.example/email', value: x@y, user: root}\n");
+    is_user("\"email\":\"x@y\",\"email_verified\":true", "root");
+    is_nobody("\"email\":\"x@y\",\"email_verified\":false");
+    is_nobody("\"email\":\"x@y\"");
+    is_nobody("\"https://a.example/email\":\"x@y\"");
+}
+
 Test(issuers, the_first_rule_that_fits_counts)
 {
     read_with("  users:\n"
