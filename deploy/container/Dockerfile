@@ -2,7 +2,7 @@
 #
 # The packages of make deb on a small Debian. One member without TLS, for a try:
 #   docker run -v kvd:/var/lib/kvd -p 127.0.0.1:2379:2379 kvd
-# Options follow the name of the image, or come as KVD_DATA_DIR and so on.
+# Options follow the name of the image, or come as KVD_DATA_DIR and so on, or from --config-file.
 
 FROM debian:trixie-slim AS build
 COPY . /kvd
@@ -17,9 +17,10 @@ RUN apt-get update \
     && adduser --system --group --uid 379 --home /var/lib/kvd --no-create-home kvd \
     && apt-get install -y --no-install-recommends /packages/*.deb \
     && rm -rf /packages /var/lib/apt/lists/*
-ENV KVD_DATA_DIR=/var/lib/kvd
-ENV KVD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379
-ENV KVD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:2379
+# Defaults only: flags, KVD_* and ETCD_* variables and a configuration file take precedence.
+ENV KVD_DEFAULT_DATA_DIR=/var/lib/kvd
+ENV KVD_DEFAULT_LISTEN_CLIENT_URLS=http://0.0.0.0:2379
+ENV KVD_DEFAULT_ADVERTISE_CLIENT_URLS=http://127.0.0.1:2379
 VOLUME /var/lib/kvd
 EXPOSE 2379 2380
 USER 379:379

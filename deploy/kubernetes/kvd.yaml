@@ -32,6 +32,28 @@ spec:
   ports:
     - {name: clients, port: 2379}
 ---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kvd-config  # after a change: kubectl --namespace kvd rollout restart statefulset kvd
+  namespace: kvd
+  labels: {app: kvd}
+data:
+  kvd.yaml: |
+    listen-client-urls: https://0.0.0.0:2379
+    listen-peer-urls: https://0.0.0.0:2380
+    listen-metrics-urls: http://0.0.0.0:2381
+    initial-cluster:
+      - kvd-0=https://kvd-0.members.kvd.svc:2380
+      - kvd-1=https://kvd-1.members.kvd.svc:2380
+      - kvd-2=https://kvd-2.members.kvd.svc:2380
+    initial-cluster-token: kvd
+    client-transport-security:
+      trusted-ca-file: /certs/ca.crt
+      client-cert-auth: true
+    peer-transport-security:
+      trusted-ca-file: /certs/ca.crt
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -80,29 +102,28 @@ spec:
       containers:
         - name: kvd
           image: kvd  # of deploy/container/Dockerfile; with your registry, and a version
-          args:
-            - --name=$(NAME)
-            - --data-dir=/var/lib/kvd/data
-            - --listen-client-urls=https://0.0.0.0:2379
-            - --advertise-client-urls=https://$(NAME).members.kvd.svc:2379
-            - --listen-peer-urls=https://0.0.0.0:2380
-            - --initial-advertise-peer-urls=https://$(NAME).members.kvd.svc:2380
-            - "--initial-cluster=kvd-0=https://kvd-0.members.kvd.svc:2380,\
-              kvd-1=https://kvd-1.members.kvd.svc:2380,\
-              kvd-2=https://kvd-2.members.kvd.svc:2380"
-            - --initial-cluster-token=kvd
-            - --listen-metrics-urls=http://0.0.0.0:2381
-            - --cert-file=/certs/$(NAME).crt
-            - --key-file=/certs/$(NAME).key
-            - --trusted-ca-file=/certs/ca.crt
-            - --client-cert-auth
-            - --peer-cert-file=/certs/$(NAME).crt
-            - --peer-key-file=/certs/$(NAME).key
-            - --peer-trusted-ca-file=/certs/ca.crt
+          args: [--config-file=/config/kvd.yaml]
           env:
             - name: NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            # What belongs to one pod. These are defaults: the configuration file takes precedence.
+            - name: KVD_DEFAULT_NAME
+              value: $(NAME)
+            - name: KVD_DEFAULT_DATA_DIR
+              value: /var/lib/kvd/data
+            - name: KVD_DEFAULT_ADVERTISE_CLIENT_URLS
+              value: https://$(NAME).members.kvd.svc:2379
+            - name: KVD_DEFAULT_INITIAL_ADVERTISE_PEER_URLS
+              value: https://$(NAME).members.kvd.svc:2380
+            - name: KVD_DEFAULT_CERT_FILE
+              value: /certs/$(NAME).crt
+            - name: KVD_DEFAULT_KEY_FILE
+              value: /certs/$(NAME).key
+            - name: KVD_DEFAULT_PEER_CERT_FILE
+              value: /certs/$(NAME).crt
+            - name: KVD_DEFAULT_PEER_KEY_FILE
+              value: /certs/$(NAME).key
           ports:
             - {name: clients, containerPort: 2379}
             - {name: peers, containerPort: 2380}
@@ -127,7 +148,10 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/kvd}
             - {name: certs, mountPath: /certs, readOnly: true}
+            - {name: config, mountPath: /config, readOnly: true}
       volumes:
+        - name: config
+          configMap: {name: kvd-config}
         - name: certs
           secret:
             secretName: kvd-certs

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "node/config/config_deployment.h"
 #include "node/config/config_tls.h"
 #include "node/config/config_value.h"
 
@@ -19,11 +20,28 @@
 
 /* ---- what follows ---- */
 
+static const struct config_url *find_wildcard(const struct config_urls *urls);
+
+/* A deployment's advertised URL stands in for a wildcard, not for a configured address.
+ */
+static void drop_unneeded_default(const struct config *config, const char *flag,
+                                  const struct config_urls *listen,
+                                  struct config_urls *advertise)
+{
+    if (config_deployment_sets(config, flag) && find_wildcard(listen) == NULL) {
+        config_urls_close(advertise);
+    }
+}
+
 void config_derive(struct config *config)
 {
     if (config->data_dir == NULL) {
         config->data_dir = mem_printf("%s.kvd", config->name);
     }
+    drop_unneeded_default(config, CLIENT_URLS, &config->listen_client,
+                          &config->advertise_client);
+    drop_unneeded_default(config, PEER_URLS, &config->listen_peer,
+                          &config->advertise_peer);
     config->advertise_given = config->advertise_client.n > 0;
     if (!config->advertise_given) {
         config_urls_copy(&config->advertise_client, &config->listen_client);
@@ -317,9 +335,9 @@ static int check_backup(const struct config *config, struct err *err)
 int config_check(const struct config *config, struct err *err)
 {
     static int (*const checks[])(const struct config *config, struct err *err) = {
-        check_name,       check_times,        check_listen_urls, check_ports_apart,
-        check_advertised, check_peers_differ, config_tls_check,  check_audit,
-        check_discovery,  check_backup,
+        check_name,       check_times,        check_listen_urls,       check_ports_apart,
+        check_advertised, check_peers_differ, config_tls_check,        check_audit,
+        check_discovery,  check_backup,       config_deployment_check,
     };
     int rc = 0;
 

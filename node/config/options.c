@@ -166,7 +166,9 @@ void options_print_help(FILE *out)
         "An option may also be set in the environment (--data-dir as KVD_DATA_DIR or\n"
         "ETCD_DATA_DIR) or in the configuration file. A flag wins over the environment,\n"
         "the environment over the file. --flag VALUE, --flag=VALUE and -flag are "
-        "equal.\n",
+        "equal.\n"
+        "KVD_DEFAULT_DATA_DIR and so on replace a built-in default, for container "
+        "images.\n",
         out);
     for (size_t i = 0; i < ARRAY_LEN(help_lines); i++) {
         if (help_lines[i].title != NULL) {

@@ -1,6 +1,6 @@
 /* Gathering the texts of the options.
  *
- * Happy path: flags, environment, file, in the order of their weight; a later one does
+ * Happy path: flags, environment, file, deployment defaults; a later one does
  * not replace an earlier one. What can fail: an unknown flag or file key (with a
  * suggestion), a missing value, a file that cannot be read. Unknown variables of the
  * environment are only noted: others may have put them there. */
@@ -15,16 +15,20 @@
 
 #define VARIABLE_MAX 96
 
-static const char *const variable_prefixes[] = {"KVD_", "ETCD_"};
+#define DEPLOYMENT_PREFIX "KVD_DEFAULT_"
 
-bool settings_put(struct settings *settings, size_t option, const char *where,
-                  const char *text)
+bool settings_put(struct settings *settings, size_t option, enum setting_source source,
+                  const char *where, const char *text)
 {
     struct setting *setting = &settings->items[option];
 
     if (setting->text != NULL) {
+        if (source == SETTING_DEPLOYMENT && setting->displaced == NULL) {
+            setting->displaced = mem_strdup(text);
+        }
         return false;
     }
+    setting->source = source;
     setting->where = mem_strdup(where);
     setting->text = mem_strdup(text);
     return true;
@@ -72,7 +76,7 @@ static void put_flag(struct settings *settings, size_t option, const char *flag,
     free(setting->text);
     free(setting->where);
     *setting = (struct setting){0};
-    settings_put(settings, option, where, text);
+    settings_put(settings, option, SETTING_FLAG, where, text);
     free(where);
 }
 
@@ -153,8 +157,8 @@ static char *without_quotes(const char *text)
     return quoted ? mem_printf("%.*s", (int)(len - 2), text + 1) : mem_strdup(text);
 }
 
-static void read_variable(struct settings *settings, const char *prefix,
-                          const char *variable)
+static void read_variable(struct settings *settings, enum setting_source source,
+                          const char *prefix, const char *variable)
 {
     const char *equals = strchr(variable, '=');
     char name[VARIABLE_MAX];
@@ -164,25 +168,29 @@ static void read_variable(struct settings *settings, const char *prefix,
     if (equals == NULL || strncmp(variable, prefix, strlen(prefix)) != 0) {
         return;
     }
+    if (source != SETTING_DEPLOYMENT &&
+        strncmp(variable, DEPLOYMENT_PREFIX, strlen(DEPLOYMENT_PREFIX)) == 0) {
+        return;
+    }
     snprintf(name, sizeof(name), "%.*s", (int)(equals - variable), variable);
     option = option_of_variable(name, prefix);
     value = without_quotes(equals + 1);
-    if (option == options_count()) {
+    if (option == options_count() ||
+        (source == SETTING_DEPLOYMENT && options_at(option)->kind == OPTION_META)) {
         if (settings->n_unknown < SETTINGS_UNKNOWN_MAX) {
             settings->unknown[settings->n_unknown++] = mem_strdup(name);
         }
     } else if (value[0] != '\0') {
-        settings_put(settings, option, name, value);
+        settings_put(settings, option, source, name, value);
     }
     free(value);
 }
 
-static void read_environment(struct settings *settings, char **environment)
+static void read_environment(struct settings *settings, enum setting_source source,
+                             const char *prefix, char **environment)
 {
-    for (size_t i = 0; i < ARRAY_LEN(variable_prefixes); i++) {
-        for (char **at = environment; *at != NULL; at++) {
-            read_variable(settings, variable_prefixes[i], *at);
-        }
+    for (char **at = environment; *at != NULL; at++) {
+        read_variable(settings, source, prefix, *at);
     }
 }
 
@@ -199,11 +207,13 @@ int settings_gather(struct settings *out, int argc, char **argv, char **environm
     if (rc != 0) {
         return rc;
     }
-    read_environment(out, environment);
+    read_environment(out, SETTING_KVD_VARIABLE, "KVD_", environment);
+    read_environment(out, SETTING_ETCD_VARIABLE, "ETCD_", environment);
     file = settings_meta(out, OPTION_META_CONFIG_FILE);
     if (file->text != NULL) {
         rc = settings_read_file(out, file->text, err);
     }
+    read_environment(out, SETTING_DEPLOYMENT, DEPLOYMENT_PREFIX, environment);
     return rc;
 }
 
@@ -212,6 +222,7 @@ void settings_close(struct settings *settings)
     for (size_t i = 0; i < OPTIONS_MAX; i++) {
         free(settings->items[i].text);
         free(settings->items[i].where);
+        free(settings->items[i].displaced);
     }
     for (size_t i = 0; i < settings->n_unknown; i++) {
         free(settings->unknown[i]);

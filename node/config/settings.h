@@ -1,5 +1,6 @@
 /* Which option has which text, and who said so: flags, then the environment (KVD_<FLAG>,
- * then ETCD_<FLAG>), then the configuration file. Nothing is parsed here. */
+ * then ETCD_<FLAG>), then the configuration file, then the deployment's defaults
+ * (KVD_DEFAULT_<FLAG>). Nothing is parsed here. */
 #ifndef KVD_NODE_CONFIG_SETTINGS_H
 #define KVD_NODE_CONFIG_SETTINGS_H
 
@@ -10,9 +11,20 @@
 #define SETTINGS_FAULTS_MAX  32
 #define SETTINGS_FILE_MAX    65536 /* bytes of the configuration file */
 
+enum setting_source {
+    SETTING_UNSET,
+    SETTING_FLAG,
+    SETTING_KVD_VARIABLE,
+    SETTING_ETCD_VARIABLE,
+    SETTING_FILE,
+    SETTING_DEPLOYMENT,
+};
+
 struct setting {
-    char *text;  /* NULL: nobody set it */
-    char *where; /* "--name", "KVD_NAME" or "kvd.conf:3: name" */
+    enum setting_source source;
+    char *displaced; /* the deployment default that it takes precedence over; or NULL */
+    char *text;      /* NULL: nobody set it */
+    char *where;     /* "--name", "KVD_NAME" or "kvd.conf:3: name" */
 };
 
 struct settings {
@@ -34,8 +46,8 @@ const struct setting *settings_meta(const struct settings *settings,
                                     enum option_meta meta);
 
 /* Sets an option that nobody has set yet; true when it was taken. Copies both texts. */
-bool settings_put(struct settings *settings, size_t option, const char *where,
-                  const char *text);
+bool settings_put(struct settings *settings, size_t option, enum setting_source source,
+                  const char *where, const char *text);
 
 /* One more thing that is wrong: people hear of all together. */
 void settings_fault(struct settings *settings, const struct err *err);

@@ -142,7 +142,8 @@ static void put_value(struct yaml_file *file, size_t option, const yaml_node_t *
             mem_printf("%s:%zu: %s", file->path, key->start_mark.line + 1, name);
 
         buf_append(&text, "", 1);
-        settings_put(file->settings, option, where, (const char *)buf_slice(&text).ptr);
+        settings_put(file->settings, option, SETTING_FILE, where,
+                     (const char *)buf_slice(&text).ptr);
         free(where);
     }
     file->seen[option] = true;

@@ -1,0 +1,180 @@
+#!/usr/bin/python3
+"""The container image, the Kubernetes manifest and the systemd unit supply defaults only: the
+operator's configuration takes precedence, and a container finds its existing data.
+
+kvd runs here with the variables that those files set, moved to a test directory and loopback.
+"""
+
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
+
+import ports  # noqa: E402
+import report  # noqa: E402
+from cluster import ROOT, SERVER, eventually  # noqa: E402
+
+KVCTL = os.path.join(ROOT, "build", "kvctl")
+LIMIT_SECONDS = 60
+EXIT_CONFIG = 2
+
+
+def deployed(name):
+    with open(os.path.join(ROOT, "deploy", name), encoding="utf-8") as file:
+        return file.read()
+
+
+IMAGE = dict(re.findall(r"^ENV (\w+)=(\S+)$", deployed("container/Dockerfile"), re.M))
+MANIFEST = deployed("kubernetes/kvd.yaml")
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory(dir=os.path.join(ROOT, "build"))
+        self.addCleanup(directory.cleanup)
+        self.directory = directory.name
+
+    def path(self, name):
+        return os.path.join(self.directory, name)
+
+    def configuration(self, text, name="kvd.yaml"):
+        with open(self.path(name), "w", encoding="utf-8") as file:
+            file.write(text)
+        return "--config-file=" + self.path(name)
+
+    def kvctl(self, *arguments):
+        return subprocess.run([KVCTL, *arguments], cwd=self.directory, env={}, text=True,
+                              capture_output=True, timeout=LIMIT_SECONDS, check=False)
+
+    def spawn(self, arguments, variables):
+        with open(self.path("log"), "a", encoding="utf-8") as log:
+            process = subprocess.Popen([SERVER, *arguments], cwd=self.directory, env=variables,
+                                       stdout=subprocess.DEVNULL, stderr=log, umask=0o022)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+    def await_health(self, *client):
+        eventually("the member is healthy",
+                   lambda: self.kvctl(*client, "endpoint", "health").returncode == 0, LIMIT_SECONDS)
+
+
+class Image(Case):
+    TLS = "cert-file: c/m1.crt\nkey-file: c/m1.key\ntrusted-ca-file: c/ca.crt\n"
+
+    def setUp(self):
+        super().setUp()
+        self.address = "127.0.0.1:%d" % ports.take()
+        self.client = ("--endpoints", self.address)
+        self.peer = "--listen-peer-urls=http://127.0.0.1:%d" % ports.take()
+        self.variables = {
+            name: re.sub(r"[\d.]+:2379", self.address, value).replace(
+                "/var/lib/kvd", self.path("volume")) for name, value in IMAGE.items()}
+
+    def start(self, *arguments, **variables):
+        return self.spawn([self.peer, *arguments], {**self.variables, **variables})
+
+    def assert_refused(self, text, *arguments, **variables):
+        self.assertEqual(self.start(*arguments, **variables).wait(LIMIT_SECONDS), EXIT_CONFIG)
+        with open(self.path("log"), encoding="utf-8") as log:
+            self.assertIn(text, log.readlines()[-1])
+
+    def leave_data_in_the_volume(self):
+        member = self.start()
+        self.await_health(*self.client)
+        self.assertEqual(self.kvctl(*self.client, "put", "k", "kept").returncode, 0)
+        member.terminate()
+        member.wait(LIMIT_SECONDS)
+        self.assertTrue(os.path.exists(self.path("volume/IDENTITY")))
+
+    def test_the_file_chooses_tls_the_address_and_the_data_directory(self):
+        self.kvctl("cert", "init", "c", "--members", "m1")
+        url = "https://127.0.0.1:%d" % ports.take()
+        client = ("--endpoints", url, "--cacert", "c/ca.crt", "--cert", "c/root.crt",
+                  "--key", "c/root.key")
+        self.start(self.configuration(self.TLS + "data-dir: mine\nlisten-client-urls: " + url))
+
+        self.await_health(*client)
+        eventually("it advertises the configured URL",
+                   lambda: url in self.kvctl(*client, "member", "list").stdout, LIMIT_SECONDS)
+        self.assertTrue(os.path.exists(self.path("mine/IDENTITY")))
+        self.assertFalse(os.path.exists(self.path("volume")))
+
+    def test_the_variables_of_etcd_take_precedence(self):
+        self.start(ETCD_DATA_DIR="mine")
+        self.await_health(*self.client)
+        self.assertTrue(os.path.exists(self.path("mine/IDENTITY")))
+
+    def test_the_unaltered_defaults_are_valid(self):
+        checked = self.spawn(["--check-config", "--data-dir=mine"], IMAGE)
+        self.assertEqual(checked.wait(LIMIT_SECONDS), 0)
+        self.assertEqual(os.path.getsize(self.path("log")), 0, "no variable is unknown")
+
+    def test_a_certificate_is_not_paired_with_the_unencrypted_default(self):
+        self.kvctl("cert", "init", "c", "--members", "m1")
+        self.assert_refused("set listen-client-urls", self.configuration(self.TLS))
+
+    def test_existing_data_is_found(self):
+        self.leave_data_in_the_volume()
+        for text, variables in (("log-level: info", {}), ("data-dir: ./volume/", {}),
+                                ("data-dir: mine", {"KVD_DATA_DIR": "volume"})):
+            member = self.start(self.configuration(text), **variables)
+            self.await_health(*self.client)
+            self.assertEqual(self.kvctl(*self.client, "get", "k", "-w", "raw").stdout, "kept")
+            member.terminate()
+            member.wait(LIMIT_SECONDS)
+
+    def test_existing_data_is_not_left_behind(self):
+        self.leave_data_in_the_volume()
+        self.assert_refused("holds a member's data", self.configuration("data-dir: mine"))
+        self.assert_refused("holds a member's data", ETCD_DATA_DIR="mine")
+        self.assertFalse(os.path.exists(self.path("mine")))
+
+
+class Kubernetes(Case):
+    PODS = ("kvd-0", "kvd-1", "kvd-2")
+
+    def localized(self, text, pod):
+        text = text.replace("$(NAME)", pod).replace("0.0.0.0", pod + ".members.kvd.svc")
+        text = re.sub(r"(kvd-\d)\.members\.kvd\.svc:(\d+)",
+                      lambda found: "127.0.0.1:%d" % self.ports[found[1], found[2]], text)
+        return text.replace("/var/lib/kvd", self.path(pod)).replace("/certs", self.path("c"))
+
+    def test_the_members_form_a_cluster_and_follow_the_config_map(self):
+        self.assertEqual(re.findall(r"(?:args|command):(.*)", MANIFEST),
+                         [" [--config-file=/config/kvd.yaml]"])
+        self.ports = {(pod, port): ports.take()
+                      for pod in self.PODS for port in ("2379", "2380", "2381")}
+        self.kvctl("cert", "init", "c", "--members", ",".join(self.PODS))
+        shared = textwrap.dedent(re.search(r"kvd\.yaml: \|\n(.*?)^---", MANIFEST, re.M | re.S)[1])
+        variables = {**IMAGE, **dict(re.findall(r"- name: (\w+)\n +value: (\S+)", MANIFEST))}
+
+        for pod, added in zip(self.PODS, ("", "", "data-dir: mine\n")):
+            os.mkdir(self.path(pod))
+            self.spawn([self.configuration(self.localized(shared + added, pod), pod + ".yaml")],
+                       {name: self.localized(value, pod) for name, value in variables.items()})
+
+        for pod in self.PODS:
+            self.await_health("--endpoints", "https://127.0.0.1:%d" % self.ports[pod, "2379"],
+                              "--cacert", "c/ca.crt", "--cert", "c/root.crt", "--key", "c/root.key")
+        for data in ("kvd-0/data", "kvd-1/data", "mine"):
+            self.assertTrue(os.path.exists(self.path(data + "/IDENTITY")), data)
+
+
+class Files(unittest.TestCase):
+    def test_no_file_sets_an_option_above_the_configuration(self):
+        for name in ("container/Dockerfile", "kubernetes/kvd.yaml", "system/kvd.service.in"):
+            text = re.sub(r"#.*", "", deployed(name))
+            self.assertEqual(re.findall(r"\b(?:KVD|ETCD)_(?!DEFAULT_)\w+", text), [], name)
+        self.assertIn('\nENTRYPOINT ["kvd"]\n', deployed("container/Dockerfile"))
+        self.assertNotRegex(deployed("container/Dockerfile"), r"(?m)^CMD")
+        self.assertRegex(deployed("system/kvd.service.in"), r"ExecStart=\S+ --config-file \S+\n")
+
+
+if __name__ == "__main__":
+    report.main()
