@@ -2,7 +2,9 @@
  *
  * Happy path: the first part fixes the revision that all others are read at; each is read
  * when the client has taken most of the one before, and is sent at once; the last one has
- * the header and the count. A part has a few keys at first, so that the client can begin,
+ * the header, more and the count. Clients stop reading at the part that reaches their
+ * limit, so that part must be the last: the range is counted before a part that may reach
+ * the limit is read. A part has a few keys at first, so that the client can begin,
  * and later as many as a page of a read gives. What can fail: a compaction passes the
  * revision, or the caller loses the right to read the range: the stream ends with that.
  */
@@ -28,9 +30,15 @@ struct range_stream {
     int64_t keys;                    /* in a part */
     int64_t revision;                /* the header's; 0: nothing was read yet */
     int64_t sent;                    /* keys */
-    bool full;   /* there are more keys than were wanted; now they are counted */
-    bool sorted; /* not by key: all in one part */
+    int64_t count;                   /* keys in the whole range; -1: not counted */
+    bool whole;                      /* count_only, or not sorted by key: one part */
 };
+
+static bool must_count(const struct range_stream *stream)
+{
+    return !stream->whole && stream->count < 0 && stream->limit > 0 &&
+           stream->limit <= stream->keys;
+}
 
 static void read_part(struct call *call)
 {
@@ -39,7 +47,10 @@ static void read_part(struct call *call)
     Etcdserverpb__RangeResponse *reply = NULL;
     enum api_status status = authz_range(call, part->key, part->range_end);
 
-    if (status == API_OK && (part->count_only || stream->sorted)) {
+    if (!stream->whole) {
+        part->count_only = must_count(stream);
+    }
+    if (status == API_OK && (part->count_only || stream->whole)) {
         status = kv_range(call->node->kv, part, &call->arena, &reply, &call->scan);
     } else if (status == API_OK) {
         part->limit =
@@ -77,8 +88,6 @@ static void prepare_next(struct range_stream *stream,
     go_on_behind(stream, api_slice(reply->kvs[reply->n_kvs - 1]->key));
     if (stream->limit > 0) {
         stream->limit -= (int64_t)reply->n_kvs;
-        stream->full = stream->limit == 0;
-        stream->part.count_only = stream->full;
     }
 }
 
@@ -96,7 +105,12 @@ static void on_read(struct call *call, enum api_status status, ProtobufCMessage 
     if (stream->revision == 0) {
         pin(stream, reply->header->revision);
     }
-    goes_on = reply->more && !stream->sorted;
+    if (must_count(stream)) {
+        stream->count = stream->sent + reply->count;
+        call_read_more(call);
+        return;
+    }
+    goes_on = reply->more && !stream->whole && (int64_t)reply->n_kvs != stream->limit;
     if (goes_on) {
         prepare_next(stream, reply);
         reply->header = NULL;
@@ -104,8 +118,7 @@ static void on_read(struct call *call, enum api_status status, ProtobufCMessage 
         reply->count = 0;
     } else {
         reply->header->revision = stream->revision;
-        reply->more = reply->more || stream->full;
-        reply->count += stream->sent;
+        reply->count = stream->count >= 0 ? stream->count : stream->sent + reply->count;
         rpc_fill_header(call, read);
     }
     message.range_response = reply;
@@ -163,8 +176,10 @@ void rpc_range_stream(struct call *call)
     }
     stream = mem_zero(sizeof(*stream));
     stream->part = *req;
-    stream->sorted = /* who names no order means ascending, as with Range */
+    stream->whole = /* a sort target without an order is ascending, as with Range */
+        req->count_only ||
         req->sort_target != ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY;
+    stream->count = -1;
     stream->limit = req->limit;
     stream->keys = FIRST_KEYS;
     call->owner = stream;

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """RangeStream: a range in parts, which together are what Range answers at one revision."""
 
+import itertools
 import unittest
 
 import grpc
@@ -50,6 +51,7 @@ class RangeStream(unittest.TestCase):
             self.assertTrue(part.kvs)
             self.assertFalse(part.HasField("header") or part.more or part.count)
         last = found[-1]
+        self.assertEqual(bool(last.kvs), bool(expected.kvs), "the last keys end the stream")
         self.assertEqual([pair for part in found for pair in part.kvs], list(expected.kvs))
         self.assertEqual((last.header, last.count, last.more),
                          (expected.header, expected.count, expected.more))
@@ -71,6 +73,29 @@ class RangeStream(unittest.TestCase):
         self.member.client.put(b"old", b"2")
         last = self.same_as_range(key=b"old", range_end=b"p", revision=old)[-1]
         self.assertEqual((last.kvs[0].value, last.header.revision), (b"1", old + 1))
+
+    def test_frames_for_every_limit_and_part_boundary(self):
+        """Parts of 10, 20, 40 ... keys, as etcd sends them while they are small."""
+        sizes = (0, 1, 9, 10, 11, 29, 30, 31, 70, 71, 150)
+        for number in range(max(sizes)):
+            self.member.client.put(b"f%03d" % number, b"v")
+            self.member.client.put(b"f%03d-deleted" % number, b"v")
+            self.member.client.delete(b"f%03d-deleted" % number)
+        for size, limit, option in itertools.product(
+                sizes, sizes + (151,), ("serializable", "keys_only", "count_only")):
+            with self.subTest(size=size, limit=limit, option=option):
+                left = 0 if option == "count_only" else min(size, limit or size)
+                expected = []
+                while left or not expected:
+                    expected.append(min(left, 10 << len(expected)))
+                    left -= expected[-1]
+                found = self.same_as_range(key=b"f", range_end=b"f%03d" % size, limit=limit,
+                                           **{option: True})
+                self.assertEqual([len(part.kvs) for part in found], expected)
+
+    def test_a_limit_ends_the_stream_where_parts_are_cut_by_their_size(self):
+        for limit in (150, 254, 255, 256, 310, 311, 500):
+            self.assertTrue(self.same_as_range(limit=limit, **ALL)[-1].more)
 
     def test_it_is_read_at_one_revision_while_the_client_takes_its_time(self):
         before = self.member.resident_kib()
