@@ -18,7 +18,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(HERE), "interop"))
 import etcdctl  # noqa: E402
 import kvctl  # noqa: E402
 from api import Api  # noqa: E402
-from cluster import SERVER, WRAPPER, Cluster, environment, eventually  # noqa: E402
+from cluster import (  # noqa: E402
+    SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd)
 
 KV = "etcdserverpb.KV/"
 OPS = 100
@@ -99,7 +100,7 @@ def lags(source, target, seconds):
 def main():
     keys = int(sys.argv[1]) if len(sys.argv) > 1 else 1000000
     seconds = float(sys.argv[2]) if len(sys.argv) > 2 else 20
-    with Cluster("mirror-from", size=1, server=etcdctl.oracle()) as one, \
+    with Cluster("mirror-from", size=1, server=reference_etcd()) as one, \
             Cluster("mirror-to", size=1, server=SERVER) as other:
         source, target = (cluster.start_and_wait().members[0] for cluster in (one, other))
         with Api(source.endpoint, timeout=60) as api:

@@ -41,6 +41,16 @@ def is_kvd():
     return "kvd" in shown.stdout
 
 
+def reference_etcd():
+    """Path of the etcd to compare with: Debian's, or with ETCD=newest the latest upstream
+    release. Fetches it on first use, and raises if that fails."""
+    tests = os.path.join(ROOT, "tests")
+    command = [os.path.join(tests, "newest-etcd")] if os.environ.get("ETCD") == "newest" else \
+        [os.path.join(tests, "unpacked"), "etcd-server", "etcd"]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=1200,
+                          check=True).stdout.strip()
+
+
 def eventually(what, condition, seconds=READY_SECONDS, pause=0.02):
     """Waits until condition() is true and returns its value; that it fails counts as no: a
     member may not answer yet, a file not be there."""
@@ -121,9 +131,9 @@ class Member:
         """SIGKILL: nothing is flushed, nobody is told."""
         if self.running():
             self.process.kill()
-        self.process.wait(10)
+        self.process.wait(READY_SECONDS)
 
-    def terminate(self, seconds=10):
+    def terminate(self, seconds=READY_SECONDS):
         """SIGTERM; returns the exit code."""
         self.process.terminate()
         return self.process.wait(seconds)

@@ -10,7 +10,7 @@ import unittest
 
 import kvctl
 import report
-from cluster import Cluster, eventually
+from cluster import Cluster, eventually, reference_etcd
 
 TTL_SECONDS = 2
 
@@ -121,7 +121,7 @@ class WhyOfEtcd(unittest.TestCase):
     """Debian's etcd keeps no notes: who has the lock is told all the same."""
 
     def test_the_holder(self):
-        with Cluster("why-etcd", size=1, server="/usr/bin/etcd") as cluster:
+        with Cluster("why-etcd", size=1, server=reference_etcd()) as cluster:
             cluster.start_and_wait()
             member = cluster.members[0]
             with subprocess.Popen(["etcdctl", "--endpoints", member.endpoint, "lock", "theirs",

@@ -11,12 +11,12 @@ import grpc
 from etcd3 import etcdrpc
 
 import api
-import etcdctl
+import etcdctl  # noqa: F401  (makes the cluster library importable)
 import generator
 from client import CHANNEL_OPTIONS
-from cluster import SERVER, Cluster
+from cluster import SERVER, Cluster, reference_etcd
 
-ETCD = etcdctl.oracle()
+ETCD = reference_etcd()
 CALL_SECONDS = 15
 AGREE_SECONDS = 8  # in which both must have told the same; etcd catches up every 100 ms
 SHRINK_RUNS = 60

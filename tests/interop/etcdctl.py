@@ -130,11 +130,3 @@ def run(endpoints, arguments, stdin=b""):
     return Answer(subprocess.run(command_line(endpoints, arguments), input=stdin,
                                  capture_output=True, env=etcdctl_environment(),
                                  timeout=LIMIT_SECONDS, check=False))
-
-
-def oracle():
-    """Path of the etcd to compare with, "" when it cannot be had."""
-    command = [os.path.join(TESTS, "newest-etcd")] if NEWEST else \
-        [os.path.join(TESTS, "unpacked"), "etcd-server", "etcd"]
-    return subprocess.run(command, capture_output=True, text=True, timeout=1200,
-                          check=False).stdout.strip()

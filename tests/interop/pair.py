@@ -8,12 +8,12 @@ are; lease ids that a server chose become L1, L2 ... in the order in which they 
 import concurrent.futures
 import unittest
 
-import etcdctl
+import etcdctl  # noqa: F401  (makes the cluster library importable)
 from api import Api
 from client import Failed
-from cluster import SERVER, Cluster
+from cluster import SERVER, Cluster, reference_etcd
 
-ETCD = etcdctl.oracle()
+ETCD = reference_etcd()
 
 
 class Side:
@@ -90,7 +90,6 @@ class Side:
         self.delete(b"\0", b"\0")
 
 
-@unittest.skipUnless(ETCD, "no etcd to compare with")
 class PairTest(unittest.TestCase):
     maxDiff = None
 

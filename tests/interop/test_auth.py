@@ -12,9 +12,9 @@ import report
 import secure  # before grpc is loaded
 import etcd3
 import grpc
-from cluster import ROOT, SERVER, Cluster, eventually, is_kvd
+from cluster import ROOT, SERVER, Cluster, eventually, is_kvd, reference_etcd
 
-ETCD = etcdctl.oracle()
+ETCD = reference_etcd()
 KVCTL = os.path.join(ROOT, "build", "kvctl")
 QUICK = {"--bcrypt-cost": "4"}
 
@@ -130,7 +130,6 @@ def line_of(command):
 class Same(unittest.TestCase):
     maxDiff = None
 
-    @unittest.skipUnless(ETCD, "no etcd to compare with")
     def test_etcdctl_sees_no_difference(self):
         with Cluster("auth-kvd", size=1, options=QUICK) as ours, \
                 Cluster("auth-etcd", size=1, options=QUICK, server=ETCD) as theirs:

@@ -12,14 +12,14 @@ import threading
 import time
 import unittest
 
-import etcdctl
+import etcdctl  # noqa: F401  (makes the cluster library importable)
 import kvctl
 import report
 from api import Api
 from client import Failed
-from cluster import SERVER, WRAPPER, Cluster, environment, eventually
+from cluster import SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd
 
-ETCD = etcdctl.oracle()
+ETCD = reference_etcd()
 SECONDS = float(os.environ.get("MIRROR_SECONDS", "0"))
 SEED = int(os.environ.get("SEED", "1"))
 REQUEST_MAX = 1536 << 10
@@ -188,7 +188,6 @@ class Mirror:
         eventually("the same keys on both sides", lambda: source.keys() == target.keys())
 
 
-@unittest.skipUnless(ETCD, "no etcd to mirror")
 class FromEtcd(unittest.TestCase):
     servers = (ETCD, SERVER)
 

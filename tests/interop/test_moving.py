@@ -14,15 +14,15 @@ import threading
 import time
 import unittest
 
-import etcdctl
+import etcdctl  # noqa: F401  (makes the cluster library importable)
 import report
 from api import Stream, methods
 from client import Failed, etcdrpc
-from cluster import ROOT, SERVER, WRAPPER, Cluster, environment, eventually
+from cluster import ROOT, SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd
 from kvctl import KVCTL
 from secure import SecureCluster
 
-ETCD = etcdctl.oracle()
+ETCD = reference_etcd()
 LONG = bool(os.environ.get("LONG"))
 SECONDS = 60
 KEYS = 5000 if LONG else 500
@@ -167,7 +167,6 @@ class Program:
         eventually("the program writes", lambda: self.acknowledged > before + 5)
 
 
-@unittest.skipUnless(ETCD, "no etcd to move from")
 class Moving(unittest.TestCase):
     def move(self, size, secure=False):
         self.mirrors = []

@@ -215,7 +215,7 @@ class OneLine(unittest.TestCase):
         made, so that data beside a lock cannot block it."""
         self.api().call(KV + "Put", key=NAME + b"/config", value=b"data")
         granted, release = self.by_ours()
-        eventually("granted", granted, 5)
+        eventually("granted", granted)
         release()
 
 

@@ -39,7 +39,6 @@ def run(seed):
     return taken, None
 
 
-@unittest.skipUnless(differential.ETCD, "no etcd to compare with")
 class RandomRequests(unittest.TestCase):
     def run_seed(self, seed):
         taken, found = run(seed)

@@ -11,9 +11,9 @@ import unittest
 
 import etcdctl
 import report
-from cluster import SERVER, Cluster
+from cluster import SERVER, Cluster, reference_etcd
 
-ETCD = etcdctl.oracle()
+ETCD = reference_etcd()
 MANY = 129
 LARGE = b"v" * (2 * 1024 * 1024 - 1024)
 FULL_BYTES = 2000000
@@ -168,7 +168,6 @@ def in_any_order(answer):
     return code, sorted(re.split(r'[\n,"{}\[\]]', out)), err
 
 
-@unittest.skipUnless(ETCD, "no etcd to compare with")
 class SameAnswers(unittest.TestCase):
     maxDiff = None
 

@@ -12,9 +12,9 @@ import unittest
 import etcdctl
 import report
 import tls_side
-from cluster import SERVER, eventually, is_kvd
+from cluster import SERVER, eventually, is_kvd, reference_etcd
 
-ETCD = etcdctl.oracle()
+ETCD = reference_etcd()
 CONNECTION = 2  # kvctl's exit code: no endpoint could be used
 
 
@@ -25,8 +25,6 @@ class Matrix:
 
     @classmethod
     def setUpClass(cls):
-        if not cls.server:
-            raise unittest.SkipTest("no etcd to compare with")
         cls.side = tls_side.Secured(cls.__name__.lower(), cls.server)
         cls.addClassCleanup(cls.side.close)
         cls.side.start()
