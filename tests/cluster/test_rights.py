@@ -311,8 +311,9 @@ class Certificates(unittest.TestCase):
 
         self.take("second")
         openssl_ca(self.pki, "-revoke", "first.crt")
-        publish_list(self.pki)
+        # Read first: the member may close the connections as soon as the list is published.
         failures = self.member.metric("kvd_tls_failures_total")
+        publish_list(self.pki)
         eventually("three connections end",
                    lambda: self.member.metric("kvd_tls_failures_total") >= failures + 3)
         self.member.client.put(b"k", b"two")
