@@ -419,7 +419,7 @@ compat: all released $(CHAOS_BIN) ## upgrade a running cluster of the released v
 	@tests/run --soak --built compat
 
 interop: all ## try Patroni, the examples in Go, Python and Java, the console in a browser, and compare answers with the newest etcd; fetches what they need
-	@tests/run --soak --built interop/examples interop/patroni interop/console newest
+	@tests/run --soak --built interop/examples interop/patroni interop/console newest govet
 
 cost: $(B)/rel/sim ## count the instructions of operations and compare; RECORD=1: record them
 	@tests/cost/run $(if $(RECORD),--record)
@@ -435,8 +435,9 @@ fuzz-corpus: $(FUZZ_BIN) $(B)/fuzz/fuzz-seeds # the same, and keep inputs that r
 soak: ## the long versions: hundreds of kills, many seeds (about an hour)
 	@tests/run --soak
 
-bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd ## measure three members; with PEER=etcd beside etcd
+bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd ## measure three members, with PEER=etcd beside etcd; then enforce the tests' time limits
 	@tests/bench/run $(BENCH)
+	@$(if $(BENCH),,tests/run --soak limits)
 
 check-bare: ## up and check on bare Debian 12 and 13 systems (needs root, debootstrap)
 	@tests/bare

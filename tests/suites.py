@@ -10,6 +10,7 @@ Continuous integration runs both, within 30 minutes.
 
 import glob
 import os
+import re
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 PYTHON = "/usr/bin/python3"  # Debian's: the only one that has Debian's modules
@@ -228,6 +229,8 @@ def repository(effort):
     return [
         Suite("lint", [path("tests/lint")], 1200 if long else 400,
               variables={"PATHS": "1"} if long else {}),
+        Suite("govet", [path("tests/lint"), "--go", "." if long else "examples"],
+              1800 if long else 400, long=True),
         Suite("layers", [path("tests/layers")], 60),
         Suite("style", [path("tests/style")], 120),
         Suite("symbols", [path("tests/symbols")], 60),
@@ -255,6 +258,22 @@ def endurance(effort):
     return [Suite("bench/full_load", [
         path("tests/bench/run"), "--only", "full load", "--rounds", "1", "--full-seconds",
         FULL_SECONDS], 4500, alone=True)] if effort == "soak" else []
+
+
+def time_limits(effort):
+    """For make bench: the suites that have wall-clock limits, one at a time, with the limits
+    enforced. They are found by their use of timing.py or time_limit.h."""
+    def has_limits(suite):
+        program = os.path.relpath(suite.command[-1], ROOT)
+        source = program if program.endswith(".py") else \
+            os.path.relpath(program, "build/san") + ".c"
+        with open(path(source), encoding="utf-8") as file:
+            return re.search(r"^import timing\b|/time_limit\.h", file.read(), re.MULTILINE)
+
+    candidates = clusters("check") + clients("check") + units("check") if effort == "soak" else []
+    return [Suite("limits/" + suite.name, suite.command, suite.limit_seconds, alone=True,
+                  variables=dict(suite.variables, TIME_LIMITS="1", LEADERS="10"))
+            for suite in candidates if has_limits(suite)]
 
 
 def packages(effort):
@@ -293,4 +312,4 @@ def all_suites(effort):
     for suite in servers:
         suite.members = True
     own = simulations(effort) + units(effort) + fuzzing(effort)
-    return repository(effort) + servers + cost() + own
+    return repository(effort) + servers + cost() + own + time_limits(effort)

@@ -12,6 +12,7 @@ import time
 import unittest
 
 import test_kvctl as kvctl
+import timing
 
 BASE = "/test-tab"
 LIMIT = 20  # seconds for what a shell shall print
@@ -86,7 +87,7 @@ class Words(unittest.TestCase):
     def test_a_cluster_that_is_away_costs_a_moment(self):
         began = time.monotonic()
         self.assertEqual(self.offered("--endpoints", "127.0.0.1:1", "get", ""), ("keys", []))
-        self.assertLess(time.monotonic() - began, 3)
+        timing.limit("completion", time.monotonic() - began, 3)
 
 
 class Shells(unittest.TestCase):

@@ -16,6 +16,7 @@ import time
 import urllib.request
 
 import test_kvctl as kvctl
+import timing
 from test_kvctl import CONDITION, OK, run
 from test_watch_lock import Case, eventually
 
@@ -58,6 +59,14 @@ class Hosts(Case):
     def report(self, name):
         text = self.out("get", self.prefix + ".hosts/" + name, "-w", "raw", "--must-exist")
         return json.loads(text)
+
+    def wait_state(self, name, state):
+        """A host reports in the background, so its key may appear after its program started."""
+        def reported():
+            found = run(["get", self.prefix + ".hosts/" + name, "-w", "raw", "--must-exist"])
+            return found.returncode == OK and json.loads(found.stdout)["state"] == state
+
+        eventually("%s reports the state %s" % (name, state), reported)
 
     def runs(self, name, release):
         eventually("%s runs %s" % (name, release), lambda: run(
@@ -109,7 +118,7 @@ class Hosts(Case):
         told = self.release("v2", "port=9090; exit 3\n", "--wait", "20s").stderr.decode()
         bad, good = sorted(self.hosts, key=lambda name: name not in told)
         self.assertEqual(told, "Error: %s went back from v2 to v1: sh ended with 3\n" % bad)
-        eventually("the other one heard", lambda: self.report(good)["state"] == "waits")
+        self.wait_state(good, "waits")
         lines = {bad: "failed with v2: sh ended with 3", good: "waits with v2: it failed on " + bad}
         self.assertEqual(self.status(HOST), "v2  0 hosts  current\nv1  2 hosts\n" + "".join(
             "%s  %s (runs v1)\n" % (name, lines[name]) for name in sorted(lines)))
@@ -193,7 +202,7 @@ class Hosts(Case):
         self.release("v2", "port=2\n")
         self.hosts["web-1"].wait_line("listens on 2")
         self.release("v3", "port=9090\n")
-        eventually("it refuses", lambda: self.report("web-1")["state"] == "refused")
+        self.wait_state("web-1", "refused")
         time.sleep(0.7)
         self.assertEqual(self.report("web-1")["state"], "refused")
 
@@ -241,9 +250,11 @@ class Hosts(Case):
         self.host("web-1")
         self.runs("web-1", "v1")
         eventually("some time has passed", lambda: heard() >= 3)
+        released = time.monotonic()
         self.release("v2", "port=2\n")
         self.runs("web-1", "v2")
-        self.assertLess(heard(), 3)
+        # Whole seconds are reported. Without a renewal it would be 3 more than have passed.
+        self.assertLess(heard(), 2 + time.monotonic() - released)
 
     def test_a_release_on_trial_is_seen(self):
         self.release("v1", "port=1\n")
@@ -352,7 +363,7 @@ class Hosts(Case):
         try:
             began = time.monotonic()
             self.host("web-1").wait_line("listens on 1")
-            self.assertLess(time.monotonic() - began, 3)
+            timing.limit("starting from the local copy", time.monotonic() - began, 3)
         finally:
             server.signal(signal.SIGCONT)
         self.runs("web-1", "v1")
@@ -391,7 +402,7 @@ class Hosts(Case):
         self.out("put", key, "two")
         host.wait_line("db=two secret")
         self.out("del", key)
-        eventually("it is missed", lambda: self.report("web-1")["state"] == "refused")
+        self.wait_state("web-1", "refused")
         self.assertIn(key, self.report("web-1")["why"])
         self.out("put", key, "two")
         self.runs("web-1", "v1")
@@ -424,7 +435,7 @@ class Hosts(Case):
         self.assertIn("holds files that are not from here", host.errors[-1])
         host = self.host("web-1", "--check", CHECK, "--backup", self.path("image"))
         host.wait_line("listens on 1")
-        eventually("it says so", lambda: self.report("web-1")["state"] == "refused")
+        self.wait_state("web-1", "refused")
         self.assertIn("9090 is taken here", host.errors[-1])
 
 

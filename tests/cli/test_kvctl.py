@@ -29,6 +29,12 @@ import time
 import unittest
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.append(os.path.join(ROOT, "tests", "cluster"))
+
+import ports  # noqa: E402
+import report  # noqa: E402
+import timing  # noqa: E402
+
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 SERVER = os.environ.get("SERVER", "")
 ENDPOINTS = os.environ.get("KVD_ENDPOINTS", "")
@@ -39,19 +45,13 @@ TIMEOUT = 60
 OK, ERROR, CONNECTION, INPUT, CONDITION, OUTCOME, ARGUMENTS = 0, 1, 2, 3, 4, 5, 128
 
 
-def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
-
-
 class Server:
     """One member, started here, with data below build/."""
 
     def __init__(self):
         os.makedirs(os.path.join(ROOT, "build"), exist_ok=True)
         self.folder = tempfile.mkdtemp(prefix="kvctl-test-", dir=os.path.join(ROOT, "build"))
-        self.client_port, self.peer_port = free_port(), free_port()
+        self.client_port, self.peer_port = ports.take(), ports.take()
         client = "http://127.0.0.1:%d" % self.client_port
         peer = "http://127.0.0.1:%d" % self.peer_port
         self.log = open(os.path.join(self.folder, "log"), "wb")
@@ -64,7 +64,7 @@ class Server:
         self.endpoint = "127.0.0.1:%d" % self.client_port
 
     def wait(self):
-        for _ in range(100):
+        for _ in range(300):
             if run(["get", "x"], endpoints=self.endpoint).returncode == OK:
                 return
             time.sleep(0.1)
@@ -695,7 +695,7 @@ class Connections(Case):
         started = time.monotonic()
         self.fails(CONNECTION, "HTTP/2 handshake: no answer", "--dial-timeout", "300ms", "get", "x",
                    endpoints="127.0.0.1:%d" % mute.getsockname()[1])
-        self.assertLess(time.monotonic() - started, 3)
+        timing.limit("giving up", time.monotonic() - started, 3)
 
     def test_a_dead_endpoint_is_passed_over(self):
         both = "127.0.0.1:1," + ENDPOINTS
@@ -1056,14 +1056,6 @@ class Folders(Case):
         self.assertEqual(len(values), 1)
 
 
-def finish(program):
-    """Says how its tests went, and ends."""
-    result = program.result
-    failed = len(result.failures) + len(result.errors)
-    print("%d passed, %d failed" % (result.testsRun - failed - len(result.skipped), failed))
-    sys.exit(1 if failed else 0)
-
-
 def main_with_server(take):
     """The tests of a program that does something to its server, which take gets first."""
     global ENDPOINTS
@@ -1074,10 +1066,9 @@ def main_with_server(take):
     server.wait()
     take(server)
     try:
-        program = unittest.main(exit=False)
+        report.main()
     finally:
         server.stop()
-    finish(program)
 
 
 def main():
@@ -1091,12 +1082,11 @@ def main():
         ENDPOINTS = server.endpoint
         server.wait()
     try:
-        program = unittest.main(exit=False)
+        report.main()
     finally:
         run(["del", "--prefix", BASE])
         if server is not None:
             server.stop()
-    finish(program)
 
 
 if __name__ == "__main__":

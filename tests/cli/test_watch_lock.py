@@ -78,7 +78,8 @@ class Running:
 
     def wait(self, seconds=LIMIT):
         code = self.process.wait(seconds)
-        time.sleep(0.05)  # what it wrote last is read by the threads
+        for thread in self.threads:  # a child that it left behind may keep the pipes open
+            thread.join(2)
         return code
 
     def stop(self):

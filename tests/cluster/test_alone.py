@@ -9,6 +9,7 @@ import unittest
 
 import ports
 import report
+import timing
 from client import Failed
 from cluster import WRITTEN_SECONDS, Cluster, eventually, is_kvd
 from test_pages import fetch
@@ -36,12 +37,14 @@ class Alone(unittest.TestCase):
             for member in cluster.members:
                 member.kill()
             cluster.start(first)
-            eventually("the pages answer", lambda: answers(first), 1)
+            with timing.within("serving HTTP after the start", 1):
+                eventually("the pages answer", lambda: answers(first))
             self.assertEqual(fetch(first, "/livez")[0], 200)
             self.assertEqual(fetch(first, "/metrics")[0], 200)
             self.assertEqual(fetch(first, "/readyz")[0], 503)
-            eventually("the state is read", lambda: "waiting for a majority: 1 of 3" in
-                       fetch(first, "/readyz")[1], 2)
+            with timing.within("loading the state", 2):
+                eventually("the state is read", lambda: "waiting for a majority: 1 of 3" in
+                           fetch(first, "/readyz")[1])
             self.assertEqual(fetch(first, "/health")[0], 503)
 
             self.assertEqual(kvctl(first, "get", "key", "--consistency", "s"),

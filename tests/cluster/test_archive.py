@@ -11,6 +11,7 @@ import unittest
 
 import kvctl
 import report
+import timing
 from cluster import ROOT, Cluster, environment, eventually, is_kvd
 from test_backup import Writers
 
@@ -162,7 +163,7 @@ class Archive(unittest.TestCase):
             eventually("a lost mount is not filled", lambda: "is it mounted" in shown(member))
             self.assertEqual(os.listdir(folder), [])
             self.assertEqual(member.terminate(), 0)
-            cluster.extra["--backup-pipe"] = "sleep 20"
+            cluster.extra["--backup-pipe"] = "sleep 60"  # outlasts the deadline of terminate()
             os.mkdir(own)
             cluster.start_and_wait()
             member.client.put(b"k", b"4")
@@ -170,7 +171,7 @@ class Archive(unittest.TestCase):
             began = time.monotonic()
             member.client.put(b"k", b"5")
             self.assertEqual(member.terminate(), 0)
-            self.assertLess(time.monotonic() - began, 3)
+            timing.limit("a put and stopping", time.monotonic() - began, 3)
 
     def test_a_cut_at_any_step_leaves_only_what_is_whole(self):
         for point in CUTS:

@@ -15,6 +15,7 @@ import time
 import unittest
 
 import report
+import timing
 from client import Failed
 from cluster import Cluster, eventually, is_kvd
 from wire import message
@@ -203,10 +204,9 @@ class DiskFull(unittest.TestCase):
 
             def add_roles(name):
                 """More lines than the last block of a file has room for."""
-                began = time.monotonic()
-                for number in range(50):
-                    member.client.raw("Auth/RoleAdd", message((1, "%s%d" % (name, number))))
-                self.assertLess(time.monotonic() - began, 5)
+                with timing.within("adding 50 roles", 5):
+                    for number in range(50):
+                        member.client.raw("Auth/RoleAdd", message((1, "%s%d" % (name, number))))
 
             disk.fill_up()
             add_roles("full")

@@ -11,13 +11,15 @@ import time
 import unittest
 
 import report
+import timing
 from client import Failed
 from cluster import ROOT, Cluster, eventually
 
 ORDINARY = os.path.join(ROOT, "build", "kvd")
 BREAKABLE = os.path.join(ROOT, "build", "fail", "kvd")
-STALL_MS = 4000
+STALL_MS = 10000
 GOES_ON_SECONDS = 2.0  # one election timeout, on a busy machine
+HANDOVER_SECONDS = 4
 FAILPOINTS_MIN = 40
 
 
@@ -59,7 +61,8 @@ class DiskStall(unittest.TestCase):
             gap = time.monotonic() - began
             eventually("another one leads", lambda: self.others_lead(cluster, leader))
             handed = time.monotonic() - began
-            self.assertLess(gap, GOES_ON_SECONDS)
+            timing.limit("resuming writes", gap, GOES_ON_SECONDS)
+            timing.limit("the leadership transfer", handed, HANDOVER_SECONDS)
             self.assertLess(handed, STALL_MS / 1000, "only when the disk answered again")
             cluster.wait_writable(leader)
             self.assertEqual(metric(leader, "kvd_disk_stalls_total"), 1)

@@ -14,7 +14,8 @@ import kvctl
 import ports
 import report
 import secure
-from cluster import Cluster, environment, eventually
+import timing
+from cluster import Cluster, environment, eventually, reference_etcd
 from test_disk_stall import Breakable
 
 FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
@@ -35,7 +36,7 @@ class DoctorTest(unittest.TestCase):
             [kvctl.KVCTL, "--endpoints", ",".join(endpoints), *options, "doctor"],
             capture_output=True, text=True, timeout=60, check=False,
             env=dict(environment(), **variables))
-        self.assertLess(time.monotonic() - began, PROBE_SECONDS)
+        timing.limit("kvctl doctor", time.monotonic() - began, PROBE_SECONDS)
         return done.returncode, done.stdout
 
     def finds(self, code, pattern, endpoints, *options, **variables):
@@ -204,7 +205,7 @@ class SlowDisk(DoctorTest):
 
 class DoctorOfEtcd(DoctorTest):
     def test_it_says_what_it_can(self):
-        with Cluster("doctor-etcd", size=1, server="/usr/bin/etcd") as cluster:
+        with Cluster("doctor-etcd", size=1, server=reference_etcd()) as cluster:
             member = cluster.start_and_wait().members[0]
             done = kvctl.run([member], "doctor")
             self.assertEqual(done.returncode, 0, done.stdout)

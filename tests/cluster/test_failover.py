@@ -9,6 +9,7 @@ import time
 import unittest
 
 import report
+import timing
 from client import etcdrpc
 from cluster import Cluster, is_kvd
 from pace import PACE
@@ -79,8 +80,9 @@ class Failover(unittest.TestCase):
             self.assertEqual(writers.miscounted(cluster.members[0].client), [])
             cluster.wait_equal()
         if is_kvd():
-            self.assertLess(max(medians.values()), STILL_SECONDS, medians)
-            self.assertLess(writers.longest(), CALL_SECONDS)
+            for name, median in medians.items():
+                timing.limit("the median write stall after a " + name, median, STILL_SECONDS)
+            timing.limit("the longest write", writers.longest(), CALL_SECONDS)
 
     @unittest.skipUnless(shutil.which("ss") and is_kvd(), "needs ss, and kvd's log")
     def test_connections_that_are_only_reset_change_no_term(self):

@@ -16,6 +16,7 @@ import floods
 import ports
 import report
 import secure
+import timing
 from api import Api
 from cluster import WRAPPER, Cluster, eventually, is_kvd
 
@@ -176,11 +177,12 @@ class Floods(unittest.TestCase):
         print("%s %+4d MiB, settled after %4.1f s; %5d connections, borne %.2f s" % (
             line, outcome.growth_kib / 1024, outcome.settling, outcome.said["connections"],
             outcome.said["borne"]), flush=True)
-        self.assertEqual(late, [], line)
+        if timing.ENFORCED:
+            self.assertEqual(late, [], line)
         self.assertLess(outcome.growth_kib, GROWTH_KIB)
         if outcome.hostile:
             self.assertGreater(outcome.said["ended"], 0, "it is plainly hostile")
-            self.assertLess(outcome.said["borne"], BORNE_SECONDS)
+            timing.limit("closing a hostile connection", outcome.said["borne"], BORNE_SECONDS)
 
 
 if __name__ == "__main__":

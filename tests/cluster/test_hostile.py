@@ -11,11 +11,13 @@ import unittest
 
 import hostile
 import report
+import timing
 from api import Api
 from client import Client, Failed
 from cluster import SERVER, Cluster, eventually
 
 SLOWEST_SECONDS = 2.0
+DEADLINE_SECONDS = 30
 SANITIZED = os.path.basename(os.path.dirname(SERVER)) == "san"
 MEMORY_KIB = (128 if SANITIZED else 64) * 1024
 SILENT_CONNECTIONS = 300
@@ -29,7 +31,7 @@ class Bystander(threading.Thread):
 
     def __init__(self, endpoint):
         super().__init__(daemon=True)
-        self.client = Client(endpoint, timeout=SLOWEST_SECONDS * 2)
+        self.client = Client(endpoint, timeout=DEADLINE_SECONDS)
         self.stopping = threading.Event()
         self.slowest = 0.0
         self.calls = 0
@@ -40,7 +42,7 @@ class Bystander(threading.Thread):
         return self
 
     def __exit__(self, *_):
-        deadline = time.monotonic() + SLOWEST_SECONDS * 2
+        deadline = time.monotonic() + DEADLINE_SECONDS
         goal = self.calls + CALLS_MIN
         while self.calls < goal and time.monotonic() < deadline:
             time.sleep(0.01)
@@ -80,7 +82,7 @@ class Hostile(unittest.TestCase):
         for member in self.cluster.members:
             self.assertTrue(member.running(), member.log_tail())
         self.assertEqual(bystander.errors, [])
-        self.assertLess(bystander.slowest, SLOWEST_SECONDS)
+        timing.limit("the slowest put and get", bystander.slowest, SLOWEST_SECONDS)
         self.assertGreaterEqual(bystander.calls, CALLS_MIN)
         self.assertLess(self.target.resident_kib() - self.before, MEMORY_KIB)
 

@@ -8,6 +8,7 @@ import unittest
 
 import kvctl
 import report
+import timing
 from cluster import Cluster, eventually, is_kvd
 from pace import PACE
 from writers import Writers
@@ -65,8 +66,8 @@ class Members(unittest.TestCase):
             self.assertEqual(writers.miscounted(first.client), [])
             self.assertEqual(leaving.miscounted(first.client), [])
             self.assertEqual(list(rows([first])), ["m1"])
-        self.assertLess(writers.longest(), max(STILL_SECONDS, SLOW * calm))
-        self.assertLess(leaving.longest(), LEFT_SECONDS)
+        timing.limit("the longest write", writers.longest(), max(STILL_SECONDS, SLOW * calm))
+        timing.limit("the longest write through a removed member", leaving.longest(), LEFT_SECONDS)
 
     def test_a_lost_machine_is_replaced(self):
         with Cluster("replace", options=AT_ONCE) as cluster:

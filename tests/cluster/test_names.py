@@ -4,15 +4,17 @@
 import contextlib
 import socket
 import subprocess
-import time
 import unittest
 
 import kvctl
 import names
 import report
+import timing
 from cluster import Cluster, Member, environment
 
-SOON = 5  # seconds; glibc asks for a name for 10
+SOON = 5  # seconds
+# A member that waited for an unanswered lookup would then miss every deadline of the test.
+PATIENT_RESOLVER = {"RES_OPTIONS": "timeout:30 attempts:5"}
 
 
 class NamedMember(Member):
@@ -54,10 +56,12 @@ class Names(unittest.TestCase):
             first = cluster.members[0]
             filtered.enter_context(silent("::1", first.client_port))
             cluster.start()
-            cluster.wait_ready(seconds=SOON)
-            put = subprocess.run(
-                [kvctl.KVCTL, "--endpoints", "m1.test:%d" % first.client_port, "put", "a", "b"],
-                env=environment(), capture_output=True, text=True, timeout=SOON, check=False)
+            with timing.within("forming the cluster", SOON):
+                cluster.wait_ready()
+            with timing.within("the put", SOON):
+                put = subprocess.run(
+                    [kvctl.KVCTL, "--endpoints", "m1.test:%d" % first.client_port, "put", "a", "b"],
+                    env=environment(), capture_output=True, text=True, timeout=30, check=False)
             self.assertEqual((put.returncode, put.stderr), (0, ""))
 
     def test_names_without_an_answer(self):
@@ -67,12 +71,14 @@ class Names(unittest.TestCase):
             known.hosts = {member.name + ".test": "127.0.0.1" for member in cluster.members}
             known.unanswered = {"m1.test", "m2.test"}
             others = cluster.members[2:]
-            cluster.start(*others)
-            cluster.wait_ready(*others, seconds=SOON)
             for member in others:
-                begun = time.monotonic()
-                self.assertEqual(member.terminate(SOON), 0)
-                self.assertLess(time.monotonic() - begun, SOON)
+                member.variables.update(PATIENT_RESOLVER)
+            cluster.start(*others)
+            with timing.within("forming the cluster", SOON):
+                cluster.wait_ready(*others)
+            for member in others:
+                with timing.within("stopping", SOON):
+                    self.assertEqual(member.terminate(), 0)
 
 
 if __name__ == "__main__":

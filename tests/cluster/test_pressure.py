@@ -3,10 +3,10 @@
 at once, the next write is taken. Members that are all busy with one huge delete keep their
 leader."""
 
-import time
 import unittest
 
 import report
+import timing
 from client import op_put
 from cluster import Cluster, eventually
 
@@ -42,9 +42,8 @@ def fill_small(member):
 
 class Pressure(unittest.TestCase):
     def assert_writable(self, member):
-        begin = time.monotonic()
-        member.client.put(b"small", b"1", timeout=10)
-        self.assertLess(time.monotonic() - begin, SOON_SECONDS)
+        with timing.within("a small put", SOON_SECONDS):
+            member.client.put(b"small", b"1", timeout=30)
 
     def test_writes_go_on(self):
         with Cluster("pressure", size=1) as cluster:

@@ -3,12 +3,12 @@
 
 import signal
 import subprocess
-import time
 import unittest
 
 import client as kv
 import kvctl
 import report
+import timing
 from cluster import Cluster, is_kvd
 from ledger import Ledger
 
@@ -29,10 +29,9 @@ def write_batches(member, first, last):
 
 class Restarts(unittest.TestCase):
     def stop(self, member):
-        began = time.monotonic()
-        code = member.terminate(STOP_SECONDS * 2)
+        with timing.within("stopping", STOP_SECONDS):
+            code = member.terminate()
         self.assertIn(code, STOPPED_CODES, member.log_tail())
-        self.assertLess(time.monotonic() - began, STOP_SECONDS)
 
     def test_a_stopped_member_exits_with_0_and_keeps_its_data(self):
         with Cluster("restart-single", size=1) as cluster:

@@ -13,6 +13,7 @@ import grpc
 
 import ports
 import report
+import timing
 from api import Api
 from client import Refused
 from cluster import Cluster, is_kvd
@@ -21,7 +22,7 @@ FLEET = 300           # calls at a time, of programs that share a user
 CONNECTIONS = 10
 GUESSES = 200         # at a time, each with another password
 SIGN_IN = "etcdserverpb.Auth/Authenticate"
-PATIENCE = 10
+PATIENCE = 30
 
 
 @unittest.skipUnless(is_kvd(), "how passwords wait is kvd's")
@@ -65,7 +66,7 @@ class SignIns(unittest.TestCase):
             loop.start()
             began = time.monotonic()
             self.assertEqual(len(self.let_in()), FLEET)
-            self.assertLess(time.monotonic() - began, 5)
+            timing.limit("authenticating the fleet", time.monotonic() - began, 5)
             time.sleep(1)
             over.set()
             loop.join()

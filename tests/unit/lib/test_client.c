@@ -7,6 +7,7 @@
 #include "cli/lib/socket.h"
 #include "rpc.pb-c.h"
 #include "script_server.h"
+#include "tests/unit/time_limit.h"
 
 #define SCRIPT(...)                                                                      \
     ((const struct script_step[]){__VA_ARGS__}),                                         \
@@ -17,8 +18,11 @@ static struct err err;
 static struct script_server a, b;
 static const char *user; /* NULL: nobody */
 
+/* Generous, except in tests that wait for a timeout. */
+#define SHORT_TIMEOUT_MS 700
+static int command_timeout_ms = 20000;
+
 /* A client of servers on these ports; 0: none. */
-static int command_timeout_ms = 700;
 
 static struct client *client_of(int first, int second)
 {
@@ -41,7 +45,7 @@ static struct client *client_of(int first, int second)
         client_open(&(struct client_options){.endpoints = endpoints,
                                              .n_endpoints = n,
                                              .credentials = {user, "secret"},
-                                             .dial_timeout_ms = 2000,
+                                             .dial_timeout_ms = 20000,
                                              .command_timeout_ms = command_timeout_ms},
                     &client, &err),
         0);
@@ -149,6 +153,7 @@ Test(client, a_read_gives_up_when_its_time_is_over)
 {
     struct client *client;
 
+    command_timeout_ms = SHORT_TIMEOUT_MS;
     script_start(
         &a, SCRIPT({SCRIPT_STATUS, GRPC_UNAVAILABLE, "etcdserver: request timed out"}));
     client = client_of(a.port, 0);
@@ -199,6 +204,7 @@ Test(client, a_write_that_a_full_disk_refused_was_not_carried_out)
 {
     struct client *client;
 
+    command_timeout_ms = SHORT_TIMEOUT_MS;
     script_start(
         &a, SCRIPT({SCRIPT_STATUS, GRPC_UNAVAILABLE, api_status_text(API_DISK_FULL)}));
     client = client_of(a.port, 0);
@@ -219,6 +225,7 @@ Test(client, what_refused_a_call_all_the_time_is_told_when_its_time_is_over)
         {SCRIPT_STATUS, GRPC_UNAVAILABLE, "etcdserver: no leader"},
     };
 
+    command_timeout_ms = SHORT_TIMEOUT_MS;
     for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
         struct client *client;
 
@@ -240,6 +247,7 @@ Test(client, a_read_that_the_server_gave_up_for_want_of_time_is_one_without_answ
 {
     struct client *client;
 
+    command_timeout_ms = SHORT_TIMEOUT_MS;
     script_start(
         &a, SCRIPT({SCRIPT_STATUS, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded"}));
     client = client_of(a.port, 0);
@@ -301,11 +309,12 @@ Test(client, a_pause_beyond_the_time_of_a_call_is_not_waited_for)
     int64_t began_ms = clock_ms();
     struct client *client;
 
+    command_timeout_ms = 4000;
     start_busy(&a, 100, 5000);
     client = client_of(a.port, 0);
     cr_assert_eq(put(client), ERR_REFUSED);
     cr_assert_eq(client_status_code(client), GRPC_RESOURCE_EXHAUSTED);
-    cr_assert_lt(clock_ms() - began_ms, 500);
+    cr_assert_lt(clock_ms() - began_ms, time_limit_ms(500, 3500));
     finish(client);
     script_stop(&a);
 }
@@ -393,6 +402,7 @@ Test(client, a_silent_server_times_out)
 {
     struct client *client;
 
+    command_timeout_ms = SHORT_TIMEOUT_MS;
     script_start(&a, SCRIPT({SCRIPT_SILENCE, 0, NULL}));
     client = client_of(a.port, 0);
 
@@ -431,7 +441,7 @@ Test(client, an_endpoint_that_does_not_answer_is_not_waited_for)
     struct script_server deaf;
     int64_t began_ms = clock_ms();
 
-    /* It accepts in the kernel, and says nothing: the handshake would take 2 s. */
+    /* It accepts in the kernel, and says nothing: the handshake would take 20 s. */
     deaf = (struct script_server){0};
     script_bind(&deaf);
     script_start(&b, SCRIPT({SCRIPT_ANSWER, 0, NULL}));
@@ -439,7 +449,7 @@ Test(client, an_endpoint_that_does_not_answer_is_not_waited_for)
 
     cr_assert_eq(put(client), 0, "%s", err.text);
 
-    cr_assert_lt(clock_ms() - began_ms, 1500);
+    cr_assert_lt(clock_ms() - began_ms, time_limit_ms(1500, 10000));
     finish(client);
     close(deaf.listener);
     script_stop(&b);
@@ -463,7 +473,6 @@ Test(client, threads_share_a_connection)
     struct client *client;
     pthread_t threads[6];
 
-    command_timeout_ms = 20000; /* on a busy machine, too */
     script_start(&a, SCRIPT({SCRIPT_ANSWER, 0, NULL}));
     client = client_of(a.port, 0);
     for (int i = 0; i < 6; i++) {

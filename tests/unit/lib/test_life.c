@@ -11,9 +11,10 @@
 #include "lock.pb-c.h"
 #include "rpc.pb-c.h"
 #include "script_server.h"
+#include "tests/unit/time_limit.h"
 #include "v3election.pb-c.h"
 
-#define SOON_MS 1000 /* for what shall end at once, with sanitizers and load */
+#define SOON_MS time_limit_ms(1000, 10000) /* calls time out only after 30 s */
 
 static struct script_server server;
 static struct kvd_client *client;

@@ -12,6 +12,7 @@
 #include "rpc.pb-c.h"
 #include "script_server.h"
 #include "tests/unit/cli/folder_rig.h"
+#include "tests/unit/time_limit.h"
 
 #define DAY_S       86400
 #define SILENCE_MS  400
@@ -481,7 +482,7 @@ Test(tls, a_server_that_says_nothing_is_given_up_in_time)
 
     cr_assert_not_null(strstr(err.text, "TLS handshake: no answer in time"));
     cr_assert_geq(clock_ms() - began_ms, SILENCE_MS - 1);
-    cr_assert_lt(clock_ms() - began_ms, 4 * SILENCE_MS);
+    cr_assert_lt(clock_ms() - began_ms, time_limit_ms(4 * SILENCE_MS, 4500));
     script_stop(&server);
 }
 

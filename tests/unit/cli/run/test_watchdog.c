@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "cli/run/watchdog.h"
+#include "tests/unit/time_limit.h"
 
 /* A group of its own that ends by SIGTERM, unless it is stubborn. */
 struct victim {
@@ -67,11 +68,11 @@ Test(guard, term_comes_when_the_time_is_over_and_not_before)
     int64_t began = watchdog_now_ms();
     struct watchdog guard;
 
-    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(200, 2000), NULL), 0);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(200, 20000), NULL), 0);
 
     cr_assert_eq(WEXITSTATUS(victim_wait(&victim)), 5);
     cr_assert_geq(watchdog_now_ms() - began, 200);
-    cr_assert_lt(watchdog_now_ms() - began, 1500);
+    cr_assert_lt(watchdog_now_ms() - began, time_limit_ms(1500, 10000));
     cr_assert(watchdog_fired(&guard));
     watchdog_end(&guard, true);
 }
