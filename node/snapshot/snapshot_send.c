@@ -473,7 +473,8 @@ uint64_t snapshot_send_deadline_ms(const struct snapshot_send *server)
         const struct serving *serving = container_of(pos, struct serving, place);
         uint64_t due_ms = serving->due_ms;
 
-        if (buf_len(&serving->frame) > 0 && !serving->working && server->allowance <= 0) {
+        /* While a job runs, the frame belongs to its thread. */
+        if (!serving->working && buf_len(&serving->frame) > 0 && server->allowance <= 0) {
             due_ms = server->refilled_ns / 1000000 + 1 +
                      (uint64_t)-server->allowance * 1000 / server->options.rate;
         }

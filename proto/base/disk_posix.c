@@ -49,7 +49,7 @@ static int posix_open(struct disk *disk, const char *path, int flags,
     how |= flags & DISK_EXCLUSIVE ? O_EXCL : 0;
     how |= flags & DISK_APPEND ? O_APPEND : 0;
     do {
-        fd = openat(AT_FDCWD, path, how, 0600);
+        fd = open(path, how, 0600);
     } while (fd < 0 && errno == EINTR);
     if (fd < 0) {
         return -errno;
@@ -275,7 +275,7 @@ static int posix_sync_dir(struct disk *disk, const char *path)
     int rc;
 
     do {
-        fd = openat(AT_FDCWD, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     } while (fd < 0 && errno == EINTR);
     if (fd < 0) {
         return -errno;
@@ -335,7 +335,7 @@ static int64_t posix_space(struct disk *disk, const char *path)
 static bool overwrites(const char *path)
 {
     int flags = 0;
-    int fd = openat(AT_FDCWD, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     bool known = fd >= 0 && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0;
 
     if (fd >= 0) {
