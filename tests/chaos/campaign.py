@@ -10,6 +10,7 @@ import random
 import shutil
 import time
 
+import delay_faults
 import disk_faults
 import faults
 import member_faults
@@ -28,7 +29,7 @@ BRISK_ROUND = 200  # members hit in one round
 TOLD_FAULTS = 8
 TOLD_LINES = 6
 
-KINDS = {kind.name: kind for module in (faults, disk_faults, member_faults)
+KINDS = {kind.name: kind for module in (faults, delay_faults, disk_faults, member_faults)
          for kind in vars(module).values()
          if isinstance(kind, type) and issubclass(kind, faults.Fault) and kind.name}
 NEEDS_FAILPOINTS = tuple(name for name, kind in KINDS.items()

@@ -5,6 +5,8 @@
  * bytes wait in chunks until their time has come:
  *
  *   delay LOW, delay-to HIGH   milliseconds that each chunk waits, drawn anew
+ *   forth-H N, back-H N        N more milliseconds towards, or from, the server whose
+ *                              address ends in the byte H
  *   rate N                     bytes a second of one direction
  *   corrupt N                  one bit is flipped in every N bytes or so
  *   reset N                    both sides are reset after N milliseconds or so
@@ -36,6 +38,7 @@
 #include "tests/sim/world/sim_rng.h"
 
 #define CONNECTIONS_MAX 512
+#define HOSTS           256
 #define CHUNK_BYTES     16384
 #define HELD_MAX        (512 * 1024)
 #define IDLE_MS         1000
@@ -52,6 +55,7 @@ static struct settings {
     uint64_t reset;
     uint64_t half_close;
     uint64_t stall;
+    uint64_t lag[2][HOSTS]; /* by direction, as flows, and by server */
 } settings;
 
 static const struct {
@@ -82,6 +86,7 @@ struct chunk {
 struct direction {
     struct list chunks;
     size_t held;
+    uint64_t lag_ms; /* added to the delay of each chunk */
     uint64_t last_due_ns;
     uint64_t paid_ns;     /* with a rate: when the next bytes may go */
     uint64_t until_wrong; /* bytes until one is corrupted */
@@ -145,7 +150,7 @@ static void make_quick(int fd)
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
 }
 
-static int connect_on(int client)
+static int connect_on(int client, size_t *host)
 {
     struct sockaddr_in target;
     socklen_t len = sizeof(target);
@@ -155,6 +160,7 @@ static int connect_on(int client)
     if (getsockopt(client, SOL_IP, SO_ORIGINAL_DST, &target, &len) != 0) {
         return -1;
     }
+    *host = ntohl(target.sin_addr.s_addr) % HOSTS;
     fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return -1;
@@ -183,7 +189,8 @@ static void accept_one(int listener)
     int client = accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     uint64_t middle = settings.reset + settings.half_close + settings.stall;
     struct connection *c = unused();
-    int server = client >= 0 && c != NULL ? connect_on(client) : -1;
+    size_t host = 0;
+    int server = client >= 0 && c != NULL ? connect_on(client, &host) : -1;
 
     if (server < 0) {
         if (client >= 0) {
@@ -196,6 +203,7 @@ static void accept_one(int listener)
     c->harm_ns = middle > 0 ? now_ns() + around(middle) * NS_PER_MS : 0;
     for (int side = 0; side < 2; side++) {
         list_init(&c->flows[side].chunks);
+        c->flows[side].lag_ms = settings.lag[side][host];
         c->flows[side].until_wrong = settings.corrupt > 0 ? around(settings.corrupt) : 0;
     }
 }
@@ -221,7 +229,8 @@ static bool take(struct direction *flow, int fd, uint64_t now)
 {
     struct chunk *chunk = mem_alloc(sizeof(*chunk));
     ssize_t n = read(fd, chunk->bytes, sizeof(chunk->bytes));
-    uint64_t wait = sim_rng_between(&rng, settings.delay, settings.delay_to) * NS_PER_MS;
+    uint64_t delay_ms = sim_rng_between(&rng, settings.delay, settings.delay_to);
+    uint64_t wait = (flow->lag_ms + delay_ms) * NS_PER_MS;
 
     if (n <= 0) {
         free(chunk);
@@ -404,21 +413,37 @@ static void turn(int listener)
     }
 }
 
+static uint64_t *find_setting(const char *name)
+{
+    static const char *const lags[] = {"forth-", "back-"};
+
+    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+        if (strcmp(name, names[i].name) == 0) {
+            return names[i].value;
+        }
+    }
+    for (size_t side = 0; side < ARRAY_LEN(lags); side++) {
+        size_t len = strlen(lags[side]);
+
+        if (strncmp(name, lags[side], len) == 0) {
+            uint64_t host = strtoull(name + len, NULL, 10);
+
+            return host > 0 && host < HOSTS ? &settings.lag[side][host] : NULL;
+        }
+    }
+    return NULL;
+}
+
 static bool read_settings(int argc, char **argv)
 {
     for (int i = 1; i < argc; i += 2) {
-        bool known = false;
+        uint64_t *value = find_setting(argv[i]);
 
-        for (size_t j = 0; j < ARRAY_LEN(names); j++) {
-            if (strcmp(argv[i], names[j].name) == 0 && i + 1 < argc) {
-                *names[j].value = strtoull(argv[i + 1], NULL, 10);
-                known = true;
-            }
-        }
-        if (!known) {
+        if (value == NULL || i + 1 == argc) {
             fprintf(stderr, "proxy: what is \"%s\"?\n", argv[i]);
             return false;
         }
+        *value = strtoull(argv[i + 1], NULL, 10);
     }
     if (settings.delay_to < settings.delay) {
         settings.delay_to = settings.delay;

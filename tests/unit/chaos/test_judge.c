@@ -171,6 +171,34 @@ Test(judge, phantom_is_found)
     assert_found("is in the store although it was refused");
 }
 
+/* The store holds the change of a put once more, at a new last revision. */
+static void apply_again(const struct op *put)
+{
+    struct change again = *chronicle_at(&story.chronicle, put->key, put->revision);
+
+    again.create_revision = 0; /* the checker then ignores it and the version */
+    again.version = 0;
+    chronicle_add(&story.chronicle, &again);
+    cr_assert_eq(chronicle_end_revision(&story.chronicle, NULL), 0);
+}
+
+Test(judge, acknowledged_write_applied_twice_is_found)
+{
+    apply_again(find_put());
+
+    assert_found("is in the store at another revision, or twice");
+}
+
+Test(judge, write_of_unknown_outcome_applied_twice_is_found)
+{
+    struct op *put = find_put();
+
+    apply_again(put);
+    put->outcome = OP_UNKNOWN;
+
+    assert_found("is in the store twice");
+}
+
 Test(judge, event_told_twice_is_found)
 {
     size_t at;
