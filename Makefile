@@ -31,6 +31,8 @@ SANITIZE := -O1 -g1 -fPIE -fno-omit-frame-pointer -fsanitize=address,undefined \
 # As released, but compiled in half the time, with failpoints (proto/base/failpoint.h) and
 # injected bugs (proto/base/injected.h): for tests that break things.
 FAIL    := -O1 -g1 $(HARDEN) -fPIE -DKVD_FAILPOINTS=1 -DKVD_INJECTED_BUGS=1
+# With failpoints too, so that every chaos fault works. Run it through tests/tsan/run.
+TSAN    := -O1 -g1 -fPIE -fsanitize=thread -DKVD_FAILPOINTS=1 -DKVD_INJECTED_BUGS=1
 # libFuzzer comes with clang only; make check does without, see tests/fuzz/mutate.c. Compiling
 # as little as possible: without optimisation a target is a third slower, with it compilation
 # takes twice as long; the sanitizer build has what is left out.
@@ -150,7 +152,7 @@ $(B)/gen/console_files.c: node/pages/embed $(CONSOLE) $(B)/sources
 	@$(if $(Q),echo "  EMBED node/pages/ui")
 	$(Q)node/pages/embed $(CONSOLE) >$@
 
-# ---- objects, libraries and programs, in flavours: rel, san, fail ------------------------
+# ---- objects, libraries and programs, in flavours: rel, san, fail, tsan ------------------
 
 # The first compilation needs the generated headers; after it the .d files know who does.
 define flavour
@@ -223,6 +225,9 @@ endef
 $(eval $(call flavour,rel,$(RELEASE)))
 $(eval $(call flavour,san,$(SANITIZE)))
 $(eval $(call flavour,fail,$(FAIL)))
+$(eval $(call flavour,tsan,$(TSAN)))
+$(B)/tsan/race: $(B)/tsan/tests/tsan/race.o
+	$(link)
 $(B)/fuzz/%: override CC := $(FUZZ_CC)
 $(B)/fuzz/tests/fuzz/%: INCLUDES += -Itests/fuzz
 $(eval $(call flavour,fuzz,$(FUZZING)))
@@ -357,7 +362,7 @@ deb-test: ## make them on bare Debian 12 and 13, install, upgrade, remove (needs
 arm64: ## make them for arm64, and try that under qemu-user, also beside members of this machine (needs root, debootstrap)
 	@tests/deb/arm64
 
--include $(shell find $(B)/rel $(B)/san $(B)/fail $(B)/fuzz -name '*.d' 2>/dev/null)
+-include $(shell find $(B)/rel $(B)/san $(B)/fail $(B)/tsan $(B)/fuzz -name '*.d' 2>/dev/null)
 
 # ---- a cluster to try ------------------------------------------------------------------
 
@@ -382,7 +387,7 @@ SECONDS    ?= 60
 export ASAN_OPTIONS  := abort_on_error=1:detect_leaks=1:detect_stack_use_after_return=1
 export UBSAN_OPTIONS := abort_on_error=1:print_stacktrace=1
 
-.PHONY: check unit servers tests layers style sim chaos released compat cost fuzz fuzz-corpus fuzz-targets
+.PHONY: check unit servers tests layers style sim chaos chaos-tools chaos-tsan released compat cost fuzz fuzz-corpus fuzz-targets
 .PHONY: soak bench check-long check-bare
 check: ## build and run the first stage of the tests; ends with "N passed, N failed"
 	@tests/run
@@ -411,6 +416,12 @@ sim: $(B)/fail/sim ## search for bugs with simulated clusters: make sim SEEDS=10
 
 chaos: $(CHAOS_BIN) $(B)/fail/kvd $(B)/kvctl ## harm real members: make chaos MINUTES=10 [SEED=7 SIZE=5]
 	@tests/chaos/run --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(if $(SIZE),--size $(SIZE))
+
+chaos-tools: $(CHAOS_BIN) # the clients, proxy and verifier of a chaos run
+
+chaos-tsan: $(CHAOS_BIN) $(B)/tsan/kvd $(B)/kvctl ## make chaos under ThreadSanitizer
+	@tests/tsan/run tests/chaos/run --server $(B)/tsan/kvd --minutes $(MINUTES) \
+	    $(if $(SEED),--seed $(SEED)) $(if $(SIZE),--size $(SIZE))
 
 released: # the versions that compat holds this one against
 	@tests/compat/build

@@ -73,6 +73,12 @@ SANITIZED["soak"] = SANITIZED["check"] + (
     "cluster/hostile", "cluster/watch_streams", "interop/lock_service", "interop/random_requests",
     "interop/tls_clients")
 
+# Suites that also run against the ThreadSanitizer build, and the faults of its short chaos run.
+TSAN = {"check": ("cluster/database_file",)}
+TSAN["soak"] = TSAN["check"] + (
+    "cluster/archive", "cluster/audit", "cluster/issuers", "cluster/state_streaming", "cluster/tls")
+CHAOS_TSAN = "lag,member-replace,rolling-restart"
+
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
     "cluster/floods",
@@ -288,6 +294,20 @@ def sanitized(suites, effort):
             for suite in suites if suite.name in SANITIZED[effort]]
 
 
+def thread_sanitized(suites, effort):
+    run, server = path("tests/tsan/run"), "build/tsan/kvd"
+    amount = ["--plan", CHAOS_TSAN] if effort == "check" else ["--minutes", "10"]
+    return [
+        script("tsan/canary", "tests/tsan/test_canary.py", 120, long=True,
+               needs=[server, "build/tsan/race"]),
+        Suite("tsan/chaos", [run, path("tests/chaos/run"), "--server", path(server), "--seed", "1",
+                             "--size", "3", "--rate", "1000", *amount],
+              400 if effort == "check" else 1800, long=True, needs=[server, "chaos-tools"]),
+    ] + [Suite("tsan/" + os.path.basename(suite.name), [run, *suite.command],
+               suite.limit_seconds * 2, variables=suite.variables, long=True, needs=[server])
+         for suite in suites if suite.name in TSAN[effort]]
+
+
 def targets(chosen):
     """What make has to build for some suites."""
     found = {"servers"}
@@ -308,7 +328,7 @@ def all_suites(effort):
     servers = compatibility(effort) + chaos(effort) + clusters(effort) + clients(effort) + \
         newest(effort) + \
         documentation(effort) + endurance(effort) + packages(effort)
-    servers += sanitized(servers, effort)
+    servers += sanitized(servers, effort) + thread_sanitized(servers, effort)
     for suite in servers:
         suite.members = True
     own = simulations(effort) + units(effort) + fuzzing(effort)
