@@ -306,7 +306,8 @@ uint64_t backups_deadline_ms(const struct node *node)
 {
     const struct backups *backups = &node->backups;
 
-    return backups->link != NO_LINK && !backups->starting &&
+    /* While the start job runs, link belongs to its thread. */
+    return !backups->starting && backups->link != NO_LINK &&
                    (backups->wants != 0 ||
                     kv_applied_index(node->kv) != backups->told_index)
                ? backups->due_ms
