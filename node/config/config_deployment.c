@@ -16,7 +16,9 @@ static const struct setting *setting_of(const struct config *config, const char 
 
 bool config_deployment_sets(const struct config *config, const char *flag)
 {
-    return setting_of(config, flag)->source == SETTING_DEPLOYMENT;
+    /* A restore fills its configuration directly, without settings. */
+    return config->settings != NULL &&
+           setting_of(config, flag)->source == SETTING_DEPLOYMENT;
 }
 
 static int check_listener(const struct config *config, struct err *err)
