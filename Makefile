@@ -429,8 +429,8 @@ released: # the versions that compat holds this one against
 compat: all released $(CHAOS_BIN) ## upgrade a running cluster of the released version, and back
 	@tests/run --soak --built compat
 
-interop: all ## try Patroni, the examples in Go, Python and Java, the console in a browser, and compare answers with the newest etcd; fetches what they need
-	@tests/run --soak --built interop/examples interop/patroni interop/console newest govet
+interop: all ## try Patroni, the examples in Go, Python and Java, the console in a browser, the storage tests of Kubernetes, and compare answers with the newest etcd; fetches what they need
+	@tests/run --soak --built interop/examples interop/patroni interop/console kubernetes newest govet
 
 cost: $(B)/rel/sim ## count the instructions of operations and compare; RECORD=1: record them
 	@tests/cost/run $(if $(RECORD),--record)

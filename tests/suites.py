@@ -198,6 +198,15 @@ def newest(effort):
             for name in names]
 
 
+def kubernetes(effort):
+    """The storage tests of Kubernetes, and the call that its lists use. Both need Go."""
+    variables = {"ETCD": "newest", "SERVER": path("build/kvd")}
+    return [
+        script("kubernetes/storage", "tests/interop/kubernetes/run", 3600, variables=variables),
+        script("newest/range_frames", "tests/interop/range_frames.py", 3600, variables=variables),
+    ] if effort == "soak" else []
+
+
 def released():
     """Commits of the released versions; make compat builds them."""
     with open(path("tests/compat/released"), encoding="ascii") as file:
@@ -326,7 +335,7 @@ def targets(chosen):
 def all_suites(effort):
     """Everything, in the order in which it should start."""
     servers = compatibility(effort) + chaos(effort) + clusters(effort) + clients(effort) + \
-        newest(effort) + \
+        newest(effort) + kubernetes(effort) + \
         documentation(effort) + endurance(effort) + packages(effort)
     servers += sanitized(servers, effort) + thread_sanitized(servers, effort)
     for suite in servers:
