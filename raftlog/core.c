@@ -360,6 +360,9 @@ void core_receive_append(struct raftlog *log, struct raft_message *message,
             left -= part;
         }
     } while (left > 0);
+    if (append->term == log->raft.current_term) {
+        log->heard_term = append->term;
+    }
     note_commit(log, append);
     if (core_leader(log) == message->server_id) {
         propose_heard(log, store_last_index(log->store) != last ||
@@ -555,8 +558,11 @@ uint64_t core_leader(const struct raftlog *log)
     case RAFTLOG_CANDIDATE:
         return 0;
     case RAFTLOG_FOLLOWER:
-        /* libraft forgets the leader when it campaigns, which a barred member does not.
-         */
+        /* libraft keeps the previous leader when the term changes. It forgets a leader
+         * only when it campaigns, which a barred member never does. */
+        if (log->heard_term != log->raft.current_term) {
+            return 0;
+        }
         return core_barred(log) && failover_now_ms(log) >= raft_timeout(&log->raft)
                    ? 0
                    : log->raft.follower_state.current_leader.id;

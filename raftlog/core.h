@@ -73,6 +73,7 @@ struct raftlog {
     unsigned rest;             /* enum raftlog_rest */
     bool quiet;                /* the leader gets no answer in this step */
     uint64_t lead_term;        /* the last term this member led */
+    uint64_t heard_term;       /* the last term whose leader this member heard from */
     uint64_t raised_term;      /* in which it will lead, once its vote is durable */
     uint64_t commit;           /* committed as far as known; never decreases */
     uint64_t commit_heard;     /* as the leader said, maybe before it was stored here */
@@ -145,7 +146,7 @@ bool core_settled(const struct raftlog *log);
  * but forgets a leader that it does not hear (R7). */
 bool core_barred(const struct raftlog *log);
 
-/* The leader as known here, or 0. */
+/* The leader of the current term, or 0 until this member has heard from it. */
 uint64_t core_leader(const struct raftlog *log);
 
 /* NULL for this member itself and for strangers. */

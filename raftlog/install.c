@@ -44,7 +44,6 @@ bool install_bars(const struct raftlog *log)
 
 void install_heard(struct raftlog *log)
 {
-    log->install.heard_term = log->raft.current_term;
     if (log->install.needed <= log->raft.follower_state.match) {
         log->install.needed = 0;
     }
@@ -212,8 +211,7 @@ static void contradict(struct raftlog *log)
 
 static bool knows_leader(const struct raftlog *log)
 {
-    return log->role == RAFTLOG_FOLLOWER && core_leader(log) != 0 &&
-           log->install.heard_term == log->raft.current_term;
+    return log->role == RAFTLOG_FOLLOWER && core_leader(log) != 0;
 }
 
 void install_turn(struct raftlog *log)

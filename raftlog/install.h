@@ -37,7 +37,6 @@ struct install {
     uint8_t configuration[LIMIT_ANCHOR_CONFIG]; /* in force there */
     size_t configuration_len;
     uint64_t configuration_index;
-    uint64_t heard_term; /* the last term whose leader was heard of */
 };
 
 /* Before libraft starts: installs what a crash has kept from the log. ERR_CORRUPT when

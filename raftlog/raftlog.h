@@ -251,7 +251,7 @@ struct raftlog_status {
     enum raftlog_role role;
     uint64_t id;
     uint64_t term;
-    uint64_t leader;        /* 0: none known */
+    uint64_t leader;        /* of this term; 0: none was heard from */
     uint64_t commit_index;  /* as far as known here */
     uint64_t applied_index; /* as reported */
     uint64_t last_index;    /* of the log in memory */

@@ -59,7 +59,6 @@ struct proposal {
     enum proposal_state state;
     uint64_t started_ms;
     uint64_t term;        /* in which it was submitted; 0: in any, see resubmit.c */
-    uint64_t to;          /* whom it was forwarded to */
     bool withdrawn;       /* nobody waits for it */
     size_t size;          /* encoded */
     uint64_t applying_ms; /* when its entry began to be applied; 0: none was */

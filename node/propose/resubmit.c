@@ -4,10 +4,12 @@
  * takes forwarded commands of its own term only. So if it comes, it comes in an entry of
  * that term. The terms of entries never fall along the log, and this member applies every
  * committed entry in order: once it has applied one of a later term, it has applied all
- * that there will ever be of the earlier one. What did not come by then is lost. So is
- * what went to somebody who does not lead in that term: a member that has voted in it
- * names the leader of before until it hears from the next one. The other sure sign is a
- * leader's word that it did not take it.
+ * that there will ever be of the earlier one. What did not come by then is lost. The
+ * other sure sign is a leader's word that it did not take it.
+ *
+ * Commands stay queued until the leader of the current term is known, so a term names
+ * exactly one recipient. A refusal that names the command's term therefore answers the
+ * only copy of the command that is still in flight.
  *
  * Nothing is sure where the state was replaced meanwhile (proposals_replaced), or where
  * the leader was of a release that takes commands of any term. Whom nobody waits for any
@@ -38,23 +40,9 @@ static struct list *queue_again(struct proposals *m, struct proposal *op,
     return from;
 }
 
-/* An entry of that term was applied, so its leader was heard, and is the one that the log
- * names as long as no later term has begun. */
-static bool is_lost(const struct proposal *op, uint64_t term,
-                    const struct raftlog_status *log)
-{
-    bool misled = op->state == MACHINE_FORWARDED && op->term == term &&
-                  log->term == term && log->leader != 0 && op->to != log->leader;
-
-    return op->term != 0 && (op->term < term || misled);
-}
-
 void resubmit_lost(struct proposals *m, uint64_t term)
 {
     struct list *const sent[] = {&m->proposed, &m->forwarded};
-    struct raftlog_status log;
-
-    raftlog_get_status(m->options.log, &log);
 
     for (size_t i = 0; i < ARRAY_LEN(sent); i++) {
         struct list *from = m->queued.next;
@@ -62,7 +50,7 @@ void resubmit_lost(struct proposals *m, uint64_t term)
         LIST_FOREACH_SAFE (pos, sent[i]) {
             struct proposal *op = container_of(pos, struct proposal, place);
 
-            if (is_lost(op, term, &log)) {
+            if (op->term != 0 && op->term < term) {
                 from = queue_again(m, op, from);
             }
         }

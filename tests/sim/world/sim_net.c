@@ -73,6 +73,7 @@ struct sim_net {
     struct list listeners;
     struct view *views[SIM_HOSTS_MAX];
     bool cut[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
+    uint64_t link_delay[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* from, to */
     uint64_t delay_low;
     uint64_t delay_high;
     uint64_t ns_per_byte;
@@ -151,6 +152,7 @@ static struct segment *post(struct stream *end, enum segment_kind kind,
     struct sim_net *net = end->net;
     struct segment *segment = mem_zero(sizeof(*segment) + bytes.len);
     uint64_t arrives = sim_world_now(net->world) +
+                       net->link_delay[end->other->host][end->host] +
                        sim_rng_between(&net->rng, net->delay_low, net->delay_high);
 
     if (arrives < end->last_arrival) {
@@ -505,6 +507,13 @@ void sim_net_set_delay(struct sim_net *net, uint64_t low, uint64_t high)
 {
     net->delay_low = low;
     net->delay_high = high;
+}
+
+void sim_net_set_link_delay(struct sim_net *net, uint32_t from, uint32_t to,
+                            uint64_t delay)
+{
+    CHECK(from < SIM_HOSTS_MAX && to < SIM_HOSTS_MAX);
+    net->link_delay[from][to] = delay;
 }
 
 void sim_net_set_speed(struct sim_net *net, uint64_t ns_per_byte)

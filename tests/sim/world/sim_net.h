@@ -34,6 +34,10 @@ void sim_net_heal(struct sim_net *net);
 /* One-way delay of every byte, uniform between the two. */
 void sim_net_set_delay(struct sim_net *net, uint64_t low, uint64_t high);
 
+/* Extra delay in one direction between two hosts. */
+void sim_net_set_link_delay(struct sim_net *net, uint32_t from, uint32_t to,
+                            uint64_t delay);
+
 /* What each byte of a connection takes, besides. */
 void sim_net_set_speed(struct sim_net *net, uint64_t ns_per_byte);
 

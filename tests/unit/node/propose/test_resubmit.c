@@ -64,8 +64,7 @@ static struct raftlog_status status_of(uint32_t member)
     return status;
 }
 
-/* Whoever has voted names the leader of before until the next one speaks: the write goes
- * there, and the refusal never comes. */
+/* A follower that has voted in the new term holds the write until it hears the winner. */
 Test(resubmit, a_write_to_a_leader_that_has_handed_over_is_made_by_the_next)
 {
     uint32_t old = leader_number();
@@ -80,7 +79,7 @@ Test(resubmit, a_write_to_a_leader_that_has_handed_over_is_made_by_the_next)
     while (status_of(follower).term == term) {
         cr_assert(sim_world_step(world, begun + 5000 * SIM_MS));
     }
-    cr_assert_eq(status_of(follower).leader, status_of(old).id);
+    cr_assert_eq(status_of(follower).leader, 0);
     sim_net_cut(sim_world_net(world), next, follower, true);
     sim_net_cut(sim_world_net(world), old, follower, true);
     begun = sim_world_now(world);
@@ -92,6 +91,32 @@ Test(resubmit, a_write_to_a_leader_that_has_handed_over_is_made_by_the_next)
     cr_expect_lt(sim_world_now(world) - begun, 500 * SIM_MS, "%d ms",
                  (int)((sim_world_now(world) - begun) / SIM_MS));
     cr_assert_eq(version(), 1);
+}
+
+/* The old leader's refusal arrives while the new leader's copy is still in flight. */
+Test(resubmit, a_write_during_a_transfer_over_slow_links_is_applied_once)
+{
+    struct sim_net *net = sim_world_net(world);
+
+    for (int64_t i = 0; i < 60; i++) {
+        uint32_t old = leader_number();
+        uint32_t follower = old % 3 + 1;
+        uint32_t next = follower % 3 + 1;
+
+        connect_to(follower);
+        for (uint32_t from = 1; from <= 3; from++) {
+            for (uint32_t to = 1; to <= 3; to++) {
+                sim_net_set_link_delay(net, from, to, (to == old ? 130 : 30) * SIM_MS);
+            }
+        }
+        cr_assert_eq(raftlog_transfer(members[old].node->log, status_of(next).id), 0);
+        sim_host_wake(members[old].host);
+        run_ms(5 * (uint64_t)i);
+        begin_put();
+        cr_assert_eq(wait_answer(), GRPC_OK, "%s", answer_text);
+        run_ms(600);
+        cr_assert_eq(version(), i + 1);
+    }
 }
 
 /* Its entry has another one in its place when the member is back. */
