@@ -1,5 +1,7 @@
 #include "raftlog/configuration.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -196,6 +198,49 @@ const struct configuration *configuration_at(const struct raftlog *log, uint64_t
         }
     }
     return NULL;
+}
+
+static bool library_agrees(const struct raftlog *log)
+{
+    const struct configurations *all = &log->configurations;
+    const struct raft *raft = &log->raft;
+    uint64_t previous = all->n > 1 ? all->items[all->n - 2].index : 0;
+
+    if (raft->configuration.n != all->latest.n) {
+        return false;
+    }
+    for (unsigned i = 0; i < raft->configuration.n; i++) {
+        const struct raft_server *server = &raft->configuration.servers[i];
+        const struct raftlog_member *member = &all->latest.members[i];
+
+        if (server->id != member->id ||
+            (server->role == RAFT_VOTER) != (member->role == RAFTLOG_VOTER)) {
+            return false;
+        }
+    }
+    if (raft->configuration_uncommitted_index == 0) {
+        return raft->configuration_committed_index == all->latest.index;
+    }
+    return raft->configuration_uncommitted_index == all->latest.index &&
+           raft->configuration_committed_index == previous;
+}
+
+/* While libraft installs a snapshot it neither votes nor campaigns; it takes the
+ * snapshot's configuration at the end. Injected bugs are left to the tests' checkers. */
+void configuration_check(struct raftlog *log)
+{
+    char text[ERR_TEXT_MAX];
+
+    if (library_agrees(log) || log->raft.snapshot.installing ||
+        store_is_dead(log->store) || INJECTED(log->plants, ~0u)) {
+        return;
+    }
+    (void)snprintf(text, sizeof(text),
+                   "member %016" PRIx64 " stops: libraft's configuration differs from "
+                   "the one at index %" PRIu64 " of the Raft log; restart the member and "
+                   "report this as a bug",
+                   log->id, log->configurations.latest.index);
+    env_fatal(log->env, text);
 }
 
 void configuration_close(struct raftlog *log)

@@ -237,6 +237,7 @@ static int step(struct raftlog *log, struct raft_event *event,
     guard_after(&log->guard, &log->raft, &update);
     act(log, &update, given);
     confirm_change(log);
+    configuration_check(log);
     if (log->role == RAFTLOG_LEADER && !store_is_dead(log->store) &&
         store_term_of(log->store, store_last_index(log->store)) != log->lead_term) {
         propose_noop(log);
@@ -336,6 +337,26 @@ static void note_commit(struct raftlog *log, const struct raft_append_entries *a
     }
 }
 
+/* R11: a leader appends a change only after the previous one is committed. libraft
+ * must learn that first, because a truncation takes it back to the last configuration
+ * that it was told is committed. */
+static void commit_previous_change(struct raftlog *log,
+                                   const struct raft_append_entries *append)
+{
+    const struct configuration *previous = configuration_at(log, append->prev_log_index);
+
+    if (append->n_entries == 0 || append->entries[0].type != RAFT_CHANGE ||
+        append->term < log->raft.current_term || log->raft.snapshot.installing ||
+        INJECTED(log->plants, RAFTLOG_PLANT_NO_R11)) {
+        return;
+    }
+    if (previous != NULL &&
+        store_term_of(log->store, append->prev_log_index) == append->prev_log_term) {
+        core_adopt(log, previous->index);
+        confirm_change(log);
+    }
+}
+
 void core_receive_append(struct raftlog *log, struct raft_message *message,
                          const struct pending *entries)
 {
@@ -352,6 +373,7 @@ void core_receive_append(struct raftlog *log, struct raft_message *message,
 
         give_batch(append->entries, part);
         append->n_entries = part;
+        commit_previous_change(log, append);
         must_step(log, &event, entries);
         if (part > 0) {
             append->prev_log_index += part;

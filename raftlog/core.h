@@ -125,7 +125,7 @@ void core_truncated(struct raftlog *log, uint64_t index);
  * log's. */
 struct store_anchor core_anchor(const struct raftlog *log, uint64_t index);
 
-/* Entries up to index, which are stored, are known to be committed. */
+/* Entries up to index, which the log holds, are known to be committed. */
 void core_adopt(struct raftlog *log, uint64_t index);
 
 /* The leader's log holds the entry to be installed, and the state here: the log begins

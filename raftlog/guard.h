@@ -28,6 +28,9 @@
  *   R10 a transfer of leadership tells its target to ask for votes before that has stored
  *       the whole log, so that it must not, and never again, but takes no entries for an
  *       election timeout. It is not used: transfer.c does it.
+ *   R11 a follower remembers one uncommitted configuration. If the next one arrives
+ *       together with the commit of the first and is then truncated, it falls back past
+ *       both. The first is reported as committed before the second is stepped (core.c).
  *
  * InstallSnapshot is no message between members: install.c alone makes it. */
 #ifndef KVD_RAFTLOG_GUARD_H

@@ -352,6 +352,7 @@ enum raftlog_plant {
     RAFTLOG_PLANT_OLD_COPY = 1 << 18,    /* the node's: an old copy of a member goes on */
     RAFTLOG_PLANT_HASTY_VOTES = 1 << 19, /* the node's: for who has not caught up */
     RAFTLOG_PLANT_VOTE_BEFORE_FSYNC = 1 << 20,
+    RAFTLOG_PLANT_NO_R11 = 1 << 21,
 };
 void raftlog_set_plants(struct raftlog *log, unsigned plants);
 

@@ -32,6 +32,7 @@ static const struct {
     {"no-r8", RAFTLOG_PLANT_NO_R8},
     {"no-r9", RAFTLOG_PLANT_NO_R9},
     {"no-r10", RAFTLOG_PLANT_NO_R10},
+    {"no-r11", RAFTLOG_PLANT_NO_R11},
     {"install-keeps-suffix", RAFTLOG_PLANT_INSTALL_KEEPS_SUFFIX},
     {"campaigns-without-state", RAFTLOG_PLANT_CAMPAIGNS_WITHOUT_STATE},
     {"two-changes", RAFTLOG_PLANT_TWO_CHANGES},
