@@ -686,7 +686,7 @@ void node_reopen_files(struct node *node)
 void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
 {
     raftlog_set_plants(node->log, log_plants);
-    node->reconfigure.hasty = INJECTED(log_plants, RAFTLOG_PLANT_HASTY_VOTES);
+    node->reconfigure.plants = log_plants;
     node->witness.planted = INJECTED(log_plants, RAFTLOG_PLANT_OLD_COPY);
     proposals_plant(node->proposals, INJECTED(log_plants, RAFTLOG_PLANT_ANY_TERM));
     kv_set_plants(node->kv, kv_plants);

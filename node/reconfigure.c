@@ -1,6 +1,7 @@
 #include "node/reconfigure.h"
 
 #include "api/cluster_version.h"
+#include "base/injected.h"
 #include "base/log.h"
 #include "node/node_parts.h"
 
@@ -109,7 +110,8 @@ static bool choose(struct node *node, struct step *step, bool *settled)
             continue;
         }
         *settled = false;
-        if (known == NULL || node->reconfigure.hasty ||
+        if (known == NULL ||
+            INJECTED(node->reconfigure.plants, RAFTLOG_PLANT_HASTY_VOTES) ||
             (has_caught_up(node, step->member) && keeps_quorum(node, step))) {
             return true;
         }
@@ -136,6 +138,16 @@ static void make(struct node *node, const struct step *step)
     }
 }
 
+/* An earlier leader may have changed the configuration for any command before this term.
+ * Until all of those are applied here, the member list is older than the configuration,
+ * and following it would undo those changes. */
+static bool has_current_members(const struct node *node)
+{
+    return node->status.ready &&
+           (kv_applied_term(node->kv) == node->status.term ||
+            INJECTED(node->reconfigure.plants, RAFTLOG_PLANT_STALE_MEMBERS));
+}
+
 void reconfigure_turn(struct node *node)
 {
     struct reconfigure *reconfigure = &node->reconfigure;
@@ -144,7 +156,7 @@ void reconfigure_turn(struct node *node)
     struct step step;
     bool settled;
 
-    if (!node->status.ready || kv_cluster_version(node->kv) < CLUSTER_VERSION_5 ||
+    if (!has_current_members(node) || kv_cluster_version(node->kv) < CLUSTER_VERSION_5 ||
         (reconfigure->configuration == configuration &&
          reconfigure->changes == changes)) {
         return;

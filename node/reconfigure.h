@@ -23,7 +23,7 @@ struct reconfigure {
     uint64_t before;    /* the same one look earlier */
     uint64_t near;      /* a learner that lacks little, and since when */
     uint64_t near_ms;
-    bool hasty; /* a planted bug: gives votes to members that have not caught up */
+    unsigned plants; /* injected bugs: enum raftlog_plant */
 };
 
 /* Once a turn. */

@@ -353,6 +353,7 @@ enum raftlog_plant {
     RAFTLOG_PLANT_HASTY_VOTES = 1 << 19, /* the node's: for who has not caught up */
     RAFTLOG_PLANT_VOTE_BEFORE_FSYNC = 1 << 20,
     RAFTLOG_PLANT_NO_R11 = 1 << 21,
+    RAFTLOG_PLANT_STALE_MEMBERS = 1 << 22, /* the node's: follows an unapplied list */
 };
 void raftlog_set_plants(struct raftlog *log, unsigned plants);
 
