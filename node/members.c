@@ -181,6 +181,7 @@ void members_leave(struct node *node)
 {
     struct err err;
 
+    node->following.dismissed = true;
     if (node->state >= NODE_STOPPING) {
         return;
     }

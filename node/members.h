@@ -15,6 +15,7 @@
 struct node;
 
 struct members_view {
+    bool dismissed;      /* this member's removal from the configuration is committed */
     uint64_t seen;       /* private, as all below: kv_members_changes of the last look */
     uint64_t seen_index; /* of the configuration, then */
     struct membership met;

@@ -4,12 +4,12 @@
 #include "base/injected.h"
 #include "base/log.h"
 #include "node/node_parts.h"
+#include "node/propose/promotion.h"
 
 /* A learner gets its vote when it lacks no more than was written within the last two
  * heartbeats: writes may have to wait until it has that. One that never comes so near,
  * since its disk or link is slower than the others', gets it all the same after a while.
  */
-#define LAG_MAX     1000 /* entries */
 #define PATIENCE_MS 10000
 
 struct step {
@@ -63,7 +63,7 @@ static bool lacks_little(struct node *node, uint64_t member)
     struct reconfigure *reconfigure = &node->reconfigure;
     uint64_t match = raftlog_match(node->log, member);
     uint64_t now_ms = env_mono_ms(node->env);
-    bool near = match + LAG_MAX > node->status.last_index;
+    bool near = match + PROMOTION_LAG_MAX > node->status.last_index;
 
     if (near != (reconfigure->near == member)) {
         reconfigure->near = near ? member : 0;

@@ -264,6 +264,13 @@ const struct raftlog_configuration *raftlog_configuration(const struct raftlog *
     return &log->configurations.latest;
 }
 
+struct raftlog_configuration raftlog_committed_configuration(const struct raftlog *log)
+{
+    const struct configuration *committed = configuration_at(log, log->commit);
+
+    return committed != NULL ? view_of(committed) : (struct raftlog_configuration){0};
+}
+
 const struct raftlog_member *raftlog_find_member(
     const struct raftlog_configuration *configuration, uint64_t id)
 {

@@ -202,6 +202,10 @@ void raftlog_hold(struct raftlog *log, uint64_t index);
 /* The latest configuration in the log, committed or not. */
 const struct raftlog_configuration *raftlog_configuration(const struct raftlog *log);
 
+/* The latest configuration that this member knows to be committed; n is 0 if there is
+ * none. */
+struct raftlog_configuration raftlog_committed_configuration(const struct raftlog *log);
+
 /* NULL: it does not take part. */
 const struct raftlog_member *raftlog_find_member(
     const struct raftlog_configuration *configuration, uint64_t id);

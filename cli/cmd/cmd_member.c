@@ -1,7 +1,10 @@
 /* kvctl member list, remove, update and promote, and move-leader, with etcdctl's outputs.
  * A member is named by its name or its id. */
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 
+#include "api/status.h"
 #include "cli/cmd/member.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
@@ -80,20 +83,41 @@ static int find(struct session *session, const char **args, uint64_t *id, struct
     return rc;
 }
 
+/* A member whose removal is pending is no longer listed, so only its full ID names it.
+ * Returns 0 once that removal is committed; keeps err if there is no such member. */
+static int resume_removal(struct session *session, const char *text, uint64_t *id,
+                          Etcdserverpb__MemberRemoveResponse **res, struct err *err)
+{
+    struct err failure;
+    int rc;
+
+    if (strlen(text) != 16 || strspn(text, "0123456789abcdefABCDEF") != 16) {
+        return ERR_NOT_FOUND;
+    }
+    *id = strtoull(text, NULL, 16);
+    rc = member_remove(session, *id, res, &failure);
+    if (rc != 0 && strstr(failure.text, api_status_text(API_MEMBER_NOT_FOUND)) != NULL) {
+        return ERR_NOT_FOUND;
+    }
+    return rc != 0 ? err_set(err, rc, "%s", failure.text) : 0;
+}
+
 static enum exit_code run_remove(struct session *session, const void *values,
                                  const char **args, size_t n_args, struct err *err)
 {
-    Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     Etcdserverpb__MemberRemoveResponse *res;
-    int rc = find(session, args, &request.id, err);
+    uint64_t id;
+    int rc = find(session, args, &id, err);
 
     (void)values;
     (void)n_args;
     if (rc == 0) {
-        rc = session_call(session, &client_member_remove, &request.base, &res, err);
+        rc = member_remove(session, id, &res, err);
+    } else if (rc == ERR_NOT_FOUND) {
+        rc = resume_removal(session, args[0], &id, &res, err);
     }
     if (rc == 0) {
-        say_done(session, "removed from", request.id, res);
+        say_done(session, "removed from", id, res);
     }
     return exit_code_of(rc);
 }
@@ -106,6 +130,8 @@ const struct command command_member_remove = {
         "MEMBER is a name or an id, as kvctl member list prints them. The leader\n"
         "hands over before it goes. A removed member never comes back: on the same\n"
         "machine start a new one with an empty data directory (kvctl member add).\n"
+        "Exit code 0 means that the removal is committed and the machine can be\n"
+        "switched off. After a timeout, repeat the command with the member's ID.\n"
         "\n"
         "Example:\n"
         "  kvctl member remove m3\n",

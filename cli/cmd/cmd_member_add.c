@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/status.h"
 #include "cli/cmd/member.h"
 #include "cli/command.h"
 #include "cli/lib/socket.h"
@@ -153,33 +154,28 @@ static int await_start(struct session *session, uint64_t id, struct err *err)
     }
 }
 
-/* The leader refuses while it has not caught up. */
+static bool is_status(const struct err *err, enum api_status status)
+{
+    return strstr(err->text, api_status_text(status)) != NULL;
+}
+
+/* The leader refuses until the learner has caught up. If an interrupted run left the
+ * promotion pending, the server waits for it; "not a learner" means that it is done. */
 static int await_promotion(struct session *session, uint64_t id, struct err *err)
 {
     Etcdserverpb__MemberPromoteRequest request =
         ETCDSERVERPB__MEMBER_PROMOTE_REQUEST__INIT;
     Etcdserverpb__MemberPromoteResponse *res;
-    int rc;
 
     request.id = id;
-    do {
-        rc = session_call(session, &client_member_promote, &request.base, &res, err);
-        if (rc != 0 &&
-            strstr(err->text, "only promote a learner member which is in sync")) {
-            pause_a_little();
-            continue;
+    for (;;) {
+        int rc = session_call(session, &client_member_promote, &request.base, &res, err);
+
+        if (rc == 0 || !is_status(err, API_LEARNER_NOT_READY)) {
+            return rc != 0 && is_status(err, API_MEMBER_NOT_LEARNER) ? 0 : rc;
         }
-        return rc;
-    } while (true);
-}
-
-static int remove_old(struct session *session, uint64_t id, struct err *err)
-{
-    Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
-    Etcdserverpb__MemberRemoveResponse *res;
-
-    request.id = id;
-    return session_call(session, &client_member_remove, &request.base, &res, err);
+        pause_a_little();
+    }
 }
 
 static void say(struct session *session, const char *text)
@@ -221,6 +217,7 @@ static int replace(struct session *session, const struct add_options *options,
     const Etcdserverpb__Member *old = NULL;
     const Etcdserverpb__Member *other;
     const Etcdserverpb__Member *new;
+    Etcdserverpb__MemberRemoveResponse *removed;
     Etcdserverpb__MemberListResponse *list;
     int rc = member_list(session, true, &list, err);
 
@@ -248,13 +245,15 @@ static int replace(struct session *session, const struct add_options *options,
     }
     if (rc == 0 && new->islearner) {
         say(session, "2. The new member runs, and copies the data.");
+    }
+    if (rc == 0) {
         rc = await_promotion(session, new->id, err);
     }
     if (rc == 0) {
         say(session, "3. The new member has caught up, and has its vote.");
     }
     if (rc == 0 && old != NULL) {
-        rc = remove_old(session, old->id, err);
+        rc = member_remove(session, old->id, &removed, err);
     }
     if (rc == 0) {
         say(session, "4. The old member is removed.");

@@ -86,6 +86,23 @@ int member_find(const Etcdserverpb__MemberListResponse *list, const char *text,
     return nobody(list, text, err);
 }
 
+int member_remove(struct session *session, uint64_t id,
+                  Etcdserverpb__MemberRemoveResponse **res, struct err *err)
+{
+    Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    int rc;
+
+    request.id = id;
+    rc = session_call(session, &client_member_remove, &request.base, res, err);
+    if (rc == ERR_UNKNOWN) {
+        err_prefix(err, rc,
+                   "the member may still count toward the quorum; keep it running and "
+                   "repeat kvctl member remove %016" PRIx64,
+                   id);
+    }
+    return rc;
+}
+
 char **member_urls(struct session *session, const char *text, size_t *n)
 {
     char *copy = arena_text(&session->arena, text);

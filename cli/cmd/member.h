@@ -17,6 +17,10 @@ bool member_print_left(struct session *session, Etcdserverpb__ResponseHeader *he
 int member_find(const Etcdserverpb__MemberListResponse *list, const char *text,
                 const Etcdserverpb__Member **out, struct err *err);
 
+/* MemberRemove. If the outcome is unknown, err explains how to find it out. */
+int member_remove(struct session *session, uint64_t id,
+                  Etcdserverpb__MemberRemoveResponse **res, struct err *err);
+
 /* "m4", or its id while it has no name. */
 const char *member_label(struct session *session, const Etcdserverpb__Member *member);
 

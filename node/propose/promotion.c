@@ -5,6 +5,7 @@ bool promotion_is_due(const struct kv *kv, const struct raftlog *log,
 {
     const struct kv_member *member;
     struct raftlog_status status;
+    uint64_t lag;
 
     if (command->request_case != KVD__COMMAND__COMMAND__REQUEST_MEMBER_PROMOTE) {
         return true;
@@ -14,5 +15,8 @@ bool promotion_is_due(const struct kv *kv, const struct raftlog *log,
         return true;
     }
     raftlog_get_status(log, &status);
-    return raftlog_match(log, member->id) >= status.last_index - status.last_index / 10;
+    lag = status.last_index - raftlog_match(log, member->id);
+    return member->id == status.id ||
+           (raftlog_answers(log, member->id) && lag <= status.last_index / 10 &&
+            lag < PROMOTION_LAG_MAX);
 }

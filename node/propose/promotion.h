@@ -8,9 +8,11 @@
 #include "kv/kv.h"
 #include "raftlog/raftlog.h"
 
-/* False for a command that promotes a learner which lacks more than a tenth of the log,
- * as in etcd. What else may be wrong with it is told where it is applied. On the leader.
- */
+#define PROMOTION_LAG_MAX 1000 /* entries that a new voter may lack */
+
+/* False for a command that promotes a learner which does not respond, or lacks a tenth of
+ * the log (as in etcd) or PROMOTION_LAG_MAX entries. Other errors are reported when the
+ * command is applied. Called on the leader. */
 bool promotion_is_due(const struct kv *kv, const struct raftlog *log,
                       const Kvd__Command__Command *command);
 

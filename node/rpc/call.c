@@ -374,9 +374,13 @@ void call_refuse_message(struct call *call, enum api_status status)
  * while their own clock still runs: what may yet be applied must not end so. */
 void call_end_late(struct call *call)
 {
+    enum api_status status = call->has_effect ? API_TIMEOUT : API_DEADLINE_EXCEEDED;
+
+    if (call->proposing) {
+        status = proposals_why_late(call->node->proposals, &call->op);
+    }
     call->canceled = true;
-    call_fail(call, call->proposing ? proposals_why_late(call->node->proposals, &call->op)
-                                    : API_DEADLINE_EXCEEDED);
+    call_fail(call, status);
 }
 
 static void on_applied(struct proposal *op, enum api_status status,

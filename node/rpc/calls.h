@@ -83,7 +83,8 @@ struct call {
     Kvd__Command__Command command;
     Kvd__Command__Client client;
     struct proposal op;
-    bool proposing; /* the command is on its way */
+    bool proposing;  /* the command is on its way */
+    bool has_effect; /* it was applied, and the call waits for its consequences */
     struct raftlog_read read;
     bool permitted; /* there may be an answer other than a refusal: admit.h */
     bool caught_up; /* this member has been as far as the others since it came */
@@ -224,7 +225,7 @@ void call_send_rest(struct call *call);
 void call_drop_large(struct call *call);
 void call_drop_scan(struct call *call);
 void call_join_line(struct call *call); /* of long reads */
-void call_end_scan(struct call *call); /* and leaves the line of long reads */
+void call_end_scan(struct call *call);  /* and leaves the line of long reads */
 bool call_takes_replies(const struct call *call);
 
 /* Moves a call into one of the lists. */

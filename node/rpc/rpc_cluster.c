@@ -1,7 +1,7 @@
 /* The Cluster service: who is a member, and commands that change it.
  *
  * Happy path: the request is checked as etcd does it, goes through the log, and is
- * answered with all members as they are then; consensus follows what the state says. What
+ * answered with all members once consensus has followed (member_wait.h). What
  * can fail: URLs that are none, a cluster that could lose its majority by it
  * (member_check.h), and what only the state can tell (kv/member_apply.c) or only the
  * leader (node/propose). Before CLUSTER_VERSION_5 the members are those of
@@ -16,6 +16,7 @@
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
 #include "node/rpc/member_check.h"
+#include "node/rpc/member_wait.h"
 
 /* ---- members as etcd shows them ---- */
 
@@ -114,20 +115,25 @@ static bool parse_urls(char *const *texts, size_t n, struct config_urls *out)
     return n > 0 && config_urls_add_all(out, texts, n, NULL) == 0;
 }
 
-static void added(struct call *call, enum api_status status, ProtobufCMessage *response)
+static void reply_added(struct call *call)
 {
     const Kvd__Command__Member *member = call->command.member_add->member;
     Etcdserverpb__MemberAddResponse reply = ETCDSERVERPB__MEMBER_ADD_RESPONSE__INIT;
     Etcdserverpb__Member shown = ETCDSERVERPB__MEMBER__INIT;
 
-    (void)response;
     shown.id = member->id;
     shown.n_peerurls = member->n_peer_urls;
     shown.peerurls = member->peer_urls;
     shown.islearner = member->learner;
     reply.member = &shown;
     reply.n_members = list_members(call, &reply.members);
-    call_answer(call, status, &reply.base);
+    call_reply(call, &reply.base);
+}
+
+static void added(struct call *call, enum api_status status, ProtobufCMessage *response)
+{
+    (void)response;
+    member_wait_for_commit(call, status, reply_added);
 }
 
 static Kvd__Command__MemberAdd *add_command(struct call *call,
@@ -162,14 +168,25 @@ void rpc_member_add(struct call *call)
 }
 
 /* The replies of the other three have the same fields. */
-static void changed(struct call *call, enum api_status status, ProtobufCMessage *response)
+static void reply_changed(struct call *call)
 {
     Etcdserverpb__MemberRemoveResponse reply;
 
-    (void)response;
     protobuf_c_message_init(rpc_reply_type(call->method), &reply);
     reply.n_members = list_members(call, &reply.members);
-    call_answer(call, status, &reply.base);
+    call_reply(call, &reply.base);
+}
+
+static void changed(struct call *call, enum api_status status, ProtobufCMessage *response)
+{
+    (void)response;
+    if (call->method != RPC_Cluster_MemberUpdate) {
+        member_wait_for_commit(call, status, reply_changed);
+    } else if (status == API_OK) {
+        reply_changed(call); /* the Raft configuration holds no URLs */
+    } else {
+        call_fail(call, status);
+    }
 }
 
 _Static_assert(sizeof(Etcdserverpb__MemberRemoveResponse) ==
