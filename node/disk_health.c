@@ -141,8 +141,7 @@ static size_t n_full(const struct node *node)
     return n;
 }
 
-/* Where this member leads and no majority has room, nothing could be committed. */
-static bool may_write(const struct node *node)
+bool disk_health_may_write(const struct node *node)
 {
     return node->status.role != RAFTLOG_LEADER ||
            membership_voters(&node->members) - n_full(node) >=
@@ -169,7 +168,7 @@ void disk_health_turn(struct node *node, uint64_t now_ms)
                                                       : 0);
     kv_rest(node->kv, rest_of_state(node));
     proposals_observe_room(node->proposals, !(disk_health->lacks & DISK_FULL),
-                           may_write(node));
+                           disk_health_may_write(node));
     hand_over(node, now_ms);
 }
 

@@ -64,6 +64,9 @@ uint64_t disk_health_successor(const struct node *node, bool must);
 /* The state machine may open a transaction. */
 bool disk_health_may_apply(const struct node *node);
 
+/* False if this member leads and no majority has disk space: nothing could commit. */
+bool disk_health_may_write(const struct node *node);
+
 uint64_t disk_health_deadline_ms(const struct disk_health *disk_health);
 
 #endif

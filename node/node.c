@@ -688,7 +688,7 @@ void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
     raftlog_set_plants(node->log, log_plants);
     node->reconfigure.plants = log_plants;
     node->witness.planted = INJECTED(log_plants, RAFTLOG_PLANT_OLD_COPY);
-    proposals_plant(node->proposals, INJECTED(log_plants, RAFTLOG_PLANT_ANY_TERM));
+    proposals_plant(node->proposals, log_plants);
     kv_set_plants(node->kv, kv_plants);
     node->authn.plants = kv_plants;
     node->renewals.planted =

@@ -187,6 +187,13 @@ static bool turn_state(struct node *node, uint64_t now_ms)
     return !node->dead && upkeep_run(node, now_ms);
 }
 
+/* Lease time must not advance under a leader that turns keep-alives away. */
+static bool accepts_renewals(const struct node *node)
+{
+    return node->state == NODE_SERVING && disk_health_may_write(node) &&
+           !state_check_stops(&node->state_check);
+}
+
 static bool may_apply(const struct node *node)
 {
     return proposals_unfinished(node->proposals) ||
@@ -207,7 +214,7 @@ void node_turn(struct node *node)
     metrics_turn_begins(&node->metrics, now_ms);
     peers_receive(node->peers, now_ms);
     calls_start(&node->calls);
-    renewals_submit(&node->renewals);
+    renewals_submit(&node->renewals, now_ms);
     if (node->status.needs_state == 0 && node->status.leader != 0) {
         publisher_continue(&node->publisher, now_ms);
         upgrade_continue(node, now_ms);
@@ -220,6 +227,7 @@ void node_turn(struct node *node)
     turn_log(node, now_ms);
     disk_health_turn(node, now_ms);
     alarms_turn(node, now_ms);
+    raftlog_pause_clock(node->log, !accepts_renewals(node));
 
     peers_flush(node->peers, now_ms); /* they apply while this member does */
     more = may_apply(node) && proposals_apply(node->proposals, now_ms);
@@ -230,7 +238,7 @@ void node_turn(struct node *node)
     more |= reseed_turn(node, now_ms);
 
     proposals_answer(node->proposals, now_ms);
-    more |= renewals_wait(&node->renewals);
+    more |= renewals_wait(&node->renewals, now_ms);
     more |= authz_put_out(node);
     more |= lock_waiters_continue(&node->waits, now_ms);
     more |= calls_continue(&node->calls, now_ms);

@@ -362,8 +362,6 @@ void core_receive_append(struct raftlog *log, struct raft_message *message,
 {
     struct raft_append_entries *append = &message->append_entries;
     struct raft_event event = {.type = RAFT_RECEIVE, .receive.message = message};
-    uint64_t last = store_last_index(log->store);
-    uint64_t last_term = store_term_of(log->store, last);
     unsigned left;
 
     guard_strip(&log->guard, &log->raft, append);
@@ -386,10 +384,6 @@ void core_receive_append(struct raftlog *log, struct raft_message *message,
         log->heard_term = append->term;
     }
     note_commit(log, append);
-    if (core_leader(log) == message->server_id) {
-        propose_heard(log, store_last_index(log->store) != last ||
-                               store_term_of(log->store, last) != last_term);
-    }
 }
 
 bool core_submit(struct raftlog *log, struct raftlog_entry *entry)
@@ -533,7 +527,6 @@ void core_installed(struct raftlog *log)
     event.persisted_snapshot.metadata = metadata_of(store_get_anchor(log->store));
     event.persisted_snapshot.last = true;
     must_step(log, &event, NULL);
-    propose_heard(log, true);
 }
 
 /* libraft enters a later term with any message of that term: here a request for a vote

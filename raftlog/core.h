@@ -57,6 +57,8 @@ struct raftlog {
     uint64_t id;
     uint32_t heartbeat_ms;
     uint32_t election_ms;
+    uint64_t max_apply_lag; /* see raftlog_set_limits */
+    uint64_t max_waiting_bytes;
     unsigned plants;
 
     struct raft raft;
@@ -71,6 +73,7 @@ struct raftlog {
 
     enum raftlog_role role;
     unsigned rest;             /* enum raftlog_rest */
+    bool clock_paused;         /* see raftlog_pause_clock */
     bool quiet;                /* the leader gets no answer in this step */
     uint64_t lead_term;        /* the last term this member led */
     uint64_t heard_term;       /* the last term whose leader this member heard from */

@@ -1,7 +1,9 @@
 #include "raftlog/propose.h"
 
 #include "base/check.h"
+#include "base/injected.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "raftlog/core.h"
 
 /* What an entry costs beside its payload, so that empty ones are bounded too. */
@@ -16,45 +18,82 @@ void propose_lead(struct raftlog *log)
     if (last.index > store_get_anchor(log->store)->index) {
         store_get(log->store, last.index, &last);
     } /* else the log is empty behind an installed state, which was taken */
+    /* Only times from the same leader are comparable. */
+    if (propose->heard_term == store_term_of(log->store, last.index)) {
+        last.cluster_ms = u64_max(last.cluster_ms, propose->heard_ms);
+    }
     *propose = (struct propose){
-        .cluster_ms = last.cluster_ms + propose->led_ms,
+        .cluster_ms = last.cluster_ms,
         .looked_ms = env_mono_ms(log->env),
         .base_index = last.index,
     };
 }
 
-/* Time between two looks at the monotonic clock, as far as it counts. */
-static uint64_t gap_ms(const struct raftlog *log, uint64_t looked_ms)
+void propose_heard(struct raftlog *log, uint64_t cluster_ms)
 {
-    uint64_t gap = env_mono_ms(log->env) - looked_ms;
-
-    CHECK(env_mono_ms(log->env) >= looked_ms);
-    return gap < log->election_ms ? gap : log->election_ms;
+    log->propose.heard_term = log->raft.current_term;
+    log->propose.heard_ms = cluster_ms;
 }
 
-void propose_heard(struct raftlog *log, bool entries)
+static bool rejects_proposals(const struct raftlog *log)
 {
-    struct propose *propose = &log->propose;
+    return log->rest & RAFTLOG_REST_ENTRIES || log->transfer.closed;
+}
 
-    if (propose->heard_term == log->raft.current_term) {
-        propose->led_ms += gap_ms(log, propose->heard_ms);
-    }
-    if (entries) {
-        propose->led_ms = 0;
-    }
-    propose->heard_term = log->raft.current_term;
-    propose->heard_ms = env_mono_ms(log->env);
+bool propose_clock_paused(const struct raftlog *log)
+{
+    return log->clock_paused || rejects_proposals(log);
+}
+
+static bool is_idle(const struct raftlog *log)
+{
+    return log->applied >= store_last_index(log->store);
 }
 
 uint64_t propose_cluster_ms(const struct raftlog *log)
 {
-    return log->propose.cluster_ms + gap_ms(log, log->propose.looked_ms);
+    const struct propose *propose = &log->propose;
+    uint64_t mono_ms = env_mono_ms(log->env);
+    uint64_t slack_ms = log->election_ms / 2;
+    uint64_t now_ms;
+
+    CHECK(mono_ms >= propose->looked_ms);
+    now_ms = propose->cluster_ms + u64_min(mono_ms - propose->looked_ms, slack_ms);
+    if (INJECTED(log->plants, RAFTLOG_PLANT_RENEWALS_REJECTED)) {
+        return now_ms;
+    }
+    if (propose_clock_paused(log)) {
+        return propose->cluster_ms;
+    }
+    if (!is_idle(log)) {
+        uint64_t limit_ms = u64_max(propose->idle_ms, log->taken_cluster_ms) + slack_ms;
+
+        now_ms = u64_max(propose->cluster_ms, u64_min(now_ms, limit_ms));
+    }
+    return now_ms;
 }
 
 void propose_turn(struct raftlog *log)
 {
     log->propose.cluster_ms = propose_cluster_ms(log);
     log->propose.looked_ms = env_mono_ms(log->env);
+    if (is_idle(log)) {
+        log->propose.idle_ms = log->propose.cluster_ms;
+    }
+}
+
+uint64_t propose_deadline_ms(const struct raftlog *log)
+{
+    return log->role == RAFTLOG_LEADER ? log->propose.looked_ms + log->election_ms / 4 + 1
+                                       : UINT64_MAX;
+}
+
+void raftlog_pause_clock(struct raftlog *log, bool paused)
+{
+    if (paused != log->clock_paused && log->role == RAFTLOG_LEADER) {
+        propose_turn(log);
+    }
+    log->clock_paused = paused;
 }
 
 void propose_stamp(struct raftlog *log, struct raftlog_entry *entry)
@@ -85,20 +124,21 @@ void propose_taken(struct raftlog *log, const struct raftlog_entry *entry)
     }
 }
 
-int raftlog_propose(struct raftlog *log, struct slice payload, uint64_t *index)
+static int propose_command(struct raftlog *log, struct slice payload, bool reserved,
+                           uint64_t *index)
 {
     struct raftlog_entry entry = {.type = RAFTLOG_COMMAND, .payload = payload};
     struct propose *propose = &log->propose;
+    uint64_t room = log->max_waiting_bytes + (reserved ? LIMIT_RESERVED_BYTES : 0);
 
-    if (log->role != RAFTLOG_LEADER || log->rest & RAFTLOG_REST_ENTRIES ||
-        log->transfer.closed) {
+    if (log->role != RAFTLOG_LEADER || rejects_proposals(log)) {
         return ERR_NOT_LEADER;
     }
     if (payload.len > LIMIT_ENTRY_BYTES) {
         return ERR_TOO_BIG;
     }
-    if (propose->waiting_bytes + payload.len + ENTRY_OVERHEAD > LIMIT_UNCOMMITTED_BYTES ||
-        log->commit > log->applied + LIMIT_APPLY_LAG) {
+    if (propose->waiting_bytes + payload.len + ENTRY_OVERHEAD > room ||
+        (!reserved && log->commit > log->applied + log->max_apply_lag)) {
         return ERR_FULL;
     }
     propose_stamp(log, &entry);
@@ -109,4 +149,20 @@ int raftlog_propose(struct raftlog *log, struct slice payload, uint64_t *index)
     *index = entry.index;
     log->dirty = true;
     return 0;
+}
+
+int raftlog_propose(struct raftlog *log, struct slice payload, uint64_t *index)
+{
+    return propose_command(log, payload, false, index);
+}
+
+int raftlog_propose_reserved(struct raftlog *log, struct slice payload, uint64_t *index)
+{
+    return propose_command(log, payload, true, index);
+}
+
+void raftlog_set_limits(struct raftlog *log, uint64_t apply_lag, uint64_t waiting_bytes)
+{
+    log->max_apply_lag = apply_lag;
+    log->max_waiting_bytes = waiting_bytes;
 }

@@ -7,6 +7,7 @@
 #include "base/injected.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "raftlog/core.h"
 
 /* ---- open and close ---- */
@@ -159,6 +160,7 @@ int raftlog_open(struct raftlog **out, const struct raftlog_options *options,
     truncate_open(log, options);
     log->entries_raft = mem_zero(LIMIT_CHUNK_ENTRIES * sizeof(*log->entries_raft));
     log->entries_full = mem_zero(LIMIT_CHUNK_ENTRIES * sizeof(*log->entries_full));
+    raftlog_set_limits(log, LIMIT_APPLY_LAG, LIMIT_UNCOMMITTED_BYTES);
     raftlog_set_plants(log, options->plants);
     outbox_open(&log->outbox);
     replicate_open(&log->replicate);
@@ -273,7 +275,7 @@ void raftlog_turn(struct raftlog *log)
 
 uint64_t raftlog_deadline_ms(const struct raftlog *log)
 {
-    uint64_t timer = timer_ms(log);
+    uint64_t timer = u64_min(timer_ms(log), propose_deadline_ms(log));
     uint64_t reads = readindex_deadline_ms(log);
     uint64_t failover = failover_deadline_ms(log);
     uint64_t first = reads < timer ? reads : timer;
@@ -392,11 +394,12 @@ void raftlog_get_status(const struct raftlog *log, struct raftlog_status *out)
         .first_index = store_get_anchor(log->store)->index + 1,
         .needs_state = install_needs(log),
         .transferee = log->role == RAFTLOG_LEADER ? log->transfer.to : 0,
+        .max_apply_lag = log->max_apply_lag,
         .ready = core_settled(log),
         .log_bytes = stats.bytes,
         .segment_bytes = stats.segment,
         .writing_ms = stats.writing_ms,
-        .takes_none = log->rest & RAFTLOG_REST_ENTRIES || log->transfer.closed,
+        .clock_paused = propose_clock_paused(log),
         .waits_for_room = stats.waits,
         .fsyncs = stats.fsyncs,
         .fsync_ns = stats.fsync_ns,

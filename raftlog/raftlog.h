@@ -142,6 +142,13 @@ void raftlog_receive(struct raftlog *log, uint64_t from, const struct link_frame
  * next raftlog_turn. */
 int raftlog_propose(struct raftlog *log, struct slice payload, uint64_t *index);
 
+/* For what must not fail under overload: ignores the apply lag, and may use
+ * LIMIT_RESERVED_BYTES more. */
+int raftlog_propose_reserved(struct raftlog *log, struct slice payload, uint64_t *index);
+
+/* Tests only: replaces LIMIT_APPLY_LAG and LIMIT_UNCOMMITTED_BYTES. */
+void raftlog_set_limits(struct raftlog *log, uint64_t apply_lag, uint64_t waiting_bytes);
+
 /* One round of work: timers, what arrived, log writes, frames to send. */
 void raftlog_turn(struct raftlog *log);
 
@@ -151,6 +158,9 @@ uint64_t raftlog_deadline_ms(const struct raftlog *log);
 /* Cluster time: on the leader, what an entry made now would be stamped with; elsewhere,
  * the stamp of the last entry that raftlog_next gave or the state holds. */
 uint64_t raftlog_cluster_ms(const struct raftlog *log);
+
+/* While paused, cluster time does not advance under this member's leadership. */
+void raftlog_pause_clock(struct raftlog *log, bool paused);
 
 /* The next committed entry that is stored here and not yet taken, or false: entries of
  * every type, index by index. The payload is borrowed until the next raftlog_turn. Only
@@ -264,11 +274,12 @@ struct raftlog_status {
     uint64_t needs_state;   /* a state as of this index or later must come from elsewhere;
                                0: none is needed */
     uint64_t transferee;    /* this member hands its leadership to; 0: to nobody */
+    uint64_t max_apply_lag; /* see raftlog_propose */
     bool ready;             /* leads and has committed an entry of its own term */
     uint64_t log_bytes;     /* on disk */
     uint64_t segment_bytes; /* what the next file of the log takes */
     uint64_t writing_ms;    /* the disk has been at a write for so long; 0: at none */
-    bool takes_none;        /* no entries: it rests, or hands over */
+    bool clock_paused;      /* it rejects entries, or see raftlog_pause_clock */
     bool waits_for_room;    /* a write found the disk full, and is tried again */
     uint64_t fsyncs;        /* since open */
     uint64_t fsync_ns;      /* sum of their times */
@@ -357,7 +368,10 @@ enum raftlog_plant {
     RAFTLOG_PLANT_HASTY_VOTES = 1 << 19, /* the node's: for who has not caught up */
     RAFTLOG_PLANT_VOTE_BEFORE_FSYNC = 1 << 20,
     RAFTLOG_PLANT_NO_R11 = 1 << 21,
-    RAFTLOG_PLANT_STALE_MEMBERS = 1 << 22, /* the node's: follows an unapplied list */
+    RAFTLOG_PLANT_STALE_MEMBERS = 1 << 22,     /* the node's: follows an unapplied list */
+    RAFTLOG_PLANT_RENEWALS_REJECTED = 1 << 23, /* under overload, as lease time runs */
+    RAFTLOG_PLANT_LATE_REFUSAL = 1 << 24,      /* the node's: obeys one of another term */
+    RAFTLOG_PLANT_LATE_HELLO = 1 << 25,        /* the node's: judged by later knowledge */
 };
 void raftlog_set_plants(struct raftlog *log, unsigned plants);
 

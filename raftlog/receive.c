@@ -137,7 +137,8 @@ static bool receive_append(struct raftlog *log, struct peer *peer,
 
     if (append->term == 0 || append->term > INDEX_MAX ||
         append->prev_log_index > INDEX_MAX || append->leader_commit > INDEX_MAX ||
-        append->n_entries > LIMIT_CHUNK_ENTRIES || !take_entries(log, append)) {
+        append->cluster_ms > INDEX_MAX || append->n_entries > LIMIT_CHUNK_ENTRIES ||
+        !take_entries(log, append)) {
         return false;
     }
     if (store_backlog(log->store) > LIMIT_UNCOMMITTED_BYTES) {
@@ -163,6 +164,7 @@ static bool receive_append(struct raftlog *log, struct peer *peer,
     if (core_leader(log) == peer->id && append->term == log->raft.current_term) {
         failover_alive(log, peer->id);
         install_heard(log);
+        propose_heard(log, append->cluster_ms);
         truncate_heard(log, append->truncate_to);
     }
     return true;

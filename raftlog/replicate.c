@@ -231,6 +231,7 @@ static struct slice make_frame(struct raftlog *log, uint64_t prev, unsigned n)
     frame.leader_commit = log->commit;
     frame.truncate_to = log->truncate.may_go;
     frame.stored_index = u64_min(store_stored_index(log->store), log->commit);
+    frame.cluster_ms = log->propose.cluster_ms;
     frame.n_entries = n;
     frame.entries = replicate->pointers;
     CHECK(prev == 0 || frame.prev_log_term > 0);

@@ -57,16 +57,39 @@ static uint8_t *batch_next(struct batch *batch, struct batch_item item)
 void batch_add(struct batch *batch, struct proposal *op,
                const Kvd__Command__Command *command, size_t size)
 {
-    struct batch_item item = {.op = op, .sequence = command->sequence, .size = size};
+    struct batch_item item = {.op = op,
+                              .sequence = command->sequence,
+                              .size = size,
+                              .renewal = batch_is_renewal(command)};
 
     CHECK(protobuf_c_message_pack(&command->base, batch_next(batch, item)) == size);
 }
 
 void batch_add_bytes(struct batch *batch, uint64_t from, uint64_t term, uint64_t sequence,
-                     struct slice command)
+                     struct slice command, bool renewal)
 {
-    struct batch_item item = {
-        .from = from, .term = term, .sequence = sequence, .size = command.len};
+    struct batch_item item = {.from = from,
+                              .term = term,
+                              .sequence = sequence,
+                              .size = command.len,
+                              .renewal = renewal};
 
     memcpy(batch_next(batch, item), command.ptr, command.len);
+}
+
+void batch_move_renewals(struct batch *from, struct batch *to)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < from->n; i++) {
+        struct batch_item item = from->items[i];
+
+        if (item.renewal) {
+            memcpy(batch_next(to, item), buf_slice(&from->bytes).ptr + item.at,
+                   item.size);
+        } else {
+            from->items[kept++] = item;
+        }
+    }
+    from->n = kept;
 }

@@ -19,6 +19,7 @@ struct batch_item {
     uint64_t sequence;
     size_t at; /* place of the command in bytes */
     size_t size;
+    bool renewal; /* of leases */
 };
 
 struct batch {
@@ -40,6 +41,15 @@ bool batch_is_full(const struct batch *batch, size_t size);
 void batch_add(struct batch *batch, struct proposal *op,
                const Kvd__Command__Command *command, size_t size);
 void batch_add_bytes(struct batch *batch, uint64_t from, uint64_t term, uint64_t sequence,
-                     struct slice command);
+                     struct slice command, bool renewal);
+
+/* Moves the lease renewals to another batch. Afterwards only the items of from are valid,
+ * not its bytes. */
+void batch_move_renewals(struct batch *from, struct batch *to);
+
+static inline bool batch_is_renewal(const Kvd__Command__Command *command)
+{
+    return command->request_case == KVD__COMMAND__COMMAND__REQUEST_LEASE_RENEW;
+}
 
 #endif

@@ -3,8 +3,9 @@
  *
  * On the leader, while there are leases and no entry is on its way: an entry without
  * commands when a lease is due, and when the last entry is a second old, so that little
- * time is lost with a leader. Entries of clients do as well. A leader that hands over
- * appends none. What can fail: the entry, with its leader; the next one appends its own.
+ * time is lost with a leader. Entries of clients do as well. A leader whose clock is
+ * paused appends none. What can fail: the entry, with its leader; the next one appends
+ * its own.
  */
 #ifndef KVD_NODE_PROPOSE_CLUSTER_CLOCK_H
 #define KVD_NODE_PROPOSE_CLUSTER_CLOCK_H

@@ -11,6 +11,7 @@
 #include "api/decode.h"
 #include "base/check.h"
 #include "base/failpoint.h"
+#include "base/injected.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -123,7 +124,7 @@ void forward_refuse_batch(struct proposals *m, enum forward_reason reason)
 
 /* May this go into the log, as a command of that member? *due: see promotion.h. */
 static bool acceptable(struct proposals *m, uint64_t from, uint64_t sequence,
-                       struct slice bytes, bool *due)
+                       struct slice bytes, bool *due, bool *renewal)
 {
     const Kvd__Command__Command *command;
     struct err err = {0};
@@ -136,6 +137,7 @@ static bool acceptable(struct proposals *m, uint64_t from, uint64_t sequence,
              command->sequence == sequence &&
              command->request_case != KVD__COMMAND__COMMAND__REQUEST__NOT_SET;
         *due = !ok || promotion_is_due(m->options.kv, m->options.log, command);
+        *renewal = ok && batch_is_renewal(command);
         arena_reset(&m->arena);
     }
     if (!ok) {
@@ -150,15 +152,47 @@ static bool acceptable(struct proposals *m, uint64_t from, uint64_t sequence,
 static bool leads_for(const struct proposals *m, const struct raftlog_status *log,
                       const Kvd__Peer__Forward *frame)
 {
-    return log->role == RAFTLOG_LEADER &&
-           (frame->term == 0 || frame->term == log->term || m->takes_any_term);
+    return log->role == RAFTLOG_LEADER && (frame->term == 0 || frame->term == log->term ||
+                                           INJECTED(m->plants, RAFTLOG_PLANT_ANY_TERM));
+}
+
+static void accept_commands(struct proposals *m, uint64_t from,
+                            const Kvd__Peer__Forward *frame)
+{
+    uint64_t rejected[COMMANDS_MAX];
+    size_t n_rejected = 0;
+
+    for (size_t i = 0; i < frame->n_commands; i++) {
+        struct slice bytes = slice_of(frame->commands[i].data, frame->commands[i].len);
+        bool due = true;
+        bool renewal = false;
+
+        if (!acceptable(m, from, frame->sequences[i], bytes, &due, &renewal)) {
+            continue;
+        }
+        if (!proposals_has_room(m, renewal)) {
+            rejected[n_rejected++] = frame->sequences[i];
+            continue;
+        }
+        if (!due) {
+            refuse(m, from, frame->term, &frame->sequences[i], 1, REASON_NOT_READY);
+            continue;
+        }
+        if (batch_is_full(&m->batch, bytes.len)) {
+            proposals_propose_batch(m);
+        }
+        batch_add_bytes(&m->batch, from, frame->term, frame->sequences[i], bytes,
+                        renewal);
+    }
+    if (n_rejected > 0) {
+        refuse(m, from, frame->term, rejected, n_rejected, REASON_TOO_MANY);
+    }
 }
 
 void proposals_forwarded(struct proposals *m, uint64_t from,
                          const Kvd__Peer__Forward *frame)
 {
     struct raftlog_status log;
-    enum forward_reason reason = REASON_NOT_LEADER;
     bool leads;
 
     if (frame->n_commands != frame->n_sequences || frame->n_commands > COMMANDS_MAX) {
@@ -169,27 +203,10 @@ void proposals_forwarded(struct proposals *m, uint64_t from,
     }
     raftlog_get_status(m->options.log, &log);
     leads = leads_for(m, &log, frame);
-    if (!leads || m->full_everywhere || !proposals_has_room(m)) {
-        if (leads) {
-            reason = m->full_everywhere ? REASON_DISK_FULL : REASON_TOO_MANY;
-        }
-        refuse(m, from, frame->term, frame->sequences, frame->n_sequences, reason);
-        return;
-    }
-    for (size_t i = 0; i < frame->n_commands; i++) {
-        struct slice bytes = slice_of(frame->commands[i].data, frame->commands[i].len);
-        bool due = true;
-
-        if (!acceptable(m, from, frame->sequences[i], bytes, &due)) {
-            continue;
-        }
-        if (!due) {
-            refuse(m, from, frame->term, &frame->sequences[i], 1, REASON_NOT_READY);
-            continue;
-        }
-        if (batch_is_full(&m->batch, bytes.len)) {
-            proposals_propose_batch(m);
-        }
-        batch_add_bytes(&m->batch, from, frame->term, frame->sequences[i], bytes);
+    if (leads && !m->full_everywhere) {
+        accept_commands(m, from, frame);
+    } else {
+        refuse(m, from, frame->term, frame->sequences, frame->n_sequences,
+               leads ? REASON_DISK_FULL : REASON_NOT_LEADER);
     }
 }

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/failpoint.h"
+#include "base/injected.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -118,10 +119,36 @@ void proposals_decide(struct proposals *m, struct proposal *op, enum api_status 
 
 /* ---- in ---- */
 
-bool proposals_has_room(const struct proposals *m)
+static bool may_use_reserve(const struct proposals *m, bool renewal)
 {
+    return renewal && !INJECTED(m->plants, RAFTLOG_PLANT_RENEWALS_REJECTED);
+}
+
+bool proposals_has_room(const struct proposals *m, bool renewal)
+{
+    if (may_use_reserve(m, renewal)) {
+        return m->n_ops <= 2 * LIMIT_PENDING_CALLS &&
+               m->bytes <= LIMIT_PENDING_BYTES + LIMIT_RESERVED_BYTES;
+    }
     return m->n_ops <= LIMIT_PENDING_CALLS && m->bytes <= LIMIT_PENDING_BYTES &&
            !m->lagging;
+}
+
+/* A member whose own disk is full still passes renewals on to the leader. */
+static bool lacks_disk_space(const struct proposals *m, const struct proposal *op)
+{
+    return m->full_everywhere || (m->full_here && !batch_is_renewal(op->command));
+}
+
+enum api_status proposals_why_stalled(const struct proposals *m)
+{
+    uint64_t stalled_ms = m->lagging_since_ms + m->options.election_ms / 2;
+
+    if (m->full_here) {
+        return API_DISK_FULL;
+    }
+    return m->lagging && env_mono_ms(m->options.env) >= stalled_ms ? API_TOO_MANY_REQUESTS
+                                                                   : API_OK;
 }
 
 static void want_sent(struct proposals *m, uint64_t by_ms)
@@ -171,10 +198,10 @@ void proposals_submit(struct proposals *m, struct proposal *op)
     list_add_tail(&m->queued, &op->place);
     want_sent(m, op->started_ms + op->max_delay_ms);
     list_add_tail(&m->ages, &op->age);
-    status = is_too_large(m, op)                  ? API_REQUEST_TOO_LARGE
-             : m->full_here || m->full_everywhere ? API_DISK_FULL
-             : proposals_has_room(m)              ? API_OK
-                                                  : API_TOO_MANY_REQUESTS;
+    status = is_too_large(m, op)                                ? API_REQUEST_TOO_LARGE
+             : lacks_disk_space(m, op)                          ? API_DISK_FULL
+             : proposals_has_room(m, batch_is_renewal(command)) ? API_OK
+                                                                : API_TOO_MANY_REQUESTS;
     if (status != API_OK) {
         metrics_add(m->options.metrics, METRIC_PROPOSALS_FAILED, 1);
         proposals_decide(m, op, status, NULL);
@@ -202,6 +229,21 @@ static void give_back(struct proposals *m, int rc)
     forward_refuse_batch(m, too_many ? REASON_TOO_MANY : REASON_NOT_LEADER);
 }
 
+/* The log has no room for the batch: everything but the lease renewals is rejected. */
+static int propose_renewals_only(struct proposals *m, uint64_t *index)
+{
+    struct batch renewals;
+
+    batch_init(&renewals);
+    batch_move_renewals(&m->batch, &renewals);
+    give_back(m, ERR_FULL);
+    batch_close(&m->batch);
+    m->batch = renewals;
+    return m->batch.n > 0 ? raftlog_propose_reserved(m->options.log,
+                                                     buf_slice(&m->batch.bytes), index)
+                          : 0;
+}
+
 void proposals_propose_batch(struct proposals *m)
 {
     struct raftlog_status log;
@@ -213,6 +255,9 @@ void proposals_propose_batch(struct proposals *m)
     }
     raftlog_get_status(m->options.log, &log);
     rc = raftlog_propose(m->options.log, buf_slice(&m->batch.bytes), &index);
+    if (rc == ERR_FULL && may_use_reserve(m, true)) {
+        rc = propose_renewals_only(m, &index);
+    }
     if (rc != 0) {
         give_back(m, rc);
     }
@@ -272,7 +317,13 @@ static void note_leader(struct proposals *m, uint64_t leader, uint64_t term,
 /* Committed entries wait to be applied, too many. */
 static void look_for_lag(struct proposals *m, const struct raftlog_status *log)
 {
-    m->lagging = log->commit_index > kv_applied_index(m->options.kv) + LIMIT_APPLY_LAG;
+    bool lagging =
+        log->commit_index > kv_applied_index(m->options.kv) + log->max_apply_lag;
+
+    if (lagging && !m->lagging) {
+        m->lagging_since_ms = env_mono_ms(m->options.env);
+    }
+    m->lagging = lagging;
 }
 
 void proposals_propose(struct proposals *m, uint64_t now_ms)
@@ -558,9 +609,9 @@ void proposals_set_pause(struct proposals *m, size_t steps)
     m->pause_every = steps;
 }
 
-void proposals_plant(struct proposals *m, bool takes_any_term)
+void proposals_plant(struct proposals *m, unsigned plants)
 {
-    m->takes_any_term = takes_any_term;
+    m->plants = plants;
 }
 
 void proposals_replaced(struct proposals *m)
@@ -607,8 +658,10 @@ static void refuse_queued(struct proposals *m)
     LIST_FOREACH_SAFE (pos, &m->queued) {
         struct proposal *op = container_of(pos, struct proposal, place);
 
-        metrics_add(m->options.metrics, METRIC_PROPOSALS_FAILED, 1);
-        proposals_decide(m, op, API_DISK_FULL, NULL);
+        if (lacks_disk_space(m, op)) {
+            metrics_add(m->options.metrics, METRIC_PROPOSALS_FAILED, 1);
+            proposals_decide(m, op, API_DISK_FULL, NULL);
+        }
     }
 }
 

@@ -133,8 +133,12 @@ void proposals_refused(struct proposals *m, uint64_t from,
 /* Tests only: an entry is left each so many steps (kv_waiters.pause); 0: by the clock. */
 void proposals_set_pause(struct proposals *m, size_t steps);
 
-/* Tests only: forwarded commands are taken in any term. */
-void proposals_plant(struct proposals *m, bool takes_any_term);
+/* Tests only: injected bugs, a set of enum raftlog_plant. */
+void proposals_plant(struct proposals *m, unsigned plants);
+
+/* API_OK, or why this member will not soon apply what it submits now: its disk is full,
+ * or it has had an apply backlog for half an election timeout. */
+enum api_status proposals_why_stalled(const struct proposals *m);
 
 /* This member was stopped for a while, and could hear no answers: the time that commands
  * have begins anew. */

@@ -25,7 +25,8 @@ struct proposals {
     uint64_t leader_since_ms;
     uint64_t hold_until_ms; /* the leader refused: forward nothing until then; or 0 */
     uint64_t applied_term;  /* of the last entry applied here */
-    bool takes_any_term;    /* a planted bug: see proposals_plant */
+    unsigned plants;        /* injected bugs: enum raftlog_plant */
+    uint64_t lagging_since_ms;
     bool lagging;           /* committed entries wait to be applied, too many */
     bool full_here;         /* the disk of this member has no room */
     bool full_everywhere;   /* it leads, and no majority has room */
@@ -53,8 +54,9 @@ void proposals_move(struct proposals *m, struct proposal *op, enum proposal_stat
 void proposals_decide(struct proposals *m, struct proposal *op, enum api_status status,
                       ProtobufCMessage *response);
 
-/* A command can be taken now. */
-bool proposals_has_room(const struct proposals *m);
+/* A command can be accepted now. Lease renewals have a reserve: a lease must not expire
+ * because other clients overload the cluster. */
+bool proposals_has_room(const struct proposals *m, bool renewal);
 
 /* Puts the batch into the log; what does not go in goes back. */
 void proposals_propose_batch(struct proposals *m);

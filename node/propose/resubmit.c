@@ -15,6 +15,7 @@
  * the leader was of a release that takes commands of any term. Whom nobody waits for any
  * more is not submitted again: something may have taken its effect back by then. */
 #include "base/check.h"
+#include "base/injected.h"
 #include "node/propose/proposals_private.h"
 
 #define HOLD_MS 50 /* after "not the leader", unless the leader changes */
@@ -86,7 +87,9 @@ void proposals_refused(struct proposals *m, uint64_t from,
         struct proposal *op = proposals_find(m, frame->sequences[i]);
 
         /* It may be late: the command is then on its way to another leader already. */
-        if (op == NULL || op->state != MACHINE_FORWARDED || op->term != frame->term) {
+        if (op == NULL || op->state != MACHINE_FORWARDED ||
+            (op->term != frame->term &&
+             !INJECTED(m->plants, RAFTLOG_PLANT_LATE_REFUSAL))) {
             continue;
         }
         if (frame->reason == REASON_NOT_LEADER) {

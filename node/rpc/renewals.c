@@ -11,6 +11,7 @@
 #define NAME_EXTRA    128       /* bytes of a user beside its name, in memory ... */
 #define USER_BYTES    16        /* ... and in a command */
 #define ID_BYTES      8
+#define GATHER_MS     100 /* the longest that a renewal is held back */
 
 struct renewal {
     struct renewal *next;      /* in its line */
@@ -162,14 +163,16 @@ static void submit(struct renewals *r)
     proposals_submit(r->proposals, &batch->op);
 }
 
-bool renewals_wait(const struct renewals *r)
+bool renewals_wait(const struct renewals *r, uint64_t now_ms)
 {
-    return r->batch != NULL && r->n_submitted < LIMIT_RENEW_BATCHES;
+    return r->batch != NULL && (r->n_submitted < LIMIT_RENEW_BATCHES ||
+                                now_ms >= r->submitted_ms + GATHER_MS);
 }
 
-void renewals_submit(struct renewals *r)
+void renewals_submit(struct renewals *r, uint64_t now_ms)
 {
-    if (renewals_wait(r)) {
+    if (renewals_wait(r, now_ms)) {
+        r->submitted_ms = now_ms;
         submit(r);
     }
 }

@@ -4,8 +4,9 @@
  * a turn what came in goes to the log as commands of up to LIMIT_RENEW_IDS leases
  * (renewals_submit); when such a command was applied, each stream is answered in the
  * order of its requests. Several commands may be on their way; with LIMIT_RENEW_BATCHES
- * of them the next one is gathered until it is full. What can fail: a command,
- * then the streams that wait for it end with its status; too many requests that wait. */
+ * of them the next one is gathered until it is full, or for 100 ms. What can fail: a
+ * command, then the streams that wait for it end with its status; too many requests that
+ * wait. */
 #ifndef KVD_NODE_RPC_RENEWALS_H
 #define KVD_NODE_RPC_RENEWALS_H
 
@@ -43,6 +44,7 @@ struct renewals {
     struct renew_batch *batch;   /* of this turn, not full; may be NULL */
     size_t n;                    /* requests that wait, in all lines */
     size_t n_submitted;          /* commands on their way */
+    uint64_t submitted_ms;       /* by renewals_submit, the last time */
     struct kv *planted; /* tests only: answers come from here, before the commit; NULL */
 };
 
@@ -71,9 +73,9 @@ bool renewals_take(struct renewals *r, struct renewal_line *line,
                    struct renewal_answer *out);
 
 /* Once a turn: what came in goes to the log. */
-void renewals_submit(struct renewals *r);
+void renewals_submit(struct renewals *r, uint64_t now_ms);
 
 /* There is something for renewals_submit to do at once. */
-bool renewals_wait(const struct renewals *r);
+bool renewals_wait(const struct renewals *r, uint64_t now_ms);
 
 #endif

@@ -151,6 +151,10 @@ static void keep_alive_heard(struct call *call, const ProtobufCMessage *message)
         limits_refuse(&call->node->metrics.limits, LIMIT_KIND_KEEP_ALIVES);
         status = API_TOO_MANY_REQUESTS;
     }
+    if (status == API_OK) {
+        /* The renewal proceeds anyway, but the client needs a member that can answer. */
+        status = proposals_why_stalled(call->node->proposals);
+    }
     if (status != API_OK) {
         call_fail(call, status);
     }

@@ -68,6 +68,7 @@
 #define LIMIT_ENTRY_BYTES       (4 * MIB)   /* payload of one log entry */
 #define LIMIT_BATCH_BYTES       (1 * MIB)   /* a turn's commands are split above this */
 #define LIMIT_UNCOMMITTED_BYTES (64 * MIB)  /* proposals are refused above this */
+#define LIMIT_RESERVED_BYTES    (16 * MIB)  /* above that, for lease renewals only */
 #define LIMIT_APPLY_LAG         5000        /* committed - applied entries; as above */
 #define LIMIT_PENDING_CALLS     65536       /* calls waiting for the log */
 #define LIMIT_PENDING_BYTES     (64 * MIB)  /* of commands waiting for the log */

@@ -161,7 +161,7 @@ Test(propose, cluster_time_stands_still_without_a_leader)
 }
 
 /* Stopped, or starved: then nobody could have renewed a lease either. */
-Test(propose, of_a_stall_of_the_leader_one_election_timeout_counts)
+Test(propose, of_a_stall_of_the_leader_half_an_election_timeout_counts)
 {
     uint64_t before;
 
@@ -171,10 +171,11 @@ Test(propose, of_a_stall_of_the_leader_one_election_timeout_counts)
     before = raftlog_cluster_ms(rig.members[1].log);
     rig.now_ns += 10 * 1000000000ull;
 
-    cr_expect_eq(raftlog_cluster_ms(rig.members[1].log), before + RIG_ELECTION_MS);
+    cr_expect_eq(raftlog_cluster_ms(rig.members[1].log), before + RIG_ELECTION_MS / 2);
     rig_run(&rig, 1); /* the turn that ends the stall */
     rig_run(&rig, 50);
-    cr_expect_eq(raftlog_cluster_ms(rig.members[1].log), before + RIG_ELECTION_MS + 50);
+    cr_expect_eq(raftlog_cluster_ms(rig.members[1].log),
+                 before + RIG_ELECTION_MS / 2 + 50);
 }
 
 Test(propose, turns_that_are_close_together_lose_no_time)
@@ -294,5 +295,5 @@ Test(propose, a_leader_that_hands_over_takes_none)
     rig_run(&rig, 1);
 
     cr_assert_eq(propose(leader, 1), ERR_NOT_LEADER);
-    cr_assert(rig_status(&rig, leader).takes_none);
+    cr_assert(rig_status(&rig, leader).clock_paused);
 }

@@ -40,14 +40,9 @@ static void ignore_change(void *owner, uint64_t member, bool up)
 {
 }
 
-static int meet_anybody(void *owner, const Kvd__Peer__Hello *hello, struct err *err)
-{
-    return 0;
-}
-
 static const struct raftlog_events log_events = {ignore_send, no_link};
-static const struct peers_events peers_events = {ignore_frame, ignore_change,
-                                                 meet_anybody};
+static const struct peers_events peers_events = {.received = ignore_frame,
+                                                 .changed = ignore_change};
 
 static void open_parts(size_t n_members)
 {
