@@ -113,9 +113,15 @@ static void on_fetching(void *owner, uint64_t member, struct stream *stream,
     snapshot_install_accept(&node->snapshot_install, member, stream, more);
 }
 
-static int on_meet(void *owner, const Kvd__Peer__Hello *hello, struct err *err)
+static void on_connecting(void *owner, struct witness_baseline *out)
 {
-    return witness_meet(&((struct node *)owner)->witness, hello, err);
+    witness_get_baseline(&((struct node *)owner)->witness, out);
+}
+
+static int on_meet(void *owner, const Kvd__Peer__Hello *hello,
+                   const struct witness_baseline *baseline, struct err *err)
+{
+    return witness_meet(&((struct node *)owner)->witness, hello, baseline, err);
 }
 
 static bool on_trusts(void *owner, uint64_t member)
@@ -195,6 +201,7 @@ static size_t on_backlog(void *owner, uint64_t to)
 static const struct peers_events peers_events = {
     .received = on_frame,
     .changed = on_link,
+    .connecting = on_connecting,
     .meet = on_meet,
     .trusts = on_trusts,
     .outdated = on_outdated,
@@ -687,7 +694,7 @@ void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
 {
     raftlog_set_plants(node->log, log_plants);
     node->reconfigure.plants = log_plants;
-    node->witness.planted = INJECTED(log_plants, RAFTLOG_PLANT_OLD_COPY);
+    node->witness.plants = log_plants;
     proposals_plant(node->proposals, log_plants);
     kv_set_plants(node->kv, kv_plants);
     node->authn.plants = kv_plants;

@@ -112,6 +112,7 @@ void inlink_accept(struct peers *peers, struct stream *stream)
         .in = BUF_INIT(4 * LIMIT_PEER_FRAME),
         .due_ms = env_mono_ms(env) + LIMIT_HANDSHAKE_MS,
     };
+    peers->options.events->connecting(peers->options.owner, &link->baseline);
     peers->n_strangers++;
     list_add_tail(&peers->inlinks, &link->place);
     env->net->ops->attach(stream, &events, link);
@@ -295,7 +296,8 @@ static int inlink_greet(struct inlink *link, const Kvd__Peer__Hello *hello,
         rc = check_double(peers, hello, &err);
     }
     if (rc == 0) {
-        rc = peers->options.events->meet(peers->options.owner, hello, &err);
+        rc = peers->options.events->meet(peers->options.owner, hello, &link->baseline,
+                                         &err);
     }
     hello_encode(self, hello->from, hello->purpose, rc == 0 ? NULL : &err, &answer);
     inlink_net(link)->ops->write(link->stream, buf_slice(&answer));

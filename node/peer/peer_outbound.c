@@ -130,6 +130,7 @@ static void dial_connect(struct dial *dial, uint64_t now_ms)
 {
     const struct config_url *url = url_of(dial);
 
+    dial->peers->options.events->connecting(dial->peers->options.owner, &dial->baseline);
     dial_move(dial, DIAL_CONNECTING);
     dial->due_ms = now_ms + STEP_LIMIT_MS;
     dial->stream = dial_net(dial)->ops->connect(dial_net(dial), url->address,
@@ -167,7 +168,7 @@ static int dial_greeted(struct dial *dial)
             }
         } else if ((rc = hello_judge(&peers->options.self, hello, member, &err)) != 0 ||
                    (rc = peers->options.events->meet(peers->options.owner, hello,
-                                                     &err)) != 0) {
+                                                     &dial->baseline, &err)) != 0) {
             peer_say(dial->peer, "peer-wrong", "member is not the right one", err.text);
         } else {
             dial->peer->version = hello_version(hello);

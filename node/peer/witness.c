@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/minmax.h"
 #include "node/datadir/twin_file.h"
+#include "node/peer/peer_handshake.h"
 
 #define NAME           "PEER_STARTS"
 #define WITNESS_FORMAT 1
@@ -159,8 +160,22 @@ static void write_changes(struct witness *witness, uint64_t now_ms)
 
 /* ---- hellos ---- */
 
+static struct witness_record record_of(const struct witness_entry *entry)
+{
+    return (struct witness_record){entry->member, entry->start, entry->term,
+                                   entry->stored};
+}
+
+void witness_get_baseline(const struct witness *witness, struct witness_baseline *out)
+{
+    out->n = witness->n;
+    for (size_t i = 0; i < witness->n; i++) {
+        out->records[i] = record_of(&witness->entries[i]);
+    }
+}
+
 /* Members of the first release show nothing of their past. */
-static int judge(const struct witness_entry *entry, const Kvd__Peer__Hello *hello,
+static int judge(const struct witness_record *entry, const Kvd__Peer__Hello *hello,
                  struct err *err)
 {
     if (hello->start_count == 0) {
@@ -185,7 +200,39 @@ static int judge(const struct witness_entry *entry, const Kvd__Peer__Hello *hell
     return 0;
 }
 
-int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello, struct err *err)
+static int judge_by_baseline(const struct witness_entry *entry,
+                             const Kvd__Peer__Hello *hello,
+                             const struct witness_baseline *baseline, struct err *err)
+{
+    struct witness_record known = record_of(entry);
+    int rc;
+
+    if (baseline != NULL) {
+        known = (struct witness_record){.member = entry->member};
+        for (size_t i = 0; i < baseline->n; i++) {
+            if (baseline->records[i].member == entry->member) {
+                known = baseline->records[i];
+            }
+        }
+    }
+    /* A snapshot connection runs beside the member's link, which can overtake it at any
+     * point. It carries neither votes nor acknowledgements. */
+    if (hello->purpose == HELLO_FETCH && hello->epoch == entry->start.id) {
+        return 0;
+    }
+    rc = judge(&known, hello, err);
+    if (rc == 0 && hello->start_count > 0 &&
+        !starts_include(hello->starts, hello->n_starts, hello->start_count,
+                        entry->start)) {
+        rc = err_set(err, ERR_BUSY,
+                     "member %016" PRIx64 " has restarted since it sent this handshake",
+                     entry->member);
+    }
+    return rc;
+}
+
+int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
+                 const struct witness_baseline *baseline, struct err *err)
 {
     struct witness_entry *entry = find(witness, hello->from);
     int is_new = identity_meet(witness->identity, hello->from, hello->store_id, err);
@@ -200,7 +247,12 @@ int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello, struct 
     if (is_new > 0) {
         entry->change = witness->store_change = ++witness->changes;
     }
-    rc = witness->planted ? 0 : judge(entry, hello, err);
+    if (INJECTED(witness->plants, RAFTLOG_PLANT_LATE_HELLO)) {
+        baseline = NULL;
+    }
+    rc = INJECTED(witness->plants, RAFTLOG_PLANT_OLD_COPY)
+             ? 0
+             : judge_by_baseline(entry, hello, baseline, err);
     if (rc == 0) {
         entry->shown = (struct start){0};
         if (hello->start_count > 0 && hello->n_starts > 0) {
@@ -208,7 +260,7 @@ int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello, struct 
             entry->shown.id = hello->starts[hello->n_starts - 1];
         }
         entry->met = ++witness->meetings;
-    } else if (entry->refused != hello->epoch) {
+    } else if (rc == ERR_STALE && entry->refused != hello->epoch) {
         entry->refused = hello->epoch;
         log_error("old-copy",
                   "a member came back with an old copy of its data directory, and is "

@@ -35,6 +35,19 @@ struct witness_entry {
     uint64_t refused;   /* id of the start that was refused last */
 };
 
+/* What was known of each member when a connection was opened. A hello describes its
+ * sender as of some moment after that, and may arrive long afterwards: what has been
+ * learned meanwhile through other connections proves nothing against it. */
+struct witness_baseline {
+    struct witness_record {
+        uint64_t member;
+        struct start start;
+        uint64_t term;
+        uint64_t stored;
+    } records[WITNESS_MAX];
+    size_t n;
+};
+
 struct witness {
     struct env *env;
     struct identity *identity;
@@ -53,16 +66,20 @@ struct witness {
     struct err job_err;
     char job_peers[SMALLFILE_MAX];
     char job_starts[SMALLFILE_MAX];
-    bool planted; /* a bug: old copies go on */
+    unsigned plants; /* injected bugs: enum raftlog_plant */
 };
 
 /* Reads DIR/PEER_STARTS. Identity and dir must outlive it. */
 int witness_open(struct witness *witness, struct env *env, struct identity *identity,
                  const char *dir, struct err *err);
 
-/* A member of this cluster says hello. 0: it may go on. ERR_STALE: its data directory is
- * an old copy; ERR_INVALID: it has another store than before. */
-int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello, struct err *err);
+void witness_get_baseline(const struct witness *witness, struct witness_baseline *out);
+
+/* A member of this cluster says hello; baseline is NULL for what is known now. 0: it may
+ * go on. ERR_STALE: its data directory is an old copy; ERR_INVALID: it has another store
+ * than before; ERR_BUSY: the hello is from before the member's last restart. */
+int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
+                 const struct witness_baseline *baseline, struct err *err);
 
 /* A member that was met says something: true once its start is durable here, so that its
  * votes and acknowledgements count. */

@@ -64,7 +64,13 @@ static void on_changed(void *owner, uint64_t member, bool up)
     side->changes++;
 }
 
-static int on_meet(void *owner, const Kvd__Peer__Hello *hello, struct err *err)
+static void on_connecting(void *owner, struct witness_baseline *out)
+{
+    out->n = 0;
+}
+
+static int on_meet(void *owner, const Kvd__Peer__Hello *hello,
+                   const struct witness_baseline *baseline, struct err *err)
 {
     struct side *side = owner;
 
@@ -111,6 +117,7 @@ static const struct peers_events events = {
     .was_removed = on_was_removed,
     .received = on_received,
     .changed = on_changed,
+    .connecting = on_connecting,
     .meet = on_meet,
     .trusts = on_trusts,
     .outdated = on_outdated,

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "node/datadir/twin_file.h"
+#include "node/peer/peer_handshake.h"
 #include "tests/unit/node/small_env.h"
 
 #define OTHER 0xb2
@@ -58,7 +59,8 @@ static void start(struct copy *copy, uint64_t id)
     copy->starts.count++;
 }
 
-static int meet(struct copy *copy)
+static int meet_on(struct copy *copy, enum hello_purpose purpose,
+                   const struct witness_baseline *baseline)
 {
     Kvd__Peer__Hello hello = KVD__PEER__HELLO__INIT;
 
@@ -70,7 +72,13 @@ static int meet(struct copy *copy)
     hello.epoch = copy->starts.n > 0 ? copy->starts.ids[copy->starts.n - 1] : 0;
     hello.term = copy->term;
     hello.last_index = copy->last_index;
-    return witness_meet(&witness, &hello, &err);
+    hello.purpose = purpose;
+    return witness_meet(&witness, &hello, baseline, &err);
+}
+
+static int meet(struct copy *copy)
+{
+    return meet_on(copy, HELLO_LINK, NULL);
 }
 
 /* The member says something, and what is to be written is written. */
@@ -275,4 +283,49 @@ Test(witness, a_damaged_file_may_be_removed)
     cr_assert_eq(witness_open(&witness, &small.env, &identity, small.dir, &err),
                  ERR_CORRUPT);
     cr_assert_not_null(strstr(err.text, "remove the file"));
+}
+
+static void report_stored(uint64_t index)
+{
+    Kvd__Peer__StateHash frame = KVD__PEER__STATE_HASH__INIT;
+
+    frame.stored_index = index;
+    say(LINK_STATE_HASH, &frame.base);
+}
+
+Test(witness, a_delayed_hello_is_judged_by_what_was_known_before_it)
+{
+    struct copy other = {.last_index = 10};
+    struct witness_baseline baseline;
+
+    start(&other, 7);
+    cr_assert_eq(meet(&other), 0, "%s", err.text);
+    write_down();
+    report_stored(10);
+    witness_get_baseline(&witness, &baseline);
+    report_stored(20);
+
+    cr_expect_eq(meet_on(&other, HELLO_LINK, &baseline), 0, "%s", err.text);
+    cr_expect_eq(meet_on(&other, HELLO_FETCH, NULL), 0, "%s", err.text);
+    cr_expect_null(strstr(seen, "old-copy"));
+    other.last_index = 9;
+    cr_expect_eq(meet_on(&other, HELLO_LINK, &baseline), ERR_STALE);
+}
+
+Test(witness, a_hello_from_before_a_restart_is_rejected_but_not_reported)
+{
+    struct copy other = {0};
+    struct copy before;
+    struct witness_baseline baseline;
+
+    start(&other, 7);
+    before = other;
+    witness_get_baseline(&witness, &baseline);
+    start(&other, 8);
+    cr_assert_eq(meet(&other), 0, "%s", err.text);
+    write_down();
+
+    cr_expect_eq(meet_on(&before, HELLO_LINK, &baseline), ERR_BUSY);
+    cr_expect_null(strstr(seen, "old-copy"));
+    cr_expect_eq(meet_on(&before, HELLO_FETCH, NULL), ERR_STALE);
 }
