@@ -426,6 +426,9 @@ chaos-tsan: $(CHAOS_BIN) $(B)/tsan/kvd $(B)/kvctl ## make chaos under ThreadSani
 released: # the versions that compat holds this one against
 	@tests/compat/build
 
+released-%: # one of them, by its commit
+	@tests/compat/build $*
+
 compat: all released $(CHAOS_BIN) ## upgrade a running cluster of the released version, and back
 	@tests/run --soak --built compat
 

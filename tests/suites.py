@@ -37,6 +37,8 @@ PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection e
 CHAOS_SHORT = "power-cut-all,kill-all,cut-leader,lose-state,disk-full+crash-at," \
               "member-replace+power-cut"
 CHAOS_MINUTES = "60"
+CHAOS_PROGRAMS = ["build/rel/chaos/" + name
+                  for name in ("proxy", "workload", "verify", "lying_disk.so")]
 
 # Of each fuzz target; in check without libFuzzer, see tests/fuzz/mutate.c.
 FUZZ_MS = "500"
@@ -217,25 +219,27 @@ def compatibility(effort):
     """This version with what released ones left, and, where there is time to build those from the
     history of the repository: in one cluster, as each other's clients, with programs of then."""
     found = [script("compat/samples", "tests/compat/test_samples.py", 120)]
-    for commit in released() if effort == "soak" else ():
+    for commit in released() if effort == "soak" else released()[-1:]:
         tree = path("build/released", commit)
         old, new = os.path.join(tree, "build"), path("build")
+        needs = ["released-" + commit]
+        found.append(script("compat/upgrade-" + commit, "tests/compat/test_upgrade.py", 600,
+                            variables={"RELEASED": tree}, long=True, needs=needs + CHAOS_PROGRAMS))
+        if effort != "soak":
+            continue
 
         def promised(name, file, kvctl, server):
             found.append(Suite(
                 "compat/%s-%s" % (name, commit),
                 [PYTHON, path("tests/compat/promised"), os.path.join(tree, file)], 300,
-                variables={"KVCTL": kvctl + "/kvctl", "SERVER": server + "/kvd"},
-                needs=["released"]))
+                variables={"KVCTL": kvctl + "/kvctl", "SERVER": server + "/kvd"}, needs=needs))
 
-        found.append(script("compat/upgrade-" + commit, "tests/compat/test_upgrade.py", 600,
-                            variables={"RELEASED": tree}, needs=["released", "tests"]))
         for name in ("kvctl", "watch_lock"):
             file = "tests/cli/test_%s.py" % name
             promised("old-" + name, file, old, new)
             promised("new-" + name, file, new, old)
         found.append(script("compat/libkvd-" + commit, "tests/lib/test_libkvd.py", 300,
-                            variables={"RELEASED": tree}, needs=["released"]))
+                            variables={"RELEASED": tree}, needs=needs))
     return found
 
 

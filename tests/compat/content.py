@@ -127,6 +127,12 @@ def fill(endpoint):
         api.call("etcdserverpb.KV/Put", sign_in(api, "ann"), key=b"key/of-ann", value=b"hers")
 
 
+def fill_alarms(endpoint):
+    with Api(endpoint) as api:
+        for action in ("ACTIVATE", "DEACTIVATE"):
+            api.call("etcdserverpb.Maintenance/Alarm", action=action, memberID=7, alarm="NOSPACE")
+
+
 def fill_on(endpoint, n):
     """What comes behind that, quickly."""
     with Api(endpoint) as api:

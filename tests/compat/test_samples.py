@@ -1,36 +1,51 @@
 #!/usr/bin/python3
 """Data directories that released versions left, stopped in good order and killed: this version
 goes on with them, and tells clients what that one told them. tests/compat/make-samples made them.
+The same holds for their backups and archived logs, once this version has restored them.
 """
 
 import os
+import subprocess
+import tempfile
 import unittest
 
-from versions import SAMPLES, SampledCluster
+from versions import FIRST_RELEASE, RESTORES, SAMPLES, SampledCluster
 import content
 import report
 from cluster import SERVER
+from kvctl import KVCTL
+from suites import released
 
 
 class Samples(unittest.TestCase):
     maxDiff = 2000
 
-    def check(self, commit, name):
-        path = os.path.join(SAMPLES, commit, name)
-        with SampledCluster("samples-" + name, SERVER) as cluster:
-            member = cluster.members[0]
-            cluster.unpack(path + ".tar.gz")
-            cluster.start_and_wait()
-            with open(path + ".txt", encoding="utf-8") as file:
-                self.assertEqual(content.describe(member.endpoint).splitlines(),
-                                 file.read().splitlines())
-            content.fill_on(member.endpoint, 1)
+    def check(self, cluster, expected):
+        member = cluster.start_and_wait().members[0]
+        with open(expected, encoding="utf-8") as file:
+            self.assertEqual(content.describe(member.endpoint).splitlines(),
+                             file.read().splitlines())
+        content.fill_on(member.endpoint, 1)
 
     def test_clients_are_told_what_they_were_told(self):
-        for commit in os.listdir(SAMPLES):
+        for commit in released():
             for name in ("clean", "killed"):
-                with self.subTest(commit=commit, name=name):
-                    self.check(commit, name)
+                path = os.path.join(SAMPLES, commit, name)
+                with self.subTest(commit=commit, name=name), \
+                        SampledCluster("samples-" + name, SERVER) as cluster:
+                    cluster.unpack(path + ".tar.gz")
+                    self.check(cluster, path + ".txt")
+
+    def test_backups_and_archived_logs_are_restored(self):
+        for commit in set(released()) - {FIRST_RELEASE}:
+            backups = self.enterContext(tempfile.TemporaryDirectory())
+            subprocess.run(["tar", "-C", backups, "-xzf",
+                            os.path.join(SAMPLES, commit, "backups.tar.gz")], check=True)
+            for name, source, options in RESTORES:
+                with self.subTest(commit=commit, name=name), \
+                        SampledCluster("samples-" + name, SERVER) as cluster:
+                    cluster.restore(KVCTL, os.path.join(backups, source), *options)
+                    self.check(cluster, os.path.join(SAMPLES, commit, name + ".txt"))
 
 
 if __name__ == "__main__":

@@ -106,5 +106,8 @@ class Upgrade(unittest.TestCase):
 
 
 if __name__ == "__main__":
+    if not os.path.exists(OLD):
+        raise SystemExit("%s is missing. tests/compat/build compiles it from the git history: use "
+                         "a full git clone, or run git fetch --unshallow." % OLD)
     print("seed %d" % SEED, flush=True)
     report.main()

@@ -6,9 +6,9 @@ import subprocess
 import sys
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path += [os.path.join(TESTS, "cluster"), os.path.join(TESTS, "chaos")]
+sys.path += [os.path.join(TESTS, "cluster"), os.path.join(TESTS, "chaos"), TESTS]
 
-from cluster import Cluster, Member, eventually  # noqa: E402
+from cluster import Cluster, Member, environment, eventually  # noqa: E402
 from member import state_in  # noqa: E402
 
 SAMPLES = os.path.join(TESTS, "compat", "samples")
@@ -19,6 +19,13 @@ SAMPLED_OPTIONS = {
     "--initial-cluster-token": "samples",
     "--bcrypt-cost": "4",
 }
+# Restores from backups.tar.gz: the name of the expected text, the source, and options.
+RESTORES = (
+    ("restored-backup", "backup.db", ()),
+    ("restored-archive", "archive", ()),
+    ("restored-revision", "archive", ("--to-revision", "40")),
+)
+FIRST_RELEASE = "fa6a5a9"  # had no backups, membership changes or alarms
 
 
 class VersionedMember(Member):
@@ -60,3 +67,11 @@ class SampledCluster(VersionedCluster):
     def unpack(self, path):
         os.makedirs(self.members[0].data_dir, 0o700)
         subprocess.run(["tar", "-C", self.members[0].data_dir, "-xzf", path], check=True)
+
+    def restore(self, kvctl, source, *options):
+        """Creates the member's data directory from a backup file or a backup directory."""
+        subprocess.run(
+            [kvctl, "snapshot", "restore", source, "--data-dir", self.members[0].data_dir,
+             "--name", "m1", "--initial-cluster", "m1=" + SAMPLED_URL,
+             "--initial-advertise-peer-urls", SAMPLED_URL, *options],
+            stdout=subprocess.DEVNULL, env=environment(), timeout=60, check=True)
