@@ -29,13 +29,15 @@ QUICK_SECONDS, SLOW_SECONDS = 60, 1200  # of all blocks of a page
 FENCE = re.compile(r"^```(.*)\n((?:(?!```).*\n)*)```$", re.MULTILINE)
 MARK = "--- block %d"
 IN_A_FOLDER = "```sh\nexport PATH=\"$PWD/build:$PATH\"; cd \"$(mktemp -d)\"\n```\n"
-# What differs from run to run. Short numbers are revisions and tokens.
+# What differs from run to run. Counts are compared exactly.
 LOOSE = (
     (r"\b([0-9a-f]{16}|\d{17,20})\b", "ID"),
     (r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\b", "TIME"),
     (r"\b\d+(\.\d+)?s\b", "SECONDS"),
     (r"\bby \S+ on \S+, pid \d+", "by SOMEBODY"),
-    (r"(?<!exit code )(?<![\d.])\b\d{1,3}\b(?!\.\d)", "N"),
+    (r"\b(revision|token) \d+", r"\1 N"),
+    (r'(revision|raft_term)":"\d+', r'\1":"N'),
+    (r"^ *\d+(?= +TIME)", "N"),  # the revision column of kvctl log and blame
     (r"\s+", " "),
 )
 
@@ -110,18 +112,20 @@ class Commands(unittest.TestCase):
 
     def test_readme(self):
         """Our members stand for those of deploy/up, which tests/bare tries on bare systems."""
-        text = re.sub(r"^(git clone|cd|\./deploy/up|make down)\b.*\n", "", page("README.md"),
-                      flags=re.MULTILINE)
+        text = re.sub(r"^(apt-get|git clone|cd|\./deploy/up|make down)\b.*\n", "",
+                      page("README.md"), flags=re.MULTILINE)
         self.assertIn("build/kvctl get greeting", text)
+        self.assertNotIn("apt-get", "".join(body for body, _ in blocks(text)))
         self.assertEqual(self.told_wrong(text), "")
 
-    @unittest.skipUnless(SLOW and os.path.exists(os.path.join(ROOT, ".git")), "not in make check")
+    @unittest.skipUnless(SLOW and os.path.exists(os.path.join(ROOT, ".git")), "only in make soak")
     def test_quick_start(self):
         """As it stands there: from a clone to the first key."""
         folder = os.path.join(cluster.WORK, "docs-clone")
         shutil.rmtree(folder, ignore_errors=True)
         os.makedirs(folder)
         text = page("README.md").replace("git clone URL ", "git clone -q '%s' " % ROOT)
+        text = re.sub(r"^apt-get\b.*\n", "", text, flags=re.MULTILINE)
         text = re.sub(r"^(\./deploy/up\b.*\n)",
                       r"\1export KVCTL_ENDPOINTS=$(deploy/cluster endpoints)\n", text,
                       flags=re.MULTILINE)
@@ -144,7 +148,7 @@ class Commands(unittest.TestCase):
     def test_json(self):
         self.assertEqual(self.told_wrong(page("docs/json.md")), "")
 
-    @unittest.skipUnless(SLOW, "not in make check")
+    @unittest.skipUnless(SLOW, "only in make soak")
     def test_configuration(self):
         self.assertEqual(self.told_wrong(IN_A_FOLDER + page("docs/configuration.md")), "")
 
@@ -153,6 +157,9 @@ class Commands(unittest.TestCase):
         self.assertEqual(told_wrong(text % ("8080", 4), None, ROOT), "")
         self.assertNotEqual(told_wrong(text % ("9090", 4), None, ROOT), "")
         self.assertNotEqual(told_wrong(text % ("8080", 5), None, ROOT), "")
+        text = "```sh\necho 2 keys at revision 7\n```\n```text\n%d keys at revision 9\n```\n"
+        self.assertEqual(told_wrong(text % 2, None, ROOT), "")
+        self.assertNotEqual(told_wrong(text % 3, None, ROOT), "")
         self.assertNotEqual(told_wrong("```sh\nno-such-program\n```\n", None, ROOT), "")
 
 
