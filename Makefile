@@ -401,7 +401,7 @@ unit: $(UNIT_BIN) ## run the unit tests only (sanitizer build)
 servers: all $(B)/man/man1/kvctl.1 $(B)/san/kvd $(B)/fail/kvd # what tests with real members run
 
 tests: servers $(UNIT_BIN) $(CANARY_BIN) $(B)/rel/sim $(B)/fail/sim $(CHAOS_BIN) \
-       $(MUTATE_BIN) # what check runs
+       $(MUTATE_BIN) # what both test stages run
 
 layers: ## check the #include lines against the layers of the house
 	@tests/layers

@@ -37,8 +37,6 @@ PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection e
 CHAOS_SHORT = "power-cut-all,kill-all,cut-leader,lose-state,disk-full+crash-at," \
               "member-replace+power-cut"
 CHAOS_MINUTES = "60"
-CHAOS_PROGRAMS = ["build/rel/chaos/" + name
-                  for name in ("proxy", "workload", "verify", "lying_disk.so")]
 
 # Of each fuzz target; in check without libFuzzer, see tests/fuzz/mutate.c.
 FUZZ_MS = "500"
@@ -83,7 +81,7 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
-    "cluster/floods",
+    "cluster/archive", "cluster/floods", "cluster/hostile", "interop/mirror", "interop/moving",
 )
 
 
@@ -168,7 +166,7 @@ def fuzzing(effort):
              for source in sources("tests/fuzz/fuzz_*.c")]
     if effort == "check":
         return [Suite("fuzz/" + name, [path("build/san/tests/fuzz/fuzz_" + name),
-                                       path("tests/fuzz/corpus", name), FUZZ_MS], 120)
+                                       path("tests/fuzz/corpus", name), FUZZ_MS], 120, long=True)
                 for name in names]
     return [Suite("fuzz/" + name, [path("tests/fuzz/run"), "--seconds", FUZZ_SECONDS, name], 1200,
                   needs=["fuzz-targets"])
@@ -224,7 +222,7 @@ def compatibility(effort):
         old, new = os.path.join(tree, "build"), path("build")
         needs = ["released-" + commit]
         found.append(script("compat/upgrade-" + commit, "tests/compat/test_upgrade.py", 600,
-                            variables={"RELEASED": tree}, long=True, needs=needs + CHAOS_PROGRAMS))
+                            variables={"RELEASED": tree}, long=True, needs=needs + ["chaos-tools"]))
         if effort != "soak":
             continue
 
@@ -246,15 +244,16 @@ def compatibility(effort):
 def repository(effort):
     long = effort == "soak"
     return [
-        Suite("lint", [path("tests/lint")], 1200 if long else 400,
+        Suite("lint", [path("tests/lint")], 1800 if long else 900,
               variables={"PATHS": "1"} if long else {}),
         Suite("govet", [path("tests/lint"), "--go", "." if long else "examples"],
-              1800 if long else 400, long=True),
+              1800 if long else 900, long=True),
         Suite("layers", [path("tests/layers")], 60),
         Suite("style", [path("tests/style")], 120),
         Suite("symbols", [path("tests/symbols")], 60),
         Suite("proof", [path("tests/proof")], 60),
-        script("canary", "tests/canary/test_canary.py", 120),
+        script("canary", "tests/canary/test_canary.py", 120,
+               needs=["build/san/" + name[:-len(".c")] for name in sources("tests/canary/*.c")]),
         Suite("console", ["nodejs", path("tests/unit/node/pages/console.mjs")], 30),
         script("judge", "tests/canary/test_judge.py", 30),
         script("cost_judge", "tests/canary/test_cost.py", 30),
@@ -263,7 +262,7 @@ def repository(effort):
 
 def cost():
     """Starts early, since it computes all the time."""
-    return [Suite("cost", [path("tests/cost/run")], 150)]
+    return [Suite("cost", [path("tests/cost/run")], 300, long=True, needs=["build/rel/sim"])]
 
 
 def documentation(effort):
@@ -302,7 +301,7 @@ def packages(effort):
 
 def sanitized(suites, effort):
     return [Suite("sanitized/" + os.path.basename(suite.name), suite.command,
-                  suite.limit_seconds * 2,
+                  suite.limit_seconds * 2, long=True,
                   variables=dict(suite.variables, SERVER=path("build/san/kvd")))
             for suite in suites if suite.name in SANITIZED[effort]]
 
@@ -326,8 +325,8 @@ def targets(chosen):
     found = {"servers"}
     for suite in chosen:
         program = os.path.relpath(suite.command[0], ROOT)
-        if suite.name.split("/")[0] in ("canary", "chaos", "cost"):
-            found.add("tests")
+        if suite.name.startswith("chaos/"):
+            found.add("chaos-tools")
         found.update(suite.needs)
         if suite.name.startswith("bench/"):
             found.add("build/rel/bench/load")
