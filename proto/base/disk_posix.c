@@ -291,12 +291,19 @@ static int posix_sync_dir(struct disk *disk, const char *path)
 static int posix_list(struct disk *disk, const char *path,
                       bool (*each)(void *owner, const char *name), void *owner)
 {
-    DIR *dir = opendir(path);
+    /* ThreadSanitizer does not see opendir create a descriptor, and reports a race with
+     * the socket that had the same number before. */
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
     struct dirent *entry;
     int rc;
 
     if (dir == NULL) {
-        return -errno;
+        rc = -errno;
+        if (fd >= 0) {
+            close(fd);
+        }
+        return rc;
     }
     for (;;) {
         errno = 0;
