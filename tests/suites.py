@@ -81,7 +81,7 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
-    "cluster/archive", "cluster/floods", "cluster/hostile", "interop/mirror", "interop/moving",
+    "cluster/archive", "cluster/floods", "cluster/hostile", "interop/mirror",
 )
 
 

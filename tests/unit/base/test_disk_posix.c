@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -47,6 +48,7 @@ Test(disk_posix, pages_that_are_not_in_memory_stay_where_they_are)
     const struct timespec moment = {.tv_nsec = 50000000};
 
     if (read_cached(0, PAGE) == PAGE) {
+        fprintf(stderr, "skipped: the file system is in memory\n"); /* for tests/run */
         cr_skip_test("this file system lives in memory");
     }
     for (int i = 0; i < 3; i++) {
