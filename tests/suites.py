@@ -36,6 +36,7 @@ PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection e
 # Harms to real members: tests/chaos/run --list.
 CHAOS_SHORT = "power-cut-all,kill-all,cut-leader,lose-state,disk-full+crash-at," \
               "member-replace+power-cut"
+CHAOS_DELAY = "delay-transfer,delay-transfer,delay-replace"
 CHAOS_MINUTES = "60"
 
 # Of each fuzz target; in check without libFuzzer, see tests/fuzz/mutate.c.
@@ -142,7 +143,9 @@ def clusters(effort):
 def chaos(effort):
     """Needs root, and says so where it is not there."""
     run = path("tests/chaos/run")
-    found = [Suite("chaos/short", [run, "--seed", "11", "--size", "3", "--plan", CHAOS_SHORT], 240)]
+    found = [Suite("chaos/short", [run, "--seed", "11", "--size", "3", "--plan", CHAOS_SHORT], 240),
+             Suite("chaos/delay", [run, "--seed", "4", "--size", "3", "--plan", CHAOS_DELAY], 300,
+                   long=True)]
     if effort == "soak":
         found += [
             Suite("chaos/long", [run, "--minutes", CHAOS_MINUTES], 5400, alone=True),
