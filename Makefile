@@ -109,7 +109,7 @@ FUZZ_NODE  := calls fetch peers
 FUZZ_REST  := $(filter-out $(FUZZ_CLI) $(FUZZ_TEXTS) $(FUZZ_CERTS) $(FUZZ_NODE),$(FUZZ_SRC:tests/fuzz/fuzz_%.c=%))
 CLI_TEXTS  := $(addprefix cli/,print/json.c lib/endpoint.c lease_id.c option.c print/quote.c)
 CLI_CERTS  := cli/cmd/cert.c cli/lib/tls_explain.c
-SIM_MEMBER := tests/sim/node/node_cluster.c tests/checkers/cluster_track.c
+SIM_MEMBER := tests/sim/node/node_cluster.c tests/sim/node/node_damage.c tests/checkers/cluster_track.c
 
 # A source that is added or removed changes its library, although no object is newer.
 CONSOLE := $(sort $(wildcard node/pages/ui/*))
@@ -119,7 +119,7 @@ $(shell mkdir -p $(B))$(file >$(B)/sources,$(SOURCES))
 endif
 
 # The flavour fail differs from rel where there are failpoints or injected bugs; the rest is rel's.
-FAIL_SRC := $(shell grep -lsE "failpoint.h|injected.h" $(SRC_base) $(SRC_raftlog) $(SRC_kv) node/main.c $(SRC_node))
+FAIL_SRC := $(shell grep -lsE "failpoint.h|injected.h|rare_path.h" $(SRC_base) $(SRC_raftlog) $(SRC_kv) node/main.c $(SRC_node))
 flavour_of = $(if $(filter-out fail,$(1))$(filter $(2),$(FAIL_SRC)),$(1),rel)
 obj     = $(foreach s,$(2),$(B)/$(call flavour_of,$(1),$(s))/$(patsubst %.c,%.o,$(patsubst $(B)/gen/%,gen/%,$(s))))
 libs    = $(foreach l,$(2),$(B)/$(1)/lib$(l).a)

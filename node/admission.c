@@ -5,6 +5,7 @@
 
 #include "api/cluster_version.h"
 #include "base/log.h"
+#include "base/rare_path.h"
 #include "node/config/config_value.h"
 #include "node/node_parts.h"
 #include "node/peer/peer_handshake.h"
@@ -169,6 +170,7 @@ static void replace(struct node *node, const struct kv_member *former,
     kvd__command__member_replace__init(request);
     request->id = former->id;
     request->member = member;
+    RARE_PATH("a member that lost its disk is replaced");
     log_warn("member-replaced",
              "a member has lost its data and takes its place anew, under another id",
              LOG_TEXT("name", name), LOG_HEX("member", former->id),

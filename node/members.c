@@ -6,6 +6,7 @@
 
 #include "api/cluster_version.h"
 #include "base/log.h"
+#include "base/rare_path.h"
 #include "node/config/config_value.h"
 #include "node/datadir/replaced.h"
 #include "node/node_parts.h"
@@ -225,6 +226,7 @@ static void look(struct node *node)
         follow(node);
     } else if (following->has_met && node->status.leader == 0) {
         following->has_met = false;
+        RARE_PATH("a lagging member meets members that it does not know");
         log_info("member-met", "members that this one does not know yet are heard",
                  LOG_UINT("members", following->met.n));
         stay(node);

@@ -15,6 +15,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/rare_path.h"
 #include "node/config/config_check.h"
 #include "node/config/config_tls.h"
 #include "node/datadir/replaced.h"
@@ -292,6 +293,7 @@ static int open_database(struct node *node, struct err *err)
         "the database of this member is damaged: it is set aside, an empty one takes its "
         "place and is filled from the log, or with a snapshot from another member",
         LOG_TEXT("damage", why.text));
+    RARE_PATH("a damaged database is set aside at startup");
     rc = datadir_begin_state(&node->dir, err);
     options.path = node->dir.state_path;
     return rc == 0 ? kv_open(&node->kv, &options, err) : rc;

@@ -3,6 +3,7 @@
 #include "api/cluster_version.h"
 #include "base/injected.h"
 #include "base/log.h"
+#include "base/rare_path.h"
 #include "node/node_parts.h"
 #include "node/propose/promotion.h"
 
@@ -129,6 +130,7 @@ static void make(struct node *node, const struct step *step)
 
     if (step->change == RAFTLOG_REMOVE && step->member == node->members.self) {
         if (raftlog_transfer(node->log, 0) == 0) {
+            RARE_PATH("a removed leader transfers leadership");
             log_info("leader-leaves", "this member was removed: it hands over first");
         }
     } else if (raftlog_change(node->log, step->change, step->member) == 0) {
@@ -156,6 +158,8 @@ void reconfigure_turn(struct node *node)
     struct step step;
     bool settled;
 
+    RARE_PATH_IF(node->status.ready && !has_current_members(node),
+                 "a new leader has an apply backlog");
     if (!has_current_members(node) || kv_cluster_version(node->kv) < CLUSTER_VERSION_5 ||
         (reconfigure->configuration == configuration &&
          reconfigure->changes == changes)) {

@@ -8,6 +8,7 @@
 #include "api/cluster_version.h"
 #include "base/check.h"
 #include "base/log.h"
+#include "base/rare_path.h"
 #include "node/node_parts.h"
 
 #define SEARCH_MS 30000
@@ -257,6 +258,7 @@ bool reseed_done(struct node *node)
     reseed_close(reseed); /* what it adds up is of the old state */
     if (keeps) {
         reseed->done_ms[reseed->n_done++ % RESEEDS_A_DAY] = env_mono_ms(node->env);
+        RARE_PATH("a diverged member is re-seeded");
         metrics_add(&node->metrics, METRIC_RESEEDS, 1);
     }
     reseed->state = RESEED_QUIET;

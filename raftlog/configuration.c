@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/injected.h"
 #include "base/mem.h"
+#include "base/rare_path.h"
 #include "raftlog/core.h"
 
 /* ---- peers ---- */
@@ -73,7 +74,7 @@ void core_forget_guests(struct raftlog *log)
 
 /* ---- the latest ---- */
 
-static struct raftlog_configuration view_of(const struct configuration *configuration)
+struct raftlog_configuration configuration_view(const struct configuration *configuration)
 {
     struct raftlog_configuration view = {.index = configuration->index};
     struct raft_configuration decoded;
@@ -95,8 +96,8 @@ static void follow(struct raftlog *log)
 {
     struct configurations *all = &log->configurations;
 
-    all->latest =
-        all->n > 0 ? view_of(&all->items[all->n - 1]) : (struct raftlog_configuration){0};
+    all->latest = all->n > 0 ? configuration_view(&all->items[all->n - 1])
+                             : (struct raftlog_configuration){0};
     all->n_voters = 0;
     all->votes = false;
     for (size_t i = 0; i < log->n_peers; i++) {
@@ -163,6 +164,7 @@ void configuration_cut(struct raftlog *log, uint64_t index)
         n--;
     }
     if (n < all->n) {
+        RARE_PATH("an uncommitted configuration is truncated");
         drop(all, n, all->n - n);
         follow(log);
     }
@@ -268,7 +270,8 @@ struct raftlog_configuration raftlog_committed_configuration(const struct raftlo
 {
     const struct configuration *committed = configuration_at(log, log->commit);
 
-    return committed != NULL ? view_of(committed) : (struct raftlog_configuration){0};
+    return committed != NULL ? configuration_view(committed)
+                             : (struct raftlog_configuration){0};
 }
 
 const struct raftlog_member *raftlog_find_member(

@@ -49,6 +49,10 @@ void configuration_reset(struct raftlog *log, uint64_t index, struct slice bytes
 /* The one in force at an entry; NULL: none is known. */
 const struct configuration *configuration_at(const struct raftlog *log, uint64_t index);
 
+/* Decodes it. */
+struct raftlog_configuration configuration_view(
+    const struct configuration *configuration);
+
 /* Stops the member unless libraft counts votes by the same configuration as this log, and
  * would fall back to the same one after a truncation. Called after every step. */
 void configuration_check(struct raftlog *log);

@@ -8,6 +8,7 @@
 #include "base/injected.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/rare_path.h"
 #include "peer.pb-c.h"
 
 _Static_assert((int)RAFTLOG_COMMAND == (int)RAFT_COMMAND, "entry types are libraft's");
@@ -64,6 +65,7 @@ static void act_entries(struct raftlog *log, const struct raft_update *update,
 
     if (update->entries.index <= store_last_index(log->store)) {
         CHECK(update->entries.index > log->commit);
+        RARE_PATH("conflicting entries are truncated");
         store_truncate_suffix(log->store, update->entries.index);
         configuration_cut(log, update->entries.index);
     }
@@ -92,6 +94,7 @@ static void act_snapshot(struct raftlog *log, struct raft_snapshot_metadata *met
     struct store_anchor anchor = install_anchor(log);
 
     CHECK(metadata->index > log->commit && metadata->index == anchor.index);
+    RARE_PATH("a snapshot replaces the log");
     store_truncate_prefix(log->store, &anchor);
     configuration_reset(log, anchor.configuration_index, anchor.configuration);
     raft_configuration_close(&metadata->configuration);
@@ -352,6 +355,8 @@ static void commit_previous_change(struct raftlog *log,
     }
     if (previous != NULL &&
         store_term_of(log->store, append->prev_log_index) == append->prev_log_term) {
+        RARE_PATH_IF(previous->index > log->commit,
+                     "a change arrives with the commit of the previous one");
         core_adopt(log, previous->index);
         confirm_change(log);
     }
@@ -435,6 +440,7 @@ static bool may_campaign(struct raftlog *log)
         return true;
     }
     if (log->raised_term != log->raft.current_term) {
+        RARE_PATH("the last voter elects itself");
         log->raised_term = ++log->raft.current_term;
         log->raft.voted_for = log->id;
         act_vote(log);

@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/injected.h"
+#include "base/rare_path.h"
 #include "raftlog/raftlog.h"
 
 static bool off(const struct guard *guard, enum raftlog_plant plant)
@@ -129,6 +130,7 @@ static bool is_voter(const struct raft *raft)
 
 static void lend_vote(struct guard *guard, struct raft *raft)
 {
+    RARE_PATH("a member votes before it knows that it is a voter");
     guard->lends_vote = true;
     guard->kept = raft->configuration;
     guard->self = (struct raft_server){

@@ -8,6 +8,7 @@
 #include "base/injected.h"
 #include "base/log.h"
 #include "base/minmax.h"
+#include "base/rare_path.h"
 #include "raftlog/core.h"
 
 static bool gap(const struct raftlog *log)
@@ -122,6 +123,7 @@ static void install_again(struct raftlog *log, const struct raftlog_snapshot *sn
 {
     struct store_anchor anchor;
 
+    RARE_PATH("an interrupted snapshot install is finished at startup");
     keep(log, snapshot);
     anchor = install_anchor(log);
     log_info("snapshot-install-finished", "finished an interrupted snapshot install",

@@ -4,6 +4,7 @@
 #include "base/injected.h"
 #include "base/limits.h"
 #include "base/minmax.h"
+#include "base/rare_path.h"
 #include "raftlog/core.h"
 
 /* What an entry costs beside its payload, so that empty ones are bounded too. */
@@ -68,6 +69,8 @@ uint64_t propose_cluster_ms(const struct raftlog *log)
     if (!is_idle(log)) {
         uint64_t limit_ms = u64_max(propose->idle_ms, log->taken_cluster_ms) + slack_ms;
 
+        RARE_PATH_IF(now_ms > limit_ms,
+                     "cluster time waits for the leader's state machine");
         now_ms = u64_max(propose->cluster_ms, u64_min(now_ms, limit_ms));
     }
     return now_ms;

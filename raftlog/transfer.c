@@ -1,6 +1,7 @@
 #include "raftlog/transfer.h"
 
 #include "base/injected.h"
+#include "base/rare_path.h"
 #include "peer.pb-c.h"
 #include "raftlog/core.h"
 
@@ -73,6 +74,7 @@ void transfer_turn(struct raftlog *log)
         return;
     }
     if (log->role != RAFTLOG_LEADER || now_ms >= transfer->until_ms) {
+        RARE_PATH_IF(log->role == RAFTLOG_LEADER, "a leadership transfer times out");
         *transfer = (struct transfer){0};
         return;
     }

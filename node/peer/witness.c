@@ -7,6 +7,7 @@
 #include "base/injected.h"
 #include "base/log.h"
 #include "base/minmax.h"
+#include "base/rare_path.h"
 #include "node/datadir/twin_file.h"
 #include "node/peer/peer_handshake.h"
 
@@ -221,6 +222,8 @@ static int judge_by_baseline(const struct witness_entry *entry,
         return 0;
     }
     rc = judge(&known, hello, err);
+    RARE_PATH_IF(rc == 0 && hello->last_index < entry->stored,
+                 "a handshake is overtaken by later messages");
     if (rc == 0 && hello->start_count > 0 &&
         !starts_include(hello->starts, hello->n_starts, hello->start_count,
                         entry->start)) {
@@ -261,6 +264,7 @@ int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
         }
         entry->met = ++witness->meetings;
     } else if (rc == ERR_STALE && entry->refused != hello->epoch) {
+        RARE_PATH("an old copy of a data directory is refused");
         entry->refused = hello->epoch;
         log_error("old-copy",
                   "a member came back with an old copy of its data directory, and is "

@@ -15,6 +15,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/rare_path.h"
 #include "node/propose/promotion.h"
 #include "node/propose/proposals_private.h"
 
@@ -185,6 +186,7 @@ static void accept_commands(struct proposals *m, uint64_t from,
                         renewal);
     }
     if (n_rejected > 0) {
+        RARE_PATH("an overloaded leader rejects forwarded proposals");
         refuse(m, from, frame->term, rejected, n_rejected, REASON_TOO_MANY);
     }
 }

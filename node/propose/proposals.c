@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/rare_path.h"
 #include "node/datadir/entry.h"
 #include "node/propose/promotion.h"
 #include "node/propose/proposals_private.h"
@@ -237,6 +238,7 @@ static int propose_renewals_only(struct proposals *m, uint64_t *index)
     batch_init(&renewals);
     batch_move_renewals(&m->batch, &renewals);
     give_back(m, ERR_FULL);
+    RARE_PATH_IF(renewals.n > 0, "lease renewals use the log's reserve");
     batch_close(&m->batch);
     m->batch = renewals;
     return m->batch.n > 0 ? raftlog_propose_reserved(m->options.log,
@@ -580,6 +582,7 @@ static void decide_late(struct proposals *m, uint64_t now_ms)
         if (late_ms(m, op) > now_ms) {
             break;
         }
+        RARE_PATH("a proposal times out");
         if (op == m->applying) {
             continue;
         }
@@ -623,6 +626,7 @@ void proposals_replaced(struct proposals *m)
     raftlog_get_status(m->options.log, &log);
     look_for_lag(m, &log);
     for (size_t i = 0; i < ARRAY_LEN(sent); i++) {
+        RARE_PATH_IF(!list_empty(sent[i]), "a snapshot hides the outcome of a proposal");
         while (!list_empty(sent[i])) {
             struct proposal *op = container_of(sent[i]->next, struct proposal, place);
 

@@ -16,6 +16,7 @@
  * more is not submitted again: something may have taken its effect back by then. */
 #include "base/check.h"
 #include "base/injected.h"
+#include "base/rare_path.h"
 #include "node/propose/proposals_private.h"
 
 #define HOLD_MS 50 /* after "not the leader", unless the leader changes */
@@ -25,6 +26,7 @@ static struct list *queue_again(struct proposals *m, struct proposal *op,
                                 struct list *from)
 {
     if (op->withdrawn) {
+        RARE_PATH("a lost proposal was withdrawn");
         proposals_decide(m, op, API_CANCELED, NULL);
         return from;
     }
@@ -52,6 +54,7 @@ void resubmit_lost(struct proposals *m, uint64_t term)
             struct proposal *op = container_of(pos, struct proposal, place);
 
             if (op->term != 0 && op->term < term) {
+                RARE_PATH("a lost proposal is submitted again");
                 from = queue_again(m, op, from);
             }
         }
@@ -86,6 +89,9 @@ void proposals_refused(struct proposals *m, uint64_t from,
     for (size_t i = 0; i < frame->n_sequences; i++) {
         struct proposal *op = proposals_find(m, frame->sequences[i]);
 
+        RARE_PATH_IF(op != NULL && op->state == MACHINE_FORWARDED &&
+                         op->term != frame->term,
+                     "a refusal arrives after the proposal was resubmitted");
         /* It may be late: the command is then on its way to another leader already. */
         if (op == NULL || op->state != MACHINE_FORWARDED ||
             (op->term != frame->term &&
@@ -93,6 +99,7 @@ void proposals_refused(struct proposals *m, uint64_t from,
             continue;
         }
         if (frame->reason == REASON_NOT_LEADER) {
+            RARE_PATH("a refused proposal is submitted again");
             at = queue_again(m, op, at);
         } else {
             metrics_add(m->options.metrics, METRIC_PROPOSALS_FAILED, 1);

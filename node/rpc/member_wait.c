@@ -1,5 +1,6 @@
 #include "node/rpc/member_wait.h"
 
+#include "base/rare_path.h"
 #include "node/node_parts.h"
 
 static uint64_t member_of(const struct call *call)
@@ -49,6 +50,7 @@ static void poll_configuration(struct call *call)
     const struct node *node = call->node;
 
     if (is_committed(call)) {
+        RARE_PATH_IF(node->following.dismissed, "a member confirms its own removal");
         call->build(call);
     } else if (call->method != RPC_Cluster_MemberRemove &&
                kv_member(node->kv, member_of(call)) == NULL) {

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/rare_path.h"
 
 #define BATCH_ARENA   (1 * MIB) /* for the TTLs of LIMIT_RENEW_IDS leases */
 #define COMMAND_EXTRA 128       /* bytes of a command beside its ids */
@@ -172,6 +173,8 @@ bool renewals_wait(const struct renewals *r, uint64_t now_ms)
 void renewals_submit(struct renewals *r, uint64_t now_ms)
 {
     if (renewals_wait(r, now_ms)) {
+        RARE_PATH_IF(r->n_submitted >= LIMIT_RENEW_BATCHES,
+                     "renewals pass many that are still in flight");
         r->submitted_ms = now_ms;
         submit(r);
     }

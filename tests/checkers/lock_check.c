@@ -26,6 +26,22 @@ size_t lock_log_add(struct lock_log *log, const struct lock_ask *ask)
     return log->n++;
 }
 
+void lock_log_check_token(struct lock_log *log, const struct lock_ask *ask)
+{
+    for (size_t i = 0; i < log->n; i++) {
+        const struct lock_ask *earlier = &log->asks[i];
+
+        if (earlier->verb == LOCK_ACQUIRE && earlier->outcome == LOCK_DONE &&
+            earlier->mode == LOCK_EXCLUSIVE && earlier->name == ask->name &&
+            earlier->answered < ask->sent &&
+            earlier->token + (earlier->lease != ask->lease) > ask->token) {
+            (void)snprintf(log->violation, sizeof(log->violation),
+                           "lock %" PRIu32 ": fencing token %" PRId64 " follows %" PRId64,
+                           ask->name, ask->token, earlier->token);
+        }
+    }
+}
+
 void lock_log_close(struct lock_log *log)
 {
     free(log->asks);

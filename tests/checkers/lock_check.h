@@ -59,12 +59,18 @@ struct lock_log {
     size_t n;
     size_t room;         /* private */
     bool circles_happen; /* the search for them was cut short */
+    char violation[160]; /* see lock_log_check_token; or "" */
 };
 
 /* What is told of holds in this order: seen begins with 0. */
 uint64_t lock_seen(uint64_t seen, uint32_t key, int64_t token, int64_t lease);
 
 size_t lock_log_add(struct lock_log *log, const struct lock_ask *ask);
+
+/* The ask was just granted. Its fencing token must be larger than that of every other
+ * holder whose exclusive grant was answered before it was sent; sets violation if not. */
+void lock_log_check_token(struct lock_log *log, const struct lock_ask *ask);
+
 void lock_log_close(struct lock_log *log);
 
 /* 0, or ERR_CORRUPT with the reason. */

@@ -1,4 +1,5 @@
 /* The simulations, each a program of its own: `sim raftlog ...`, `sim node ...`. */
+#include <inttypes.h>
 #include <malloc.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -7,9 +8,43 @@
 #include "base/check.h"
 #include "base/injected.h"
 #include "base/limits.h"
+#include "base/rare_path.h"
 #include "tests/sim/node/node_cost.h"
 #include "tests/sim/node/node_sim.h"
 #include "tests/sim/raftlog/raftlog_campaign.h"
+
+/* The linker defines these around the section, if the build has one. */
+extern struct rare_path first_rare_path[] __asm__("__start_kvd_rare_paths")
+    __attribute__((weak));
+extern struct rare_path end_rare_path[] __asm__("__stop_kvd_rare_paths")
+    __attribute__((weak));
+
+static int report_rare_paths(void)
+{
+    size_t n = (size_t)(end_rare_path - first_rare_path);
+    size_t missed = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct rare_path *path = &first_rare_path[i];
+
+        printf("%10" PRIu64 "  %s%s\n", path->hits, path->name,
+               path->hits == 0 ? ": NEVER REACHED" : "");
+        missed += path->hits == 0;
+    }
+    printf("rare paths: %zu marks, %zu failures\n", n, missed);
+    return n == 0 || missed > 0;
+}
+
+static int run_all(int argc, char **argv)
+{
+    int failed = raftlog_campaign_main(argc, argv);
+
+    if (failed == 2) {
+        return failed;
+    }
+    failed |= node_sim_main(argc, argv);
+    return failed | report_rare_paths();
+}
 
 static const struct {
     const char *name;
@@ -18,6 +53,7 @@ static const struct {
 } simulations[] = {
     {"raftlog", raftlog_campaign_main, "consensus and the durable log alone"},
     {"node", node_sim_main, "whole members with clients"},
+    {"all", run_all, "both of them; fails unless every marked rare path is reached"},
     {"cost", node_cost_main, "healthy members and so many operations, to be counted"},
 };
 

@@ -273,6 +273,7 @@ static void take_acquired(struct lock_client *client, struct slice reply)
     ask->holds = told->holds;
     ask->place = told->place;
     if (told->acquired) {
+        lock_log_check_token(client->o.log, ask);
         got_lock(client, told->token);
     } else {
         did_not_get_lock(client);
@@ -385,7 +386,8 @@ static bool is_retried(int code, const char *text)
            (code == GRPC_UNKNOWN &&
             (strstr(text, "timed out") != NULL || strstr(text, "no leader") != NULL ||
              strstr(text, "leader changed") != NULL || strstr(text, "stopped") != NULL ||
-             strstr(text, "disk is full") != NULL));
+             strstr(text, "disk is full") != NULL ||
+             strstr(text, "too many requests") != NULL));
 }
 
 /* A precondition that failed. */

@@ -463,9 +463,27 @@ static void take_added(struct member_admin *admin, struct slice reply)
     arena_close(&arena);
 }
 
+/* A reply promises that the configuration is committed. A promoted member may be gone
+ * again, since --rejoin and earlier calls that timed out remove members too. */
+static void check_committed(struct member_admin *admin)
+{
+    const struct raftlog_member *member =
+        raftlog_find_member(node_observer_configuration(admin->observer), admin->on.id);
+
+    if (member != NULL && admin->asked == MEMBER_REMOVE) {
+        complain(admin, "is reported as removed, but is still in the configuration",
+                 admin->on.id);
+    }
+    if (member != NULL && admin->asked == MEMBER_PROMOTE &&
+        member->role != RAFTLOG_VOTER) {
+        complain(admin, "is reported as promoted, but has no vote", admin->on.id);
+    }
+}
+
 static void take_answer(struct member_admin *admin, struct slice reply)
 {
     admin->counts[admin->asked]++;
+    check_committed(admin);
     if (admin->asked == MEMBER_ADD) {
         take_added(admin, reply);
     } else if (admin->asked == MEMBER_REMOVE) {
@@ -607,12 +625,14 @@ void member_admin_draw(struct member_admin *admin, struct node_cluster *cluster,
     }
 }
 
-void member_admin_start(struct member_admin *admin, const char *const *addresses)
+void member_admin_start(struct member_admin *admin, const char *const *addresses,
+                        const struct node_observer *observer)
 {
     struct sim_place place = {.addresses = addresses,
                               .n_addresses = admin->cluster->n_members,
                               .rng = sim_rng_split(&admin->rng)};
 
+    admin->observer = observer;
     admin->host = sim_host_new(admin->cluster->world, HOST, NULL);
     place.env = sim_host_env(admin->host);
     admin->due_ms = env_mono_ms(place.env) + draw(admin, 500, 3000);

@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "tests/sim/node/node_cluster.h"
+#include "tests/sim/node/node_observer.h"
 #include "tests/sim/world/sim_caller.h"
 
 /* What was answered with success, or done to a machine. */
@@ -47,6 +48,7 @@ struct member_admin {
     struct sim_rng rng; /* private, as all below */
     uint32_t weights[MEMBER_NCHANGES];
     uint64_t act_ms_max;
+    const struct node_observer *observer;
     struct sim_host *host;
     struct sim_caller caller;
     struct listed_member list[LIMIT_MEMBERS + 1];
@@ -70,7 +72,8 @@ void member_admin_draw(struct member_admin *admin, struct node_cluster *cluster,
                        uint64_t seed, bool always);
 
 /* From a moment after they were started on. */
-void member_admin_start(struct member_admin *admin, const char *const *addresses);
+void member_admin_start(struct member_admin *admin, const char *const *addresses,
+                        const struct node_observer *observer);
 
 /* No more changes; but all who shall be members are started. */
 void member_admin_stop(struct member_admin *admin);

@@ -49,6 +49,10 @@ static const struct {
     {"sees-parts", 0, KV_PLANT_SEES_PARTS},
     {"old-copy", RAFTLOG_PLANT_OLD_COPY, 0, MIX_COPIES},
     {"hasty-votes", RAFTLOG_PLANT_HASTY_VOTES, 0, .changes = true},
+    {"late-refusal", RAFTLOG_PLANT_LATE_REFUSAL, 0},
+    {"stale-members", RAFTLOG_PLANT_STALE_MEMBERS, 0},
+    {"renewals-rejected", RAFTLOG_PLANT_RENEWALS_REJECTED, 0},
+    {"late-hello", RAFTLOG_PLANT_LATE_HELLO, 0},
     {"install-not-durable", 0, 0, MIX_ANY, true},
 };
 
@@ -86,7 +90,7 @@ static bool parse(struct campaign *campaign, int argc, char **argv)
                                             {NULL, 0, NULL, 0}};
     int option;
 
-    *campaign = (struct campaign){.n_seeds = 1, .options = {.seed = 1, .seconds = 20}};
+    *campaign = (struct campaign){.n_seeds = 1, .options = {.seed = 1}};
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
         switch (option) {
         case 'n':

@@ -283,6 +283,9 @@ static void end_op(struct node_client *client, enum op_outcome outcome)
  * submitted. */
 static enum op_outcome failure(struct node_client *client, int code, const char *text)
 {
+    if (code == GRPC_RESOURCE_EXHAUSTED && client->o.overloaded) {
+        return OP_REFUSED;
+    }
     if (code != GRPC_UNAVAILABLE && code != GRPC_CANCELLED &&
         code != GRPC_DEADLINE_EXCEEDED) {
         snprintf(client->complaint, sizeof(client->complaint),

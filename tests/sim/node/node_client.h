@@ -22,6 +22,7 @@ struct node_client_options {
     struct history *history;
     uint64_t think_ms_max; /* pause between two operations */
     uint64_t timeout_ms;   /* after which an outcome counts as unknown */
+    bool overloaded;       /* the limits are tiny: too many requests is a valid answer */
     struct sim_rng rng;
 };
 

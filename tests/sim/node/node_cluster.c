@@ -168,6 +168,17 @@ static void watch_syncs(struct node_member *member, uint64_t n)
     }
 }
 
+/* Simulated work takes no time, so the member's own back-pressure builds the backlog. */
+static void stall_state_machine(struct node_member *member)
+{
+    uint64_t now = sim_world_now(member->cluster->world);
+
+    if (now < member->stalled_until) {
+        member->node->disk_health.pressure.until_ms =
+            env_mono_ms(member->node->env) + 100;
+    }
+}
+
 static void program_turn(void *owner)
 {
     struct node_member *member = owner;
@@ -175,6 +186,7 @@ static void program_turn(void *owner)
 
     uint64_t syncs = sim_disk_syncs(member->disk);
 
+    stall_state_machine(member);
     node_turn(member->node);
     watch_syncs(member, sim_disk_syncs(member->disk) - syncs);
     watch_version(member);
@@ -185,6 +197,9 @@ static void program_turn(void *owner)
                          kv_auth_enabled(member->node->kv));
     cluster_track_note(&member->cluster->track, sim_world_now(member->cluster->world),
                        health.revision, health.applied_index, health.log.term);
+    if (member->cluster->turned != NULL && !member->doomed) {
+        member->cluster->turned(member->cluster->observer, member);
+    }
     if (node_stopped(member->node)) {
         if (!member->stopping && !member->absent) {
             be_dismissed(member);
@@ -351,7 +366,7 @@ static void count_streams(struct node_member *member)
     cluster->streams += counters[METRIC_FETCHES];
     cluster->resumed += counters[METRIC_FETCHES_RESUMED];
     cluster->installs += counters[METRIC_STATES_TAKEN];
-    if (counters[METRIC_RESEEDS] > 0) { /* that it was mended does not excuse it */
+    if (counters[METRIC_RESEEDS] > 0 && !member->diverged) {
         fail(cluster, member->number, "its state differed from that of a majority");
     }
 }
@@ -376,6 +391,9 @@ static void set_plants(struct node_member *member)
     node_set_watch_ring(member->node, cluster->watch_ring);
     node_set_lock_steps(member->node, cluster->lock_steps);
     node_set_pause(member->node, cluster->pause);
+    if (cluster->apply_lag > 0) {
+        raftlog_set_limits(member->node->log, cluster->apply_lag, cluster->waiting_bytes);
+    }
     if (cluster->state_chunk > 0) {
         node_set_state_chunk(member->node, cluster->state_chunk);
     }
@@ -435,6 +453,7 @@ void node_member_start(struct node_member *member)
     member->stopping = false;
     member->doomed = false;
     member->cluster->starts++;
+    member->cluster->old_starts += member->rolled_back;
     member->needs_state = false;
     member->fetching = false;
     if (may_name_others(member)) {
@@ -478,7 +497,13 @@ void node_member_kill(struct node_member *member, bool silent, bool half)
         sim_disk_die_soon(member->disk);
         sim_host_run_half(member->host);
     }
-    sim_disk_crash(member->disk);
+    if (member->cluster->process_kills > 0 &&
+        sim_rng_chance(sim_world_rng(member->cluster->world),
+                       member->cluster->process_kills)) {
+        sim_disk_kill_process(member->disk);
+    } else {
+        sim_disk_crash(member->disk);
+    }
     sim_disk_set_dead(member->disk, true);
     sim_host_abandon(member->host);
     node_member_read_no_more(member); /* it was on the same machine */
@@ -587,101 +612,16 @@ bool node_member_is_relaxed(const struct node_member *member)
 {
     struct kv_wal wal;
 
+    if (node_member_is_up(member) && member->node->status.role == RAFTLOG_LEADER &&
+        member->node->status.clock_paused) {
+        return false;
+    }
     if (!node_member_is_up(member) || member->cluster->wal_start == 0) {
         return true;
     }
     kv_get_wal(member->node->kv, &wal);
     return wal.pending_bytes <= (int64_t)member->cluster->wal_start &&
            !member->node->disk_health.rests;
-}
-
-/* ---- harm to the state ---- */
-
-/* Only if all others are whole: then one of them has all that was ever acknowledged. */
-static bool may_harm(const struct node_member *member)
-{
-    const struct node_cluster *cluster = member->cluster;
-
-    if (cluster->changes) {
-        return member->expendable && member->node == NULL;
-    }
-    for (uint32_t i = 0; i < cluster->n_members; i++) {
-        const struct node_member *other = &cluster->members[i];
-
-        if (other != member && (other->harmed || other->needs_state)) {
-            return false;
-        }
-    }
-    return cluster->n_members > 1 && member->node == NULL;
-}
-
-#define NAMES_MAX 4
-
-struct state_files {
-    char names[NAMES_MAX][32];
-    size_t n;
-};
-
-static bool note_name(void *owner, const char *name)
-{
-    struct state_files *files = owner;
-
-    if (strncmp(name, "state-", 6) == 0 && files->n < NAMES_MAX &&
-        strlen(name) < sizeof(files->names[0])) {
-        strcpy(files->names[files->n++], name);
-    }
-    return true;
-}
-
-static struct state_files list_files(struct node_member *member)
-{
-    struct disk *disk = sim_disk_as_disk(member->disk);
-    struct state_files files = {.n = 0};
-
-    disk->ops->list(disk, member->config.data_dir, note_name, &files);
-    return files;
-}
-
-bool node_member_lose_state(struct node_member *member)
-{
-    struct disk *disk = sim_disk_as_disk(member->disk);
-    struct state_files files;
-
-    if (!may_harm(member)) {
-        return false;
-    }
-    files = list_files(member);
-    for (size_t i = 0; i < files.n; i++) {
-        char *path = mem_printf("%s/%s", member->config.data_dir, files.names[i]);
-
-        disk->ops->unlink(disk, path);
-        free(path);
-    }
-    disk->ops->sync_dir(disk, member->config.data_dir);
-    member->harmed |= files.n > 0;
-    return files.n > 0;
-}
-
-bool node_member_rot(struct node_member *member, struct sim_rng *rng)
-{
-    struct state_files files;
-
-    if (!may_harm(member)) {
-        return false;
-    }
-    files = list_files(member);
-    for (size_t i = 0; i < files.n; i++) {
-        char *path = mem_printf("%s/%s", member->config.data_dir, files.names[i]);
-        uint64_t size = sim_disk_file_size(member->disk, path);
-
-        for (uint64_t n = size > 0 ? sim_rng_between(rng, 0, 3) : 0; n > 0; n--) {
-            sim_disk_flip(member->disk, path, sim_rng_between(rng, 0, size - 1),
-                          (uint8_t)(1u << sim_rng_between(rng, 0, 7)));
-            member->harmed = member->rotten = true;
-        }
-        free(path);
-    }
-    return member->rotten;
 }
 
 /* ---- the whole ---- */

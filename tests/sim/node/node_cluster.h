@@ -30,8 +30,10 @@ struct node_member {
     uint32_t n_old;    /* so many starts are still of the earlier release */
     bool harmed;       /* its state was taken away or damaged, and is not whole again */
     bool rotten;       /* ... damaged: it may end by itself when it finds that out */
-    bool needs_state;  /* as it said after its last turn */
-    bool fetching;     /* likewise: bytes of it come */
+    bool diverged;     /* its state hash was falsified: the others may outvote it */
+    uint64_t stalled_until;     /* it applies no entries before then */
+    bool needs_state;           /* as it said after its last turn */
+    bool fetching;              /* likewise: bytes of it come */
     struct sim_disk_copy *copy; /* of its disk; while rolled back, its disk; or NULL */
     bool rolled_back;           /* it runs with the copy */
     bool absent; /* nobody takes part from this machine: nothing starts there */
@@ -46,22 +48,26 @@ struct node_cluster {
     struct sim_world *world;
     uint32_t n_members;
     struct node_member members[CLUSTER_MEMBERS_MAX];
-    unsigned log_plants; /* see raftlog_set_plants */
-    unsigned kv_plants;  /* see kv_set_plants */
-    size_t watch_ring;   /* bytes; see watch_set_ring */
-    size_t lock_steps;   /* see kv_set_lock_steps */
-    size_t pause;        /* steps; see proposals_set_pause */
-    size_t state_chunk;  /* bytes; see snapshot_send_set_chunk; 0: as it is */
-    uint64_t wal_start;  /* bytes; see node_set_wal_start; 0: as it is */
-    bool forgets_sync;   /* a planted bug: see sim_disk_forget_sync */
-    uint64_t drift_ppm;  /* no member's clock gains or loses more */
-    bool changes;        /* members come and go */
+    unsigned log_plants;    /* see raftlog_set_plants */
+    unsigned kv_plants;     /* see kv_set_plants */
+    size_t watch_ring;      /* bytes; see watch_set_ring */
+    size_t lock_steps;      /* see kv_set_lock_steps */
+    size_t pause;           /* steps; see proposals_set_pause */
+    size_t state_chunk;     /* bytes; see snapshot_send_set_chunk; 0: as it is */
+    uint64_t wal_start;     /* bytes; see node_set_wal_start; 0: as it is */
+    bool forgets_sync;      /* a planted bug: see sim_disk_forget_sync */
+    uint64_t drift_ppm;     /* no member's clock gains or loses more */
+    bool changes;           /* members come and go */
+    uint64_t apply_lag;     /* entries, and ... */
+    uint64_t waiting_bytes; /* ... bytes: see raftlog_set_limits; 0: as they are */
+    uint32_t process_kills; /* per million kills: the power stays on */
     struct cluster_track track;
     uint64_t rolled_back;                  /* members that were told so */
     uint64_t leaving[CLUSTER_LEAVING_MAX]; /* ids of members that may end by themselves */
     size_t n_leaving;
     uint64_t joins;      /* members that were told who they are */
     uint64_t dismissals; /* that ended since they were removed */
+    uint64_t old_starts; /* with an old copy of the disk */
     uint64_t starts;
     uint64_t kills;
     uint64_t disk_ends; /* members that ended because their disk failed, or was damaged */
@@ -73,6 +79,9 @@ struct node_cluster {
      * one. */
     void (*changed)(void *owner, struct node_member *member);
     void *owner;
+    /* After each event-loop iteration of a member. May be NULL. */
+    void (*turned)(void *observer, struct node_member *member);
+    void *observer;
     char failure[512]; /* what no member may do or say; "" */
 };
 
@@ -131,7 +140,8 @@ void node_member_hand_over(struct node_member *member, const struct node_member 
 void node_member_read(struct node_member *member);
 void node_member_read_no_more(struct node_member *member);
 bool node_member_needs_snapshot(const struct node_member *member);
-/* Nothing holds its writers back: the disk has caught up with what was written. */
+/* Nothing holds its writers back: the disk has caught up with what was written. If it
+ * leads, cluster time is not paused. */
 bool node_member_is_relaxed(const struct node_member *member);
 
 /* Of a member that is down: its disk is copied; and goes back to that copy, until the
@@ -146,5 +156,9 @@ bool node_member_knows(const struct node_member *member, const struct node_membe
  * then. */
 bool node_member_lose_state(struct node_member *member);
 bool node_member_rot(struct node_member *member, struct sim_rng *rng);
+
+/* Falsifies the state hash of a running member, so that the others outvote it while its
+ * clients still read correct data. At most once per cluster; false if it did not. */
+bool node_member_diverge(struct node_member *member);
 
 #endif

@@ -18,7 +18,7 @@ static struct node_member *some_member(struct nemesis *nemesis)
 }
 
 /* Any member, the leader more often: most of what can go wrong goes wrong there. */
-static struct node_member *victim(struct nemesis *nemesis)
+struct node_member *nemesis_victim(struct nemesis *nemesis)
 {
     if (sim_rng_chance(&nemesis->rng, 500000)) {
         for (uint32_t i = 0; i < nemesis->cluster->n_members; i++) {
@@ -273,13 +273,13 @@ static void on_stage(void *owner, uint64_t number)
     if (dice < 25) {
         kill_member(nemesis, member);
     } else if (dice < 50) {
-        kill_member(nemesis, victim(nemesis));
+        kill_member(nemesis, nemesis_victim(nemesis));
     } else if (dice < 80) {
         for (uint32_t other = 1; other <= nemesis->cluster->n_members; other++) {
             sim_net_reset(sim_world_net(nemesis->world), member->number, other);
         }
     } else {
-        sim_net_cut(sim_world_net(nemesis->world), victim(nemesis)->number,
+        sim_net_cut(sim_world_net(nemesis->world), nemesis_victim(nemesis)->number,
                     member->number, true);
     }
 }
@@ -391,9 +391,9 @@ static void strike_net(struct nemesis *nemesis, enum nemesis_fault fault,
     }
 }
 
-static void strike(struct nemesis *nemesis, enum nemesis_fault fault)
+void nemesis_strike(struct nemesis *nemesis, enum nemesis_fault fault,
+                    struct node_member *member)
 {
-    struct node_member *member = victim(nemesis);
     uint64_t now = sim_world_now(nemesis->world);
 
     switch (fault) {
@@ -471,7 +471,7 @@ static void on_fault(void *owner, uint64_t number)
     dice = sim_rng_between(&nemesis->rng, 0, total - 1);
     for (int i = 0; i < FAULT_NFAULTS && !is_calm(nemesis); i++) {
         if (dice < nemesis->weights[i]) {
-            strike(nemesis, (enum nemesis_fault)i);
+            nemesis_strike(nemesis, (enum nemesis_fault)i, nemesis_victim(nemesis));
             break;
         }
         dice -= nemesis->weights[i];
@@ -526,6 +526,20 @@ void nemesis_draw(struct nemesis *nemesis)
     if (sim_rng_chance(&nemesis->rng, 400000)) {
         node_cluster_drift(nemesis->cluster, DRIFT_PPM);
     }
+}
+
+void nemesis_thin_out(struct nemesis *nemesis, uint32_t per_million)
+{
+    for (int i = 0; i < FAULT_NFAULTS; i++) {
+        if (i != FAULT_HEAL && !sim_rng_chance(&nemesis->rng, per_million)) {
+            nemesis->weights[i] = 0;
+        }
+    }
+}
+
+bool nemesis_may_strike(const struct nemesis *nemesis)
+{
+    return !nemesis->over && !is_calm(nemesis);
 }
 
 void nemesis_start(struct nemesis *nemesis)

@@ -46,6 +46,18 @@ struct nemesis {
 /* The fields up to mix are set. Before the members are started. */
 void nemesis_draw(struct nemesis *nemesis);
 
+/* Keeps each drawn fault with this chance per million. Before nemesis_start. */
+void nemesis_thin_out(struct nemesis *nemesis, uint32_t per_million);
+
+/* False while a rollback needs a quiet cluster, and after nemesis_end. */
+bool nemesis_may_strike(const struct nemesis *nemesis);
+
+/* Any member, more often the leader. */
+struct node_member *nemesis_victim(struct nemesis *nemesis);
+
+void nemesis_strike(struct nemesis *nemesis, enum nemesis_fault fault,
+                    struct node_member *member);
+
 /* From a moment after they were started on. */
 void nemesis_start(struct nemesis *nemesis);
 

@@ -14,6 +14,7 @@
 #include "tests/sim/node/lock_hand.h"
 #include "tests/sim/node/lock_observer.h"
 #include "tests/sim/node/lock_reader.h"
+#include "tests/sim/node/steady_holder.h"
 #include "tests/sim/node/watch_client.h"
 
 #define CHRONICLER_HOST 45
@@ -237,6 +238,11 @@ void services_open(struct services *services)
     start_watchers(services);
     if (services->has_users) {
         start_users(services);
+    } else if (services->has_steady_holder) {
+        struct sim_place place;
+        struct services_actor *actor = add_actor(services, &place);
+
+        run_actor(actor, &steady_holder_actor, steady_holder_open(&place));
     }
 }
 
@@ -266,7 +272,9 @@ static const char *complaint_of(const struct services_actor *actor)
 
 const char *services_complaint(const struct services *services)
 {
-    const char *text = complaint_of(&services->chronicler);
+    const char *text = services->locks.violation[0] != '\0'
+                           ? services->locks.violation
+                           : complaint_of(&services->chronicler);
 
     for (size_t i = 0; i < services->n_actors && text == NULL; i++) {
         text = complaint_of(&services->actors[i]);
@@ -362,7 +370,9 @@ void services_freeze(struct services *services, uint64_t until)
     if (services->n_actors > 0) {
         size_t i = sim_rng_between(&services->rng, 0, services->n_actors - 1);
 
-        sim_host_freeze(services->actors[i].host, until);
+        if (services->actors[i].kind != &steady_holder_actor) {
+            sim_host_freeze(services->actors[i].host, until);
+        }
     }
 }
 

@@ -37,7 +37,8 @@ struct services {
     uint64_t *next_value;
     uint32_t n_keys; /* of node_client.h */
     enum services_mix mix;
-    bool has_users; /* members ask who calls, most of the time */
+    bool has_users;         /* members ask who calls, most of the time */
+    bool has_steady_holder; /* see steady_holder.h; not together with users */
     struct chronicle chronicle;
     struct lock_log locks;
     struct auth_log auth;
@@ -46,7 +47,7 @@ struct services {
     size_t n_actors;
 };
 
-/* The fields up to has_users are set. Draws who takes part, and starts them. */
+/* The fields up to has_steady_holder are set. Draws who takes part, and starts them. */
 void services_open(struct services *services);
 void services_close(struct services *services);
 

@@ -3,15 +3,19 @@
  * (node_services.c); faults strike them too. Of every eighth seed the members ask who
  * calls: then all clients sign in, and some have rights that change.
  *
+ * Checked throughout: the invariants of node_observer.h and steady_holder.h, and that
+ * fencing tokens increase.
+ *
  * Checked: no member ends by itself or answers what no healthy member answers; after
  * healing the cluster takes a write within 10 s, though other processes still read its
- * databases; no write is refused for too many requests, and what slows writers down ends
- * when they do; where members come and go, those who shall be there are in the end, each
- * with its role, and whoever was removed has ended by itself; all clients come to an end,
- * all members hold equal states, all watchers are told of everything; the history is
- * linearizable (linear.c) and fits the store's own order of revisions (revision_order.c);
- * watches, leases and locks did what they promise (watch_check.c, lease_check.c,
- * lock_check.c); users could do what they may, and nothing else (auth_check.c). */
+ * databases; no write is refused for too many requests unless limits are tiny, and what
+ * slows writers down ends when they do; where members come and go, those who shall be
+ * there are in the end, each with its role, and whoever was removed has ended by itself;
+ * all clients come to an end, all members hold equal states, all watchers are told of
+ * everything; the history is linearizable (linear.c) and fits the store's own order of
+ * revisions (revision_order.c); watches, leases and locks did what they promise
+ * (watch_check.c, lease_check.c, lock_check.c); users could do what they may, and nothing
+ * else (auth_check.c). */
 #include "tests/sim/node/node_sim.h"
 
 #include <errno.h>
@@ -32,9 +36,12 @@
 #include "tests/sim/node/node_cluster.h"
 #include "tests/sim/node/node_machines.h"
 #include "tests/sim/node/node_nemesis.h"
+#include "tests/sim/node/node_observer.h"
 #include "tests/sim/node/node_services.h"
+#include "tests/sim/node/node_swarm.h"
 #include "tests/sim/node/outsiders.h"
 #include "tests/sim/world/sim_net.h"
+#include "tests/sim/world/sim_rpc.h"
 
 #define CLIENTS_MAX       6
 #define FIRST_CLIENT_HOST 20
@@ -44,6 +51,7 @@
 #define STOP_LIMIT        (60 * SIM_S)
 #define AUDIT_LIMIT       (180 * SIM_S) /* a state may come in at 20 KB a second */
 #define EVENTS_A_LOOK     32
+#define FAULT_SECONDS     20
 #define USERS_EVERY       8 /* of so many seeds one has users */
 
 struct run {
@@ -55,6 +63,8 @@ struct run {
     struct history history;
     struct services services;
     struct nemesis nemesis;
+    struct swarm swarm;
+    struct node_observer *observer;
     struct outsiders outsiders;
     struct member_admin admin;
     uint64_t next_value;
@@ -127,6 +137,7 @@ static void start_clients(struct run *run)
             .history = &run->history,
             .think_ms_max = sim_rng_between(&run->rng, 10, 600),
             .timeout_ms = sim_rng_between(&run->rng, 500, 8000),
+            .overloaded = run->cluster.apply_lag > 0,
             .rng = sim_rng_split(&run->rng),
         };
 
@@ -153,7 +164,8 @@ static void start_services(struct run *run)
                                       .next_value = &run->next_value,
                                       .n_keys = run->n_keys,
                                       .mix = run->options->mix,
-                                      .has_users = has_users(run->options)};
+                                      .has_users = has_users(run->options),
+                                      .has_steady_holder = run->swarm.steady_holder};
     services_open(&run->services);
 }
 
@@ -374,6 +386,7 @@ static void set_up(struct run *run)
 
     run->world = sim_world_new(run->options->seed);
     sim_world_stall_votes(run->world);
+    sim_rpc_expect_corruption(false);
     run->rng = sim_rng_split(sim_world_rng(run->world));
     if (members == 0) {
         static const uint32_t sizes[] = {1, 2, 3, 3, 3, 3, 4, 5};
@@ -382,9 +395,11 @@ static void set_up(struct run *run)
     }
     node_cluster_open(&run->cluster, run->world, members);
     if (run->options->mix == MIX_ANY) {
+        swarm_draw(&run->swarm, &run->cluster, run->options->seed);
         member_admin_draw(&run->admin, &run->cluster, run->options->seed,
-                          run->options->changes);
+                          run->options->changes || run->swarm.changes);
     }
+    run->observer = node_observer_new(&run->cluster, swarm_aim, &run->swarm);
     run->cluster.log_plants = run->options->log_plants;
     run->cluster.kv_plants = run->options->kv_plants;
     run->cluster.forgets_sync = run->options->forgets_sync;
@@ -406,10 +421,11 @@ static void set_up(struct run *run)
     }
     start_clients(run);
     start_services(run);
+    swarm_start(&run->swarm, &run->nemesis);
     nemesis_start(&run->nemesis);
     outsiders_start(&run->outsiders);
     if (run->cluster.changes) {
-        member_admin_start(&run->admin, run->addresses);
+        member_admin_start(&run->admin, run->addresses, run->observer);
     }
 }
 
@@ -436,6 +452,7 @@ static void tear_down(struct run *run)
     }
     services_close(&run->services);
     member_admin_close(&run->admin);
+    node_observer_free(run->observer);
     node_cluster_close(&run->cluster);
     history_close(&run->history);
     sim_world_free(run->world);
@@ -574,14 +591,23 @@ static void check_records(struct run *run)
     }
 }
 
+static uint64_t fault_seconds(const struct run *run)
+{
+    if (run->options->seconds != 0) {
+        return run->options->seconds;
+    }
+    return run->swarm.seconds != 0 ? run->swarm.seconds : FAULT_SECONDS;
+}
+
 void node_sim_run(const struct node_sim_options *options, struct node_sim_result *result)
 {
     struct run run = {.options = options, .result = result};
 
     *result = (struct node_sim_result){.failure = ""};
     set_up(&run);
-    step_until(&run, sim_world_now(run.world) + options->seconds * SIM_S);
+    step_until(&run, sim_world_now(run.world) + fault_seconds(&run) * SIM_S);
     member_admin_stop(&run.admin);
+    swarm_end(&run.swarm);
     nemesis_end(&run.nemesis);
     outsiders_stop(&run.outsiders);
     check_liveness(&run);

@@ -11,7 +11,7 @@
 struct node_sim_options {
     uint64_t seed;
     uint32_t n_members; /* 0: drawn from the seed, 1 to 5 */
-    uint64_t seconds;   /* simulated, with faults; then comes the healing */
+    uint64_t seconds;   /* with faults, before the healing; 0: drawn from the seed */
     unsigned log_plants;
     unsigned kv_plants;
     bool forgets_sync; /* see sim_disk_forget_sync */

@@ -360,6 +360,28 @@ static const char *check_role(struct raftlog_check *check, uint32_t member,
                : fail(check, "member %u asks for votes though it needs a state", member);
 }
 
+/* libraft counts votes and acknowledgements by its own copy of the configuration. */
+static const char *check_voters(struct raftlog_check *check, uint32_t member,
+                                const struct raftlog *log)
+{
+    const struct raft_configuration *counted = &log->raft.configuration;
+    const struct raftlog_configuration *logged = raftlog_configuration(log);
+    unsigned difference = 0; /* members, as bits */
+
+    for (unsigned i = 0; i < counted->n; i++) {
+        difference ^= (unsigned)(counted->servers[i].role == RAFT_VOTER)
+                      << counted->servers[i].id;
+    }
+    for (size_t i = 0; i < logged->n; i++) {
+        difference ^= (unsigned)(logged->members[i].role == RAFTLOG_VOTER)
+                      << logged->members[i].id;
+    }
+    return difference == 0 || log->raft.snapshot.installing
+               ? NULL
+               : fail(check, "member %u counts other voters than those in entry %" PRIu64,
+                      member, logged->index);
+}
+
 static const char *check_leader(struct raftlog_check *check, uint32_t member,
                                 const struct raftlog *log)
 {
@@ -438,6 +460,9 @@ const char *raftlog_check_state(struct raftlog_check *check, uint32_t member,
     }
     if (failure == NULL) {
         failure = check_role(check, member, log);
+    }
+    if (failure == NULL) {
+        failure = check_voters(check, member, log);
     }
     if (failure == NULL) {
         failure = check_commit(check, member, log);

@@ -11,6 +11,7 @@
  *   - cluster time never decreases from entry to entry;
  *   - what a member had stored is there after a restart;
  *   - logs begin behind committed entries only;
+ *   - libraft's voters are those of the latest configuration in the log;
  *   - a member that needs a state neither campaigns nor leads. */
 #ifndef KVD_SIM_RAFTLOG_RAFTLOG_CHECK_H
 #define KVD_SIM_RAFTLOG_RAFTLOG_CHECK_H

@@ -80,7 +80,8 @@ static void send_by_chance(struct raftlog_group *group, uint32_t from, uint32_t 
                            struct slice bytes)
 {
     struct sim_rng *rng = &group->rng;
-    uint64_t delay = sim_rng_between(rng, group->delay_low, group->delay_high);
+    uint64_t delay = group->link_delay[from][to] +
+                     sim_rng_between(rng, group->delay_low, group->delay_high);
 
     if (group->cut[from][to] || sim_rng_chance(rng, group->drop_per_million)) {
         return;
@@ -176,6 +177,7 @@ static void free_frames(struct list *frames)
 void raftlog_group_heal(struct raftlog_group *group)
 {
     memset(group->cut, 0, sizeof(group->cut));
+    memset(group->link_delay, 0, sizeof(group->link_delay));
     group->delay_low = DELAY_LOW;
     group->delay_high = DELAY_HIGH;
     group->drop_per_million = 0;
@@ -265,6 +267,9 @@ static void program_turn(void *owner)
     struct group_member *member = owner;
 
     if (member->group->failure[0] == '\0') {
+        if (member->group->events.turn != NULL) {
+            member->group->events.turn(member->group->events.turn_owner, member);
+        }
         raftlog_turn(member->log);
         check_member(member);
         apply(member);
@@ -360,7 +365,11 @@ void raftlog_member_kill(struct group_member *member, bool half)
         sim_disk_die_soon(member->disk);
         sim_host_run_half(member->host);
     }
-    sim_disk_crash(member->disk);
+    if (sim_rng_chance(&member->group->rng, member->group->process_kills)) {
+        sim_disk_kill_process(member->disk);
+    } else {
+        sim_disk_crash(member->disk);
+    }
     sim_disk_set_dead(member->disk, true);
     sim_host_abandon(member->host);
     raftlog_close(member->log);

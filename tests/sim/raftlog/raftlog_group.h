@@ -53,6 +53,10 @@ struct raftlog_group_events {
      * be NULL. */
     void (*stage)(void *owner, struct group_member *member);
     void *stage_owner;
+    /* Before a member's turn, with the frames that arrived already stepped. May be NULL.
+     */
+    void (*turn)(void *owner, struct group_member *member);
+    void *turn_owner;
 };
 
 struct raftlog_group_options {
@@ -84,11 +88,13 @@ struct raftlog_group {
     /* The network now. */
     uint64_t delay_low;
     uint64_t delay_high;
+    uint64_t link_delay[RAFTLOG_GROUP_MAX + 1][RAFTLOG_GROUP_MAX + 1]; /* from, to */
     uint32_t drop_per_million;
     uint32_t double_per_million;
     uint32_t late_per_million; /* frames that take up to LATE_MAX */
     bool cut[RAFTLOG_GROUP_MAX + 1][RAFTLOG_GROUP_MAX + 1]; /* from, to */
 
+    uint32_t process_kills; /* per million kills: the power stays on */
     struct raftlog_known_change *changes;
     size_t n_changes;
 

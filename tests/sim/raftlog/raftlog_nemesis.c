@@ -124,6 +124,57 @@ static void strike_slow_disk(struct raftlog_nemesis *nemesis)
                  on_fast_disk, nemesis, member->number);
 }
 
+static void on_kill(void *owner, uint64_t number)
+{
+    struct raftlog_nemesis *nemesis = owner;
+
+    if (!nemesis->healed) {
+        kill_member(nemesis, &nemesis->group->members[number]);
+    }
+}
+
+static void strike_mend(struct raftlog_nemesis *nemesis);
+
+static void on_mend(void *owner, uint64_t number)
+{
+    (void)number;
+    strike_mend(owner);
+}
+
+/* What the leader sends next reaches one follower at most; then it may die. */
+static void on_aimed(void *owner, uint64_t leader)
+{
+    struct raftlog_nemesis *nemesis = owner;
+    struct raftlog_group *group = nemesis->group;
+    uint64_t side = 1u << leader | 1u << draw(nemesis, 1, group->options.n_members);
+
+    if (nemesis->healed) {
+        return;
+    }
+    for (uint32_t a = 1; a <= group->options.n_members; a++) {
+        for (uint32_t b = 1; b <= group->options.n_members; b++) {
+            group->cut[a][b] = (side >> a & 1) != (side >> b & 1);
+        }
+    }
+    if (sim_rng_chance(&nemesis->rng, 500000)) {
+        sim_world_at(group->world, now(nemesis) + draw(nemesis, 0, 2 * SIM_MS), on_kill,
+                     nemesis, leader);
+    }
+    sim_world_at(group->world, now(nemesis) + draw(nemesis, 100 * SIM_MS, 4 * SIM_S),
+                 on_mend, nemesis, 0);
+}
+
+static void aim_at(struct raftlog_nemesis *nemesis, const struct group_member *leader)
+{
+    if (sim_rng_chance(&nemesis->rng, nemesis->aimed_per_million)) {
+        uint64_t delay =
+            sim_rng_chance(&nemesis->rng, 600000) ? 0 : draw(nemesis, 0, 5 * SIM_MS);
+
+        sim_world_at(nemesis->group->world, now(nemesis) + delay, on_aimed, nemesis,
+                     leader->number);
+    }
+}
+
 static void strike_transfer(struct raftlog_nemesis *nemesis)
 {
     struct group_member *leader = raftlog_group_leader(nemesis->group);
@@ -132,6 +183,7 @@ static void strike_transfer(struct raftlog_nemesis *nemesis)
         (void)raftlog_transfer(leader->log,
                                draw(nemesis, 0, nemesis->group->options.n_members));
         raftlog_member_touched(leader);
+        aim_at(nemesis, leader);
     }
 }
 
@@ -160,12 +212,32 @@ static void strike_change(struct raftlog_nemesis *nemesis)
     if (!member->joined) {
         raftlog_member_start(member);
     }
+    aim_at(nemesis, leader);
 }
 
 static void strike_changes(struct raftlog_nemesis *nemesis)
 {
     for (int i = 0; i < 4; i++) {
         strike_change(nemesis);
+    }
+}
+
+/* The next changes each follow the commit of the one before at once, as in the product.
+ */
+static void strike_change_burst(struct raftlog_nemesis *nemesis)
+{
+    nemesis->burst_end = nemesis->group->n_changed + draw(nemesis, 2, 5);
+    strike_changes(nemesis);
+}
+
+static void on_turn(void *owner, struct group_member *member)
+{
+    struct raftlog_nemesis *nemesis = owner;
+
+    if (!nemesis->healed && nemesis->group->n_changed < nemesis->burst_end &&
+        member->log->role == RAFTLOG_LEADER &&
+        raftlog_configuration(member->log)->index <= member->log->commit) {
+        strike_changes(nemesis);
     }
 }
 
@@ -254,6 +326,18 @@ static void strike_slow_net(struct raftlog_nemesis *nemesis)
     nemesis->group->delay_high = draw(nemesis, SIM_MS, 80 * SIM_MS);
 }
 
+static void strike_link_delay(struct raftlog_nemesis *nemesis)
+{
+    struct raftlog_group *group = nemesis->group;
+    uint64_t most = draw(nemesis, SIM_MS, group->options.election_ms / 4 * SIM_MS);
+
+    for (uint32_t a = 1; a <= group->options.n_members; a++) {
+        for (uint32_t b = 1; b <= group->options.n_members; b++) {
+            group->link_delay[a][b] = draw(nemesis, 0, most);
+        }
+    }
+}
+
 static void strike_lossy_net(struct raftlog_nemesis *nemesis)
 {
     nemesis->group->drop_per_million = (uint32_t)draw(nemesis, 0, 150000);
@@ -287,6 +371,8 @@ static const struct {
     {"lose state", strike_lose_state},
     {"change", strike_change},
     {"changes", strike_changes},
+    {"change burst", strike_change_burst},
+    {"link delay", strike_link_delay},
 };
 _Static_assert(ARRAY_LEN(faults) <= NEMESIS_FAULTS_MAX, "weights for all");
 
@@ -322,17 +408,26 @@ static void on_strike(void *owner, uint64_t number)
 void raftlog_nemesis_open(struct raftlog_nemesis *nemesis, struct raftlog_group *group,
                           struct raftlog_load *load, bool verbose)
 {
+    uint32_t kept; /* per million faults */
+
     *nemesis = (struct raftlog_nemesis){.group = group, .load = load, .verbose = verbose};
     nemesis->rng = sim_rng_split(sim_world_rng(group->world));
     nemesis->silent = sim_rng_chance(&nemesis->rng, 500000);
     nemesis->pause_max = draw(nemesis, 200 * SIM_MS, 4 * SIM_S);
+    nemesis->aimed_per_million = 250000 * (uint32_t)draw(nemesis, 0, 2);
+    group->process_kills = 500000 * (uint32_t)draw(nemesis, 0, 2);
+    kept = 250000 * (uint32_t)draw(nemesis, 1, 4);
     for (size_t i = 0; i < ARRAY_LEN(faults); i++) {
-        nemesis->weights[i] = (uint32_t)draw(nemesis, 0, WEIGHT_MAX);
+        nemesis->weights[i] = sim_rng_chance(&nemesis->rng, kept)
+                                  ? (uint32_t)draw(nemesis, 0, WEIGHT_MAX)
+                                  : 0;
     }
     nemesis->weights[0]++; /* some weight there must be */
     nemesis->stage_per_million = (uint32_t)draw(nemesis, 0, 200000);
     group->events.stage = on_stage;
     group->events.stage_owner = nemesis;
+    group->events.turn = on_turn;
+    group->events.turn_owner = nemesis;
 }
 
 void raftlog_nemesis_start(struct raftlog_nemesis *nemesis)

@@ -1,5 +1,6 @@
 /* Faults that strike a simulated group: kills, freezes, cuts, slow disks, lossy networks,
- * hand-overs, each seed in another mixture. */
+ * leadership transfers and membership changes. Most seeds pick a subset (swarm testing).
+ */
 #ifndef KVD_SIM_RAFTLOG_RAFTLOG_NEMESIS_H
 #define KVD_SIM_RAFTLOG_RAFTLOG_NEMESIS_H
 
@@ -18,6 +19,8 @@ struct raftlog_nemesis {
     uint32_t weights[NEMESIS_FAULTS_MAX];
     uint64_t pause_max;         /* between two faults */
     uint32_t stage_per_million; /* kills at each stage of an install */
+    uint32_t aimed_per_million; /* faults at a transfer or a membership change */
+    uint64_t burst_end;         /* changes follow each other until so many were made */
     bool healed;
     bool silent; /* members are not told when links are whole again */
     bool verbose;

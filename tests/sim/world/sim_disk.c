@@ -462,12 +462,19 @@ void sim_disk_crash(struct sim_disk *sim)
     for (size_t i = 0; i < sim->names.seen.n; i++) {
         struct sim_inode *inode = sim->names.seen.items[i].inode;
 
-        inode->locked = false;
         if (inode->content != NULL) {
             sim->used -= sim_file_size(inode->content);
             sim_file_crash(inode->content, &sim->rng);
             sim->used += sim_file_size(inode->content);
         }
+    }
+    sim_disk_kill_process(sim);
+}
+
+void sim_disk_kill_process(struct sim_disk *sim)
+{
+    for (size_t i = 0; i < sim->names.seen.n; i++) {
+        sim->names.seen.items[i].inode->locked = false;
     }
     sim->generation++;
     sim->die_at = NEVER;

@@ -31,6 +31,10 @@ struct disk *sim_disk_as_disk(struct sim_disk *sim);
 /* The power goes and comes back: what was not durable is lost in part. */
 void sim_disk_crash(struct sim_disk *sim);
 
+/* The process is killed and the power stays on: its handles and locks are gone, and what
+ * it wrote remains visible, though no more durable than before. */
+void sim_disk_kill_process(struct sim_disk *sim);
+
 /* While dead, every call fails with -EIO and changes nothing. */
 void sim_disk_set_dead(struct sim_disk *sim, bool dead);
 

@@ -14,6 +14,8 @@
 #define REPLY_MAX  (4 * MIB)
 #define SIGN_IN_MS 2000
 
+static bool expects_corruption;
+
 static const struct wire_limits limits = {
     .message_bytes = REPLY_MAX,
     .header_bytes = LIMIT_HEADER_BYTES,
@@ -194,6 +196,10 @@ static void on_finished(void *owner, struct wire_call *call, int code, const cha
         rpc->leaving = true;
         code = GRPC_UNAVAILABLE;
     }
+    if (code == GRPC_DATA_LOSS && expects_corruption) {
+        rpc->leaving = true;
+        code = GRPC_UNAVAILABLE;
+    }
     rpc->events->answered(rpc->owner, code, text, buf_slice(&rpc->reply));
 }
 
@@ -367,4 +373,9 @@ void sim_rpc_close(struct sim_rpc *rpc)
     sim_rpc_drop(rpc);
     buf_close(&rpc->reply);
     buf_close(&rpc->out);
+}
+
+void sim_rpc_expect_corruption(bool expected)
+{
+    expects_corruption = expected;
 }

@@ -99,4 +99,7 @@ bool sim_rpc_says_refused(const char *text);
 void sim_rpc_drop(struct sim_rpc *rpc);
 void sim_rpc_close(struct sim_rpc *rpc);
 
+/* From now on all clients take DATA_LOSS for UNAVAILABLE, and try another member. */
+void sim_rpc_expect_corruption(bool expected);
+
 #endif
