@@ -202,6 +202,15 @@ static inline void run_ms(uint64_t ms)
     }
 }
 
+/* Runs for so long while that member applies no entries. */
+static inline void run_stalled_ms(uint32_t number, uint64_t ms)
+{
+    struct node *node = members[number].node;
+
+    node->disk_health.pressure.until_ms = env_mono_ms(node->env) + ms + 50;
+    run_ms(ms);
+}
+
 static inline uint32_t leader_number(void)
 {
     for (uint32_t i = 1; i <= n_members; i++) {
