@@ -110,9 +110,15 @@ static bool is_better(const struct choice *a, const struct choice *b,
                       const struct backup_goal *goal)
 {
     bool any = goal->revision == 0 && goal->at_ms == 0;
+    bool a_is_at_goal = a->state->name.revision == goal->revision;
 
     if (b->state == NULL) {
         return true;
+    }
+    /* A backup at the target revision may include later entries that changed no key.
+     * Replaying up to the target yields the same state from every member's backups. */
+    if (a_is_at_goal != (b->state->name.revision == goal->revision)) {
+        return !a_is_at_goal;
     }
     if (any && a->reach.at_ms != b->reach.at_ms) {
         return a->reach.at_ms > b->reach.at_ms;

@@ -43,6 +43,10 @@ Test(backup_plan, the_newest_state_before_the_goal_is_the_shortest_way)
     cr_assert_eq(make(49, 0), 0, "%s", err.text);
     begins_with("20261223T100000.000Z-r10-i20.db", 2);
     cr_assert_eq(make(50, 0), 0, "%s", err.text);
+    begins_with("20261223T100000.000Z-r10-i20.db", 2);
+    cr_assert_eq(make(10, 0), 0, "%s", err.text);
+    begins_with("20261223T100000.000Z-r10-i20.db", 2);
+    cr_assert_eq(make(51, 0), 0, "%s", err.text);
     begins_with("20261223T110000.000Z-r50-i80.db", 1);
     cr_assert_eq(make(0, 1798020000000 + HOUR / 2), 0, "%s", err.text); /* 10:30 */
     begins_with("20261223T100000.000Z-r10-i20.db", 2);
