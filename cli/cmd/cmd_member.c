@@ -1,10 +1,7 @@
 /* kvctl member list, remove, update and promote, and move-leader, with etcdctl's outputs.
  * A member is named by its name or its id. */
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 
-#include "api/status.h"
 #include "cli/cmd/member.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
@@ -83,25 +80,6 @@ static int find(struct session *session, const char **args, uint64_t *id, struct
     return rc;
 }
 
-/* A member whose removal is pending is no longer listed, so only its full ID names it.
- * Returns 0 once that removal is committed; keeps err if there is no such member. */
-static int resume_removal(struct session *session, const char *text, uint64_t *id,
-                          Etcdserverpb__MemberRemoveResponse **res, struct err *err)
-{
-    struct err failure;
-    int rc;
-
-    if (strlen(text) != 16 || strspn(text, "0123456789abcdefABCDEF") != 16) {
-        return ERR_NOT_FOUND;
-    }
-    *id = strtoull(text, NULL, 16);
-    rc = member_remove(session, *id, res, &failure);
-    if (rc != 0 && strstr(failure.text, api_status_text(API_MEMBER_NOT_FOUND)) != NULL) {
-        return ERR_NOT_FOUND;
-    }
-    return rc != 0 ? err_set(err, rc, "%s", failure.text) : 0;
-}
-
 static enum exit_code run_remove(struct session *session, const void *values,
                                  const char **args, size_t n_args, struct err *err)
 {
@@ -114,7 +92,7 @@ static enum exit_code run_remove(struct session *session, const void *values,
     if (rc == 0) {
         rc = member_remove(session, id, &res, err);
     } else if (rc == ERR_NOT_FOUND) {
-        rc = resume_removal(session, args[0], &id, &res, err);
+        rc = member_resume_removal(session, args[0], &id, &res, err);
     }
     if (rc == 0) {
         say_done(session, "removed from", id, res);
@@ -131,7 +109,7 @@ const struct command command_member_remove = {
         "hands over before it goes. A removed member never comes back: on the same\n"
         "machine start a new one with an empty data directory (kvctl member add).\n"
         "Exit code 0 means that the removal is committed and the machine can be\n"
-        "switched off. After a timeout, repeat the command with the member's ID.\n"
+        "switched off. After a timeout, keep it running and repeat the command.\n"
         "\n"
         "Example:\n"
         "  kvctl member remove m3\n",

@@ -211,13 +211,30 @@ static int begin(struct session *session, const struct add_options *options,
     return rc;
 }
 
+/* old is NULL if it is not listed: an earlier run may have left its removal pending. */
+static int remove_old(struct session *session, const Etcdserverpb__Member *old,
+                      const char *name, struct err *err)
+{
+    Etcdserverpb__MemberRemoveResponse *res;
+    uint64_t id;
+    int rc = old != NULL ? member_remove(session, old->id, &res, err)
+                         : member_resume_removal(session, name, &id, &res, err);
+
+    if (rc == 0) {
+        say(session, "4. The old member is removed.");
+    } else if (rc == ERR_NOT_FOUND && old == NULL) {
+        say(session, "4. No member has the old name or ID, and no removal is pending.");
+        rc = 0;
+    }
+    return rc;
+}
+
 static int replace(struct session *session, const struct add_options *options,
                    const char *old_name, struct err *err)
 {
     const Etcdserverpb__Member *old = NULL;
     const Etcdserverpb__Member *other;
     const Etcdserverpb__Member *new;
-    Etcdserverpb__MemberRemoveResponse *removed;
     Etcdserverpb__MemberListResponse *list;
     int rc = member_list(session, true, &list, err);
 
@@ -252,11 +269,13 @@ static int replace(struct session *session, const struct add_options *options,
     if (rc == 0) {
         say(session, "3. The new member has caught up, and has its vote.");
     }
-    if (rc == 0 && old != NULL) {
-        rc = member_remove(session, old->id, &removed, err);
-    }
     if (rc == 0) {
-        say(session, "4. The old member is removed.");
+        return remove_old(session, old, old_name, err);
+    }
+    if (rc != ERR_INVALID && rc != ERR_EXISTS && rc != ERR_NOT_FOUND) {
+        err_prefix(err, err->code,
+                   "not finished; repeat the command to resume, or kvctl member remove "
+                   "the new member to give up");
     }
     return rc;
 }
@@ -276,11 +295,6 @@ static enum exit_code run_replace(struct session *session, const void *values,
         return EXIT_ARGUMENTS;
     }
     rc = replace(session, options, args[0], err);
-    if (rc != 0 && rc != ERR_INVALID && rc != ERR_EXISTS && rc != ERR_NOT_FOUND) {
-        err_prefix(err, err->code,
-                   "not finished, the same command goes on where it stopped (to give up, "
-                   "kvctl member remove the new one)");
-    }
     return exit_code_of(rc);
 }
 

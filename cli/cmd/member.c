@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/status.h"
 #include "base/buf.h"
 #include "cli/lib/client.h"
 #include "cli/print/print_ops.h"
@@ -94,13 +95,35 @@ int member_remove(struct session *session, uint64_t id,
 
     request.id = id;
     rc = session_call(session, &client_member_remove, &request.base, res, err);
-    if (rc == ERR_UNKNOWN) {
+    if (rc == ERR_UNKNOWN && id == 0) {
+        err_prefix(err, rc,
+                   "a removed member may still count toward the quorum; keep it "
+                   "running and repeat this command");
+    } else if (rc == ERR_UNKNOWN) {
         err_prefix(err, rc,
                    "the member may still count toward the quorum; keep it running and "
                    "repeat kvctl member remove %016" PRIx64,
                    id);
     }
     return rc;
+}
+
+int member_resume_removal(struct session *session, const char *text, uint64_t *id,
+                          Etcdserverpb__MemberRemoveResponse **res, struct err *err)
+{
+    struct err failure;
+    char *end;
+    int rc;
+
+    *id = strtoull(text, &end, 16);
+    if (*end != '\0') {
+        *id = 0; /* no member has it */
+    }
+    rc = member_remove(session, *id, res, &failure);
+    if (rc != 0 && strstr(failure.text, api_status_text(API_MEMBER_NOT_FOUND)) != NULL) {
+        return ERR_NOT_FOUND;
+    }
+    return rc != 0 ? err_set(err, rc, "%s", failure.text) : 0;
 }
 
 char **member_urls(struct session *session, const char *text, size_t *n)

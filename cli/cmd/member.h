@@ -21,6 +21,12 @@ int member_find(const Etcdserverpb__MemberListResponse *list, const char *text,
 int member_remove(struct session *session, uint64_t id,
                   Etcdserverpb__MemberRemoveResponse **res, struct err *err);
 
+/* For a name or ID that is not listed: its removal may still be pending. Returns 0 once
+ * the pending removal of that ID is committed. ERR_NOT_FOUND, with err untouched, means
+ * that no removal is pending any more. */
+int member_resume_removal(struct session *session, const char *text, uint64_t *id,
+                          Etcdserverpb__MemberRemoveResponse **res, struct err *err);
+
 /* "m4", or its id while it has no name. */
 const char *member_label(struct session *session, const Etcdserverpb__Member *member);
 

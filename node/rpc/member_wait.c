@@ -45,6 +45,25 @@ static bool repeats_pending_change(const struct call *call, enum api_status stat
     return (removed || promoted) && !is_committed(call);
 }
 
+static bool is_late(const struct call *call)
+{
+    return env_mono_ms(call->node->env) >= call->limit_ms;
+}
+
+static void poll_removals(struct call *call)
+{
+    struct raftlog_configuration configuration =
+        raftlog_committed_configuration(call->node->log);
+    bool pending = false;
+
+    for (size_t i = 0; i < configuration.n; i++) {
+        pending |= kv_member_was_removed(call->node->kv, configuration.members[i].id);
+    }
+    if (!pending || is_late(call)) {
+        call_fail(call, pending ? API_TIMEOUT : API_MEMBER_NOT_FOUND);
+    }
+}
+
 static void poll_configuration(struct call *call)
 {
     const struct node *node = call->node;
@@ -55,7 +74,7 @@ static void poll_configuration(struct call *call)
     } else if (call->method != RPC_Cluster_MemberRemove &&
                kv_member(node->kv, member_of(call)) == NULL) {
         call_fail(call, API_MEMBER_NOT_FOUND); /* another call has removed it */
-    } else if (env_mono_ms(node->env) >= call->limit_ms) {
+    } else if (is_late(call)) {
         call_fail(call, API_TIMEOUT);
     }
 }
@@ -65,12 +84,16 @@ void member_wait_for_commit(struct call *call, enum api_status status,
 {
     const struct node *node = call->node;
 
-    if (status != API_OK && !repeats_pending_change(call, status)) {
-        call_fail(call, status);
-        return;
-    }
-    call->build = reply;
-    call->has_effect = true;
     call->limit_ms = env_mono_ms(node->env) + proposals_timeout_ms(node->proposals);
-    call_wait(call, poll_configuration);
+    if (status == API_OK || repeats_pending_change(call, status)) {
+        call->build = reply;
+        call->has_effect = true;
+        call_wait(call, poll_configuration);
+    } else if (status == API_MEMBER_NOT_FOUND &&
+               call->method == RPC_Cluster_MemberRemove) {
+        call->has_effect = true;
+        call_wait(call, poll_removals);
+    } else {
+        call_fail(call, status);
+    }
 }

@@ -13,7 +13,9 @@ struct call;
  * status. Calls reply once the configuration is committed, or fails the call.
  *
  * After API_TIMEOUT the change stays pending. A call that repeats a pending promotion or
- * removal waits for it too, instead of reporting that there is nothing to do. */
+ * removal waits for it too, instead of reporting that there is nothing to do. A removal
+ * fails with API_MEMBER_NOT_FOUND only once no removal at all is pending, so a client
+ * that no longer knows the member's ID can wait with any unknown one. */
 void member_wait_for_commit(struct call *call, enum api_status status,
                             void (*reply)(struct call *call));
 

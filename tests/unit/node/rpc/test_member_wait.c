@@ -77,10 +77,14 @@ Test(member_wait, a_pending_removal_times_out_and_a_repeated_call_completes_it)
         cr_assert(answered);
         cr_expect_str_eq(answer_text, api_status_text(API_TIMEOUT));
     }
+    begin_removal(0, 20000); /* from a client that no longer knows the ID */
+    run_stalled_ms(leader, 9000);
+    cr_expect_str_eq(answer_text, api_status_text(API_TIMEOUT));
 
     cr_expect_eq(remove_member(id, 20000), GRPC_OK, "%s", answer_text);
     cr_expect_eq(raftlog_committed_configuration(members[leader].node->log).n, 2);
     cr_expect_eq(remove_member(id, 20000), GRPC_NOT_FOUND, "%s", answer_text);
+    cr_expect_eq(remove_member(0, 20000), GRPC_NOT_FOUND, "%s", answer_text);
 }
 
 Test(member_wait, a_leader_with_a_backlog_leaves_the_configuration_alone)
