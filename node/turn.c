@@ -187,11 +187,15 @@ static bool turn_state(struct node *node, uint64_t now_ms)
     return !node->dead && upkeep_run(node, now_ms);
 }
 
-/* Lease time must not advance under a leader that turns keep-alives away. */
+/* Lease time must not advance under a leader that turns keep-alives away. One whose state
+ * a majority has outvoted still takes them from that majority. */
 static bool accepts_renewals(const struct node *node)
 {
+    unsigned majority;
+
     return node->state == NODE_SERVING && disk_health_may_write(node) &&
-           !state_check_stops(&node->state_check);
+           (!state_check_stops(&node->state_check) ||
+            state_check_outvoted(&node->state_check, &majority) != 0);
 }
 
 static bool may_apply(const struct node *node)

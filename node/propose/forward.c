@@ -61,19 +61,23 @@ static bool send_batch(struct proposals *m, uint64_t leader, uint64_t term)
 void forward_queued(struct proposals *m, uint64_t leader, uint64_t term)
 {
     bool sent = true;
+    bool congested;
 
     if (!peers_speak(m->options.peers, leader, CLUSTER_VERSION_5)) {
         term = 0;
     }
 
     CHECK(m->batch.n == 0);
-    if (list_empty(&m->queued) ||
-        peers_backlog(m->options.peers, leader) > LIMIT_PEER_BACKLOG / 2) {
+    if (list_empty(&m->queued) || peers_backlog(m->options.peers, leader) == SIZE_MAX) {
         return;
     }
+    congested = peers_backlog(m->options.peers, leader) > LIMIT_PEER_BACKLOG / 2;
     LIST_FOREACH_SAFE (pos, &m->queued) {
         struct proposal *op = container_of(pos, struct proposal, place);
 
+        if (congested && !batch_is_renewal(op->command)) {
+            continue;
+        }
         if (m->batch.n == COMMANDS_MAX || batch_is_full(&m->batch, op->size)) {
             sent = send_batch(m, leader, term);
             if (!sent) {

@@ -70,10 +70,13 @@ void rpc_lease_grant(struct call *call)
 
 /* ---- keep-alives ---- */
 
+#define BURST_MS 100 /* for a client to send the keep-alives of all its leases */
+
 struct keeper {
     struct call *call;
     struct renewal_line line;
     bool heard_all;
+    bool stalled; /* end_if_stalled is due */
 };
 
 static void send_answer(struct call *call, const struct renewal_answer *answer)
@@ -136,6 +139,19 @@ static void on_failed(void *owner, enum api_status status)
 
 static const struct renewal_events line_events = {on_known, on_failed};
 
+/* The renewals proceed anyway, but the client needs a member that can answer them. */
+static void end_if_stalled(struct call *call)
+{
+    enum api_status status = proposals_why_stalled(call->node->proposals);
+
+    ((struct keeper *)call->owner)->stalled = false;
+    if (status != API_OK) {
+        call_fail(call, status);
+    } else {
+        send_answers(call);
+    }
+}
+
 /* Every header tells of a moment before the renewal: a revocation that the client hears
  * of later never has a smaller revision. */
 static void keep_alive_heard(struct call *call, const ProtobufCMessage *message)
@@ -151,12 +167,12 @@ static void keep_alive_heard(struct call *call, const ProtobufCMessage *message)
         limits_refuse(&call->node->metrics.limits, LIMIT_KIND_KEEP_ALIVES);
         status = API_TOO_MANY_REQUESTS;
     }
-    if (status == API_OK) {
-        /* The renewal proceeds anyway, but the client needs a member that can answer. */
-        status = proposals_why_stalled(call->node->proposals);
-    }
     if (status != API_OK) {
         call_fail(call, status);
+    } else if (!keeper->stalled &&
+               proposals_why_stalled(call->node->proposals) != API_OK) {
+        keeper->stalled = true;
+        call_pause(call, BURST_MS, end_if_stalled);
     }
 }
 

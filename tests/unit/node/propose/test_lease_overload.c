@@ -91,6 +91,8 @@ Test(lease_overload, a_follower_far_behind_renews_and_sends_the_client_away)
     set_limits(1, MIB);
     for (int i = 0; i < 15; i++) {
         keep_at(follower, false);
+        keep(LEASE + 1); /* the lease is not the first on its stream */
+        run_stalled_ms(follower, 10);
         keep(LEASE);
         run_stalled_ms(follower, RENEW_MS);
         ended += keeper_ended && keeper_code == GRPC_RESOURCE_EXHAUSTED;
@@ -112,5 +114,24 @@ Test(lease_overload, full_disks_pause_lease_time_also_for_the_next_leader)
     while (leader_number() == 0) {
         run_ms(10);
     }
+    expect_alive_then_expired();
+}
+
+/* It keeps its state and its leadership, while the others serve the clients. */
+Test(lease_overload, leases_expire_under_a_leader_that_has_given_up_reseeding)
+{
+    struct node *node = members[leader].node;
+
+    node->reseed.state = RESEED_GIVEN_UP;
+    kv_set_plants(node->kv, KV_PLANT_LOSES_NEXT);
+    connect_to(follower);
+    cr_assert_eq(put("k", "v"), GRPC_OK, "%s", answer_text);
+    keep_at(follower, false);
+    for (int i = 0; i < 10; i++) {
+        cr_assert_eq(keep_once(LEASE), TTL_S);
+        run_ms(RENEW_MS);
+    }
+    cr_assert(state_check_stops(&node->state_check));
+    cr_assert_eq(leader_number(), leader);
     expect_alive_then_expired();
 }
