@@ -33,6 +33,8 @@ SANITIZE := -O1 -g1 -fPIE -fno-omit-frame-pointer -fsanitize=address,undefined \
 FAIL    := -O1 -g1 $(HARDEN) -fPIE -DKVD_FAILPOINTS=1 -DKVD_INJECTED_BUGS=1
 # With failpoints too, so that every chaos fault works. Run it through tests/tsan/run.
 TSAN    := -O1 -g1 -fPIE -fsanitize=thread -DKVD_FAILPOINTS=1 -DKVD_INJECTED_BUGS=1
+# For tests/sim/coverage; only the files in COV_SRC are instrumented.
+COVERAGE := -O0 -g1 -fPIE --coverage -DKVD_FAILPOINTS=1 -DKVD_INJECTED_BUGS=1
 # libFuzzer comes with clang only; make check does without, see tests/fuzz/mutate.c. Compiling
 # as little as possible: without optimisation a target is a third slower, with it compilation
 # takes twice as long; the sanitizer build has what is left out.
@@ -120,7 +122,11 @@ endif
 
 # The flavour fail differs from rel where there are failpoints or injected bugs; the rest is rel's.
 FAIL_SRC := $(shell grep -lsE "failpoint.h|injected.h|rare_path.h" $(SRC_base) $(SRC_raftlog) $(SRC_kv) node/main.c $(SRC_node))
-flavour_of = $(if $(filter-out fail,$(1))$(filter $(2),$(FAIL_SRC)),$(1),rel)
+COV_SRC  := $(SRC_raftlog) $(wildcard node/propose/*.c node/snapshot/*.c node/rpc/member_*.c) \
+            $(addprefix node/,admission.c members.c reconfigure.c reseed.c snapshot_install.c \
+              peer/join.c peer/witness.c rpc/rpc_cluster.c)
+own_or_rel = $(if $(filter-out fail,$(1))$(filter $(2),$(FAIL_SRC)),$(1),rel)
+flavour_of = $(call own_or_rel,$(if $(filter-out cov,$(1))$(filter $(2),$(COV_SRC)),$(1),fail),$(2))
 obj     = $(foreach s,$(2),$(B)/$(call flavour_of,$(1),$(s))/$(patsubst %.c,%.o,$(patsubst $(B)/gen/%,gen/%,$(s))))
 libs    = $(foreach l,$(2),$(B)/$(1)/lib$(l).a)
 
@@ -152,7 +158,7 @@ $(B)/gen/console_files.c: node/pages/embed $(CONSOLE) $(B)/sources
 	@$(if $(Q),echo "  EMBED node/pages/ui")
 	$(Q)node/pages/embed $(CONSOLE) >$@
 
-# ---- objects, libraries and programs, in flavours: rel, san, fail, tsan ------------------
+# ---- objects, libraries and programs, in flavours: rel, san, fail, cov, tsan -------------
 
 # The first compilation needs the generated headers; after it the .d files know who does.
 define flavour
@@ -225,6 +231,7 @@ endef
 $(eval $(call flavour,rel,$(RELEASE)))
 $(eval $(call flavour,san,$(SANITIZE)))
 $(eval $(call flavour,fail,$(FAIL)))
+$(eval $(call flavour,cov,$(COVERAGE)))
 $(eval $(call flavour,tsan,$(TSAN)))
 $(B)/tsan/race: $(B)/tsan/tests/tsan/race.o
 	$(link)
@@ -362,7 +369,7 @@ deb-test: ## make them on bare Debian 12 and 13, install, upgrade, remove (needs
 arm64: ## make them for arm64, and try that under qemu-user, also beside members of this machine (needs root, debootstrap)
 	@tests/deb/arm64
 
--include $(shell find $(B)/rel $(B)/san $(B)/fail $(B)/tsan $(B)/fuzz -name '*.d' 2>/dev/null)
+-include $(shell find $(B)/rel $(B)/san $(B)/fail $(B)/cov $(B)/tsan $(B)/fuzz -name '*.d' 2>/dev/null)
 
 # ---- a cluster to try ------------------------------------------------------------------
 
@@ -387,7 +394,7 @@ SECONDS    ?= 60
 export ASAN_OPTIONS  := abort_on_error=1:detect_leaks=1:detect_stack_use_after_return=1
 export UBSAN_OPTIONS := abort_on_error=1:print_stacktrace=1
 
-.PHONY: check unit servers tests layers style sim chaos chaos-tools chaos-tsan released compat cost fuzz fuzz-corpus fuzz-targets
+.PHONY: check unit servers tests layers style sim sim-coverage chaos chaos-tools chaos-tsan released compat cost fuzz fuzz-corpus fuzz-targets
 .PHONY: soak bench check-long check-bare
 check: ## build and run the first stage of the tests; ends with "N passed, N failed"
 	@tests/run
@@ -411,8 +418,10 @@ style: $(GEN_H) ## check what a tool can check of the style; linters on files th
 	@tests/lint
 
 sim: $(B)/fail/sim ## search for bugs with simulated clusters: make sim SEEDS=100000
-	$(B)/fail/sim raftlog --seeds $(SEEDS)
-	$(B)/fail/sim node --seeds $(SEEDS)
+	$(B)/fail/sim all --seeds $(SEEDS)
+
+sim-coverage: $(B)/cov/sim ## list the consensus code that simulations do not reach
+	@tests/sim/coverage
 
 chaos: $(CHAOS_BIN) $(B)/fail/kvd $(B)/kvctl ## harm real members: make chaos MINUTES=10 [SEED=7 SIZE=5]
 	@tests/chaos/run --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(if $(SIZE),--size $(SIZE))

@@ -18,6 +18,7 @@ PYTHON = "/usr/bin/python3"  # Debian's: the only one that has Debian's modules
 # How much: in the time of make check, and when there is an hour.
 RAFTLOG_SEEDS = {"check": "500", "soak": "300000"}
 NODE_SEEDS = {"check": "100", "soak": "100000"}
+RARE_PATH_SEEDS = "800"  # enough to reach every mark several times
 # Beyond those: each of these once found a bug.
 NODE_SEEDS_FOUND = ("5113", "100287", "100438", "300079", "402214")
 # Random requests compared with etcd's answers.
@@ -48,14 +49,14 @@ FULL_SECONDS = "3600"
 # Bugs that the simulations can be told to have, and must then find.
 PLANTS = {
     "raftlog": ("ack-before-fsync", "apply-beyond-stored", "campaigns-without-state", "no-r7",
-                "no-r8", "two-changes", "vote-before-fsync"),
+                "no-r8", "no-r11", "two-changes", "vote-before-fsync"),
     "node": ("ack-before-fsync", "read-without-round", "apply-beyond-stored", "any-term",
              "applied-outside-txn", "watch-loses", "watch-repeats", "progress-ahead",
              "old-prev-kv", "lease-early", "early-renewal", "dead-waiter", "out-of-line",
              "old-fence", "any-of-token", "copy-behind", "watch-stays", "install-not-durable",
              "free-nested", "free-prev-kv", "free-lease", "free-watch", "old-token",
              "early-rights", "checkpoint-once", "old-copy", "hasty-votes", "sees-parts",
-             "ttl-restarts"),
+             "ttl-restarts", "late-refusal", "stale-members", "renewals-rejected", "late-hello"),
 }
 # Found by rare seeds: for soak.
 SLOW_PLANTS = {"raftlog": ("learners-count", "read-without-round", "install-keeps-suffix"),
@@ -120,13 +121,15 @@ def simulations(effort):
                            "--also", ",".join(NODE_SEEDS_FOUND)], limit),
         Suite("sim/raftlog", [sim, "raftlog", "--seeds", RAFTLOG_SEEDS[effort]], limit),
         Suite("sim/scripts", [sim, "raftlog", "--scripts"], limit),
+        Suite("sim/rare-paths", [sim, "all", "--from", "1001", "--seeds", RARE_PATH_SEEDS], 900,
+              long=True),
     ]
     slow = SLOW_PLANTS if effort == "soak" else {}
     for simulation, plants in PLANTS.items():
         for plant in plants + slow.get(simulation, ()):
             found.append(Suite("sim/plant-%s-%s" % (simulation, plant), [
                 sim, simulation, "--plant", plant, "--seeds", PLANT_SEEDS,
-                "--from", PLANT_FROM.get(plant, "1")], limit))
+                "--from", PLANT_FROM.get(plant, "1")], max(limit, 900), long=True))
     return found
 
 

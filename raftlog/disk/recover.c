@@ -16,6 +16,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/rare_path.h"
 #include "raftlog/disk/record.h"
 
 struct names {
@@ -138,6 +139,7 @@ static int walk_image(struct recovery *r, const struct segment_image *image, boo
                        image->path, walk.offset, walk.next);
     }
     r->torn = rc == SEGMENT_TORN;
+    RARE_PATH_IF(r->torn, "the log ends in a torn write");
     return rc < 0 ? rc : 0;
 }
 

@@ -272,8 +272,12 @@ static void on_stage(void *owner, uint64_t number)
     }
     if (dice < 25) {
         kill_member(nemesis, member);
-    } else if (dice < 50) {
+    } else if (dice < 45) {
         kill_member(nemesis, nemesis_victim(nemesis));
+    } else if (dice < 55) {
+        fill_disk(nemesis, some_member(nemesis));
+    } else if (dice < 60) {
+        fail_disk(nemesis, some_member(nemesis));
     } else if (dice < 80) {
         for (uint32_t other = 1; other <= nemesis->cluster->n_members; other++) {
             sim_net_reset(sim_world_net(nemesis->world), member->number, other);
@@ -288,8 +292,10 @@ static void on_stage(void *owner, uint64_t number)
 static void on_changed(void *owner, struct node_member *member)
 {
     struct nemesis *nemesis = owner;
-    uint64_t delay =
-        sim_rng_between(&nemesis->rng, 0, (member->fetching ? 80 : 600) * SIM_MS);
+    uint64_t most = sim_rng_chance(&nemesis->rng, 300000) ? 1
+                    : member->fetching                    ? 80
+                                                          : 600;
+    uint64_t delay = sim_rng_between(&nemesis->rng, 0, most * SIM_MS);
 
     if (member->needs_state && sim_rng_chance(&nemesis->rng, 500000)) {
         sim_world_at(nemesis->world, sim_world_now(nemesis->world) + delay, on_stage,

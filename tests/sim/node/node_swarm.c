@@ -82,6 +82,9 @@ static void strike(struct swarm *swarm, enum swarm_fault fault)
     switch (fault) {
     case SWARM_DELAY:
         delay_links(swarm, swarm->delay_max);
+        if (percent(swarm, 30)) { /* the handshakes that follow are slow */
+            nemesis_strike(swarm->nemesis, FAULT_RESET, some_member(swarm));
+        }
         return;
     case SWARM_TRANSFER:
         on_transfer(swarm, some_member(swarm)->number - 1);

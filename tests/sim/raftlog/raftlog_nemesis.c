@@ -175,6 +175,40 @@ static void aim_at(struct raftlog_nemesis *nemesis, const struct group_member *l
     }
 }
 
+static void on_power_cut(void *owner, uint64_t number)
+{
+    struct raftlog_nemesis *nemesis = owner;
+    struct group_member *member = &nemesis->group->members[number];
+    struct raftlog_status status;
+
+    if (member->log == NULL || nemesis->healed) {
+        return;
+    }
+    raftlog_get_status(member->log, &status);
+    if (status.stored_index < status.last_index) {
+        sim_disk_die_after(member->disk, draw(nemesis, 1, 2));
+        sim_host_run_half(member->host);
+        sim_disk_crash(member->disk);
+        sim_disk_set_dead(member->disk, true);
+        kill_member(nemesis, member);
+    }
+}
+
+/* The leader dies during a write of several sectors. */
+static void strike_torn_write(struct raftlog_nemesis *nemesis)
+{
+    struct group_member *leader = raftlog_group_leader(nemesis->group);
+
+    if (leader == NULL || now(nemesis) < leader->frozen_until) {
+        return;
+    }
+    for (int i = 0; i < 20; i++) {
+        (void)raftlog_load_propose(nemesis->load, leader, NULL);
+    }
+    sim_world_at(nemesis->group->world, now(nemesis) + FAST_DISK_LOW, on_power_cut,
+                 nemesis, leader->number);
+}
+
 static void strike_transfer(struct raftlog_nemesis *nemesis)
 {
     struct group_member *leader = raftlog_group_leader(nemesis->group);
@@ -217,7 +251,7 @@ static void strike_change(struct raftlog_nemesis *nemesis)
 
 static void strike_changes(struct raftlog_nemesis *nemesis)
 {
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < 10; i++) {
         strike_change(nemesis);
     }
 }
@@ -238,6 +272,17 @@ static void on_turn(void *owner, struct group_member *member)
         member->log->role == RAFTLOG_LEADER &&
         raftlog_configuration(member->log)->index <= member->log->commit) {
         strike_changes(nemesis);
+    }
+}
+
+/* As when it is offered a snapshot by a member of a later term. */
+static void strike_later_term(struct raftlog_nemesis *nemesis)
+{
+    struct group_member *member = victim(nemesis);
+
+    if (member->log != NULL && now(nemesis) >= member->frozen_until) {
+        (void)raftlog_enter_term(member->log, member->log->raft.current_term + 1);
+        raftlog_member_touched(member);
     }
 }
 
@@ -371,8 +416,10 @@ static const struct {
     {"lose state", strike_lose_state},
     {"change", strike_change},
     {"changes", strike_changes},
-    {"change burst", strike_change_burst},
+    {"torn write", strike_torn_write},
     {"link delay", strike_link_delay},
+    {"later term", strike_later_term},
+    {"change burst", strike_change_burst}, /* last: see raftlog_nemesis_open */
 };
 _Static_assert(ARRAY_LEN(faults) <= NEMESIS_FAULTS_MAX, "weights for all");
 
@@ -421,6 +468,10 @@ void raftlog_nemesis_open(struct raftlog_nemesis *nemesis, struct raftlog_group 
         nemesis->weights[i] = sim_rng_chance(&nemesis->rng, kept)
                                   ? (uint32_t)draw(nemesis, 0, WEIGHT_MAX)
                                   : 0;
+    }
+    if (group->options.n_first < group->options.n_members &&
+        sim_rng_chance(&nemesis->rng, 500000)) {
+        nemesis->weights[ARRAY_LEN(faults) - 1] += 3 * WEIGHT_MAX;
     }
     nemesis->weights[0]++; /* some weight there must be */
     nemesis->stage_per_million = (uint32_t)draw(nemesis, 0, 200000);

@@ -10,7 +10,7 @@
 #include "tests/sim/raftlog/raftlog_group.h"
 #include "tests/sim/raftlog/raftlog_load.h"
 
-#define NEMESIS_FAULTS_MAX 20
+#define NEMESIS_FAULTS_MAX 24
 
 struct raftlog_nemesis {
     struct raftlog_group *group;

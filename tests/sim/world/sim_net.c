@@ -36,6 +36,7 @@ struct stream {
     const struct stream_events *events;
     void *owner;
     struct list inbox;     /* segments on their way to this end */
+    bool has_bytes;        /* some were posted to it */
     uint64_t last_arrival; /* of the newest segment in the inbox */
     size_t in_flight;      /* bytes written here, not yet delivered */
     bool was_full;         /* backlog was above STREAM_LOW */
@@ -155,6 +156,12 @@ static struct segment *post(struct stream *end, enum segment_kind kind,
                        net->link_delay[end->other->host][end->host] +
                        sim_rng_between(&net->rng, net->delay_low, net->delay_high);
 
+    if (kind == SEGMENT_BYTES && !end->has_bytes) {
+        uint64_t delay = net->link_delay[end->other->host][end->host];
+
+        end->has_bytes = true;
+        arrives += delay > 0 ? sim_rng_between(&net->rng, 0, 3 * delay) : 0;
+    }
     if (arrives < end->last_arrival) {
         arrives = end->last_arrival;
     }

@@ -34,7 +34,8 @@ void sim_net_heal(struct sim_net *net);
 /* One-way delay of every byte, uniform between the two. */
 void sim_net_set_delay(struct sim_net *net, uint64_t low, uint64_t high);
 
-/* Extra delay in one direction between two hosts. */
+/* Extra delay in one direction between two hosts. The first bytes of a connection take up
+ * to four times as long, so that other connections overtake its handshake. */
 void sim_net_set_link_delay(struct sim_net *net, uint32_t from, uint32_t to,
                             uint64_t delay);
 
