@@ -42,11 +42,14 @@ class Writer(threading.Thread):
         self.value_bytes = value_bytes
         self.endpoints = endpoints
         self.stopping = threading.Event()
+        self.paused = False
         self.writes = 0
 
     def run(self):
         clients = [Client(endpoint, timeout=2) for endpoint in self.endpoints]
         while not self.stopping.wait(PACE_SECONDS):
+            if self.paused:
+                continue
             try:
                 self.write(self.random.choice(clients))
                 self.writes += 1
@@ -226,7 +229,13 @@ class WatchStreams(unittest.TestCase):
             for _ in range(2):
                 self.wait_writes(writers, 150)
                 revision = current_revision(clients[0])
+                # Reading a revision can take longer than writing one: the backlog would grow
+                # with every round.
+                for writer in writers:
+                    writer.paused = True
                 history.read_to(clients, revision)
+                for writer in writers:
+                    writer.paused = False
                 cluster.members[1].client.compact(revision)
             self.wait_writes(writers, 50)
             self.stop(writers)
