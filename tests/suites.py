@@ -15,7 +15,7 @@ import re
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 PYTHON = "/usr/bin/python3"  # Debian's: the only one that has Debian's modules
 
-# How much: in the time of make check, and when there is an hour.
+# How much: in the time of make check, and in make soak.
 RAFTLOG_SEEDS = {"check": "500", "soak": "300000"}
 NODE_SEEDS = {"check": "100", "soak": "100000"}
 RARE_PATH_SEEDS = "800"  # enough to reach every mark several times
@@ -64,9 +64,9 @@ SLOW_PLANTS = {"raftlog": ("learners-count", "read-without-round", "install-keep
 PLANT_SEEDS = "2000"
 # A little before the seed that finds it, where that takes seconds. It may move, and then takes
 # them again.
-PLANT_FROM = {"old-copy": "115", "ack-before-fsync": "60", "ttl-restarts": "52", "sees-parts": "20",
-              "apply-beyond-stored": "12", "progress-ahead": "17", "watch-loses": "12",
-              "checkpoint-once": "12", "vote-before-fsync": "140", "no-r7": "55"}
+PLANT_FROM = {"old-copy": "115", "ttl-restarts": "185", "sees-parts": "44", "watch-loses": "34",
+              "stale-members": "130", "late-hello": "118", "late-refusal": "36",
+              "renewals-rejected": "28", "vote-before-fsync": "130"}
 
 # Suites that also run against the sanitizer build of the daemon.
 SANITIZED = {"check": ("cluster/restarts", "cluster/bad_input")}
