@@ -16,7 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "One more member lost, and kvd stops taking writes"
-          description: "Start or replace the members that are down: docs/members.md."
+          description: "Start or replace the members that are down: docs/membership.md."
       - alert: KvdMemberDown
         expr: up{job="kvd"} == 0
         for: 5m
@@ -44,7 +44,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} holds another state than the other members"
-          description: "docs/integrity.md"
+          description: "docs/data-corruption.md"
       - alert: KvdLeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total{job="kvd"}[15m]) >= 4
         for: 5m

@@ -48,7 +48,7 @@ class EtcdOptions(unittest.TestCase):
             self.assertEqual(check("--config-file", file.name), "")
 
     def test_other_values_are_taken_or_answered_with_what_to_do(self):
-        with open(os.path.join(ROOT, "docs", "differences.md"), encoding="utf-8") as file:
+        with open(os.path.join(ROOT, "docs", "etcd-compatibility.md"), encoding="utf-8") as file:
             page = file.read()
         for name, _, _, other in options():
             said = check("--%s=%s" % (name, other))

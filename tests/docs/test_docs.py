@@ -138,7 +138,7 @@ class Commands(unittest.TestCase):
         shutil.rmtree(folder)
 
     def test_tour(self):
-        text = re.sub(r"^\./deploy/up\b.*\n", "", page("docs/tour.md"), flags=re.MULTILINE)
+        text = re.sub(r"^\./deploy/up\b.*\n", "", page("docs/tutorial.md"), flags=re.MULTILINE)
         self.assertGreater(len(list(blocks(text))), 10)
         self.assertEqual(self.told_wrong(text), "")
 
@@ -146,7 +146,7 @@ class Commands(unittest.TestCase):
         self.assertEqual(self.told_wrong(IN_A_FOLDER + page("docs/history.md")), "")
 
     def test_json(self):
-        self.assertEqual(self.told_wrong(page("docs/json.md")), "")
+        self.assertEqual(self.told_wrong(page("docs/json-gateway.md")), "")
 
     @unittest.skipUnless(SLOW, "only in make soak")
     def test_configuration(self):

@@ -2,7 +2,7 @@
 """RangeStream sends the same messages as the newest etcd, for every combination of range size,
 limit and option. Debian's etcd lacks the call, so only make interop runs this (ETCD=newest).
 
-Values are small: how large parts are cut differs on purpose (docs/differences.md).
+Values are small: how large parts are cut differs on purpose (docs/etcd-compatibility.md).
 """
 
 import itertools

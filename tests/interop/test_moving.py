@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""An etcd cluster is moved to kvd, and back the next day, with the commands of docs/moving.md as
+"""An etcd cluster is moved to kvd, and back the next day, with the commands of docs/migrating-from-etcd.md as
 they stand there: only the names of hosts are replaced. A program writes all the while, and moves
 when the page says so; another one watches, a third holds a lock.
 
@@ -32,7 +32,7 @@ COUNTER = b"app/counter"
 
 def commands(heading):
     """The commands in that chapter of the page, in their order."""
-    with open(os.path.join(ROOT, "docs", "moving.md"), encoding="utf-8") as page:
+    with open(os.path.join(ROOT, "docs", "migrating-from-etcd.md"), encoding="utf-8") as page:
         chapter = page.read().split("\n## %s\n" % heading)[1].split("\n## ")[0]
     return re.findall(r"^    (kvctl .*)", chapter, re.MULTILINE)
 
