@@ -1,8 +1,8 @@
 # docker build -t kvd -f deploy/container/Dockerfile .
 #
-# The packages of make deb on a small Debian. One member without TLS, for a try:
+# Installs the Debian packages on a slim base image. To try a single member without TLS:
 #   docker run -v kvd:/var/lib/kvd -p 127.0.0.1:2379:2379 kvd
-# Options follow the name of the image, or come as KVD_DATA_DIR and so on, or from --config-file.
+# Pass options after the image name, as variables such as KVD_DATA_DIR, or with --config-file.
 
 FROM debian:trixie-slim AS build
 COPY . /kvd

@@ -1,22 +1,22 @@
-# Three members with TLS, each on a node and a volume of its own, in the namespace kvd.
+# Three members with TLS, each with its own node and volume, in the namespace kvd.
 #
-# Before: a namespace, and the certificates as a secret, one for each member and one for clients:
+# First create the namespace and a secret with the certificates:
 #   kubectl create namespace kvd
 #   kvctl cert init certs --members kvd-0,kvd-1,kvd-2 --hosts \
 #       kvd,kvd.kvd,kvd.kvd.svc,kvd-0.members.kvd.svc,kvd-1.members.kvd.svc,kvd-2.members.kvd.svc
-#   mkdir mine && mv certs/ca.key certs/root.* mine   # for you, not for the members
+#   mkdir mine && mv certs/ca.key certs/root.* mine   # keep these out of the secret
 #   kubectl --namespace kvd create secret generic kvd-certs --from-file certs
 #   kubectl apply -f kvd.yaml
 
 apiVersion: v1
 kind: Service
 metadata:
-  name: members  # a name for each: kvd-0.members.kvd.svc
+  name: members  # per-member DNS names: kvd-0.members.kvd.svc
   namespace: kvd
   labels: {app: kvd}
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true  # they find each other before they are ready
+  publishNotReadyAddresses: true  # members must connect before they are ready
   selector: {app: kvd}
   ports:
     - {name: peers, port: 2380}
@@ -73,7 +73,7 @@ metadata:
 spec:
   serviceName: members
   replicas: 3
-  podManagementPolicy: Parallel  # the first one is not ready before it has a majority
+  podManagementPolicy: Parallel  # no member is ready until there is a quorum
   selector:
     matchLabels: {app: kvd}
   template:
@@ -85,7 +85,7 @@ spec:
     spec:
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
-      enableServiceLinks: false  # KVD_PORT and the like would be taken for options
+      enableServiceLinks: false  # kvd would read variables such as KVD_PORT as options
       securityContext:
         runAsNonRoot: true
         runAsUser: 379
@@ -101,13 +101,13 @@ spec:
                 matchLabels: {app: kvd}
       containers:
         - name: kvd
-          image: kvd  # of deploy/container/Dockerfile; with your registry, and a version
+          image: kvd  # built from deploy/container/Dockerfile; add your registry and tag
           args: [--config-file=/config/kvd.yaml]
           env:
             - name: NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            # What belongs to one pod. These are defaults: the configuration file takes precedence.
+            # Per-pod settings. These are defaults: the configuration file takes precedence.
             - name: KVD_DEFAULT_NAME
               value: $(NAME)
             - name: KVD_DEFAULT_DATA_DIR
@@ -128,7 +128,7 @@ spec:
             - {name: clients, containerPort: 2379}
             - {name: peers, containerPort: 2380}
             - {name: pages, containerPort: 2381}
-          startupProbe:  # a large state takes a while to load
+          startupProbe:  # a large database takes time to load
             httpGet: {path: /livez, port: pages}
             periodSeconds: 5
             failureThreshold: 360

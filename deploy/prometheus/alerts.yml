@@ -1,5 +1,5 @@
-# Alerts for Prometheus: what somebody has to look at, and what can wait until the morning.
-# In prometheus.yml: rule_files: [alerts.yml], and a job that is called kvd.
+# Prometheus alerting rules for kvd. Critical alerts need immediate action; warnings can wait.
+# In prometheus.yml, add rule_files: [alerts.yml] and name the scrape job kvd.
 groups:
   - name: kvd
     rules:
@@ -8,27 +8,28 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader: writes and linearizable reads wait"
-          description: "Most members must run and reach each other. kvctl doctor says which do not."
+          summary: "{{ $labels.instance }} has no leader; writes and linearizable reads are blocked"
+          description: "Run kvctl doctor to find unreachable members. See docs/failure-modes.md."
       - alert: KvdMajorityAtRisk
         expr: count by (job) (up{job="kvd"} == 0) * 2 >= count by (job) (up{job="kvd"}) - 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "One more member lost, and kvd stops taking writes"
-          description: "Start or replace the members that are down: docs/membership.md."
+          summary: "kvd has lost quorum, or will lose it if one more member fails"
+          description: "Start or replace the members that are down. See docs/membership.md."
       - alert: KvdMemberDown
         expr: up{job="kvd"} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is unreachable"
+          description: "Start or replace the member. See docs/membership.md."
       - alert: KvdStoreFull
         expr: kvd_quota_exceeded{job="kvd"} == 1 or kvd_disk_full{job="kvd"} == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses writes for want of room"
-          description: "docs/operations.md, When the store is full."
+          summary: "{{ $labels.instance }} rejects writes: its quota or disk is full"
+          description: "Compact, delete keys or free disk space. See docs/compaction.md."
       - alert: KvdStoreNearlyFull
         expr: >-
           etcd_mvcc_db_total_size_in_use_in_bytes{job="kvd"}
@@ -37,22 +38,24 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.instance }} uses {{ $value | humanize1024 }}B, over 80 % of its quota
-          description: "The log event quota-near names the largest prefixes."
+            {{ $labels.instance }} uses {{ $value | humanize1024 }}B, over 80% of its quota
+          description: >-
+            The quota-near log event lists the largest prefixes. See docs/compaction.md.
       - alert: KvdStatesDiffer
         expr: kvd_diverged{job="kvd"} == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} holds another state than the other members"
-          description: "docs/data-corruption.md"
+          summary: "{{ $labels.instance }} has data that differs from the other members"
+          description: "See docs/data-corruption.md."
       - alert: KvdLeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total{job="kvd"}[15m]) >= 4
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.instance }} saw {{ $value | humanize }} changes of leader in 15 minutes
-          description: "A slow disk, a busy machine or a network that loses packets: kvctl why."
+            {{ $labels.instance }} saw {{ $value | humanize }} leader changes in 15 minutes
+          description: >-
+            Check for slow disks, CPU load and packet loss. See docs/troubleshooting.md.
       - alert: KvdDiskSlow
         expr: >-
           histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="kvd"}[5m]))
@@ -61,8 +64,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            One in a hundred syncs of {{ $labels.instance }} takes {{ $value | humanizeDuration
-            }}
+            p99 fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}
+          description: "See docs/sizing.md for disk requirements."
       - alert: KvdCallsSlow
         expr: >-
           histogram_quantile(0.99, sum by (instance, job, le)
@@ -71,49 +74,55 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            One in a hundred calls to {{ $labels.instance }} takes {{ $value | humanizeDuration
-            }}
-          description: "The log event slow-request tells where the time goes."
+            p99 request latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}
+          description: >-
+            The slow-request log event breaks down the latency. See docs/troubleshooting.md.
       - alert: KvdBackupLate
         expr: kvd_backup_late{job="kvd"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The newest good backup of {{ $labels.instance }} is too old"
+          summary: "The latest verified backup of {{ $labels.instance }} is overdue"
+          description: "See docs/backup.md."
       - alert: KvdCertificateEnds
         expr: kvd_tls_certificate_expiry_seconds{job="kvd"} - time() < 14 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.file }} of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}
+            {{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          description: "Renew it. See docs/tls.md."
       - alert: KvdBackupFails
         expr: increase(kvd_backup_failures_total{job="kvd"}[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A backup of {{ $labels.instance }} failed, or its log could not be archived"
+          summary: "A backup or Raft log archiving failed on {{ $labels.instance }}"
+          description: "See docs/backup.md."
       - alert: KvdDiskStalls
         expr: increase(kvd_disk_stalls_total{job="kvd"}[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} stood still for half an election timeout"
+          summary: "The disk of {{ $labels.instance }} stalled for half an election timeout"
+          description: "See docs/failure-modes.md."
       - alert: KvdFetchesState
         expr: kvd_needs_state{job="kvd"} == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} still fetches the state from another member"
+          summary: "{{ $labels.instance }} is still receiving a snapshot from another member"
       - alert: KvdConnectionsNearLimit
         expr: kvd_client_connections{job="kvd"} > 0.8 * kvd_client_connections_max{job="kvd"}
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.instance }} has {{ $value }} connections, over 80 % of what it may have
+            {{ $labels.instance }} has {{ $value }} connections, over 80% of its limit
           description: >-
-            Raise the limit of open files, or look for clients that open one for each call.
+            Raise the open file limit, or look for clients that open a connection per request.
+            See docs/overload.md.
       - alert: KvdAuditLost
         expr: increase(kvd_audit_lost_total{job="kvd"}[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Calls to {{ $labels.instance }} are in no line of the audit"
+          summary: "{{ $labels.instance }} has dropped audit log records"
+          description: "See docs/audit-log.md."

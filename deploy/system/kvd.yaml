@@ -1,8 +1,8 @@
-# Configuration of kvd. All options: man kvd.yaml. Files of etcd work here as they are.
-# To check it: kvd --check-config --config-file /etc/kvd/kvd.yaml
+# kvd configuration, in etcd's file format. See man kvd.yaml for all options.
+# Validate it with: kvd --check-config --config-file /etc/kvd/kvd.yaml
 #
-# As it stands it makes a store of one member, for this machine alone. For a cluster change the
-# first two parts BEFORE the first start: who the members are is then written down in data-dir.
+# Unmodified, this file starts a single member that listens on loopback only. For a cluster, edit
+# the first two sections BEFORE the first start, which records the membership in data-dir.
 
 # ---- this member ----
 
@@ -11,20 +11,21 @@ data-dir: /var/lib/kvd
 listen-client-urls: http://127.0.0.1:2379
 listen-peer-urls: http://127.0.0.1:2380
 
-# Of a cluster, instead of the two lines above, with the address of this machine:
+# In a cluster, replace the two lines above with these, using this machine's address:
 #listen-client-urls: https://10.0.0.1:2379,https://127.0.0.1:2379
 #advertise-client-urls: https://10.0.0.1:2379
 #listen-peer-urls: https://10.0.0.1:2380
 #initial-advertise-peer-urls: https://10.0.0.1:2380
 
-# ---- the cluster: the same on each machine ----
+# ---- cluster: identical on every member ----
 
 #initial-cluster: m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380
 #initial-cluster-token: production
 
-# ---- certificates: kvctl cert init makes them ----
+# ---- TLS: create the certificates with kvctl cert init ----
 
-# Keys are for the user kvd: chown root:kvd, chmod 640. Clients must show a certificate, too.
+# The user kvd must be able to read the private key: chown root:kvd, chmod 640.
+# With client-cert-auth, clients must present a certificate (mutual TLS).
 #client-transport-security:
 #  cert-file: /etc/kvd/member.crt
 #  key-file: /etc/kvd/member.key
@@ -35,15 +36,15 @@ listen-peer-urls: http://127.0.0.1:2380
 #  key-file: /etc/kvd/member.key
 #  trusted-ca-file: /etc/kvd/ca.crt
 
-# ---- care ----
+# ---- monitoring, backups and storage ----
 
-# Pages for Prometheus and probes, without certificates: /metrics, /health, /readyz
+# HTTP endpoints that need no client certificate: /metrics, /health, /readyz
 #listen-metrics-urls: http://127.0.0.1:2381
 
-# A folder that exists and belongs to the user kvd, best on another machine's disk.
+# Scheduled backups. The directory must exist and belong to the user kvd; prefer remote storage.
 #backup-dir: /var/backups/kvd
 
-# Who was refused, and who changed users, roles and members.
+# Records denied requests and changes to users, roles and members.
 audit-log: /var/log/kvd/audit.log
 
 #quota-backend-bytes: 2GiB
