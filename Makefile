@@ -134,7 +134,7 @@ libs    = $(foreach l,$(2),$(B)/$(1)/lib$(l).a)
 .SECONDARY:
 .DELETE_ON_ERROR:
 .PHONY: all
-all: $(B)/kvd $(B)/kvctl $(B)/libkvd.a $(B)/libkvd.so ## build the daemon, kvctl and libkvd
+all: $(B)/kvd $(B)/kvctl $(B)/libkvd.a $(B)/libkvd.so ## build kvd, kvctl and libkvd
 
 # ---- generated code --------------------------------------------------------------------
 
@@ -301,7 +301,7 @@ FILL       := sed 's|@PREFIX@|$(PREFIX)|; s|@BINDIR@|$(BINDIR)|; s|@LIBDIR@|$(LI
               s|@INCLUDEDIR@|$(INCLUDEDIR)|; s|@SYSCONFDIR@|$(SYSCONFDIR)|; s|@VERSION@|$(VERSION)|'
 
 .PHONY: install uninstall dist deb tarball deb-test arm64
-install: all $(B)/man/man1/kvctl.1 ## install all of it under PREFIX (/usr/local) in DESTDIR
+install: all $(B)/man/man1/kvctl.1 ## install under PREFIX (default /usr/local), staged in DESTDIR
 	install -D -t $(DESTDIR)$(BINDIR) $(B)/kvd $(B)/kvctl
 	install -D -m 644 -t $(DESTDIR)$(INCLUDEDIR) cli/lib/kvd.h
 	install -D -m 644 -t $(DESTDIR)$(LIBDIR) $(B)/libkvd.a $(B)/libkvd.so.$(VERSION)
@@ -329,7 +329,7 @@ INSTALLED := $(addprefix $(BINDIR)/,kvd kvctl) $(INCLUDEDIR)/kvd.h $(LIBDIR)/pkg
              $(addprefix $(MANDIR)/,man1/kvctl.1 man1/kvctl-*.1 man5/kvd.yaml.5 man8/kvd.8) \
              $(addprefix $(SYSTEMDIR)/,systemd/system/kvd.service systemd/system-preset/80-kvd.preset sysusers.d/kvd.conf) \
              $(SYSCONFDIR)/logrotate.d/kvd
-uninstall: ## remove what install puts there, but no configuration that was changed
+uninstall: ## remove the installed files, except a modified configuration
 	rm -f $(addprefix $(DESTDIR),$(INSTALLED))
 	! cmp -s deploy/system/kvd.yaml $(DESTDIR)$(SYSCONFDIR)/kvd/kvd.yaml || \
 	    rm $(DESTDIR)$(SYSCONFDIR)/kvd/kvd.yaml
@@ -337,14 +337,14 @@ uninstall: ## remove what install puts there, but no configuration that was chan
 # ---- archives and packages ---------------------------------------------------------------
 
 DIST := $(B)/kvd-$(VERSION).tar.gz
-dist: ## build/kvd-VERSION.tar.gz of what is committed; it builds without git
+dist: ## create the source archive build/kvd-VERSION.tar.gz from HEAD
 	@mkdir -p $(B)
 	$(if $(wildcard .git),git archive --prefix=kvd-$(VERSION)/ -o $(DIST) HEAD,tar -czf $(DIST) \
 	    --exclude=./build --transform='s|^\.|kvd-$(VERSION)|' --owner=0 --group=0 --sort=name .)
 	@cd $(dir $(DIST)) && sha256sum $(notdir $(DIST)) >$(notdir $(DIST)).sha256
 	@echo $(DIST)
 
-deb: dist ## Debian packages of what is committed, for this release of Debian, in build/deb
+deb: dist ## build packages for this Debian release from HEAD, in build/deb
 	@deploy/deb $(VERSION) $(DIST) $(B)/deb
 
 # The same programs, which look for libraries beside themselves, and do with an older glibc.
@@ -360,13 +360,13 @@ $(B)/portable/libkvd.so.$(VERSION): $(B)/rel/kvd.o
 	@mkdir -p $(@D)
 	$(Q)$(call link_shared,$(BESIDE))
 
-tarball: all $(PORTABLE) $(B)/man/man1/kvctl.1 ## programs with their libraries, for other Linux systems
+tarball: all $(PORTABLE) $(B)/man/man1/kvctl.1 ## build a binary archive with libraries, for other Linux systems
 	@deploy/tarball $(VERSION) $(B)
 
-deb-test: ## make them on bare Debian 12 and 13, install, upgrade, remove (needs root, debootstrap)
+deb-test: ## test the packages on fresh Debian 12 and 13 (root, debootstrap)
 	@tests/deb/run
 
-arm64: ## make them for arm64, and try that under qemu-user, also beside members of this machine (needs root, debootstrap)
+arm64: ## cross-build for arm64 and test under qemu-user (root, debootstrap)
 	@tests/deb/arm64
 
 -include $(shell find $(B)/rel $(B)/san $(B)/fail $(B)/cov $(B)/tsan $(B)/fuzz -name '*.d' 2>/dev/null)
@@ -374,10 +374,10 @@ arm64: ## make them for arm64, and try that under qemu-user, also beside members
 # ---- a cluster to try ------------------------------------------------------------------
 
 .PHONY: up down
-up: all ## start a three-node cluster on this machine and show it at work; TLS=1: over TLS
+up: all ## start a local three-member cluster and run a demo [TLS=1]
 	@TLS=$(TLS) deploy/cluster up
 
-down: ## stop that cluster, keep its data
+down: ## stop the local cluster and keep its data
 	@deploy/cluster down
 	@TLS=1 deploy/cluster down
 
@@ -396,13 +396,13 @@ export UBSAN_OPTIONS := abort_on_error=1:print_stacktrace=1
 
 .PHONY: check unit servers tests layers style sim sim-coverage chaos chaos-tools chaos-tsan released compat cost fuzz fuzz-corpus fuzz-targets
 .PHONY: soak bench check-long check-bare
-check: ## build and run the first stage of the tests; ends with "N passed, N failed"
+check: ## build and run the first test stage
 	@tests/run
 
-check-long: ## the second stage: longer suites; needs the git history
+check-long: ## run the second test stage (needs the git history)
 	@tests/run --long
 
-unit: $(UNIT_BIN) ## run the unit tests only (sanitizer build)
+unit: $(UNIT_BIN) ## run the unit tests under sanitizers
 	@tests/run unit
 
 servers: all $(B)/man/man1/kvctl.1 $(B)/san/kvd $(B)/fail/kvd # what tests with real members run
@@ -410,25 +410,25 @@ servers: all $(B)/man/man1/kvctl.1 $(B)/san/kvd $(B)/fail/kvd # what tests with 
 tests: servers $(UNIT_BIN) $(CANARY_BIN) $(B)/rel/sim $(B)/fail/sim $(CHAOS_BIN) \
        $(MUTATE_BIN) # what both test stages run
 
-layers: ## check the #include lines against the layers of the house
+layers: ## check #include lines against the layering rules
 	@tests/layers
 
-style: $(GEN_H) ## check what a tool can check of the style; linters on files that are new
+style: $(GEN_H) ## run the style checks and linters
 	@tests/style
 	@tests/lint
 
-sim: $(B)/fail/sim ## search for bugs with simulated clusters: make sim SEEDS=100000
+sim: $(B)/fail/sim ## run simulations; fail on a missed rare path [SEEDS=100000]
 	$(B)/fail/sim all --seeds $(SEEDS)
 
-sim-coverage: $(B)/cov/sim ## list the consensus code that simulations do not reach
+sim-coverage: $(B)/cov/sim ## measure the simulator's coverage of the consensus code
 	@tests/sim/coverage
 
-chaos: $(CHAOS_BIN) $(B)/fail/kvd $(B)/kvctl ## harm real members: make chaos MINUTES=10 [SEED=7 SIZE=5]
+chaos: $(CHAOS_BIN) $(B)/fail/kvd $(B)/kvctl ## inject faults into real members (root) [MINUTES=10 SEED=7 SIZE=5]
 	@tests/chaos/run --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(if $(SIZE),--size $(SIZE))
 
 chaos-tools: $(CHAOS_BIN) # the clients, proxy and verifier of a chaos run
 
-chaos-tsan: $(CHAOS_BIN) $(B)/tsan/kvd $(B)/kvctl ## make chaos under ThreadSanitizer
+chaos-tsan: $(CHAOS_BIN) $(B)/tsan/kvd $(B)/kvctl ## run the chaos target under ThreadSanitizer (root)
 	@tests/tsan/run tests/chaos/run --server $(B)/tsan/kvd --minutes $(MINUTES) \
 	    $(if $(SEED),--seed $(SEED)) $(if $(SIZE),--size $(SIZE))
 
@@ -438,44 +438,44 @@ released: # the versions that compat holds this one against
 released-%: # one of them, by its commit
 	@tests/compat/build $*
 
-compat: all released $(CHAOS_BIN) ## upgrade a running cluster of the released version, and back
+compat: all released $(CHAOS_BIN) ## test rolling upgrades and downgrades with every released version
 	@tests/run --soak --built compat
 
-interop: all ## try Patroni, the examples in Go, Python and Java, the console in a browser, the storage tests of Kubernetes, and compare answers with the newest etcd; fetches what they need
+interop: all ## test with Patroni, Kubernetes, Go, Java, a browser and latest etcd
 	@tests/run --soak --built interop/examples interop/patroni interop/console kubernetes newest govet
 
-cost: $(B)/rel/sim ## count the instructions of operations and compare; RECORD=1: record them
+cost: $(B)/rel/sim ## compare instruction counts with the baseline [RECORD=1 updates it]
 	@tests/cost/run $(if $(RECORD),--record)
 
 fuzz-targets: $(FUZZ_BIN)
 
-fuzz: $(FUZZ_BIN) ## fuzz what strangers' bytes reach: make fuzz SECONDS=60 TARGET=http2
+fuzz: $(FUZZ_BIN) ## fuzz the parsers of untrusted input [SECONDS=60 TARGET=http2]
 	@tests/fuzz/run --seconds $(SECONDS) $(TARGET)
 
 fuzz-corpus: $(FUZZ_BIN) $(B)/fuzz/fuzz-seeds # the same, and keep inputs that reach new code
 	@tests/fuzz/run --seconds $(SECONDS) --corpus $(TARGET)
 
-soak: ## the long versions: hundreds of kills, many seeds (about an hour)
+soak: ## run the full-length version of each test suite (takes hours)
 	@tests/run --soak
 
-bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd ## measure three members, with PEER=etcd beside etcd; then enforce the tests' time limits
+bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd ## run benchmarks and timing tests [PEER=etcd compares with etcd]
 	@tests/bench/run $(BENCH)
 	@$(if $(BENCH),,tests/run --soak limits)
 
-check-bare: ## up and check on bare Debian 12 and 13 systems (needs root, debootstrap)
+check-bare: ## start and test kvd on fresh Debian 12 and 13 (root, debootstrap)
 	@tests/bare
 
 # ---- housekeeping ----------------------------------------------------------------------
 
 .PHONY: deps clean fmt help
-deps: ## install the Debian packages that are missing
+deps: ## install missing Debian packages
 	@deploy/deps build tour test
 
-clean: ## remove everything that was built; the clusters of make up stay, with their data
+clean: ## remove build outputs; keep the local clusters and their data
 	@[ ! -d $(B) ] || find $(B) -mindepth 1 -maxdepth 1 ! -name 'cluster*' -exec rm -rf {} +
 
 fmt: ## format the C sources
 	clang-format -i $$(git ls-files '*.c' '*.h')
 
-help: ## this list
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
+help: ## list these targets
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 13
