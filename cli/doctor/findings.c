@@ -10,72 +10,78 @@ static const struct {
     const char *advice;
 } kinds[FINDING_NKINDS] = {
     [FINDING_ENDPOINT] = {"endpoint-unusable",
-                          "Correct --endpoints, or start the member there."},
+                          "Correct --endpoints, or start the member at that address."},
     [FINDING_TLS] = {"tls-refused",
-                     "See --cacert, --cert and --key, and which hosts the member's "
-                     "certificate names (kvctl cert)."},
-    [FINDING_LOGIN] =
-        {"login-refused",
-         "Give --user NAME with its password; kvctl user list, asked as root, "
-         "knows the names."},
+                     "Check --cacert, --cert and --key, and the host names in the "
+                     "member's certificate (kvctl cert)."},
+    [FINDING_LOGIN] = {"login-refused", "Pass --user NAME and its password. To list the "
+                                        "users, run kvctl user list as root."},
     [FINDING_OTHER_CLUSTER] =
-        {"other-cluster", "Take its endpoint out of the list, or ask each cluster by "
-                          "itself."},
+        {"other-cluster", "Remove the endpoint from --endpoints, or check each cluster "
+                          "separately."},
     [FINDING_NO_LEADER] =
-        {"no-leader", "A majority of the members must run and reach each other: start "
-                      "those that are missing."},
+        {"no-leader", "A majority of the members must be running and connected: start "
+                      "the missing members."},
     [FINDING_CORRUPT] =
         {"alarm-corrupt",
-         "Start that member once with --rejoin: it takes the state of the "
-         "others."},
+         "Start the member once with --rejoin to replace its data with a snapshot "
+         "from the cluster."},
     [FINDING_NOSPACE] = {"alarm-nospace",
-                         "Make room with kvctl del and kvctl compaction, or raise "
+                         "Free space with kvctl del and kvctl compaction, or raise "
                          "--quota-backend-bytes on each member."},
-    [FINDING_DISK_FULL] = {"disk-full", "Free some space on the disk of its --data-dir."},
+    [FINDING_DISK_FULL] = {"disk-full",
+                           "Free space on the disk that holds the member's --data-dir."},
     [FINDING_MEMBER] =
         {"member-unreachable",
-         "See whether it runs, what its log says, and whether a firewall is "
-         "between."},
+         "Check that the member is running, then check its server log and any firewall."},
     [FINDING_APART] =
         {"members-apart",
-         "Their peer URLs must be reachable from each other: see the network "
-         "and the firewall between them."},
-    [FINDING_NOT_READY] = {"member-not-ready",
-                           "Wait if it has just started; else see its log."},
-    [FINDING_WRONG_URL] = {"wrong-url",
-                           "Correct its --advertise-client-urls and start it again."},
+         "Members must be able to reach each other's peer URLs: check the network and "
+         "any firewall."},
+    [FINDING_NOT_READY] =
+        {"member-not-ready",
+         "Wait if the member has just started; otherwise check its server log."},
+    [FINDING_WRONG_URL] =
+        {"wrong-url", "Correct the member's --advertise-client-urls and restart it."},
     [FINDING_OPEN] = {"open-to-all",
-                      "Turn users on (kvctl auth enable), or demand certificates "
-                      "(--trusted-ca-file)."},
-    [FINDING_CERTIFICATE] = {"certificate-expires",
-                             "Renew it: new files are read without a restart."},
-    [FINDING_DISK_SLOW] =
-        {"disk-slow", "Every write waits for it: find what else uses that disk, or give "
-                      "the member a faster one."},
+                      "Enable authentication (kvctl auth enable), or require client "
+                      "certificates (--trusted-ca-file)."},
+    [FINDING_CERTIFICATE] =
+        {"certificate-expires",
+         "Renew the certificate. kvd reloads the files without a restart."},
+    [FINDING_DISK_SLOW] = {"disk-slow",
+                           "Every write waits for the disk: check for competing I/O, or "
+                           "move the member to a faster disk."},
     [FINDING_STALLS] =
-        {"stalls", "Look at that machine at that time: its disk, its load, whether it "
-                   "was paused or moved."},
+        {"stalls", "Check the host's disk latency and load at that time, and whether "
+                   "it was paused or migrated."},
     [FINDING_KILLED] = {"member-killed",
-                        "See its last log lines and the kernel's (out of memory?)."},
-    [FINDING_CLOCK] = {"clock-off",
-                       "Set it by NTP: logs, certificates and people rely on it."},
+                        "Check the end of the server log and the kernel log (for "
+                        "example, for an out-of-memory kill)."},
+    [FINDING_CLOCK] = {"clock-off", "Synchronize the clock with NTP: log timestamps and "
+                                    "certificate validation depend on it."},
     [FINDING_OWN_CLOCK] = {"own-clock-off",
-                           "Set it by NTP: it decides whether certificates are valid."},
+                           "Synchronize the clock with NTP: certificate validation "
+                           "depends on it."},
     [FINDING_QUOTA] =
         {"quota-near",
-         "At the limit puts are refused: delete keys, keep less history, or "
-         "raise --quota-backend-bytes on each member."},
+         "Puts are refused at the quota: delete keys, retain less history, or raise "
+         "--quota-backend-bytes on each member."},
     [FINDING_FILES] = {"few-files",
-                       "Raise LimitNOFILE of its service: each client takes one."},
+                       "Raise LimitNOFILE in the member's service: each client "
+                       "connection uses a file descriptor."},
     [FINDING_BACKUP_FAILS] =
-        {"backup-fails", "See its log, and whether its --backup-dir can be written."},
-    [FINDING_BACKUP] =
-        {"backup-old", "Make one with kvctl snapshot save, and see to it that it is made "
-                       "every day."},
+        {"backup-fails", "Check the member's server log, and that its --backup-dir is "
+                         "writable."},
+    [FINDING_BACKUP] = {"backup-old",
+                        "Create a backup with kvctl snapshot save, and schedule daily "
+                        "backups."},
     [FINDING_VERSIONS] = {"versions-differ",
-                          "Upgrade the older ones: the cluster has what all know."},
-    [FINDING_UPGRADE] = {"upgrade-unfinished",
-                         "When all is well with it, run kvctl upgrade finish."},
+                          "Upgrade the older members: the cluster enables only the "
+                          "features that all members support."},
+    [FINDING_UPGRADE] =
+        {"upgrade-unfinished",
+         "After you have verified the new version, run kvctl upgrade finish."},
 };
 
 void findings_add(struct findings *findings, enum finding_kind kind, char *text)

@@ -57,15 +57,17 @@ static const char *port_text(const struct source *source, char text[2 * KNOCK_TE
 
     switch (checkup->knock) {
     case KNOCK_TLS:
-        return wants_tls(source) ? NULL : "it speaks TLS: write https:// before it";
+        return wants_tls(source) ? NULL
+                                 : "the port uses TLS: use https:// in the endpoint";
     case KNOCK_PLAIN:
-        return wants_tls(source) ? "it does not speak TLS: write http:// before it"
-                                 : "that is the port for members, not for clients";
+        return wants_tls(source)
+                   ? "the port does not use TLS: use http:// in the endpoint"
+                   : "this is a peer port, not a client port";
     case KNOCK_PEER:
-        return "that is the port for members (--listen-peer-urls), not for clients";
+        return "this is a peer port (--listen-peer-urls), not a client port";
     case KNOCK_STRANGER:
-        snprintf(text, (size_t)2 * KNOCK_TEXT_MAX, "another program answers there: %s",
-                 checkup->who);
+        snprintf(text, (size_t)2 * KNOCK_TEXT_MAX,
+                 "another program is listening on this port: %s", checkup->who);
         return text;
     case KNOCK_SILENCE:
         break;
@@ -118,15 +120,16 @@ static void judge_answer(const struct judging *judging, const struct source *sou
     }
     if (source->rc == ERR_REFUSED) {
         findings_add(judging->out, FINDING_LOGIN,
-                     mem_printf("the members do not let you in: %s", source->err.text));
+                     mem_printf("the cluster denied access: %s", source->err.text));
         return;
     }
     if (port == NULL && is_peer_url(judging, source)) {
-        port = "that is the port for members (--listen-peer-urls), not for clients";
+        port = "this is a peer port (--listen-peer-urls), not a client port";
     }
     if (port == NULL &&
         strstr(source->err.text, "handshake: no answer in time") != NULL) {
-        port = "it takes the connection and says nothing: it is stopped, or too busy";
+        port = "the server accepts connections but does not respond: it is suspended "
+               "or overloaded";
     }
     if (port == NULL && strstr(source->err.text, "TLS handshake") != NULL) {
         findings_add(judging->out, FINDING_TLS, mem_printf("%s", source->err.text));
@@ -156,13 +159,13 @@ static void judge_identity(const struct judging *judging, const struct source *s
     if (source->members->header->cluster_id != first->header->cluster_id) {
         findings_add(judging->out, FINDING_OTHER_CLUSTER,
                      mem_printf("%s belongs to another cluster (%016" PRIx64
-                                ") than the first one that "
-                                "answered (%016" PRIx64 ")",
+                                ") than the first "
+                                "endpoint that responded (%016" PRIx64 ")",
                                 source->urls[0].text, source->members->header->cluster_id,
                                 first->header->cluster_id));
     } else if (source->expected != 0 && source->id != source->expected) {
         findings_add(judging->out, FINDING_WRONG_URL,
-                     mem_printf("%s is said to be at %s, but %s answers",
+                     mem_printf("%s advertises %s, but %s responds at that URL",
                                 sources_name(judging->sources, source->expected, said),
                                 source->urls[0].text,
                                 sources_name(judging->sources, source->id, id)));
@@ -179,10 +182,9 @@ static void judge_status(const struct judging *judging, const struct source *sou
         return;
     }
     if (status->leader == 0) {
-        findings_add(judging->out, FINDING_NO_LEADER,
-                     mem_printf("%s knows no leader: nothing can be "
-                                "written",
-                                source->name));
+        findings_add(
+            judging->out, FINDING_NO_LEADER,
+            mem_printf("%s has no leader: writes are unavailable", source->name));
     }
     for (size_t i = 0; i < status->n_errors; i++) {
         const char *error = status->errors[i];
@@ -195,15 +197,16 @@ static void judge_status(const struct judging *judging, const struct source *sou
         if (strstr(error, "NOSPACE") != NULL) {
             findings_add(
                 judging->out, FINDING_NOSPACE,
-                mem_printf("%s has raised the alarm NOSPACE: puts are refused", name));
+                mem_printf("%s has raised the NOSPACE alarm: puts are refused", name));
         } else if (strstr(error, "CORRUPT") != NULL) {
             findings_add(
                 judging->out, FINDING_CORRUPT,
-                mem_printf("%s has raised the alarm CORRUPT: its data differs", name));
+                mem_printf("%s has raised the CORRUPT alarm: its data differs from that "
+                           "of the other members",
+                           name));
         } else if (strncmp(error, "kvd: ", 5) == 0) {
-            findings_add(
-                judging->out, FINDING_NOT_READY,
-                mem_printf("%s does not serve yet: %s", source->name, error + 5));
+            findings_add(judging->out, FINDING_NOT_READY,
+                         mem_printf("%s is not ready: %s", source->name, error + 5));
         }
     }
 }
@@ -218,9 +221,8 @@ static void judge_quota(const struct judging *judging, const struct source *sour
 
     if (quota > 0 && used / (quota / 100 + 1) >= QUOTA_PERCENT) {
         findings_add(judging->out, FINDING_QUOTA,
-                     mem_printf("the database of %s has %" PRId64
-                                " %% of what --quota-backend-bytes "
-                                "allows",
+                     mem_printf("the database of %s uses %" PRId64 "%% of its quota "
+                                "(--quota-backend-bytes)",
                                 source->name, used * 100 / quota));
     }
 }
@@ -238,11 +240,10 @@ static void judge_disk(const struct judging *judging, const struct source *sourc
     if (report->writes >= WRITES_MIN && report->write_p99_ms >= SLOW_WRITE_MS) {
         findings_add(
             judging->out, FINDING_DISK_SLOW,
-            mem_printf(
-                "the disk of %s is slow: 1 in 100 writes of the log took more than "
-                "%" PRId64 " ms in the last %s",
-                source->name, report->write_p99_ms / 2,
-                story_span(report->writes_span_ms, span)));
+            mem_printf("the disk of %s is slow: 1 in 100 Raft log writes took more than "
+                       "%" PRId64 " ms in the last %s",
+                       source->name, report->write_p99_ms / 2,
+                       story_span(report->writes_span_ms, span)));
     }
 }
 
@@ -253,10 +254,10 @@ static void judge_limits(const struct judging *judging, const struct source *sou
 
     if (report->open_files_max > 0 &&
         report->open_files + FILES_LEFT_MIN > report->open_files_max) {
-        findings_add(
-            judging->out, FINDING_FILES,
-            mem_printf("%s has %" PRIu64 " of %" PRIu64 " files and connections open",
-                       source->name, report->open_files, report->open_files_max));
+        findings_add(judging->out, FINDING_FILES,
+                     mem_printf("%s uses %" PRIu64 " of %" PRIu64 " file descriptors",
+                                source->name, report->open_files,
+                                report->open_files_max));
     }
     if (report->cert_expires_ms != 0 && left_ms < CERT_DAYS * DAY_MS) {
         findings_add(judging->out, FINDING_CERTIFICATE,
@@ -268,10 +269,9 @@ static void judge_limits(const struct judging *judging, const struct source *sou
     if (report->listens_beyond && !report->auth_enabled && !report->demands_certs) {
         findings_add(
             judging->out, FINDING_OPEN,
-            mem_printf(
-                "whoever reaches %s may read and write everything: it listens beyond "
-                "its machine, and asks nobody who they are",
-                source->name));
+            mem_printf("%s gives every client full access: it listens on a non-loopback "
+                       "address without authentication",
+                       source->name));
     }
 }
 
@@ -392,7 +392,7 @@ static void judge_stalls(const struct judging *judging, const struct source *sou
     }
     if (n > 0) {
         findings_add(judging->out, FINDING_STALLS,
-                     mem_printf("%s%s %s in the last day, last %s ago for %s",
+                     mem_printf("%s%s %s in the last day, most recently %s ago for %s",
                                 source->name, stalls->what, times(n, many),
                                 story_span(notes->wall_ms - last->at_ms, ago),
                                 story_span(last->lasted_ms, span)));
@@ -417,12 +417,12 @@ static void judge_kills(const struct judging *judging, const struct source *sour
         }
     }
     if (n > 0) {
-        findings_add(judging->out, FINDING_KILLED,
-                     mem_printf("%s was killed, or its machine failed, %s in the last "
-                                "day; it was started "
-                                "again %s ago",
-                                source->name, times(n, many),
-                                story_span(notes->wall_ms - last->at_ms, ago)));
+        findings_add(
+            judging->out, FINDING_KILLED,
+            mem_printf("%s was killed, or its host failed, %s in the last day; it "
+                       "last restarted %s ago",
+                       source->name, times(n, many),
+                       story_span(notes->wall_ms - last->at_ms, ago)));
     }
 }
 
@@ -438,7 +438,7 @@ static bool judge_own_backups(const struct judging *judging, const struct source
     }
     if (report->backup_fails) {
         findings_add(judging->out, FINDING_BACKUP_FAILS,
-                     mem_printf("the backups of %s: %s", source->name, report->backup));
+                     mem_printf("backups on %s: %s", source->name, report->backup));
     }
     return !report->backup_fails;
 }
@@ -470,7 +470,7 @@ static void judge_backups(const struct judging *judging)
     if (!are_made && age_ms >= BACKUP_DAYS * DAY_MS) {
         findings_add(
             judging->out, FINDING_BACKUP,
-            mem_printf("nobody has made a backup for %s", story_span(age_ms, span)));
+            mem_printf("no backup has been created for %s", story_span(age_ms, span)));
     }
 }
 
@@ -506,8 +506,8 @@ static void judge_upgrade(const struct judging *judging, const struct source *so
         findings_add(
             judging->out, FINDING_UPGRADE,
             mem_printf(
-                "the cluster is of version %u, and all members know %u; it follows by "
-                "itself in %s",
+                "the cluster version is %u and all members support %u; the upgrade "
+                "finishes automatically in %s",
                 upgrade->version, upgrade->next,
                 story_span(upgrade->hold_ms / MINUTE_MS * MINUTE_MS, span)));
     }
@@ -519,8 +519,8 @@ static void judge_source(const struct judging *judging, const struct source *sou
 {
     static const struct stalls stalls[] = {
         {"'s disk stalled", KVD__V1__NOTE_KIND__NOTE_DISK_STALLED},
-        {" was too busy to serve", KVD__V1__NOTE_KIND__NOTE_LOOP_STALLED},
-        {", or its machine, stood still", KVD__V1__NOTE_KIND__NOTE_SLEPT},
+        {" was overloaded", KVD__V1__NOTE_KIND__NOTE_LOOP_STALLED},
+        {" or its host was paused", KVD__V1__NOTE_KIND__NOTE_SLEPT},
     };
     const struct checkup *checkup = checkup_of(source);
 

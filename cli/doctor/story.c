@@ -294,12 +294,12 @@ static void tell_leader(struct telling *telling, const struct story_note *note)
     gap_ms = telling->leaderless_ms != 0 ? note->at_ms - telling->leaderless_ms : 0;
     if (leader != telling->leader && telling->leader != 0) {
         say(telling, note,
-            mem_printf("the leader moved from %s to %s%s%s%s",
+            mem_printf("leadership moved from %s to %s%s%s%s",
                        telling->name(telling->owner, telling->leader),
                        telling->name(telling->owner, leader),
                        gap_ms >= GAP_MS ? ", after " : "",
                        gap_ms >= GAP_MS ? story_span(gap_ms, span) : "",
-                       gap_ms >= GAP_MS ? " without one" : ""));
+                       gap_ms >= GAP_MS ? " without a leader" : ""));
     }
     telling->leader = leader;
     telling->leaderless_ms = 0;
@@ -317,9 +317,8 @@ static void tell_one(struct telling *telling, size_t i)
     case KVD__V1__NOTE_KIND__NOTE_STARTED:
         say(telling, item,
             mem_printf("%s was started%s", from,
-                       was_killed(telling, i)
-                           ? ": it had been killed, or its machine had failed"
-                           : ""));
+                       was_killed(telling, i) ? " after it was killed or its host failed"
+                                              : ""));
         break;
     case KVD__V1__NOTE_KIND__NOTE_STOPPED:
         say(telling, item, mem_printf("%s was stopped", from));
@@ -336,11 +335,10 @@ static void tell_one(struct telling *telling, size_t i)
         break;
     case KVD__V1__NOTE_KIND__NOTE_LOOP_STALLED:
         say(telling, item,
-            mem_printf("%s was busy for %s and served nobody", from, span));
+            mem_printf("%s was overloaded for %s and served no requests", from, span));
         break;
     case KVD__V1__NOTE_KIND__NOTE_SLEPT:
-        say(telling, item,
-            mem_printf("%s, or its machine, stood still for %s", from, span));
+        say(telling, item, mem_printf("%s or its host was paused for %s", from, span));
         break;
     case KVD__V1__NOTE_KIND__NOTE_PEER_LOST:
         say(telling, item,

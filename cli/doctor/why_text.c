@@ -40,7 +40,7 @@ static const char *time_text(int64_t at_ms, char out[TIME_TEXT])
 static const char *client_text(const Kvd__V1__NoteClient *client, char out[WHO_TEXT])
 {
     if (client == NULL || (client->user[0] == '\0' && client->address[0] == '\0')) {
-        snprintf(out, WHO_TEXT, "somebody unknown");
+        snprintf(out, WHO_TEXT, "an unknown client");
     } else {
         snprintf(out, WHO_TEXT, "%s%s%s", client->user,
                  client->user[0] != '\0' ? " at " : "", client->address);
@@ -105,7 +105,8 @@ static void print_loss(const struct why *why)
     } else if (note->cause == KVD__V1__NOTE_CAUSE__CAUSE_FORCED) {
         char *reason = quote_text(slice_str(note->text), NAME_MAX_BYTES);
 
-        fprintf(out, "%s took it from %s by force, and said why: %s.\n", by, who, reason);
+        fprintf(out, "%s force-released the lock held by %s; reason: %s.\n", by, who,
+                reason);
         free(reason);
     } else if (note->cause == KVD__V1__NOTE_CAUSE__CAUSE_REVOKED) {
         fprintf(out, "%s revoked the lease of %s.\n", by, who);
@@ -154,10 +155,9 @@ static void print_around(const struct why *why)
 
     why_tell_around(&around, print_line);
     if (around.n == 0 && why->loss->note->cause == KVD__V1__NOTE_CAUSE__CAUSE_EXPIRED) {
-        fputs(
-            "The members were well meanwhile: look at the holder, which was stopped, too "
-            "busy, or cut off.\n",
-            why->session->printer.out);
+        fputs("No member had a problem at that time. Check the holder: it was probably "
+              "paused, overloaded or disconnected.\n",
+              why->session->printer.out);
     }
 }
 
@@ -206,9 +206,10 @@ static void print_deleted(const struct why *why)
     client.user = change->user;
     client.address = change->address;
     print_name(why);
-    fprintf(why->session->printer.out, " went at %s: %s%s.\n",
+    fprintf(why->session->printer.out, " was removed at %s: %s%s.\n",
             time_text(change->at_ms, time),
-            change->address[0] == '\0' ? "its lease ended" : "deleted by ",
+            change->address[0] == '\0' ? "its lease expired or was revoked"
+                                       : "deleted by ",
             change->address[0] == '\0' ? "" : client_text(&client, who));
 }
 
@@ -220,7 +221,7 @@ static void print_free(const struct why *why, const struct story_note *release)
 
     print_name(why);
     if (release != NULL && story_was_let_go(release->note)) {
-        fprintf(out, " is free: %s let it go at %s.\n", holder_text(release->note, who),
+        fprintf(out, " is free: %s released it at %s.\n", holder_text(release->note, who),
                 time_text(release->at_ms, time));
     } else {
         fputs(" is free now.\n", out);
@@ -236,15 +237,15 @@ static void print_now(const struct why *why)
         print_held(why);
     } else if (why->key != NULL) {
         print_name(why);
-        fprintf(out, " is there%s.\n",
-                why->key->lease != 0 ? ", with a lease that is renewed" : "");
+        fprintf(out, " exists%s.\n",
+                why->key->lease != 0 ? " and has an active lease" : "");
     } else if (why->loss == NULL && why->deleted != NULL) {
         print_deleted(why);
     } else if (release != NULL) {
         print_free(why, release);
     } else if (why->is_known) {
         print_name(why);
-        fputs(" is neither a lock that is held nor a key.\n", out);
+        fputs(" is neither a held lock nor an existing key.\n", out);
     }
 }
 
@@ -256,11 +257,11 @@ static void print_silent(const struct why *why)
         const struct source *source = &why->sources.items[i];
 
         if (source->answer == NULL) {
-            fprintf(
-                stderr, "%s keeps silent: %s\n", source->name,
-                source->grpc_code == GRPC_UNIMPLEMENTED
-                    ? "it keeps no notes; that needs kvd of this version or a newer one"
-                    : source->err.text);
+            fprintf(stderr, "%s returned no diagnostic journal: %s\n", source->name,
+                    source->grpc_code == GRPC_UNIMPLEMENTED
+                        ? "the server does not keep one; it must run this version of kvd "
+                          "or later"
+                        : source->err.text);
         }
     }
 }
@@ -271,10 +272,10 @@ static void print_reach(const struct why *why)
 
     if (why->n_heard > 0 && why->reach_ms != 0) {
         fprintf(why->session->printer.out,
-                "No loss is noted; the notes reach back to %s.\n",
+                "No loss is recorded; the diagnostic journal goes back to %s.\n",
                 time_text(why->reach_ms, time));
     } else if (why->n_heard == 0) {
-        fputs("Whether it was lost before is not known: no member has notes.\n",
+        fputs("Earlier losses are unknown: no member returned a diagnostic journal.\n",
               why->session->printer.out);
     }
 }

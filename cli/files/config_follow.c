@@ -295,7 +295,7 @@ int config_follow_open(const struct config_follow_options *options,
         follow->watch = config_watch_open(follow->client, on_change, options->events->say,
                                           follow, options->owner);
         if (pthread_create(&follow->thread, NULL, follow_run, follow) != 0) {
-            rc = kvd_fail(err, KVD_SYSTEM, "no thread could be started");
+            rc = kvd_fail(err, KVD_SYSTEM, "cannot start a thread");
         }
     }
     if (rc != 0) {

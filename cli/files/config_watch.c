@@ -62,13 +62,13 @@ static void on_news(void *owner, struct kvd_watch *kvd_watch, const struct kvd_n
     struct config_watch *watch = owner;
     (void)kvd_watch;
     if (news->kind == KVD_NEWS_DISCONNECTED && !atomic_exchange(&watch->away, true)) {
-        char *text = mem_printf("Contact lost, the configuration stays as it is: %s",
+        char *text = mem_printf("Connection lost, keeping the current configuration: %s",
                                 news->error.text);
 
         watch->say(watch->say_owner, text);
         free(text);
     } else if (news->kind == KVD_NEWS_RESUMED && atomic_exchange(&watch->away, false)) {
-        watch->say(watch->say_owner, "Contact is back.");
+        watch->say(watch->say_owner, "Connection restored.");
     }
     if (news->kind == KVD_NEWS_COMPACTED || news->kind == KVD_NEWS_ENDED) {
         atomic_store(&watch->ended, true);

@@ -139,7 +139,7 @@ static int check_sum(const struct export *ex, const char *sum, struct err *err)
         return 0;
     }
     return err_set(err, ERR_INVALID,
-                   "the files under %.*s are not those that were released",
+                   "the files under %.*s differ from those that were released",
                    (int)ex->base.len, (const char *)ex->base.ptr);
 }
 
@@ -163,8 +163,9 @@ int export_read(struct export *ex, export_cb each, void *owner, struct err *err)
 /* The sentence ends with what to do. */
 static int refuse(const struct layout *layout, const char *why, struct err *err)
 {
-    return err_set(err, ERR_NOT_FOUND, "%s; name a whole release: kvctl put %.*s %.*sID/",
-                   why, (int)layout->current.len, (const char *)layout->current.ptr,
+    return err_set(err, ERR_NOT_FOUND,
+                   "%s; point to a complete release: kvctl put %.*s %.*sID/", why,
+                   (int)layout->current.len, (const char *)layout->current.ptr,
                    (int)layout->releases.len, (const char *)layout->releases.ptr);
 }
 

@@ -63,7 +63,8 @@ static int add_file(struct walk *walk, const char *path, const struct stat *st,
     struct tree *tree = walk->tree;
 
     if (tree->n == LIMIT_TREE_FILES) {
-        return fail_at(walk, path, ERR_TOO_BIG, "the folder holds too many files", err);
+        return fail_at(walk, path, ERR_TOO_BIG, "the directory contains too many files",
+                       err);
     }
     if (tree->n == walk->room) {
         walk->room = walk->room > 0 ? 2 * walk->room : 64;
@@ -92,12 +93,13 @@ static int enter_folder(struct walk *walk, int parent, const char *name, const c
     int fd;
 
     if (depth == LIMIT_TREE_DEPTH) {
-        return fail_at(walk, path, ERR_TOO_BIG, "folders are nested too deeply", err);
+        return fail_at(walk, path, ERR_TOO_BIG, "directories are nested too deeply", err);
     }
     for (const struct ancestor *a = up; a != NULL; a = a->up) {
         if (a->dev == st->st_dev && a->ino == st->st_ino) {
             return fail_at(walk, path, ERR_INVALID,
-                           "this symbolic link leads back to a folder around it", err);
+                           "this symbolic link points to one of its parent directories",
+                           err);
         }
     }
     fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -131,7 +133,7 @@ static int visit(struct walk *walk, int parent, const char *name, const char *pa
         }
         if (fstatat(parent, name, &st, 0) != 0) {
             return fail_at(walk, path, ERR_INVALID,
-                           "is a symbolic link that leads nowhere", err);
+                           "is a symbolic link whose target does not exist", err);
         }
     }
     if (S_ISDIR(st.st_mode)) {
@@ -139,7 +141,8 @@ static int visit(struct walk *walk, int parent, const char *name, const char *pa
     }
     if (!S_ISREG(st.st_mode)) {
         return fail_at(walk, path, ERR_INVALID,
-                       "is neither a file nor a folder; only these can be stored", err);
+                       "is neither a regular file nor a directory and cannot be stored",
+                       err);
     }
     return add_file(walk, path, &st, err);
 }
@@ -245,7 +248,7 @@ int tree_open(struct tree *tree, const char *folder, unsigned flags, struct err 
     }
     fd = tree->root >= 0 ? fcntl(tree->root, F_DUPFD_CLOEXEC, 0) : -1;
     if (fd < 0) {
-        rc = err_set(err, ERR_INVALID, "open folder %s: %s", folder, strerror(errno));
+        rc = err_set(err, ERR_INVALID, "open directory %s: %s", folder, strerror(errno));
         goto fail;
     }
     rc = walk_folder(&walk, fd, "", 0, NULL, err);
@@ -297,8 +300,8 @@ static ssize_t read_all(int fd, uint8_t *bytes, size_t room)
 int tree_read_changed(const struct tree *tree, const struct tree_file *file,
                       struct err *err)
 {
-    return fail_path(tree, file->path, ERR_INVALID, "changes while it is read; try again",
-                     err);
+    return fail_path(tree, file->path, ERR_INVALID,
+                     "changed while it was being read; try again", err);
 }
 
 int tree_read(const struct tree *tree, const struct tree_file *file, struct arena *arena,

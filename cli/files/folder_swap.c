@@ -73,12 +73,12 @@ static int check_folder(const struct folder_swap *swap, bool adopt, struct err *
                    : err_set(err, ERR_IO, "%s: %s", swap->folder, strerror(errno));
     }
     if (!S_ISDIR(st.st_mode)) {
-        return err_set(err, ERR_INVALID, "%s is not a folder", swap->folder);
+        return err_set(err, ERR_INVALID, "%s is not a directory", swap->folder);
     }
     if (access(swap->mark, F_OK) != 0 && !adopt && !is_empty(swap->folder)) {
         return err_set(err, ERR_INVALID,
-                       "%s holds files that are not from here, and all of it would be "
-                       "replaced; name a folder of its own, or say --yes",
+                       "%s contains files that kvctl did not write, which would all "
+                       "be replaced; use a dedicated directory, or pass --yes",
                        swap->folder);
     }
     return 0;
@@ -156,10 +156,11 @@ static int write_mark(const struct folder_swap *swap, const char *note, struct e
 
 static int exchange_failed(const struct folder_swap *swap, struct err *err)
 {
-    return err_set(err, ERR_IO, "put a new %s in place: %s", swap->folder,
-                   errno == EBUSY    ? "it is a mount point; name a folder below it"
-                   : errno == EINVAL ? "its file system cannot exchange folders"
-                                     : strerror(errno));
+    return err_set(err, ERR_IO, "cannot replace %s: %s", swap->folder,
+                   errno == EBUSY ? "it is a mount point; use a subdirectory"
+                   : errno == EINVAL
+                       ? "its file system cannot exchange directories atomically"
+                       : strerror(errno));
 }
 
 int folder_swap_commit(struct folder_swap *swap, const char *note, struct err *err)

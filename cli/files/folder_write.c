@@ -40,7 +40,7 @@ int tree_path_check(struct slice path, struct err *err)
     if (path.len == 0 || path.len >= PATH_MAX) {
         why = path.len == 0 ? "it is empty" : "it is too long";
     } else if (memchr(path.ptr, 0, path.len) != NULL) {
-        why = "it holds a zero byte";
+        why = "it contains a zero byte";
     }
     for (size_t from = 0; why == NULL && from <= path.len; depth++) {
         const uint8_t *at = path.ptr + from;
@@ -50,9 +50,9 @@ int tree_path_check(struct slice path, struct err *err)
         if (len == 0) {
             why = "it begins or ends with a slash or has two in a row";
         } else if (len <= 2 && memcmp(at, "..", len) == 0) {
-            why = "it holds . or ..";
+            why = "it contains . or ..";
         } else if (len > NAME_MAX) {
-            why = "a name in it is longer than 255 bytes";
+            why = "a path component is longer than 255 bytes";
         } else if (depth > LIMIT_TREE_DEPTH) {
             why = "it is nested too deeply";
         }
@@ -108,7 +108,8 @@ static int check_existing(const struct tree_writer *w, struct err *err)
                            strerror(errno));
         }
         if (S_ISDIR(st.st_mode)) {
-            return err_set(err, ERR_INVALID, "%s/%s is a folder, a file is to go there",
+            return err_set(err, ERR_INVALID,
+                           "%s/%s is a directory and cannot be replaced by a file",
                            w->folder, w->paths[i]);
         }
         if (!w->overwrite) {
@@ -128,12 +129,12 @@ static int step_into(const struct tree_writer *w, int parent, const char *name,
     int fd;
 
     if (mkdirat(parent, name, 0777) != 0 && errno != EEXIST) {
-        return err_set(err, ERR_IO, "make folder %s in %s: %s", name, w->folder,
+        return err_set(err, ERR_IO, "create directory %s in %s: %s", name, w->folder,
                        strerror(errno));
     }
     fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) {
-        return err_set(err, ERR_INVALID, "folder %s in %s: %s", name, w->folder,
+        return err_set(err, ERR_INVALID, "directory %s in %s: %s", name, w->folder,
                        errno == ENOTDIR || errno == ELOOP ? "something else has this name"
                                                           : strerror(errno));
     }
@@ -234,12 +235,12 @@ int tree_writer_open(const char *folder, const struct slice *paths, size_t n,
         goto fail;
     }
     if (mkdir(folder, 0777) != 0 && errno != EEXIST) {
-        rc = err_set(err, ERR_IO, "make folder %s: %s", folder, strerror(errno));
+        rc = err_set(err, ERR_IO, "create directory %s: %s", folder, strerror(errno));
         goto fail;
     }
     w->root = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (w->root < 0) {
-        rc = err_set(err, ERR_INVALID, "open folder %s: %s", folder, strerror(errno));
+        rc = err_set(err, ERR_INVALID, "open directory %s: %s", folder, strerror(errno));
         goto fail;
     }
     w->device = device_of(w->root);
@@ -287,7 +288,7 @@ int tree_writer_add(struct tree_writer *w, size_t i, struct slice content, mode_
     temporary_name(i, name);
     fd = openat(folder, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
     if (fd < 0) {
-        return err_set(err, ERR_IO, "create a file beside %s/%s: %s", w->folder,
+        return err_set(err, ERR_IO, "create a temporary file for %s/%s: %s", w->folder,
                        w->paths[i], strerror(errno));
     }
     w->written[i] = true;
@@ -313,7 +314,7 @@ static int sync_temporary(struct tree_writer *w, size_t i, struct err *err)
     temporary_name(i, name);
     fd = openat(folder, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 || fsync(fd) != 0) {
-        rc = err_set(err, ERR_IO, "write %s/%s to the disk: %s", w->folder, w->paths[i],
+        rc = err_set(err, ERR_IO, "sync %s/%s: %s", w->folder, w->paths[i],
                      strerror(errno));
     }
     if (fd >= 0) {
@@ -331,9 +332,9 @@ static bool sync_together(const struct tree_writer *w)
 
 static int sync_all(const struct tree_writer *w, struct err *err)
 {
-    return syncfs(w->root) == 0 ? 0
-                                : err_set(err, ERR_IO, "write %s to the disk: %s",
-                                          w->folder, strerror(errno));
+    return syncfs(w->root) == 0
+               ? 0
+               : err_set(err, ERR_IO, "sync %s: %s", w->folder, strerror(errno));
 }
 
 static int sync_contents(struct tree_writer *w, struct err *err)
@@ -388,8 +389,8 @@ int tree_writer_commit(struct tree_writer *w, struct err *err)
 
         rc = rename_temporary(w, i, err);
         if (rc == 0 && last && !sync_together(w) && fsync(w->open_fd) != 0) {
-            rc = err_set(err, ERR_IO, "write the folder of %s/%s to the disk: %s",
-                         w->folder, w->paths[i], strerror(errno));
+            rc = err_set(err, ERR_IO, "sync the directory of %s/%s: %s", w->folder,
+                         w->paths[i], strerror(errno));
         }
     }
     return rc == 0 && sync_together(w) ? sync_all(w, err) : rc;

@@ -104,9 +104,10 @@ static void look_for_others(struct hosts_report *report, struct line *line,
 {
     if (line->rev > 0 && written->n_kvs == 1 &&
         written->kvs[0].mod_revision > line->rev && !report->shared) {
-        char *text = mem_printf("Another program reports as %s in %s, too: give each a "
-                                "name of its own (--name).",
-                                report->host.name, line->key);
+        char *text =
+            mem_printf("Another process also reports as %s in %s: give each a unique "
+                       "name (--name).",
+                       report->host.name, line->key);
 
         report->say(report->owner, text);
         free(text);
@@ -151,7 +152,7 @@ static int write_line(struct hosts_report *report, struct line *line, const char
     if (rc == KVD_NOT_FOUND) {
         forget_lease(report); /* somebody revoked it */
     } else if (rc == KVD_REFUSED && !report->complained) {
-        char *text = mem_printf("What runs here cannot be reported in %s: %s", line->key,
+        char *text = mem_printf("Cannot report this host's status in %s: %s", line->key,
                                 error.text);
 
         report->say(report->owner, text);
@@ -401,7 +402,7 @@ int hosts_report_open(struct kvd_client *client, const char *const *prefixes, si
     pthread_cond_init(&report->changed, &attributes);
     pthread_condattr_destroy(&attributes);
     if (rc == 0 && pthread_create(&report->thread, NULL, report_run, report) != 0) {
-        rc = kvd_fail(err, KVD_SYSTEM, "no thread could be started");
+        rc = kvd_fail(err, KVD_SYSTEM, "cannot start a thread");
     }
     if (rc != 0) {
         report_free(report);

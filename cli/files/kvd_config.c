@@ -134,7 +134,7 @@ static void write_backup(struct kvd_config *config, const struct kvd_files *file
     rc = held_files_write(files, backup->swap.next, &err);
     rc = rc == 0 ? config_place_take(backup, &config->place, false, &err) : rc;
     if (rc != 0) {
-        say_trouble(config, "The backup stays as it is", &err);
+        say_trouble(config, "The backup was not updated", &err);
     }
 }
 
@@ -218,7 +218,7 @@ static void on_fail(void *owner, const struct config_version *wanted,
         take_backup(config, away ? NULL : wanted, why);
         return;
     }
-    say_trouble(config, "The configuration stays as it is", why);
+    say_trouble(config, "Keeping the current configuration", why);
     if (!away && config_differs(wanted, &config->place)) {
         hosts_report_say(config->report, HOST_REFUSED, &config->place, wanted, why->text);
     }
@@ -246,16 +246,18 @@ static int check_options(const struct kvd_config_options *options, const char *n
 {
     if (options->n_prefixes == 0 || options->n_prefixes > LAYERS_MAX ||
         options->n_labels > HOST_LABELS_MAX) {
-        return kvd_fail(
-            err, KVD_INVALID, "%zu prefixes and %zu labels: 1 to %d, up to %d",
-            options->n_prefixes, options->n_labels, LAYERS_MAX, HOST_LABELS_MAX);
+        return kvd_fail(err, KVD_INVALID,
+                        "%zu prefixes and %zu labels given; expected 1 to %d prefixes "
+                        "and at most %d labels",
+                        options->n_prefixes, options->n_labels, LAYERS_MAX,
+                        HOST_LABELS_MAX);
     }
     for (size_t i = 0; i <= options->n_labels; i++) {
         const char *word = i < options->n_labels ? options->labels[i] : name;
 
         if (!host_word_valid(word)) {
-            return kvd_fail(err, KVD_INVALID,
-                            "\"%s\" cannot be the name or a label of a host", word);
+            return kvd_fail(err, KVD_INVALID, "\"%s\" is not a valid host name or label",
+                            word);
         }
     }
     return 0;

@@ -58,8 +58,8 @@ int layers_open(struct layers *layers, struct client *client,
 
     *layers = (struct layers){0};
     if (choice->n == 0 || choice->n > LAYERS_MAX) {
-        return err_set(err, ERR_INVALID, "%zu prefixes; there can be 1 to %d", choice->n,
-                       LAYERS_MAX);
+        return err_set(err, ERR_INVALID, "%zu prefixes given; expected 1 to %d",
+                       choice->n, LAYERS_MAX);
     }
     while (rc == 0 && layers->n < choice->n) {
         size_t i = layers->n++;

@@ -41,8 +41,8 @@ int filter_pipes_parse(const struct option_texts *texts, struct arena *arena,
         if (command == NULL || command == suffix || command[1] == '\0' ||
             memchr(suffix, '/', (size_t)(command - suffix)) != NULL) {
             return err_set(err, ERR_INVALID,
-                           "--pipe \"%s\": write SUFFIX=COMMAND, such as "
-                           ".age='age -d -i host.key'",
+                           "--pipe \"%s\": expected SUFFIX=COMMAND, such as .age='age -d "
+                           "-i host.key'",
                            texts->items[i]);
         }
         *command = '\0';

@@ -88,7 +88,7 @@ static int take_each(struct parser *p, struct slice place, struct err *err)
         return refuse(p, place, "needs a prefix that begins and ends with a slash", err);
     }
     if (p->in_each) {
-        return refuse(p, place, "cannot stand within another one", err);
+        return refuse(p, place, "cannot be nested", err);
     }
     p->in_each = true;
     p->each = p->n;
@@ -103,7 +103,7 @@ static int take_key(struct parser *p, struct slice place, struct err *err)
     struct template_part *part;
 
     if (memchr(place.ptr, '{', place.len) != NULL) {
-        return refuse(p, place, "cannot hold a brace",
+        return refuse(p, place, "cannot contain a brace",
                       err); /* whose would the next be? */
     }
     part = add_part(p, PART_KEY, slice_of(place.ptr, len));
@@ -136,7 +136,7 @@ static int take_place(struct parser *p, struct slice place, struct err *err)
             continue;
         }
         if (words[i].in_each && !p->in_each) {
-            return refuse(p, place, "belongs behind {{each /PREFIX/}}", err);
+            return refuse(p, place, "is valid only inside {{each /PREFIX/}}", err);
         }
         if (words[i].kind == PART_END) {
             p->parts[p->each].end = p->n;
@@ -145,7 +145,7 @@ static int take_place(struct parser *p, struct slice place, struct err *err)
         add_part(p, words[i].kind, place);
         return 0;
     }
-    return refuse(p, place, "is not known: write " FORMS, err);
+    return refuse(p, place, "is not a known placeholder: use " FORMS, err);
 }
 
 /* All up to the next {{, of which the last two braces count, and what is in there. */
@@ -170,7 +170,7 @@ static int take_part(struct parser *p, struct err *err)
     line_end = line_end != NULL ? line_end : end;
     close = memmem(open + 2, (size_t)(line_end - open) - 2, "}}", 2);
     if (close == NULL) {
-        return err_set(err, ERR_INVALID, "%s:%zu: there is no }} for this {{",
+        return err_set(err, ERR_INVALID, "%s:%zu: {{ has no matching }}",
                        p->template->name, p->line);
     }
     place = slice_of(open + 2, (size_t)(close - open) - 2);
@@ -229,8 +229,7 @@ static int render_key(struct renderer *r, const struct template_part *part,
     if (read.n == 0 && !part->optional) {
         key = plain_text(part->text, PLACE_SHOWN);
         rc = err_set(err, ERR_NOT_FOUND,
-                     "%s:%zu: there is no key %s; if there need not be one, write "
-                     "{{%s|DEFAULT}}",
+                     "%s:%zu: there is no key %s; if it is optional, use {{%s|DEFAULT}}",
                      r->template->name, part->line, key, key);
         free(key);
         return rc;
@@ -264,7 +263,7 @@ static int render_part(struct renderer *r, const struct template_part *part,
         break;
     }
     if (rc == 0 && buf_append(r->out, text.ptr, text.len) != 0) {
-        rc = err_set(err, ERR_TOO_BIG, "%s:%zu: more than %zu MiB come out",
+        rc = err_set(err, ERR_TOO_BIG, "%s:%zu: the output exceeds %zu MiB",
                      r->template->name, part->line, r->out->max >> 20);
     }
     return rc;

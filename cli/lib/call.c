@@ -112,7 +112,7 @@ static void finish_unknown(struct call *call)
 
     call->err.code = ERR_UNKNOWN;
     snprintf(call->err.text + len, sizeof(call->err.text) - len,
-             "; the write may or may not have been applied, look before you repeat it");
+             "; the write may or may not have been applied, check before you retry it");
     finish(call, ERR_UNKNOWN);
 }
 
@@ -325,7 +325,7 @@ static void on_link(struct io_want *want, struct link *link)
         return;
     }
     if (stream_send(&call->stream, call->packed) != 0) {
-        finish(call, explain(call, ERR_TOO_BIG, "too much waits to be sent"));
+        finish(call, explain(call, ERR_TOO_BIG, "the send buffer is full"));
         return;
     }
     stream_complete(&call->stream);

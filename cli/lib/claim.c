@@ -36,9 +36,9 @@ static bool takes_away(const struct claim *claim, const Mvccpb__Event *event,
     if (!deleted && event->kv->lease == kvd_lease_id(claim->lease)) {
         return false;
     }
-    err_set(why, ERR_NOT_FOUND, "%.*s was released by somebody else%s",
+    err_set(why, ERR_NOT_FOUND, "%.*s was released by another client%s",
             (int)claim->name.len, (const char *)claim->name.ptr,
-            deleted ? "" : ", who overwrote its key");
+            deleted ? "" : ", which overwrote its key");
     return true;
 }
 
@@ -72,7 +72,7 @@ static void give_up_waiting(void *arg)
     struct err why;
 
     if (!claim->armed) {
-        err_set(&why, ERR_CANCELED, "canceled while it waited for %.*s",
+        err_set(&why, ERR_CANCELED, "canceled while waiting for %.*s",
                 (int)(claim->name.len < 100 ? claim->name.len : 100),
                 (const char *)claim->name.ptr);
         lose(claim, &why);
@@ -109,7 +109,7 @@ int claim_open(struct claim *claim, struct kvd_client *client, struct kvd_bytes 
     kvd_warning_init(&claim->warning, client, options->lost, options->lost_owner,
                      options->free);
     if (name.len > LIMIT_CLIENT_SEND / 2) {
-        return kvd_fail(err, KVD_TOO_BIG, "a name of %zu bytes", name.len);
+        return kvd_fail(err, KVD_TOO_BIG, "the name is too long (%zu bytes)", name.len);
     }
     arena_init(&claim->arena, LIMIT_CLIENT_SEND);
     claim->name = kvd_copy(&claim->arena, name);

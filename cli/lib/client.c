@@ -220,8 +220,9 @@ static int decode(struct client *client, const struct client_method *method,
         char where[ENDPOINT_TEXT_MAX];
 
         client_endpoint(client, where);
-        return err_prefix(err, ERR_CORRUPT, "%s: %s was %s, but its reply cannot be read",
-                          where, method->name, method->repeatable ? "answered" : "done");
+        return err_prefix(err, ERR_CORRUPT,
+                          "%s: %s was %s, but its reply cannot be decoded", where,
+                          method->name, method->repeatable ? "answered" : "done");
     }
     memcpy(reply, &message, sizeof(message));
     return 0;
@@ -235,7 +236,8 @@ static int run(struct client *client, struct client_request *request, struct buf
     int rc;
 
     if (size > LIMIT_CLIENT_SEND) {
-        return err_set(err, ERR_TOO_BIG, "%s: a request of %zu bytes is larger than %llu",
+        return err_set(err, ERR_TOO_BIG,
+                       "%s: a request of %zu bytes is larger than the limit of %llu",
                        request->method->name, size, LIMIT_CLIENT_SEND);
     }
     packed = mem_alloc(size);

@@ -187,7 +187,8 @@ void link_close(struct link *link)
         return;
     }
     if (link->state != LINK_DOWN) {
-        link_fail(link, err_set(&link->err, ERR_NETWORK, "the connection was given up"));
+        link_fail(link,
+                  err_set(&link->err, ERR_NETWORK, "the client closed the connection"));
     }
     end_streams(link);
     wire_close(link->wire);
@@ -298,7 +299,7 @@ static int link_secure(struct link *link, int64_t now_ms)
             return 0;
         }
         rc = err_set(&link->err, ERR_TIMEOUT,
-                     "no answer in time; does this port speak TLS?");
+                     "no answer in time; does this port use TLS?");
     }
     if (rc != 0) {
         return err_prefix(&link->err, rc, "TLS handshake");
@@ -310,21 +311,22 @@ static int link_secure(struct link *link, int64_t now_ms)
 static int not_http2(struct link *link)
 {
     struct slice first = slice_of(link->in, link->greeted);
-    const char *what = "what it sends is not HTTP/2; is this the client port?";
+    const char *what = "the response is not HTTP/2; is this the client port?";
 
     if (first.len == 0 && channel_secure(link->channel)) {
-        what = "the server closed the connection behind the TLS handshake";
+        what = "the server closed the connection after the TLS handshake";
     } else if (first.len == 0) {
-        what = "the server closed the connection; does this port speak TLS (then write "
-               "https://) or HTTP/1? Or has it no place for more clients: see its log";
+        what = "the server closed the connection; the port may use TLS (use https://) "
+               "or HTTP/1, or the server may be at its connection limit (check the "
+               "server log)";
     } else if (first.len >= 5 && memcmp(first.ptr, "HTTP/", 5) == 0) {
         what = channel_secure(link->channel)
                    ? "the server answers in HTTP/1; is this the client port?"
-                   : "the server answers in HTTP/1; is this the client port, does it "
-                     "want https://?";
+                   : "the server answers in HTTP/1; check that this is the client "
+                     "port and whether it requires https://";
     } else if (first.len >= 2 && (first.ptr[0] == 0x15 || first.ptr[0] == 0x16) &&
                first.ptr[1] == 3) {
-        what = "the server answers in TLS; write the endpoint with https://";
+        what = "the server answers in TLS; use https:// in the endpoint";
     }
     return err_set(&link->err, ERR_NETWORK, "HTTP/2 handshake: %s", what);
 }
@@ -360,10 +362,10 @@ static int link_greet(struct link *link, int64_t now_ms)
     if (link->greeted < FRAME_HEADER) {
         return now_ms < link->deadline_ms
                    ? 0
-                   : err_set(&link->err, ERR_TIMEOUT,
-                             "HTTP/2 handshake: no answer in time; does the server "
-                             "hang, or does this port speak TLS (then write "
-                             "https://) or HTTP/1?");
+                   : err_set(
+                         &link->err, ERR_TIMEOUT,
+                         "HTTP/2 handshake: no answer in time; the server may be hung, "
+                         "or the port may use TLS (use https://) or HTTP/1");
     }
     if (memcmp(link->in + TYPE_AT, settings, sizeof(settings)) != 0) {
         return not_http2(link);
@@ -406,8 +408,7 @@ static int link_watch_silence(struct link *link, int64_t now_ms)
             wire_ping(link->wire);
         }
     } else if (now_ms >= link->pinged_ms + PONG_MS) {
-        return err_set(&link->err, ERR_NETWORK,
-                       "the server does not answer, not even to a ping");
+        return err_set(&link->err, ERR_NETWORK, "the server did not answer a ping");
     }
     return 0;
 }
@@ -453,8 +454,8 @@ void link_say(struct link *link, int64_t now_ms)
     }
     if (rc == 0 && wire_done(link->wire)) {
         rc = err_set(&link->err, ERR_NETWORK,
-                     link->going_away ? "the server is going away"
-                                      : "the connection broke HTTP/2's rules");
+                     link->going_away ? "the server is closing the connection (GOAWAY)"
+                                      : "HTTP/2 protocol error");
     }
     link_judge(link, rc);
 }

@@ -53,11 +53,11 @@ int endpoint_parse(const char *text, struct endpoint *out, struct err *err)
     size_t len;
 
     if (strlen(text) >= sizeof(ep.text)) {
-        return refuse("(too long)", "an address has at most 299 characters", err);
+        return refuse("(too long)", "an address must not exceed 299 characters", err);
     }
     if (strchr(text, '@') != NULL) {
         return refuse("(with a user)",
-                      "users and passwords are given apart from addresses", err);
+                      "an endpoint must not contain a user name or password", err);
     }
     if (at == NULL) {
         return refuse(text, "only http://, https:// and plain host:port are supported",
@@ -86,7 +86,7 @@ int endpoint_parse(const char *text, struct endpoint *out, struct err *err)
     port = *port == ':' ? port + 1 : port;
     len = strcspn(port, "/");
     if (port[len] == '/' && port[len + 1] != '\0') {
-        return refuse(text, "an endpoint has no path", err);
+        return refuse(text, "an endpoint must not contain a path", err);
     }
     snprintf(ep.port, sizeof(ep.port), "%.*s", len > 7 ? 7 : (int)len, port);
     if (len == 0) {

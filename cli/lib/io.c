@@ -332,7 +332,7 @@ static const struct tls *tls_for(const struct io *io, const struct endpoint *ep)
         return NULL;
     }
     if (tls_renew(io->options.tls, &err) != 0) {
-        io_trace(io, "%s; what was read before is used", err.text);
+        io_trace(io, "%s; using the previously loaded TLS files", err.text);
     }
     return io->options.tls;
 }

@@ -126,7 +126,7 @@ static void on_overdue(struct io_task *task)
 {
     struct kept *kept = container_of(task, struct kept, overdue);
 
-    feed_move_on(&kept->keeper->feed, "a renewal is not answered");
+    feed_move_on(&kept->keeper->feed, "a lease renewal was not answered");
 }
 
 /* ---- the stream ---- */
@@ -170,7 +170,7 @@ static void answered(struct keeper *keeper,
         renewed(kept, res->ttl * 1000, kept->sent_ms);
         return;
     }
-    err_set(&why, ERR_NOT_FOUND, "lease %016llx has ended or was revoked",
+    err_set(&why, ERR_NOT_FOUND, "lease %016llx has expired or was revoked",
             (unsigned long long)kept->id);
     lose(kept, &why);
 }
@@ -184,7 +184,7 @@ static void on_message(struct feed *feed, struct slice bytes)
             &etcdserverpb__lease_keep_alive_response__descriptor, bytes, &arena, NULL);
 
     if (res == NULL) {
-        feed_move_on(feed, "a response that makes no sense");
+        feed_move_on(feed, "invalid response");
     } else {
         answered(keeper, res);
     }

@@ -115,9 +115,7 @@ static int add_page(struct table *table, const struct kvd_result *page,
         free(table_put(table, &page->kvs[i]));
     }
     if (table->bytes > LIMIT_CACHE_BYTES) {
-        return kvd_fail(err, KVD_TOO_BIG,
-                        "the keys are more than the %llu bytes that a "
-                        "cache may hold",
+        return kvd_fail(err, KVD_TOO_BIG, "the keys exceed the cache limit of %llu bytes",
                         LIMIT_CACHE_BYTES);
     }
     return 0;
@@ -420,7 +418,7 @@ static int open_cache(struct kvd_client *client, struct kvd_keys keys,
     int rc;
 
     if (keys.key.len + keys.end.len > LIMIT_CLIENT_SEND / 4) {
-        return kvd_fail(err, KVD_TOO_BIG, "a key is longer than any request may be");
+        return kvd_fail(err, KVD_TOO_BIG, "a key exceeds the maximum request size");
     }
     cache = new_cache(options);
     cache->part.client = client;

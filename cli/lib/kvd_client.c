@@ -60,7 +60,7 @@ _Static_assert(
         (int)KVD_NETWORK == (int)ERR_NETWORK && (int)KVD_BUSY == (int)ERR_BUSY &&
         (int)KVD_UNSUPPORTED == (int)ERR_UNSUPPORTED &&
         (int)KVD_REFUSED == (int)ERR_REFUSED,
-    "codes differ");
+    "error codes must match");
 
 static int code_of_status(int status, const char *text)
 {
@@ -203,7 +203,7 @@ int kvd_use_password_file(struct kvd_client *client, const char *path,
     struct err why = {0};
 
     if (!io_has_login(client_io(client->inner))) {
-        return kvd_fail(err, KVD_INVALID, "a password file needs a user, too");
+        return kvd_fail(err, KVD_INVALID, "a password file requires a user name");
     }
     if (password_file_read(path, password, &why) != 0) {
         return kvd_fail_from(err, &why, NULL);

@@ -131,8 +131,7 @@ static int campaign(struct kvd_candidate *candidate, struct kvd_bytes value,
     } else if (rc != 0) {
         rc = translate(rc, err->text, err);
     } else if (res->leader == NULL) {
-        rc =
-            kvd_fail(err, KVD_CORRUPT, "elected, but the reply does not say by what key");
+        rc = kvd_fail(err, KVD_CORRUPT, "elected, but the reply contains no leader key");
     } else {
         rc = claim_arm(&candidate->claim, kvd_bytes_in(res->leader->key),
                        res->leader->rev, err);

@@ -202,7 +202,7 @@ void kvd_result_of_delete(struct arena *arena,
 
 static int too_long(struct kvd_error *err)
 {
-    return kvd_fail(err, KVD_TOO_BIG, "a key is longer than any request may be");
+    return kvd_fail(err, KVD_TOO_BIG, "a key exceeds the maximum request size");
 }
 
 int kvd_get_until(struct kvd_client *client, struct kvd_keys keys,

@@ -120,12 +120,12 @@ static int held_by_another(const Kvd__V1__AcquireResponse *res, struct kvd_bytes
     int name_len = name.len < 100 ? (int)name.len : 100;
 
     if (holder == NULL || holder->owner == NULL) {
-        return kvd_fail(err, KVD_BUSY, "the lock %.*s is held by another", name_len,
-                        (const char *)name.ptr);
+        return kvd_fail(err, KVD_BUSY, "the lock %.*s is held by another client",
+                        name_len, (const char *)name.ptr);
     }
     return kvd_fail(err, KVD_BUSY,
-                    "the lock %.*s is held by %.100s on %.100s, process %lld, with token "
-                    "%lld; %u before in the line",
+                    "the lock %.*s is held by %.100s on %.100s, process %lld, with "
+                    "token %lld; %u ahead in the wait queue",
                     name_len, (const char *)name.ptr, holder->owner->owner,
                     holder->owner->host, (long long)holder->owner->pid,
                     (long long)holder->token, res->place);
@@ -180,7 +180,7 @@ static int open_lock(struct kvd_client *client, struct kvd_bytes name,
     int rc;
 
     if (options->hold != NULL && strlen(options->hold) > HOLD_MAX) {
-        return kvd_fail(err, KVD_INVALID, "a hold's name has at most %d characters",
+        return kvd_fail(err, KVD_INVALID, "a hold name must not exceed %d characters",
                         HOLD_MAX);
     }
     lock = mem_zero(sizeof(*lock));

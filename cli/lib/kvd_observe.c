@@ -74,7 +74,7 @@ static void on_message(struct feed *feed, struct slice bytes)
     seen->res = (const V3electionpb__LeaderResponse *)api_decode_own(
         &v3electionpb__leader_response__descriptor, bytes, &seen->arena, NULL);
     if (seen->res == NULL || seen->res->kv == NULL || seen->res->header == NULL) {
-        feed_move_on(feed, "a response that makes no sense");
+        feed_move_on(feed, "invalid response");
     } else if (is_news(observer, seen->res)) {
         pthread_mutex_lock(&observer->lock);
         old = observer->newest;
@@ -191,7 +191,7 @@ int kvd_observe(struct kvd_client *client, struct kvd_bytes name, kvd_leader_cb 
     int rc;
 
     if (name.len > LIMIT_CLIENT_SEND / 2) {
-        return kvd_fail(err, KVD_TOO_BIG, "a name of %zu bytes", name.len);
+        return kvd_fail(err, KVD_TOO_BIG, "the name is too long (%zu bytes)", name.len);
     }
     rc = kvd_enter(client, err);
     if (rc != 0) {

@@ -249,7 +249,7 @@ static int read_response(struct arena *arena, const Etcdserverpb__TxnResponse *r
     }
     if (!good) {
         return kvd_fail(err, KVD_CORRUPT,
-                        "the transaction was done, but the reply does not say what");
+                        "the transaction was applied, but the reply is incomplete");
     }
     for (size_t i = 0; i < n; i++) {
         results[i].revision = res->header->revision;

@@ -147,7 +147,7 @@ static int open_watch(struct kvd_client *client, struct kvd_keys keys,
     request.filters = filters;
     request.n_filters = filters_of(options, filters);
     if (!kvd_range_of(keys, &arena, &request.key, &request.range_end)) {
-        return kvd_fail(err, KVD_TOO_BIG, "a key is longer than any request may be");
+        return kvd_fail(err, KVD_TOO_BIG, "a key exceeds the maximum request size");
     }
     watch = mem_zero(sizeof(*watch));
     watch->cb = options->cb;

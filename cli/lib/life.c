@@ -47,8 +47,8 @@ int kvd_check_process(const struct kvd_client *client, struct kvd_error *err)
     return client->root->n_forks == atomic_load(&n_forks)
                ? 0
                : kvd_fail(err, KVD_INVALID,
-                          "the client was opened before fork: only the parent can use "
-                          "it; open another one in the child");
+                          "the client was opened before fork and is usable only in the "
+                          "parent; open a new client in the child");
 }
 
 /* ---- the end ---- */
@@ -301,7 +301,7 @@ int kvd_part_enter(struct kvd_part *part, struct kvd_error *err)
         at->n_calls++;
     }
     pthread_mutex_unlock(&root->lock);
-    return canceled ? kvd_fail(err, KVD_CANCELED, "the program has canceled it") : 0;
+    return canceled ? kvd_fail(err, KVD_CANCELED, "canceled by the program") : 0;
 }
 
 void kvd_part_leave(struct kvd_part *part)

@@ -39,7 +39,7 @@ static void take_token(struct login *login)
     if (res != NULL) {
         link_set_token(login->link, res->token);
     } else {
-        err_prefix(&login->err, ERR_CORRUPT, "Authenticate: its reply cannot be read");
+        err_prefix(&login->err, ERR_CORRUPT, "Authenticate: cannot decode the reply");
     }
     arena_close(&arena);
 }
@@ -125,7 +125,8 @@ static void show(struct login *login, const struct credentials *credentials)
         login->state = LOGIN_RUNNING;
     } else {
         login->state = LOGIN_FAILED;
-        err_set(&login->err, ERR_NETWORK, "Authenticate: the server takes no calls");
+        err_set(&login->err, ERR_NETWORK,
+                "Authenticate: the server is not accepting requests");
     }
     explicit_bzero(text, sizeof(text));
 }
@@ -148,7 +149,8 @@ int login_read_token(const char *path, struct buf *out, struct err *err)
     text[strcspn(text, blanks)] = '\0';
     for (const char *at = text; *at != '\0'; at++) {
         if (*at < '!' || *at > '~') {
-            return err_set(err, ERR_INVALID, "%s has no token, but something else", path);
+            return err_set(err, ERR_INVALID, "%s does not contain a valid auth token",
+                           path);
         }
     }
     return text[0] != '\0' ? 0 : err_set(err, ERR_INVALID, "%s is empty", path);
@@ -210,7 +212,8 @@ void login_start(struct login *login, struct link *link,
         return;
     }
     login->state = LOGIN_FAILED;
-    err_set(&login->err, ERR_NETWORK, "Authenticate: the server takes no calls");
+    err_set(&login->err, ERR_NETWORK,
+            "Authenticate: the server is not accepting requests");
 }
 
 void login_close(struct login *login)

@@ -23,10 +23,10 @@ static void take_list(struct member_query *query)
             &arena, NULL);
 
     if (list == NULL || list->header == NULL) {
-        fail(query, ERR_CORRUPT, "its reply cannot be read");
+        fail(query, ERR_CORRUPT, "cannot decode the reply");
     } else if (!servers_is_given(query->servers, ep) &&
                list->header->cluster_id != query->servers->cluster_id) {
-        fail(query, ERR_NETWORK, "another cluster is found there now");
+        fail(query, ERR_NETWORK, "the address now belongs to another cluster");
     } else {
         query->state = QUERY_DONE;
         servers_learn(query->servers, ep, list);
@@ -67,7 +67,7 @@ void member_query_start(struct member_query *query, struct link *link,
     query->stream.events = &events;
     if (!stream_start(&query->stream, link, PATH, timeout_ms, false) ||
         stream_send(&query->stream, slice_of("", 0)) != 0) {
-        fail(query, ERR_NETWORK, "the server takes no calls");
+        fail(query, ERR_NETWORK, "the server is not accepting requests");
         return;
     }
     stream_complete(&query->stream);

@@ -20,8 +20,7 @@ static int open_regular(const char *path, struct err *err)
     if (fstat(fd, &facts) != 0 || !S_ISREG(facts.st_mode)) {
         close(fd);
         return err_set(err, ERR_INVALID,
-                       "password file %s: this is no file that can be "
-                       "read again",
+                       "password file %s: not a regular file, so it cannot be read again",
                        path);
     }
     return fd;
@@ -57,7 +56,8 @@ int password_file_read(const char *path, char out[PASSWORD_FILE_MAX], struct err
     if (n < 0) {
         rc = err_set(err, ERR_INVALID, "password file %s: %s", path, strerror(errno));
     } else if (n == PASSWORD_FILE_MAX) {
-        rc = err_set(err, ERR_INVALID, "password file %s: longer than a password", path);
+        rc =
+            err_set(err, ERR_INVALID, "password file %s: the password is too long", path);
     } else {
         rc = take_line(path, out, (size_t)n, err);
     }

@@ -9,16 +9,17 @@ static const struct {
     enum api_status status;
     struct refusal refusal;
 } rows[] = {
-    {API_NO_LEADER, {true, "a majority of the members must be up and reach each other"}},
+    {API_NO_LEADER, {true, "a majority of the members must be running and connected"}},
     {API_NOT_LEADER, {true, NULL}},
     {API_NOT_FOR_LEARNER, {true, NULL}},
     {API_NO_STATE, {true, NULL}},
     {API_DISK_FULL, {true, NULL}},
     {API_UNHEALTHY,
      {true, "nothing was changed: members must have been connected for 5 seconds"}},
-    {API_USER_EMPTY, {false, "the cluster has users: say who you are (kvctl: --user)"}},
+    {API_USER_EMPTY,
+     {false, "authentication is enabled; specify a user (kvctl: --user)"}},
     {API_NO_SPACE,
-     {false, "make room with kvctl del and kvctl compaction, or raise "
+     {false, "free space with kvctl del and kvctl compaction, or raise "
              "--quota-backend-bytes on each member"}},
 };
 

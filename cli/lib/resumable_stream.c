@@ -77,7 +77,7 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
     if (!end->answered) {
         err_prefix(&why, why.code, "%s: %s", feed->where, feed->name);
     } else if (end->grpc_code == GRPC_OK) {
-        err_set(&why, ERR_NETWORK, "%s: %s: the server ended it", feed->where,
+        err_set(&why, ERR_NETWORK, "%s: %s: the server closed the stream", feed->where,
                 feed->name);
     } else {
         err_set(&why, ERR_REFUSED, "%s: %s: %s (%s)", feed->where, feed->name, end->text,
@@ -148,7 +148,7 @@ void feed_stop(struct feed *feed)
 void feed_send(struct feed *feed, struct slice message)
 {
     if (stream_running(&feed->stream) && stream_send(&feed->stream, message) != 0) {
-        feed_move_on(feed, "what is sent there is not taken");
+        feed_move_on(feed, "the server is not reading from the stream");
     }
 }
 

@@ -62,8 +62,7 @@ static int read_file(const char *path, struct buf *bytes, struct file_mark *mark
 
     if (path[0] == '\0') {
         return err_set(err, ERR_INVALID,
-                       "TLS: the path of a file is empty: of the authorities, the "
-                       "certificate or its key");
+                       "TLS: the path of the CA, certificate or key file is empty");
     }
     if (fd < 0) {
         return cannot_read(path, err);
@@ -78,7 +77,7 @@ static int read_file(const char *path, struct buf *bytes, struct file_mark *mark
 
         if (room == NULL) {
             close(fd);
-            return unusable(path, "is larger than a file of certificates may be", err);
+            return unusable(path, "is too large for a certificate file", err);
         }
         n = read(fd, room, 4096);
         buf_commit(bytes, n > 0 ? (size_t)n : 0);
@@ -131,7 +130,7 @@ static X509 *next_cert(const char *path, BIO *bio, int *rc, struct err *err)
     X509 *cert = PEM_read_bio_X509(bio, NULL, NULL, NULL);
 
     if (cert == NULL && ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
-        *rc = unusable(path, "holds a certificate that cannot be read", err);
+        *rc = unusable(path, "contains a certificate that cannot be parsed", err);
     }
     ERR_clear_error();
     return cert;
@@ -161,7 +160,7 @@ static int load_ca(struct tls *tls, SSL_CTX *context, struct err *err)
         n++;
     }
     if (rc == 0 && n == 0) {
-        rc = unusable(tls->paths[CA], "holds no certificate in PEM", err);
+        rc = unusable(tls->paths[CA], "contains no PEM certificate", err);
     }
     close_file(bio, &bytes);
     return rc;
@@ -183,11 +182,12 @@ static int load_cert(struct tls *tls, SSL_CTX *context, struct err *err)
 
         X509_free(cert);
         if (!taken) {
-            rc = unusable(path, "holds a certificate that is too weak to be used", err);
+            rc =
+                unusable(path, "contains a certificate that is too weak to be used", err);
         }
     }
     if (rc == 0 && n == 0) {
-        rc = unusable(path, "holds no certificate in PEM", err);
+        rc = unusable(path, "contains no PEM certificate", err);
     }
     close_file(bio, &bytes);
     return rc;
@@ -206,16 +206,18 @@ static int load_key(struct tls *tls, SSL_CTX *context, struct err *err)
     if (bio == NULL) {
         rc = ERR_INVALID;
     } else if (key == NULL && locked) {
-        rc = unusable(tls->paths[file], "has a password; use a key without one", err);
+        rc = unusable(tls->paths[file],
+                      "is protected by a password; use an unencrypted key", err);
     } else if (key == NULL) {
         rc = unusable(tls->paths[file],
-                      file == KEY ? "holds no private key in PEM"
-                                  : "holds no private key, and no file of one is given",
+                      file == KEY
+                          ? "contains no PEM private key"
+                          : "contains no private key, and no key file is specified",
                       err);
     } else if (SSL_CTX_use_PrivateKey(context, key) != 1 ||
                SSL_CTX_check_private_key(context) != 1) {
         rc = err_set(err, ERR_INVALID,
-                     "TLS: the key in %s does not belong to the certificate in %s",
+                     "TLS: the key in %s does not match the certificate in %s",
                      tls->paths[file], tls->paths[CERT]);
     }
     EVP_PKEY_free(key);
@@ -278,8 +280,7 @@ int client_tls_open(const struct tls_options *options, struct tls **out, struct 
     int rc;
 
     if (options->key_file != NULL && options->cert_file == NULL) {
-        return err_set(err, ERR_INVALID,
-                       "TLS: the key %s is of no use without its certificate",
+        return err_set(err, ERR_INVALID, "TLS: the key %s requires a certificate",
                        options->key_file);
     }
     /* A program may exit while the I/O thread runs: OpenSSL must not be gone by then. */

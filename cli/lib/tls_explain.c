@@ -36,7 +36,7 @@ static const char *time_text(const ASN1_TIME *time, char out[TIME_TEXT])
 
     if (ASN1_TIME_to_tm(time, &tm) != 1 ||
         strftime(out, TIME_TEXT, "%Y-%m-%d %H:%M:%S UTC", &tm) == 0) {
-        strcpy(out, "a time that cannot be read");
+        strcpy(out, "an invalid time");
     }
     return out;
 }
@@ -70,7 +70,7 @@ static const char *hosts_text(const X509 *cert, char out[NAMES_TEXT])
     GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
     size_t used = 0;
 
-    strcpy(out, "no host at all");
+    strcpy(out, "no host");
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
         char host[NAME_TEXT];
 
@@ -102,7 +102,7 @@ static void explain_time(const X509 *cert, bool expired, bool of_server, struct 
             of_server ? "the server" : "a CA",
             name_text(X509_get_subject_name(cert), name),
             expired ? "expired at" : "is not valid before", time_text(time, when),
-            expired ? "it must be renewed" : "is this machine's clock right?");
+            expired ? "it must be renewed" : "check this host's clock");
 }
 
 static void explain_issuer(const X509 *cert, const struct tls_judgement *judgement,
@@ -113,7 +113,8 @@ static void explain_issuer(const X509 *cert, const struct tls_judgement *judgeme
     err_set(err, ERR_NETWORK,
             "the server's certificate is from an unknown CA (%s), which %s%s",
             name_text(X509_get_issuer_name(cert), issuer),
-            judgement->ca_file != NULL ? "is not in " : "the system does not have",
+            judgement->ca_file != NULL ? "is not in "
+                                       : "is not in the system trust store",
             judgement->ca_file != NULL ? judgement->ca_file : "; is a CA file missing?");
 }
 
@@ -129,8 +130,8 @@ static void explain_host(const X509 *cert, const struct tls_judgement *judgement
         X509_check_host((X509 *)cert, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT,
                         NULL) == 1) {
         err_set(err, ERR_NETWORK,
-                "the server's certificate has %s as a DNS name, where an address must be "
-                "one: make it with subjectAltName=IP:%s",
+                "the server's certificate lists %s as a DNS name instead of an IP "
+                "address: reissue it with subjectAltName=IP:%s",
                 host, host);
         return;
     }
@@ -164,12 +165,13 @@ static void explain_code(X509_STORE_CTX *store, const struct tls_judgement *judg
         break;
     case X509_V_ERR_INVALID_PURPOSE:
         err_set(err, ERR_NETWORK,
-                of_server ? "the server's certificate is not one for servers (its "
-                            "extended key usage)"
-                          : "a CA of the server's certificate may not sign servers'");
+                of_server ? "the server's certificate does not permit server "
+                            "authentication (extended key usage)"
+                          : "a CA in the server's chain is not permitted to sign server "
+                            "certificates");
         break;
     default:
-        err_set(err, ERR_NETWORK, "the server's certificate is refused: %s",
+        err_set(err, ERR_NETWORK, "the server's certificate was rejected: %s",
                 X509_verify_cert_error_string(code));
     }
 }
@@ -187,15 +189,10 @@ int tls_explain_verify(int ok, X509_STORE_CTX *store)
 
 /* ---- what breaks a session ---- */
 
-#define PLAIN_TEXT                                                                       \
-    "the server does not speak TLS on this port; is it meant to be http:// or another "  \
-    "port?"
-#define OLD_SERVER "the server speaks neither TLS 1.2 nor TLS 1.3"
+#define PLAIN_TEXT "the server does not use TLS on this port; use http:// or another port"
+#define OLD_SERVER "the server supports neither TLS 1.2 nor TLS 1.3"
 #define NO_HTTP2   "the server does not offer HTTP/2 (ALPN); is this the client port?"
-#define WANTS_CERT                                                                       \
-    "the server wants a certificate of the client, and none is given (kvctl: --cert "    \
-    "and "                                                                               \
-    "--key)"
+#define WANTS_CERT "the server requires a client certificate (kvctl: --cert and --key)"
 
 /* An alert of TLS is a reason, too, from SSL_AD_REASON_OFFSET on. */
 #define ALERT(name) (SSL_AD_REASON_OFFSET + SSL_AD_##name)
@@ -213,27 +210,30 @@ static const struct {
     {ALERT(PROTOCOL_VERSION), OLD_SERVER, OLD_SERVER},
     {ALERT(NO_APPLICATION_PROTOCOL), NO_HTTP2, NO_HTTP2},
     {ALERT(CERTIFICATE_REQUIRED), WANTS_CERT,
-     "the server has no use for the client's certificate %s: it is of another CA"},
+     "the server does not accept the client's certificate %s: it was issued by another "
+     "CA"},
     {ALERT(HANDSHAKE_FAILURE),
-     "the server refuses: no cipher in common, or it wants a certificate of the client "
-     "(kvctl: --cert and --key)",
-     "the server refuses: no cipher in common, or it does not accept the client's "
-     "certificate %s"},
+     "the server rejected the handshake: no cipher in common, or it requires a client "
+     "certificate (kvctl: --cert and --key)",
+     "the server rejected the handshake: no cipher in common, or it does not accept "
+     "the client's certificate %s"},
     {ALERT(BAD_CERTIFICATE), WANTS_CERT,
-     "the server does not accept the client's certificate %s: is it of the CA that the "
-     "server trusts, and for clients?"},
+     "the server does not accept the client's certificate %s: check that the server "
+     "trusts its CA and that it permits client authentication"},
     {ALERT(UNKNOWN_CA), WANTS_CERT,
-     "the server does not know the CA of the client's certificate %s"},
+     "the server does not trust the CA of the client's certificate %s"},
     {ALERT(CERTIFICATE_EXPIRED), WANTS_CERT,
-     "the server says that the client's certificate %s has expired or is not valid yet"},
+     "the server reports that the client's certificate %s has expired or is not valid "
+     "yet"},
     {ALERT(CERTIFICATE_REVOKED), WANTS_CERT,
-     "the server says that the client's certificate %s has been revoked"},
+     "the server reports that the client's certificate %s has been revoked"},
     {ALERT(UNSUPPORTED_CERTIFICATE), WANTS_CERT,
-     "the server says that the client's certificate %s is not one for clients"},
+     "the server reports that the client's certificate %s does not permit client "
+     "authentication"},
     {ALERT(CERTIFICATE_UNKNOWN), WANTS_CERT,
      "the server does not accept the client's certificate %s"},
-    {ALERT(ACCESS_DENIED), "the server refuses this client",
-     "the server refuses the client's certificate %s"},
+    {ALERT(ACCESS_DENIED), "the server rejected this client",
+     "the server rejected the client's certificate %s"},
 };
 
 int tls_explain_failure(const struct tls_judgement *judgement, struct err *err)

@@ -115,7 +115,7 @@ int channel_handshake(struct channel *channel, struct err *err)
     rc = judge(channel, got, &channel->read_wants, &ended, err);
     if (ended) {
         rc = err_set(err, ERR_NETWORK,
-                     "the server closed the connection; does this port speak TLS?");
+                     "the server closed the connection; does this port use TLS?");
     }
     return rc == 0 ? CHANNEL_AGAIN : rc;
 }

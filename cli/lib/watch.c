@@ -168,8 +168,8 @@ static void on_canceled(struct watch *watch, const Etcdserverpb__WatchResponse *
 
     if (res->compact_revision > 0) {
         err_set(&why, ERR_NOT_FOUND,
-                "events were compacted away before they were read: they are kept from "
-                "revision %lld on",
+                "events were compacted away before they were read: the oldest "
+                "available revision is %lld",
                 (long long)res->compact_revision);
         end(watch, WATCH_COMPACTED, res->compact_revision, &why);
     } else if (res->cancel_reason != NULL && io_has_login(watch->feed.io) &&
@@ -271,7 +271,7 @@ static void on_message(struct feed *feed, struct slice bytes)
 
     watch->partial = NULL;
     if (res == NULL || !makes_sense(res)) {
-        feed_move_on(feed, "a response that makes no sense");
+        feed_move_on(feed, "invalid response");
     } else if (res->canceled) {
         on_canceled(watch, res);
     } else if (res->created) {
@@ -531,9 +531,10 @@ int watch_take(struct watch *watch, int64_t timeout_ms, struct watch_news **news
         bool canceled = watch->canceled;
 
         pthread_mutex_unlock(&watch->lock);
-        return ended      ? err_set(err, ERR_CANCELED, "the watch has ended")
-               : canceled ? err_set(err, ERR_CANCELED, "the watch was canceled")
-                          : err_set(err, ERR_TIMEOUT, "no news in time");
+        return ended ? err_set(err, ERR_CANCELED, "the watch has ended")
+               : canceled
+                   ? err_set(err, ERR_CANCELED, "the watch was canceled")
+                   : err_set(err, ERR_TIMEOUT, "no watch event before the timeout");
     }
     *news = container_of(watch->news.next, struct watch_news, link);
     unqueue(watch, *news);

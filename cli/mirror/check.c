@@ -63,7 +63,7 @@ static int compare_lease(struct compare *compare, const Mvccpb__KeyValue *from,
     int rc = to->lease == 0 ? find_lease(&compare->m->from, from->lease, &lives, err) : 0;
 
     if (rc == 0 && lives) {
-        differ(compare->check, "another lease", slice_of_data(from->key));
+        differ(compare->check, "different lease", slice_of_data(from->key));
     }
     return rc;
 }
@@ -87,7 +87,7 @@ static int visit(void *owner, const Mvccpb__KeyValue *from, const Mvccpb__KeyVal
     } else if (from->lease != to->lease) {
         return compare_lease(compare, from, to, err);
     } else if (!diff_is_equal(from, to)) {
-        differ(check, "another value", slice_of_data(from->key));
+        differ(check, "different value", slice_of_data(from->key));
     } else if (line_of_key(slice_of_data(from->key), from->lease, &line)) {
         lines_add(&compare->lines,
                   &(struct line_key){.change = {.key = slice_of_data(from->key)},
@@ -103,7 +103,7 @@ static void compare_lines(struct compare *compare)
     lines_plan(&compare->lines);
     for (size_t i = 0; i < compare->lines.n; i++) {
         if (compare->lines.keys[i].anew) {
-            differ(compare->check, "another place in the line of its lock",
+            differ(compare->check, "different position in the lock's wait queue",
                    compare->lines.keys[i].change.key);
         }
     }
@@ -204,5 +204,5 @@ int check_exact(struct mirror *m, struct check *check, struct err *err)
     }
     return rc != 0 ? rc
                    : err_set(err, ERR_BUSY,
-                             "a copy is under way, there is nothing to compare yet");
+                             "a copy is in progress; there is nothing to compare yet");
 }

@@ -222,11 +222,11 @@ int copy_run(struct mirror *m, struct err *err)
         rc = state_save(m, &mark, err);
     }
     if (rc == 0) {
-        report_say(&m->report,
-                   "The target has all %llu keys of the source's revision %lld; %llu had "
-                   "to be written.",
-                   (unsigned long long)m->report.compared, (long long)mark.revision,
-                   (unsigned long long)copy.written);
+        report_say(
+            &m->report,
+            "The target has all %llu keys of source revision %lld; %llu were written.",
+            (unsigned long long)m->report.compared, (long long)mark.revision,
+            (unsigned long long)copy.written);
     }
     lines_close(&copy.lines);
     arena_close(&copy.arena);

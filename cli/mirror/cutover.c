@@ -72,10 +72,10 @@ static int wait_for_mirror(struct mirror *m, bool own_ttl, int64_t limit_ms,
         missing_ms = runs ? 0 : missing_ms + LOOK_MS;
         if (rc == 0 && (missing_ms > START_MS || (m->mark.state != MARK_NONE &&
                                                   m->mark.source != m->from.cluster))) {
-            return mirror_refuse(m, err,
-                                 "no mirror brings this source to this target: start "
-                                 "kvctl mirror with the same options, and leave it "
-                                 "running");
+            return mirror_refuse(
+                m, err,
+                "no mirror is running from this source to this target: start "
+                "kvctl mirror with the same options, and leave it running");
         }
         if (rc != 0 ||
             (runs && m->mark.state == MARK_EXACT && (m->mark.own_ttl || !own_ttl))) {
@@ -83,10 +83,12 @@ static int wait_for_mirror(struct mirror *m, bool own_ttl, int64_t limit_ms,
         }
         rc = mirror_wait(m, LOOK_MS);
     }
-    return rc != 0 ? rc
-                   : err_set(err, ERR_TIMEOUT,
-                             "the mirror has not finished its copy yet; nothing was "
-                             "stopped. Repeat the command when it follows");
+    return rc != 0
+               ? rc
+               : err_set(err, ERR_TIMEOUT,
+                         "the mirror has not finished copying; the source is "
+                         "unaffected. Repeat the command when the mirror is following "
+                         "the source");
 }
 
 /* A source that does not take it goes on as it was. */
@@ -116,7 +118,9 @@ static int freeze(struct mirror *m, struct err *err)
         rc = raise_alarm(m, err);
     }
     if (rc == 0) {
-        report_say(&m->report, "The source takes no writes any more.");
+        report_say(&m->report,
+                   "The source now refuses puts and new leases. It still accepts "
+                   "deletes, which do not reach the target after the cutover.");
     }
     return rc;
 }
@@ -181,18 +185,19 @@ static const char *endpoints_of(const struct side *side)
 
 static void say_done(struct mirror *m, const struct check *check)
 {
-    printf("The target has all that the source has: %llu keys, %llu leases.\n"
+    printf("The target matches the source: %llu keys, %llu leases.\n"
            "Clients may now be pointed at %s.\n"
-           "Leave the mirror running until it says that no lease is left at the source.\n"
-           "Undo, as long as nothing was written to the target: the same command with "
-           "--undo.\n"
-           "Go back later: kvctl mirror --from %s --endpoints %s\n",
+           "Leave the mirror running until it reports that no lease is left at the "
+           "source.\n"
+           "To undo the cutover before the first write to the target, repeat the "
+           "command with --undo.\n"
+           "To migrate back later: kvctl mirror --from %s --endpoints %s\n",
            (unsigned long long)check->keys, (unsigned long long)check->leases,
            endpoints_of(&m->to), endpoints_of(&m->to), endpoints_of(&m->from));
     if (m->to.revision < m->from.revision) {
-        printf("Revisions at the target are lower (%lld, at the source %lld): who keeps "
-               "some outside of the store, as tokens of locks or Kubernetes' resource "
-               "versions, has to forget them.\n",
+        printf("The target's revision (%lld) is lower than the source's (%lld). "
+               "Clients must discard revisions that they store elsewhere, such as "
+               "fencing tokens and Kubernetes resource versions.\n",
                (long long)m->to.revision, (long long)m->from.revision);
     }
 }
@@ -239,7 +244,8 @@ static enum exit_code end(struct mirror *m, int rc, struct err *err)
         size_t len = strlen(err->text);
 
         snprintf(err->text + len, sizeof(err->text) - len,
-                 ". The source is stopped: repeat the command, or undo it with --undo");
+                 ". The source refuses puts: repeat the command, or undo the cutover "
+                 "with --undo");
     }
     return exit_code_of(rc);
 }
@@ -251,7 +257,7 @@ enum exit_code cutover_run(struct mirror *m, struct err *err)
 
     if (rc == 0 && m->cutover.stage == CUTOVER_DONE) {
         rc = forget_at_source(m, err);
-        report_say(&m->report, "The cut-over was done already.");
+        report_say(&m->report, "The cutover is already complete.");
         return end(m, rc, err);
     }
     m->report.phase = PHASE_CUTTING_OVER;
@@ -279,7 +285,7 @@ enum exit_code cutover_without_source(struct mirror *m, struct err *err)
     int rc = state_read(m, err);
 
     if (rc == 0 && m->mark.state == MARK_NONE) {
-        rc = mirror_refuse(m, err, "the target is no mirror");
+        rc = mirror_refuse(m, err, "the target is not a mirror");
     }
     if (rc != 0) {
         return end(m, rc, err);
@@ -289,11 +295,13 @@ enum exit_code cutover_without_source(struct mirror *m, struct err *err)
     m->cutover.revision = m->to.revision;
     rc = set_stage(m, CUTOVER_DONE, err);
     if (rc == 0) {
-        printf("The target counts from now on. It has the source up to revision %lld%s.\n"
-               "Should the source come back, no client may write to it.\n",
+        printf("The target is now the primary cluster. It has the source's data up to "
+               "revision %lld%s.\n"
+               "If the source recovers, clients must not write to it.\n",
                (long long)m->mark.revision,
-               m->mark.state == MARK_COPYING ? ", some keys older: a copy was under way"
-                                             : "");
+               m->mark.state == MARK_COPYING
+                   ? ", but some keys are older because a copy was in progress"
+                   : "");
     }
     return end(m, rc, err);
 }
@@ -310,8 +318,8 @@ static int check_unwritten(struct mirror *m, struct err *err)
     if (rc == 0 && key != NULL) {
         rc = mirror_refuse(
             m, err,
-            "the target has been written to since, for example the key %s. "
-            "Go back with what it has: kvctl mirror --from %s --endpoints %s",
+            "the target was modified after the cutover, for example the key %s. To "
+            "migrate its data back: kvctl mirror --from %s --endpoints %s",
             key, endpoints_of(&m->to), endpoints_of(&m->from));
     }
     free(key);
@@ -341,14 +349,14 @@ enum exit_code cutover_undo(struct mirror *m, struct err *err)
     int rc = mirror_meet(m, err);
 
     if (rc == 0 && m->cutover.stage == CUTOVER_NONE) {
-        printf("There is no cut-over to undo.\n");
+        printf("There is no cutover to undo.\n");
         return EXIT_OK;
     }
     rc = rc == 0 ? check_unwritten(m, err) : rc;
     rc = rc == 0 ? undo(m, err) : rc;
     if (rc == 0) {
         m->cutover.stage = CUTOVER_NONE;
-        printf("The source takes writes again, and the mirror goes on.\n");
+        printf("The source accepts writes again, and mirroring resumes.\n");
     }
     return end(m, rc, err);
 }

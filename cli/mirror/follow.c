@@ -141,14 +141,14 @@ static int take_news(struct follow *f, const struct kvd_news *news, struct err *
         return take_progress(f, news->revision, err);
     case KVD_NEWS_DISCONNECTED:
         side_fail(&f->m->from, news->error.code, &news->error, err);
-        report_failure(report, err, "it is tried again");
+        report_failure(report, err, "retrying");
         return 0;
     case KVD_NEWS_RESUMED:
-        report_say(report, "The source answers again, nothing was missed.");
+        report_say(report, "Reconnected to the source; no changes were missed.");
         return 0;
     case KVD_NEWS_COMPACTED:
         return err_set(err, SIDE_COMPACTED,
-                       "the source has compacted changes away that had not come over");
+                       "the source has compacted changes that were not yet mirrored");
     case KVD_NEWS_ENDED:
         break;
     }

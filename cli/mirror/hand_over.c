@@ -31,26 +31,30 @@ int hand_over_run(struct mirror *m, struct err *err)
     int rc;
 
     m->report.phase = PHASE_HANDING_OVER;
-    report_say(&m->report, "Since the cut-over the target is on its own. Leases are kept "
-                           "alive for programs that are still at the source.");
+    report_say(&m->report,
+               "The target is independent since the cutover. The mirror keeps "
+               "leases alive for clients that still use the source.");
     m->leases.next_look_ms = 0;
     rc = mirror_leases_look(m, err);
     while (rc == 0 && m->leases.by_id.n > 0) {
         if (m->leases.looked_ms != looked_ms && has_way_back(m)) {
-            report_say(&m->report,
-                       "The source is a mirror of the target now: this one ends.");
+            report_say(
+                &m->report,
+                "The source is now a mirror of the target; this mirror is exiting.");
             return 0;
         }
         looked_ms = m->leases.looked_ms;
         rc = mirror_tick(m, err);
         if (clock_ms() - m->leases.looked_ms > SOURCE_GONE_MS) {
-            report_say(&m->report, "The source is gone: the move is complete.");
+            report_say(&m->report,
+                       "The source is no longer reachable: the migration is complete.");
             return 0;
         }
         rc = rc == 0 ? mirror_wait(m, LOOK_MS) : rc;
     }
     if (rc == 0) {
-        report_say(&m->report, "No lease is left at the source: the move is complete.");
+        report_say(&m->report,
+                   "No lease is left at the source: the migration is complete.");
     }
     return rc;
 }

@@ -193,7 +193,8 @@ int mirror_leases_missing(struct mirror *m, int64_t *id, struct err *err)
         return rc;
     }
     if (left_s >= 0) {
-        return err_set(err, ERR_NOT_FOUND, "a lease has ended at the target alone");
+        return err_set(err, ERR_NOT_FOUND,
+                       "a lease has ended at the target but not at the source");
     }
     if (lease != NULL) {
         drop(&m->leases, lease);
@@ -349,7 +350,8 @@ int mirror_leases_renew(struct mirror *m, struct err *err)
     }
     rc = pool_wait(m->pool, err);
     if (sweep(m) > 0 && m->cutover.stage != CUTOVER_DONE) {
-        return err_set(err, ERR_NOT_FOUND, "leases have ended at the target alone");
+        return err_set(err, ERR_NOT_FOUND,
+                       "leases have ended at the target but not at the source");
     }
     if (rc == 0 && leases->intact != 0 &&
         now_ms - leases->intact_renewed_ms >= INTACT_RENEW_MS) {

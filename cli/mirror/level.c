@@ -63,8 +63,7 @@ static int raise_up(struct level *level, struct err *err)
     while (rc == 0 && missing(m) > 0) {
         if (missing(m) > SAY_BEYOND) {
             report_say(&m->report,
-                       "The target's revisions are brought up to the source's: "
-                       "%lld are missing.",
+                       "Advancing the target by %lld revisions to match the source.",
                        (long long)missing(m));
         }
         rc = write_round(level, pool, missing(m) < ROUND ? missing(m) : ROUND, err);

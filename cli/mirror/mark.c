@@ -80,7 +80,7 @@ static json_t *load(struct slice text, const char *what, struct err *err)
 
     if (!json_is_object(object)) {
         json_decref(object);
-        err_set(err, ERR_CORRUPT, "%s is not what a mirror wrote", what);
+        err_set(err, ERR_CORRUPT, "%s was not written by a mirror", what);
         return NULL;
     }
     return object;
@@ -88,7 +88,7 @@ static json_t *load(struct slice text, const char *what, struct err *err)
 
 int mark_read(struct slice text, struct mark *out, struct err *err)
 {
-    static const char what[] = "the state that the target keeps of its mirror";
+    static const char what[] = "the mirror state at the target";
     json_t *object = load(text, what, err);
     size_t state;
 
@@ -104,12 +104,12 @@ int mark_read(struct slice text, struct mark *out, struct err *err)
     json_decref(object);
     return state < ARRAY_LEN(states)
                ? 0
-               : err_set(err, ERR_CORRUPT, "%s is of another version", what);
+               : err_set(err, ERR_CORRUPT, "%s has an unsupported format version", what);
 }
 
 int cutover_read(struct slice text, struct cutover *out, struct err *err)
 {
-    static const char what[] = "what the target keeps of a cut-over";
+    static const char what[] = "the cutover state at the target";
     json_t *object = load(text, what, err);
     size_t stage;
 
@@ -125,5 +125,5 @@ int cutover_read(struct slice text, struct cutover *out, struct err *err)
     json_decref(object);
     return stage < CUTOVER_NSTAGES
                ? 0
-               : err_set(err, ERR_CORRUPT, "%s is of another version", what);
+               : err_set(err, ERR_CORRUPT, "%s has an unsupported format version", what);
 }

@@ -90,7 +90,7 @@ static void look_at_leases(struct mirror *m)
 
     if (clock_ms() >= m->leases.next_look_ms && mirror_leases_look(m, &err) != 0) {
         m->leases.next_look_ms = clock_ms() + SIDE_SOON_MS;
-        report_failure(&m->report, &err, "leases are kept alive meanwhile");
+        report_failure(&m->report, &err, "leases are still being kept alive");
     }
 }
 
@@ -105,7 +105,7 @@ static int look_at_cutover(struct mirror *m, struct err *err)
     rc = state_read_cutover(m, err);
     m->next_cutover_ms = clock_ms() + CUTOVER_MS;
     return rc == 0 && m->cutover_revision != before
-               ? err_set(err, ERR_STALE, "a cut-over has begun or moved on")
+               ? err_set(err, ERR_STALE, "a cutover has started or advanced")
                : rc;
 }
 
@@ -119,7 +119,7 @@ int mirror_tick(struct mirror *m, struct err *err)
     m->report.leases = m->leases.by_id.n;
     report_tick(&m->report);
     if (!state_is_claimed(m)) {
-        rc = err_set(err, ERR_STALE, "the target was out of reach for too long");
+        rc = err_set(err, ERR_STALE, "the target was unreachable for too long");
     }
     rc = rc == 0 ? mirror_leases_renew(m, err) : rc;
     if (rc == 0 && m->report.phase != PHASE_COPYING) {
@@ -201,7 +201,8 @@ static int do_without_source(struct mirror *m, int failure, struct err *err)
     failure = mirror_leases_regrant(m, err);
     if (failure == 0) {
         report_say(&m->report,
-                   "The source is lost, and the target counts: the mirror ends.");
+                   "The source is lost and the target is now the primary cluster; the "
+                   "mirror is exiting.");
     }
     return failure;
 }
@@ -227,7 +228,7 @@ static int attempt(struct mirror *m, struct err *err)
         rc = copy_run(m, err);
         m->must_compare &= rc != 0;
     } else {
-        report_say(&m->report, "Going on from revision %lld of the source.",
+        report_say(&m->report, "Resuming from source revision %lld.",
                    (long long)m->mark.revision);
     }
     if (rc != 0 || m->options.once) {
@@ -262,11 +263,11 @@ static int64_t pause_after(struct mirror *m, int rc, int64_t lasted_ms, int64_t 
 static void tell(struct mirror *m, int rc, const struct err *err)
 {
     if (rc == ERR_BUSY) {
-        report_failure(&m->report, err, "this one waits for its end");
+        report_failure(&m->report, err, "waiting for it to exit");
     } else if (rc == ERR_STALE) {
-        report_say(&m->report, "Looking again: %s.", err->text);
+        report_say(&m->report, "Reloading the mirror state: %s.", err->text);
     } else {
-        report_failure(&m->report, err, "trying again");
+        report_failure(&m->report, err, "retrying");
     }
 }
 

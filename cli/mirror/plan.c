@@ -8,7 +8,7 @@
 #include "cli/pages.h"
 #include "cli/print/quote.h"
 
-#define REPLACE "--replace makes the target what the source is"
+#define REPLACE "--replace overwrites the target with the source's data"
 
 int plan_find_newer(struct side *side, int64_t revision, char **key, struct err *err)
 {
@@ -42,8 +42,8 @@ static int check_unchanged(struct mirror *m, int64_t revision, struct err *err)
 
     if (rc == 0 && key != NULL) {
         rc = mirror_refuse(m, err,
-                           "the target holds data that is not the source's, for example "
-                           "the key %s. If nobody needs that, " REPLACE,
+                           "the target contains data that is not from the source, for "
+                           "example the key %s. If that data is not needed, " REPLACE,
                            key);
     }
     free(key);
@@ -80,11 +80,11 @@ static int check_neighbours(struct mirror *m, struct err *err)
             if (!slice_eq(prefix, m->scope.to) && overlap(prefix, m->scope.to)) {
                 char *text = quote_text(prefix, 64);
 
-                rc = mirror_refuse(m, err,
-                                   "another mirror fills the prefix %s of the target, "
-                                   "which is partly the same; where none does any more, "
-                                   "delete its keys under " OWN_KEYS,
-                                   text);
+                rc = mirror_refuse(
+                    m, err,
+                    "another mirror writes to the overlapping target prefix %s; if "
+                    "that mirror is no longer in use, delete its keys under " OWN_KEYS,
+                    text);
                 free(text);
             }
         }
@@ -131,9 +131,8 @@ static int check_new(struct mirror *m, struct err *err)
         return rc;
     }
     report_say(&m->report,
-               "The source took over from this target, which becomes its mirror "
-               "now. Its writes are not stopped any more: no client may use "
-               "it.");
+               "The source took over from this target, which now becomes its mirror. "
+               "The target accepts writes again, but clients must not use it.");
     return alarm_lower(&m->to, before.alarm, err);
 }
 

@@ -18,9 +18,12 @@
 #define FILE_MS   5000
 
 static const char *const phases[PHASE_NPHASES] = {
-    [PHASE_WAITING] = "waiting for an answer", [PHASE_COPYING] = "copying",
-    [PHASE_FOLLOWING] = "following",           [PHASE_HANDING_OVER] = "handing over",
-    [PHASE_COMPARING] = "comparing",           [PHASE_CUTTING_OVER] = "cutting over",
+    [PHASE_WAITING] = "waiting for a response",
+    [PHASE_COPYING] = "copying",
+    [PHASE_FOLLOWING] = "following",
+    [PHASE_HANDING_OVER] = "handing over",
+    [PHASE_COMPARING] = "comparing",
+    [PHASE_CUTTING_OVER] = "cutting over",
 };
 
 void report_open(struct report *report, const char *metrics_file)
@@ -60,7 +63,7 @@ static void write_line(const struct report *report)
     size_text((int64_t)report->bytes, size);
     switch (report->phase) {
     case PHASE_COPYING:
-        fprintf(stderr, "copying: %" PRIu64 " of %" PRIu64 " keys looked at",
+        fprintf(stderr, "copying: %" PRIu64 " of %" PRIu64 " keys checked",
                 report->compared, report->expected);
         break;
     case PHASE_FOLLOWING:
@@ -72,7 +75,7 @@ static void write_line(const struct report *report)
                 report->leases);
         return;
     case PHASE_COMPARING:
-        fprintf(stderr, "comparing: %" PRIu64 " keys looked at", report->compared);
+        fprintf(stderr, "comparing: %" PRIu64 " keys checked", report->compared);
         return;
     default:
         fprintf(stderr, "%s", phases[report->phase]);
@@ -122,30 +125,32 @@ struct metric {
 char *report_metrics(const struct report *report)
 {
     const struct metric metrics[] = {
-        {"up", "gauge", "1 while the mirror follows the source.",
+        {"up", "gauge", "1 while the mirror is following the source, otherwise 0.",
          report->phase == PHASE_FOLLOWING},
-        {"seconds_behind", "gauge", "Time since the target had all of the source.",
+        {"seconds_behind", "gauge",
+         "Seconds since the target was last in sync with the source.",
          (double)behind_ms(report) / 1000},
-        {"revisions_behind", "gauge", "Revisions of the source that the target lacks.",
+        {"revisions_behind", "gauge", "Source revisions not yet applied to the target.",
          (double)revisions_behind(report)},
-        {"source_revision", "gauge", "Revision of the source.",
+        {"source_revision", "gauge", "Current revision of the source.",
          (double)report->source_revision},
-        {"revision", "gauge", "Revision of the source up to which the target has all.",
+        {"revision", "gauge", "Latest source revision fully applied to the target.",
          (double)report->revision},
         {"copied_keys_total", "counter", "Keys written to the target.",
          (double)report->copied},
-        {"copied_bytes_total", "counter", "Bytes of these keys and their values.",
-         (double)report->bytes},
+        {"copied_bytes_total", "counter",
+         "Bytes of keys and values written to the target.", (double)report->bytes},
         {"deleted_keys_total", "counter", "Keys deleted at the target.",
          (double)report->deleted},
         {"leases", "gauge", "Leases that are kept alive at the target.",
          (double)report->leases},
-        {"errors_total", "counter", "Failures, after each of which it was tried again.",
+        {"errors_total", "counter", "Errors that caused a retry.",
          (double)report->errors},
-        {"last_error_timestamp_seconds", "gauge", "When the last of them was; 0: none.",
+        {"last_error_timestamp_seconds", "gauge",
+         "Unix time of the last error, or 0 if there was none.",
          (double)report->last_error_s},
-        {"written_timestamp_seconds", "gauge", "When this was written.",
-         (double)time(NULL)},
+        {"written_timestamp_seconds", "gauge",
+         "Unix time at which this file was written.", (double)time(NULL)},
     };
     char *text = NULL;
     size_t len;

@@ -51,7 +51,7 @@ static bool is_final(int status, const char *text)
 static const char *hint(const struct side *side, const char *text)
 {
     return strcmp(side->role, SIDE_SOURCE) == 0 && strstr(text, "(kvctl: --") != NULL
-               ? "; for the source they begin with --from-"
+               ? "; the options for the source begin with --from-"
                : "";
 }
 
@@ -90,8 +90,9 @@ int side_commit(struct side *side, struct kvd_txn *txn, int64_t *revision,
     }
     rc = result->succeeded
              ? 0
-             : err_set(err, ERR_STALE,
-                       "a cut-over has moved on, or another mirror has written");
+             : err_set(
+                   err, ERR_STALE,
+                   "a cutover has advanced, or another mirror has written to the target");
     if (revision != NULL) {
         *revision = result->revision;
     }

@@ -148,7 +148,7 @@ int state_claim(struct mirror *m, struct err *err)
     if (rc == 0 && kv != NULL && !is_dead(slice_of_data(kv->value))) {
         char *who = quote_text(slice_of_data(kv->value), 128);
 
-        rc = err_set(err, ERR_BUSY, "another mirror into this target runs: %s", who);
+        rc = err_set(err, ERR_BUSY, "another mirror is writing to this target: %s", who);
         free(who);
     }
     if (rc == 0) {

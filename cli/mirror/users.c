@@ -89,7 +89,7 @@ static int add_user(struct copy *copy, char *name, struct err *err)
     char password[2 * SECRET_BYTES + 1];
 
     if (getrandom(secret, sizeof(secret), 0) != (ssize_t)sizeof(secret)) {
-        return err_set(err, ERR_IO, "the system gives no random bytes");
+        return err_set(err, ERR_IO, "cannot obtain random bytes from the system");
     }
     for (size_t i = 0; i < SECRET_BYTES; i++) {
         snprintf(password + 2 * i, 3, "%02x", secret[i]);
@@ -121,7 +121,8 @@ static int copy_user(struct copy *copy, char *name, struct err *err)
         rc = ask(copy, &copy->m->to, &client_user_grant_role, &grant.base, &ignored, err);
     }
     if (rc == 0) {
-        say("user", name, is_there ? "was there" : "needs a password: kvctl user passwd");
+        say("user", name,
+            is_there ? "already exists" : "needs a password: kvctl user passwd");
     }
     return rc;
 }

@@ -58,7 +58,7 @@ int key_range_parse(const struct slice *args, size_t n_args, bool prefix, bool f
     }
     if (n_args == 2 && (prefix || from_key)) {
         return err_set(err, ERR_INVALID,
-                       "with --prefix or --from-key there is one argument, the key");
+                       "--prefix and --from-key accept only one argument, the key");
     }
     if (prefix) {
         *out = key_range_of_prefix(args[0], arena);

@@ -145,7 +145,7 @@ void lock_text_list(struct printer *p, const Kvd__V1__LockListResponse *res)
         print_hold(p, lock->first);
     }
     if (res->more) {
-        fputs("and more: see --limit\n", p->out);
+        fputs("more locks exist: see --limit\n", p->out);
     }
 }
 

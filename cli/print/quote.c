@@ -268,7 +268,7 @@ int quote_read(struct slice line, struct arena *arena, struct slice *bytes, size
     size_t n = 0;
 
     if (line.len == 0 || line.ptr[0] != '"') {
-        return err_set(err, ERR_INVALID, "expected a text in double quotes at: %.*s",
+        return err_set(err, ERR_INVALID, "expected a double-quoted string at: %.*s",
                        (int)line.len, (const char *)line.ptr);
     }
     out = arena_alloc(arena, line.len);
@@ -284,7 +284,7 @@ int quote_read(struct slice line, struct arena *arena, struct slice *bytes, size
                 read_escape(slice_of(line.ptr + i + 1, line.len - i - 1), out + n, &used);
 
             if (got == 0) {
-                return err_set(err, ERR_INVALID, "no such escape: %.*s",
+                return err_set(err, ERR_INVALID, "invalid escape sequence: %.*s",
                                (int)(line.len - i), (const char *)line.ptr + i);
             }
             n += got;

@@ -287,7 +287,8 @@ static int ambiguous(const struct catalog *catalog, struct slice name, struct er
             text = longer;
         }
     }
-    rc = err_set(err, ERR_NOT_FOUND, "%.*s can be %s%s: write more of it", (int)name.len,
+    rc = err_set(err, ERR_NOT_FOUND,
+                 "%.*s is ambiguous: it matches %s%s; use a longer ID", (int)name.len,
                  (const char *)name.ptr, text, n > NAMES_SHOWN ? " and others" : "");
     free(text);
     return rc;
@@ -308,7 +309,7 @@ int catalog_find(const struct catalog *catalog, const char *text,
         *out = catalog_get(catalog, release_id_of(layout, layout->pointer));
         return *out != NULL
                    ? 0
-                   : err_set(err, ERR_NOT_FOUND, "%.*s names no release",
+                   : err_set(err, ERR_NOT_FOUND, "%.*s does not refer to a release",
                              (int)layout->current.len, (const char *)layout->current.ptr);
     }
     for (size_t i = 0; name.len > 0 && i < catalog->n; i++) {
@@ -322,7 +323,7 @@ int catalog_find(const struct catalog *catalog, const char *text,
     }
     return n == 1 ? 0
                   : err_set(err, ERR_NOT_FOUND,
-                            "there is no release %s; kvctl release list %.*s", text,
+                            "there is no release %s; see kvctl release list %.*s", text,
                             (int)layout->base.len - 1, (const char *)layout->base.ptr);
 }
 

@@ -355,9 +355,9 @@ int diff_end(struct diff *diff, int rc, struct err *err)
     }
     forget(diff);
     if (diff->no_program) {
-        fputs("only names are shown: there is no program \"diff\" here (package "
-              "diffutils)\n",
-              stderr);
+        fputs(
+            "only file names are shown: \"diff\" is not installed (package diffutils)\n",
+            stderr);
     }
     free(diff->gathered);
     diff->gathered = NULL;

@@ -215,9 +215,9 @@ void hosts_remark_nobody(struct session *session, const char *prefix, const char
     if (hosts.n > 0 && !meant) {
         char *name = near.best != NULL ? quote_unless_plain(slice_str(near.best)) : NULL;
 
-        fprintf(stderr, "--to %s: none of the %zu hosts that report is meant%s%s%s\n",
-                who, hosts.n, name != NULL ? "; did you mean " : "",
-                name != NULL ? name : "", name != NULL ? "?" : "");
+        fprintf(stderr, "--to %s matches none of the %zu reporting hosts%s%s%s\n", who,
+                hosts.n, name != NULL ? "; did you mean " : "", name != NULL ? name : "",
+                name != NULL ? "?" : "");
         free(name);
     }
     hosts_free(&hosts);
@@ -239,9 +239,11 @@ enum host_answer host_answer(const struct host_info *info)
 char *host_trouble_text(const struct host_info *info)
 {
     static const char *const formats[] = {
-        [HOST_RUNS] = "has not taken %s yet%s%s",  [HOST_REFUSED] = "refused %s%s%s",
-        [HOST_FAILED] = "failed with %s%s%s",      [HOST_WAITS] = "waits with %s%s%s",
-        [HOST_UNKNOWN] = "says nothing of %s%s%s",
+        [HOST_RUNS] = "has not applied %s yet%s%s",
+        [HOST_REFUSED] = "refused %s%s%s",
+        [HOST_FAILED] = "failed with %s%s%s",
+        [HOST_WAITS] = "is holding back %s%s%s",
+        [HOST_UNKNOWN] = "reports no status for %s%s%s",
     };
     bool takes = host_answer(info) == HOST_TAKES;
     char *meant = switching_id_text(info->meant);

@@ -46,7 +46,7 @@ enum host_answer {
 
 enum host_answer host_answer(const struct host_info *info);
 
-#define HOSTS_WAIT_HELP "until hosts run it; the first one that refuses ends it"
+#define HOSTS_WAIT_HELP "wait until the hosts run the release; fail if one refuses it"
 
 /* Waits until all hosts in contact that follow the pointer of step->who run step->to, and
  * prints how many these are. EXIT_HOST: one took it not, or not until then (clock_ms), or

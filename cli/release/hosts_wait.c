@@ -67,11 +67,11 @@ static void explain_refusal(const struct host_info *info, struct err *err)
     char *why = plain_text(info->why, ERR_TEXT_MAX / 2);
 
     if (info->state == HOST_FAILED) {
-        err_set(err, ERR_REFUSED, "%s went back from %s to %s: %s", name, id, release,
+        err_set(err, ERR_REFUSED, "%s rolled back from %s to %s: %s", name, id, release,
                 why);
     } else {
         err_set(err, ERR_REFUSED, "%s %s %s: %s", name,
-                info->state == HOST_REFUSED ? "refused" : "did not take", id, why);
+                info->state == HOST_REFUSED ? "refused" : "did not apply", id, why);
     }
     free(id);
     free(release);
@@ -85,10 +85,11 @@ static void explain_late(const struct tally *tally, const char *id, struct err *
         quote_unless_plain(slice_str(tally->open != NULL ? tally->open->name : ""));
 
     if (tally->all == 0) {
-        err_set(err, ERR_REFUSED, "no host in contact is to run %s", id);
+        err_set(err, ERR_REFUSED, "no connected host is assigned %s", id);
     } else {
-        err_set(err, ERR_REFUSED, "%s runs on %zu of %zu hosts; %s has not taken it yet",
-                id, tally->done, tally->all, name);
+        err_set(err, ERR_REFUSED,
+                "%s runs on %zu of %zu hosts; %s has not applied it yet", id, tally->done,
+                tally->all, name);
     }
     free(name);
 }
@@ -115,7 +116,7 @@ static bool decide(struct session *session, const struct hosts *hosts,
                 text, tally.done, tally.all);
         *code = EXIT_OK;
     } else if (pointer == NULL) {
-        err_set(err, ERR_EXISTS, "somebody has switched from %s to another release",
+        err_set(err, ERR_EXISTS, "another client has switched from %s to another release",
                 text);
         *code = EXIT_CONDITION;
     } else if (late) {

@@ -46,8 +46,9 @@ struct merge {
 static int no_room(const struct merge *m, struct err *err)
 {
     return err_set(err, ERR_TOO_BIG,
-                   "the changes under %.*s do not fit one transaction (%d operations, "
-                   "%llu bytes); --release stores the folder as a release instead",
+                   "the changes under %.*s do not fit in one transaction (%d "
+                   "operations, %llu bytes); --release stores the directory as a "
+                   "release instead",
                    (int)m->import->layout.base.len,
                    (const char *)m->import->layout.base.ptr, LIMIT_TXN_OPS,
                    LIMIT_REQUEST_BYTES);
@@ -279,9 +280,10 @@ int import_plain(struct import *import, struct import_result *result, struct err
         arena_close(&arena);
     }
     if (rc == 0 && !done) {
-        return err_set(
-            err, ERR_EXISTS, "others keep changing keys under %.*s; nothing was stored",
-            (int)import->layout.base.len, (const char *)import->layout.base.ptr);
+        return err_set(err, ERR_EXISTS,
+                       "other clients keep changing keys under %.*s; nothing was stored",
+                       (int)import->layout.base.len,
+                       (const char *)import->layout.base.ptr);
     }
     return rc;
 }

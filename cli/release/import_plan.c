@@ -59,10 +59,11 @@ static int check_onto(const struct import_plan *plan, struct err *err)
     id = switching_id_text(live);
     old = quote_unless_plain(onto);
     rc = err_set(err, ERR_EXISTS,
-                 "%s is in place, %s %s; see what differs: kvctl release diff %s %s %s%s",
-                 id, options->onto != NULL ? "not" : "but the folder is a copy of", old,
-                 options->prefix, old, id,
-                 options->onto != NULL ? "" : "; --onto current goes on all the same");
+                 "the current release is %s, %s %s; to compare them: kvctl release "
+                 "diff %s %s %s%s",
+                 id, options->onto != NULL ? "not" : "but the directory is a copy of",
+                 old, options->prefix, old, id,
+                 options->onto != NULL ? "" : "; to import anyway, pass --onto current");
     free(id);
     free(old);
     return rc;
@@ -88,8 +89,8 @@ static int refuse_back(const struct import_plan *plan, const struct release_swit
     char *id = switching_id_text(done->back.id);
     char *message = quote_unless_plain(done->message);
     int rc = err_set(err, ERR_EXISTS,
-                     "these files were taken back as %s%s%s; change them, or bring them "
-                     "back by hand: kvctl release switch %s %s",
+                     "these files were rolled back as %s%s%s; change them, or restore "
+                     "that release manually: kvctl release switch %s %s",
                      id, *message != '\0' ? ": " : "", message,
                      plan->import->options->prefix, id);
 
@@ -147,8 +148,8 @@ static int use_id(struct import_plan *plan, const struct release_info *info,
     return same || plan->begun || (info->files == 0 && info->note.revision == 0)
                ? 0
                : err_set(err, ERR_EXISTS,
-                         "there is a release %s already, with other files; choose "
-                         "another --release-id, or leave it out",
+                         "release %s already exists with different files; choose "
+                         "another --release-id, or omit it",
                          plan->import->options->release_id);
 }
 
@@ -231,8 +232,8 @@ static int write_note(struct import_plan *plan, struct err *err)
     return plan->note.len <= NOTE_MAX
                ? 0
                : err_set(err, ERR_TOO_BIG,
-                         "%s has so many executable or private files that their names do "
-                         "not fit a request; chmod those that need not be",
+                         "%s has too many executable or private files to list in one "
+                         "request; use chmod to reduce their number",
                          plan->import->tree->name);
 }
 

@@ -83,9 +83,9 @@ static int clean_up(struct import_plan *plan, int rc, struct err *err)
 {
     bool left = !drop_new(plan);
 
-    return err_prefix(err, rc, "storing %.*s failed%s, readers still see what they saw",
+    return err_prefix(err, rc, "storing %.*s failed%s; readers are unaffected",
                       (int)plan->release.len, (const char *)plan->release.ptr,
-                      left ? " and left keys there" : "");
+                      left ? " and left keys behind" : "");
 }
 
 static int store(struct import_plan *plan, struct err *err)
@@ -111,8 +111,8 @@ static int explain_denied(const struct import_plan *plan, int rc, struct err *er
     bool some = plan->who.len > 0;
 
     err_set(err, rc,
-            "%s is stored, but this user may not switch to it; who may says: kvctl "
-            "release switch %s %s%s%.*s",
+            "%s is stored, but this user may not switch to it; a user with permission "
+            "can run: kvctl release switch %s %s%s%.*s",
             id, plan->import->options->prefix, id, some ? " --to " : "",
             (int)plan->who.len, some ? (const char *)plan->who.ptr : "");
     free(id);
@@ -220,14 +220,17 @@ static int tidy(struct import *import, int64_t now, struct import_result *result
     int rc = options->prune ? drop_plain(import, result, err) : 0;
 
     if (rc != 0) {
-        return err_prefix(err, rc, "the release is in place, but keys beside it stay");
+        return err_prefix(
+            err, rc, "the release is active, but the keys outside it were not deleted");
     }
     if (options->keep > 0) {
         rc = import_drop_old(import, release_id_of(&import->layout, result->release), now,
                              &result->releases_gone, err);
     }
-    return rc == 0 ? 0
-                   : err_prefix(err, rc, "the release is in place, but old ones stay");
+    return rc == 0
+               ? 0
+               : err_prefix(err, rc,
+                            "the release is active, but old releases were not deleted");
 }
 
 /* The folder is a copy of what all run now. */

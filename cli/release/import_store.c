@@ -112,7 +112,7 @@ static int send(struct storing *storing, struct txn_build *txn, struct err *err)
     return res->succeeded
                ? 0
                : err_set(err, ERR_EXISTS,
-                         "somebody else stores %.*s now; choose another --release-id",
+                         "another client is storing %.*s; choose another --release-id",
                          (int)storing->release.len, (const char *)storing->release.ptr);
 }
 
@@ -137,8 +137,8 @@ static int file_too_large(const struct batches *b, struct err *err)
     char *path = tree_path_text(tree, file->path);
 
     err_set(err, ERR_TOO_BIG,
-            "%s has %" PRIu64 " bytes, which is more than this cluster takes in a "
-            "request (--max-request-bytes of its members)",
+            "%s has %" PRIu64 " bytes, which exceeds the cluster's request size limit "
+            "(--max-request-bytes)",
             path, file->size);
     free(path);
     return ERR_TOO_BIG;

@@ -66,12 +66,12 @@ static struct slice next_key(const struct release_pointers *before, struct arena
 int switching_check_message(const char *message, struct err *err)
 {
     if (message != NULL && strlen(message) > MESSAGE_MAX) {
-        return err_set(err, ERR_INVALID, "--message: %zu bytes, at most %d are kept",
+        return err_set(err, ERR_INVALID, "--message: %zu bytes exceed the limit of %d",
                        strlen(message), MESSAGE_MAX);
     }
     return message == NULL || utf8_valid(slice_str(message))
                ? 0
-               : err_set(err, ERR_INVALID, "--message: this is no UTF-8");
+               : err_set(err, ERR_INVALID, "--message: not valid UTF-8");
 }
 
 /* "10%" as 10; 0: it is no such number. */
@@ -112,7 +112,7 @@ int switching_check_who(const char *who, struct err *err)
     }
     quoted = quote_text(slice_str(who), 60);
     rc = err_set(err, ERR_INVALID,
-                 "--to %s: the name of a host, a label, or 1%% to 99%% of all hosts",
+                 "--to %s: expected a host name, a label, or 1%% to 99%% of all hosts",
                  quoted);
     free(quoted);
     return rc;
@@ -162,8 +162,8 @@ static int some_try_another(const struct release_pointers *before,
     char *id = switching_id_text(other->name.id);
     char *who = quote_unless_plain(other->who);
     int rc = err_set(err, ERR_EXISTS,
-                     "%s is tried by @%s; take it back first (kvctl release rollback "
-                     "%.*s), or release it to all",
+                     "%s is being tested on @%s; roll it back first (kvctl release "
+                     "rollback %.*s), or release it to all hosts",
                      id, who, (int)before->layout.base.len - 1,
                      (const char *)before->layout.base.ptr);
 
@@ -180,8 +180,8 @@ int switching_plan(struct switching *out, const struct release_pointers *before,
 
     if (now == NULL && before->n >= POINTERS_MAX) {
         return err_set(err, ERR_TOO_BIG,
-                       "%zu hosts and labels have releases of their own; give hosts that "
-                       "belong together a label",
+                       "%zu hosts and labels already have their own releases; group "
+                       "related hosts under a label",
                        before->n);
     }
     begin(out, before, message, arena);
@@ -353,15 +353,15 @@ int switching_explain(const struct switching *s, struct session *session, struct
     }
     if (now.n_log == 0 || now.log[0].rev <= s->before->revision) {
         return err_set(err, ERR_EXISTS,
-                       "someone else changed %s/current, or the files of this release, "
-                       "meanwhile; nothing was switched. Look and try again: kvctl "
+                       "another client changed %s/current or the files of this "
+                       "release; nothing was switched. Check the log and retry: kvctl "
                        "release log %s",
                        base, base);
     }
     whose_key(&source, now.log[0].key, now.revision, &whose, NULL);
     message = quote_text(now.log[0].message, 100);
     who = *whose_name(&whose) != '\0' ? quote_unless_plain(slice_str(whose_name(&whose)))
-                                      : mem_strdup("someone else");
+                                      : mem_strdup("another client");
     rc = err_set(err, ERR_EXISTS,
                  "%s switched first%s%s; nothing was switched. Compare, then try again: "
                  "kvctl release diff %s",

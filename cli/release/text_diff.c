@@ -122,7 +122,8 @@ int text_diff(struct text_pair *texts, size_t n, char **output, struct err *err)
     folder = folder != NULL ? folder : mkdtemp(folders[1]);
     if (fd < 0 || folder == NULL || make_links(folder, "left", texts, n) != 0 ||
         make_links(folder, "right", texts, n) != 0) {
-        rc = err_set(err, ERR_IO, "a folder for a comparison: %s", strerror(errno));
+        rc = err_set(err, ERR_IO, "cannot create a temporary directory for diff: %s",
+                     strerror(errno));
     } else {
         rc = run(folder, fd, err);
     }

@@ -75,7 +75,7 @@ static void get_place(struct intake *intake, struct config_version *place,
 
 static void say_no_backup(const struct err *why)
 {
-    fprintf(stderr, "The backup stays as it is: %s\n", why->text);
+    fprintf(stderr, "The backup was not updated: %s\n", why->text);
 }
 
 /* The files as they are stored become the backup when they have proven themselves. That

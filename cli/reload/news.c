@@ -18,7 +18,7 @@ static enum exit_code start_with_copy(struct reload *r, const char *why, struct 
         return EXIT_OK;
     }
     hosts_age_text(age_ms, age);
-    fprintf(stderr, "Starting with what %s holds from an earlier run, %s old: %s\n",
+    fprintf(stderr, "Starting with the files in %s from an earlier run, %s old: %s\n",
             r->place.swap.folder, age, why);
     snprintf(r->said.text, sizeof(r->said.text), "%s", why);
     return program_tell(r, err);
@@ -47,8 +47,8 @@ static enum exit_code take_backup(struct reload *r, const struct intake_news *ne
     char age[HOSTS_AGE_MAX];
 
     hosts_age_text(news->age_ms, age);
-    fprintf(stderr, "Starting with what %s holds, %s old: %s\n", r->options->backup, age,
-            why.text);
+    fprintf(stderr, "Starting with the files in %s, %s old: %s\n", r->options->backup,
+            age, why.text);
     if (config_place_take(&r->place, &news->version, false, err) != 0) {
         return EXIT_ERROR;
     }
@@ -118,7 +118,7 @@ static enum exit_code refuse_config(struct reload *r, const struct err *why,
     char *name;
 
     if (r->good) {
-        say_old_one("Refused %s, %s stays: %s\n", &r->next, &r->place.now, why->text);
+        say_old_one("Refused %s, keeping %s: %s\n", &r->next, &r->place.now, why->text);
         say_state(r, HOST_REFUSED, &r->next, why->text);
         intake_answer(r->intake, others);
         return code;
@@ -150,7 +150,7 @@ static enum exit_code judge_config(struct reload *r, struct err *err)
 /* It has failed on another host, and waits for a new switch. */
 static void leave_config(struct reload *r, const struct err *why)
 {
-    say_old_one("%s is not taken, %s stays: %s\n", &r->next, &r->place.now, why->text);
+    say_old_one("Skipped %s, keeping %s: %s\n", &r->next, &r->place.now, why->text);
     say_state(r, HOST_WAITS, &r->next, why->text);
     intake_answer(r->intake, INTAKE_DONE);
 }
@@ -182,7 +182,7 @@ static enum exit_code take_failure(struct reload *r, const struct intake_news *n
                                   exit_code_of(news->err.code));
         }
     } else if (!again) {
-        fprintf(stderr, "The configuration stays as it is: %s\n", news->err.text);
+        fprintf(stderr, "Keeping the current configuration: %s\n", news->err.text);
         say_failure(r, news);
     }
     r->said = news->err;
@@ -195,7 +195,8 @@ static enum exit_code take_same(struct reload *r, const struct intake_news *news
                                 struct err *err)
 {
     if (r->said.text[0] != '\0') {
-        fprintf(stderr, "The configuration can be read again, and is the same.\n");
+        fprintf(stderr,
+                "The configuration is readable again and is the same as before.\n");
         r->said = (struct err){0};
     }
     r->place.now = news->version;

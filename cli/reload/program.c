@@ -118,7 +118,7 @@ static enum exit_code go_back(struct reload *r, struct err *err)
     edited_replaced(r->edited);
     r->proof_at_ms = 0;
     if (rc == 0) {
-        say_old_one("%s failed, %s is back: %s\n", &failed, &r->place.now, why);
+        say_old_one("%s failed, rolled back to %s: %s\n", &failed, &r->place.now, why);
         intake_in_place(r->intake, &r->place.now);
         say_state(r, HOST_FAILED, &failed, why);
         r->outcome = INTAKE_BAD;

@@ -22,9 +22,9 @@ void say_edited(struct reload *r)
     char *shown = path != NULL ? plain_text(slice_str(path), PATH_SHOWN) : NULL;
 
     if (shown != NULL) {
-        char *why = mem_printf("%s was edited there", shown);
+        char *why = mem_printf("%s was edited locally", shown);
 
-        fprintf(stderr, "Somebody has edited %s in %s; the next release replaces it.\n",
+        fprintf(stderr, "%s in %s was edited locally; the next release replaces it.\n",
                 shown, r->place.swap.folder);
         if (r->reported == HOST_RUNS) { /* else there is something worse to tell */
             say_state(r, HOST_RUNS, &r->place.now, why);

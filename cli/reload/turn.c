@@ -83,7 +83,8 @@ void turn_begin(struct turn *turn)
 int turn_take(struct turn *turn, const char *switches, struct err *err)
 {
     struct kvd_lock_options options = {.mode = KVD_SLOTS, .slots = turn->slots};
-    struct kvd_error error = {.code = KVD_CANCELED, .text = "there is something newer"};
+    struct kvd_error error = {.code = KVD_CANCELED,
+                              .text = "a newer configuration exists"};
     bool newer;
     int rc;
 
@@ -97,11 +98,11 @@ int turn_take(struct turn *turn, const char *switches, struct err *err)
     }
     if (rc == KVD_UNSUPPORTED) {
         return err_set(err, rc,
-                       "--at-most needs kvd: this server has no locks of its kind");
+                       "--at-most needs kvd: this server does not support semaphores");
     }
     if (rc != 0) {
         return err_set(err, rc == KVD_CANCELED || rc == KVD_REFUSED ? rc : ERR_NETWORK,
-                       "wait for the turn of this host: %s", error.text);
+                       "waiting for an --at-most slot: %s", error.text);
     }
     return switches != NULL ? look_if_stopped(turn, switches, err) : 0;
 }

@@ -42,18 +42,18 @@ static int add(struct variables *variables, struct slice name, struct slice valu
     if (!is_name(name)) {
         char *shown = quote_text(name, SHOWN);
 
-        err_set(err, ERR_INVALID, "%s: %s cannot be the name of a variable", where,
-                shown);
+        err_set(err, ERR_INVALID, "%s: %s is not a valid variable name", where, shown);
         free(shown);
         return ERR_INVALID;
     }
     if (value.len > 0 && memchr(value.ptr, 0, value.len) != NULL) {
-        return err_set(err, ERR_INVALID, "%s: a variable cannot hold a zero byte", where);
+        return err_set(err, ERR_INVALID, "%s: a variable cannot contain a zero byte",
+                       where);
     }
     variables->bytes += name.len + value.len + 2;
     if (name.len + value.len > ONE_BYTES || variables->bytes > ALL_BYTES) {
         return err_set(err, ERR_TOO_BIG,
-                       "%s: variables hold at most %llu KiB each, and %llu KiB together",
+                       "%s: variables are limited to %llu KiB each and %llu KiB in total",
                        where, ONE_BYTES / KIB, ALL_BYTES / KIB);
     }
     variables->items =
@@ -82,12 +82,12 @@ static int add_line(struct variables *variables, struct slice line, const char *
     }
     equals = memchr(line.ptr, '=', line.len);
     if (equals == NULL) {
-        return err_set(err, ERR_INVALID, "%s: this is not NAME=VALUE", where);
+        return err_set(err, ERR_INVALID, "%s: expected NAME=VALUE", where);
     }
     value = slice_of(equals + 1, line.len - (size_t)(equals - line.ptr) - 1);
     if (value.len > 0 && (value.ptr[0] == '"' || value.ptr[0] == '\'')) {
         return err_set(err, ERR_INVALID,
-                       "%s: write the value without quotes; it is taken as it is", where);
+                       "%s: write the value without quotes; it is used literally", where);
     }
     return add(variables, slice_of(line.ptr, (size_t)(equals - line.ptr)), value, where,
                err);
@@ -151,7 +151,7 @@ static int add_file(struct variables *variables, const char *folder, const char 
         file = strcmp(tree.files[i].path, path) == 0 ? &tree.files[i] : NULL;
     }
     rc = file != NULL ? tree_read(&tree, file, &arena, &content, err)
-                      : err_set(err, ERR_INVALID, "%s is no file", path);
+                      : err_set(err, ERR_INVALID, "%s is not a file", path);
     rc = rc == 0 ? add_lines(variables, content, path, err) : rc;
     arena_close(&arena);
     tree_close(&tree);

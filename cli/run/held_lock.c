@@ -150,7 +150,7 @@ static int try_recipe(struct held_lock *tenure)
         return campaign(tenure, RECIPE_TRY_MS);
     }
     tenure->error.code = KVD_BUSY;
-    snprintf(tenure->error.text, sizeof(tenure->error.text), "another has it");
+    snprintf(tenure->error.text, sizeof(tenure->error.text), "held by another client");
     return KVD_BUSY;
 }
 
@@ -158,12 +158,13 @@ static int recipe_lock(struct held_lock *tenure)
 {
     if (tenure->options.mode != KVD_EXCLUSIVE) {
         snprintf(tenure->error.text, sizeof(tenure->error.text),
-                 "--shared and --slots need a kvd server: this one knows exclusive locks "
-                 "only");
+                 "--shared and --slots need a kvd server: this server supports only "
+                 "exclusive locks");
         return KVD_UNSUPPORTED;
     }
-    fprintf(stderr, "This server has no lock service of kvd: the lock is made by etcd's "
-                    "recipe,\nand writes are not fenced (--fence needs kvd).\n");
+    fprintf(stderr, "This server lacks kvd's lock service: the lock uses etcd's lock "
+                    "recipe,\n"
+                    "and writes are not fenced (--fence needs kvd).\n");
     return tenure->wait_ms == 0 ? try_recipe(tenure) : campaign(tenure, tenure->wait_ms);
 }
 
@@ -267,7 +268,7 @@ static void *take(void *owner)
     while ((tenure->rc = take_once(tenure, &contact)) != 0 &&
            waits_on(tenure, began_ms, contact)) {
         if (!told) {
-            fprintf(stderr, "No contact, waiting goes on: %s\n", tenure->error.text);
+            fprintf(stderr, "Connection lost, still waiting: %s\n", tenure->error.text);
             told = true;
         }
         let_lease_go(tenure);
@@ -353,7 +354,8 @@ enum exit_code held_lock_take(struct session *session, struct signals *signals,
     if (tenure->done_fd < 0 || tenure->lost_fd < 0 ||
         pthread_create(&tenure->thread, NULL, take, tenure) != 0) {
         held_lock_free(tenure, 0);
-        return command_fail(err, EXIT_ERROR, "no thread: %s", strerror(errno));
+        return command_fail(err, EXIT_ERROR, "cannot start a thread: %s",
+                            strerror(errno));
     }
     *signal = await_thread(tenure, signals);
     if (*signal == 0 && tenure->rc == 0) {

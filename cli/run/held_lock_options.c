@@ -9,13 +9,12 @@ enum exit_code held_lock_flags_read(const struct held_lock_flags *flags,
                                     struct held_lock_options *tenure, struct err *err)
 {
     if (flags->ttl_ms <= 0) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "--ttl 0 leaves no time to hold anything; try 10s");
+        return command_fail(err, EXIT_ARGUMENTS, "--ttl must be greater than 0; try 10s");
     }
     if (flags->grace_ms > flags->ttl_ms / 2) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--grace must be at most half of --ttl, or there would be "
-                            "no time to keep the lease alive");
+                            "--grace must be at most half of --ttl, to leave time for "
+                            "lease renewal");
     }
     tenure->ttl_s = (flags->ttl_ms + 999) / 1000;
     return EXIT_OK;

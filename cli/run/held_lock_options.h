@@ -21,16 +21,17 @@ struct held_lock_flags {
 #define TENURE_FLAGS(at)                                                                 \
     {"wait",          0,                                                                 \
      OPTION_DURATION, (at) + offsetof(struct held_lock_flags, wait_ms),                  \
-     "TIME",          "wait at most so long, e.g. 30s; default: as long as it takes"},   \
+     "TIME",          "maximum time to wait, e.g. 30s; default: no limit"},              \
         {"ttl",                                                                          \
          0,                                                                              \
          OPTION_DURATION,                                                                \
          (at) + offsetof(struct held_lock_flags, ttl_ms),                                \
          "TIME",                                                                         \
-         "of the lease: it survives lost contact for less than this; default 10s"},      \
+         "lease TTL; bounds the connection loss that is tolerated; default 10s"},        \
     {                                                                                    \
         "grace", 0, OPTION_DURATION, (at) + offsetof(struct held_lock_flags, grace_ms),  \
-            "TIME", "from SIGTERM to SIGKILL; default: 30 % of the TTL, at most 10s"     \
+            "TIME",                                                                      \
+            "delay from SIGTERM to SIGKILL; default: 30% of the TTL, at most 10s"        \
     }
 
 /* Checks the flags and puts them into *tenure. EXIT_ARGUMENTS. */

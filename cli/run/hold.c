@@ -107,8 +107,8 @@ static void stop_with_child(struct holding *h)
 {
     if (h->child.stopped_by == SIGTSTP || h->child.stopped_by == SIGSTOP) {
         fprintf(stderr,
-                "Stopped. Unless it is continued, \"%s\" is given up, and the command "
-                "ended, within %.1f s.\n",
+                "Stopped. Unless the job is resumed, \"%s\" is released and the "
+                "command is terminated within %.1f s.\n",
                 held_lock_name(h->tenure), (double)held_lock_left_ms(h->tenure) / 1000);
     }
     child_stop_with(&h->child);
@@ -303,13 +303,14 @@ enum exit_code hold_end(struct held_lock *tenure, struct signals *signals,
         return code; /* there may be nothing to give back, or nobody to hear it */
     }
     if (rc == ERR_EXISTS) {
-        return command_fail(err, EXIT_LOST, "\"%s\" was not held any more at the end: %s",
+        return command_fail(err, EXIT_LOST,
+                            "\"%s\" was not held any more when the command exited: %s",
                             name, why.text);
     }
     if (rc != 0) {
         fprintf(stderr,
-                "\"%s\" could not be released (%s); it becomes free with its lease, "
-                "within %.0f s.\n",
+                "\"%s\" could not be released (%s); it becomes free when its lease "
+                "expires, within %.0f s.\n",
                 name, why.text, ttl_s);
     }
     return code;

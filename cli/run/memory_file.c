@@ -16,13 +16,15 @@ int memory_file_open(struct slice bytes, bool inherited, struct err *err)
         ssize_t n = pwrite(fd, bytes.ptr + done, bytes.len - done, (off_t)done);
 
         if (n < 0 && errno != EINTR) {
-            err_set(err, ERR_IO, "a file in memory: %s", strerror(errno));
+            err_set(err, ERR_IO, "cannot write an in-memory file: %s", strerror(errno));
             close(fd);
             return ERR_IO;
         }
         done += n > 0 ? (size_t)n : 0;
     }
-    return fd >= 0 ? fd : err_set(err, ERR_IO, "a file in memory: %s", strerror(errno));
+    return fd >= 0 ? fd
+                   : err_set(err, ERR_IO, "cannot create an in-memory file: %s",
+                             strerror(errno));
 }
 
 char *memory_file_read(int fd, size_t *len)

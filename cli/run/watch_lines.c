@@ -83,7 +83,8 @@ static enum exit_code parse_watch(struct lines *lines, const char **words, size_
     }
     if (((struct watch_options *)options)->state != NULL ||
         ((struct watch_options *)options)->interactive) {
-        return command_fail(err, EXIT_ARGUMENTS, "--state and -i do not work on a line");
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--state and -i are not supported in interactive commands");
     }
     if (n_args == 0 || n_args > 2) {
         return command_fail(err, EXIT_ARGUMENTS, "watch needs a key");
@@ -105,7 +106,7 @@ static enum exit_code do_watch(struct lines *lines, const char **words, size_t n
     int rc;
 
     if (place == NULL) {
-        return command_fail(err, EXIT_ARGUMENTS, "there are %d watches already",
+        return command_fail(err, EXIT_ARGUMENTS, "the limit of %d watches is reached",
                             LIMIT_LINE_WATCHES);
     }
     line = mem_zero(sizeof(*line));
@@ -148,7 +149,7 @@ static enum exit_code do_cancel(struct lines *lines, const char **words, size_t 
 
     if (place == NULL) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "cancel needs the number of a watch, as it was printed");
+                            "cancel needs the number that was printed for the watch");
     }
     end_watch(place);
     return EXIT_OK;
@@ -197,7 +198,8 @@ static enum exit_code do_line(struct lines *lines, struct slice text, struct err
     if (strcmp(words[0], "cancel") == 0) {
         return do_cancel(lines, words + 1, n - 1, err);
     }
-    return command_fail(err, EXIT_ARGUMENTS, "\"%s\" is none of watch, progress, cancel",
+    return command_fail(err, EXIT_ARGUMENTS,
+                        "unknown command \"%s\"; expected watch, progress or cancel",
                         words[0]);
 }
 

@@ -63,12 +63,12 @@ enum exit_code watching_open(struct watching *w, struct session *session,
     };
     arena_init(&w->arena, LIMIT_CLIENT_ARENA);
     if (*filter != '\0' && !w->watch.no_puts && !w->watch.no_deletes) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "--filter \"%s\": put or delete, the kind to leave out",
-                            filter);
+        return command_fail(
+            err, EXIT_ARGUMENTS,
+            "--filter \"%s\": expected put or delete, the event type to omit", filter);
     }
     if (options->rev < 0) {
-        return command_fail(err, EXIT_ARGUMENTS, "--rev takes a revision from 1 on");
+        return command_fail(err, EXIT_ARGUMENTS, "--rev must be at least 1");
     }
     return read_keys(w, options, args, n_args, err);
 }
@@ -94,7 +94,7 @@ static int open_value(ProtobufCBinaryData value, struct err *err)
 
         if (n <= 0) {
             close(fd);
-            return err_set(err, ERR_IO, "cannot hold a value: %s", strerror(errno));
+            return err_set(err, ERR_IO, "cannot buffer a value: %s", strerror(errno));
         }
         written += (size_t)n;
     }
@@ -262,10 +262,10 @@ enum exit_code watching_take(struct watching *w, const struct kvd_news *news,
     case KVD_NEWS_PROGRESS:
         return take_progress(w, news, err);
     case KVD_NEWS_DISCONNECTED:
-        fprintf(stderr, "Contact lost: %s\n", news->error.text);
+        fprintf(stderr, "Connection lost: %s\n", news->error.text);
         return EXIT_OK;
     case KVD_NEWS_RESUMED:
-        fprintf(stderr, "Contact is back; no event was missed.\n");
+        fprintf(stderr, "Reconnected; no event was missed.\n");
         return EXIT_OK;
     case KVD_NEWS_COMPACTED:
         return command_fail(err, EXIT_COMPACTED,

@@ -30,7 +30,7 @@ static int parse(struct watch_state *state, FILE *in, struct err *err)
     int rc = 0;
 
     if (len <= 0 || strcmp(line, MAGIC "\n") != 0) {
-        rc = err_set(err, ERR_INVALID, "--state: %s is not a state of kvctl watch",
+        rc = err_set(err, ERR_INVALID, "--state: %s is not a state file of kvctl watch",
                      state->path);
     }
     len = rc == 0 ? getline(&line, &room, in) : 0;
@@ -39,15 +39,15 @@ static int parse(struct watch_state *state, FILE *in, struct err *err)
     }
     if (rc == 0 && (len <= 0 || strcmp(line, state->watched) != 0)) {
         rc = err_set(err, ERR_INVALID,
-                     "--state: %s is of another watch (%s); give each watch a file of "
-                     "its own",
+                     "--state: %s belongs to another watch (%s); use a separate file "
+                     "for each watch",
                      state->path, len > 0 ? line : "");
     }
     if (rc == 0 && (fscanf(in, "revision %" SCNd64 " events %" SCNd64, &state->revision,
                            &state->events) != 2 ||
                     state->revision < 0 || state->events < 0)) {
         rc = err_set(err, ERR_INVALID,
-                     "--state: %s holds no revision; remove it to begin anew",
+                     "--state: %s contains no revision; remove it to start again",
                      state->path);
     }
     free(line);
@@ -109,7 +109,7 @@ int watch_state_write(const struct watch_state *state, struct err *err)
     } else if (rename(temporary, state->path) != 0) {
         rc = fail(state, "rename to", err);
     } else if (sync_folder(state->path) != 0) {
-        rc = fail(state, "sync the folder of", err);
+        rc = fail(state, "sync the directory of", err);
     }
     if (rc != 0) {
         unlink(temporary);

@@ -126,7 +126,7 @@ int watchdog_start(struct watchdog *guard, struct job job, struct watchdog_times
     CHECK(job.group > 1 && times.kill_at_ms > 0 && times.kill_at_ms >= times.term_at_ms);
     *guard = (struct watchdog){.fd = -1, .job = job, .times = times};
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
-        return err_set(err, ERR_IO, "make a socket: %s", strerror(errno));
+        return err_set(err, ERR_IO, "cannot create a socket: %s", strerror(errno));
     }
     guard->pid = fork();
     if (guard->pid == 0) {

@@ -117,11 +117,11 @@ int txn_text_compare(struct slice line, struct arena *arena, Etcdserverpb__Compa
 
     etcdserverpb__compare__init(compare);
     if (paren == NULL) {
-        return malformed(line, "no parenthesis", err);
+        return malformed(line, "no opening parenthesis", err);
     }
     target = find_target(slice_of(rest.ptr, (size_t)(paren - rest.ptr)));
     if (target == NULL) {
-        return malformed(line, "the target is ver, c, mod, val or lease", err);
+        return malformed(line, "the target must be ver, c, mod, val or lease", err);
     }
     rest = txn_skip(rest, (size_t)(paren - rest.ptr) + 1);
     if (quote_read(rest, arena, &key, &len, err) != 0) {
@@ -134,14 +134,14 @@ int txn_text_compare(struct slice line, struct arena *arena, Etcdserverpb__Compa
     rest = txn_skip(rest, 1);
     if (txn_take_word(&rest, arena, &word, err) != 0 ||
         !find_operator(word, &compare->result)) {
-        return malformed(line, "the operator is =, !=, < or >", err);
+        return malformed(line, "the operator must be =, !=, < or >", err);
     }
     if (txn_skip_spaces(rest).len == 0 || txn_take_word(&rest, arena, &word, err) != 0 ||
         !set_operand(target, word, arena, compare)) {
-        return malformed(line, "what it compares with cannot be read", err);
+        return malformed(line, "invalid operand", err);
     }
     if (txn_skip_spaces(rest).len > 0) {
-        return malformed(line, "there is more behind it", err);
+        return malformed(line, "unexpected text after the operand", err);
     }
     compare->key = binary_of(key);
     *out = compare;

@@ -117,7 +117,8 @@ static int op_get(const void *values, const struct slice *args, size_t n_args,
     int rc;
 
     if (options->must_exist) {
-        return err_set(err, ERR_INVALID, "--must-exist does not work in a transaction");
+        return err_set(err, ERR_INVALID,
+                       "--must-exist is not supported in a transaction");
     }
     rc = get_request(options, args, n_args, arena, get, err);
     if (rc == 0) {
@@ -128,8 +129,9 @@ static int op_get(const void *values, const struct slice *args, size_t n_args,
 
 static int fence_misplaced(struct err *err)
 {
-    return err_set(err, ERR_INVALID,
-                   "a fence is for the whole transaction: kvctl txn --fence NAME:TOKEN");
+    return err_set(
+        err, ERR_INVALID,
+        "a fence applies to the whole transaction: kvctl txn --fence NAME:TOKEN");
 }
 
 static int op_put(const void *values, const struct slice *args, size_t n_args,
@@ -141,7 +143,7 @@ static int op_put(const void *values, const struct slice *args, size_t n_args,
 
     if (options->file != NULL || conditions_given(&options->conditions)) {
         return err_set(err, ERR_INVALID,
-                       "--file and conditions do not work in a transaction");
+                       "--file and conditions are not supported in a transaction");
     }
     if (options->fence != NULL) {
         return fence_misplaced(err);
@@ -165,7 +167,7 @@ static int op_del(const void *values, const struct slice *args, size_t n_args,
     int rc;
 
     if (conditions_given(&options->conditions)) {
-        return err_set(err, ERR_INVALID, "conditions do not work in a transaction");
+        return err_set(err, ERR_INVALID, "conditions are not supported in a transaction");
     }
     if (options->fence != NULL) {
         return fence_misplaced(err);
@@ -208,7 +210,7 @@ int txn_text_op(struct slice line, struct arena *arena, Etcdserverpb__RequestOp 
                        : ops[i].make(options, resolve(&words, args, n_args, arena),
                                      n_args, arena, out, err);
     }
-    return err_set(err, ERR_INVALID, "\"%.*s\" is none of get, put, del",
+    return err_set(err, ERR_INVALID, "unknown request \"%.*s\"; expected get, put or del",
                    words.n > 0 ? (int)words.words[0].len : 0,
                    words.n > 0 ? (const char *)words.words[0].ptr : "");
 }

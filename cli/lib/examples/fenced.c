@@ -63,7 +63,8 @@ int main(int argc, char **argv)
         rc = add_one(client, lock, argv[3], argc == 6 ? atol(argv[5]) : 0, &err);
     }
     if (rc == KVD_FENCED) {
-        fprintf(stderr, "fenced: somebody else has the lock now; nothing was written\n");
+        fprintf(stderr,
+                "fenced: another client holds the lock now; nothing was written\n");
     } else if (rc != 0) {
         fprintf(stderr, "fenced: %s\n", err.text);
     }

@@ -10,7 +10,7 @@
 static void on_lost(void *owner, const struct kvd_error *why)
 {
     (void)owner;
-    fprintf(stderr, "leader: not the leader any more: %s\n", why->text);
+    fprintf(stderr, "leader: lost leadership: %s\n", why->text);
     _exit(3); /* stop leading at once */
 }
 

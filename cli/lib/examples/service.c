@@ -10,7 +10,7 @@
 static void on_lost(void *owner, const struct kvd_error *why)
 {
     (void)owner;
-    fprintf(stderr, "service: not registered any more: %s\n", why->text);
+    fprintf(stderr, "service: registration lost: %s\n", why->text);
 }
 
 /* Registers once: the key must not be there yet. */

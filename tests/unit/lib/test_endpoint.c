@@ -65,7 +65,7 @@ Test(endpoint, a_password_in_an_address_is_refused_and_not_repeated)
     struct err err = {0};
 
     cr_assert_eq(endpoint_parse("http://root:pass@host:1", &ep, &err), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "passwords"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "user name or password"), "%s", err.text);
     cr_assert_null(strstr(err.text, ":pass"), "%s", err.text);
 }
 

@@ -107,7 +107,7 @@ Test(member_query, another_cluster_behind_a_learned_address_is_not_asked_anythin
 
     cluster_of_b = 2;
     cr_assert_eq(read_when_it_is_gone(false, &err), ERR_NETWORK);
-    cr_assert_not_null(strstr(err.text, "another cluster is found there"), "%s",
+    cr_assert_not_null(strstr(err.text, "now belongs to another cluster"), "%s",
                        err.text);
     cr_assert_eq(b.n_calls, atomic_load(&n_lists) - 1, "but who it is");
 }

@@ -377,7 +377,7 @@ Test(tls, a_certificate_of_the_future_is_refused)
     order.from_s = DAY_S;
     order.until_s = 2 * DAY_S;
     refuse(order, ca, "is not valid before 20");
-    cr_assert_not_null(strstr(err.text, "is this machine's clock right?"));
+    cr_assert_not_null(strstr(err.text, "check this host's clock"));
 }
 
 Test(tls, a_certificate_of_another_ca_is_refused)
@@ -395,7 +395,7 @@ Test(tls, a_server_with_the_certificate_of_a_client_is_refused)
     struct cert_order order = good;
 
     order.use = CERT_CLIENT;
-    refuse(order, ca, "is not one for servers");
+    refuse(order, ca, "does not permit server authentication");
 }
 
 Test(tls, a_certificate_for_other_hosts_is_refused_and_they_are_named)
@@ -414,7 +414,7 @@ Test(tls, a_common_name_is_not_a_host)
 
     order.name = "127.0.0.1";
     order.n_hosts = 0;
-    refuse(order, ca, "it is for no host at all");
+    refuse(order, ca, "it is for no host");
 }
 
 Test(tls, a_server_that_is_too_old_is_refused)
@@ -465,9 +465,9 @@ Test(tls, a_server_in_plain_text_is_recognized)
         {.act = SCRIPT_ANSWER}};
 
     script_start(&server, steps, 2);
-    assert_refused(ask(&TRUSTING), "does not speak TLS on this port");
+    assert_refused(ask(&TRUSTING), "does not use TLS on this port");
     cr_assert_neq(ask(&TRUSTING), 0, "HTTP/2 in plain text");
-    cr_assert_not_null(strstr(err.text, "speak TLS"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "use TLS"), "%s", err.text);
     script_stop(&server);
 }
 
@@ -501,8 +501,8 @@ static void be_refused(int version, const struct tls_options *options, const cha
 
 Test(tls, a_missing_certificate_of_the_client_is_named)
 {
-    be_refused(TLS1_3_VERSION, &TRUSTING, "wants a certificate of the client");
-    be_refused(TLS1_2_VERSION, &TRUSTING, "wants a certificate of the client");
+    be_refused(TLS1_3_VERSION, &TRUSTING, "requires a client certificate");
+    be_refused(TLS1_2_VERSION, &TRUSTING, "requires a client certificate");
 }
 
 Test(tls, a_certificate_of_the_client_of_another_ca_is_named)
@@ -547,22 +547,23 @@ Test(tls, files_that_cannot_be_used_are_named)
 
     rig_write("empty", "", 0);
     rig_write("torn", torn, sizeof(torn) - 1);
-    refuse_files((struct tls_options){.ca_file = file("torn")}, "cannot be read");
+    refuse_files((struct tls_options){.ca_file = file("torn")}, "cannot be parsed");
     refuse_files((struct tls_options){.ca_file = file("none")}, "No such file");
-    refuse_files((struct tls_options){.ca_file = file("empty")}, "holds no certificate");
+    refuse_files((struct tls_options){.ca_file = file("empty")},
+                 "contains no PEM certificate");
     refuse_files((struct tls_options){.ca_file = "/dev/zero"}, "is not a file");
     refuse_files((struct tls_options){.cert_file = file("empty")},
-                 "holds no certificate");
+                 "contains no PEM certificate");
     refuse_files((struct tls_options){.cert_file = file("alice.crt")},
-                 "holds no private key, and no file of one is given");
+                 "contains no private key, and no key file is specified");
     refuse_files((struct tls_options){.cert_file = file("alice.crt"),
                                       .key_file = file("alice.crt")},
-                 "holds no private key");
+                 "contains no PEM private key");
     refuse_files((struct tls_options){.cert_file = file("alice.crt"),
                                       .key_file = file("mallory.key")},
-                 "mallory.key does not belong to");
+                 "mallory.key does not match");
     refuse_files((struct tls_options){.key_file = file("alice.key")},
-                 "of no use without its certificate");
+                 "requires a certificate");
 }
 
 Test(tls, a_key_with_a_password_is_not_asked_for_it)
@@ -577,7 +578,7 @@ Test(tls, a_key_with_a_password_is_not_asked_for_it)
 
     refuse_files((struct tls_options){.cert_file = file("alice.crt"),
                                       .key_file = file("locked.key")},
-                 "has a password");
+                 "is protected by a password");
 }
 
 /* Puts another file in the place of one. */

@@ -87,15 +87,15 @@ Test(judge, what_a_member_reports)
     reports[1].write_p99_ms = 512;
     reports[1].writes_span_ms = 300000;
     check(FINDING_DISK_SLOW,
-          "1 in 100 writes of the log took more than 256 ms in the last 5 "
+          "1 in 100 Raft log writes took more than 256 ms in the last 5 "
           "min");
     setup();
     reports[2].open_files = 700;
     reports[2].open_files_max = 1024;
-    check(FINDING_FILES, "m3 has 700 of 1024 files and connections open");
+    check(FINDING_FILES, "m3 uses 700 of 1024 file descriptors");
     setup();
     reports[0].listens_beyond = true;
-    check(FINDING_OPEN, "whoever reaches m1");
+    check(FINDING_OPEN, "m1 gives every client full access");
     reports[0].demands_certs = true;
     checkup_judge(&sources, NOW, &findings);
     cr_expect_eq(findings.n, 1, "only the one from before");
@@ -114,12 +114,12 @@ Test(judge, the_quota_of_kvd_and_of_etcd)
 {
     reports[1].quota_bytes = 1000000000;
     statuses[1].dbsizeinuse = 850000000;
-    check(FINDING_QUOTA, "the database of m2 has 85 %");
+    check(FINDING_QUOTA, "the database of m2 uses 85%");
     setup();
     checkups[0].report = NULL;
     statuses[0].dbsizequota = 1000000000;
     statuses[0].dbsizeinuse = 950000000;
-    check(FINDING_QUOTA, "the database of m1 has 95 %");
+    check(FINDING_QUOTA, "the database of m1 uses 95%");
 }
 
 Test(judge, alarms_are_told_once_whoever_says_so)
@@ -130,7 +130,7 @@ Test(judge, alarms_are_told_once_whoever_says_so)
         statuses[i].errors = &corrupt;
         statuses[i].n_errors = 1;
     }
-    check(FINDING_CORRUPT, "2 has raised the alarm CORRUPT");
+    check(FINDING_CORRUPT, "2 has raised the CORRUPT alarm");
 }
 
 Test(judge, members_that_do_not_reach_each_other)
@@ -178,7 +178,7 @@ Test(judge, who_answers_at_a_url)
 
     items[1].expected = 2;
     items[1].id = 3;
-    check(FINDING_WRONG_URL, "2 is said to be at http://10.0.0.2:2379, but 3 answers");
+    check(FINDING_WRONG_URL, "2 advertises http://10.0.0.2:2379, but 3 responds");
     setup();
     other.cluster_id = 5;
     others.header = &other;
@@ -195,7 +195,7 @@ Test(judge, an_upgrade_that_is_not_finished)
     upgrade.hold_ms = DAY;
     checkups[0].upgrade = &upgrade;
     checkups[1].upgrade = &upgrade;
-    check(FINDING_UPGRADE, "the cluster is of version 4, and all members know 5");
+    check(FINDING_UPGRADE, "the cluster version is 4 and all members support 5");
 }
 
 Test(judge, a_backup_that_nobody_has_made)
@@ -210,7 +210,7 @@ Test(judge, a_backup_that_nobody_has_made)
     checkup_judge(&sources, NOW, &findings);
     cr_expect_eq(findings.n, 0, "a new cluster");
     notes.reach_ms = NOW - 30 * DAY;
-    check(FINDING_BACKUP, "nobody has made a backup for 30 days");
+    check(FINDING_BACKUP, "no backup has been created for 30 days");
     backup.kind = KVD__V1__NOTE_KIND__NOTE_BACKUP;
     backup.at_ms = NOW - 3 * DAY;
     notes.notes = &all;

@@ -69,7 +69,7 @@ Test(story, a_clock_that_is_off_does_not_change_the_order)
     add(1, KVD__V1__NOTE_KIND__NOTE_DISK_STALLED, 3000)->lasted_ms = 1800;
     add(2, KVD__V1__NOTE_KIND__NOTE_SLEPT, 5 * MINUTE + 2000)->lasted_ms = 1000;
     tell(0, MINUTE);
-    cr_expect_str_eq(lines, "1000 m2, or its machine, stood still for 1 s\n"
+    cr_expect_str_eq(lines, "1000 m2 or its host was paused for 1 s\n"
                             "1200 m1's disk stalled for 1.8 s\n");
 }
 
@@ -98,8 +98,8 @@ Test(story, what_all_members_note_is_told_once)
     tell(0, MINUTE);
     cr_expect_eq(story.n, 5);
     cr_expect_eq(story_loss(&story)->from, 2, "whose clock is known");
-    cr_expect_str_eq(lines,
-                     "950 the leader moved from m1 to m2, after 250 ms without one\n");
+    cr_expect_str_eq(
+        lines, "950 leadership moved from m1 to m2, after 250 ms without a leader\n");
 }
 
 Test(story, to_let_go_is_no_loss)

@@ -99,12 +99,12 @@ Test(tree, links_that_go_round_or_nowhere_are_refused)
     mkdir(rig_path("d"), 0777);
     cr_assert_eq(symlink("..", rig_path("d/up")), 0);
     cr_assert_eq(list(TREE_FOLLOW), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "leads back"));
+    cr_assert_not_null(strstr(err.text, "points to one of its parent directories"));
 
     cr_assert_eq(unlink(rig_path("d/up")), 0);
     cr_assert_eq(symlink("nowhere", rig_path("d/dangling")), 0);
     cr_assert_eq(list(TREE_FOLLOW), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "leads nowhere"));
+    cr_assert_not_null(strstr(err.text, "whose target does not exist"));
 }
 
 Test(tree, pipes_are_refused)
@@ -113,7 +113,8 @@ Test(tree, pipes_are_refused)
 
     cr_assert_eq(list(TREE_FOLLOW), ERR_INVALID);
 
-    cr_assert_not_null(strstr(err.text, "pipe: is neither a file nor a folder"));
+    cr_assert_not_null(
+        strstr(err.text, "pipe: is neither a regular file nor a directory"));
 }
 
 Test(tree, folders_nested_without_end_are_refused)

@@ -160,7 +160,7 @@ Test(tree_write, a_folder_in_the_place_of_a_file_is_refused)
 
     cr_assert_eq(open_for(true, PATHS("a")), ERR_INVALID);
 
-    cr_assert_not_null(strstr(err.text, "is a folder"));
+    cr_assert_not_null(strstr(err.text, "is a directory"));
 }
 
 Test(tree_write, links_in_the_folder_are_not_followed)

@@ -97,7 +97,7 @@ Test(template, lives_with_the_braces_of_json_and_shells)
 {
     gives("{\"a\":{\"h\":\"{{host}}\"}}", "{\"a\":{\"h\":\"web-1\"}}");
     gives("{{{/db/host}}}", "{10.0.0.9}");
-    refused("{{/x|{}}}", ERR_INVALID, "a.kvt:1: {{/x|{}} cannot hold a brace");
+    refused("{{/x|{}}}", ERR_INVALID, "a.kvt:1: {{/x|{}} cannot contain a brace");
 }
 
 Test(template, reads_a_key_once_and_tells_which)
@@ -113,7 +113,7 @@ Test(template, reads_a_key_once_and_tells_which)
 Test(template, never_leaves_a_place_empty)
 {
     refused("a\nb {{/db/port}}", ERR_NOT_FOUND,
-            "a.kvt:2: there is no key /db/port; if there need not be one, write "
+            "a.kvt:2: there is no key /db/port; if it is optional, use "
             "{{/db/port|DEFAULT}}");
     cr_assert_eq(values.n, 1, "whoever waits for it can watch it");
     refused("\n\n{{/secret}}", ERR_REFUSED, "a.kvt:3: permission denied");
@@ -121,20 +121,21 @@ Test(template, never_leaves_a_place_empty)
 
 Test(template, refuses_what_it_does_not_know_with_its_line)
 {
-    refused("\n{{ host }}", ERR_INVALID,
-            "a.kvt:2: {{ host }} is not known: write {{/KEY}}, {{/KEY|DEFAULT}}, "
-            "{{each /PREFIX/}} or {{host}}");
-    refused("{{host\n}}", ERR_INVALID, "a.kvt:1: there is no }} for this {{");
-    refused("{{", ERR_INVALID, "a.kvt:1: there is no }} for this {{");
+    refused(
+        "\n{{ host }}", ERR_INVALID,
+        "a.kvt:2: {{ host }} is not a known placeholder: use {{/KEY}}, {{/KEY|DEFAULT}}, "
+        "{{each /PREFIX/}} or {{host}}");
+    refused("{{host\n}}", ERR_INVALID, "a.kvt:1: {{ has no matching }}");
+    refused("{{", ERR_INVALID, "a.kvt:1: {{ has no matching }}");
     refused("{{value}}", ERR_INVALID,
-            "a.kvt:1: {{value}} belongs behind {{each /PREFIX/}}");
+            "a.kvt:1: {{value}} is valid only inside {{each /PREFIX/}}");
     refused("{{each /web/}}{{end}}{{end}}", ERR_INVALID,
-            "a.kvt:1: {{end}} belongs behind {{each /PREFIX/}}");
+            "a.kvt:1: {{end}} is valid only inside {{each /PREFIX/}}");
     refused("{{each /web}}{{end}}", ERR_INVALID,
             "a.kvt:1: {{each /web}} needs a prefix that begins and ends with a slash");
     refused("\n{{each /web/}}\n", ERR_INVALID, "a.kvt:2: {{each}} has no {{end}}");
     refused("{{each /a/}}{{each /b/}}{{end}}{{end}}", ERR_INVALID,
-            "a.kvt:1: {{each /b/}} cannot stand within another one");
+            "a.kvt:1: {{each /b/}} cannot be nested");
 }
 
 Test(template, ends_where_the_result_gets_too_large)
@@ -145,5 +146,5 @@ Test(template, ends_where_the_result_gets_too_large)
     room = 29;
     cr_assert_eq(render("\n{{host}}{{host}}{{host}}{{host}}{{host}}{{host}}"),
                  ERR_TOO_BIG);
-    cr_assert_str_eq(err.text, "a.kvt:2: more than 0 MiB come out");
+    cr_assert_str_eq(err.text, "a.kvt:2: the output exceeds 0 MiB");
 }

@@ -54,7 +54,8 @@ Test(catalog, what_only_one_release_has_names_it)
 Test(catalog, what_several_have_is_refused)
 {
     cr_assert_null(found("2026"));
-    cr_assert_not_null(strstr(err.text, "can be 20261218T170511Z-1a2b3c4d, 2026"));
+    cr_assert_not_null(
+        strstr(err.text, "is ambiguous: it matches 20261218T170511Z-1a2b3c4d, 2026"));
 }
 
 Test(catalog, current_is_what_the_pointer_names)

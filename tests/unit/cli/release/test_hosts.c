@@ -46,9 +46,9 @@ Test(hosts, troubles_are_told_in_words)
     expect_text(report("v1", "v2", "v2", HOST_FAILED, "sh ended with 3"),
                 "failed with v2: sh ended with 3 (runs v1)");
     expect_text(report("v1", "v1", "v2", HOST_RUNS, ""),
-                "has not taken v2 yet (runs v1)");
+                "has not applied v2 yet (runs v1)");
     expect_text(report("", "v2", "v2", HOST_UNKNOWN, ""),
-                "says nothing of v2 (runs none)");
+                "reports no status for v2 (runs none)");
 }
 
 Test(hosts, ages_have_one_unit)

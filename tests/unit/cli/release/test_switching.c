@@ -78,7 +78,7 @@ Test(switching, all_get_nothing_else_while_some_try)
 
     cr_assert_eq(to("", "v3"), ERR_EXISTS);
 
-    cr_assert_not_null(strstr(err.text, "v2 is tried by @canary"));
+    cr_assert_not_null(strstr(err.text, "v2 is being tested on @canary"));
 }
 
 Test(switching, there_is_one_percentage)

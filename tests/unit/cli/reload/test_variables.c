@@ -50,13 +50,12 @@ Test(variables, what_could_mean_two_things_is_refused)
         const char *text, *why;
     } rows[] = {
         {"A=1\nB=\"x\"",
-         "app.env, line 2: write the value without quotes; it is taken as "
-         "it is"},
-        {"export A=1", "app.env, line 1: \"export A\" cannot be the name of a variable"},
-        {"secret", "app.env, line 1: this is not NAME=VALUE"},
-        {"1A=x", "app.env, line 1: \"1A\" cannot be the name of a variable"},
+         "app.env, line 2: write the value without quotes; it is used literally"},
+        {"export A=1", "app.env, line 1: \"export A\" is not a valid variable name"},
+        {"secret", "app.env, line 1: expected NAME=VALUE"},
+        {"1A=x", "app.env, line 1: \"1A\" is not a valid variable name"},
         {"KVD_RELOAD_DIR=/",
-         "app.env, line 1: \"KVD_RELOAD_DIR\" cannot be the name of a variable"},
+         "app.env, line 1: \"KVD_RELOAD_DIR\" is not a valid variable name"},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {

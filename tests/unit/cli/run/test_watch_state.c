@@ -46,7 +46,7 @@ Test(watch_state, file_of_another_watch_is_refused)
     cr_assert_eq(watch_state_write(&written, NULL), 0);
 
     cr_assert_eq(watch_state_read(&read, &err), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "is of another watch (prefix \"/a\")"), "%s",
+    cr_assert_not_null(strstr(err.text, "belongs to another watch (prefix \"/a\")"), "%s",
                        err.text);
 }
 

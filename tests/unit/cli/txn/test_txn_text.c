@@ -84,7 +84,8 @@ Test(txn_text, input_that_ends_early_is_refused)
 Test(txn_text, errors_name_the_line)
 {
     cr_assert_eq(parse("\nput a b\nfrob x\n\n\n"), ERR_INVALID);
-    cr_assert_str_eq(err.text, "line 3: \"frob\" is none of get, put, del");
+    cr_assert_str_eq(err.text,
+                     "line 3: unknown request \"frob\"; expected get, put or del");
 }
 
 Test(txn_text, many_lines_fit)
