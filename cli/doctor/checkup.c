@@ -1,4 +1,5 @@
-/* Asking, on a thread for each member. Nothing that is asked changes anything. */
+/* Collects the input of kvctl doctor, on one thread per member. All requests are
+ * read-only. */
 #include "cli/doctor/checkup.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* What a member is asked by kvctl doctor, and what follows from the answers of all. */
+/* The data that kvctl doctor collects from each member, and its evaluation. */
 #ifndef KVD_CLI_DOCTOR_CHECKUP_H
 #define KVD_CLI_DOCTOR_CHECKUP_H
 
@@ -9,19 +9,19 @@
 #include "upgrade.pb-c.h"
 
 struct checkup {
-    const Etcdserverpb__StatusResponse *status; /* NULL: it did not say, as all */
-    const Kvd__V1__ReportResponse *report;      /* of kvd only */
-    const Kvd__V1__NotesResponse *notes;        /* of the last week */
+    const Etcdserverpb__StatusResponse *status; /* each is NULL without a response */
+    const Kvd__V1__ReportResponse *report;      /* kvd only */
+    const Kvd__V1__NotesResponse *notes;        /* last 7 days */
     const Kvd__V1__UpgradeStatusResponse *upgrade;
-    int64_t ahead_ms;         /* its clock, of ours; of who gave a report */
-    enum knock knock;         /* who listens there, when it is no gRPC */
-    char who[KNOCK_TEXT_MAX]; /* likewise */
+    int64_t ahead_ms;         /* member clock minus local clock; needs report */
+    enum knock knock;         /* probe result if the port is not gRPC */
+    char who[KNOCK_TEXT_MAX]; /* server name found by the probe */
 };
 
-/* For sources_open: answer becomes a checkup. */
+/* Callback for sources_open. Sets source->answer to a struct checkup. */
 void checkup_ask(void *owner, struct source *source);
 
-/* Everything that is wrong; now_ms: the wall clock here. */
+/* Adds a finding for each problem to out. now_ms is the local wall clock. */
 void checkup_judge(const struct sources *sources, int64_t now_ms, struct findings *out);
 
 #endif

@@ -1,13 +1,11 @@
-/* What is wrong with a cluster, as a list in order of weight: what kvctl doctor prints.
- *
- * What each kind is called, and what to do about it, is one table (findings.c); who finds
- * it is judge.c. */
+/* The problems that kvctl doctor reports, ordered by severity. findings.c holds the name
+ * and advice for each kind; judge.c detects them. */
 #ifndef KVD_CLI_DOCTOR_FINDINGS_H
 #define KVD_CLI_DOCTOR_FINDINGS_H
 
 #include <stddef.h>
 
-/* The heaviest first. */
+/* Most severe first. */
 enum finding_kind {
     FINDING_ENDPOINT,
     FINDING_TLS,
@@ -47,12 +45,12 @@ struct findings {
     size_t n;
 };
 
-/* Takes the text; one that is there already is not added. */
+/* Takes ownership of text. Duplicates are dropped. */
 void findings_add(struct findings *findings, enum finding_kind kind, char *text);
 void findings_sort(struct findings *findings);
 void findings_close(struct findings *findings);
 
-const char *finding_name(enum finding_kind kind);   /* "clock-off": for programs */
-const char *finding_advice(enum finding_kind kind); /* a sentence */
+const char *finding_name(enum finding_kind kind);   /* stable, e.g. "clock-off" */
+const char *finding_advice(enum finding_kind kind); /* a full sentence */
 
 #endif

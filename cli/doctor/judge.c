@@ -1,4 +1,4 @@
-/* What follows from the answers: one function for each thing that can be wrong. */
+/* Evaluates the members' responses, with one function per kind of problem. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,20 +1,21 @@
-/* Who listens on a port that does not serve gRPC: a request in HTTP/1 finds out. */
+/* Sends an HTTP/1 request to identify the server on a port that does not serve gRPC. */
 #ifndef KVD_CLI_DOCTOR_KNOCK_H
 #define KVD_CLI_DOCTOR_KNOCK_H
 
 #include "cli/lib/endpoint.h"
 
 enum knock {
-    KNOCK_SILENCE, /* nothing that can be told apart */
+    KNOCK_SILENCE, /* no usable response */
     KNOCK_TLS,
-    KNOCK_PLAIN,   /* the client port, without TLS */
-    KNOCK_PEER,    /* the port for members */
+    KNOCK_PLAIN,   /* a client port without TLS */
+    KNOCK_PEER,    /* a peer port */
     KNOCK_STRANGER /* another program */
 };
 
 #define KNOCK_TEXT_MAX 100
 
-/* Blocks for KNOCK_MS at most. who: what a stranger says of itself, in plain letters. */
+/* Blocks for at most KNOCK_MS. For KNOCK_STRANGER, who receives the server's name,
+ * reduced to printable characters. */
 #define KNOCK_MS 1500
 enum knock knock(const struct endpoint *ep, char who[KNOCK_TEXT_MAX]);
 

@@ -1,9 +1,6 @@
-/* The members of a cluster, each asked by itself and all at once: what a person would do
- * who goes from machine to machine.
- *
- * First the endpoints of the command line are asked, then those members of whom none of
- * them is one, at the URLs that they publish. What can fail: each of them, which is part
- * of what is found out. */
+/* Queries each member of a cluster directly and in parallel: first the endpoints on the
+ * command line, then the remaining members at their advertised client URLs. A failed
+ * query is recorded in its source as part of the result. */
 #ifndef KVD_CLI_DOCTOR_SOURCES_H
 #define KVD_CLI_DOCTOR_SOURCES_H
 
@@ -12,39 +9,39 @@
 struct source {
     const struct endpoint *urls;
     size_t n_urls;
-    bool given;        /* an endpoint of the command line */
-    uint64_t expected; /* the member that publishes the URLs; 0: nobody is */
-    uint64_t id;       /* of the member that answered; 0: it did not say */
-    const char *name;  /* of the member; or where it is asked */
+    bool given;        /* named on the command line */
+    uint64_t expected; /* member that advertises the URLs; 0: none */
+    uint64_t id;       /* member that responded; 0: unknown */
+    const char *name;  /* member name, or else the endpoint */
     struct client *client;
-    struct arena arena;                              /* of what it answered */
-    const Etcdserverpb__MemberListResponse *members; /* NULL: it did not tell */
-    int rc;                                          /* of that */
+    struct arena arena;                              /* holds the responses */
+    const Etcdserverpb__MemberListResponse *members; /* NULL: MemberList failed */
+    int rc;                                          /* result of MemberList */
     int grpc_code;                                   /* after ERR_REFUSED */
     struct err err;
-    int64_t heard_ms;   /* wall clock here, when it answered last */
-    const void *answer; /* the asker's */
+    int64_t heard_ms;   /* local wall clock at the last response */
+    const void *answer; /* set by the source_ask_cb */
 };
 
-/* Asks one more thing of a source that told its members, or of any; on a thread of its
- * own. */
+/* Sends further requests to a source after MemberList, even if that failed. Runs on the
+ * source's own thread. */
 typedef void (*source_ask_cb)(void *owner, struct source *source);
 
 struct sources {
-    struct source *items; /* two endpoints may be the same member: the first one counts */
+    struct source *items; /* if two are the same member, the first is used */
     size_t n;
-    const Etcdserverpb__MemberListResponse *members; /* as the first one told; or NULL */
+    const Etcdserverpb__MemberListResponse *members; /* first response, or NULL */
 };
 
 void sources_open(struct sources *sources, struct session *session, source_ask_cb ask,
                   void *owner);
 void sources_close(struct sources *sources);
 
-/* client_call with the source's client and memory; fills in when it was heard. */
+/* client_call with the source's client and arena. Updates heard_ms on success. */
 int source_call(struct source *source, const struct client_method *method,
                 const ProtobufCMessage *request, void *reply, struct err *err);
 
-/* "m2"; or its id. */
+/* Returns the member's name or, if it has none, its ID in hex. */
 const char *sources_name(const struct sources *sources, uint64_t id, char text[17]);
 
 int64_t wall_clock_ms(void);

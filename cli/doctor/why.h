@@ -1,4 +1,4 @@
-/* What kvctl why found out, and how it is told. */
+/* The result of kvctl why, and its output formats. */
 #ifndef KVD_CLI_DOCTOR_WHY_H
 #define KVD_CLI_DOCTOR_WHY_H
 
@@ -12,30 +12,30 @@ struct why {
     const char *name;
     struct sources sources;
     struct story story;
-    size_t n_heard;                /* members whose notes there are */
-    int64_t reach_ms;              /* back to here all of them reach; 0: there are none */
-    const Mvccpb__KeyValue *key;   /* of that name, if there is one */
-    const Kvd__V1__LockHold *hold; /* the first in the line; or NULL */
-    const Kvd__V1__Change *deleted; /* the key's last change, when it was that */
-    bool is_known;                  /* who has it */
+    size_t n_heard;                 /* members that returned a journal */
+    int64_t reach_ms;               /* time covered by all journals; 0: no journals */
+    const Mvccpb__KeyValue *key;    /* the key of that name, or NULL */
+    const Kvd__V1__LockHold *hold;  /* head of the wait queue, or NULL */
+    const Kvd__V1__Change *deleted; /* the key's last change, if a deletion */
+    bool is_known;                  /* the current holder could be determined */
     struct err err;
-    const struct story_note *loss; /* the last one; or NULL */
+    const struct story_note *loss; /* the most recent loss, or NULL */
 };
 
-/* Since when the holder has the lock, as a member noted; else since when it is in the
- * line. */
+/* Returns when the holder acquired the lock according to the journals or, failing that,
+ * when it joined the wait queue. */
 int64_t why_held_since(const struct why *why);
 
-/* What happened to the members while the lock was lost: see story_tell. */
+/* Member events around the time of the loss; see story_tell. */
 struct why_around {
     const struct why *why;
-    size_t n;       /* lines */
-    char id[2][17]; /* private, as the next one: two may be named in a line */
+    size_t n;       /* lines printed */
+    char id[2][17]; /* private, as is next: a line can name two members */
     unsigned next;
 };
 void why_tell_around(struct why_around *around, story_line_cb each);
 
-/* For people; and as the members of a JSON object. */
+/* Print the result as text or as JSON. */
 void why_print(const struct why *why);
 void why_print_json(const struct why *why);
 

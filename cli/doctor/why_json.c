@@ -1,4 +1,4 @@
-/* kvctl why -w json. */
+/* JSON output of kvctl why. */
 #include "base/mem.h"
 #include "cli/doctor/why.h"
 

@@ -1,5 +1,5 @@
-/* Sentences of kvctl why. What clients said of themselves is shown without what a
- * terminal would obey. */
+/* Text output of kvctl why. Control characters in client-supplied strings are
+ * neutralized. */
 #include "cli/doctor/why.h"
 
 #include <inttypes.h>

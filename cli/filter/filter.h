@@ -1,17 +1,16 @@
-/* What a host makes of the files of a release before it uses them. The end of a file's
- * name says what becomes of it, and the name loses that end:
+/* Transforms the files of a release on the host. A file's suffix selects the filter and
+ * is removed from its name:
  *
- *     up.conf.kvt      a template, whose values are keys (template.h)
- *     db.password.age  goes through a command that was given for .age (pipe.h)
+ *   up.conf.kvt       a template that is filled with key values (template.h)
+ *   db.password.age   piped through the command given for .age (pipe.h)
  *
- * Of several such ends the last one comes first: db.conf.kvt.age is decrypted, then
- * filled in. For each reading of a release:
+ * Suffixes are processed from right to left: db.conf.kvt.age is decrypted, then rendered.
  *
- *     filter_open     with the revision that its files are read at
- *     filter_write    the files of all layers, to a folder (filter_folder.h), or
- *     filter_apply    one after the other
- *     filter_reads    which keys to watch, also after a failure
- */
+ * Each time a release is read, call:
+ *   filter_open    with the revision at which the files are read
+ *   filter_write   to write all layers to a directory (filter_folder.h), or
+ *   filter_apply   for each file
+ *   filter_reads   to get the keys to watch, even after a failure */
 #ifndef KVD_CLI_FILTER_FILTER_H
 #define KVD_CLI_FILTER_FILTER_H
 
@@ -37,41 +36,42 @@ struct filter_options {
     const struct filter_pipe *pipes;
     size_t n_pipes;
     const char *host;     /* the name of this host */
-    const sigset_t *mask; /* of signals, for commands; NULL: that of the thread */
+    const sigset_t *mask; /* signal mask of commands; NULL: the thread's */
 };
 
-/* The values of --pipe SUFFIX=COMMAND. ERR_INVALID. */
+/* Parses the values of --pipe SUFFIX=COMMAND. Returns ERR_INVALID if one is malformed. */
 int filter_pipes_parse(const struct option_texts *texts, struct arena *arena,
                        struct filter_options *options, struct err *err);
 
 struct filter;
 
-/* Values come from the store, at this revision. The options are copied, what they point
- * to is not. Never fails, and nothing is read yet. */
+/* Creates a filter that reads values from the store at revision rev. The options are
+ * copied shallowly. Reads nothing yet and never fails. */
 struct filter *filter_open(const struct filter_options *options, struct client *client,
                            int64_t rev);
 void filter_close(struct filter *filter);
 
-/* Values come from there instead. Before anything is filtered. */
+/* Reads values through the callback instead of the store. Call before filtering. */
 void filter_read_from(struct filter *filter, values_cb read, void *owner);
 
-/* The name without the ends that are for us. */
+/* Returns the path without the suffixes that the filter handles. */
 struct slice filter_name(const struct filter *filter, struct slice path);
 
 struct filter_file {
     struct slice path;
     struct slice content;
-    mode_t mode; /* 0600 after a command: it may be a secret */
+    mode_t mode; /* 0600 after a pipe, whose output may be a secret */
 };
 
-/* Makes of a file what the host gets; one that is not for us stays as it is. The new
- * content is valid until the next call. err begins with the path; ERR_REFUSED: a command
- * failed; ERR_NOT_FOUND: a key is missing; ERR_INVALID: the template cannot be
- * understood; ERR_TOO_BIG; else as reading the store fails. */
+/* Filters a file in place; a file without a known suffix is unchanged. The new content is
+ * valid until the next call. The error text begins with the path. Returns ERR_REFUSED if
+ * a command failed, ERR_NOT_FOUND for a missing key, ERR_INVALID for a malformed
+ * template, ERR_TOO_BIG, or the error of a store read. */
 int filter_apply(struct filter *filter, struct filter_file *file, struct err *err);
 
-/* The keys and prefixes that templates have read so far, those without any key as well: a
- * change there may change files. Valid until the next call. */
+/* Returns the keys and prefixes that templates have read so far, including those that
+ * matched nothing: a change to any of them can change the output. Valid until the next
+ * call. */
 const struct values_read *filter_reads(const struct filter *filter, size_t *n);
 
 #endif

@@ -1,4 +1,4 @@
-/* First all new names are known, then each file is filtered as it is read. */
+/* Computes all output names first, then filters each file as it is read. */
 #include "cli/filter/filter_folder.h"
 
 #include <stdlib.h>

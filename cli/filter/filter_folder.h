@@ -1,4 +1,4 @@
-/* The files of all layers as a host gets them, in a folder. */
+/* Writes the filtered files of all layers to a directory. */
 #ifndef KVD_CLI_FILTER_FILTER_FOLDER_H
 #define KVD_CLI_FILTER_FILTER_FOLDER_H
 
@@ -10,14 +10,15 @@ struct filter_written {
     uint64_t bytes;
 };
 
-/* Leaves out what would get the same name as a file of a higher layer: what is left can
- * be kept as one folder, and filtered later. ERR_INVALID as below. */
+/* Drops each file whose output name is also produced by a higher layer, so that the rest
+ * can be stored as one directory and filtered later. Returns ERR_INVALID as filter_write
+ * does. */
 int filter_choose(struct filter *filter, struct layers *layers, struct err *err);
 
-/* As layers_write, with each file filtered. Of files that would get the same name that of
- * the highest layer counts: server.conf takes the place of a server.conf.kvt below it.
- * Two of one layer are refused with ERR_INVALID. Else as layers_read and filter_apply
- * fail; then the folder is as it was. */
+/* Like layers_write, but filters each file. If output names collide, the highest layer
+ * takes precedence: server.conf replaces a server.conf.kvt of a lower layer. A collision
+ * within one layer returns ERR_INVALID. Other errors are those of layers_read and
+ * filter_apply. On failure the directory is unchanged. */
 int filter_write(struct filter *filter, struct layers *layers, const char *folder,
                  bool overwrite, struct filter_written *written, struct err *err);
 

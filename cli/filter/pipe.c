@@ -1,5 +1,5 @@
-/* The bytes lie in memory as a file, so nothing waits for the command to read them; its
- * output comes through pipes until it has ended. */
+/* The input is an in-memory file, so writing it never blocks on the command. Output is
+ * read from pipes until the command exits. */
 #include "cli/filter/pipe.h"
 
 #include <errno.h>

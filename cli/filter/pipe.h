@@ -1,6 +1,5 @@
-/* A command that makes one file of another: by /bin/sh, the bytes come on stdin, what it
- * writes on stdout is the result. That is nowhere printed or logged: it may be a
- * secret. */
+/* Filters a file through a /bin/sh command, from stdin to stdout. The output may be a
+ * secret and is never printed or logged. */
 #ifndef KVD_CLI_FILTER_PIPE_H
 #define KVD_CLI_FILTER_PIPE_H
 
@@ -10,11 +9,11 @@
 #include "base/err.h"
 #include "base/slice.h"
 
-#define PIPE_MAX_MS 60000 /* it is stopped then */
+#define PIPE_MAX_MS 60000 /* timeout of the command */
 
-/* Appends to out. mask: the signals that the command begins with; NULL: those of this
- * thread. ERR_REFUSED: it failed, and the first line on stderr is the reason.
- * ERR_TOO_BIG: out is full. ERR_IO. */
+/* Appends the command's output to out. mask is the command's initial signal mask; NULL
+ * means this thread's. Returns ERR_REFUSED with the first line of stderr if the command
+ * failed, ERR_TOO_BIG if out is full, or ERR_IO. */
 int pipe_run(const char *command, const sigset_t *mask, struct slice bytes,
              struct buf *out, struct err *err);
 

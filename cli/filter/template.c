@@ -1,5 +1,5 @@
-/* The text becomes a list of parts; then they are written one after the other, those
- * between each and end as often as there are keys. */
+/* Parses a template into a list of parts and renders them in order, repeating the parts
+ * between each and end once per key. */
 #include "cli/filter/template.h"
 
 #include <stdlib.h>

@@ -1,13 +1,13 @@
-/* Text with places that are filled in. It knows these and no others:
+/* Text templates. These are the only placeholders:
  *
- *     {{/db/host}}               the value of a key, which must be there
- *     {{/db/host|localhost}}     the same, or this text when there is no such key
- *     {{each /web/}}...{{end}}   once for each key below /web/, in their order; in it
- *                                {{value}} and {{name}}, what is behind /web/
- *     {{host}}                   the name of this host
+ *   {{/db/host}}               the value of a required key
+ *   {{/db/host|localhost}}     the value of a key, or a default if it is missing
+ *   {{each /web/}}...{{end}}   repeated for each key under /web/, in key order; inside,
+ *                              {{value}} is its value and {{name}} the rest of the key
+ *   {{host}}                   the name of this host
  *
- * Values go in as they are. Whatever else stands between {{ and }} is refused, as is a
- * missing key: never is a place left empty. */
+ * Values are inserted without escaping. An unknown placeholder or a missing key is an
+ * error, never an empty string. */
 #ifndef KVD_CLI_FILTER_TEMPLATE_H
 #define KVD_CLI_FILTER_TEMPLATE_H
 
@@ -20,17 +20,18 @@ struct template_part;
 
 struct template
 {
-    const char *name;            /* for messages, as all lines: NAME:LINE */
+    const char *name;            /* for messages: NAME:LINE */
     struct template_part *parts; /* private */
     size_t n;                    /* private */
 };
 
-/* text, name and arena must live as long as the template. ERR_INVALID with the line. */
+/* text, name and arena must outlive the template. Returns ERR_INVALID with the line
+ * number for a syntax error. */
 int template_parse(struct template *template, const char *name, struct slice text,
                    struct arena *arena, struct err *err);
 
-/* Appends to out. ERR_NOT_FOUND: there is no such key. ERR_TOO_BIG: out is full. Else as
- * the values fail. */
+/* Appends to out. Returns ERR_NOT_FOUND for a missing key, ERR_TOO_BIG if out is full, or
+ * the error of values_find. */
 int template_render(const struct template *template, struct values *values,
                     const char *host, struct buf *out, struct err *err);
 

@@ -1,6 +1,5 @@
-/* What templates read of the store: each key and each prefix once, all at one revision.
- * What was read is remembered, also where there was nothing, so that a host can watch
- * it. */
+/* A cache of the keys and prefixes that templates read, all at one revision. Reads that
+ * found nothing are recorded too, so that a host can watch for those keys. */
 #ifndef KVD_CLI_FILTER_VALUES_H
 #define KVD_CLI_FILTER_VALUES_H
 
@@ -19,17 +18,17 @@ struct value {
 
 struct values_read {
     struct slice key;
-    bool prefix;                /* all keys that begin with it */
-    const struct value *values; /* in the order of their keys */
-    size_t n;                   /* 0: there was nothing */
+    bool prefix;                /* key is a prefix */
+    const struct value *values; /* in key order */
+    size_t n;                   /* 0: no match */
 };
 
-/* Fills in what the store has; it lives in the arena. */
+/* Fills in read from the store, allocating from the arena. */
 typedef int (*values_cb)(void *owner, struct values_read *read, struct arena *arena,
                          struct err *err);
 
 struct values {
-    values_cb read; /* private, as all of it */
+    values_cb read; /* all fields are private */
     void *owner;
     struct values_read *reads;
     size_t n;
@@ -40,14 +39,14 @@ struct values {
 void values_open(struct values *values, values_cb read, void *owner);
 void values_close(struct values *values);
 
-/* ERR_TOO_BIG: more than LIMIT_FILTERED in all. Else as the store's calls fail. */
+/* Returns ERR_TOO_BIG if the total exceeds LIMIT_FILTERED, or the callback's error. */
 int values_find(struct values *values, struct slice key, bool prefix,
                 struct values_read *out, struct err *err);
 
-/* The owner of values_of_store. */
+/* The owner argument of values_of_store. */
 struct store_moment {
     struct client *client;
-    int64_t rev; /* 0: now */
+    int64_t rev; /* 0: current */
 };
 
 int values_of_store(void *owner, struct values_read *read, struct arena *arena,

@@ -1,4 +1,4 @@
-/* Counts, and one place that looks whether they are all zero. */
+/* Reference counts of a client, with a single place that checks for zero. */
 #include "cli/lib/life.h"
 
 #include <stdlib.h>

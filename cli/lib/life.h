@@ -1,12 +1,13 @@
-/* Who still needs a client: calls that are under way, callbacks that run, and its parts:
- * the watches, leases, locks and so on that were opened with it. kvd_close ends what
- * waits, waits until no call and no callback is left, and stops the parts. The memory and
- * the library's threads go with the last part. So things are closed in any order, and
- * from any thread.
+/* Lifetime of a client. It is referenced by calls in progress, running callbacks, and its
+ * parts: the watches, leases, locks and other objects opened with it.
  *
- * A scope is a client on the connection of another one, and a part of that. One lock
- * guards the lives of all that share a connection; it is taken before any other, and
- * never on the I/O thread. */
+ * kvd_close cancels all waits, waits for calls and callbacks to finish, and stops the
+ * parts. Memory and the library's threads are released with the last part, so objects can
+ * be closed in any order and from any thread.
+ *
+ * A scope is a client that shares another client's connection and is a part of that
+ * client. One mutex protects the lifetimes of everything on a connection. It is acquired
+ * before any other mutex, and never on the I/O thread. */
 #ifndef KVD_LIB_LIFE_H
 #define KVD_LIB_LIFE_H
 
@@ -19,83 +20,83 @@
 
 struct kvd_part;
 
-/* Both are called under the lock and may use the I/O thread, but not wait for callbacks.
- */
+/* Both run with the mutex held. They may use the I/O thread but must not wait for
+ * callbacks. */
 struct kvd_part_events {
-    void (*cancel)(struct kvd_part *part); /* wake who waits for it; canceled is set */
-    void (*stop)(struct kvd_part *part); /* the client was closed; nothing comes again */
+    void (*cancel)(struct kvd_part *part); /* wake waiters; canceled is set */
+    void (*stop)(struct kvd_part *part);   /* client closed; no more events */
 };
 
 struct kvd_part {
     struct kvd_client *client;
-    atomic_bool canceled;                 /* nobody may wait for it any more */
-    const struct kvd_part_events *events; /* private, as what follows */
+    atomic_bool canceled;                 /* further waits must fail */
+    const struct kvd_part_events *events; /* private from here on */
     struct list link;
     size_t n_inside;
 };
 
-/* What all that share a connection have in common. */
+/* State shared by all clients on one connection. */
 struct kvd_root {
     struct client *inner;
     struct keeper *keeper;
     struct dispatch *news;     /* callbacks of watches, observers, caches */
-    struct dispatch *warnings; /* callbacks that tell of a loss */
+    struct dispatch *warnings; /* callbacks that report a loss */
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    unsigned n_forks; /* before it was made */
+    unsigned n_forks; /* fork count at creation */
 };
 
-/* A new one is this process's. */
+/* Initializes a root that belongs to the calling process. */
 void kvd_root_init(struct kvd_root *root);
 
-/* KVD_INVALID: the client was opened before a fork, in the parent: its threads are there,
- * and its locks may be held for ever here. To be asked before anything else is done. */
+/* Returns KVD_INVALID if the client was opened by the parent before a fork: the child
+ * lacks its threads, and its mutexes may be locked forever. Call this first. */
 int kvd_check_process(const struct kvd_client *client, struct kvd_error *err);
 
 struct kvd_client {
-    struct client *inner; /* of the root, as the next three */
+    struct client *inner; /* this and the next three are the root's */
     struct keeper *keeper;
     struct dispatch *news;
     struct dispatch *warnings;
-    atomic_bool canceled; /* its calls end */
+    atomic_bool canceled; /* its calls are canceled */
 
-    struct kvd_root *root; /* private, as what follows */
-    struct kvd_part part;  /* a scope is one; client NULL: it is none */
+    struct kvd_root *root; /* private from here on */
+    struct kvd_part part;  /* for a scope; otherwise client is NULL */
     atomic_bool ended;     /* no more callbacks */
-    bool held;             /* by the program; under the lock, as what follows */
-    size_t n_calls;        /* those of scopes, too, as both below */
+    bool held;             /* by the program; mutex-protected from here on */
+    size_t n_calls;        /* this and the next two include scopes */
     size_t n_callbacks;
     size_t n_parts;
     struct list parts;
 };
 
-/* Takes over the root. */
+/* Takes ownership of the root. */
 struct kvd_client *kvd_client_new(struct kvd_root *root);
 
-/* Around each public function that uses the client. KVD_CANCELED, KVD_INVALID: do not
- * begin. */
+/* Bracket each public function that uses the client. On KVD_CANCELED or KVD_INVALID, the
+ * function must not proceed. */
 int kvd_enter(struct kvd_client *client, struct kvd_error *err);
 void kvd_leave(struct kvd_client *client);
 
-/* Around what calls back. False: there shall be no more callbacks. */
+/* Bracket each callback. If kvd_callback_begin returns false, do not call back. */
 bool kvd_callback_begin(struct kvd_client *client);
 void kvd_callback_end(struct kvd_client *client);
-bool kvd_callbacks_over(const struct kvd_client *client); /* between two of them */
+bool kvd_callbacks_over(const struct kvd_client *client); /* between callbacks */
 
-/* Between kvd_enter and kvd_leave, once the events may come. */
+/* Call between kvd_enter and kvd_leave, once the part is ready for its events. */
 void kvd_part_open(struct kvd_part *part, struct kvd_client *client,
                    const struct kvd_part_events *events);
 
-/* Around a function that waits for the part, as above. */
+/* Bracket a function that waits on the part; errors are those of kvd_enter. */
 int kvd_part_enter(struct kvd_part *part, struct kvd_error *err);
 void kvd_part_leave(struct kvd_part *part);
 void kvd_part_cancel(struct kvd_part *part);
 
-/* The beginning of its close function: when it returns nobody is inside any more, and
- * there are no more events. */
+/* Call first in the part's close function. On return, no thread is inside the part and no
+ * more events are delivered. */
 void kvd_part_closing(struct kvd_part *part);
 
-/* The end: it does not need the client any more, which may be gone now. */
+/* Call last: drops the part's reference, which may free the client. */
 void kvd_part_closed(struct kvd_client *client);
 
 #endif

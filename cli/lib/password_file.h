@@ -1,5 +1,5 @@
-/* A password out of a file, as people and orchestrators write one: a line of text. It is
- * read anew for each login, so that programs go on when it changes. */
+/* Reads a password file, which contains one line of text. The file is read again for each
+ * login, so a password can be rotated without restarting programs. */
 #ifndef KVD_LIB_PASSWORD_FILE_H
 #define KVD_LIB_PASSWORD_FILE_H
 
@@ -7,7 +7,7 @@
 
 #define PASSWORD_FILE_MAX 1024
 
-/* Without the end of the line. ERR_INVALID: there is none, and why. */
+/* Strips the line ending. Returns ERR_INVALID if no password can be read. */
 int password_file_read(const char *path, char out[PASSWORD_FILE_MAX], struct err *err);
 
 #endif

@@ -1,6 +1,5 @@
-/* The servers that a client may dial: the endpoints that it was given, and behind them
- * the client URLs of members that it learned from the cluster, for when none of the given
- * ones serves. Used by the I/O thread only. */
+/* The servers that a client may connect to: the configured endpoints, followed by client
+ * URLs discovered from the cluster as a fallback. Used only on the I/O thread. */
 #ifndef KVD_LIB_SERVERS_H
 #define KVD_LIB_SERVERS_H
 
@@ -17,12 +16,12 @@
 struct servers {
     struct endpoint *given;
     size_t n_given;
-    size_t next_given; /* where a round over all begins */
+    size_t next_given; /* where the next round starts */
     struct endpoint learned[SERVERS_LEARNED_MAX];
     size_t n_learned;
     size_t next_learned;
-    uint64_t cluster_id; /* of the learned ones */
-    bool tls;            /* what the given ones speak, if only one of them */
+    uint64_t cluster_id; /* of the discovered servers */
+    bool tls;            /* true if any configured endpoint uses TLS */
 };
 
 /* The endpoints are copied. */
@@ -32,16 +31,16 @@ void servers_close(struct servers *servers);
 
 size_t servers_count(const struct servers *servers);
 
-/* The n-th of a round. It may be another one after servers_learn. */
+/* Returns the n-th server of a round. servers_learn can change the result. */
 const struct endpoint *servers_at(const struct servers *servers, size_t n);
 bool servers_is_given(const struct servers *servers, const struct endpoint *ep);
 
-/* This one disappointed: the next round begins behind it. */
+/* Records a failure of ep: the next round starts after it. */
 void servers_leave(struct servers *servers, const struct endpoint *ep);
 
-/* Takes what a server says of its cluster for all that is learned. Passed over are URLs
- * that lead elsewhere from here, and those that speak TLS when the given endpoints do
- * not, or the other way round. */
+/* Replaces the discovered servers with those in list. Skips URLs that would lead to
+ * another host from this client, and URLs that differ from the configured endpoints in
+ * their use of TLS. */
 void servers_learn(struct servers *servers, const struct endpoint *from,
                    const Etcdserverpb__MemberListResponse *list);
 

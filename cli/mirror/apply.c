@@ -1,6 +1,6 @@
-/* A transaction that is refused as too large is tried without the position, which makes
- * it as large as that of the source was, and then in halves. Last comes the plain put of
- * a value that fills a request by itself. */
+/* A transaction that is refused as too large is retried without the position, which gives
+ * it the size of the source's transaction, and then in halves. The last resort is a plain
+ * put, for a value that fills a whole request. */
 #include "cli/mirror/apply.h"
 
 #include "cli/mirror/state.h"

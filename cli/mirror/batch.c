@@ -1,4 +1,4 @@
-/* A short list: what a transaction holds. */
+/* A batch is a short list, bounded by the size of a transaction. */
 #include "cli/mirror/batch.h"
 
 #include <stdlib.h>

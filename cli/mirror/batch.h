@@ -1,7 +1,7 @@
-/* Changes on their way to the target: whole revisions of the source, which arrive in one
- * transaction. When several are gathered, because the target is slower than the source,
- * only the last value of a key is kept; but nothing is merged that a program could tell
- * by more than that: a key that was deleted and made anew, the order of a lock's line. */
+/* A batch of whole source revisions that the target applies in one transaction. When the
+ * target lags and several revisions are batched, only the last value of each key is kept.
+ * Changes are not merged if a client could observe more than that: a key that was deleted
+ * and recreated, or the order of a lock's wait queue. */
 #ifndef KVD_CLI_MIRROR_BATCH_H
 #define KVD_CLI_MIRROR_BATCH_H
 
@@ -12,11 +12,11 @@
 #include "base/slice.h"
 
 struct change {
-    struct slice key; /* as it is called at the target */
+    struct slice key; /* the name at the target */
     struct slice value;
     int64_t lease;
     bool deleted;
-    bool created; /* a put that made the key */
+    bool created; /* the put created the key */
 };
 
 struct batch {
@@ -36,14 +36,14 @@ void mirror_batch_open(struct batch *batch);
 void mirror_batch_close(struct batch *batch);
 void mirror_batch_clear(struct batch *batch);
 
-/* Whether the changes of one more revision may come to it. An empty one takes any. */
+/* Returns true if one more revision fits. An empty batch accepts any revision. */
 bool mirror_batch_takes(const struct batch *batch, const struct change *more, size_t n,
                         const struct batch_limits *limits);
 
-/* Copies them. */
+/* Copies the changes into the batch. */
 void mirror_batch_add(struct batch *batch, const struct change *more, size_t n);
 
-/* One of a key that is not in it. */
+/* Appends a change whose key is not yet in the batch. */
 void mirror_batch_append(struct batch *batch, const struct change *change);
 
 #endif

@@ -1,6 +1,6 @@
-/* The position and the data that belong to it are written together. So what the target
- * holds at the revision at which its position was read must be the source's state at that
- * position, whatever is written meanwhile. */
+/* The position and its data are written atomically. The target's contents at the revision
+ * where the position was read must therefore equal the source's contents at that
+ * position, regardless of concurrent writes. */
 #include "cli/mirror/check.h"
 
 #include <inttypes.h>

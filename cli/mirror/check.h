@@ -1,4 +1,4 @@
-/* Both sides compared at one revision. */
+/* Compares source and target at one revision. */
 #ifndef KVD_CLI_MIRROR_CHECK_H
 #define KVD_CLI_MIRROR_CHECK_H
 
@@ -7,18 +7,18 @@
 #include "cli/mirror/mirror.h"
 
 struct check {
-    FILE *out;     /* for the first differences; NULL: only their number is wanted */
+    FILE *out;     /* receives the first differences; NULL: only count them */
     uint64_t keys; /* of the source */
     uint64_t different;
     uint64_t leases; /* of the source */
 };
 
-/* The source at that revision, the target as it is at that one of its own; 0: now. */
+/* Compares the source at from_revision with the target at to_revision (0: current). */
 int check_run(struct mirror *m, int64_t from_revision, int64_t to_revision,
               struct check *check, struct err *err);
 
-/* At a revision of the source that the target says it has. Waits while a copy is under
- * way. */
+/* Compares at the source revision that the target has recorded. Waits while a copy is in
+ * progress. */
 int check_exact(struct mirror *m, struct check *check, struct err *err);
 
 #endif

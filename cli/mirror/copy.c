@@ -1,7 +1,7 @@
-/* One pass over both sides, each at one revision, in which all that differs is written.
- * So a copy that was cut short, or a target that was left behind for long, costs only
- * what is missing. Batches go out side by side; the keys of locks and elections follow at
- * the end, in their order. The state is MARK_COPYING meanwhile. */
+/* Makes one pass over both sides, each at a fixed revision, and writes only the
+ * differences, so resuming an interrupted copy or updating a stale target writes only
+ * what is missing. Batches are sent concurrently; lock and election keys follow last, in
+ * order. The state is MARK_COPYING throughout. */
 #include <stdlib.h>
 
 #include "cli/mirror/apply.h"

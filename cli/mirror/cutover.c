@@ -1,6 +1,6 @@
-/* The mirror that runs does all writing of data; this command only steers it by a key at
- * the target, OWN_CUTOVER, whose stages it goes through in order. Each is written before
- * what belongs to it is done, so that a repeated command or an undo knows of it. */
+/* The running mirror writes all data. This command only directs it, by advancing the
+ * stage in the target's OWN_CUTOVER key. Each stage is recorded before its work is done,
+ * so that a repeated command or an undo can find it. */
 #include "cli/mirror/cutover.h"
 
 #include <stdlib.h>

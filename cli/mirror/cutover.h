@@ -1,19 +1,19 @@
-/* The target becomes the cluster that counts. */
+/* Cutover: makes the target the primary cluster. */
 #ifndef KVD_CLI_MIRROR_CUTOVER_H
 #define KVD_CLI_MIRROR_CUTOVER_H
 
 #include "cli/mirror/mirror.h"
 
-/* Stops the writes of the source, waits until the target has all, compares, and says so.
- * Can be repeated from wherever it was interrupted. EXIT_CONDITION: the sides differ, or
- * no mirror runs. */
+/* Blocks puts on the source (alarm.h), waits for the target to catch up, compares both
+ * sides and prints the result. Can be repeated after an interruption at any point.
+ * Returns EXIT_CONDITION if the sides differ or no mirror is running. */
 enum exit_code cutover_run(struct mirror *m, struct err *err);
 
-/* The source is lost: the target counts from now on, as it is. */
+/* Promotes the target in its current state after the source is lost. */
 enum exit_code cutover_without_source(struct mirror *m, struct err *err);
 
-/* Lets the source take writes again and the mirror go on, unless the target has been
- * written to since. */
+/* Unblocks the source and resumes mirroring, unless the target was modified after the
+ * cutover. */
 enum exit_code cutover_undo(struct mirror *m, struct err *err);
 
 #endif

@@ -1,5 +1,5 @@
-/* A merge of two sorted lists of pages. Keys are compared without the prefixes, under
- * which they may have different names. */
+/* Merges two sorted, paginated key lists. Keys are compared without their prefixes, which
+ * may differ between the sides. */
 #include "cli/mirror/diff.h"
 
 #include "cli/mirror/scope.h"

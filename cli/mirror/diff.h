@@ -1,20 +1,20 @@
-/* Both sides read in the order of keys, each at one revision, and put beside each other.
- */
+/* Iterates over both sides in key order, each at a fixed revision, pairing their keys. */
 #ifndef KVD_CLI_MIRROR_DIFF_H
 #define KVD_CLI_MIRROR_DIFF_H
 
 #include "cli/mirror/side.h"
 
-/* A key that one side has, or both; the other is NULL. Both live until it returns. */
+/* Called for each key; from or to is NULL if that side lacks it. Both are valid only
+ * during the call. */
 typedef int (*diff_cb)(void *owner, const Mvccpb__KeyValue *from,
                        const Mvccpb__KeyValue *to, struct err *err);
 
-/* Revisions 0: now. SIDE_COMPACTED: one of them is no longer kept; what cb returns but 0
- * ends it. */
+/* Revision 0 means current. Returns SIDE_COMPACTED if either revision was compacted. A
+ * nonzero result from cb stops the iteration. */
 int diff_run(struct side *from, int64_t from_revision, struct side *to,
              int64_t to_revision, diff_cb cb, void *owner, struct err *err);
 
-/* Value and lease. */
+/* Compares value and lease. */
 bool diff_is_equal(const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to);
 
 #endif

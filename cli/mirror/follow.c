@@ -1,5 +1,5 @@
-/* Happy path: events come from a watch that keeps itself up, are gathered by revision,
- * and are written when no more of them wait, or enough are gathered. */
+/* Reads events from a watch that reconnects automatically and groups them by revision. A
+ * batch is written when it is full or no more events are pending. */
 #include <stdlib.h>
 
 #include "cli/lib/socket.h"

@@ -1,9 +1,9 @@
-/* After a cut-over the target counts, and programs move one after the other. What those
- * hold that are still at the source is kept at the target, until no lease is left there.
+/* After a cutover, clients move to the target one by one. The leases of clients that
+ * still use the source are kept alive at the target until the source has none left.
  *
- * It ends early when the source becomes a mirror of the target: the way back has begun.
- * Its leases are then those of the target, and two mirrors that renew what the other one
- * renews would keep the locks of dead programs for ever. */
+ * This stops early if the source becomes a mirror of the target, for a reverse migration.
+ * Both sides then have the same leases, and two mirrors that renew each other's leases
+ * would keep the locks of dead clients forever. */
 #include "cli/lib/socket.h"
 #include "cli/mirror/state.h"
 

@@ -1,6 +1,6 @@
-/* A table by id, filled from what the source lists. Calls for many leases run side by
- * side in the pool; each works on its own entry, and the table is changed only while none
- * runs. */
+/* A table of the source's leases, indexed by ID. Requests for many leases run
+ * concurrently in the pool. Each modifies only its own entry, and the table changes only
+ * while none is running. */
 #include "cli/mirror/leases.h"
 
 #include <stdlib.h>

@@ -1,10 +1,10 @@
-/* The leases of the source, with the same ids at the target.
+/* Mirrors the source's leases under the same IDs.
  *
- * A lease lives at the target as long as it lives at the source: it is renewed there
- * while it is found here. So that it does not end there because the mirror was away, its
- * TTL at the target is at least LEASE_HELD_S; a cut-over gives it its own one first
- * (regrant.c). When it ends here, the deletions of its keys come over as any other, and
- * what is left of it there is revoked. */
+ * A lease is renewed at the target for as long as it exists at the source. Its TTL at the
+ * target is at least LEASE_HELD_S, so that it survives an outage of the mirror; a cutover
+ * first restores the original TTL (regrant.c). When a lease ends at the source, the
+ * deletions of its keys are mirrored like any others, and the target's lease is
+ * revoked. */
 #ifndef KVD_CLI_MIRROR_LEASES_H
 #define KVD_CLI_MIRROR_LEASES_H
 
@@ -21,8 +21,8 @@ struct mirror;
 enum lease_state {
     LEASE_NEW,
     LEASE_LIVES, /* on both sides */
-    LEASE_GONE,  /* at the source */
-    LEASE_LOST,  /* at the target alone */
+    LEASE_GONE,  /* ended at the source */
+    LEASE_LOST,  /* ended at the target only */
 };
 
 struct mirror_lease {
@@ -31,14 +31,14 @@ struct mirror_lease {
     enum lease_state state;
     int64_t ttl_s;      /* as granted at the source */
     int64_t there_s;    /* as granted at the target */
-    int64_t renewed_ms; /* there */
-    uint64_t seen;      /* in this look at the source */
+    int64_t renewed_ms; /* at the target */
+    uint64_t seen;      /* the last scan of the source that listed it */
 };
 
 struct mirror_leases {
     struct map by_id;
     uint64_t looks;
-    int64_t looked_ms; /* when the source answered last */
+    int64_t looked_ms; /* time of the source's last response */
     int64_t next_look_ms;
     int64_t intact; /* the lease of OWN_INTACT; 0: there is none */
     int64_t intact_renewed_ms;
@@ -46,37 +46,38 @@ struct mirror_leases {
 
 void mirror_leases_close(struct mirror_leases *leases);
 
-/* The lease of a key that goes over; *id becomes 0 when it has ended at the source. */
+/* Ensures that the lease of a mirrored key exists at the target. Sets *id to 0 if it has
+ * ended at the source. */
 int mirror_leases_need(struct mirror *m, int64_t *id, struct err *err);
 
-/* The target does not know it. *id becomes 0 when it has ended at the source, too; else
- * ERR_NOT_FOUND: its keys are missing there. */
+/* Handles a lease that the target does not know. Sets *id to 0 if it has also ended at
+ * the source; otherwise returns ERR_NOT_FOUND, since the target has lost its keys. */
 int mirror_leases_missing(struct mirror *m, int64_t *id, struct err *err);
 
-/* Sees which there are at the source, and grants or ends them at the target. */
+/* Lists the source's leases, and grants or revokes the target's to match. */
 int mirror_leases_look(struct mirror *m, struct err *err);
 
-/* Renews those that are due. ERR_NOT_FOUND: one has ended at the target alone, and with
- * it its keys. */
+/* Renews the leases that are due. Returns ERR_NOT_FOUND if one has ended at the target
+ * only, which also deleted its keys. */
 int mirror_leases_renew(struct mirror *m, struct err *err);
 
-/* From now on the target's leases are known to be there; until this key is gone. */
+/* Writes OWN_INTACT. While that key exists, the target has lost no lease. */
 int mirror_leases_mark_intact(struct mirror *m, struct err *err);
 int mirror_leases_unmark_intact(struct mirror *m, struct err *err);
 
-/* Ends them at the target and grants them again. Nothing may hang on them. */
+/* Revokes the leases at the target and grants them again. No keys may be attached. */
 int mirror_leases_grant_anew(struct mirror *m, struct mirror_lease *const *leases,
                              size_t n, struct err *err);
 
 /* ---- regrant.c ---- */
 
-/* What a lease of the source gets at the target. */
+/* Returns the TTL that a source lease gets at the target. */
 int64_t lease_ttl_there(const struct mirror *m, const struct mirror_lease *lease);
 
-/* Whether the target's is of the other kind: held, or its own. */
+/* Returns true if the target's lease has the wrong TTL: extended or original. */
 bool lease_is_unlike(const struct mirror *m, const struct mirror_lease *lease);
 
-/* Grants all such anew, with their keys. */
+/* Grants all such leases again and reattaches their keys. */
 int mirror_leases_regrant(struct mirror *m, struct err *err);
 
 #endif

@@ -1,5 +1,5 @@
-/* Each write is a revision. Many are under way at a time, since they share the syncs of
- * the target's disk. */
+/* Each write adds one revision. Many writes run concurrently, so that they share the
+ * target's fsync calls. */
 #include "cli/mirror/level.h"
 
 #include <stdatomic.h>

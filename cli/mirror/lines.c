@@ -1,5 +1,5 @@
-/* A line is right when its keys were made at the target in the order of the source. From
- * the first one that was not, all behind it are made anew. */
+/* A wait queue is correct if the target created its keys in the source's order. The first
+ * key that is out of order and all keys after it are recreated. */
 #include "cli/mirror/lines.h"
 
 #include <stdlib.h>

@@ -1,6 +1,5 @@
-/* Keys that stand in line for a lock or an election. Who holds it is who made its key
- * first, so they are brought over in the order in which they were made, each line's at
- * revisions of their own. */
+/* Keys in the wait queue of a lock or an election. The oldest key is the holder, so the
+ * keys are copied in creation order, and those of one queue at separate revisions. */
 #ifndef KVD_CLI_MIRROR_LINES_H
 #define KVD_CLI_MIRROR_LINES_H
 
@@ -9,10 +8,10 @@
 struct line_key {
     struct change change; /* the key as it is at the source */
     struct slice line;
-    int64_t made;       /* revision at the source */
-    int64_t made_there; /* at the target; 0: it is not there */
-    bool same;          /* value and lease are */
-    bool anew;          /* it is there, in a wrong place */
+    int64_t made;       /* create revision at the source */
+    int64_t made_there; /* at the target; 0: missing */
+    bool same;          /* value and lease are equal */
+    bool anew;          /* out of order at the target; must be recreated */
 };
 
 struct lines {
@@ -25,13 +24,13 @@ struct lines {
 void lines_open(struct lines *lines);
 void lines_close(struct lines *lines);
 
-/* Copies it. */
+/* Copies the key into lines. */
 void lines_add(struct lines *lines, const struct line_key *key);
 
-/* Sorts them by the order in which they were made, and says which must be made anew. */
+/* Sorts the keys by creation order and marks those that must be recreated. */
 void lines_plan(struct lines *lines);
 
-/* Whether it must be written. */
+/* Returns true if the key must be written to the target. */
 static inline bool line_key_differs(const struct line_key *key)
 {
     return key->made_there == 0 || key->anew || !key->same;

@@ -1,4 +1,4 @@
-/* Both as flat JSON objects. Ids are in hex, as kvctl prints them. */
+/* Encodes both records as flat JSON objects. IDs are in hex, as kvctl prints them. */
 #include "cli/mirror/mark.h"
 
 #include <inttypes.h>

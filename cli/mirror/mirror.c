@@ -1,5 +1,5 @@
-/* Attempts: each reads the state anew and goes on from there. One that fails is followed
- * by the next after a pause that grows. */
+/* The retry loop. Each attempt rereads the state and resumes from it. Failed attempts are
+ * retried with backoff. */
 #include "cli/mirror/mirror.h"
 
 #include <errno.h>

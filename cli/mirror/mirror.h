@@ -1,12 +1,10 @@
-/* A mirror: what it works with, and its steps.
+/* The state and the steps of kvctl mirror.
  *
- * Happy path: both sides are met, the state at the target is read, and this process
- * becomes the one that writes there (state.h). Then the keys are compared and mended,
- * which copies them when there are none (copy.c), and followed (follow.c). Each write to
- * the target is a transaction that holds only while nobody else has touched the state.
- *
- * What can fail: everything, at any time. Then the state is read again and the mirror
- * goes on from there, as after a restart. */
+ * The mirror connects to both sides, reads its state from the target, and becomes the
+ * only writer there (state.h). It then compares the keys and writes the differences
+ * (copy.c), and follows the source's changes (follow.c). Each write to the target is a
+ * transaction that succeeds only if the state is unchanged. After any failure the mirror
+ * rereads the state and resumes, as after a restart. */
 #ifndef KVD_CLI_MIRROR_MIRROR_H
 #define KVD_CLI_MIRROR_MIRROR_H
 
@@ -22,8 +20,8 @@ struct mirror_options {
     const char *prefix;
     const char *to_prefix;
     const char *metrics_file;
-    bool replace; /* what the target holds */
-    bool once;    /* copy and end */
+    bool replace; /* overwrite the target's data */
+    bool once;    /* copy, then exit */
 };
 
 struct mirror {
@@ -33,67 +31,66 @@ struct mirror {
     struct side from;
     struct side to;
     struct mark mark;
-    int64_t mark_revision;  /* of the target: when it was written; 0: there is none */
+    int64_t mark_revision;  /* mod revision of the mark; 0: none */
     int64_t state_revision; /* of the target, when the mark was read */
     struct cutover cutover;
-    int64_t cutover_revision; /* as that */
-    bool intact;              /* OWN_INTACT was there */
+    int64_t cutover_revision; /* mod revision of cutover; 0: none */
+    bool intact;              /* OWN_INTACT existed */
     struct kvd_lease *presence;
     struct mirror_leases leases;
     struct pool *pool;
     struct batch_limits limits; /* of a transaction of the target */
     struct report report;
-    bool met;          /* both sides have answered once */
-    bool checked;      /* that the target may be written to */
-    bool refused;      /* it is not a failure that time heals */
+    bool met;          /* both sides have responded once */
+    bool checked;      /* plan_check has passed */
+    bool refused;      /* permanent failure: do not retry */
     bool kept;         /* this process has kept the target's leases alive */
-    bool must_compare; /* changes were missed, or keys went with a lease */
+    bool must_compare; /* changes were missed, or a lost lease deleted keys */
     int64_t next_tick_ms;
     int64_t next_cutover_ms;
 };
 
-/* Both sessions are configured and stay. */
+/* Both sessions must be configured and must outlive the mirror. */
 enum exit_code mirror_open(struct mirror *m, const struct mirror_options *options,
                            struct session *from, struct session *to, struct err *err);
 void mirror_close(struct mirror *m);
 
-/* Until it is told to stop, or cannot go on. */
+/* Runs until a signal or a permanent failure. */
 enum exit_code mirror_run(struct mirror *m, struct err *err);
 
-/* A sentence after which it ends; returns the code. */
+/* Sets a permanent error and returns its code. */
 #define mirror_refuse(m, err, ...)                                                       \
     ((m)->refused = true, err_set(err, ERR_EXISTS, __VA_ARGS__))
 
-/* Whether the target may be written to; else it is refused. */
+/* Fails permanently unless it is safe to write to the target. */
 int plan_check(struct mirror *m, struct err *err);
 
-/* A key of the side that was written after a revision, quoted, to be freed; NULL: there
- * is none. */
+/* Sets *key to a key modified after revision, or to NULL if there is none. The key is
+ * quoted; the caller frees it. */
 int plan_find_newer(struct side *side, int64_t revision, char **key, struct err *err);
 
-/* Reads what both sides say: ids, revisions, the state. */
+/* Reads the IDs and revisions of both sides, and the mirror state. */
 int mirror_meet(struct mirror *m, struct err *err);
 
-/* Waits, and shows meanwhile how it stands. */
+/* Sleeps while keeping the progress report up to date. */
 int mirror_wait(struct mirror *m, int64_t pause_ms);
 
-/* ---- steps; what they return is ERR_CANCELED when it is to stop ---- */
+/* ---- steps; each returns ERR_CANCELED when the mirror must stop ---- */
 
-/* Compares all keys and mends the target, until it is what the source was at a revision.
- */
+/* Compares all keys and updates the target until it equals the source at one revision. */
 int copy_run(struct mirror *m, struct err *err);
 
-/* Brings each change over. ERR_STALE: the state at the target was changed;
- * SIDE_COMPACTED: changes were missed. */
+/* Applies each change of the source. Returns ERR_STALE if the state at the target was
+ * modified, or SIDE_COMPACTED if changes were missed. */
 int follow_run(struct mirror *m, struct err *err);
 
-/* After a cut-over: keeps the leases of programs alive that have not moved yet. */
+/* After a cutover, keeps alive the leases of clients that have not moved yet. */
 int hand_over_run(struct mirror *m, struct err *err);
 
-/* What must be done now and then whatever else happens. */
+/* Performs the periodic work that every step needs. */
 int mirror_tick(struct mirror *m, struct err *err);
 
-/* A signal came: ERR_CANCELED. */
+/* Returns ERR_CANCELED if a signal has arrived. */
 int mirror_stopped(void);
 
 #endif

@@ -1,6 +1,6 @@
-/* What a target may hold for a mirror to write into it: nothing, what this mirror has
- * written and nobody has changed, or the older state of the source from which it took
- * over. All else is refused, unless it is to be replaced. */
+/* Decides whether a mirror may write to a target. The target must be empty, contain only
+ * unmodified data from this mirror, or be the cluster that the source took over from. Any
+ * other target requires --replace. */
 #include <stdlib.h>
 
 #include "cli/mirror/alarm.h"

@@ -1,9 +1,10 @@
-/* Leases of the target change between two kinds: while the mirror runs they are held, so
- * that they survive its absence; with a cut-over they get the TTL of the source. A lease
- * cannot change its TTL, so it is granted anew under its id, and its keys are taken off
- * it meanwhile. They stay, with their places in the lines of locks, which is the order in
- * which they were made. Who stops in between leaves MARK_COPYING, and the next start
- * mends. */
+/* Switches the target's leases between two TTLs: an extended one while mirroring, so that
+ * they survive an outage of the mirror, and the original one at a cutover.
+ *
+ * A lease's TTL cannot change, so the lease is granted again under the same ID while its
+ * keys are detached. The keys are not deleted, which preserves their create revisions and
+ * thus their positions in wait queues. An interruption leaves MARK_COPYING, and the next
+ * start repairs the target. */
 #include <stdlib.h>
 
 #include "cli/mirror/state.h"

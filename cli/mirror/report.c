@@ -1,5 +1,5 @@
-/* Everything goes to stderr. The file of metrics is written aside and renamed, since it
- * is read at any time. */
+/* All messages go to stderr. The metrics file can be read at any time, so it is written
+ * under a temporary name and renamed. */
 #include "cli/mirror/report.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* Keys by their names alone. */
+/* Classifies and maps keys by name, without any I/O. */
 #include "cli/mirror/scope.h"
 
 #include <inttypes.h>

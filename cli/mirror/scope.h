@@ -1,5 +1,5 @@
-/* Which keys are mirrored, what they are called on the other side, and the keys in which
- * a mirror keeps what it knows: at the target, beside the data, never copied. */
+/* Selects the mirrored keys and maps their names to the target. Also names the mirror's
+ * metadata keys, which are stored at the target and never copied. */
 #ifndef KVD_CLI_MIRROR_SCOPE_H
 #define KVD_CLI_MIRROR_SCOPE_H
 
@@ -11,36 +11,36 @@
 #define OWN_KEYS "_kvd/mirror/"
 
 enum own_key {
-    OWN_STATE,   /* struct mark: how far it is */
-    OWN_RUNNING, /* who does it, while it runs */
-    OWN_INTACT,  /* there while no lease of the target can have ended unnoticed */
+    OWN_STATE,   /* struct mark: the position */
+    OWN_RUNNING, /* identifies the running mirror */
+    OWN_INTACT,  /* exists while no target lease can have expired unnoticed */
     OWN_CUTOVER, /* struct cutover */
-    OWN_LEVEL,   /* written to reach a revision */
+    OWN_LEVEL,   /* written to advance the revision */
     OWN_NKEYS,
 };
 
 struct scope {
     struct slice from; /* the prefix at the source; empty: all keys */
-    struct slice to;   /* it becomes this one */
+    struct slice to;   /* the prefix at the target */
     struct slice own[OWN_NKEYS];
 };
 
-/* The name of an own key for the keys with that prefix at the target. */
+/* Returns the name of a metadata key for the target prefix to. */
 struct slice scope_own(enum own_key key, struct slice to, struct arena *arena);
 
-/* What it borrows lives in the arena. to NULL: as at the source. */
+/* Allocates from the arena. If to is NULL, the target uses the source's prefix. */
 void scope_init(struct scope *scope, const char *from, const char *to,
                 struct arena *arena);
 
-/* Whether a key of either side is a mirror's own. */
+/* Returns true if the key, on either side, is mirror metadata. */
 bool scope_is_own(struct slice key);
 
-/* A key of the source, as it is called at the target; made in the arena if it must be. */
+/* Returns the target's name for a source key, allocated from the arena if necessary. */
 struct slice scope_there(const struct scope *scope, struct slice key,
                          struct arena *arena);
 
-/* Whether the key stands in the line of a lock or an election, whose order is that of
- * creation: LOCK/<lease in hex>, perhaps with a dot and more. */
+/* Returns true if the key belongs to the wait queue of a lock or an election, which is
+ * ordered by creation: LOCK/<lease in hex>, optionally followed by a dot and a suffix. */
 bool line_of_key(struct slice key, int64_t lease, struct slice *line);
 
 #endif

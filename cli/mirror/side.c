@@ -1,4 +1,4 @@
-/* Calls through libkvd, which finds the endpoint that works. */
+/* Sends requests through libkvd, which selects a working endpoint. */
 #include "cli/mirror/side.h"
 
 #include "api/status.h"

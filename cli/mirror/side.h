@@ -1,39 +1,39 @@
-/* One of the two clusters, and calls to it that say in which words a failure has to be
- * understood by a mirror. */
+/* The source or the target cluster, with request wrappers that classify errors for the
+ * mirror. */
 #ifndef KVD_CLI_MIRROR_SIDE_H
 #define KVD_CLI_MIRROR_SIDE_H
 
 #include "cli/session.h"
 
-/* What a call comes to, beside the codes of base/err.h. */
+/* Result codes in addition to those of base/err.h. */
 enum side_code {
-    SIDE_COMPACTED = KVD_COMPACTED, /* the revision is no longer kept */
-    SIDE_TOO_BIG = ERR_TOO_BIG,     /* the request, or its number of operations */
-    SIDE_NEVER = ERR_UNSUPPORTED, /* it will be refused again: a permission, a version */
+    SIDE_COMPACTED = KVD_COMPACTED, /* the revision was compacted */
+    SIDE_TOO_BIG = ERR_TOO_BIG,     /* too many bytes or operations */
+    SIDE_NEVER = ERR_UNSUPPORTED,   /* permanent: a permission or a version */
 };
 
 #define SIDE_DATA_MS                                                                     \
-    30000 /* for a page or a transaction, of a slow server or a far one */
+    30000 /* per page or transaction; allows for slow or distant servers */
 #define SIDE_CALL_MS 8000
-#define SIDE_SOON_MS 3000 /* while leases wait */
+#define SIDE_SOON_MS 3000 /* while lease renewals are pending */
 
-/* For each page etcd 3.4 looks at all keys behind it, so pages are large. */
+/* etcd 3.4 scans all remaining keys for each page, so pages are large. */
 #define SIDE_PAGE_BYTES (32 * MIB)
 
 #define SIDE_SOURCE "source"
 
 struct side {
-    const char *role; /* that, or "target" */
+    const char *role; /* SIDE_SOURCE or "target" */
     struct session *session;
     struct kvd_client *kvd;
-    struct client *client; /* of it */
+    struct client *client; /* kvd's inner client */
     struct slice prefix;
-    uint64_t cluster; /* id; what it told last, as what follows */
+    uint64_t cluster; /* cluster ID; this and the next two are from the last response */
     uint64_t member;
     int64_t revision;
 };
 
-/* The session is configured and stays. */
+/* The session must be configured and must outlive the side. */
 enum exit_code side_open(struct side *side, const char *role, struct session *session,
                          struct err *err);
 
@@ -41,18 +41,17 @@ int side_ask(struct side *side, const struct client_method *method,
              const ProtobufCMessage *message, int64_t timeout_ms, struct arena *arena,
              void *reply, struct err *err);
 
-/* The same understanding of what libkvd says. */
+/* Classifies a libkvd error in the same way as side_ask. */
 int side_fail(const struct side *side, int rc, const struct kvd_error *why,
               struct err *err);
 int side_commit(struct side *side, struct kvd_txn *txn, int64_t *revision,
-                struct err *err); /* ERR_STALE: a condition does not hold */
+                struct err *err); /* ERR_STALE: a comparison failed */
 
-/* What a key is now, and with it the revision of the store; *kv is NULL when there is
- * none. */
+/* Reads a key and updates the side's revision. *kv is NULL if the key does not exist. */
 int side_look(struct side *side, struct slice key, struct arena *arena,
               const Mvccpb__KeyValue **kv, struct err *err);
 
-/* A failure that came through cli/pages.h. */
+/* Classifies an error from cli/pages.h. */
 int side_page_code(int rc, const struct err *err);
 
 static inline struct kvd_bytes bytes_of_slice(struct slice bytes)

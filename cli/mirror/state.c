@@ -1,6 +1,6 @@
-/* The state is a key whose revision every transaction of the mirror asks for: who has not
- * seen the last one cannot write. The key OWN_RUNNING only tells people and other mirrors
- * who is at work; it goes with its lease when that one is gone. */
+/* Every transaction of the mirror compares the revision of the state key, so a mirror
+ * with stale state cannot write. OWN_RUNNING only identifies the active mirror to
+ * operators and other mirrors; it expires with its lease after that mirror exits. */
 #include "cli/mirror/state.h"
 
 #include <errno.h>

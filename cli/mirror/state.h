@@ -1,26 +1,27 @@
-/* The state that the target keeps of its mirror, and who may change it. */
+/* Reads and updates the mirror state at the target, and selects a single writer. */
 #ifndef KVD_CLI_MIRROR_STATE_H
 #define KVD_CLI_MIRROR_STATE_H
 
 #include "cli/mirror/mirror.h"
 
-/* Reads all of it. */
+/* Reads the complete state. */
 int state_read(struct mirror *m, struct err *err);
 
-/* Only the cut-over: it is another command's. */
+/* Reads only the cutover record, which kvctl mirror cutover writes. */
 int state_read_cutover(struct mirror *m, struct err *err);
 
-/* The transaction holds only while the state is what was read. */
+/* Makes the transaction conditional on the state being unchanged since it was read. */
 void state_guard(const struct mirror *m, struct kvd_txn *txn);
 
-/* Commits, with the new mark if there is one. From any thread without one. */
+/* Commits txn, together with mark unless that is NULL. Thread-safe if mark is NULL. */
 int state_commit(struct mirror *m, struct kvd_txn *txn, const struct mark *mark,
                  struct err *err);
 
-/* The new mark alone. */
+/* Writes only the new mark. */
 int state_save(struct mirror *m, const struct mark *mark, struct err *err);
 
-/* Becomes the mirror that runs. ERR_BUSY names the other one. */
+/* Registers this process as the active mirror. Returns ERR_BUSY, with the name of the
+ * other mirror, if one is running. */
 int state_claim(struct mirror *m, struct err *err);
 void state_release(struct mirror *m);
 bool state_is_claimed(const struct mirror *m);

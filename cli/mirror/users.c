@@ -1,6 +1,5 @@
-/* Happy path: both sides are asked for their names; then each role of the source is made,
- * if it is missing, and its permissions are granted; so are the users and their roles.
- * All of that can be done again. */
+/* Lists the roles and users of both sides, creates the missing roles and grants their
+ * permissions, then does the same for users and their roles. Every step is idempotent. */
 #include "cli/mirror/users.h"
 
 #include <stdio.h>

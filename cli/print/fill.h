@@ -1,4 +1,4 @@
-/* Text for people in lines of at most 80 columns. */
+/* Wraps text at 80 columns. */
 #ifndef KVD_CLI_PRINT_FILL_H
 #define KVD_CLI_PRINT_FILL_H
 
@@ -7,11 +7,11 @@
 
 #define FILL_COLUMNS 80
 
-/* The words of text from this column on, in which the cursor stands, each further line
- * indented to it. Ends the line. */
+/* Prints text from the given column, where the cursor must be, and indents continuation
+ * lines to that column. Ends with a newline. */
 void fill_cell(FILE *out, size_t column, const char *text);
 
-/* Paragraphs, each filled anew; lines that begin with a space stay as they are. */
+/* Rewraps each paragraph. Lines that begin with a space are printed unchanged. */
 void fill_text(FILE *out, const char *text);
 
 #endif

@@ -1,4 +1,4 @@
-/* libsmartcols draws them, as it knows how wide characters are. */
+/* Uses libsmartcols, which accounts for the display width of characters. */
 #include "cli/print/rows.h"
 
 #include <libsmartcols/libsmartcols.h>

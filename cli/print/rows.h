@@ -1,6 +1,5 @@
-/* Lines whose columns are aligned; with -w table under headings. A column that is empty
- * in every line is left out. Texts of users appear as they are only if that is harmless.
- */
+/* Prints rows in aligned columns, with headings for -w table. A column that is empty in
+ * every row is omitted. User-supplied text is printed verbatim only if it is safe. */
 #ifndef KVD_CLI_PRINT_ROWS_H
 #define KVD_CLI_PRINT_ROWS_H
 
@@ -9,8 +8,8 @@
 #define ROWS_COLUMNS 8
 
 struct rows {
-    struct printer *printer;            /* private, as all of it */
-    const char *headings[ROWS_COLUMNS]; /* up to NULL */
+    struct printer *printer;            /* all fields are private */
+    const char *headings[ROWS_COLUMNS]; /* NULL-terminated */
     size_t columns;
     char **cells;
     size_t n, room;
@@ -19,19 +18,19 @@ struct rows {
 /* headings: NULL-terminated. */
 void rows_open(struct rows *rows, struct printer *printer, const char *const *headings);
 
-/* The next cell, line by line. */
+/* Adds the next cell, in row order. */
 void rows_add(struct rows *rows, struct slice text);
 void rows_add_text(struct rows *rows, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Keys and values as the printer shows them. */
+/* Adds a key or value in the printer's encoding. */
 void rows_add_bytes(struct rows *rows, ProtobufCBinaryData bytes);
 
-/* Prints and frees. */
+/* Prints the rows and frees them. */
 void rows_close(struct rows *rows);
 
-/* Any table of libsmartcols in that shape: nothing is cut off, two spaces between the
- * columns, none at the end of a line. Frees it. */
+/* Prints and frees a libsmartcols table in the same style: no truncation, two spaces
+ * between columns, no trailing spaces. */
 void rows_print_table(FILE *out, struct libscols_table *table);
 
 #endif

@@ -1,5 +1,5 @@
-/* stdout becomes a stream before the real one. A character that is cut by the end of a
- * write waits for the next. */
+/* Replaces stdout with a filtering stream. A multibyte character that is split across
+ * writes is buffered until the next write. */
 #include "cli/print/terminal.h"
 
 #include <stdio.h>

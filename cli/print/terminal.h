@@ -1,9 +1,9 @@
-/* What others wrote must not steer the terminal of who reads it. */
+/* Protects the user's terminal from escape sequences in untrusted data. */
 #ifndef KVD_CLI_PRINT_TERMINAL_H
 #define KVD_CLI_PRINT_TERMINAL_H
 
-/* From now on control characters in what goes to stdout become visible, if that is a
- * terminal; lines and tabs stay. Programs, which read pipes and files, get every byte. */
+/* If stdout is a terminal, escapes control characters other than newline and tab in all
+ * further output. Pipes and files receive the bytes unchanged. */
 void terminal_guard(void);
 
 #endif

@@ -1,5 +1,5 @@
-/* What a command says on stderr: passed on to ours, and the first line is kept as its
- * reason, should it fail. */
+/* Forwards a command's stderr and keeps the first line as the error message in case the
+ * command fails. */
 #ifndef KVD_CLI_RUN_COMPLAINT_H
 #define KVD_CLI_RUN_COMPLAINT_H
 
@@ -9,20 +9,20 @@
 #include "base/err.h"
 
 struct complaint {
-    int fd;         /* readable when it wrote something; -1: closed */
-    char line[200]; /* private, as all below */
+    int fd;         /* read end of the pipe; -1: closed */
+    char line[200]; /* private from here on */
     size_t len;
     bool whole;
 };
 
-/* The other end, for the command, goes to *theirs. ERR_IO. */
+/* Stores the write end, for the command, in *theirs. Returns ERR_IO on failure. */
 int complaint_open(struct complaint *complaint, int *theirs, struct err *err);
 
 /* Never blocks. */
 void complaint_read(struct complaint *complaint);
 void complaint_close(struct complaint *complaint);
 
-/* ERR_REFUSED with the reason or, without one, "WHO ended with CODE". */
+/* Returns ERR_REFUSED with the saved line or, if there is none, "WHO ended with CODE". */
 int complaint_explain(const struct complaint *complaint, const char *who, int exit_code,
                       struct err *err);
 

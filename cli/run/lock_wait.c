@@ -1,5 +1,5 @@
-/* A thread for the terminal and one for each outer lock. Each of them asks, and rests
- * until it is time to ask again or the wait is over. */
+/* Runs one thread for the terminal message and one per outer lock. Each repeats its
+ * request periodically until the wait is over. */
 #include "cli/run/lock_wait.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* Bytes as a file that programs can read, but that lies on no disk: they may be secrets.
- */
+/* In-memory files, which pass data that may be secret to programs without using a
+ * disk. */
 #ifndef KVD_CLI_RUN_MEMORY_FILE_H
 #define KVD_CLI_RUN_MEMORY_FILE_H
 
@@ -8,11 +8,11 @@
 #include "base/err.h"
 #include "base/slice.h"
 
-/* Its descriptor, at the beginning of the bytes. inherited: programs that we start find
- * it under the same number. ERR_IO. */
+/* Returns a descriptor positioned at the start, or ERR_IO. If inherited is true, child
+ * programs receive it under the same number. */
 int memory_file_open(struct slice bytes, bool inherited, struct err *err);
 
-/* All of it with a zero byte behind, to be freed. */
+/* Returns the whole contents, NUL-terminated. The caller frees the result. */
 char *memory_file_read(int fd, size_t *len);
 
 #endif

@@ -1,4 +1,4 @@
-/* The variable, and one look at the line of the lock that is wanted. */
+/* Parses KVD_LOCK_LEASES and checks its leases against the requested lock's queue. */
 #include "cli/run/outer_locks.h"
 
 #include <inttypes.h>

@@ -1,16 +1,17 @@
-/* The locks that we run inside: `kvctl lock A -- sh -c 'kvctl lock B ...'`.
+/* The enclosing locks of a nested call: `kvctl lock A -- sh -c 'kvctl lock B ...'`.
  *
- * kvctl lock tells its command by KVD_LOCK_LEASES=CLUSTER/LEASE[,...] under which leases
- * the locks around it are held. With them a lock that is held out there already is had at
- * once, as another hold of the same lease. All others have a lease of their own, so that
- * commands side by side keep each other out, and what one leaves behind ends. */
+ * kvctl lock passes the leases of the enclosing locks to its command in
+ * KVD_LOCK_LEASES=CLUSTER/LEASE[,...]. This makes locks reentrant: a nested call for an
+ * enclosing lock succeeds immediately, as another hold of the same lease. Any other lock
+ * gets its own lease, so that concurrent commands exclude each other and an abandoned
+ * lock expires. */
 #ifndef KVD_CLI_RUN_OUTER_LOCKS_H
 #define KVD_CLI_RUN_OUTER_LOCKS_H
 
 #include "base/arena.h"
 #include "cli/lib/kvd.h"
 
-#define OUTER_LOCKS_MAX 16 /* those further out count as none */
+#define OUTER_LOCKS_MAX 16 /* locks further out are ignored */
 
 struct outer_lock {
     uint64_t cluster;
@@ -22,15 +23,15 @@ struct outer_locks {
     size_t n;
 };
 
-/* Those that the environment names; what is no list of them counts as none. */
+/* Reads KVD_LOCK_LEASES. A malformed value is treated as empty. */
 void outer_locks_read(struct outer_locks *outer);
 
-/* "KVD_LOCK_LEASES=..." for a command under one more. */
+/* Returns "KVD_LOCK_LEASES=..." with one_more added, for a command's environment. */
 char *outer_locks_variable(const struct outer_locks *outer, struct outer_lock one_more,
                            struct arena *arena);
 
-/* Which of them has the lock already; 0: none, or it cannot be told. Leaves only those of
- * the client's cluster. */
+/* Returns the lease that already holds the named lock; 0 if none does or the query fails.
+ * Removes locks of other clusters from outer. */
 int64_t outer_locks_find(struct outer_locks *outer, struct kvd_client *client,
                          const char *name);
 

@@ -1,14 +1,13 @@
-/* A small process beside a child that must not outlive a lease. It stops the child's
- * job when the time is over, and keeps to that also when kvctl itself cannot:
- * because it is stopped, hangs, or was killed.
+/* A watchdog process for a child that must not outlive a lease. It stops the child's job
+ * at the deadline, even if kvctl is suspended, hung or killed.
  *
- * kvctl tells it now and then until when all is well. Told nothing new, the guard sends
- * SIGTERM (and SIGCONT, as a stopped program would not notice) at term_at_ms and SIGKILL
- * at kill_at_ms. When kvctl dies, it does so at once, with the same pause in between, or
- * without one if the program had been told to end before: who kills kvctl then may be
- * another kvctl around it, whose time is over.
- *
- * Times are those of watchdog_now_ms, a clock that goes on while the machine sleeps. */
+ * kvctl periodically extends the deadline. Without an extension, the watchdog sends
+ * SIGTERM at term_at_ms (with SIGCONT, so that a suspended program receives it) and
+ * SIGKILL at kill_at_ms. If kvctl dies, the watchdog starts this sequence immediately,
+ * with the same grace period. It skips the grace period if the program was already asked
+ * to exit, because kvctl may then have been killed by an enclosing kvctl whose deadline
+ * has passed. Times are from watchdog_now_ms, which keeps counting during system
+ * suspend. */
 #ifndef KVD_CLI_RUN_WATCHDOG_H
 #define KVD_CLI_RUN_WATCHDOG_H
 
@@ -27,30 +26,31 @@ struct watchdog_times {
 
 struct watchdog {
     pid_t pid;                   /* 0: none */
-    bool fired;                  /* it had to stop the group by itself */
-    int fd;                      /* private: to the guard */
-    struct job job;              /* private: that it watches */
-    struct watchdog_times times; /* private: the last that it was told */
+    bool fired;                  /* it stopped the job on its own */
+    int fd;                      /* private: socket to the watchdog */
+    struct job job;              /* private: the watched job */
+    struct watchdog_times times; /* private: the last deadlines sent */
 };
 
 int64_t watchdog_now_ms(void);
 
-/* ERR_IO. */
+/* Returns ERR_IO on failure. */
 int watchdog_start(struct watchdog *guard, struct job job, struct watchdog_times times,
                    struct err *err);
 
-/* New times. A guard that somebody killed is replaced; one that fired is left alone.
- * ERR_IO. */
+/* Sends new deadlines. Restarts a watchdog that was killed, but not one that has fired.
+ * Returns ERR_IO on failure. */
 int watchdog_tell(struct watchdog *guard, struct watchdog_times times, struct err *err);
 
-/* Stop now: SIGTERM at once, SIGKILL after the pause. */
+/* Sends SIGTERM immediately and SIGKILL after the grace period. */
 void watchdog_stop_now(struct watchdog *guard);
 
-/* Has it stopped the group by itself, or is it about to: the time is over. */
+/* Returns true if the deadline has passed: the watchdog has stopped or will stop the
+ * job. */
 bool watchdog_fired(const struct watchdog *guard);
 
-/* The child has ended. remains: what is left of its group, which was told to stop, may
- * use the pause, too, and is then killed. */
+/* Call after the child has exited. If remains is true, the rest of its process group,
+ * which was already signaled, gets the grace period and is then killed. */
 void watchdog_end(struct watchdog *guard, bool remains);
 
 #endif

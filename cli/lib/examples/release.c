@@ -1,5 +1,5 @@
-/* Configuration in releases, as kvctl import makes them: prints the port in server.ini of
- * each one, and refuses those that have none.
+/* Follows the configuration releases that kvctl import creates. Prints the port in each
+ * release's server.ini, and refuses a release that has none.
  *
  *   release ENDPOINTS PREFIX SECONDS [BACKUP] */
 #include <kvd.h>
