@@ -146,8 +146,7 @@ void config_tell_more(const struct config *config, FILE *out)
         fprintf(out, "kvd: %s\n", settings->faults[i]);
     }
     for (size_t i = 0; i < settings->n_unknown; i++) {
-        fprintf(out,
-                "kvd: %s in the environment has no effect: there is no such option\n",
+        fprintf(out, "kvd: environment variable %s is ignored: no such option\n",
                 settings->unknown[i]);
     }
 }
@@ -210,8 +209,8 @@ static void log_idle(const struct option *option, const struct setting *setting)
 {
     bool any = strcmp(option->harmless, OPTION_ANY) == 0;
 
-    log_warn("setting", "setting without effect", LOG_TEXT("option", option->flag),
-             LOG_TEXT("why", any ? option->what : "kvd needs no such setting"),
+    log_warn("setting", "option has no effect", LOG_TEXT("option", option->flag),
+             LOG_TEXT("why", any ? option->what : "kvd does not need this option"),
              LOG_TEXT("from", setting->where));
 }
 
@@ -231,7 +230,7 @@ void config_log(const struct config *config)
         }
     }
     for (size_t i = 0; i < settings->n_unknown; i++) {
-        log_warn("unknown-variable", "unknown variable in the environment",
+        log_warn("unknown-variable", "unknown environment variable",
                  LOG_TEXT("name", settings->unknown[i]));
     }
 }

@@ -70,15 +70,15 @@ static int check_name(const struct config *config, struct err *err)
 {
     /* The name goes into the log, and no member could decode other bytes there. */
     if (!utf8_valid(slice_str(config->name))) {
-        return err_set(err, ERR_INVALID, "--name: the name is not UTF-8 text");
+        return err_set(err, ERR_INVALID, "--name: the name is not valid UTF-8");
     }
     for (const char *c = config->name; *c != '\0'; c++) {
         if (*c == ',' || *c == '=' || *c == '/' || (unsigned char)*c <= ' ' ||
             *c == 127) {
-            return err_set(err, ERR_INVALID,
-                           "--name=%s: a name has no blanks, commas, slashes or equal "
-                           "signs",
-                           config->name);
+            return err_set(
+                err, ERR_INVALID,
+                "--name=%s: must not contain spaces, commas, slashes or equal signs",
+                config->name);
         }
     }
     return 0;
@@ -106,11 +106,11 @@ static int check_listen(const char *flag, const struct config_urls *urls, struct
 
         if (strcmp(host, "localhost") != 0 && inet_pton(AF_INET, host, &in) != 1 &&
             inet_pton(AF_INET6, host, &in6) != 1) {
-            return err_set(err, ERR_INVALID,
-                           "--%s=%s: listen on an IP address of this machine, or on "
-                           "0.0.0.0 for all of them; names belong into the advertised "
-                           "URLs",
-                           flag, urls->items[i].text);
+            return err_set(
+                err, ERR_INVALID,
+                "--%s=%s: listen on an IP address of this host, or on 0.0.0.0 for all "
+                "addresses; host names are valid only in advertised URLs",
+                flag, urls->items[i].text);
         }
     }
     return 0;
@@ -141,8 +141,8 @@ static int check_ports_apart(const struct config *config, struct err *err)
 
             if (strcmp(config->listen_client.items[i].address, url->address) == 0) {
                 return err_set(err, ERR_INVALID,
-                               "--listen-peer-urls=%s: --listen-client-urls has that "
-                               "address; clients and members need different ports",
+                               "--listen-peer-urls=%s: --listen-client-urls uses the "
+                               "same address; clients and peers need different ports",
                                url->text);
             }
         }
@@ -175,12 +175,11 @@ static int check_reachable(const char *flag, const struct config_urls *urls, boo
 {
     const struct config_url *url = find_wildcard(urls);
 
-    return given || url == NULL
-               ? 0
-               : err_set(err, ERR_INVALID,
-                         "--%s=%s: nobody can connect to that address; set --%s to one "
-                         "under which this machine is found",
-                         flag, url->text, flag);
+    return given || url == NULL ? 0
+                                : err_set(err, ERR_INVALID,
+                                          "--%s=%s: cannot advertise a wildcard address; "
+                                          "set --%s to a reachable address of this host",
+                                          flag, url->text, flag);
 }
 
 static int check_advertised(const struct config *config, struct err *err)
@@ -199,8 +198,8 @@ static void warn_wildcard(const char *flag, const struct config_urls *urls)
 
     if (url != NULL) {
         log_warn("advertised-nowhere",
-                 "others who are told this address look for this member on their own "
-                 "machine; advertise one under which this machine is found",
+                 "advertised URL is a wildcard address, so remote hosts will connect to "
+                 "themselves; advertise a reachable address of this host",
                  LOG_TEXT("option", flag), LOG_TEXT("url", url->text));
     }
 }
@@ -280,13 +279,12 @@ static int check_discovery(const struct config *config, struct err *err)
     if (config->discovery_srv != NULL && config->peers_given) {
         return err_set(
             err, ERR_INVALID,
-            "--discovery-srv=%s: --initial-cluster is given, too; both say who "
-            "the members are, keep one of them",
+            "--discovery-srv=%s: conflicts with --initial-cluster; set only one of them",
             config->discovery_srv);
     }
     if (config->discovery_srv == NULL && config->discovery_srv_name != NULL) {
         return err_set(err, ERR_INVALID,
-                       "--discovery-srv-name=%s: needs --discovery-srv, too",
+                       "--discovery-srv-name=%s: requires --discovery-srv",
                        config->discovery_srv_name);
     }
     return 0;
@@ -300,8 +298,8 @@ static int check_audit(const struct config *config, struct err *err)
     if (strcmp(where, "stderr") != 0 && strcmp(where, "off") != 0 &&
         strchr(where, '/') == NULL) {
         return err_set(err, ERR_INVALID,
-                       "--audit-log=%s: must be stderr, off, or the path of a file; for "
-                       "one in the working directory write ./%s",
+                       "--audit-log=%s: must be stderr, off or a file path; for a file "
+                       "in the working directory, use ./%s",
                        where, where);
     }
     return 0;
@@ -325,7 +323,7 @@ static int check_backup(const struct config *config, struct err *err)
                            (int)LIMIT_BACKUP_TEXT - 1);
         }
         if (texts[i].text != NULL && texts[texts[i].needs].text == NULL) {
-            return err_set(err, ERR_INVALID, "--%s: needs --%s, too", texts[i].flag,
+            return err_set(err, ERR_INVALID, "--%s: requires --%s", texts[i].flag,
                            texts[texts[i].needs].flag);
         }
     }

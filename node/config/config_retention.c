@@ -1,6 +1,6 @@
-/* As in etcd a number without a unit means hours, or revisions; a time is written as Go
- * writes it. What can fail: a text that is neither, and a time where revisions are to be
- * counted, which etcd takes for a number of nanoseconds. */
+/* Parses the history retention. As in etcd, a number without a unit means hours or
+ * revisions, depending on the mode, and durations use Go's syntax. A duration in revision
+ * mode is an error; etcd would read it as a number of nanoseconds. */
 #include "node/config/config_retention.h"
 
 #include <stdlib.h>
@@ -54,10 +54,10 @@ int config_retention(const struct config *config, struct retention *out, struct 
     }
     if (!duration_read(text, &ms) || (counts && ms != 0)) {
         return err_set(err, ERR_INVALID,
-                       counts ? "--auto-compaction-retention=%s: with the mode revision "
-                                "write a number of revisions, as 10000"
-                              : "--auto-compaction-retention=%s: write a time, as 24h or "
-                                "1h30m, or a number of hours",
+                       counts ? "--auto-compaction-retention=%s: in revision mode, must "
+                                "be a number of revisions, such as 10000"
+                              : "--auto-compaction-retention=%s: must be a duration, "
+                                "such as 24h or 1h30m, or a number of hours",
                        text);
     }
     return set_age(ms, text, out, err);

@@ -1,4 +1,4 @@
-/* How much history is kept, by etcd's two options. */
+/* History retention, configured with etcd's two auto-compaction options. */
 #ifndef KVD_NODE_CONFIG_CONFIG_RETENTION_H
 #define KVD_NODE_CONFIG_CONFIG_RETENTION_H
 
@@ -8,15 +8,15 @@
 
 struct retention {
     enum {
-        RETENTION_UNSET, /* nobody said: the cluster decides */
+        RETENTION_UNSET, /* not configured: the cluster's default applies */
         RETENTION_ALL,
         RETENTION_AGE,
         RETENTION_REVISIONS,
     } kind;
-    uint64_t n; /* of age: ms */
+    uint64_t n; /* milliseconds, or a number of revisions */
 };
 
-/* What --auto-compaction-mode and --auto-compaction-retention mean together. */
+/* Combines --auto-compaction-mode and --auto-compaction-retention into *out. */
 int config_retention(const struct config *config, struct retention *out, struct err *err);
 
 #endif

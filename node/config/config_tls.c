@@ -68,7 +68,7 @@ bool config_tls_for_peers(const struct config *config)
 
 static int needs(struct err *err, const char *what, const char *other)
 {
-    return err_set(err, ERR_INVALID, "%s needs %s beside it", what, other);
+    return err_set(err, ERR_INVALID, "%s requires %s", what, other);
 }
 
 static int check_files(const struct config_tls *tls, const struct names *names,
@@ -95,7 +95,7 @@ static int check_client(const struct config *config, struct err *err)
 
     if (rc == 0 && config_tls_for_clients(config) &&
         config->client_tls.cert_file == NULL) {
-        rc = err_set(err, ERR_INVALID, "%s says https://: that needs %s and %s",
+        rc = err_set(err, ERR_INVALID, "%s uses https://, which requires %s and %s",
                      client_names.urls, client_names.cert, client_names.key);
     }
     return rc;
@@ -109,7 +109,7 @@ static int check_peer(const struct config *config, struct err *err)
         (config->peer_tls.cert_file == NULL ||
          config->peer_tls.trusted_ca_file == NULL)) {
         rc = err_set(err, ERR_INVALID,
-                     "a peer URL says https://: that needs %s, %s and %s",
+                     "a peer URL uses https://, which requires %s, %s and %s",
                      peer_names.cert, peer_names.key, peer_names.ca);
     }
     return rc;
@@ -170,10 +170,11 @@ static int check_in_clear(const char *flag, const struct config_urls *urls,
     if (readable == NULL) {
         return 0;
     }
-    return err_set(err, ERR_INVALID,
-                   "%s=%s: there anybody could read what members say and join in; write "
-                   "https:// with %s, %s and %s, or accept it with --insecure-peers",
-                   flag, readable->text, peer_names.cert, peer_names.key, peer_names.ca);
+    return err_set(
+        err, ERR_INVALID,
+        "%s=%s: peer traffic would be unencrypted and unauthenticated; use https:// with "
+        "%s, %s and %s, or accept the risk with --insecure-peers",
+        flag, readable->text, peer_names.cert, peer_names.key, peer_names.ca);
 }
 
 int config_check_peers_in_clear(const struct config *config, struct err *err)
@@ -212,24 +213,24 @@ static void warn_readable(const char *flag, const struct config_urls *urls,
 static void warn_unused(const struct names *names)
 {
     log_warn("tls-not-used",
-             "a certificate is given, but no URL says https://: it is not used, and "
-             "everything is in clear",
+             "a certificate is configured, but no URL uses https://; the certificate is "
+             "unused and traffic is unencrypted",
              LOG_TEXT("option", names->cert), LOG_TEXT("urls", names->urls));
 }
 
 void config_tls_warn(const struct config *config)
 {
     static const char clients[] =
-        "what clients say here is in clear, passwords and values too: whoever is on the "
-        "way can read and change it; write https://";
+        "client traffic is unencrypted, including passwords and values, and can be read "
+        "or modified in transit; use https://";
 
     warn_readable(client_names.urls, &config->listen_client, clients);
     warn_readable("--listen-client-http-urls", &config->listen_client_http, clients);
     if (config->insecure_peers) {
         warn_readable(
             "--listen-peer-urls", &config->listen_peer,
-            "what members say to each other is in clear, all data too: whoever "
-            "is on the way can read and change it, and join in; write https://");
+            "peer traffic is unencrypted and unauthenticated: an attacker on the network "
+            "can read or modify all data and impersonate a member; use https://");
     }
     if (config->client_tls.cert_file != NULL && !config_tls_for_clients(config)) {
         warn_unused(&client_names);

@@ -68,14 +68,16 @@ static int parse_pair(struct config_token *token, char *pair, struct err *err)
         }
     }
     if (strcmp(pair, "ttl") != 0) {
-        return err_set(err, ERR_INVALID,
-                       "%s is unknown; jwt takes sign-method, priv-key, pub-key and ttl",
-                       pair);
+        return err_set(
+            err, ERR_INVALID,
+            "%s is unknown; jwt accepts sign-method, priv-key, pub-key and ttl", pair);
     }
     return parse_ttl(value, &token->ttl_s)
                ? 0
                : err_set(err, ERR_INVALID,
-                         "ttl=%s: write 300s, 5m or 1h30m, a year at most", value);
+                         "ttl=%s: must be a duration of at most a year, such as 300s, 5m "
+                         "or 1h30m",
+                         value);
 }
 
 static int parse_jwt(struct config_token *token, char *pairs, struct err *err)
@@ -88,7 +90,8 @@ static int parse_jwt(struct config_token *token, char *pairs, struct err *err)
         rc = parse_pair(token, pair, err);
     }
     if (rc == 0 && token->sign_method == NULL) {
-        rc = err_set(err, ERR_INVALID, "jwt needs sign-method=RS256 or another");
+        rc =
+            err_set(err, ERR_INVALID, "jwt needs sign-method, such as sign-method=RS256");
     }
     return rc;
 }

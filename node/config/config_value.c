@@ -81,8 +81,9 @@ static int parse_ms(struct config *config, const struct option *option, void *fi
     (void)config;
     if (!parse_number(text, plain_units, &value)) {
         if (!duration_read(text, &ms)) {
-            return err_set(err, ERR_INVALID,
-                           "not a time; write milliseconds as 100, or 100ms, 2s, 1m30s");
+            return err_set(
+                err, ERR_INVALID,
+                "not a duration; use milliseconds (100) or a unit (100ms, 2s, 1m30s)");
         }
         value = ms < 1e18 ? (uint64_t)ms : UINT64_MAX;
     }
@@ -110,8 +111,8 @@ static int parse_u64(struct config *config, const struct option *option, void *f
                      const char *text, struct err *err)
 {
     (void)config;
-    return parse_bounded(option, text, size_units, "number; write 1572864 or 2MiB", field,
-                         err);
+    return parse_bounded(option, text, size_units,
+                         "number; use bytes (1572864) or a unit (2MiB)", field, err);
 }
 
 /* As etcd: 0 asks for the default, a negative number for none. */
@@ -127,8 +128,8 @@ static int parse_quota(struct config *config, const struct option *option, void 
         *(int64_t *)field = 0;
         return 0;
     }
-    rc = parse_bounded(option, text, size_units, "size; write bytes, or 8GiB", &value,
-                       err);
+    rc = parse_bounded(option, text, size_units, "size; use bytes or a unit (8GiB)",
+                       &value, err);
     if (rc == 0 && value == 0) {
         CHECK(parse_number(option->fallback, size_units, &value));
     }
@@ -281,23 +282,26 @@ static int url_check(const char *text, struct err *err)
     int rc;
 
     if (strchr(text, '@') != NULL) { /* what stands before it is not for the log */
-        return err_set(err, ERR_INVALID,
-                       "a URL holds no user and no password; write http://host:port");
-    }
-    if (strncmp(text, "unix", 4) == 0) {
         return err_set(
             err, ERR_INVALID,
-            "%s: kvd has no unix sockets; write http://127.0.0.1:port for this "
-            "machine alone",
-            text);
+            "a URL must not contain a user name or password; use http://host:port");
     }
-    if (at == NULL) {
+    if (strncmp(text, "unix", 4) == 0) {
         return err_set(err, ERR_INVALID,
-                       "%s: a URL has the form http://host:port or https://host:port",
+                       "%s: kvd does not support unix sockets; use http://127.0.0.1:port "
+                       "for local access only",
                        text);
     }
+    if (at == NULL) {
+        return err_set(
+            err, ERR_INVALID,
+            "%s: a URL must have the form http://host:port or https://host:port", text);
+    }
     if (strpbrk(at, "/?#") != NULL) {
-        return err_set(err, ERR_INVALID, "%s: nothing may follow http://host:port", text);
+        return err_set(
+            err, ERR_INVALID,
+            "%s: a URL must not have a path, query or fragment after http://host:port",
+            text);
     }
     rc = address_parse(&address, at, err);
     return rc != 0 ? err_prefix(err, rc, "%s", text) : 0;
@@ -365,7 +369,7 @@ static int each_word(const char *text, int (*add)(void *to, char *word, struct e
             word++;
         }
         rc = *word != '\0' ? add(to, word, err)
-                           : err_set(err, ERR_INVALID, "empty between two commas");
+                           : err_set(err, ERR_INVALID, "the list has an empty item");
     }
     free(copy);
     return rc;
@@ -444,7 +448,7 @@ static int add_peer(void *to, char *word, struct err *err)
 
     if (equals == NULL || equals == word) {
         return err_set(err, ERR_INVALID,
-                       "%s: a member has the form name=http://host:port", word);
+                       "%s: a member must have the form name=http://host:port", word);
     }
     *equals = '\0';
     peer = peer_find(config, word);

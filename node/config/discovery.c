@@ -1,10 +1,11 @@
-/* Happy path: the SRV records of the domain name all members; one of them leads to the
- * address that this one advertises, and is it; the others are called by their addresses
- * until they say their names.
+/* DNS discovery. The domain's SRV records list all members. The record that resolves to
+ * this member's advertised peer address identifies this member; the others are named
+ * after their addresses until they publish their names.
  *
- * Each member must find the same URLs, since its id comes from them. So what a record
- * says counts, not how this member wrote its own address; and a record whose name does
- * not resolve yet is a member all the same. */
+ * Member IDs are derived from the URLs, so every member must compute the same URLs. The
+ * host name in the record therefore takes precedence over the spelling of this member's
+ * own address, and a record whose target does not resolve yet still counts as a member.
+ */
 #include "node/config/discovery.h"
 
 #include <netdb.h>
@@ -119,12 +120,11 @@ int discovery_add(struct config *config, const char *scheme,
         const struct config_url *own = own_url(config, records, n, &records[i]);
 
         if (own != NULL && own->tls != (strcmp(scheme, "https") == 0)) {
-            rc = err_set(
-                err, ERR_INVALID,
-                "the record %s is this member, but --initial-advertise-peer-urls "
-                "has %s; both must be https, with a record of _etcd-server-ssl, or "
-                "both http, with one of _etcd-server",
-                url, own->text);
+            rc = err_set(err, ERR_INVALID,
+                         "SRV record %s matches this member, but "
+                         "--initial-advertise-peer-urls has %s; use https with "
+                         "_etcd-server-ssl records and http with _etcd-server records",
+                         url, own->text);
         } else {
             rc = add(config, own != NULL ? config->name : place, url, err);
         }
@@ -154,8 +154,8 @@ static int take_own_urls(struct config *config, struct err *err)
         }
     }
     return err_set(err, ERR_NOT_FOUND,
-                   "none of the %zu SRV records leads to %s, the first of this member's "
-                   "--initial-advertise-peer-urls",
+                   "none of the %zu SRV records resolves to %s, the first of this "
+                   "member's --initial-advertise-peer-urls",
                    config->n_peers, config->advertise_peer.items[0].text);
 }
 
@@ -181,7 +181,7 @@ static int look(struct config *config, struct err *err)
         first = i == 0 && rc != 0 ? *err : first;
     }
     if (config->n_peers == 0) {
-        return err_set(err, ERR_NOT_FOUND, "%s, nor %s", first.text, err->text);
+        return err_set(err, ERR_NOT_FOUND, "%s; %s", first.text, err->text);
     }
     return take_own_urls(config, err);
 }
@@ -202,7 +202,8 @@ int discovery_run(struct config *config, int64_t wait_ms, struct err *err)
 
     while ((rc = look(config, err)) != 0 && rc != ERR_INVALID && now_ms() < until_ms) {
         if (!told) {
-            log_warn("discovery-waits", "DNS does not name the members yet, trying again",
+            log_warn("discovery-waits",
+                     "waiting for the members' DNS SRV records; retrying",
                      LOG_TEXT("why", err->text));
             told = true;
         }
@@ -211,7 +212,7 @@ int discovery_run(struct config *config, int64_t wait_ms, struct err *err)
                   NULL);
     }
     for (size_t i = 0; rc == 0 && i < config->n_peers; i++) {
-        log_info("discovered", "DNS names a member",
+        log_info("discovered", "discovered a member through DNS",
                  LOG_TEXT("name", config->peers[i].name),
                  LOG_TEXT("url", config->peers[i].urls.items[0].text));
     }

@@ -1,4 +1,4 @@
-/* --discovery-srv: the members of --initial-cluster out of DNS, by etcd's rules. */
+/* --discovery-srv: builds the initial cluster from DNS SRV records, as etcd does. */
 #ifndef KVD_NODE_CONFIG_DISCOVERY_H
 #define KVD_NODE_CONFIG_DISCOVERY_H
 
@@ -10,12 +10,13 @@
 
 #define DISCOVERY_WAIT_MS 30000
 
-/* Fills the list of members. Blocks; name servers may learn of the members after this one
- * has started, so it tries again for wait_ms, and says so. err says what was missing. */
+/* Fills in the member list of config. Blocks: the records may be published after this
+ * member starts, so it logs a warning and retries for wait_ms. On failure, err describes
+ * what was missing. */
 int discovery_run(struct config *config, int64_t wait_ms, struct err *err);
 
-/* For discovery_run, and for tests: adds what was found under https or http. This member
- * is the record that leads to its own --initial-advertise-peer-urls. */
+/* Adds the records found for scheme ("https" or "http") to the member list. The record
+ * that resolves to --initial-advertise-peer-urls is this member. Exported for tests. */
 int discovery_add(struct config *config, const char *scheme,
                   const struct srv_record *records, size_t n, struct err *err);
 

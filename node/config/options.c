@@ -1,6 +1,7 @@
 /* The table of options and what can be asked of it. */
 #include "node/config/options.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -8,6 +9,11 @@
 #include "base/mem.h"
 #include "base/suggest.h"
 #include "node/config/config.h"
+
+/* Layout of --help. deploy/man/help.awk recognizes a continuation line by an indentation
+ * of at least 20 columns. */
+#define HELP_INDENT 24
+#define HELP_WIDTH  80
 
 #define OPTION_SECTION(title)
 #define OPTION(kind_, flag_, field_, value_, fallback_, min_, max_, help_)               \
@@ -142,33 +148,73 @@ bool options_harmless(const struct option *option, const char *text)
     return true;
 }
 
-static void print_option(FILE *out, const struct option *option)
+/* Length of the text up to the next possible line break. No line may start with a dash,
+ * which would read as another option, and "(default:" stays with its value. */
+static size_t unbreakable_len(const char *text)
 {
-    char left[64];
+    size_t len = strcspn(text, " ");
 
-    snprintf(left, sizeof(left), "--%s%s%s", option->flag,
-             option->value != NULL ? " " : "",
-             option->value != NULL ? option->value : "");
-    fprintf(out, "  %-38s %s", left, option->help);
-    if (option->fallback != NULL && option->fallback[0] != '\0') {
-        fprintf(out, " (default: %s)", option->fallback);
+    while (text[len] == ' ' &&
+           (text[len + 1] == '-' || (text[0] == '(' && text[len - 1] == ':'))) {
+        len += 1 + strcspn(text + len + 1, " ");
+    }
+    return len;
+}
+
+/* Prints text from column HELP_INDENT, where the cursor must be, and ends the line. */
+static void print_wrapped(FILE *out, const char *text)
+{
+    size_t column = HELP_INDENT;
+
+    while (*text != '\0') {
+        size_t len = unbreakable_len(text);
+
+        if (column > HELP_INDENT && column + 1 + len > HELP_WIDTH) {
+            fprintf(out, "\n%*s", HELP_INDENT, "");
+            column = HELP_INDENT;
+        } else if (column > HELP_INDENT) {
+            fputc(' ', out);
+            column++;
+        }
+        fprintf(out, "%.*s", (int)len, text);
+        column += len;
+        text += len + (text[len] == ' ');
     }
     fputc('\n', out);
+}
+
+static void print_option(FILE *out, const struct option *option)
+{
+    bool has_default = option->fallback != NULL && option->fallback[0] != '\0';
+    char *text = has_default
+                     ? mem_printf("%s (default: %s)", option->help, option->fallback)
+                     : mem_strdup(option->help);
+    int column =
+        fprintf(out, "  --%s%s%s", option->flag, option->value != NULL ? " " : "",
+                option->value != NULL ? option->value : "");
+
+    if (column + 2 > HELP_INDENT) {
+        fputc('\n', out);
+        column = 0;
+    }
+    fprintf(out, "%*s", HELP_INDENT - column, "");
+    print_wrapped(out, text);
+    free(text);
 }
 
 void options_print_help(FILE *out)
 {
     fputs(
-        "kvd: a replicated, strongly consistent key-value store that speaks etcd's v3 "
-        "API\n\nUsage: kvd [options]\n"
+        "kvd: a replicated, strongly consistent key-value store with the etcd v3 API\n\n"
+        "Usage: kvd [options]\n"
         "       kvd verify --data-dir DIR    check the files of a stopped member\n\n"
-        "Without options: a store of one member on 127.0.0.1:2379 in default.kvd.\n"
-        "An option may also be set in the environment (--data-dir as KVD_DATA_DIR or\n"
-        "ETCD_DATA_DIR) or in the configuration file. A flag wins over the environment,\n"
-        "the environment over the file. --flag VALUE, --flag=VALUE and -flag are "
-        "equal.\n"
-        "KVD_DEFAULT_DATA_DIR and so on replace a built-in default, for container "
-        "images.\n",
+        "Without options, kvd runs a single-member cluster on 127.0.0.1:2379 and stores\n"
+        "its data in default.kvd.\n\n"
+        "In order of precedence, an option is read from the command line (--data-dir),\n"
+        "the environment (KVD_DATA_DIR, then ETCD_DATA_DIR), the configuration file, "
+        "and\n"
+        "a deployment default for container images (KVD_DEFAULT_DATA_DIR).\n"
+        "The forms --flag VALUE, --flag=VALUE and -flag VALUE are equivalent.\n",
         out);
     for (size_t i = 0; i < ARRAY_LEN(help_lines); i++) {
         if (help_lines[i].title != NULL) {

@@ -59,11 +59,10 @@ static int unknown_flag(const char *typed, struct err *err)
     const char *meant = options_suggest(typed);
 
     if (meant != NULL) {
-        return err_set(err, ERR_INVALID,
-                       "--%s: there is no such option; did you mean --%s?", typed, meant);
+        return err_set(err, ERR_INVALID, "--%s: no such option; did you mean --%s?",
+                       typed, meant);
     }
-    return err_set(err, ERR_INVALID,
-                   "--%s: there is no such option; kvd --help lists them", typed);
+    return err_set(err, ERR_INVALID, "--%s: no such option; see kvd --help", typed);
 }
 
 /* The last one of a repeated flag counts. */
@@ -103,7 +102,7 @@ static int read_flag(struct settings *settings, int argc, char **argv, int *at,
         *at += 1;
         put_flag(settings, option, flag, argv[*at]);
     } else {
-        return err_set(err, ERR_INVALID, "--%s: its value is missing", flag);
+        return err_set(err, ERR_INVALID, "--%s: value is missing", flag);
     }
     return 0;
 }
@@ -114,8 +113,10 @@ static int read_flags(struct settings *settings, int argc, char **argv, struct e
 
     for (int i = 1; rc == 0 && i < argc; i++) {
         if (argv[i][0] != '-' || argv[i][1] == '\0') {
-            return err_set(err, ERR_INVALID,
-                           "%s: kvd takes options only; they begin with --", argv[i]);
+            return err_set(
+                err, ERR_INVALID,
+                "%s: unexpected argument; kvd accepts options only, which start with --",
+                argv[i]);
         }
         rc = read_flag(settings, argc, argv, &i, err);
     }

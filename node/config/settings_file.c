@@ -134,9 +134,9 @@ static void put_value(struct yaml_file *file, size_t option, const yaml_node_t *
     struct buf text = BUF_INIT(SETTINGS_FILE_MAX * 2);
 
     if (file->seen[option]) {
-        fault(file, key, name, "is set a second time");
+        fault(file, key, name, "is set more than once");
     } else if (!text_of(file, option, value, &text)) {
-        fault(file, value, name, "takes a text, or a list of them");
+        fault(file, value, name, "must be a string or a list of strings");
     } else if (buf_len(&text) > 0) {
         char *where =
             mem_printf("%s:%zu: %s", file->path, key->start_mark.line + 1, name);
@@ -160,12 +160,11 @@ static void unknown(const struct yaml_file *file, const struct section *section,
     struct err err;
 
     if (meant != NULL) {
-        err_set(&err, ERR_INVALID, "%s:%zu: there is no option %s; did you mean %s?",
+        err_set(&err, ERR_INVALID, "%s:%zu: unknown option %s; did you mean %s?",
                 file->path, key->start_mark.line + 1, name, meant);
     } else {
-        err_set(&err, ERR_INVALID,
-                "%s:%zu: there is no option %s%s%s; kvd --help lists them", file->path,
-                key->start_mark.line + 1, name, section != NULL ? " in " : "",
+        err_set(&err, ERR_INVALID, "%s:%zu: unknown option %s%s%s; see kvd --help",
+                file->path, key->start_mark.line + 1, name, section != NULL ? " in " : "",
                 section != NULL ? section->name : "");
     }
     settings_fault(file->settings, &err);
@@ -183,7 +182,7 @@ static void read_pair(struct yaml_file *file, const struct section *section,
     size_t option;
 
     if (key->type != YAML_SCALAR_NODE) {
-        fault(file, key, "", "write \"option: value\"");
+        fault(file, key, "", "expected \"option: value\"");
         return;
     }
     inner = section == NULL ? find_section((const char *)key->data.scalar.value) : NULL;
@@ -222,12 +221,11 @@ static void explain(const struct yaml_file *file, const yaml_parser_t *parser,
     bool scans = parser->error == YAML_SCANNER_ERROR && parser->context != NULL;
     const yaml_mark_t *mark = scans && !is_tab ? &parser->context_mark : problem;
 
-    err_set(
-        err, ERR_INVALID, "%s:%zu: %s; %s", file->path, mark->line + 1,
-        parser->problem != NULL ? parser->problem : "out of memory",
-        is_tab ? "indent with blanks, a tab is none"
-               : "write \"option: value\" here and on the line before, and quotes around "
-                 "a value that has \": \" or a sign of YAML in it");
+    err_set(err, ERR_INVALID, "%s:%zu: %s; %s", file->path, mark->line + 1,
+            parser->problem != NULL ? parser->problem : "out of memory",
+            is_tab ? "indent with spaces, not tabs"
+                   : "expected \"option: value\" on this line and the previous one; "
+                     "quote values that contain \": \" or YAML special characters");
 }
 
 /* Each document of the text; false: it is no YAML, or none with options, and err says
@@ -252,7 +250,7 @@ static bool read_text(struct yaml_file *file, struct slice text, struct err *err
             file->is_yaml = true;
             read_mapping(file, NULL, root);
         } else if (root != NULL && (root->type != YAML_SCALAR_NODE || !is_null(root))) {
-            err_set(err, ERR_INVALID, "%s:%zu: write \"option: value\"", file->path,
+            err_set(err, ERR_INVALID, "%s:%zu: expected \"option: value\"", file->path,
                     root->start_mark.line + 1);
             good = false;
         }

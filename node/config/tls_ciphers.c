@@ -59,7 +59,8 @@ static int unknown_cipher(STACK_OF(SSL_CIPHER) * choice, const char *word,
         names[n++] = SSL_CIPHER_standard_name(sk_SSL_CIPHER_value(choice, i));
     }
     meant = suggest_word(word, names, n);
-    return err_set(err, ERR_INVALID, "%s is no cipher that this system has%s%s%s", word,
+    return err_set(err, ERR_INVALID,
+                   "%s is not a cipher suite that this system supports%s%s%s", word,
                    meant != NULL ? "; did you mean " : "", meant != NULL ? meant : "",
                    meant != NULL ? "?" : "");
 }
@@ -147,7 +148,7 @@ int tls_ciphers_apply(SSL_CTX *ctx, const struct config *config, struct err *err
 
     if (config->tls_max != CONFIG_TLS_ANY && config->tls_min > config->tls_max) {
         return err_set(err, ERR_INVALID,
-                       "--tls-min-version=TLS1.3: is newer than --tls-max-version");
+                       "--tls-min-version=TLS1.3 is newer than --tls-max-version");
     }
     CHECK(SSL_CTX_set_min_proto_version(ctx, version_number(config->tls_min)) == 1);
     CHECK(SSL_CTX_set_max_proto_version(ctx, version_number(config->tls_max)) == 1);

@@ -1,5 +1,5 @@
-/* The limits that clients meet: how often each refused one, and how high it is. Operators
- * see both beside each other on the page of metrics. */
+/* Client-facing limits: the value of each limit and the number of rejections it caused.
+ * /metrics exports them as kvd_refused_limit and kvd_refused_total. */
 #ifndef KVD_NODE_METRICS_LIMITS_H
 #define KVD_NODE_METRICS_LIMITS_H
 
@@ -9,7 +9,7 @@
 #include "node/config/config.h"
 
 enum limit_kind {
-    LIMIT_KIND_CONNECTIONS, /* another one gave way, or who came was turned away */
+    LIMIT_KIND_CONNECTIONS, /* a connection was evicted or rejected */
     LIMIT_KIND_STREAMS,
     LIMIT_KIND_MEMORY,
     LIMIT_KIND_RATE,
@@ -18,7 +18,7 @@ enum limit_kind {
     LIMIT_KIND_HEADER_BYTES,
     LIMIT_KIND_REPLY_BYTES,
     LIMIT_KIND_OPERATIONS,
-    LIMIT_KIND_COMMANDS, /* that wait for the log */
+    LIMIT_KIND_COMMANDS, /* waiting for the Raft log */
     LIMIT_KIND_SPACE,
     LIMIT_KIND_STREAM_WATCHES,
     LIMIT_KIND_CONNECTION_WATCHES,
@@ -26,10 +26,10 @@ enum limit_kind {
     LIMIT_KIND_WATCHED_BYTES,
     LIMIT_KIND_KEEP_ALIVES,
     LIMIT_KIND_SNAPSHOTS,
-    LIMIT_KIND_PASSWORDS,       /* that wait to be compared */
-    LIMIT_KIND_WRONG_PASSWORD,  /* of one user and address, at once */
-    LIMIT_KIND_GUESSES,         /* after those: had to wait */
-    LIMIT_KIND_PASSWORD_LENGTH, /* the least */
+    LIMIT_KIND_PASSWORDS,       /* waiting for verification */
+    LIMIT_KIND_WRONG_PASSWORD,  /* burst allowed per user and address */
+    LIMIT_KIND_GUESSES,         /* attempts throttled after that burst */
+    LIMIT_KIND_PASSWORD_LENGTH, /* a minimum */
     LIMIT_NKINDS,
 };
 
@@ -41,7 +41,7 @@ struct limits {
 void limits_init(struct limits *limits, const struct config *config,
                  size_t connections_max);
 
-/* "connections", for the page. */
+/* Returns the value of the "reason" label, such as "connections". */
 const char *limit_name(enum limit_kind kind);
 
 static inline void limits_refuse(struct limits *limits, enum limit_kind kind)

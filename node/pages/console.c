@@ -1,5 +1,5 @@
-/* Finds the files of the console. What can fail: there is none of that name; then it is a
- * page that is not there. */
+/* Looks up the console's embedded files by name. Unknown names are left to the caller,
+ * which returns 404. */
 #include "node/pages/console.h"
 
 #include <string.h>

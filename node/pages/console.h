@@ -1,16 +1,16 @@
-/* The console: pages at /ui/ that show people the cluster, in a browser.
+/* Serves the static files of the web console at /ui/.
  *
- * The browser asks for all that they show by calls in JSON, with the token of who signed
- * in. So the rights are those of every other call, and the files are the same for
- * everybody. See web_calls.h for which calls are taken. */
+ * The browser fetches all data through the JSON gateway with the signed-in user's auth
+ * token. The usual permissions therefore apply, and the files are identical for all
+ * users. web_calls.h defines which browser requests are accepted. */
 #ifndef KVD_NODE_PAGES_CONSOLE_H
 #define KVD_NODE_PAGES_CONSOLE_H
 
 #include "node/http/http1.h"
 
-/* Of node/pages/ui, as node/pages/embed makes them. */
+/* A file of node/pages/ui. node/pages/embed generates the table. */
 struct console_file {
-    const char *name; /* NULL behind the last one */
+    const char *name; /* NULL terminates the table */
     const char *type;
     const char *etag;
     const uint8_t *bytes; /* gzip */
@@ -18,7 +18,7 @@ struct console_file {
 };
 extern const struct console_file console_files[];
 
-/* False: the request is for another page. */
+/* Renders the response. Returns false if the path does not belong to the console. */
 bool console_render(const struct page_request *request, struct page *out);
 
 #endif

@@ -48,7 +48,7 @@ static const char *check_disk(const struct health *health, bool read_ok)
     if (health->disk_full) {
         return "the disk is full";
     }
-    return health->disk_stalled ? "the disk does not answer" : NULL;
+    return health->disk_stalled ? "the disk is stalled" : NULL;
 }
 
 static const char *check_voter(const struct health *health, bool read_ok)

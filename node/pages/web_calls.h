@@ -1,10 +1,11 @@
-/* Which calls of web pages are taken: those of the console, and only such as read.
+/* Decides which browser requests the JSON gateway accepts: only read-only requests from
+ * the web console.
  *
- * A browser sends what any page asks it to, with the rights of who looks at that page: it
- * reaches members that strangers do not. So a page of another origin is refused. So is
- * one that came under a name which is not known to be this member's: who has a domain can
- * let it point here for a moment (DNS rebinding), and his page is of the same origin
- * then. With https the certificate rules that out, and an address is not a name. */
+ * Any web page can make a browser send requests with its user's credentials and network
+ * access, so cross-origin requests are rejected. Requests for a host name that is not
+ * known to belong to this member are rejected too: with DNS rebinding, an attacker points
+ * a domain at the member and becomes same-origin. The name check is unnecessary for
+ * https, where the certificate prevents rebinding, and for IP addresses. */
 #ifndef KVD_NODE_PAGES_WEB_CALLS_H
 #define KVD_NODE_PAGES_WEB_CALLS_H
 

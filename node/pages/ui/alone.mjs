@@ -3,9 +3,9 @@
 import {h} from "./dom.mjs";
 import {badge, card} from "./parts.mjs";
 
-const ELSEWHERE = "They are not shown at this address. Open the console at an address for clients.";
+const ELSEWHERE = "Not available on this port. Open the console at a client URL.";
 const UNKNOWN_NAME =
-    "This member does not know the name in the address above. Open the console by its IP " +
+    "This member does not recognize the host name in the URL. Open the console by IP " +
     "address, over https, or by a name in its --advertise-client-urls.";
 
 async function page(path) {

@@ -46,7 +46,7 @@ async function post(path, body, signal) {
         if (error.name === "AbortError") {
             throw error;
         }
-        throw new Refused(0, 0, "no answer");
+        throw new Refused(0, 0, "no response");
     }
 }
 
@@ -66,7 +66,7 @@ export async function call(path, request = {}, signal = undefined) {
     try {
         text = await reply.text();
     } catch (error) {
-        throw error.name === "AbortError" ? error : new Refused(0, 0, "no answer");
+        throw error.name === "AbortError" ? error : new Refused(0, 0, "no response");
     }
     let answer;
     try {
@@ -149,10 +149,10 @@ export async function watch(ranges, revision, events, signal) {
     let read = 0;
     for (;;) {
         const {done, value} = await reader.read().catch((error) => {
-            throw error.name === "AbortError" ? error : new Refused(0, 0, "no answer");
+            throw error.name === "AbortError" ? error : new Refused(0, 0, "no response");
         });
         if (done) {
-            throw new Refused(0, 0, "the watch ended");
+            throw new Refused(0, 0, "watch closed");
         }
         read += value.length;
         const lines = (rest + value).split("\n");
@@ -175,7 +175,7 @@ function take({result, error}, events) {
     }
     if (result.canceled) {
         const compacted = Number(result.compact_revision || 0) > 0;
-        throw new Refused(200, compacted ? 11 : 7, result.cancel_reason || "the watch was ended");
+        throw new Refused(200, compacted ? 11 : 7, result.cancel_reason || "watch canceled");
     }
     if (result.events) {
         events(

@@ -82,13 +82,13 @@ function drawRow(row) {
         h("td", {class: "when"}, ago(row.atMs)),
         h("td", {class: "name"}, keyLink(row.keys ? row.folder : row.key)),
         h("td", {}, count ? badge("plain", count) : badge(LEVELS[row.what], row.what), times),
-        h("td", {class: "who"}, row.who ? plain(row.who) : "its lease ended"),
+        h("td", {class: "who"}, row.who ? plain(row.who) : "lease expiry or revocation"),
     );
 }
 
 export function drawChanges(changes, most, inside = "") {
     const rows = grouped(changes, inside).slice(0, most);
     return rows.length === 0
-        ? h("p", {class: "quiet"}, "Nothing was changed, as far as history reaches.")
+        ? h("p", {class: "quiet"}, "No changes in the retained history.")
         : h("table", {class: "feed"}, h("tbody", {}, rows.map(drawRow)));
 }

@@ -31,8 +31,8 @@ export function folder(path, ranges) {
         },
         draw: () => [
             h("h1", {class: "name"}, path === "" ? "All keys" : drawPath(path)),
-            h("h2", {}, "Last changes"),
-            changes ? drawChanges(changes, SHOWN, path) : h("p", {class: "quiet"}, "Reading ..."),
+            h("h2", {}, "Recent changes"),
+            changes ? drawChanges(changes, SHOWN, path) : h("p", {class: "quiet"}, "Loading ..."),
         ],
     };
 }

@@ -41,9 +41,9 @@ export function membersOf({status, report, members}, before) {
                 sinceMs: Number(peer.since_ms || 0),
                 behind: applied ? Math.max(0, before - applied) : null,
                 troubles: [
-                    peer.disk_full && "its disk is full",
-                    peer.disk_stalled && "its disk does not answer",
-                    peer.needs_state && "it lacks the data, and fetches it",
+                    peer.disk_full && "disk is full",
+                    peer.disk_stalled && "disk is stalled",
+                    peer.needs_state && "receiving a snapshot",
                 ].filter(Boolean),
             };
         })
@@ -51,14 +51,14 @@ export function membersOf({status, report, members}, before) {
 }
 
 function judgeMember(member) {
-    const name = member.name || "A member that has not started yet";
+    const name = member.name || "An unstarted member";
     if (!member.here) {
         return [
             "warn",
             name +
                 (member.sinceMs
-                    ? " has been out of reach for " + spanOf(member.sinceMs)
-                    : " cannot be reached"),
+                    ? " has been unreachable for " + spanOf(member.sinceMs)
+                    : " is unreachable"),
         ];
     }
     if (member.troubles.length) {
@@ -82,14 +82,14 @@ function judgeRoom(report) {
                 "warn",
                 "The database uses " +
                     Math.round((100 * used) / quota) +
-                    " % of what it may (" +
+                    "% of its quota (" +
                     sizeOf(quota) +
-                    "); at 100 % writes are refused",
+                    "); writes are rejected at 100%",
             ],
         free > 0 &&
             free < LITTLE_ROOM && [
                 "warn",
-                "Only " + sizeOf(free) + " are free on this member's disk",
+                "Only " + sizeOf(free) + " is free on this member's disk",
             ],
     ];
 }
@@ -100,7 +100,7 @@ function judgeSelf(report) {
         report.cert_expires_ms &&
             expires < 30 * DAY_MS && [
                 expires < 7 * DAY_MS ? "bad" : "warn",
-                "The certificate of --" +
+                "The certificate in --" +
                     report.cert_option +
                     (expires > 0 ? " expires in " + spanOf(expires) : " has expired"),
             ],
@@ -108,7 +108,7 @@ function judgeSelf(report) {
         Number(report.writes || 0) > SOME_WRITES &&
             Number(report.write_p99_ms || 0) > SLOW_WRITE_MS && [
                 "warn",
-                "This member's disk is slow: one write in a hundred takes " +
+                "This member's disk is slow: p99 write latency is " +
                     report.write_p99_ms +
                     " ms",
             ],
@@ -126,17 +126,17 @@ function judgeMajority(rows, status) {
                 here +
                 " of " +
                 plural(voters.length, "member") +
-                " can be reached: without " +
+                " reachable; quorum requires " +
                 majority +
-                " nothing is written, and reads wait",
+                ". Writes and linearizable reads are blocked",
         ];
     }
     if (!status.leader || status.leader === "0") {
-        return ["bad", "No member leads: writes and reads wait"];
+        return ["bad", "No leader: writes and linearizable reads are blocked"];
     }
     return (
         voters.length > 2 &&
-        here === majority && ["warn", "One more member lost, and nothing can be written"]
+        here === majority && ["warn", "One more member failure will cause quorum loss"]
     );
 }
 
@@ -147,7 +147,7 @@ function judgeErrors(errors, rows) {
         .map((text) => {
             const [, id, alarm] = /^memberID:(\d+) alarm:(\w+)/.exec(text) || [];
             const row = rows.find((one) => one.id === id);
-            return ["bad", alarm ? "Alarm " + alarm + (row ? " of " + row.name : "") : plain(text)];
+            return ["bad", alarm ? "Alarm " + alarm + (row ? " on " + row.name : "") : plain(text)];
         });
 }
 
@@ -168,9 +168,7 @@ export function judge(told, rows) {
         level,
         findings,
         leader: leader ? leader.name : null,
-        title: {good: "All is well", warn: "It works, but look at this", bad: "It needs help now"}[
-            level
-        ],
+        title: {good: "Healthy", warn: "Needs attention", bad: "Needs immediate action"}[level],
     };
 }
 
@@ -179,35 +177,35 @@ export function judge(told, rows) {
 const lasted = (note) => (note.lasted_ms ? " for " + spanOf(Number(note.lasted_ms)) : "");
 
 const SENTENCES = {
-    NOTE_STARTED: (note, name) => [name(null) + " started, with kvd " + note.text],
+    NOTE_STARTED: (note, name) => [name(null) + " started with kvd " + note.text],
     NOTE_STOPPED: (note, name) => [name(null) + " was stopped"],
     NOTE_LEADER: (note, name) =>
-        note.member ? [name(note.member) + " leads"] : ["Nobody leads", "bad"],
-    NOTE_DISK_STALLED: (note) => ["The disk did not answer" + lasted(note), "bad"],
-    NOTE_LOOP_STALLED: (note) => ["The process was busy with one thing" + lasted(note), "warn"],
-    NOTE_SLEPT: (note) => ["The process stood still" + lasted(note), "warn"],
-    NOTE_PEER_LOST: (note, name) => [name(note.member) + " cannot be reached", "bad"],
+        note.member ? [name(note.member) + " became leader"] : ["No leader", "bad"],
+    NOTE_DISK_STALLED: (note) => ["The disk stalled" + lasted(note), "bad"],
+    NOTE_LOOP_STALLED: (note) => ["The event loop was blocked" + lasted(note), "warn"],
+    NOTE_SLEPT: (note) => ["The process was paused" + lasted(note), "warn"],
+    NOTE_PEER_LOST: (note, name) => [name(note.member) + " is unreachable", "bad"],
     NOTE_PEER_FOUND: (note, name) => [
         name(note.member) +
-            " is back" +
-            (note.lasted_ms ? ", after " + spanOf(Number(note.lasted_ms)) : ""),
+            " is reachable again" +
+            (note.lasted_ms ? " after " + spanOf(Number(note.lasted_ms)) : ""),
     ],
-    NOTE_ALARM: (note) => ["Alarm " + note.text, "bad"],
-    NOTE_ALARM_ENDED: (note) => ["Alarm " + note.text + " is over"],
+    NOTE_ALARM: (note) => ["Alarm " + note.text + " raised", "bad"],
+    NOTE_ALARM_ENDED: (note) => ["Alarm " + note.text + " cleared"],
     NOTE_CLOCK_SET: (note) => [
-        "The clock was set by " +
+        "The system clock jumped " +
             spanOf(Math.abs(Number(note.lasted_ms))) +
-            (note.lasted_ms < 0 ? " back" : ""),
+            (note.lasted_ms < 0 ? " backward" : " forward"),
         "warn",
     ],
-    NOTE_BACKUP: () => ["A backup was taken"],
+    NOTE_BACKUP: () => ["Backup created"],
 };
 
 // The newest first: {atMs, text, level}.
 export function storyOf(notes, rows, self) {
     const name = (id) => {
         const row = rows.find((one) => one.id === id);
-        return id === null ? self : row && row.name ? row.name : "A member that is gone";
+        return id === null ? self : row && row.name ? row.name : "A removed member";
     };
     return (notes || [])
         .filter((note) => SENTENCES[note.kind])

@@ -42,7 +42,7 @@ export function keys(app) {
 
     function drawFound() {
         if (!found) {
-            return h("p", {class: "quiet"}, "Looking ...");
+            return h("p", {class: "quiet"}, "Searching ...");
         }
         const looked = found.looked.toLocaleString("en");
         return [
@@ -55,8 +55,8 @@ export function keys(app) {
                     (found.done
                         ? found.all
                             ? ""
-                            : "; type more to find others"
-                        : ", looked through " + looked + " ..."),
+                            : "; refine the search to see others"
+                        : ", searched " + looked + " ..."),
             ),
             h(
                 "ul",
@@ -114,7 +114,7 @@ export function keys(app) {
                         id: "find",
                         type: "search",
                         placeholder: "Find a key   /",
-                        "aria-label": "Find a key by a part of its name",
+                        "aria-label": "Search keys by name",
                         autocomplete: "off",
                         spellcheck: "false",
                         oninput: (event) => {

@@ -17,7 +17,7 @@ function personOf({owner, value, election}) {
     return owner
         ? plain((owner.owner || "?") + "@" + (owner.host || "?")) +
               (owner.pid ? ", pid " + owner.pid : "")
-        : "a client of etcd's recipe";
+        : "an etcd lock client";
 }
 
 const modeOf = ({mode, slots, election}) =>
@@ -99,15 +99,15 @@ export function locks(app) {
         return h(
             "tr",
             {"data-key": hold.key},
-            h("td", {}, hold.granted ? badge("good", "holds") : badge("warn", place + ". in line")),
+            h("td", {}, hold.granted ? badge("good", "holder") : badge("warn", "waiter " + place)),
             h("td", {}, personOf(hold)),
-            h("td", {}, hold.granted ? "since " : "waits since ", ago(Number(hold.since_ms || 0))),
+            h("td", {}, hold.granted ? "acquired " : "queued ", ago(Number(hold.since_ms || 0))),
             h(
                 "td",
                 {class: "quiet"},
-                "lease ends in " + spanOf(Number(hold.ttl_ms || 0)) + " if not renewed",
+                "lease expires in " + spanOf(Number(hold.ttl_ms || 0)) + " unless renewed",
             ),
-            h("td", {class: "quiet"}, "token " + hold.token),
+            h("td", {class: "quiet"}, "fencing token " + hold.token),
         );
     }
 
@@ -117,7 +117,7 @@ export function locks(app) {
             "div",
             {class: "line"},
             line.length === 0
-                ? h("p", {}, "Nobody holds it.")
+                ? h("p", {}, "The lock is not held.")
                 : h(
                       "table",
                       {class: "feed"},
@@ -131,9 +131,9 @@ export function locks(app) {
                 h(
                     "p",
                     {class: "warn"},
-                    "Token " +
+                    "Fencing token " +
                         forced.token +
-                        " was released by force, by " +
+                        " was forcibly released by " +
                         plain(forced.by || "?") +
                         " ",
                     ago(Number(forced.at_ms || 0)),
@@ -162,7 +162,7 @@ export function locks(app) {
                 ),
                 modeOf(first) && badge("plain", modeOf(first)),
                 lock.waiting > 0 &&
-                    badge("warn", lock.waiting + (lock.waiting === 1 ? " waits" : " wait")),
+                    badge("warn", lock.waiting + " waiting"),
                 !line &&
                     h(
                         "span",
@@ -172,7 +172,7 @@ export function locks(app) {
                     ),
                 !line &&
                     first.since_ms &&
-                    h("span", {class: "quiet"}, "since ", ago(Number(first.since_ms))),
+                    h("span", {class: "quiet"}, "acquired ", ago(Number(first.since_ms))),
             ),
             line && drawLine(line),
         );
@@ -195,7 +195,7 @@ export function locks(app) {
                     id: "find",
                     type: "search",
                     placeholder: "Find a lock   /",
-                    "aria-label": "Find a lock by a part of its name",
+                    "aria-label": "Search locks by name",
                     oninput: (event) => {
                         query = event.target.value;
                         app.draw();
@@ -212,11 +212,11 @@ export function locks(app) {
                           "p",
                           {class: "quiet"},
                           list.length
-                              ? "None has this in its name."
-                              : "Nobody holds a lock that you may see.",
+                              ? "No lock matches."
+                              : "No locks that you have permission to read are held.",
                       )
                     : h("ul", {class: "card locks"}, seen.map(drawLock)),
-                more && h("p", {class: "quiet"}, "These are the first 1000 locks."),
+                more && h("p", {class: "quiet"}, "Showing the first 1000 locks."),
             ];
         },
     };

@@ -16,7 +16,7 @@ import {signInForm} from "./sign_in.mjs";
 import {aloneView} from "./alone.mjs";
 
 const LOOK_MS = 2500;
-const FAULT = "This page has a fault, please report it: ";
+const FAULT = "Internal console error; please report it: ";
 const NO_CALLS = [403, 404, 405]; // an address for pages, or a switch
 const REST = 10; // times what it took to read news, before the next ones are read
 const REST_MS = 300; // at least
@@ -67,8 +67,8 @@ function drawFrame() {
                   h("span", {class: "dot " + (lostMs ? "bad" : verdict.level)}),
                   " ",
                   lostMs
-                      ? "no answer"
-                      : (verdict.leader ? plain(verdict.leader) + " leads" : "no leader") +
+                      ? "no response"
+                      : (verdict.leader ? plain(verdict.leader) + " is leader" : "no leader") +
                         ", " +
                         rows.filter((row) => row.here).length +
                         "/" +
@@ -86,10 +86,10 @@ function drawNotice() {
                   h(
                       "p",
                       {class: "bad"},
-                      "This member has not answered for " +
+                      "This member has not responded for " +
                           spanOf(Date.now() - lostMs) +
-                          "; below is what it said last. ",
-                      others.length > 0 && ["Look at ", others.map((url) => [link(url), " "])],
+                          "; showing the last known state. ",
+                      others.length > 0 && ["Try ", others.map((url) => [link(url), " "])],
                   ),
               ]
             : [problems.look, problems.view]
@@ -114,7 +114,7 @@ function draw() {
     drawFrame();
     drawNotice();
     const content = drawView();
-    fill(at("main"), content ? [content] : [h("p", {class: "quiet"}, "Reading ...")]);
+    fill(at("main"), content ? [content] : [h("p", {class: "quiet"}, "Loading ...")]);
 }
 
 // ---- looking ----
@@ -163,7 +163,7 @@ async function attempt(what, work) {
         } else if (error.status === 0) {
             lostMs = lostMs || Date.now();
         } else {
-            problems[what] = error.denied ? "You may not see all of this" : error.message;
+            problems[what] = error.denied ? "Permission denied for some data" : error.message;
         }
     }
 }
@@ -322,7 +322,7 @@ async function start(why = "") {
 
 api.whenSignedOut(() => {
     if (view) {
-        start("Your session has ended.");
+        start("Your session has expired.");
     }
 });
 window.addEventListener("hashchange", route);

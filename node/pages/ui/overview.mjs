@@ -12,12 +12,14 @@ const DAY_MS = 86400e3;
 
 function memberState(row, leader) {
     if (!row.here) {
-        return badge("bad", "out of reach");
+        return badge("bad", "unreachable");
     }
     if (leader === null) {
-        return badge("warn", "waits");
+        return badge("warn", "no leader");
     }
-    return row.leads ? badge("good", "leads") : badge("plain", row.learner ? "learns" : "follows");
+    return row.leads
+        ? badge("good", "leader")
+        : badge("plain", row.learner ? "learner" : "follower");
 }
 
 function lag(row) {
@@ -35,8 +37,8 @@ function drawMember(row, leader) {
         h(
             "th",
             {scope: "row"},
-            row.name ? plain(row.name) : "not started yet",
-            row.self && h("span", {class: "quiet"}, " you are here"),
+            row.name ? plain(row.name) : "unstarted",
+            row.self && h("span", {class: "quiet"}, " this member"),
         ),
         h("td", {}, memberState(row, leader)),
         h(
@@ -52,7 +54,7 @@ const membersCard = (rows, leader) =>
     card(
         "Members",
         table(
-            ["Name", "State", "Entries", "Address"],
+            ["Name", "State", "Raft log", "Address"],
             rows.map((row) => drawMember(row, leader)),
         ),
     );
@@ -88,17 +90,17 @@ function selfCard({report, status}) {
             "dl",
             {},
             fact("Version", "kvd " + report.version),
-            fact("Runs for", spanOf(Number(report.uptime_ms || 0))),
+            fact("Uptime", spanOf(Number(report.uptime_ms || 0))),
             meter(
                 "Database",
                 used,
                 quota,
                 sizeOf(used) + (quota > 0 ? " of " + sizeOf(quota) : ""),
             ),
-            fact("Free on disk", sizeOf(Number(report.disk_free_bytes || 0))),
+            fact("Free disk space", sizeOf(Number(report.disk_free_bytes || 0))),
             fact(
-                "Writes of the log",
-                report.writes && "99 % within " + (report.write_p99_ms || 1) + " ms",
+                "Raft log write latency",
+                report.writes && "p99 within " + (report.write_p99_ms || 1) + " ms",
             ),
             fact("Revision", Number(status.header.revision || 0).toLocaleString("en")),
             fact("Backups", report.backup),
@@ -108,9 +110,9 @@ function selfCard({report, status}) {
 
 function storyCard(story) {
     return card(
-        "What happened",
+        "Recent events",
         story.length === 0
-            ? h("p", {class: "quiet"}, "Nothing worth a note.")
+            ? h("p", {class: "quiet"}, "No events.")
             : h(
                   "table",
                   {class: "feed"},
@@ -161,11 +163,11 @@ export function overview(app) {
                     h(
                         "p",
                         {},
-                        (verdict.leader ? plain(verdict.leader) + " leads, " : "") +
+                        (verdict.leader ? plain(verdict.leader) + " is leader, " : "") +
                             rows.filter((row) => row.here).length +
                             " of " +
                             rows.length +
-                            (rows.length === 1 ? " member is here" : " members are here"),
+                            (rows.length === 1 ? " member reachable" : " members reachable"),
                     ),
                     verdict.findings.length > 0 &&
                         h(
@@ -181,7 +183,7 @@ export function overview(app) {
                     h(
                         "div",
                         {},
-                        card("Last changes", drawChanges(changes, SHOWN)),
+                        card("Recent changes", drawChanges(changes, SHOWN)),
                         storyCard(storyOf(notes, rows, told.report.name)),
                     ),
                 ),

@@ -48,7 +48,7 @@ export function releaseFiles(prefix, id, changed) {
             {class: "card", "data-key": path, "aria-label": nameOf(path)},
             h("h2", {class: "name"}, nameOf(path), " ", what && badge(...what)),
             hidden
-                ? h("p", {class: "quiet"}, "It differs. Only its owner may read it on a host.")
+                ? h("p", {class: "quiet"}, "Changed. Not shown: the file is owner-only on hosts.")
                 : drawDifference(
                       values,
                       [before || "nothing", nameOf(id)],
@@ -73,9 +73,9 @@ export function releaseFiles(prefix, id, changed) {
             ),
             h("h1", {}, nameOf(id) + (before ? " compared with " + plain(before) : "")),
             rows === null
-                ? h("p", {class: "quiet"}, "Reading ...")
+                ? h("p", {class: "quiet"}, "Loading ...")
                 : rows.length === 0
-                  ? h("p", {}, "All files are the same.")
+                  ? h("p", {}, "All files are identical.")
                   : h("div", {class: "stack"}, rows.map(drawFile)),
         ],
     };

@@ -9,17 +9,17 @@ import {AWAY_MS, findPrefixes, readOne} from "./releases_read.mjs";
 function hostState(host) {
     const away = host.awayMs > AWAY_MS;
     if (host.trying) {
-        return badge("warn", "tries " + host.trying);
+        return badge("warn", "trying " + host.trying);
     }
     if (away) {
-        return badge("bad", "away");
+        return badge("bad", "not reporting");
     }
     return (
         {
-            runs: () => badge("good", "runs " + host.release),
-            waits: () => badge("warn", "waits with " + host.wanted),
+            runs: () => badge("good", "running " + host.release),
+            waits: () => badge("warn", "waiting to apply " + host.wanted),
             refused: () => badge("bad", "refused " + host.wanted),
-            failed: () => badge("bad", "failed with " + host.wanted),
+            failed: () => badge("bad", "failed to apply " + host.wanted),
         }[host.state]?.() || badge("plain", "?")
     );
 }
@@ -30,23 +30,23 @@ function drawHost(host) {
         {"data-key": host.name},
         h("th", {scope: "row"}, h("a", {href: keyPath(host.key)}, nameOf(host.name))),
         h("td", {}, hostState(host)),
-        h("td", {}, plain(host.release || "nothing")),
+        h("td", {}, plain(host.release || "none")),
         h(
             "td",
             {},
             plain(host.why || ""),
-            host.awayMs > AWAY_MS && ["last heard ", ago(host.readMs - host.awayMs)],
+            host.awayMs > AWAY_MS && ["last report ", ago(host.readMs - host.awayMs)],
         ),
     );
 }
 
 function drawHosts(hosts) {
     if (hosts === null) {
-        return h("p", {class: "quiet"}, "You may not see the reports of hosts.");
+        return h("p", {class: "quiet"}, "You do not have permission to read host reports.");
     }
     return hosts.length === 0
-        ? h("p", {class: "quiet"}, "No host follows it with kvctl reload.")
-        : table(["Host", "State", "Runs now", ""], hosts.map(drawHost));
+        ? h("p", {class: "quiet"}, "No host follows this prefix with kvctl reload.")
+        : table(["Host", "State", "Running", "Details"], hosts.map(drawHost));
 }
 
 const countOf = (hosts) => (hosts === 0 ? "" : hosts + (hosts === 1 ? " host" : " hosts"));
@@ -54,7 +54,7 @@ const countOf = (hosts) => (hosts === 0 ? "" : hosts + (hosts === 1 ? " host" : 
 function drawReleases({prefix, pointers, releases, hosts}) {
     const running = (id) => (hosts || []).filter((host) => host.release === id).length;
     return table(
-        ["Release", "", "On", "Made", "By", "Message"],
+        ["Release", "", "Hosts", "Created", "By", "Message"],
         releases.map((release) =>
             h(
                 "tr",
@@ -108,7 +108,7 @@ function drawOne(one) {
             h(
                 "p",
                 {class: "bad"},
-                bad + (bad === 1 ? " host" : " hosts") + " did not take the release",
+                bad + (bad === 1 ? " host" : " hosts") + " did not apply the release",
             ),
         back &&
             h(
@@ -116,7 +116,7 @@ function drawOne(one) {
                 {class: "warn"},
                 "Release " +
                     back +
-                    " was taken back" +
+                    " was rolled back" +
                     (one.last.message ? ": " + plain(one.last.message) : ""),
             ),
         drawReleases(one),
@@ -191,7 +191,7 @@ export function releases(app) {
                 h(
                     "span",
                     {class: "quiet"},
-                    "There are many folders, so some prefixes may not be below: name them.",
+                    "The list may be incomplete. Enter a prefix to see its releases.",
                 ),
         );
     }
@@ -229,11 +229,11 @@ export function releases(app) {
             drawSearch(),
             shown.length === 0 &&
                 card(
-                    "None",
+                    "No releases",
                     h(
                         "p",
                         {},
-                        "Folders of configuration come here with ",
+                        "Publish a configuration directory with ",
                         h("code", {}, "kvctl import DIR --prefix /app --release"),
                         ".",
                     ),

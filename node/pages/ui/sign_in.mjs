@@ -37,7 +37,7 @@ export function signInForm(parent, why) {
                 }
                 message.textContent =
                     error.message === REFUSED
-                        ? "This name and password do not belong together."
+                        ? "Invalid user name or password."
                         : error.message;
                 password.select();
             }
@@ -49,8 +49,8 @@ export function signInForm(parent, why) {
                 "form",
                 {class: "card sign-in", onsubmit: submit},
                 h("h1", {}, "Sign in"),
-                h("p", {class: "quiet"}, "You see what this user may read, and change nothing."),
-                h("label", {for: "name"}, "Name"),
+                h("p", {class: "quiet"}, "The console is read-only and uses your permissions."),
+                h("label", {for: "name"}, "User name"),
                 name,
                 h("label", {for: "password"}, "Password"),
                 password,

@@ -77,7 +77,7 @@ export function tree(read, ranges, changed) {
 
     function drawRow(row, isCurrent, run) {
         const isKey = !row.folds && !row.more && !row.waits;
-        const name = row.waits ? "Reading ..." : row.more ? "Show more" : nameOf(row.name);
+        const name = row.waits ? "Loading ..." : row.more ? "Show more" : nameOf(row.name);
         return h(
             isKey ? "a" : "div",
             {

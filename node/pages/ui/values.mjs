@@ -19,9 +19,9 @@ function drawText(text) {
 // showAll: a button for the rest, or null when all lines are to be there.
 export function drawValue({bytes, lines}, showAll) {
     if (lines === null) {
-        const what = bytes.length > DUMPED ? " are no text; the first KiB:" : " are no text:";
+        const what = bytes.length > DUMPED ? "; showing the first KiB:" : ":";
         return [
-            h("p", {class: "quiet"}, "These " + sizeOf(bytes.length) + what),
+            h("p", {class: "quiet"}, "Binary value, " + sizeOf(bytes.length) + what),
             drawText(dump(bytes, DUMPED).join("\n")),
         ];
     }
@@ -58,7 +58,8 @@ function drawSide(name, line, partner, same) {
 
 function drawRow({hidden, left, right, same}, showAll) {
     if (hidden) {
-        const text = hidden.toLocaleString("en") + (hidden === 1 ? " same line " : " same lines ");
+        const unit = hidden === 1 ? " unchanged line " : " unchanged lines ";
+        const text = hidden.toLocaleString("en") + unit;
         return h("tr", {}, h("td", {colspan: 4, class: "hidden"}, text, showAll()));
     }
     return h("tr", {}, drawSide("del", left, right, same), drawSide("ins", right, left, same));
@@ -81,12 +82,12 @@ const NO_LINES = [];
 export function drawDifference([left, right], names, showAll, compare) {
     if ([left, right].some((value) => value && value.lines === null)) {
         const draw = (value, i) =>
-            h("div", {}, h("h2", {}, names[i]), value ? drawValue(value, showAll) : "Not there");
+            h("div", {}, h("h2", {}, names[i]), value ? drawValue(value, showAll) : "Absent");
         return h("div", {class: "sides"}, [left, right].map(draw));
     }
     const rows = compare(left ? left.lines : NO_LINES, right ? right.lines : NO_LINES);
     if (rows.every((row) => row.same)) {
-        return [h("p", {class: "quiet"}, "Both are the same."), right && drawValue(right, showAll)];
+        return [h("p", {class: "quiet"}, "No differences."), right && drawValue(right, showAll)];
     }
     const seen = showAll ? folded(rows).slice(0, MOST_LINES) : rows;
     return h(

@@ -100,7 +100,7 @@ export function keyVersions(key, changed) {
     // ---- drawing ----
 
     const whoOf = ({user, address}) =>
-        user || address ? plain(user || address) : "its lease ended";
+        user || address ? plain(user || address) : "lease expiry or revocation";
 
     const nameVersion = (change) =>
         (change.deleted ? "deleted" : "version " + change.kv.version) +
@@ -158,7 +158,7 @@ export function keyVersions(key, changed) {
                             run(() => choose({other: value}));
                         },
                     },
-                    option("before", "the version before"),
+                    option("before", "the previous version"),
                     option("none", "nothing"),
                     changes
                         .filter((one) => one !== right)
@@ -175,14 +175,14 @@ export function keyVersions(key, changed) {
         const {right, left} = pair();
         const now = values.get(revisionOf(right));
         if (now === undefined || (left !== null && !values.has(left))) {
-            return h("p", {class: "quiet"}, "Reading ...");
+            return h("p", {class: "quiet"}, "Loading ...");
         }
         if (left !== null) {
             const before = changes.find((change) => revisionOf(change) === left);
             const names = [nameVersion(before), nameVersion(right)];
             return drawDifference([values.get(left), now], names, showAll(run), compare);
         }
-        return now === null ? h("p", {}, "It was deleted.") : drawValue(now, showAll(run));
+        return now === null ? h("p", {}, "The key was deleted.") : drawValue(now, showAll(run));
     }
 
     function drawFacts() {
@@ -203,7 +203,7 @@ export function keyVersions(key, changed) {
                 ", ",
                 badge(
                     "warn",
-                    "goes with its lease, in " + spanOf(ttl * 1000) + ", if that is not renewed",
+                    "lease expires in " + spanOf(ttl * 1000) + " unless renewed",
                 ),
             ],
         );
@@ -218,10 +218,10 @@ export function keyVersions(key, changed) {
         draw(run) {
             const title = h("h1", {class: "name"}, drawPath(key));
             if (denied) {
-                return [title, h("p", {}, "You may not see this key.")];
+                return [title, h("p", {}, "You do not have permission to read this key.")];
             }
             if (changes === null) {
-                return [title, h("p", {class: "quiet"}, "Reading ...")];
+                return [title, h("p", {class: "quiet"}, "Loading ...")];
             }
             if (changes.length === 0) {
                 return [
@@ -229,7 +229,7 @@ export function keyVersions(key, changed) {
                     h(
                         "p",
                         {},
-                        "There is no such key, nor was there one as far as history reaches.",
+                        "The key does not exist and is not in the retained history.",
                     ),
                 ];
             }

@@ -259,11 +259,11 @@ Test(config, wrong_values_say_what_would_be_right)
 {
     refused("--heartbeat-interval=abc", "--heartbeat-interval=abc", "100ms");
     refused("--heartbeat-interval=0", "--heartbeat-interval=0", "from 10 to");
-    refused("--heartbeat-interval=99999999999999999999", "not a time", "2s");
+    refused("--heartbeat-interval=99999999999999999999", "not a duration", "2s");
     refused("--election-timeout=300", "--election-timeout=300", "that is 500");
     refused("--initial-cluster-state=old", "=old", "new or existing");
     refused("--log-level=loud", "=loud", "debug, info, warn or error");
-    refused("--audit-log=none", "=none", "stderr, off, or the path of a file");
+    refused("--audit-log=none", "=none", "stderr, off or a file path");
     refused("--max-txn-ops=-1", "--max-txn-ops=-1", "not a number");
     refused("--max-request-bytes=1GiB", "--max-request-bytes=1GiB", "from 1024 to");
     refused("--name=", "--name=", "must not be empty");
@@ -284,14 +284,14 @@ Test(config, urls_are_checked)
     refused("--listen-client-urls=127.0.0.1:1", "127.0.0.1:1", "http://host:port");
     refused("--listen-client-urls=http://127.0.0.1", "http://127.0.0.1", "port");
     refused("--listen-client-urls=http://127.0.0.1:0", ":0", "1 to 65535");
-    refused("--listen-client-urls=http://127.0.0.1:1/", "/", "nothing may follow");
+    refused("--listen-client-urls=http://127.0.0.1:1/", "/", "must not have a path");
     refused("--listen-client-urls=http://:2379", "host is missing", "0.0.0.0");
     refused("--listen-client-urls=http://::1:2379", "brackets", "[::1]:2379");
     refused("--listen-client-urls=http://example.org:1", "example.org", "IP address");
-    refused("--listen-client-urls=http://127.0.0.1:1,", "empty", "commas");
+    refused("--listen-client-urls=http://127.0.0.1:1,", "list", "empty item");
     refused("--listen-client-urls=http://1.1.1.1:1,http://1.1.1.1:1", "1.1.1.1", "twice");
     refused("--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls",
-            "nobody can connect");
+            "cannot advertise a wildcard");
     parse_ok("--listen-client-urls=http://0.0.0.0:2379 "
              "--advertise-client-urls=http://0.0.0.0:2379"); /* as etcd does */
     refused("--listen-client-urls=http://127.0.0.1:2380", "127.0.0.1:2380",
@@ -301,10 +301,10 @@ Test(config, urls_are_checked)
 Test(config, a_password_in_a_url_is_refused_and_not_repeated)
 {
     refused("--listen-client-urls=http://root:pass@127.0.0.1:1", "--listen-client-urls",
-            "no password");
+            "must not contain a user name or password");
     cr_assert_null(strstr(error.text, ":pass"));
     refused("--initial-cluster=a=http://root:pass@127.0.0.1:1", "--initial-cluster",
-            "no password");
+            "must not contain a user name or password");
     cr_assert_null(strstr(error.text, ":pass"));
 }
 
@@ -328,22 +328,22 @@ Test(config, members_come_from_dns_or_from_the_command_line)
     cr_assert_eq(parse("--discovery-srv=example.com --discovery-srv-name=blue"), 0);
     cr_assert_str_eq(config.discovery_srv, "example.com");
     refused("--discovery-srv=x --initial-cluster=default=http://127.0.0.1:2380",
-            "--discovery-srv=x", "keep one of them");
+            "--discovery-srv=x", "set only one of them");
     refused("--discovery-srv-name=blue", "--discovery-srv-name=blue",
-            "needs --discovery-srv");
+            "requires --discovery-srv");
 }
 
 Test(config, what_kvd_lacks_is_refused_by_name)
 {
     refused("--peer-cert-allowed-cn=x", "--peer-cert-allowed-cn=x",
-            "kvd " KVD_VERSION " does not support restricting");
+            "kvd " KVD_VERSION " does not support additional restrictions");
     refused("--auto-tls", "--auto-tls=true", "kvctl cert init");
     refused("--discovery=http://x", "--discovery", "discovery");
     refused("--enable-v2=yes", "--enable-v2=yes", "true or false");
     parse_ok("--feature-gates=CompactHashCheck=true,SetMemberLocalAddr=false");
     refused("--feature-gates=CompactHashCheck=true,SetMemberLocalAddr=true",
-            "--feature-gates", "leave it out");
-    refused("--feature-gates=CompactHash=true", "--feature-gates", "leave it out");
+            "--feature-gates", "remove it");
+    refused("--feature-gates=CompactHash=true", "--feature-gates", "remove it");
     refused("--listen-client-urls=unix:///run/kvd.sock", "unix sockets",
             "http://127.0.0.1:port");
     cr_assert_neq(parse_in("", "ETCD_PEER_AUTO_TLS=true"), 0);
@@ -410,7 +410,7 @@ Test(config, ciphers_go_by_the_names_that_etcd_takes)
             "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA265",
             "did you mean TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256?");
     refused("--cipher-suites=TLS_RSA_WITH_NULL_SHA", "TLS_RSA_WITH_NULL_SHA",
-            "no cipher that this system has");
+            "not a cipher suite that this system supports");
     refused("--tls-min-version=TLS1.3 "
             "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
             "--cipher-suites", "older than --tls-min-version");
@@ -462,18 +462,19 @@ Test(config, mistakes_in_the_file_are_told_with_their_line)
     write_file("name: a\nmax-txn-op: 3\n");
     refused("--config-file=" FILE_PATH, FILE_PATH ":2", "did you mean max-txn-ops?");
     write_file("name: a\n\nname: b\n");
-    refused("--config-file=" FILE_PATH, FILE_PATH ":3", "second time");
+    refused("--config-file=" FILE_PATH, FILE_PATH ":3", "more than once");
     write_file("client-transport-security:\n  cert-fiel: x\n");
     refused("--config-file=" FILE_PATH, FILE_PATH ":2",
-            "no option cert-fiel in client-transport-security");
+            "unknown option cert-fiel in client-transport-security");
     write_file("name:\n  x: y\n");
-    refused("--config-file=" FILE_PATH, FILE_PATH ":2", "a text, or a list");
+    refused("--config-file=" FILE_PATH, FILE_PATH ":2", "a string or a list");
     write_file("name: 'x\n");
     refused("--config-file=" FILE_PATH, FILE_PATH ":1", "quote");
     write_file("just words\n");
     refused("--config-file=" FILE_PATH, FILE_PATH ":1", "option: value");
     write_file("heartbeat-interval: soon\n");
-    refused("--config-file=" FILE_PATH, FILE_PATH ":1: heartbeat-interval=soon", "time");
+    refused("--config-file=" FILE_PATH, FILE_PATH ":1: heartbeat-interval=soon",
+            "not a duration");
     refused("--config-file=build/no-such-file", "build/no-such-file", "No such file");
     refused("--config-file=build", "build", "directory");
 }
@@ -564,6 +565,26 @@ Test(config, help_and_version_are_printed_even_with_mistakes)
     cr_assert_eq(verdict, CONFIG_PRINTED);
 }
 
+Test(config, help_fits_80_columns_and_starts_only_options_with_a_dash)
+{
+    char *text = NULL;
+    size_t size = 0;
+    FILE *out = open_memstream(&text, &size);
+    char *rest;
+
+    options_print_help(out);
+    fclose(out);
+    cr_expect_not_null(strstr(text, "\n  --name NAME           name of this member"));
+    rest = text;
+    for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
+        size_t indent = strspn(line, " ");
+
+        cr_expect_leq(strlen(line), 80, "%s", line);
+        cr_expect(line[indent] != '-' || indent == 2, "%s", line);
+    }
+    free(text);
+}
+
 static char logged[4096];
 
 static void keep_line(void *owner, const char *line)
@@ -584,7 +605,7 @@ Test(config, log_tells_settings_and_where_they_came_from)
     cr_assert_not_null(strstr(logged, "\"from\":\"ETCD_DATA_DIR\""), "%s", logged);
     cr_assert_not_null(strstr(logged, "\"from\":\"--name\""), "%s", logged);
     cr_assert_not_null(strstr(logged, "KVD_NONSENSE"), "%s", logged);
-    cr_assert_not_null(strstr(logged, "setting without effect"), "%s", logged);
+    cr_assert_not_null(strstr(logged, "option has no effect"), "%s", logged);
     cr_assert_null(strstr(logged, "heartbeat"), "%s", logged);
 }
 

@@ -53,15 +53,15 @@ Test(config_retention, anything_else_is_refused_with_what_would_be_right)
         const char *right;
     } wrong[] = {
         {"daily", "1h", "must be periodic or revision"},
-        {"revision", "1h", "write a number of revisions"},
-        {"periodic", "1d", "write a time, as 24h"},
-        {"periodic", "-1", "write a time, as 24h"},
-        {"periodic", "", "write a time, as 24h"},
-        {"periodic", "1h ", "write a time, as 24h"},
-        {"periodic", "1.h", "write a time, as 24h"},
+        {"revision", "1h", "must be a number of revisions"},
+        {"periodic", "1d", "a duration, such as 24h"},
+        {"periodic", "-1", "a duration, such as 24h"},
+        {"periodic", "", "a duration, such as 24h"},
+        {"periodic", "1h ", "a duration, such as 24h"},
+        {"periodic", "1.h", "a duration, such as 24h"},
         {"periodic", "5ns", "from 1s"},
         {"periodic", "99999999999", "to 1000 years"},
-        {"periodic", "99999999999999999999", "write a time, as 24h"},
+        {"periodic", "99999999999999999999", "a duration, such as 24h"},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {

@@ -53,9 +53,9 @@ Test(config_token, what_is_wrong_is_named)
         {"jwt,sign-method=", "sign-method= needs a value"},
         {"jwt,sign-method=RS256,sign-method=ES256", "sign-method is given twice"},
         {"jwt,key=k", "key is unknown"},
-        {"jwt,sign-method=RS256,ttl=0s", "ttl=0s: write 300s"},
-        {"jwt,sign-method=RS256,ttl=5", "ttl=5: write 300s"},
-        {"jwt,sign-method=RS256,ttl=99999999999999999999h", "a year at most"},
+        {"jwt,sign-method=RS256,ttl=0s", "ttl=0s: must be a duration"},
+        {"jwt,sign-method=RS256,ttl=5", "ttl=5: must be a duration"},
+        {"jwt,sign-method=RS256,ttl=99999999999999999999h", "at most a year"},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {

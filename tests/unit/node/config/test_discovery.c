@@ -82,7 +82,8 @@ Test(discovery, a_record_with_the_other_scheme_is_a_mistake)
 {
     begin("https://127.0.0.1:2380");
     cr_assert_eq(add("http", "127.0.0.1", "2380"), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "both must be https"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "use https with _etcd-server-ssl"), "%s",
+                       err.text);
     config_close(&config);
 }
 

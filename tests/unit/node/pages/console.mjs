@@ -237,7 +237,7 @@ const tests = {
         const lost = {reachable: false, since_ms: "60000"};
         const one = verdict({peers: {3: lost}});
         assert.equal(one.level, "warn");
-        assert.match(one.findings.map(String).join(), /m3 has been out of reach for 1 min/);
+        assert.match(one.findings.map(String).join(), /m3 has been unreachable for 1 min/);
         assert.equal(verdict({peers: {2: lost, 3: lost}}).level, "bad");
         assert.equal(verdict({status: {leader: undefined}}).level, "bad");
         assert.match(
@@ -246,11 +246,11 @@ const tests = {
         );
         assert.match(
             String(verdict({status: {errors: ["memberID:3 alarm:NOSPACE "]}}).findings),
-            /NOSPACE of m3/,
+            /NOSPACE on m3/,
         );
         assert.match(
             String(verdict({report: {quota_bytes: "100", used_bytes: "90"}}).findings),
-            /90 %/,
+            /90% of its quota/,
         );
     },
 };

@@ -132,7 +132,7 @@ Test(health, trouble_with_the_disk_is_named_and_no_reason_for_a_restart)
     cr_assert_eq(get("/livez", true), 200);
     health = (struct health){.has_leader = true, .disk_stalled = true};
     cr_assert_eq(get("/readyz", true), 503);
-    cr_assert_not_null(strstr(body, "[-]disk failed: the disk does not answer\n"));
+    cr_assert_not_null(strstr(body, "[-]disk failed: the disk is stalled\n"));
     cr_assert_eq(get("/livez", true), 200);
 }
 
