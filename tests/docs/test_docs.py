@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""The documentation against the product: its commands print what it promises, its tables have what
-the programs have, and no more, and what it names and links to is there.
+"""Checks the manual against the product: documented commands print the documented output, the
+reference pages match the programs, and every link and file name resolves.
 
-Of some pages a block "sh" is run, and a block "text" right behind it is what it prints. Those
-marked "sh slow" are run when SLOW is set, as make soak does, and so is the quick start.
+On the pages that Commands lists, each "sh" block is run, and a "text" block directly after it is
+its expected output. "sh slow" blocks and the quick start run only when SLOW is set (make soak).
 """
 
 import glob
@@ -29,6 +29,8 @@ QUICK_SECONDS, SLOW_SECONDS = 60, 1200  # of all blocks of a page
 FENCE = re.compile(r"^```(.*)\n((?:(?!```).*\n)*)```$", re.MULTILINE)
 MARK = "--- block %d"
 IN_A_FOLDER = "```sh\nexport PATH=\"$PWD/build:$PATH\"; cd \"$(mktemp -d)\"\n```\n"
+# Names that look like source files of this repository but are not.
+NOT_FILES = {"kv/range"}
 # What differs from run to run. Counts are compared exactly.
 LOOSE = (
     (r"\b([0-9a-f]{16}|\d{17,20})\b", "ID"),
@@ -211,29 +213,34 @@ class Install(unittest.TestCase):
 
 # ---- tables ----
 
-def rows(name, heading):
-    """The cells of the tables below a heading of a page, up to the next one of its level."""
-    level = heading.split(" ")[0]
-    text = page(name).partition("\n%s\n" % heading)[2]
-    assert text, "%s has no heading %s" % (name, heading)
-    text = re.split(r"^#{1,%d} " % len(level), text, maxsplit=1, flags=re.MULTILINE)[0]
-    cells = [[cell.strip() for cell in line.strip().strip("|").split(" | ")]
-             for line in text.splitlines() if line.startswith("| `")]
-    return [[cell.replace("`", "") for cell in row] for row in cells]
+def rows(name, heading=None):
+    """The cells of a page's table rows that start with code or a number, without backticks.
+    With a heading, only the rows up to the next heading of the same or a higher level."""
+    text = page(name)
+    if heading:
+        level = heading.split(" ")[0]
+        text = text.partition("\n%s\n" % heading)[2]
+        assert text, "%s has no heading %s" % (name, heading)
+        text = re.split(r"^#{1,%d} " % len(level), text, maxsplit=1, flags=re.MULTILINE)[0]
+    return [[cell.strip().replace("`", "") for cell in line.strip("|").split(" | ")]
+            for line in text.splitlines() if re.match(r"\| [`\d]", line)]
 
 
 def options():
-    """Each option of kvd, as --help has it, with its default."""
-    text = run(cluster.SERVER, "--help")
-    found = re.findall(r"^  --([a-z-]+)(?: \S+)? +(.*)$", text, re.MULTILINE)
-    return {(name, "".join(re.findall(r"\(default: (.*)\)$", told))) for name, told in found}
+    """Name, default and description of each option in kvd --help."""
+    text = re.sub(r"\n {20,}", "  ", run(cluster.SERVER, "--help"))
+    for name, help_text in re.findall(r"^  (--[a-z-]+(?: \S+)?)  +(.*)$", text, re.MULTILINE):
+        description, _, default = " ".join(help_text.split()).partition(" (default: ")
+        yield name, default[:-1], description
 
 
 def metrics():
-    """Name and type of what a member shows; one with TLS shows most."""
+    """Name, type and help of each metric of a running member. Some require TLS."""
     with secure.SecureCluster("docs-metrics", size=1) as members:
         text = members.start_and_wait().members[0].page("/metrics")
-    return set(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.MULTILINE))
+    found = re.findall(r"^# HELP (\S+) (.*)\n# TYPE \1 (\S+)$", text, re.MULTILINE)
+    assert len(found) == text.count("# TYPE ")
+    return [(name, kind, help_text) for name, help_text, kind in found]
 
 
 def exit_codes():
@@ -270,19 +277,40 @@ class Tables(unittest.TestCase):
         self.assertEqual(sorted(told), sorted(real))
 
     def test_options(self):
-        self.same([(row[0].split(" ")[0].lstrip("-"), row[1])
-                   for row in rows("docs/operations.md", "## Options")], options())
+        text = page("docs/server-options.md").partition("\n## etcd options\n")[0]
+        headings = re.findall(r"^## .* options$", text, re.MULTILINE)
+        self.same([tuple(row) for heading in headings
+                   for row in rows("docs/server-options.md", heading)], options())
 
     def test_metrics(self):
-        self.same([(row[0], row[1]) for row in rows("docs/operations.md", "## Metrics")],
-                  metrics())
+        self.same([tuple(row) for row in rows("docs/metrics.md")], metrics())
 
     def test_exit_codes(self):
-        self.same([row[0] for row in rows("docs/recipes.md", "## Exit codes")], exit_codes())
+        self.same([row[0] for row in rows("docs/kvctl.md", "## Exit codes")], exit_codes())
 
     def test_events(self):
-        self.same([(row[0], level) for row in rows("docs/operations.md", "## Log events")
+        self.same([(row[0], level) for row in rows("docs/log-events.md")
                    for level in row[1].split(", ")], events())
+
+
+class Generated(unittest.TestCase):
+    """The committed reference pages equal the output of their generators."""
+
+    def check(self, name, *command):
+        ended = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60,
+                               check=False)
+        self.assertEqual(ended.returncode, 0, ended.stderr)
+        self.assertEqual(page(name), ended.stdout, "%s is outdated; run make reference" % name)
+
+    def test_server_options(self):
+        name = "docs/server-options.md"
+        self.check(name, "deploy/reference", "--stdout", name)
+
+    def test_metrics(self):
+        self.check("docs/metrics.md", "deploy/reference", "--stdout", "docs/metrics.md")
+
+    def test_kvctl(self):
+        self.check("docs/kvctl.md", "deploy/man/kvctl-reference", KVCTL)
 
 
 # ---- links and names ----
@@ -294,10 +322,14 @@ def anchors(text):
             for heading in re.findall(r"^#+ (.*)$", text, re.MULTILINE)}
 
 
+def links(text):
+    return re.findall(r"\]\(([^)\s]+)\)", FENCE.sub("", text))
+
+
 def dead_links(path):
     with open(path, encoding="utf-8") as file:
         text = file.read()
-    for target in re.findall(r"\]\(([^)\s]+)\)", FENCE.sub("", text)):
+    for target in links(text):
         if re.match(r"[a-z]+:", target):
             continue
         name, _, anchor = target.partition("#")
@@ -319,6 +351,13 @@ def pages():
     return found
 
 
+def named_files(text):
+    """Source paths and bare C file names in code spans. Four capitals mark a placeholder."""
+    found = re.findall(r"`((?:node|kv|raftlog|proto|cli|tests|deploy)/[\w./*-]*|"
+                       r"\w+\.(?:c|h|def))`", FENCE.sub("", text))
+    return [name for name in found if not re.search("[A-Z]{4}", name)]
+
+
 def sources():
     found = subprocess.run(["grep", "-rhoE", r"\b[a-z0-9_]+\(", "--include=*.[ch]", "node", "kv",
                             "raftlog", "proto", "cli"], cwd=ROOT, capture_output=True, text=True,
@@ -337,15 +376,30 @@ class Names(unittest.TestCase):
         told = re.findall(r"^## (\d\S*) - \d{4}-\d\d-\d\d$", page("CHANGELOG.md"), re.MULTILINE)
         self.assertEqual(told[0], version)
 
-    def test_each_file_and_function_is_there(self):
-        """Those that architecture.md and contributing.md name; NAME stands for any."""
-        text = page("docs/architecture.md") + page("docs/contributing.md")
-        files = re.findall(r"`((?:node|kv|raftlog|proto|cli|tests|deploy)/[\w./*-]*)`", text)
-        functions = re.findall(r"`([a-z0-9_]+\()\)`", text)
-        self.assertGreater(len(files), 80)
-        self.assertGreater(len(functions), 20)
-        self.assertEqual([name for name in files if not re.search("[A-Z]{4}", name) and
+    def test_each_page_is_in_the_contents(self):
+        """The README links to every page in docs/, and adr/README.md to every decision."""
+        for index, pattern in (("README.md", "docs/*.md"), ("docs/adr/README.md", "[0-9]*.md")):
+            folder = os.path.join(ROOT, os.path.dirname(index))
+            found = {os.path.relpath(path, folder)
+                     for path in glob.glob(os.path.join(folder, pattern))}
+            self.assertGreater(len(found), 20)
+            linked = {target.partition("#")[0] for target in links(page(index))}
+            self.assertEqual(sorted(found - linked), [], index)
+
+    def test_each_named_file_exists(self):
+        bare = {name for folder in ("node", "kv", "raftlog", "proto", "cli", "tests", "deploy")
+                for _, _, names in os.walk(os.path.join(ROOT, folder)) for name in names}
+        named = [(os.path.relpath(path, ROOT), name)
+                 for path in glob.glob(os.path.join(ROOT, "docs", "**", "*.md"), recursive=True)
+                 for name in named_files(page(path))]
+        self.assertGreater(len(named), 80)
+        self.assertEqual([(path, name) for path, name in named if name not in bare | NOT_FILES and
                           not glob.glob(os.path.join(ROOT, name))], [])
+
+    def test_each_named_function_exists(self):
+        text = page("docs/architecture.md") + page("docs/contributing.md")
+        functions = re.findall(r"`([a-z0-9_]+\()\)`", text)
+        self.assertGreater(len(functions), 20)
         self.assertEqual(sorted(set(functions) - sources() - {"module_verb("}), [])
 
 
