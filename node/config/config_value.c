@@ -288,7 +288,7 @@ static int url_check(const char *text, struct err *err)
     }
     if (strncmp(text, "unix", 4) == 0) {
         return err_set(err, ERR_INVALID,
-                       "%s: kvd does not support unix sockets; use http://127.0.0.1:port "
+                       "%s: unix sockets are not supported; use http://127.0.0.1:port "
                        "for local access only",
                        text);
     }
