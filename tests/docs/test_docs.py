@@ -29,8 +29,6 @@ QUICK_SECONDS, SLOW_SECONDS = 60, 1200  # of all blocks of a page
 FENCE = re.compile(r"^```(.*)\n((?:(?!```).*\n)*)```$", re.MULTILINE)
 MARK = "--- block %d"
 IN_A_FOLDER = "```sh\nexport PATH=\"$PWD/build:$PATH\"; cd \"$(mktemp -d)\"\n```\n"
-# Names that look like source files of this repository but are not.
-NOT_FILES = {"kv/range"}
 # What differs from run to run. Counts are compared exactly.
 LOOSE = (
     (r"\b([0-9a-f]{16}|\d{17,20})\b", "ID"),
@@ -393,7 +391,7 @@ class Names(unittest.TestCase):
                  for path in glob.glob(os.path.join(ROOT, "docs", "**", "*.md"), recursive=True)
                  for name in named_files(page(path))]
         self.assertGreater(len(named), 80)
-        self.assertEqual([(path, name) for path, name in named if name not in bare | NOT_FILES and
+        self.assertEqual([(path, name) for path, name in named if name not in bare and
                           not glob.glob(os.path.join(ROOT, name))], [])
 
     def test_each_named_function_exists(self):
