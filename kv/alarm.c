@@ -100,7 +100,7 @@ static enum api_status raise_alarm(struct kv *kv, const struct kv_alarm *alarm)
     alarms->list[at] = *alarm;
     alarms->n++;
     store(kv);
-    log_warn("alarm-raised", "an alarm was raised by hand; kvctl alarm disarm ends it",
+    log_warn("alarm-raised", "alarm raised manually; clear it with kvctl alarm disarm",
              FIELDS(kv, alarm));
     return API_OK;
 }
@@ -113,8 +113,7 @@ static void end_alarm(struct kv *kv, const struct kv_alarm *alarm, size_t at)
     memmove(&alarms->list[at], &alarms->list[at + 1],
             (alarms->n - at) * sizeof(alarms->list[0]));
     store(kv);
-    log_info("alarm-ended", "an alarm that was raised by hand was ended",
-             FIELDS(kv, alarm));
+    log_info("alarm-ended", "manually raised alarm cleared", FIELDS(kv, alarm));
 }
 
 /* ---- the command ---- */

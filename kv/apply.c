@@ -113,8 +113,8 @@ static enum api_status apply_raise(struct kv *kv, const Kvd__Command__Command *c
     }
     if (version > CLUSTER_VERSION_MAX) {
         kv_fail(kv,
-                "entry %" PRIu64 " raises the cluster to version %" PRIu32
-                ", this kvd knows up to %d; install the newer kvd",
+                "entry %" PRIu64 " raises the cluster version to %" PRIu32
+                ", but this kvd supports up to %d; install the newer kvd",
                 kv->meta.applied_index, version, CLUSTER_VERSION_MAX);
         return API_OK;
     }
@@ -278,9 +278,8 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
 
     if (type == NULL) {
         kv_fail(kv,
-                "entry %" PRIu64
-                " holds a command that this version of kvd does not know;"
-                " upgrade this member",
+                "entry %" PRIu64 " contains a command that this version of kvd does not "
+                                 "support; upgrade this member",
                 kv->meta.applied_index);
         return;
     }

@@ -101,7 +101,7 @@ static int make_file(struct disk *disk, const char *path, struct err *err)
         return 0;
     }
     if (rc < 0) {
-        return err_set(err, ERR_IO, "make the file: %s", strerror(-rc));
+        return err_set(err, ERR_IO, "create the file: %s", strerror(-rc));
     }
     disk->ops->close(file);
     return 0;
@@ -159,7 +159,7 @@ static int open_once_more(struct kv *kv, struct err *err)
     int rc = disk->ops->open(disk, kv->path, 0, &kv->file);
 
     if (rc < 0) {
-        return err_set(err, ERR_IO, "open it once more: %s", strerror(-rc));
+        return err_set(err, ERR_IO, "reopen it: %s", strerror(-rc));
     }
     cold_open(kv);
     return 0;

@@ -122,8 +122,8 @@ static bool row_continues(const struct kv *kv, const struct key *key,
 static int contradicts(int64_t seq, struct err *err)
 {
     return err_set(err, ERR_CORRUPT,
-                   "row %" PRId64 " of the history contradicts the rows before; re-seed"
-                   " this member",
+                   "row %" PRId64
+                   " of the history contradicts earlier rows; re-seed this member",
                    seq);
 }
 
@@ -279,7 +279,7 @@ static int load_history(struct load *load, struct err *err)
     }
     if (rc == 0 && load->n != load->kv->meta.row_count) {
         rc = err_set(err, ERR_CORRUPT,
-                     "the history holds %" PRIu64 " rows and should hold %" PRIu64
+                     "the history has %" PRIu64 " rows, expected %" PRIu64
                      "; re-seed this member",
                      load->n, load->kv->meta.row_count);
     }
@@ -326,7 +326,7 @@ static int load_parts(struct load *load, struct err *err)
     if (!kv->without_history &&
         load->sum + members_sum(kv) != kv->meta.state_sum - kv->meta.removed_sum) {
         return err_set(err, ERR_CORRUPT,
-                       "the rows do not add up to the state hash; re-seed this member");
+                       "the rows do not match the state hash; re-seed this member");
     }
     if (load->leased) {
         locks_load(kv);

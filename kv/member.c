@@ -249,7 +249,7 @@ void members_clear(struct kv *kv)
     kv->meta.state_sum -= sum_rows(&kv->members);
     members_close(kv);
     kv->members.changes = changes + 1;
-    if (db_exec(&kv->db, forget, "forget the members", &err) != 0) {
+    if (db_exec(&kv->db, forget, "delete the members", &err) != 0) {
         kv_fail(kv, "%s", err.text);
     }
 }

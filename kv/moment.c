@@ -58,7 +58,7 @@ static bool look(struct moment *moment, struct kv *kv)
         n++;
     }
     if (step != SQLITE_ROW && step != SQLITE_DONE && !cold_met(kv)) {
-        kv_fail_db(kv, "look for a time");
+        kv_fail_db(kv, "look up a revision by time");
     }
     sqlite3_reset(stmt);
     return moment->next != 0 || (step == SQLITE_DONE && n < SLICE);

@@ -56,7 +56,7 @@ static bool reread_history(struct kv *kv)
         good = r->sum + members_sum(kv) == kv->meta.state_sum - kv->meta.removed_sum;
         if (!good) {
             log_error("state-hash-wrong",
-                      "the rows of the store do not add up to its state hash");
+                      "the rows in the database do not match its state hash");
         }
     }
     return good;

@@ -47,8 +47,8 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
 
     if (how->bump <= 0 || how->bump > KV_REVISION_MAX - kv->meta.revision) {
         return err_set(err, ERR_INVALID,
-                       "revisions would go on from %" PRId64 " by %" PRId64
-                       ": from 1 to %" PRId64 " are possible",
+                       "cannot increase revision %" PRId64 " by %" PRId64
+                       ": the increase must be between 1 and %" PRId64,
                        kv->meta.revision, how->bump, KV_REVISION_MAX - kv->meta.revision);
     }
     kv_begin(kv);

@@ -133,7 +133,7 @@ static int copy_error(const struct copy *copy, struct err *err)
     int rc = copy->rc;
 
     return err_set(err, rc == -ENOSPC || rc == -EDQUOT ? ERR_FULL : ERR_IO,
-                   "keep pages of the database that a checkpoint changes: %s",
+                   "preserve database pages before a checkpoint overwrites them: %s",
                    strerror(-rc));
 }
 
@@ -170,9 +170,10 @@ int kv_copy_read(struct kv *kv, uint64_t offset, void *bytes, size_t len, struct
           SQLITE_OK);
     rc = file->pMethods->xRead(file, bytes, (int)len, (sqlite3_int64)offset);
     if (rc != SQLITE_OK) {
-        return err_set(
-            err, ERR_IO, "read %zu bytes at %" PRIu64 " of the database: %s", len, offset,
-            rc == SQLITE_IOERR_SHORT_READ ? "the file ends before" : sqlite3_errstr(rc));
+        return err_set(err, ERR_IO, "read %zu bytes at %" PRIu64 " of the database: %s",
+                       len, offset,
+                       rc == SQLITE_IOERR_SHORT_READ ? "unexpected end of file"
+                                                     : sqlite3_errstr(rc));
     }
     rc = take_kept(copy, offset, bytes, len);
     if (rc != 0) {

@@ -112,7 +112,7 @@ static bool add_rows(struct kv_sums *sums)
         n++;
     }
     if (step != SQLITE_ROW && step != SQLITE_DONE && !cold_met(kv)) {
-        kv_fail_db(kv, "add up the history");
+        kv_fail_db(kv, "hash the history");
     }
     sqlite3_reset(stmt);
     return !more || (step == SQLITE_DONE && n < LIMIT_SUM_ROWS);

@@ -79,7 +79,7 @@ static int check_pages(struct reading *reading, struct err *err)
     if (sqlite3_prepare_v2(db->conn, "PRAGMA quick_check(1)", -1, &stmt, NULL) !=
             SQLITE_OK ||
         sqlite3_step(stmt) != SQLITE_ROW) {
-        rc = db_error(db, err, "look at the pages");
+        rc = db_error(db, err, "check the pages");
     } else if (strcmp((const char *)sqlite3_column_text(stmt, 0), "ok") != 0) {
         rc = err_set(err, ERR_CORRUPT, "the pages of the database are damaged: %s",
                      (const char *)sqlite3_column_text(stmt, 0));
@@ -114,7 +114,7 @@ static int check_row(const struct reading *reading, const struct row *row, bool 
     if (row->rev < before->rev || row->rev > meta->revision || row->seq > meta->seq) {
         return err_set(err, ERR_CORRUPT,
                        "row %" PRId64 " (key \"%s\") has revision %" PRId64
-                       ", which cannot be there",
+                       ", which is out of sequence",
                        row->seq, show_key(row->key, key), row->rev);
     }
     return 0;
@@ -148,7 +148,7 @@ static int check_history(struct reading *reading, struct err *err)
     sqlite3_reset(stmt);
     if (rc == 0 && n != kv->meta.row_count) {
         rc = err_set(err, ERR_CORRUPT,
-                     "the history holds %" PRIu64 " rows and should hold %" PRIu64, n,
+                     "the history has %" PRIu64 " rows, expected %" PRIu64, n,
                      kv->meta.row_count);
     }
     return rc;
@@ -167,7 +167,7 @@ static int check_all(struct reading *reading, struct err *err)
     }
     return reading->sum + members_sum(kv) == kv->meta.state_sum - kv->meta.removed_sum
                ? 0
-               : err_set(err, ERR_CORRUPT, "the rows do not add up to the state hash");
+               : err_set(err, ERR_CORRUPT, "the rows do not match the state hash");
 }
 
 int kv_verify(const struct kv_verify *how, struct kv_contents *out, struct err *err)

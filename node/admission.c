@@ -79,12 +79,12 @@ static int refuse_stranger(const struct node *node, const Kvd__Peer__Hello *hell
     const char *url = hello->n_peer_urls > 0 ? hello->peer_urls[0] : "";
 
     if (expected != NULL) {
-        return err_set(err, ERR_REFUSED,
-                       "no member has the peer URL %s; one that was added and has not "
-                       "started has %s: start it with that as "
-                       "--initial-advertise-peer-urls, or run kvctl member update "
-                       "%016" PRIx64 " --peer-urls %s",
-                       url, expected->peer_urls[0], expected->id, url);
+        return err_set(
+            err, ERR_REFUSED,
+            "no member has the peer URL %s; a member that was added but has not started "
+            "has %s: pass that URL as --initial-advertise-peer-urls, or run kvctl member "
+            "update %016" PRIx64 " --peer-urls %s",
+            url, expected->peer_urls[0], expected->id, url);
     }
     return err_set(err, ERR_REFUSED,
                    "this member was not added to the cluster; run: kvctl member add %s "
@@ -172,7 +172,7 @@ static void replace(struct node *node, const struct kv_member *former,
     request->member = member;
     RARE_PATH("a member that lost its disk is replaced");
     log_warn("member-replaced",
-             "a member has lost its data and takes its place anew, under another id",
+             "a member lost its data and is rejoining under a new member ID",
              LOG_TEXT("name", name), LOG_HEX("member", former->id),
              LOG_HEX("by", member->id));
     own_command_submit(own, node->proposals, &request->base);
@@ -189,9 +189,10 @@ static int take_place(struct node *node, const struct kv_member *former,
     if (former->id == node->members.self ||
         peers_up_since(node->peers, former->id) != 0) {
         return err_set(err, ERR_REFUSED,
-                       "member %s (%016" PRIx64 ") runs, so nobody can take its place: "
-                       "--name and --initial-advertise-peer-urls must be those of the "
-                       "member that lost its data",
+                       "member %s (%016" PRIx64
+                       ") is running and cannot be replaced: --name and "
+                       "--initial-advertise-peer-urls must be those of the member that "
+                       "lost its data",
                        former->name, former->id);
     }
     rc = config_urls_add_all(&urls, hello->peer_urls, hello->n_peer_urls, err);
@@ -204,7 +205,7 @@ static int take_place(struct node *node, const struct kv_member *former,
         return rc;
     }
     return err_set(err, ERR_REFUSED, "member %s is being replaced by this one%s%s",
-                   former->name, before != API_OK ? "; the last try: " : "",
+                   former->name, before != API_OK ? "; last attempt: " : "",
                    before != API_OK ? api_status_text(before) : "");
 }
 
@@ -234,7 +235,7 @@ int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t 
     }
     if (raftlog_configuration(node->log)->n == 0) {
         return err_set(err, ERR_REFUSED,
-                       "member %s has joined just now, and does not know the others yet",
+                       "member %s has just joined and does not have the member list yet",
                        node->config->name);
     }
     known = find(node, hello);
@@ -246,7 +247,7 @@ int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t 
         return is_current(node, hello)
                    ? 0
                    : err_set(err, ERR_REFUSED,
-                             "a majority is asked whether member %016" PRIx64
+                             "confirming with a quorum whether member %016" PRIx64
                              " has started before",
                              known->id);
     }
@@ -255,8 +256,7 @@ int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t 
     }
     return err_set(err, ERR_REFUSED,
                    "member %s (%016" PRIx64
-                   ") has started before, and the data directory "
-                   "given here is empty: name the right --data-dir, or, if it is lost, "
-                   "start with --rejoin",
+                   ") has started before, but this data directory is empty: correct "
+                   "--data-dir, or start with --rejoin if the data is lost",
                    known->name, known->id);
 }

@@ -24,20 +24,19 @@ static void say_no_space(const struct node *node, bool raised)
     int64_t quota_bytes = node->config->quota_bytes;
 
     if (!raised) {
-        log_info("nospace-cleared", "the alarm NOSPACE is cleared",
+        log_info("nospace-cleared", "NOSPACE alarm cleared",
                  LOG_INT("used_bytes", stats->db_bytes_in_use),
                  LOG_INT("quota_bytes", quota_bytes));
         return;
     }
-    log_error(
-        "nospace",
-        "alarm NOSPACE: the database is as large as it may be, and puts are refused "
-        "until there is room; deletes, leases and locks go on. Remove old versions with "
-        "kvctl compaction, delete keys, or raise --quota-backend-bytes",
-        LOG_INT("used_bytes", stats->db_bytes_in_use),
-        LOG_INT("quota_bytes", quota_bytes), LOG_UINT("keys", stats->keys),
-        LOG_UINT("old_versions", stats->versions - stats->keys),
-        LOG_INT("revision", kv_revision(node->kv)));
+    log_error("nospace",
+              "NOSPACE alarm raised: the database has reached its quota and puts are "
+              "rejected; deletes, leases and locks still work. Remove old versions with "
+              "kvctl compaction, delete keys, or raise --quota-backend-bytes",
+              LOG_INT("used_bytes", stats->db_bytes_in_use),
+              LOG_INT("quota_bytes", quota_bytes), LOG_UINT("keys", stats->keys),
+              LOG_UINT("old_versions", stats->versions - stats->keys),
+              LOG_INT("revision", kv_revision(node->kv)));
 }
 
 void alarms_turn(struct node *node, uint64_t now_ms)

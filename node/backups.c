@@ -82,7 +82,7 @@ static void run_start(struct env_job *job)
     int rc;
 
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
-        err_set(&backups->err, ERR_IO, "make a socket: %s", strerror(errno));
+        err_set(&backups->err, ERR_IO, "create a socket: %s", strerror(errno));
         return;
     }
     rc = start(&backups->pid, ends[1]);
@@ -92,7 +92,7 @@ static void run_start(struct env_job *job)
     }
     if (rc != 0) {
         close(ends[0]);
-        err_set(&backups->err, ERR_IO, "start the process for backups: %s", strerror(rc));
+        err_set(&backups->err, ERR_IO, "start the backup process: %s", strerror(rc));
         return;
     }
     backups->link = ends[0];
@@ -113,7 +113,7 @@ static void begin(struct node *node, uint64_t now_ms)
     struct backups *backups = &node->backups;
 
     if (backups->err.code != 0) {
-        log_warn("backup-failed", "there is no process that makes backups",
+        log_warn("backup-failed", "the backup process is not running",
                  LOG_TEXT("why", backups->err.text));
         snprintf(backups->news.trouble, ERR_TEXT_MAX, "%s", backups->err.text);
         backups->err.code = 0;
@@ -172,7 +172,7 @@ static void hear(struct node *node, uint64_t now_ms)
         }
     }
     if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-        err_set(&backups->err, ERR_IO, "the process for backups has ended");
+        err_set(&backups->err, ERR_IO, "the backup process has exited");
         end(node, now_ms);
     }
 }
@@ -185,9 +185,9 @@ static void look_at_silence(struct node *node, uint64_t now_ms)
         backups->silent = true;
         backups->news.failures++;
         snprintf(backups->news.trouble, ERR_TEXT_MAX,
-                 "%s does not answer: is a disk or a mount hanging?",
+                 "%s is not responding: is a disk or a mount hanging?",
                  node->config->backup_dir);
-        log_warn("backup-stalled", "the folder for backups does not answer",
+        log_warn("backup-stalled", "the backup directory is not responding",
                  LOG_TEXT("folder", node->config->backup_dir));
     }
 }
@@ -204,7 +204,7 @@ static void look_at_age(struct node *node)
     backups->late =
         env_wall_ms(node->env) > since_ms + 2 * (int64_t)node->config->backup_interval_ms;
     if (backups->late && !was_late) {
-        log_warn("backup-late", "the newest good backup of this member is too old",
+        log_warn("backup-late", "this member's latest verified backup is too old",
                  LOG_INT("taken_ms", newest_ms),
                  LOG_TEXT("trouble", backups->news.trouble));
     }

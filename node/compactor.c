@@ -91,7 +91,7 @@ static void compact_old(struct node *node, uint64_t now_ms)
         return;
     }
     node->compactor.due_ms = now_ms + pause_ms;
-    log_info("history-compacted", "forgetting history that is old enough",
+    log_info("history-compacted", "compacting history older than the retention period",
              LOG_INT("revision", revision), LOG_INT("newest", kv_revision(node->kv)));
     propose(node, revision);
 }
@@ -127,14 +127,12 @@ static void compact_for_room(struct node *node, uint64_t now_ms)
     }
     if (now_ms >= node->compactor.told_ms) {
         node->compactor.told_ms = now_ms + HOUR_MS;
-        log_warn(
-            "history-shortened",
-            "old versions take much of the room below the quota: forgetting the oldest "
-            "of them before their day is over. To keep them, raise "
-            "--quota-backend-bytes",
-            LOG_INT("revision", revision), LOG_INT("newest", newest),
-            LOG_INT("used_bytes", node->upkeep.stats.db_bytes_in_use),
-            LOG_INT("quota_bytes", node->config->quota_bytes));
+        log_warn("history-shortened",
+                 "old versions use much of the quota; compacting the oldest before their "
+                 "24-hour retention ends. To keep them, raise --quota-backend-bytes",
+                 LOG_INT("revision", revision), LOG_INT("newest", newest),
+                 LOG_INT("used_bytes", node->upkeep.stats.db_bytes_in_use),
+                 LOG_INT("quota_bytes", node->config->quota_bytes));
     }
     propose(node, revision);
 }
@@ -153,11 +151,10 @@ static void advise(struct node *node)
     }
     node->compactor.advised = true;
     if (!kv_compacts_itself(node->kv)) {
-        log_warn(
-            "history-kept",
-            "this cluster keeps all old versions of its keys until somebody compacts "
-            "it; set --auto-compaction-retention=24h on each member, or 0 if that is "
-            "meant");
+        log_warn("history-kept",
+                 "automatic compaction is off, so this cluster keeps all old versions of "
+                 "its keys; set --auto-compaction-retention=24h on each member, or 0 if "
+                 "this is intended");
     }
 }
 

@@ -59,13 +59,13 @@ static void note_room(struct node *node, uint64_t now_ms)
         disk_health->lacks |= DISK_FULL;
         disk_health->handed_ms = now_ms + HEAR_HEARTBEATS * node->config->heartbeat_ms;
         log_error("disk-full",
-                  "the disk is full: this member takes no writes until there is room",
+                  "the disk is full; this member rejects writes until space is freed",
                   LOG_TEXT("data_dir", node->dir.path),
                   LOG_INT("free", disk_health->space),
                   LOG_INT("needed", need + DISK_RESERVE / 2));
     } else if (full && disk_health->space >= need + DISK_RESERVE / 2) {
         disk_health->lacks &= ~DISK_FULL;
-        log_info("disk-full-ended", "there is room on the disk again",
+        log_info("disk-full-ended", "disk space is available again",
                  LOG_INT("free", disk_health->space));
     }
     disk_health->look_ms = now_ms + (disk_health->lacks & DISK_FULL ? FULL_MS : LOOK_MS);
@@ -89,12 +89,12 @@ static void note_speed(struct node *node, uint64_t now_ms)
         disk_health->stalled_ms = now_ms - writing_ms;
         metrics_add(&node->metrics, METRIC_DISK_STALLS, 1);
         log_error("disk-stalled",
-                  "the disk does not answer: a write of the log is under way",
+                  "the disk is stalled: a Raft log write has not completed",
                   LOG_TEXT("data_dir", node->dir.path), LOG_UINT("for_ms", writing_ms));
     } else if (disk_health->lacks & DISK_STALLED &&
                now_ms >= disk_health->slow_ms + node->config->election_ms) {
         disk_health->lacks &= ~DISK_STALLED;
-        log_info("disk-stall-ended", "the disk answers again",
+        log_info("disk-stall-ended", "the disk is responding again",
                  LOG_UINT("after_ms", disk_health->slow_ms - disk_health->stalled_ms));
     }
 }
@@ -113,7 +113,7 @@ static void hand_over(struct node *node, uint64_t now_ms)
         disk_health->handed_ms =
             now_ms + HAND_ELECTIONS * (uint64_t)node->config->election_ms;
         log_warn("leadership-given-away",
-                 "handing leadership over, since this member cannot do its part",
+                 "transferring leadership because this member is unhealthy",
                  LOG_HEX("to", next));
     }
 }

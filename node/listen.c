@@ -14,9 +14,9 @@ static int listen_peers(struct node *node, struct err *err)
 
         if (!config_hears_peers_at(node->config, url)) {
             log_info("peers-not-heard",
-                     "this member is alone, and listens for no others where they would "
-                     "speak in clear; before you add one, write https://, or accept it "
-                     "with --insecure-peers",
+                     "this single member does not listen for peers because peer traffic "
+                     "would be unencrypted; before adding a member, use an https:// peer "
+                     "URL or pass --insecure-peers",
                      LOG_TEXT("url", url->text));
             continue;
         }

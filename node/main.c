@@ -135,7 +135,7 @@ static void end_forced(struct daemon *daemon)
 {
     if (daemon->config.force_new_cluster) {
         log_warn("cluster-forced-done",
-                 "this member is a cluster of its own now: start it without "
+                 "this member is now a single-member cluster; start it without "
                  "--force-new-cluster, then add new members with kvctl member add");
         daemon->stopping = true;
         node_stop(daemon->node);
@@ -231,12 +231,12 @@ static void on_reload(void *owner)
     struct err err;
 
     if (config_parse(&config, daemon->argc, daemon->argv, environ, &verdict, &err) != 0) {
-        log_error("config-reload-failed", "the configuration was not read again",
+        log_error("config-reload-failed", "cannot reload the configuration",
                   LOG_TEXT("error", err.text));
     } else {
         log_setup(config.log_level, config.log_format);
         log_info("config-reloaded",
-                 "log level and format were read again; other settings need a restart");
+                 "reloaded the log level and format; other settings require a restart");
     }
     config_close(&config);
     if (daemon->tls != NULL) {

@@ -25,7 +25,7 @@ static void add_row(struct membership *next, const struct kv_member *row)
 
     for (size_t i = 0; i < row->n_peer_urls; i++) {
         if (config_urls_add(&urls, row->peer_urls[i], &err) != 0) {
-            log_warn("peer-url-unknown", "a peer URL of a member makes no sense",
+            log_warn("peer-url-unknown", "a member has an invalid peer URL",
                      LOG_HEX("member", row->id), LOG_TEXT("why", err.text));
         }
     }
@@ -189,7 +189,7 @@ void members_leave(struct node *node)
     replaced_retire(node->env->disk, node->dir.path, ERR_NOT_FOUND,
                     "it was removed from the cluster", &err);
     log_warn("member-dismissed",
-             "this member was removed from the cluster, and stops for good",
+             "this member was removed from the cluster and is stopping permanently",
              LOG_HEX("member", node->members.self), LOG_TEXT("again", err.text));
     node_stop(node);
     node->stop_by_ms = env_mono_ms(node->env) + LEAVE_MS;
@@ -227,7 +227,9 @@ static void look(struct node *node)
     } else if (following->has_met && node->status.leader == 0) {
         following->has_met = false;
         RARE_PATH("a lagging member meets members that it does not know");
-        log_info("member-met", "members that this one does not know yet are heard",
+        log_info("member-met",
+                 "accepting connections from members that are not yet in the local "
+                 "member list",
                  LOG_UINT("members", following->met.n));
         stay(node);
     }

@@ -288,11 +288,10 @@ static int open_database(struct node *node, struct err *err)
     if (rc != ERR_CORRUPT || node->members.n == 1) {
         return rc != 0 ? err_set(err, rc, "%s", why.text) : 0;
     }
-    log_error(
-        "database-damaged",
-        "the database of this member is damaged: it is set aside, an empty one takes its "
-        "place and is filled from the log, or with a snapshot from another member",
-        LOG_TEXT("damage", why.text));
+    log_error("database-damaged",
+              "this member's database is damaged; moved it aside and rebuilding it from "
+              "the Raft log or from another member's snapshot",
+              LOG_TEXT("damage", why.text));
     RARE_PATH("a damaged database is set aside at startup");
     rc = datadir_begin_state(&node->dir, err);
     options.path = node->dir.state_path;
@@ -470,7 +469,7 @@ static void end_joining(struct node *node)
     peers_follow(node->peers);
     node->joins = false;
     node->joined = true;
-    log_info("member-joins", "this member joins a cluster that runs",
+    log_info("member-joins", "joining an existing cluster",
              LOG_HEX("member", node->members.self),
              LOG_HEX("cluster", node->members.cluster_id),
              LOG_UINT("members", node->members.n));
@@ -600,11 +599,11 @@ static void describe_loading(const struct node *node, char *text, size_t size)
     unsigned percent = node->read_percent;
 
     if (node->joins) {
-        snprintf(text, size, "waiting to be told who it is: see the log");
+        snprintf(text, size, "waiting to join the cluster: see the server log");
     } else if (percent == 0) {
-        snprintf(text, size, "reading the state from the disk");
+        snprintf(text, size, "loading the database");
     } else {
-        snprintf(text, size, "reading the state from the disk, %u %%", percent);
+        snprintf(text, size, "loading the database, %u %%", percent);
     }
 }
 

@@ -49,10 +49,11 @@ static void tell_of_disk(struct pressure *pressure, bool slow, const struct kv_w
 
     if (news == NEWS_BEGIN) {
         log_warn("writers-slowed",
-                 "the disk cannot keep up with what is written: writers are slowed down",
+                 "the disk cannot keep up with the write rate; throttling writes",
                  LOG_INT("wal_pending_bytes", wal->pending_bytes));
     } else if (news == NEWS_END) {
-        log_info("writers-slowed-ended", "the disk keeps up with what is written again");
+        log_info("writers-slowed-ended",
+                 "the disk has caught up; writes are no longer throttled");
     }
 }
 

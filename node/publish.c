@@ -21,8 +21,7 @@ static void on_applied(struct own_command *own, enum api_status status)
                           p->publish.n_client_urls > 0 ? p->publish.client_urls[0] : ""));
     } else if (status != API_STOPPED) {
         p->refused = true;
-        log_warn("member-publish-failed",
-                 "could not publish this member yet, trying again",
+        log_warn("member-publish-failed", "could not publish this member yet; retrying",
                  LOG_TEXT("why", api_status_text(status)));
     }
 }

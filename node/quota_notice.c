@@ -32,8 +32,8 @@ static void warn(const struct node *node)
 
     list_prefixes(node->quota_notice.usage, largest);
     log_warn("quota-near",
-             "the database nears the limit at which puts are refused. Delete keys, keep "
-             "less history, or raise --quota-backend-bytes",
+             "the database is approaching its quota, at which puts are rejected. Delete "
+             "keys, keep less history, or raise --quota-backend-bytes",
              LOG_TEXT("largest", largest), LOG_INT("used_bytes", stats->db_bytes_in_use),
              LOG_INT("quota_bytes", node->config->quota_bytes),
              LOG_UINT("keys", stats->keys),

@@ -131,7 +131,8 @@ static void make(struct node *node, const struct step *step)
     if (step->change == RAFTLOG_REMOVE && step->member == node->members.self) {
         if (raftlog_transfer(node->log, 0) == 0) {
             RARE_PATH("a removed leader transfers leadership");
-            log_info("leader-leaves", "this member was removed: it hands over first");
+            log_info("leader-leaves",
+                     "this member was removed; transferring leadership before stopping");
         }
     } else if (raftlog_change(node->log, step->change, step->member) == 0) {
         log_info("configuration-changed", said[step->change],

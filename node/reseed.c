@@ -92,8 +92,8 @@ static void end_search(struct node *node)
                                 i > 0 ? " " : "", found->revisions[i]);
     }
     log_error("state-outvoted",
-              "a majority agrees on another state than this member's: fetching theirs; "
-              "the database of this one is kept as differs-<n>.db for a report",
+              "this member's state differs from the majority's; requesting a snapshot "
+              "and keeping the local database as differs-<n>.db for diagnosis",
               LOG_UINT("index", found->index), LOG_TEXT("first_revisions", revisions),
               LOG_TEXT("database", node->dir.state_path));
     move_to(reseed, RESEED_FETCHING);
@@ -208,9 +208,9 @@ static void begin(struct node *node, uint64_t index, uint64_t now_ms)
     if (was_too_often(reseed, now_ms)) {
         move_to(reseed, RESEED_GIVEN_UP);
         log_error("state-outvoted-again",
-                  "the state differs from that of a majority again, after it was fetched "
-                  "from them several times today: this member stays without service. "
-                  "Look at the memory and the disk of this machine, then restart it",
+                  "this member's state differs from the majority's again after several "
+                  "automatic repairs today; it remains out of service. Check this "
+                  "machine's memory and disk, then restart it",
                   LOG_UINT("index", index), LOG_UINT("times", RESEEDS_A_DAY));
         return;
     }

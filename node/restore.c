@@ -154,12 +154,11 @@ static int judge(struct restore *restore, struct err *err)
     if (rc < 0 && rc != -ENOENT) {
         return atomic_file_error(err, rc, "read directory", dir);
     }
-    return found[0] == '\0'
-               ? 0
-               : err_set(err, ERR_INVALID,
-                         "%s is used, %s is in it; name an empty or a new directory with "
-                         "--data-dir",
-                         dir, found);
+    return found[0] == '\0' ? 0
+                            : err_set(err, ERR_INVALID,
+                                      "%s is not empty: it contains %s; specify an empty "
+                                      "or new directory with --data-dir",
+                                      dir, found);
 }
 
 static int lock_directory(struct restore *restore, struct err *err)
@@ -328,8 +327,8 @@ static int check_state(const struct restore *restore, const struct kv *kv,
     return kv_applied_index(kv) == about->index && kv_state_hash(kv) == about->hash
                ? 0
                : err_set(err, ERR_INVALID,
-                         "the backup holds another state than its end says: hash "
-                         "%016" PRIx64 ", not %016" PRIx64,
+                         "the backup's state does not match its trailer: hash %016" PRIx64
+                         ", expected %016" PRIx64,
                          kv_state_hash(kv), about->hash);
 }
 

@@ -33,7 +33,7 @@ static int judge(void *owner, struct err *err)
     if (node->status.needs_state != 0 || node->state == NODE_STOPPING) {
         return err_set(err, ERR_REFUSED, "member %016" PRIx64 " %s", node->members.self,
                        node->state == NODE_STOPPING ? "is stopping"
-                                                    : "needs a state itself");
+                                                    : "needs a snapshot itself");
     }
     return 0;
 }

@@ -27,11 +27,10 @@ int survivor_begin(struct node *node, struct err *err)
     int rc;
 
     if (!identity->complete) {
-        return err_set(
-            err, ERR_INVALID,
-            "--force-new-cluster: %s has no data; name the directory of a member "
-            "that was left",
-            node->dir.path);
+        return err_set(err, ERR_INVALID,
+                       "--force-new-cluster: %s has no data; specify the data directory "
+                       "of a surviving member",
+                       node->dir.path);
     }
     do {
         identity->cluster_id = env_random_u64(node->env);
@@ -41,7 +40,7 @@ int survivor_begin(struct node *node, struct err *err)
     if (rc != 0) {
         return rc;
     }
-    log_warn("cluster-forced", "making a new cluster of this member alone",
+    log_warn("cluster-forced", "creating a new single-member cluster from this member",
              LOG_HEX("old_cluster", old_id), LOG_HEX("cluster", identity->cluster_id));
     forget_others(node);
     return 0;

@@ -37,7 +37,7 @@ static void on_applied(struct own_command *own, enum api_status status)
     upgrade->retry_ms = env_mono_ms(upgrade->env) + RETRY_MS;
     if (status != API_OK && status != API_STOPPED) {
         log_warn("cluster-version-raise-failed",
-                 "could not raise the cluster version yet, trying again",
+                 "could not raise the cluster version yet; retrying",
                  LOG_UINT("version", upgrade->raise.version),
                  LOG_TEXT("why", api_status_text(status)));
     }
@@ -94,8 +94,8 @@ static void note_version(struct node *node, uint32_t version, uint64_t now_ms)
     } else if (upgrade->since_ms == 0) {
         upgrade->since_ms = now_ms;
         log_info("cluster-version-held",
-                 "all members know a new cluster version: it is raised later, until then "
-                 "an earlier kvd can be put back",
+                 "all members support a new cluster version; it will be raised later, "
+                 "and a downgrade is possible until then",
                  LOG_UINT("version", version),
                  LOG_UINT("in_ms", node->config->upgrade_hold_ms));
     }

@@ -85,7 +85,7 @@ static int take_lock(struct verify *verify, struct disk_file **lock, struct err 
                        verify->dir);
     }
     return rc == 0 ? 0
-                   : err_set(err, ERR_NOT_FOUND, "%s is no data directory of kvd: %s",
+                   : err_set(err, ERR_NOT_FOUND, "%s is not a kvd data directory: %s",
                              verify->dir, strerror(-rc));
 }
 
@@ -140,28 +140,29 @@ static void check_fit(struct verify *verify)
     if (verify->current.seed_index > log->begin &&
         verify->current.seed_index >= state->applied_index &&
         log->asked_term != state->applied_term) {
-        printf("%-9s ok: the next start begins the log behind the fetched database\n",
+        printf("%-9s ok: the next start resumes the log after the received snapshot\n",
                "together");
         return;
     }
     if (log->begin > state->applied_index) {
         err_set(&err, ERR_CORRUPT,
-                "the log begins behind entry %" PRIu64
+                "the log begins after entry %" PRIu64
                 ", but the database ends at %" PRIu64
-                ": the next start fetches the state from another member",
+                ": the next start fetches a snapshot from another member",
                 log->begin, state->applied_index);
     } else if (state->applied_index > log->last) {
         err_set(&err, ERR_CORRUPT,
-                "the log ends at entry %" PRIu64 ", but the database knows %" PRIu64
+                "the log ends at entry %" PRIu64 ", but the database has applied %" PRIu64
                 ": the log lost entries",
                 log->last, state->applied_index);
     } else if (state->applied_index > 0 && log->asked_term != state->applied_term) {
         err_set(&err, ERR_CORRUPT,
                 "entry %" PRIu64 " has term %" PRIu64 " in the log and %" PRIu64
-                " in the database: they are of different times or members",
+                " in the database: they come from different points in time or different "
+                "members",
                 state->applied_index, log->asked_term, state->applied_term);
     } else {
-        printf("%-9s ok: log and database belong to each other\n", "together");
+        printf("%-9s ok: log and database are consistent\n", "together");
         return;
     }
     say_bad(verify, "together", &err);
@@ -177,10 +178,11 @@ static void check_log(struct verify *verify)
         say_bad(verify, "log", &err);
         return;
     }
-    printf(
-        "%-9s ok: entries %" PRIu64 " to %" PRIu64 " in %zu files, term %" PRIu64 "%s\n",
-        "log", log->begin + 1, log->last, log->n_segments, log->term,
-        log->torn ? "; an unfinished write at the end, which the next start drops" : "");
+    printf("%-9s ok: entries %" PRIu64 " to %" PRIu64 " in %zu files, term %" PRIu64
+           "%s\n",
+           "log", log->begin + 1, log->last, log->n_segments, log->term,
+           log->torn ? "; an incomplete write at the end, which the next start discards"
+                     : "");
     if (verify->has_state) {
         check_fit(verify);
     }
@@ -191,11 +193,12 @@ static void check_log(struct verify *verify)
 static void say_remedy(const struct verify *verify)
 {
     if (verify->result == VERIFY_DAMAGED) {
-        puts(
-            "\nWith other members that are sound: if only the database is damaged, start "
-            "this one:\nit fetches the state from them. Else start it with --rejoin, "
-            "which begins anew and\nsets these files aside. The only member: restore a "
-            "backup (kvctl snapshot restore).");
+        puts("\nIf other members are healthy and only the database is damaged, start "
+             "this member:\n"
+             "it fetches a snapshot from them. For other damage, start it with --rejoin, "
+             "which\n"
+             "moves these files aside. If this is the only member, restore a backup\n"
+             "(kvctl snapshot restore).");
     }
 }
 

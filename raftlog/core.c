@@ -257,7 +257,8 @@ static void must_step(struct raftlog *log, struct raft_event *event,
         char text[ERR_TEXT_MAX];
 
         (void)snprintf(text, sizeof(text),
-                       "member %016" PRIx64 " stops: its log contradicts what the others "
+                       "member %016" PRIx64
+                       " stops: its Raft log contradicts what the other members "
                        "committed (step %d: %s); re-seed it from the others",
                        log->id, (int)event->type, raft_strerror(rc));
         env_fatal(log->env, text);

@@ -33,7 +33,7 @@ void failover_refused(struct raftlog *log, uint64_t member)
         failover->gone == member) {
         return;
     }
-    log_info("leader-gone", "the leader's process is gone", LOG_HEX("leader", member));
+    log_info("leader-gone", "the leader's process has exited", LOG_HEX("leader", member));
     failover->gone = member;
     failover->tries = TRIES;
     failover->due_ms = env_mono_ms(log->env) + NOTICE_MS + rank(log) * STAGGER_MS;

@@ -179,7 +179,7 @@ int raftlog_follow_next(struct raftlog_follow *follow, struct raftlog_entry *out
     if (rc != 1) {
         close_file(follow);
         return rc < 0 ? rc
-                      : err_set(err, ERR_NOT_FOUND, "%s does not hold entry %" PRIu64,
+                      : err_set(err, ERR_NOT_FOUND, "%s does not contain entry %" PRIu64,
                                 follow->dir, follow->next);
     }
     follow->offset += record_size(out->payload.len);

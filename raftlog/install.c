@@ -149,15 +149,16 @@ int install_open(struct raftlog *log, const struct raftlog_options *options,
     }
     last = store_last_index(log->store);
     if (gap(log) && log->configurations.votes && log->configurations.n_voters == 1) {
-        return err_set(err, ERR_CORRUPT,
-                       "%s/log begins behind index %" PRIu64
-                       ", but the state ends at %" PRIu64
-                       ": entries between are lost; restore this member from a backup",
-                       options->dir, first, options->applied);
+        return err_set(
+            err, ERR_CORRUPT,
+            "%s/log begins after index %" PRIu64 ", but the database ends at %" PRIu64
+            ": the entries between are lost; restore this member from a backup",
+            options->dir, first, options->applied);
     }
     if (options->applied > last) {
         return err_set(err, ERR_CORRUPT,
-                       "%s/log ends at index %" PRIu64 ", but the state knows %" PRIu64
+                       "%s/log ends at index %" PRIu64
+                       ", but the database has applied %" PRIu64
                        ": the log lost entries; re-seed this member from the others",
                        options->dir, last, options->applied);
     }
@@ -165,7 +166,7 @@ int install_open(struct raftlog *log, const struct raftlog_options *options,
     if (options->applied_term != 0 && !gap(log) && term != options->applied_term) {
         return err_set(err, ERR_CORRUPT,
                        "%s/log has term %" PRIu64 " at index %" PRIu64
-                       ", but the state has term %" PRIu64
+                       ", but the database has term %" PRIu64
                        " there: they do not belong together; re-seed this member",
                        options->dir, term, options->applied, options->applied_term);
     }
@@ -203,8 +204,9 @@ static void contradict(struct raftlog *log)
     char text[ERR_TEXT_MAX];
 
     (void)snprintf(text, sizeof(text),
-                   "member %016" PRIx64 " stops: the state that it fetched ends with "
-                   "entry %" PRIu64 " of term %" PRIu64 ", but term %" PRIu64
+                   "member %016" PRIx64
+                   " stops: the snapshot that it received ends with entry %" PRIu64
+                   " of term %" PRIu64 ", but term %" PRIu64
                    " was committed there; re-seed it from the others",
                    log->id, log->install.index, log->install.term,
                    store_term_of(log->store, log->install.index));

@@ -77,11 +77,10 @@ static int decode_frame(const uint8_t *frame, size_t body_len, struct arena *are
     struct err inner;
 
     if (found != expected) {
-        return err_set(
-            err, ERR_CORRUPT,
-            "peer frame of type %d: checksum %08x at offset %d, but the %zu bytes "
-            "give %08x; the connection must be made anew",
-            (int)type, expected, AT_CRC, body_len + LINK_HEADER_SIZE, found);
+        return err_set(err, ERR_CORRUPT,
+                       "peer frame of type %d: checksum %08x at offset %d, but the %zu "
+                       "bytes give %08x; the connection must be reopened",
+                       (int)type, expected, AT_CRC, body_len + LINK_HEADER_SIZE, found);
     }
     if (descriptor == NULL) {
         return 0;
@@ -110,11 +109,10 @@ int link_next(struct buf *in, struct arena *arena, struct link_frame *out,
                            body_len, AT_LENGTH, LIMIT_PEER_FRAME - LINK_HEADER_SIZE);
         }
         if (frame[AT_ZERO] != 0 || frame[AT_ZERO + 1] != 0 || frame[AT_ZERO + 2] != 0) {
-            return err_set(
-                err, ERR_CORRUPT,
-                "peer frame: bytes at offset %d must be zero; the other end does "
-                "not speak this protocol",
-                AT_ZERO);
+            return err_set(err, ERR_CORRUPT,
+                           "peer frame: bytes at offset %d must be zero; the other end "
+                           "does not use the kvd peer protocol",
+                           AT_ZERO);
         }
         if (buf_len(in) < LINK_HEADER_SIZE + (size_t)body_len) {
             return 0;

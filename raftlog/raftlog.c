@@ -81,11 +81,10 @@ static int continue_alone(struct raftlog *log, const struct raftlog_options *opt
     struct raft_buffer bytes;
 
     if (install_needs(log) != 0) {
-        return err_set(
-            err, ERR_INVALID,
-            "%s lacks a part of the state, which it was about to fetch: make the "
-            "new cluster of another member's data directory",
-            options->dir);
+        return err_set(err, ERR_INVALID,
+                       "%s has incomplete data and was waiting for a snapshot: create "
+                       "the new cluster from another member's data directory",
+                       options->dir);
     }
     if (entry.index > store_get_anchor(log->store)->index) {
         store_get(log->store, entry.index, &entry);

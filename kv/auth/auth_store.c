@@ -362,8 +362,8 @@ int auth_load(struct kv *kv, struct err *err)
     if (kv->meta.auth_sum != sum ||
         (kv->meta.auth_enabled && (root == NULL || !root->is_root))) {
         return err_set(err, ERR_CORRUPT,
-                       "users or roles are missing (%zu and %zu are there); re-seed this"
-                       " member",
+                       "users or roles are missing (found %zu users and %zu roles); "
+                       "re-seed this member",
                        kv->auth.lists[AUTH_USER].n, kv->auth.lists[AUTH_ROLE].n);
     }
     return 0;

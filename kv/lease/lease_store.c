@@ -132,8 +132,8 @@ static int attach_keys(struct kv *kv, struct err *err)
         }
         if (lease_find(kv, key->lease) == NULL) {
             return err_set(err, ERR_CORRUPT,
-                           "row %" PRId64 " of the history names lease %016" PRIx64
-                           ", which is not there; re-seed this member",
+                           "row %" PRId64 " of the history refers to lease %016" PRIx64
+                           ", which does not exist; re-seed this member",
                            key->seq, (uint64_t)key->lease);
         }
         lease_attach(kv, key->lease, key);
@@ -150,8 +150,7 @@ int lease_load(struct kv *kv, bool leased, struct err *err)
     rc = load_rows(kv, DB_LEASE_LOAD, "leases", load_row, err);
     if (rc == 0 && kv->meta.lease_sum != sum) {
         rc = err_set(err, ERR_CORRUPT,
-                     "changes of leases are missing (%zu leases are there); re-seed"
-                     " this member",
+                     "lease changes are missing (found %zu leases); re-seed this member",
                      kv->leases.n);
     }
     if (rc == 0 && leased) {

@@ -231,7 +231,7 @@ static void add_line(struct words *words, struct kv *kv, const struct lock_line 
         add(words, "the lock ");
         add_name(words, lock_line_name(line));
     } else {
-        add(words, "a lock that you may not read");
+        add(words, "a lock that you have no permission to read");
     }
 }
 
@@ -242,7 +242,7 @@ static void add_holder(struct words *words, struct kv *kv, const struct waited *
     const Kvd__V1__LockOwner *owner = record != NULL ? record->owner : NULL;
 
     if (!may_see(kv, hold->line)) {
-        add(words, "which another lease has or waits for");
+        add(words, "which another lease holds or waits for");
         return;
     }
     add(words, hold->granted ? "which " : "for which ");
@@ -253,7 +253,7 @@ static void add_holder(struct words *words, struct kv *kv, const struct waited *
         add(words, "on %s ", owner->host);
     }
     add(words, "(lease %" PRIx64 ") %s with token %" PRId64, (uint64_t)waited->lease,
-        hold->granted ? "holds" : "waits before it", hold->token);
+        hold->granted ? "holds" : "waits earlier in the queue", hold->token);
 }
 
 /* From the one that asks to the one before the circle closes; the list is turned round.
@@ -277,8 +277,8 @@ static const char *in_words(struct search *search, const struct lock_line *line)
         add_line(&words, kv, at->next->hold->line);
     }
     add(&words,
-        ", which this lease has with token %" PRId64
-        "; release that one first, and take locks in the same order everywhere",
+        ", which this lease holds with token %" PRId64
+        "; release that one first, and acquire locks in the same order everywhere",
         search->met->hold->token);
     return words.text;
 }

@@ -170,7 +170,7 @@ static void on_cleared(struct env_job *job)
 
     checkpoint_move(c, CHECKPOINT_IDLE);
     if (c->rc < 0) {
-        kv_fail(kv, "give free pages of %s back: %s", kv->path, strerror(-c->rc));
+        kv_fail(kv, "release free pages of %s: %s", kv->path, strerror(-c->rc));
     }
 }
 
@@ -201,7 +201,7 @@ int checkpoint_open(struct kv *kv, const char *path, const char *vfs, struct err
         pace_close(c->pace);
         c->pace = NULL;
         db_close(&db);
-        return err_set(err, ERR_IO, "its WAL cannot be opened once more");
+        return err_set(err, ERR_IO, "cannot reopen its WAL");
     }
     sqlite3_busy_timeout(db.conn, READERS_MS);
     CHECK(sqlite3_file_control(db.conn, "main", SQLITE_FCNTL_FILE_POINTER, &c->file) ==

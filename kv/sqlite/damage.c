@@ -39,8 +39,8 @@ int damage_check(struct disk *disk, const char *path, struct err *err)
         disk_read_all(disk, file, text, sizeof(text) - 1, 0);
         disk->ops->close(file);
         rc = err_set(err, ERR_CORRUPT,
-                     "it was found damaged while it was used (%s); re-seed this member,"
-                     " or remove %s to use it all the same",
+                     "corruption was detected while it was in use (%s); re-seed this "
+                     "member, or remove %s to use it anyway",
                      text, mark);
     } else if (rc == -ENOENT) {
         rc = 0;

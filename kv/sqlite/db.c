@@ -194,15 +194,15 @@ int db_keep(struct db *db, struct err *err)
         sqlite3_step(stmt) != SQLITE_ROW) {
         rc = db_error(db, err, "PRAGMA journal_mode = WAL");
     } else if (strcmp((const char *)sqlite3_column_text(stmt, 0), "wal") != 0) {
-        rc = err_set(err, ERR_UNSUPPORTED, "this file system cannot hold a WAL");
+        rc = err_set(err, ERR_UNSUPPORTED,
+                     "this file system does not support a SQLite WAL");
     }
     sqlite3_finalize(stmt);
     if (rc != 0) {
         return rc;
     }
     if (sqlite3_db_readonly(db->conn, "main") != 0) {
-        return err_set(err, ERR_CORRUPT,
-                       "its header says that it must not be written: it is damaged");
+        return err_set(err, ERR_CORRUPT, "its header marks it read-only: it is damaged");
     }
     db_moved(db);
     db->wal_frames = -1; /* an earlier process may have left some */
@@ -252,7 +252,7 @@ int db_checkpoint(struct db *db, struct err *err)
     }
     return moved == frames
                ? 0
-               : err_set(err, ERR_BUSY, "checkpoint the SQLite WAL: a reader pins it");
+               : err_set(err, ERR_BUSY, "checkpoint the SQLite WAL: blocked by a reader");
 }
 
 void db_close(struct db *db)

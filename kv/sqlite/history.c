@@ -200,7 +200,7 @@ int64_t history_value_bytes(struct kv *kv, int64_t seq)
     if (step == SQLITE_ROW) {
         bytes = sqlite3_column_int64(stmt, 0);
     } else if (step != SQLITE_DONE) {
-        kv_fail_db(kv, "look for the size of a value");
+        kv_fail_db(kv, "look up the size of a value");
     }
     sqlite3_reset(stmt);
     return bytes;
@@ -212,7 +212,7 @@ static bool step_seek(struct kv *kv, sqlite3_stmt *stmt)
     int step = sqlite3_step(stmt);
 
     if (step != SQLITE_ROW && step != SQLITE_DONE && !cold_met(kv)) {
-        kv_fail_db(kv, "look for a revision");
+        kv_fail_db(kv, "look up a revision");
     }
     return step == SQLITE_ROW;
 }

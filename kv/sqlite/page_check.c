@@ -65,8 +65,7 @@ static int64_t get_varint(const uint8_t *page, size_t *at)
 static int lies(const struct tree *tree, uint32_t page)
 {
     return err_set(tree->err, ERR_CORRUPT,
-                   "page %" PRIu32 " leads to other rows than it says; re-seed this"
-                   " member",
+                   "page %" PRIu32 " points to unexpected rows; re-seed this member",
                    page);
 }
 
@@ -198,7 +197,7 @@ static int check_tables(struct kv *kv, struct tree *tree)
         }
     }
     if (stmt == NULL || (rc == 0 && step != SQLITE_DONE)) {
-        rc = db_error(&kv->db, tree->err, "look for the tables");
+        rc = db_error(&kv->db, tree->err, "look up the tables");
     }
     sqlite3_finalize(stmt);
     return rc;

@@ -47,7 +47,7 @@ static const char tables[] =
 
 static int create(struct db *db, struct err *err)
 {
-    static const char what[] = "make the tables";
+    static const char what[] = "create the tables";
     struct meta first = META_INIT;
     char marks[96];
     int rc;
@@ -80,7 +80,7 @@ static int create(struct db *db, struct err *err)
 
 static int upgrade(struct db *db, int format, const char *steps, struct err *err)
 {
-    static const char what[] = "move the file up to this format";
+    static const char what[] = "upgrade the file format";
     int rc;
 
     if ((rc = db_exec(db, "BEGIN IMMEDIATE", what, err)) != 0 ||
@@ -127,16 +127,16 @@ static int identify(struct db *db, int64_t *format_out, struct err *err)
         return 0;
     }
     if (application != APPLICATION_ID) {
-        return err_set(err, ERR_INVALID, "this is a database of another program");
+        return err_set(err, ERR_INVALID, "this database belongs to another program");
     }
     if (format > CLUSTER_VERSION_MAX) {
         return err_set(err, ERR_VERSION,
-                       "written in format %" PRId64 ", this kvd knows up to %d; install"
-                       " the newer kvd",
+                       "written in format %" PRId64
+                       ", but this kvd supports up to %d; install the newer kvd",
                        format, CLUSTER_VERSION_MAX);
     }
     if (format < 1) {
-        return err_set(err, ERR_CORRUPT, "format %" PRId64 " never existed", format);
+        return err_set(err, ERR_CORRUPT, "invalid format %" PRId64, format);
     }
     *format_out = format;
     return 0;
@@ -187,7 +187,7 @@ int schema_identify(struct db *db, uint32_t *version, struct err *err)
     } else if (rc == 0 && format < SCHEMA_FIRST) {
         rc = err_set(err, ERR_VERSION,
                      "written in format %" PRId64
-                     " by an earlier kvd: start this one once, which moves it up",
+                     " by an earlier kvd: start this version once to upgrade the format",
                      format);
     }
     return rc;

@@ -19,10 +19,10 @@ static const char *reason_of(int rc)
         const char *text;
     } reasons[] = {
         {ENOENT, "its directory does not exist"},
-        {ELOOP, "it is a symbolic link; name the file itself"},
-        {EISDIR, "it is a directory; name a file"},
-        {ESPIPE, "it is a pipe or a terminal; name a file"},
-        {EACCES, "the user kvd runs as may not write there"},
+        {ELOOP, "it is a symbolic link; specify the file itself"},
+        {EISDIR, "it is a directory; specify a file"},
+        {ESPIPE, "it is a pipe or a terminal; specify a file"},
+        {EACCES, "the user that runs kvd has no write permission there"},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(reasons); i++) {
@@ -135,19 +135,17 @@ static void on_done(struct env_job *job)
     file->busy = false;
     if (file->open_rc < 0) {
         log_error("audit-reopen-failed",
-                  "the audit log was not opened again: its lines go on into the file "
-                  "that was open",
+                  "cannot reopen the audit log; still writing to the previous file",
                   LOG_TEXT("path", file->path),
                   LOG_TEXT("error", reason_of(file->open_rc)));
     }
     if (file->write_rc < 0 && was_well) {
-        log_error("audit-write-failed",
-                  "the audit log cannot be written: its lines wait, as many as there is "
-                  "room for",
-                  LOG_TEXT("path", file->path),
-                  LOG_TEXT("error", strerror(-file->write_rc)));
+        log_error(
+            "audit-write-failed",
+            "cannot write the audit log; buffering records until the buffer is full",
+            LOG_TEXT("path", file->path), LOG_TEXT("error", strerror(-file->write_rc)));
     } else if (file->write_rc == 0 && !was_well) {
-        log_info("audit-write-resumed", "the audit log is written again",
+        log_info("audit-write-resumed", "audit log writes have resumed",
                  LOG_TEXT("path", file->path));
     }
     file->retry_ms = file->write_rc < 0 ? env_mono_ms(file->env) + RETRY_MS : 0;
@@ -224,7 +222,7 @@ void audit_file_close(struct audit_file *file)
     }
     CHECK(!file->busy);
     if (buf_len(&file->writing) > 0 || buf_len(&file->waiting) > 0) {
-        log_error("audit-lost", "the last lines of the audit log were not written",
+        log_error("audit-lost", "the last audit log records were not written",
                   LOG_TEXT("path", file->path));
     }
     if (file->file != NULL) {

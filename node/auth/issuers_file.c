@@ -48,7 +48,7 @@ static int take_text(struct reader *reader, const char *name, const yaml_node_t 
     const char *text = text_of(node);
 
     if (text == NULL) {
-        return fault(reader, node, name, "wants a text");
+        return fault(reader, node, name, "must be a string");
     }
     *out = mem_strdup(text);
     return 0;
@@ -62,7 +62,7 @@ static int take_texts(struct reader *reader, const char *name, const yaml_node_t
     int rc = 0;
 
     if (out->n > 0) {
-        return fault(reader, node, name, "is there a second time");
+        return fault(reader, node, name, "is specified twice");
     }
     if (node->type != YAML_SEQUENCE_NODE) {
         return take_text(reader, name, node, &out->items[out->n++]);
@@ -103,7 +103,7 @@ static int take_field(struct reader *reader, const struct field *field,
     case FIELD_TEXT:
         return *(char **)place == NULL
                    ? take_text(reader, field->name, node, (char **)place)
-                   : fault(reader, node, field->name, "is there a second time");
+                   : fault(reader, node, field->name, "is specified twice");
     case FIELD_TEXTS:
         return take_texts(reader, field->name, node, (struct texts *)place);
     case FIELD_RULES:
@@ -156,12 +156,12 @@ static int take_rule(struct reader *reader, const yaml_node_t *node,
         FIELD(struct issuer_rule, "value", FIELD_TEXT, value),
         FIELD(struct issuer_rule, "user", FIELD_TEXT, user),
     };
-    static const struct fields fields = {"does not fit: write claim, value and user",
-                                         items, ARRAY_LEN(items)};
+    static const struct fields fields = {
+        "is not a valid field: expected claim, value and user", items, ARRAY_LEN(items)};
     int rc = take_mapping(reader, &fields, node, rule);
 
     if (rc == 0 && (rule->claim == NULL || rule->value == NULL || rule->user == NULL)) {
-        rc = fault(reader, node, "this entry of users", "wants claim, value and user");
+        rc = fault(reader, node, "this users entry", "requires claim, value and user");
     }
     return rc;
 }
@@ -174,7 +174,7 @@ static int take_rules(struct reader *reader, const char *name, const yaml_node_t
 
     if (node->type != YAML_SEQUENCE_NODE) {
         return fault(reader, node, name,
-                     "wants a list of entries with claim, value and user");
+                     "must be a list of entries with claim, value and user");
     }
     for (; rc == 0 && item < node->data.sequence.items.top; item++) {
         if (issuer->n_rules == ISSUERS_RULES_MAX) {
@@ -220,7 +220,7 @@ static int take_issuer(struct reader *reader, const yaml_node_t *node,
         FIELD(struct issuer, "users", FIELD_RULES, rules),
     };
     static const struct fields fields = {
-        "does not fit: an issuer has issuer, audience, keys, user, prefix and users",
+        "is not a valid field: expected issuer, audience, keys, user, prefix or users",
         items, ARRAY_LEN(items)};
     int rc = take_mapping(reader, &fields, node, issuer);
 
@@ -228,20 +228,22 @@ static int take_issuer(struct reader *reader, const yaml_node_t *node,
         return rc;
     }
     if (issuer->name == NULL) {
-        return fault(reader, node, "issuer", "is missing: the claim iss of its tokens");
+        return fault(reader, node, "issuer",
+                     "is missing: specify the iss claim of the issuer's tokens");
     }
     if (issuer->audience.n == 0) {
         return fault(reader, node, "audience",
-                     "is missing: one of the claim aud, so that tokens for others do "
-                     "not count here");
+                     "is missing: specify the expected aud claim, so that tokens for "
+                     "other services are rejected");
     }
     if (issuer->key_files.n == 0) {
         return fault(reader, node, "keys",
-                     "is missing: a JWKS file, or public keys in PEM");
+                     "is missing: specify a JWKS file or a PEM file of public keys");
     }
     if (issuer->user == NULL && issuer->n_rules == 0) {
         return fault(reader, node, "user",
-                     "is missing: the claim that names the user; or give users");
+                     "is missing: specify the claim that contains the user name, or "
+                     "specify users");
     }
     return read_keys(reader, issuer);
 }
@@ -254,7 +256,7 @@ static int take_issuers(struct reader *reader, const yaml_node_t *root)
     if (root == NULL || root->type != YAML_SEQUENCE_NODE ||
         root->data.sequence.items.start == root->data.sequence.items.top) {
         return err_set(reader->err, ERR_INVALID,
-                       "%s: a list of issuers is wanted, each beginning with \"- issuer: "
+                       "%s: expected a list of issuers, each beginning with \"- issuer: "
                        "https://...\"",
                        reader->path);
     }
@@ -265,7 +267,7 @@ static int take_issuers(struct reader *reader, const yaml_node_t *root)
         rc =
             reader->issuers->n < ISSUERS_MAX
                 ? take_issuer(reader, node, &reader->issuers->items[reader->issuers->n++])
-                : fault(reader, node, "this issuer", "is one too many: 32 fit");
+                : fault(reader, node, "this issuer", "exceeds the limit of 32 issuers");
     }
     return rc;
 }
@@ -281,7 +283,7 @@ static int read_text(struct reader *reader, struct slice text)
         rc = take_issuers(reader, yaml_document_get_root_node(&reader->document));
         yaml_document_delete(&reader->document);
     } else {
-        rc = err_set(reader->err, ERR_INVALID, "%s:%zu: no YAML: %s", reader->path,
+        rc = err_set(reader->err, ERR_INVALID, "%s:%zu: invalid YAML: %s", reader->path,
                      parser.problem_mark.line + 1,
                      parser.problem != NULL ? parser.problem : "out of memory");
     }

@@ -24,7 +24,7 @@ static void say_trouble(struct issuers_reload *reload)
     if (strcmp(reload->said, reload->err.text) != 0) {
         memcpy(reload->said, reload->err.text, sizeof(reload->said));
         log_error("token-issuers-failed",
-                  "reading --token-issuers again failed: those from before stay",
+                  "cannot reload --token-issuers; the previous issuers remain in use",
                   LOG_TEXT("error", reload->err.text));
     }
 }
@@ -48,7 +48,7 @@ static void on_read(struct env_job *job)
         reload->now = reload->fresh;
         reload->fresh = NULL;
         reload->n_read++;
-        log_info("token-issuers-read", "read the issuers of tokens and their keys again",
+        log_info("token-issuers-read", "reloaded token issuers and their keys",
                  LOG_TEXT("file", reload->path));
     }
 }

@@ -51,7 +51,7 @@ static int read_file(struct text *text, const char *path, struct err *err)
     fclose(file);
     if (text->len == 0 || text->len > LIMIT_KEY_FILE) {
         forget(text);
-        return err_set(err, ERR_INVALID, "%s: a key has 1 to %llu bytes", path,
+        return err_set(err, ERR_INVALID, "%s: a key must be 1 to %llu bytes long", path,
                        LIMIT_KEY_FILE);
     }
     return 0;
@@ -70,7 +70,7 @@ static int check_key(const struct jws_method *method, const EVP_PKEY *key,
     }
     if (method->key == EVP_PKEY_RSA && EVP_PKEY_get_bits(key) < RSA_BITS_MIN) {
         return err_set(err, ERR_INVALID,
-                       "%s: an RSA key of %d bits is too short; make one of %d or more",
+                       "%s: an RSA key of %d bits is too short; use at least %d bits",
                        path, EVP_PKEY_get_bits(key), RSA_BITS_MIN);
     }
     if (method->key == EVP_PKEY_EC && EVP_PKEY_get_bits(key) != method->bits) {
@@ -146,9 +146,10 @@ static int read_secret(struct signer *signer, const char *path, struct err *err)
         return rc;
     }
     if (text.len < SECRET_LEN_MIN) {
-        rc = err_set(err, ERR_INVALID,
-                     "%s: a secret for %s needs %d bytes or more; see openssl rand", path,
-                     signer->method->name, SECRET_LEN_MIN);
+        rc = err_set(
+            err, ERR_INVALID,
+            "%s: a secret for %s must be at least %d bytes long; see openssl rand", path,
+            signer->method->name, SECRET_LEN_MIN);
     } else {
         signer->private = EVP_PKEY_new_raw_private_key(
             EVP_PKEY_HMAC, NULL, (unsigned char *)text.bytes, (size_t)text.len);
@@ -170,8 +171,8 @@ static int take_keys(struct signer *signer, const struct config_token *config,
         rc = read_secret(signer, config->private_key, err);
     } else if (config->private_key == NULL && config->public_key == NULL) {
         rc = err_set(err, ERR_INVALID,
-                     "jwt needs priv-key=FILE, or pub-key=FILE to check "
-                     "tokens that others sign");
+                     "jwt needs priv-key=FILE, or pub-key=FILE to verify tokens without "
+                     "signing them");
     } else if (config->private_key != NULL) {
         rc = read_key(method, config->private_key, true, &signer->private, err);
     }
@@ -199,7 +200,7 @@ int signer_open(struct signer **out, const struct config_token *config, struct e
 
     signer->method = jws_find(config->sign_method);
     if (signer->method == NULL) {
-        rc = err_set(err, ERR_UNSUPPORTED, "sign-method=%s: kvd has " JWS_METHODS,
+        rc = err_set(err, ERR_UNSUPPORTED, "sign-method=%s: kvd supports " JWS_METHODS,
                      config->sign_method);
     } else {
         rc = take_keys(signer, config, err);

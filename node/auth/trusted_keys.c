@@ -37,7 +37,7 @@ static int add(struct trusted_keys *keys, EVP_PKEY *key, const char *id,
     int rc = 0;
 
     if (keys->n == TRUSTED_KEYS_MAX) {
-        rc = err_set(err, ERR_TOO_BIG, "%s: an issuer may have %d keys", path,
+        rc = err_set(err, ERR_TOO_BIG, "%s: an issuer may have at most %d keys", path,
                      TRUSTED_KEYS_MAX);
     } else if (EVP_PKEY_get_base_id(key) == EVP_PKEY_RSA &&
                EVP_PKEY_get_bits(key) < RSA_BITS_MIN) {
@@ -175,8 +175,9 @@ static int add_jwk(struct trusted_keys *keys, const json_t *jwk, const char *pat
     }
     key = key_of(jwk);
     if (key == NULL) {
-        return err_set(err, ERR_INVALID, "%s: the key %.64s is no RSA, EC or Ed25519 key",
-                       path, id != NULL ? id : "without kid");
+        return err_set(err, ERR_INVALID,
+                       "%s: the key %.64s is not an RSA, EC or Ed25519 key", path,
+                       id != NULL ? id : "without kid");
     }
     return add(keys, key, id, jws_find(text_of(jwk, "alg")), path, err);
 }
@@ -193,13 +194,15 @@ static int read_jwks(struct trusted_keys *keys, struct slice text, const char *p
         rc =
             err_set(err, ERR_INVALID, "%s:%d: no JSON: %s", path, fault.line, fault.text);
     } else if (json_object_get(root, "jwks_uri") != NULL) {
-        rc = err_set(err, ERR_INVALID,
-                     "%s tells where the keys are: save what is at %.200s", path,
-                     text_of(root, "jwks_uri"));
+        rc = err_set(
+            err, ERR_INVALID,
+            "%s is a discovery document, not a key set: download the keys from %.200s",
+            path, text_of(root, "jwks_uri"));
     } else if (list == NULL && json_object_get(root, "kty") != NULL) {
         rc = add_jwk(keys, root, path, err);
     } else if (!json_is_array(list)) {
-        rc = err_set(err, ERR_INVALID, "%s: a JWKS file is {\"keys\": [...]}", path);
+        rc = err_set(err, ERR_INVALID,
+                     "%s: a JWKS file must have the form {\"keys\": [...]}", path);
     }
     for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
         rc = add_jwk(keys, json_array_get(list, i), path, err);
@@ -244,11 +247,11 @@ static int read_pem(struct trusted_keys *keys, struct slice text, const char *pa
 
         if (strstr(label, "PRIVATE KEY") != NULL) {
             rc = err_set(err, ERR_INVALID,
-                         "%s has a private key: give kvd its public half, see openssl "
-                         "pkey -pubout",
+                         "%s contains a private key: provide only the public key, see "
+                         "openssl pkey -pubout",
                          path);
         } else if (key == NULL) {
-            rc = err_set(err, ERR_INVALID, "%s: its %.40s cannot be read", path, label);
+            rc = err_set(err, ERR_INVALID, "%s: cannot parse its %.40s", path, label);
         } else {
             rc = add(keys, key, NULL, NULL, path, err);
         }
@@ -282,11 +285,10 @@ int trusted_keys_read(struct trusted_keys *keys, const char *path, struct err *e
     }
     buf_close(&bytes);
     if (rc == 0 && keys->n == before) {
-        rc =
-            err_set(err, ERR_INVALID,
-                    "%s has no key for signatures: a JWKS file or public keys in PEM are "
-                    "wanted",
-                    path);
+        rc = err_set(err, ERR_INVALID,
+                     "%s contains no signing key: expected a JWKS file or public keys in "
+                     "PEM format",
+                     path);
     }
     return rc;
 }

@@ -44,13 +44,14 @@ static int read_about(struct archive_reader *reader, const uint8_t *bytes,
     if (strncmp(text, "kvd-archive ", 12) != 0) {
         return err_set(
             err, ERR_INVALID,
-            "%s is no archive of kvd (seen at offset 0); if a command has made "
-            "it, such as age -r, name the one that undoes it with --pipe",
+            "%s is not a kvd log archive (detected at offset 0); if it was written "
+            "through a command such as age -r, pass the reverse command with --pipe",
             reader->path);
     }
     if (strncmp(text, FORMAT, strlen(FORMAT)) != 0) {
         return err_set(err, ERR_INVALID,
-                       "%s was written by a newer kvd (seen at offset 0): use its kvctl",
+                       "%s was written by a newer kvd (detected at offset 0): use that "
+                       "version's kvctl",
                        reader->path);
     }
     if (sscanf(text + strlen(FORMAT),
@@ -94,7 +95,7 @@ static int need(struct archive_reader *reader, size_t len, struct err *err)
             return err_set(err, ERR_IO, "%s: read: %s", reader->path, strerror(errno));
         }
         if (n == 0) {
-            return err_set(err, ERR_INVALID, "%s is cut off at offset %" PRIu64,
+            return err_set(err, ERR_INVALID, "%s is truncated at offset %" PRIu64,
                            reader->path, reader->offset + buf_len(&reader->in));
         }
         buf_commit(&reader->in, n > 0 ? (size_t)n : 0);

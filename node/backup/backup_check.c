@@ -32,7 +32,8 @@ static int read_at(int fd, const char *path, void *bytes, size_t len, uint64_t o
         }
         if (n <= 0) {
             return err_set(err, ERR_IO, "%s: read at offset %" PRIu64 ": %s", path,
-                           offset + done, n < 0 ? strerror(errno) : "the file ends");
+                           offset + done,
+                           n < 0 ? strerror(errno) : "unexpected end of file");
         }
         done += (size_t)n;
     }
@@ -49,16 +50,16 @@ static const struct {
     const char *what;
 } strangers[] = {
     {16, "\xed\xda\x0c\xed", 4,
-     "a snapshot of etcd, which kvd cannot read; copy a running etcd instead, with "
-     "etcdctl make-mirror"},
+     "an etcd snapshot, which kvd cannot read; copy from a running etcd with kvctl "
+     "mirror instead"},
     {0, "age-encryption.org/", 19,
-     "encrypted; snapshot restore takes the command that decrypts it, --pipe"},
+     "encrypted; pass the decryption command to snapshot restore with --pipe"},
     {0, "-----BEGIN AGE", 14,
-     "encrypted; snapshot restore takes the command that decrypts it, --pipe"},
+     "encrypted; pass the decryption command to snapshot restore with --pipe"},
     {0, "\x1f\x8b", 2,
-     "compressed; snapshot restore takes the command that unpacks it, --pipe"},
+     "compressed; pass the decompression command to snapshot restore with --pipe"},
     {0, "\x28\xb5\x2f\xfd", 4,
-     "compressed; snapshot restore takes the command that unpacks it, --pipe"},
+     "compressed; pass the decompression command to snapshot restore with --pipe"},
 };
 
 static int check_start(const char *path, const uint8_t start[32], struct err *err)
@@ -68,14 +69,14 @@ static int check_start(const char *path, const uint8_t start[32], struct err *er
     for (size_t i = 0; i < ARRAY_LEN(strangers); i++) {
         if (memcmp(start + strangers[i].offset, strangers[i].bytes, strangers[i].len) ==
             0) {
-            return err_set(err, ERR_INVALID, "%s is %s (seen at offset %zu)", path,
+            return err_set(err, ERR_INVALID, "%s is %s (detected at offset %zu)", path,
                            strangers[i].what, strangers[i].offset);
         }
     }
     return memcmp(start, sqlite, sizeof(sqlite)) == 0
                ? 0
-               : err_set(err, ERR_INVALID, "%s is no backup of kvd (seen at offset 0)",
-                         path);
+               : err_set(err, ERR_INVALID,
+                         "%s is not a kvd backup (detected at offset 0)", path);
 }
 
 /* Its end is not there, or is not what was written. */
@@ -89,15 +90,17 @@ static int check_end(int fd, const char *path, uint64_t size, struct backup_abou
         return rc;
     }
     if (!backup_about_read(about, text)) {
-        return err_set(err, ERR_INVALID,
-                       "%s is cut off at offset %" PRIu64
-                       ", or damaged shortly before: a backup does not end like this",
-                       path, size);
+        return err_set(
+            err, ERR_INVALID,
+            "%s is truncated at offset %" PRIu64
+            ", or damaged shortly before it: the backup trailer is missing or invalid",
+            path, size);
     }
     if (about->size + backup_sums_size(about->size) + END_SIZE != size) {
         return err_set(err, ERR_INVALID,
-                       "%s is %" PRIu64 " bytes long, where its end says %" PRIu64, path,
-                       size, about->size + backup_sums_size(about->size) + END_SIZE);
+                       "%s is %" PRIu64 " bytes long, but its trailer specifies %" PRIu64,
+                       path, size,
+                       about->size + backup_sums_size(about->size) + END_SIZE);
     }
     return 0;
 }
@@ -143,7 +146,7 @@ static int check_all(int fd, const char *path, const struct backup_about *about,
         CHECK(EVP_DigestUpdate(sha, rest, rest_size - BACKUP_SHA_SIZE) == 1);
         CHECK(EVP_DigestFinal_ex(sha, found, NULL) == 1);
         if (memcmp(found, rest + rest_size - BACKUP_SHA_SIZE, BACKUP_SHA_SIZE) != 0) {
-            rc = err_set(err, ERR_INVALID, "%s is damaged behind offset %" PRIu64, path,
+            rc = err_set(err, ERR_INVALID, "%s is damaged after offset %" PRIu64, path,
                          about->size);
         }
     }
@@ -163,7 +166,7 @@ int backup_check(int fd, const char *path, struct backup_about *out, struct err 
         return err_set(err, ERR_IO, "%s: %s", path, strerror(errno));
     }
     if (!S_ISREG(file.st_mode)) {
-        return err_set(err, ERR_INVALID, "%s is no file", path);
+        return err_set(err, ERR_INVALID, "%s is not a regular file", path);
     }
     rc = read_at(fd, path, start, (size_t)u64_min(sizeof(start), (uint64_t)file.st_size),
                  0, err);
@@ -171,7 +174,7 @@ int backup_check(int fd, const char *path, struct backup_about *out, struct err 
         rc = check_start(path, start, err);
     }
     if (rc == 0 && file.st_size <= END_SIZE) {
-        rc = err_set(err, ERR_INVALID, "%s is cut off at offset %" PRIu64, path,
+        rc = err_set(err, ERR_INVALID, "%s is truncated at offset %" PRIu64, path,
                      (uint64_t)file.st_size);
     }
     if (rc == 0) {

@@ -115,7 +115,7 @@ int backup_folder_read(struct backup_folder *out, const char *path, struct err *
     read_until(out); /* first: what is added meanwhile is newer */
     rc = disk->ops->list(disk, path, look_at, out);
     if (rc < 0) {
-        return atomic_file_error(err, rc, "read folder", path);
+        return atomic_file_error(err, rc, "read directory", path);
     }
     sort(out->states, out->n_states);
     sort(out->archives, out->n_archives);

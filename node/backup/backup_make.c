@@ -122,7 +122,7 @@ static int compare(struct making *making, int from, struct err *err)
     if (n == 0 && (total != making->total ||
                    digest_value(digest) != digest_value(making->digest))) {
         err_set(err, ERR_CORRUPT,
-                "%s: what was read back, %" PRIu64 " bytes, is not what was written",
+                "%s: the %" PRIu64 " bytes read back differ from what was written",
                 making->path, total);
     } else if (n < 0) {
         err_set(err, ERR_IO, "%s: read back: %s", making->path, strerror(errno));
@@ -179,8 +179,8 @@ static int prove(struct making *making, struct err *err)
     if (rc == 0 && (found.applied_index != about->index || found.hash != about->hash ||
                     found.revision != about->revision)) {
         rc = err_set(err, ERR_CORRUPT,
-                     "%s: restored, it has the state hash %016" PRIx64
-                     ", and the member had %016" PRIx64,
+                     "%s: the test restore has state hash %016" PRIx64
+                     ", but the member had %016" PRIx64,
                      making->path, found.hash, about->hash);
     }
     return rc;
@@ -200,7 +200,7 @@ static int make_and_prove(struct making *making, struct backup_record *out,
         return rc;
     }
     if (fstat(making->write.file, &file) != 0 || file.st_size == 0) {
-        return err_set(err, ERR_INVALID, "%s: the command made nothing of it",
+        return err_set(err, ERR_INVALID, "%s: the command produced no output",
                        making->path);
     }
     out->bytes = (uint64_t)file.st_size;

@@ -68,7 +68,7 @@ static int judge(struct backup_pipe *pipe, int status, struct err *err)
     pipe->pid = 0;
     return code == 0
                ? 0
-               : err_set(err, ERR_INVALID, "the command \"%s\" ended with exit code %d",
+               : err_set(err, ERR_INVALID, "the command \"%s\" failed with exit code %d",
                          pipe->command, code);
 }
 

@@ -76,7 +76,7 @@ int backup_folders_read(struct backup_folder **out, size_t *n, const char *path,
         free(names.items[i]);
     }
     free(names.items);
-    return *n > 0 ? 0 : err_set(err, ERR_NOT_FOUND, "%s holds no backup of kvd", path);
+    return *n > 0 ? 0 : err_set(err, ERR_NOT_FOUND, "%s contains no kvd backup", path);
 }
 
 void backup_folders_close(struct backup_folder *folders, size_t n)
@@ -165,10 +165,12 @@ static int out_of_reach(const struct backup_folder *folders, size_t n, const cha
         }
     }
     if (goal->state != NULL) {
-        return err_set(err, ERR_NOT_FOUND, "%s does not lead there; %s leads to %s",
-                       goal->state, path, ranges);
+        return err_set(err, ERR_NOT_FOUND,
+                       "%s cannot be restored to that point; %s covers %s", goal->state,
+                       path, ranges);
     }
-    return err_set(err, ERR_NOT_FOUND, "%s does not lead there, but to %s", path, ranges);
+    return err_set(err, ERR_NOT_FOUND, "%s does not cover that point; it covers %s", path,
+                   ranges);
 }
 
 static void fill(struct backup_plan *plan, const struct choice *choice)
@@ -219,8 +221,8 @@ int backup_plan_make(struct backup_plan *out, const char *path,
     for (size_t i = 1; rc == 0 && i < n; i++) {
         if (cluster_of(&folders[0]) != cluster_of(&folders[i])) {
             rc = err_set(err, ERR_INVALID,
-                         "%s holds backups of several clusters: name the folder of a "
-                         "member, such as %s or %s",
+                         "%s contains backups of several clusters: specify one member's "
+                         "directory, such as %s or %s",
                          path, folders[0].path, folders[i].path);
         }
     }

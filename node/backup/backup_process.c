@@ -117,8 +117,8 @@ static int make_folder(struct process *process, struct err *err)
         atomic_file_read(disk, data_dir, MADE_FILE, made, &ignored) == 0 &&
         strcmp(made, process->folder) == 0) {
         return err_set(err, ERR_NOT_FOUND,
-                       "%s was there and is not: is it mounted? If it was removed on "
-                       "purpose, make it again (mkdir)",
+                       "%s no longer exists: is it mounted? If it was removed on "
+                       "purpose, recreate it with mkdir",
                        process->folder);
     }
     if (rc == -ENOENT) {
@@ -287,8 +287,8 @@ static int set_aside(struct process *process, struct err *err)
 
     if (rc == 0) {
         log_warn("archive-set-aside",
-                 "the data of this member are older than its backups: these were set "
-                 "aside, new ones begin",
+                 "this member's data is older than its backups; moved the existing "
+                 "backups aside and started a new series",
                  LOG_TEXT("folder", to),
                  LOG_UINT("archived_index", process->archiver.archived),
                  LOG_UINT("index", process->order.mark.index));
@@ -329,8 +329,8 @@ static void close_gap(struct process *process, const struct err *err)
     uint64_t index = process->order.mark.index;
 
     log_warn("archive-gap",
-             "the log does not hold what is to be archived next: a new backup begins "
-             "behind that",
+             "the Raft log no longer contains the next entry to archive; a new backup "
+             "will start after the gap",
              LOG_TEXT("why", err->text),
              LOG_UINT("archived_index", process->archiver.archived),
              LOG_UINT("index", index));
@@ -383,7 +383,7 @@ static void step(struct process *process)
     if (archive(process, &err) == 0) {
         if (process->archive_failed) {
             process->report.news.trouble[0] = '\0';
-            log_info("archive-resumed", "entries are archived again",
+            log_info("archive-resumed", "log archiving has resumed",
                      LOG_UINT("index", process->archiver.archived));
         }
         process->archive_failed = false;
@@ -394,7 +394,7 @@ static void step(struct process *process)
         return;
     }
     if (!process->archive_failed) {
-        fail(process, "cannot archive the log", &err);
+        fail(process, "cannot archive the Raft log", &err);
         process->archive_failed = true;
     }
 }
@@ -451,14 +451,14 @@ static void note_outcome(struct process *process)
 
     if (outcome->rc != 0) {
         process->retry_ms = clock_ms(CLOCK_MONOTONIC) + retry_pause_ms(process);
-        fail(process, "cannot make a backup", &outcome->err);
+        fail(process, "cannot create a backup", &outcome->err);
         return;
     }
     process->report.news.made++;
     process->report.news.newest = *record;
     process->report.news.trouble[0] = '\0';
 
-    log_info("backup-made", "made a backup, and restored it aside to see that it is good",
+    log_info("backup-made", "created a backup and verified it with a test restore",
              LOG_INT("revision", record->revision), LOG_UINT("bytes", record->bytes),
              LOG_UINT("ms", record->took_ms), LOG_UINT("proof_ms", record->proof_took_ms),
              LOG_TEXT("folder", process->folder));
@@ -475,7 +475,7 @@ static void reap(struct process *process)
     process->child = 0;
     if (!WIFEXITED(status) || WEXITSTATUS(status) != 0) {
         process->outcome->rc =
-            err_set(&process->outcome->err, ERR_IO, "the process that made it was ended");
+            err_set(&process->outcome->err, ERR_IO, "the backup process was terminated");
     }
     note_outcome(process);
 }
@@ -487,8 +487,8 @@ static int make_room(const struct process *process, uint64_t size, struct err *e
     return space < 0 || process->setup.pipe[0] != '\0' || (uint64_t)space > size
                ? 0
                : err_set(err, ERR_FULL,
-                         "%s has %" PRId64 " MB left, and a backup takes %" PRIu64
-                         ": make room, or keep fewer with --backup-keep",
+                         "%s has %" PRId64 " MB free, but a backup needs %" PRIu64
+                         " MB: free disk space or lower --backup-keep",
                          process->folder, space / 1000000, size / 1000000 + 1);
 }
 
@@ -528,8 +528,8 @@ static void begin(struct process *process)
     *outcome = (struct outcome){0};
     unlink(ours);
     if (link(theirs, ours) != 0) {
-        outcome->rc =
-            err_set(&outcome->err, ERR_IO, "name the copy %s: %s", ours, strerror(errno));
+        outcome->rc = err_set(&outcome->err, ERR_IO, "link the copy to %s: %s", ours,
+                              strerror(errno));
         note_outcome(process);
     } else {
         process->child = fork();
@@ -601,7 +601,7 @@ static void take_elsewhere(struct process *process)
 
     if (process->lock != NULL && process->report.news.newest.taken_ms != 0 &&
         backup_sync_step(&process->sync, change, clock_ms(CLOCK_MONOTONIC), &err) != 0) {
-        fail(process, "cannot take backups elsewhere with --backup-sync", &err);
+        fail(process, "cannot copy backups with --backup-sync", &err);
     }
 }
 
@@ -663,7 +663,8 @@ int backup_process_run(void)
     struct backup_setup *setup = &process->setup;
 
     if (recv(BACKUP_LINK, setup, sizeof(*setup), 0) != sizeof(*setup)) {
-        fprintf(stderr, BACKUP_PROCESS ": kvd starts this by itself: see --backup-dir\n");
+        fprintf(stderr, BACKUP_PROCESS
+                ": internal command that kvd starts automatically; see --backup-dir\n");
         free(process);
         return EXIT_FAILURE;
     }

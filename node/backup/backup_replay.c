@@ -54,8 +54,9 @@ static int check_order(const struct replaying *r, const struct archive_reader *r
                    entry->term >= kv_applied_term(r->kv)
                ? 0
                : err_set(err, ERR_INVALID,
-                         "%s does not go on where the state is: entry %" PRIu64
-                         " of term %" PRIu64 " came behind %" PRIu64 " of term %" PRIu64,
+                         "%s does not continue from the restored state: entry %" PRIu64
+                         " of term %" PRIu64 " follows entry %" PRIu64
+                         " of term %" PRIu64,
                          reader->path, entry->index, entry->term, kv_applied_index(r->kv),
                          kv_applied_term(r->kv));
 }
@@ -111,8 +112,8 @@ static int check_state(const struct replaying *r, const struct archive_reader *r
                    about->hash == hash
                ? 0
                : err_set(err, ERR_INVALID,
-                         "%s leads to another state than the member had: hash %016" PRIx64
-                         ", not %016" PRIx64,
+                         "replaying %s produces a different state than the member had: "
+                         "hash %016" PRIx64 ", expected %016" PRIx64,
                          reader->path, hash, about->hash);
 }
 
@@ -123,8 +124,9 @@ static int apply_archive(struct replaying *r, const char *path, int fd, struct e
 
     if (rc == 0 && reader.about.cluster != r->replay->cluster) {
         rc = err_set(err, ERR_INVALID,
-                     "%s is of cluster %016" PRIx64 ", the backup of %016" PRIx64, path,
-                     reader.about.cluster, r->replay->cluster);
+                     "%s belongs to cluster %016" PRIx64
+                     ", but the backup belongs to %016" PRIx64,
+                     path, reader.about.cluster, r->replay->cluster);
     }
     rc = rc == 0 ? 1 : rc;
     while (rc == 1) {

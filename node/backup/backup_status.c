@@ -97,13 +97,13 @@ static size_t describe(const struct backup_record *newest, int64_t now_ms, char 
     char moment[40];
 
     if (newest->taken_ms == 0) {
-        return (size_t)snprintf(out, BACKUP_STATUS_MAX, "there is none yet");
+        return (size_t)snprintf(out, BACKUP_STATUS_MAX, "no backup yet");
     }
     write_moment(newest->proven_ms, now_ms, moment);
     return (size_t)snprintf(
-        out, BACKUP_STATUS_MAX, "%s %s, %.1f s, equal at revision %" PRId64,
+        out, BACKUP_STATUS_MAX, "%s %s, %.1f s, verified at revision %" PRId64,
         newest->proof == BACKUP_PROOF_WHOLE ? "restored"
-                                            : "restored as it was before --backup-pipe,",
+                                            : "restored (before --backup-pipe)",
         moment, (double)newest->proof_took_ms / 1000, newest->revision);
 }
 
@@ -118,7 +118,7 @@ void backup_status_text(const struct backup_news *news, int64_t now_ms,
     }
     len = describe(&news->newest, now_ms, out);
     if (news->late) {
-        len += (size_t)snprintf(out + len, BACKUP_STATUS_MAX - len, "; that is too old");
+        len += (size_t)snprintf(out + len, BACKUP_STATUS_MAX - len, "; overdue");
     }
     if (news->trouble[0] != '\0') {
         snprintf(out + len, BACKUP_STATUS_MAX - len, "; since then: %s", news->trouble);

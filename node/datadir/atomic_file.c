@@ -17,15 +17,13 @@ static const struct {
 } remedies[] = {
     {ENOENT, ERR_NOT_FOUND, ""},
     {ENOSPC, ERR_FULL, "; free some space on its file system"},
-    {EDQUOT, ERR_FULL, "; raise the disk quota of the user kvd runs as"},
-    {EROFS, ERR_IO, "; remount its file system for writing or choose another --data-dir"},
+    {EDQUOT, ERR_FULL, "; raise the disk quota of the user that runs kvd"},
+    {EROFS, ERR_IO, "; remount its file system read-write or choose another --data-dir"},
     {EACCES, ERR_IO,
-     "; give it to the user kvd runs as (mode 0700) or choose another"
-     " --data-dir"},
+     "; make the user that runs kvd its owner (mode 0700) or choose another --data-dir"},
     {EPERM, ERR_IO,
-     "; give it to the user kvd runs as (mode 0700) or choose another"
-     " --data-dir"},
-    {ENOTDIR, ERR_INVALID, "; name a directory with --data-dir"},
+     "; make the user that runs kvd its owner (mode 0700) or choose another --data-dir"},
+    {ENOTDIR, ERR_INVALID, "; specify a directory with --data-dir"},
 };
 
 int atomic_file_error(struct err *err, int rc, const char *verb, const char *path)
@@ -58,12 +56,12 @@ int atomic_file_read(struct disk *disk, const char *dir, const char *name,
         rc = atomic_file_error(err, (int)len, "read", path);
     } else if (len == SMALLFILE_MAX) {
         rc = err_set(err, ERR_CORRUPT,
-                     "read %s: not a file that kvd wrote, seen at offset %d", path,
+                     "read %s: not a file that kvd wrote, detected at offset %d", path,
                      SMALLFILE_MAX - 1);
     } else if (memchr(text, '\0', (size_t)len) != NULL) {
         rc = err_set(err, ERR_CORRUPT,
-                     "%s is damaged, seen at offset %zu; restore the file from a copy or "
-                     "re-seed this member",
+                     "%s is damaged, detected at offset %zu; restore the file from a "
+                     "copy or re-seed this member",
                      path, strnlen(text, (size_t)len));
     } else {
         text[len] = '\0';

@@ -53,8 +53,8 @@ int current_load(struct current *out, struct disk *disk, const char *dir, struct
     }
     if (!parse(out, text)) {
         return err_set(err, ERR_CORRUPT,
-                       "%s/CURRENT is damaged; write one line into it, the name of the "
-                       "state-<n>.db that is there, with a line end",
+                       "%s/CURRENT is damaged; write the name of the existing "
+                       "state-<n>.db into it, followed by a newline",
                        dir);
     }
     return 0;

@@ -78,19 +78,18 @@ int datadir_judge_new(struct disk *disk, const char *path, struct err *err)
     if (census.etcd) {
         return err_set(
             err, ERR_INVALID,
-            "%s holds the data of etcd, which kvd cannot read; choose an empty "
-            "--data-dir",
+            "%s contains etcd data, which kvd cannot read; choose an empty --data-dir",
             path);
     }
     if (census.foreign) {
         return err_set(err, ERR_INVALID,
-                       "%s is not empty and is no data directory of kvd (no IDENTITY); "
+                       "%s is not empty and is not a kvd data directory (no IDENTITY); "
                        "choose an empty --data-dir",
                        path);
     }
     space = space_near(disk, path);
     if (space < 0) {
-        return atomic_file_error(err, (int)space, "look at", path);
+        return atomic_file_error(err, (int)space, "inspect", path);
     }
     if ((uint64_t)space < DISK_SPACE_MIN) {
         return err_set(err, ERR_FULL,
@@ -106,19 +105,20 @@ static int judge_identity(const struct identity *id, const struct datadir_option
                           struct err *err)
 {
     if (id->cluster_id != o->cluster_id) {
-        return err_set(err, ERR_INVALID,
-                       "%s belongs to cluster %016" PRIx64 ", but --initial-cluster and "
-                       "--initial-cluster-token give %016" PRIx64 "; start with the same "
-                       "as the first time, or choose another --data-dir",
-                       o->path, id->cluster_id, o->cluster_id);
+        return err_set(
+            err, ERR_INVALID,
+            "%s belongs to cluster %016" PRIx64
+            ", but --initial-cluster and --initial-cluster-token give %016" PRIx64
+            "; use the values from the first start, or choose another --data-dir",
+            o->path, id->cluster_id, o->cluster_id);
     }
     if (id->member_id != o->member_id) {
-        return err_set(err, ERR_INVALID,
-                       "%s belongs to member %016" PRIx64
-                       ", but --name is that of member "
-                       "%016" PRIx64 "; start with the name of the first time, or choose "
-                       "another --data-dir",
-                       o->path, id->member_id, o->member_id);
+        return err_set(
+            err, ERR_INVALID,
+            "%s belongs to member %016" PRIx64
+            ", but --name identifies member %016" PRIx64
+            "; use the name from the first start, or choose another --data-dir",
+            o->path, id->member_id, o->member_id);
     }
     return 0;
 }
@@ -137,7 +137,7 @@ static int make_one(struct disk *disk, const char *path, const char *parent,
     if (rc == 0) {
         rc = disk->ops->sync_dir(disk, parent);
     }
-    return rc < 0 ? atomic_file_error(err, rc, "make directory", path) : 0;
+    return rc < 0 ? atomic_file_error(err, rc, "create directory", path) : 0;
 }
 
 int datadir_make(struct disk *disk, const char *path, struct err *err)
@@ -167,10 +167,10 @@ static int take_lock(struct datadir *dir, struct err *err)
     int rc = disk->ops->lock(disk, path, &dir->lock);
 
     if (rc == -EWOULDBLOCK) {
-        rc = err_set(err, ERR_BUSY,
-                     "%s is in use by another kvd; stop that one or choose another "
-                     "--data-dir",
-                     dir->path);
+        rc = err_set(
+            err, ERR_BUSY,
+            "%s is in use by another kvd; stop that process or choose another --data-dir",
+            dir->path);
     } else if (rc < 0) {
         rc = atomic_file_error(err, rc, "lock", path);
     }
@@ -217,10 +217,11 @@ static int require(struct datadir *dir, const char *name, struct err *err)
     if (rc != ERR_NOT_FOUND) {
         return rc;
     }
-    return err_set(err, ERR_CORRUPT,
-                   "%s/%s is missing: part of the data directory was removed; restore it "
-                   "whole, or remove this member from the cluster and add it anew",
-                   dir->path, name);
+    return err_set(
+        err, ERR_CORRUPT,
+        "%s/%s is missing: part of the data directory was removed; restore the whole "
+        "directory, or remove this member from the cluster and add it again",
+        dir->path, name);
 }
 
 /* The vote and the log are written in place, and must not need room for that. */
@@ -232,12 +233,10 @@ static void warn_of_copies(const struct datadir *dir)
                            : NULL;
 
     if (name != NULL) {
-        log_warn(
-            "copy-on-write",
-            "the file system of the data directory writes each change to another "
-            "place: syncs take longer, and a full disk ends this member; ext4 and XFS "
-            "suit it better",
-            LOG_TEXT("data_dir", dir->path), LOG_TEXT("file_system", name));
+        log_warn("copy-on-write",
+                 "the data directory is on a copy-on-write file system: fsync is slower, "
+                 "and a full disk stops this member; use ext4 or XFS",
+                 LOG_TEXT("data_dir", dir->path), LOG_TEXT("file_system", name));
     }
 }
 

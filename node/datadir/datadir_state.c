@@ -43,7 +43,7 @@ int datadir_room(struct disk *disk, const char *dir, const char *what, uint64_t 
     int64_t space = disk->ops->space(disk, dir);
 
     if (space < 0) {
-        return atomic_file_error(err, (int)space, "look at", dir);
+        return atomic_file_error(err, (int)space, "inspect", dir);
     }
     if ((uint64_t)space < size + STATE_SPACE_RESERVE) {
         return err_set(err, ERR_FULL,
@@ -260,17 +260,17 @@ static int state_is_lost(struct datadir *dir, const char *name, struct err *err)
     int rc;
 
     if (!dir->has_others || (dir->current.number != 0 && !dir->current.sealed)) {
-        return err_set(err, ERR_CORRUPT,
-                       "%s/%s is missing: part of the data directory was removed; "
-                       "restore it whole, or remove this member from the cluster and add "
-                       "it anew",
-                       dir->path, name);
+        return err_set(
+            err, ERR_CORRUPT,
+            "%s/%s is missing: part of the data directory was removed; restore the whole "
+            "directory, or remove this member from the cluster and add it again",
+            dir->path, name);
     }
     rc = clear_away(dir, err);
     if (rc == 0) {
         log_warn("database-missing",
-                 "the database of this member is missing: an empty one takes its place "
-                 "and is filled from the log, or with a snapshot from another member",
+                 "this member's database is missing; rebuilding it from the Raft log or "
+                 "from another member's snapshot",
                  LOG_TEXT("missing", name), LOG_TEXT("dir", dir->path));
         rc = mark_lost(dir, err); /* made durable with CURRENT */
     }
@@ -288,8 +288,8 @@ static int current_is_lost(struct datadir *dir, struct err *err)
 
     if (rc == 0 && search.left[0] != '\0') {
         return err_set(err, ERR_CORRUPT,
-                       "%s/CURRENT is missing; write one line into it, the name of the "
-                       "state-<n>.db that is there, with a line end",
+                       "%s/CURRENT is missing; write the name of the existing "
+                       "state-<n>.db into it, followed by a newline",
                        dir->path);
     }
     return rc == 0 ? state_is_lost(dir, "CURRENT", err) : rc;

@@ -69,7 +69,7 @@ static void keep(struct disk *disk, const char *path)
         }
         free(earlier);
     } while (found[0] != '\0');
-    has_room = datadir_room(disk, dir, "a database for a report", 0, NULL) == 0;
+    has_room = datadir_room(disk, dir, "a database kept for diagnosis", 0, NULL) == 0;
     for (size_t i = 0; i < ARRAY_LEN(endings) && has_room; i++) {
         char *from = mem_printf("%s%s", path, endings[i]);
         char *to =

@@ -94,8 +94,8 @@ static int damaged(const char *dir, const char *name, const char *text, const ch
     }
     return err_set(
         err, ERR_CORRUPT,
-        "%s/%s is damaged, seen at offset %zu; restore the file from a copy or re-seed "
-        "this member with an empty data directory under a new member id",
+        "%s/%s is damaged, detected at offset %zu; restore the file from a copy or "
+        "re-seed this member with an empty data directory under a new member id",
         dir, name, at);
 }
 
@@ -111,9 +111,9 @@ static int parse_identity(struct identity *out, const char *text, const char *di
     }
     if (format > IDENTITY_FORMAT) {
         return err_set(err, ERR_VERSION,
-                       "%s was written by a newer kvd (format %d, this one knows %d): "
-                       "start it with that version; or IDENTITY is damaged, see offset "
-                       "13: restore the file from a copy",
+                       "%s was written by a newer kvd (format %d, this version supports "
+                       "%d): start it with that version; or IDENTITY is damaged, see "
+                       "offset 13: restore the file from a copy",
                        dir, format, IDENTITY_FORMAT);
     }
     if (sscanf(text,
@@ -221,9 +221,9 @@ int identity_meet(struct identity *id, uint64_t member, uint64_t store, struct e
         }
         return err_set(err, ERR_STALE,
                        "member %016" PRIx64
-                       " came back with another store: its data directory was lost or "
-                       "swapped; if it is not to come back by itself, remove it from the "
-                       "cluster and add it anew",
+                       " restarted with a different store ID: its data directory was "
+                       "lost or swapped; unless it rejoins automatically, remove it from "
+                       "the cluster and add it again",
                        member);
     }
     *new_pin(id) =

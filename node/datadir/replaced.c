@@ -21,13 +21,14 @@ static const struct {
     const char *text;
 } reasons[] = {
     {ERR_STALE, "stale",
-     "%s is an old copy of this member's data directory, or another one: %s. Nothing is "
-     "lost on the other members. Start this one with --rejoin, or once more where it has "
-     "that: it gets the state from them; never copy this directory back"},
+     "%s is an old copy of this member's data directory, or a different directory: %s. "
+     "The other members have lost no data. Start this member with --rejoin (or restart "
+     "it if that is already set) to receive a snapshot from them; never copy this "
+     "directory back"},
     {ERR_NOT_FOUND, "removed",
-     "%s is that of a member that is none any more: %s. To let this machine take part "
-     "again, run kvctl member add on another one, then start this one with --rejoin; "
-     "else remove the directory"},
+     "%s belongs to a former member: %s. To add this machine again, run kvctl member add "
+     "on another member, then start this one with --rejoin; otherwise remove the "
+     "directory"},
 };
 
 static int refuse(const char *dir, size_t reason, const char *why, struct err *err)
@@ -135,7 +136,7 @@ int replaced_set_aside(struct disk *disk, const char *dir, struct err *err)
     rc = rc == 0 ? disk->ops->unlink(disk, note) : rc;
     rc = rc == 0 || rc == -ENOENT ? disk->ops->sync_dir(disk, dir) : rc;
     if (rc != 0) {
-        rc = atomic_file_error(err, rc, "set aside what is in", dir);
+        rc = atomic_file_error(err, rc, "move aside the contents of", dir);
     }
     free(note);
     free(to);

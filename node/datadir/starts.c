@@ -54,9 +54,9 @@ int starts_add(struct starts *out, struct disk *disk, const char *dir, uint64_t 
     if (rc == ERR_CORRUPT) {
         return err_set(err, rc,
                        "%s/" NAME
-                       " is damaged, by which the other members tell this data "
-                       "directory from an old copy; start this member with --rejoin, or, "
-                       "if it is alone, remove the file",
+                       " is damaged; the other members need it to distinguish this data "
+                       "directory from an old copy; start this member with --rejoin, or "
+                       "remove the file if this is the only member",
                        dir);
     }
     rc = rc == 0 ? parse(&starts, text, dir, err) : rc == ERR_NOT_FOUND ? 0 : rc;

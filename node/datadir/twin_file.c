@@ -30,7 +30,7 @@ int twin_file_read(struct disk *disk, const char *dir, const char *name,
     disk->ops->close(file);
     if (rc == 0 && !whole) {
         rc = err_set(err, ERR_CORRUPT,
-                     "%s is damaged: neither of its two copies is whole", path);
+                     "%s is damaged: neither of its two copies is intact", path);
     }
     free(path);
     return rc;

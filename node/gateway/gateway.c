@@ -241,8 +241,8 @@ static int convert(struct gateway *g, struct slice message, struct err *err)
     arena_close(&arena);
     return rc == 0 ? 0
                    : err_set(err, rc,
-                             "kvd: a reply of %zu bytes is too large for JSON; ask for "
-                             "less, with limit",
+                             "kvd: a reply of %zu bytes is too large for JSON; request "
+                             "fewer keys with limit",
                              message.len);
 }
 

@@ -44,9 +44,9 @@ struct token {
 static int not_json(struct reader *r)
 {
     if (r->left.len == 0) {
-        return err_set(r->err, ERR_INVALID, "kvd: the JSON is cut off");
+        return err_set(r->err, ERR_INVALID, "kvd: the JSON is truncated");
     }
-    return err_set(r->err, ERR_INVALID, "kvd: the body is not JSON, from byte %zu on",
+    return err_set(r->err, ERR_INVALID, "kvd: the body is not valid JSON at byte %zu",
                    r->len - r->left.len);
 }
 
@@ -303,24 +303,24 @@ static int read_number(struct reader *r, const ProtobufCFieldDescriptor *field,
     switch (field->type) {
     case PROTOBUF_C_TYPE_INT32:
         if (!read_signed(text, INT32_MIN, INT32_MAX, &number)) {
-            return refuse(r, field, "a whole number of 32 bits");
+            return refuse(r, field, "a 32-bit integer");
         }
         *(int32_t *)out = (int32_t)number;
         return 0;
     case PROTOBUF_C_TYPE_INT64:
         return read_signed(text, INT64_MIN, INT64_MAX, out)
                    ? 0
-                   : refuse(r, field, "a whole number of 64 bits");
+                   : refuse(r, field, "a 64-bit integer");
     case PROTOBUF_C_TYPE_UINT32:
         if (!read_unsigned(text, UINT32_MAX, &natural)) {
-            return refuse(r, field, "a whole number of 32 bits that is not negative");
+            return refuse(r, field, "an unsigned 32-bit integer");
         }
         *(uint32_t *)out = (uint32_t)natural;
         return 0;
     case PROTOBUF_C_TYPE_UINT64:
         return read_unsigned(text, UINT64_MAX, out)
                    ? 0
-                   : refuse(r, field, "a whole number of 64 bits that is not negative");
+                   : refuse(r, field, "an unsigned 64-bit integer");
     default:
         return refuse(r, field, "of a type that kvd reads from JSON");
     }
@@ -337,7 +337,7 @@ static int read_enum(struct reader *r, const ProtobufCFieldDescriptor *field,
 
     if (known == NULL &&
         (token->in_quotes || !read_signed(text, INT32_MIN, INT32_MAX, &number))) {
-        return refuse(r, field, "one of its names or numbers");
+        return refuse(r, field, "a valid enum name or number");
     }
     *out = (int)number;
     return 0;
@@ -379,7 +379,7 @@ static int read_bytes(struct reader *r, const ProtobufCFieldDescriptor *field,
 
     if (!token->in_quotes || n_letters + n_pads != len || n_letters % 4 == 1 ||
         (n_pads > 0 && len != size)) {
-        return refuse(r, field, "text in base64");
+        return refuse(r, field, "a base64 string");
     }
     out->data = arena_try(r->arena, size / 4 * 3 + 1);
     if (out->data != NULL && (len != size || memchr(text, '-', n_letters) != NULL ||

@@ -135,7 +135,7 @@ static void conn_log(struct conns *conns, const char *msg, const char *address,
 static void conn_refuse(struct conn *conn, const char *why)
 {
     metrics_add(conn->conns->options.metrics, METRIC_CLIENT_REFUSED, 1);
-    conn_log(conn->conns, "ending the connection of a client", conn_address(conn), why);
+    conn_log(conn->conns, "closing a client connection", conn_address(conn), why);
     conn_move(conn, CONN_LEAVING);
 }
 
@@ -146,7 +146,9 @@ static void on_called(void *owner, struct wire_call *call, const struct wire_met
     struct conn *conn = owner;
 
     if (conn->use == CONN_FOR_PAGES || !conn->conns->answers) {
-        wire_finish(call, GRPC_UNAVAILABLE, "kvd: only pages are answered here, or yet");
+        wire_finish(
+            call, GRPC_UNAVAILABLE,
+            "kvd: this port serves only HTTP endpoints, or the member is still starting");
         return;
     }
     conn->n_calls++;
@@ -275,7 +277,8 @@ static void become_http1(struct conn *conn, struct slice rest)
 static void keep_waiting(struct conn *conn, struct slice bytes)
 {
     if (buf_append(&conn->early, bytes.ptr, bytes.len) != 0) {
-        conn_refuse(conn, "it says too much before it is answered");
+        conn_refuse(
+            conn, "the client sent too much data before the member was ready to answer");
     } else if (wire_asks_web(buf_slice(&conn->early))) {
         become_http2(conn, buf_slice(&conn->early));
         buf_close(&conn->early);
@@ -290,8 +293,8 @@ static void sniff(struct conn *conn, struct slice bytes)
 
     if (conn->n_sniffed == 0 && bytes.len >= sizeof(tls_handshake) &&
         memcmp(bytes.ptr, tls_handshake, sizeof(tls_handshake)) == 0) {
-        conn_refuse(conn, "the client speaks TLS to a port that does not; write http:// "
-                          "in its endpoints, or https:// in --listen-client-urls");
+        conn_refuse(conn, "the client uses TLS on a plaintext port; use http:// in its "
+                          "endpoints, or https:// in --listen-client-urls");
     } else if (memcmp(bytes.ptr, &PREFACE[conn->n_sniffed], len) != 0) {
         become_http1(conn, bytes);
     } else if (len < left) {
@@ -552,11 +555,11 @@ static const char *why_stalled(struct conn *conn, uint64_t now_ms)
         conn->moved_ms = now_ms;
     }
     if (backlog > 0 && now_ms - conn->moved_ms >= LIMIT_STALLED_MS) {
-        return "it has hardly taken anything of its answers for two minutes";
+        return "the client has read almost none of its responses for two minutes";
     }
     if (hoards && now_ms - conn->moved_ms >= LIMIT_HOARD_MS) {
-        return "it hardly goes on with its requests or with taking its answers, and "
-               "others lack the memory";
+        return "the client is too slow to send requests or read responses, and other "
+               "clients need the memory";
     }
     return NULL;
 }
@@ -571,8 +574,7 @@ static void conn_tick(struct conn *conn, uint64_t now_ms)
     stalled = why_stalled(conn, now_ms);
     if (stalled != NULL) {
         metrics_add(conn->conns->options.metrics, METRIC_CLIENT_REFUSED, 1);
-        conn_log(conn->conns, "ending the connection of a client", conn_address(conn),
-                 stalled);
+        conn_log(conn->conns, "closing a client connection", conn_address(conn), stalled);
         conn_move(conn, CONN_GONE);
         return;
     }

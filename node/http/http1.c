@@ -337,7 +337,7 @@ static int begin_call(struct http1 *http1)
         return -1;
     }
     if (!is_welcome(http1)) {
-        refuse(http1, 403, "kvd: calls from web pages are not taken");
+        refuse(http1, 403, "kvd: requests from web pages are not allowed");
         return -1;
     }
     gateway_begin(http1->gateway, http1->path, says_length ? parser->content_length : 0);

@@ -45,8 +45,8 @@ void places_init(struct places *places, const struct net *net, uint64_t now_ms)
     }
     if (places->n_max < LIMIT_CONNECTIONS_LOW) {
         log_warn("few-connections-possible",
-                 "the limit of open files is low and leaves few places to connections of "
-                 "clients; raise it (LimitNOFILE, ulimit -n)",
+                 "the open file limit is low and allows few client connections; raise it "
+                 "(LimitNOFILE, ulimit -n)",
                  LOG_UINT("places", places->n_max));
     }
 }
@@ -184,9 +184,9 @@ static void say_taken(struct places *places)
     }
     snprintf(name, sizeof(name), "%.*s", (int)crowd->len, crowd->name);
     log_warn("connections-exhausted",
-             "all places for connections of clients are taken: idle ones are ended, or "
-             "who comes is turned away; find the program that does not close its "
-             "connections, or raise the limit of open files (LimitNOFILE, ulimit -n)",
+             "client connection limit reached: evicting idle connections or rejecting "
+             "new ones; find the client that leaks connections, or raise the open file "
+             "limit (LimitNOFILE, ulimit -n)",
              LOG_UINT("places", places->n_max), LOG_TEXT("client", name),
              LOG_UINT("connections-of-client", crowd->n));
 }

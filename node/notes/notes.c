@@ -213,8 +213,8 @@ static void judge(struct notes *notes, uint64_t now_ms)
 {
     if (notes->rc < 0 && !notes->failed) {
         log_warn("notes-write-failed",
-                 "what kvctl why and kvctl doctor tell of this member cannot be written; "
-                 "everything else goes on",
+                 "cannot write the diagnostic journal for kvctl why and kvctl doctor; "
+                 "the member is otherwise unaffected",
                  LOG_TEXT("dir", notes->journals[0].dir),
                  LOG_TEXT("error", strerror(-notes->rc)));
     }

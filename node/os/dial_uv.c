@@ -60,7 +60,7 @@ static void go_on(struct dial *dial, uint64_t now_ms)
     why = connector_unresolved(dial->connector);
     refused = connector_refused(dial->connector);
     if (rc != 0 && why != NULL) {
-        s->why = mem_printf("%s cannot be looked up: %s", dial->host, why);
+        s->why = mem_printf("cannot resolve %s: %s", dial->host, why);
     }
     dial_uv_end(s);
     if (rc == 0) {

@@ -163,7 +163,7 @@ static void on_signal(uv_signal_t *handle, int signal_number)
         return;
     }
     if (uv->stopping) {
-        log_warn("stopped-at-once", "asked to stop a second time: leaving at once",
+        log_warn("stopped-at-once", "received a second stop signal; exiting immediately",
                  LOG_INT("signal", signal_number));
         log_output_exit(128 + signal_number);
     }

@@ -29,7 +29,8 @@ void hardening_allow_core_files(void)
         setrlimit(RLIMIT_CORE, &limit);
     }
     log_warn("core-files",
-             "a crash will leave a core file with keys, tokens and data in it",
+             "core dumps are enabled: a core file would contain private keys, auth "
+             "tokens and data",
              LOG_TEXT("option", "core-files"));
 }
 
@@ -40,11 +41,11 @@ static void take_rights(int fd, const char *path, mode_t mode)
     snprintf(text, sizeof(text), "%04o", mode);
     if (fchmod(fd, mode & ~(mode_t)OTHERS) == 0) {
         log_warn("directory-mode",
-                 "others had rights in this directory: they were taken away",
+                 "removed group and other permissions from this directory",
                  LOG_TEXT("directory", path), LOG_TEXT("mode", text));
     } else {
         log_warn("directory-mode",
-                 "others have rights in this directory: chmod 700 takes them away",
+                 "other users have access to this directory; restrict it with chmod 700",
                  LOG_TEXT("directory", path), LOG_TEXT("mode", text),
                  LOG_TEXT("error", strerror(errno)));
     }

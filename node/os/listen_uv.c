@@ -83,7 +83,7 @@ static void listener_rest(struct listener *listener, const char *why)
         now_ms - listener->rest_logged_ms >= REST_LOG_MS) {
         listener->rest_logged_ms = now_ms;
         log_warn("accept-failed",
-                 "cannot take more connections for now; raise the limit of open files "
+                 "cannot accept connections at the moment; raise the open file limit "
                  "(LimitNOFILE, ulimit -n) or use fewer clients",
                  LOG_TEXT("address", listener->address), LOG_TEXT("error", why),
                  LOG_UINT("connections", listener->net->n_streams));
@@ -142,7 +142,8 @@ static int bind_failed(struct err *err, const char *asked, const struct addrinfo
 
     address_format(address, to->ai_addr);
     if (error == EADDRINUSE) {
-        advice = "; another process listens there: stop it or choose another port";
+        advice =
+            "; another process is listening on that port: stop it or choose another port";
     } else if (error == EADDRNOTAVAIL) {
         advice = "; no interface of this machine has that address";
     } else if (error == EACCES) {
@@ -242,7 +243,7 @@ static int bind_address(const char *address, int *fds, struct err *err)
     rc = getaddrinfo(parsed.host, parsed.port, &hints, &found);
     if (rc != 0) {
         return err_set(err, ERR_NOT_FOUND,
-                       "listen on %s: %s; write an address of this machine", address,
+                       "listen on %s: %s; specify an address of this machine", address,
                        gai_strerror(rc));
     }
     rc = bind_all(address, found, fds, err);

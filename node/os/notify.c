@@ -26,7 +26,7 @@ void notify_ready(struct notify *notify)
 
 void notify_stopping(void)
 {
-    sd_notify(0, "STOPPING=1\nSTATUS=handing over");
+    sd_notify(0, "STOPPING=1\nSTATUS=shutting down");
 }
 
 bool notify_wants_status(const struct notify *notify, uint64_t now_ms)

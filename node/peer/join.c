@@ -43,14 +43,14 @@ int join_begin(struct join *join, const struct config *config, struct env *env,
                bool replaces, struct err *err)
 {
     if (url_of(config, 0) == NULL) {
-        return err_set(err, ERR_INVALID,
-                       "%s has no data, and --initial-cluster names no other member that "
-                       "could tell who this one is; name one that runs, as in "
-                       "--initial-cluster=NAME=URL%s",
-                       config->data_dir,
-                       replaces ? ""
-                                : ", or start a new cluster with "
-                                  "--initial-cluster-state=new");
+        return err_set(
+            err, ERR_INVALID,
+            "%s has no data, and --initial-cluster lists no other member to join "
+            "through; specify a running member, as in --initial-cluster=NAME=URL%s",
+            config->data_dir,
+            replaces ? ""
+                     : ", or start a new cluster with "
+                       "--initial-cluster-state=new");
     }
     *join = (struct join){
         .env = env,
@@ -126,7 +126,8 @@ static int take_members(struct join *join, const Kvd__Peer__Hello *hello, struct
         struct config_urls urls = {0};
 
         if (m.n == LIMIT_MEMBERS || membership_find(&m, member->id) != NULL) {
-            rc = err_set(err, ERR_CORRUPT, "the answer has members that make no sense");
+            rc =
+                err_set(err, ERR_CORRUPT, "the response contains an invalid member list");
         }
         if (rc == 0) {
             rc = config_urls_add_all(&urls, member->peer_urls, member->n_peer_urls, err);
@@ -138,7 +139,7 @@ static int take_members(struct join *join, const Kvd__Peer__Hello *hello, struct
         config_urls_close(&urls);
     }
     if (rc == 0 && (m.cluster_id == 0 || membership_find(&m, m.self) == NULL)) {
-        rc = err_set(err, ERR_CORRUPT, "the answer does not name this member");
+        rc = err_set(err, ERR_CORRUPT, "the response does not list this member");
     }
     if (rc != 0) {
         membership_close(&m);
@@ -155,7 +156,7 @@ static int listen_for_answer(struct join *join, struct err *err)
     int rc = link_next(&join->in, &join->arena, &frame, err);
 
     if (rc > 0 && frame.type != LINK_HELLO) {
-        rc = err_set(err, ERR_CORRUPT, "the answer is no hello");
+        rc = err_set(err, ERR_CORRUPT, "the response is not a handshake");
     }
     if (rc > 0) {
         const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
@@ -183,7 +184,7 @@ static void say(struct join *join)
 {
     if (strcmp(join->said.text, join->answer.text) != 0) {
         join->said = join->answer;
-        log_warn("join-waits", "this member does not know yet who it is, and asks on",
+        log_warn("join-waits", "waiting to join the cluster; retrying",
                  LOG_TEXT("why", join->said.text));
     }
 }
@@ -223,9 +224,9 @@ bool join_continue(struct join *join, uint64_t now_ms)
     if (join->stream != NULL) {
         rc = listen_for_answer(join, &err);
         if (rc == 0 && (join->ended || now_ms >= join->due_ms)) {
-            rc = err_set(&err, ERR_NETWORK, "%s does not answer%s",
+            rc = err_set(&err, ERR_NETWORK, "%s is not responding%s",
                          url_of(join->config, join->next)->text,
-                         join->opened ? "" : ": is kvd up there?");
+                         join->opened ? "" : ": is kvd running there?");
         }
     }
     if (rc > 0) {

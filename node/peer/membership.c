@@ -52,7 +52,7 @@ int membership_init(struct membership *out, const struct config *config, struct 
     }
     if (rc == 0 && m.self == 0) {
         rc = err_set(err, ERR_INVALID,
-                     "--initial-cluster does not name this member (--name %s)",
+                     "--initial-cluster does not list this member (--name %s)",
                      config->name);
     }
     if (rc != 0) {

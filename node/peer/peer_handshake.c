@@ -142,16 +142,16 @@ static int judge_versions(const struct hello_versions *own, const Kvd__Peer__Hel
 {
     if (hello->version_max < spoken(own->cluster)) {
         return err_set(err, ERR_INVALID,
-                       "the cluster was raised to version %" PRIu32
-                       ", the kvd of member %016" PRIx64 " knows up to %" PRIu32
-                       "; install the later kvd there",
+                       "the cluster version is %" PRIu32 ", but member %016" PRIx64
+                       " supports up to %" PRIu32
+                       "; install the newer kvd on that member",
                        own->cluster, hello->from, hello_version(hello));
     }
     if (hello->version_min > spoken(own->max)) {
         return err_set(err, ERR_INVALID,
-                       "the cluster was raised to version %" PRIu32
-                       ", the kvd of member %016" PRIx64 " knows up to %" PRIu32
-                       "; install the later kvd there",
+                       "the cluster version is %" PRIu32 ", but member %016" PRIx64
+                       " supports up to %" PRIu32
+                       "; install the newer kvd on that member",
                        hello->version_min, hello->to, own->max);
     }
     return 0;
@@ -161,7 +161,7 @@ int hello_judge_asker(const struct hello_self *self, const Kvd__Peer__Hello *hel
                       struct err *err)
 {
     if (hello->magic != LINK_MAGIC || hello->n_peer_urls == 0) {
-        return err_set(err, ERR_INVALID, "who asks who he is names no peer URL");
+        return err_set(err, ERR_INVALID, "the join request contains no peer URL");
     }
     return judge_versions(self->versions, hello, err);
 }
@@ -173,7 +173,8 @@ int hello_judge(const struct hello_self *self, const Kvd__Peer__Hello *hello,
     int rc;
 
     if (hello->magic != LINK_MAGIC) {
-        return err_set(err, ERR_INVALID, "this is the peer port of a kvd, not of that");
+        return err_set(err, ERR_INVALID,
+                       "this is a kvd peer port, and the handshake is not from kvd");
     }
     if ((rc = judge_versions(self->versions, hello, err)) != 0) {
         return rc;
@@ -181,21 +182,23 @@ int hello_judge(const struct hello_self *self, const Kvd__Peer__Hello *hello,
     if (hello->cluster_id != m->cluster_id) {
         return err_set(
             err, ERR_INVALID,
-            "member %016" PRIx64 " is of cluster %016" PRIx64 ", member %016" PRIx64
-            " of cluster %016" PRIx64 "; members that found a cluster together need the "
-            "same --initial-cluster and --initial-cluster-token; one that comes later "
-            "needs an empty data directory and --initial-cluster-state=existing",
+            "member %016" PRIx64 " belongs to cluster %016" PRIx64 ", member %016" PRIx64
+            " to cluster %016" PRIx64
+            "; members that bootstrap a cluster together need the same --initial-cluster "
+            "and --initial-cluster-token; a member that joins later needs an empty data "
+            "directory and --initial-cluster-state=existing",
             hello->from, hello->cluster_id, m->self, m->cluster_id);
     }
     if (hello->to != m->self) {
         return err_set(err, ERR_INVALID,
-                       "member %016" PRIx64 " was looked for at the address of member "
-                       "%016" PRIx64 "; correct the peer URLs",
+                       "a connection for member %016" PRIx64
+                       " reached the address of member %016" PRIx64
+                       "; correct the peer URLs",
                        hello->to, m->self);
     }
     if (hello->from == m->self || membership_find(m, hello->from) == NULL) {
         return err_set(err, ERR_INVALID,
-                       "member %016" PRIx64 " is no other member of cluster %016" PRIx64,
+                       "member %016" PRIx64 " is not a peer in cluster %016" PRIx64,
                        hello->from, m->cluster_id);
     }
     if (from != 0 && hello->from != from) {
@@ -206,13 +209,14 @@ int hello_judge(const struct hello_self *self, const Kvd__Peer__Hello *hello,
                        hello->from, from);
     }
     if (hello->purpose >= HELLO_NPURPOSES) {
-        return err_set(err, ERR_INVALID,
-                       "member %016" PRIx64 " wants a connection of kind %" PRIu32
-                       ", which this version does not know; upgrade one member at a time",
-                       hello->from, hello->purpose);
+        return err_set(
+            err, ERR_INVALID,
+            "member %016" PRIx64 " requested a connection of kind %" PRIu32
+            ", which this version does not support; upgrade one member at a time",
+            hello->from, hello->purpose);
     }
     if (hello->store_id == 0) {
-        return err_set(err, ERR_INVALID, "member %016" PRIx64 " shows no store id",
+        return err_set(err, ERR_INVALID, "member %016" PRIx64 " sent no store ID",
                        hello->from);
     }
     return 0;

@@ -161,8 +161,8 @@ static int check_certificate(struct inlink *link, const struct config_urls *urls
     }
     name = net->peer_name(link->stream);
     return err_set(err, ERR_INVALID,
-                   "the certificate (common name %s) is not made out for %s, where the "
-                   "member is found; its alternative names must have that",
+                   "the certificate (common name %s) is not valid for %s, the member's "
+                   "peer address; add it to the subject alternative names",
                    name != NULL ? name : "missing", address.host);
 }
 
@@ -267,8 +267,8 @@ static int check_double(const struct peers *peers, const Kvd__Peer__Hello *hello
             !first->doubted && first->epoch != hello->epoch) {
             return err_set(
                 err, ERR_BUSY,
-                "member %016" PRIx64 " runs already, at %s: a copy of its data "
-                "directory must not be started beside it",
+                "member %016" PRIx64 " is already running at %s: do not start a second "
+                                     "process on a copy of its data directory",
                 hello->from, inlink_net(first)->ops->peer_address(first->stream));
         }
     }
@@ -351,17 +351,17 @@ static bool speaks_http(struct slice bytes)
 /* A client that has the wrong port; it is told in what it may understand. */
 static void inlink_send_away(struct inlink *link, uint64_t now_ms)
 {
-    static const char answer[] =
-        "HTTP/1.1 421 Misdirected Request\r\n"
-        "Content-Type: text/plain\r\n"
-        "Connection: close\r\n\r\n"
-        "Here members of kvd talk to each other. Clients use --listen-client-urls.\n";
+    static const char answer[] = "HTTP/1.1 421 Misdirected Request\r\n"
+                                 "Content-Type: text/plain\r\n"
+                                 "Connection: close\r\n\r\n"
+                                 "This is the peer port, on which members of kvd talk to "
+                                 "each other. Clients use --listen-client-urls.\n";
 
     inlink_net(link)->ops->write(link->stream, slice_of(answer, sizeof(answer) - 1));
-    say_refused(link,
-                "a client uses the port for members: it must use that of "
-                "--listen-client-urls",
-                now_ms);
+    say_refused(
+        link,
+        "a client connected to the peer port: clients must use --listen-client-urls",
+        now_ms);
 }
 
 /* One frame: 1 handed out, 0 none complete, negative: the connection must end. */
@@ -384,15 +384,16 @@ static int inlink_step(struct inlink *link, uint64_t now_ms)
         peers->options.events->received(peers->options.owner, link->peer->id, &frame);
     } else {
         if (rc > 0) {
-            rc = err_set(&err, ERR_CORRUPT, "type %d at this place", (int)frame.type);
+            rc = err_set(&err, ERR_CORRUPT, "unexpected frame type %d", (int)frame.type);
         }
         if (link->peer != NULL) {
-            peer_say(link->peer, "peer-protocol", "malformed frame, link ends", err.text);
+            peer_say(link->peer, "peer-protocol",
+                     "malformed frame; closing the peer connection", err.text);
         }
         if (link->peer == NULL && speaks_tls(buf_slice(&link->in))) {
             say_refused(link,
-                        "it speaks TLS to a port that does not: https:// must stand "
-                        "in --listen-peer-urls here, or http:// there",
+                        "the peer uses TLS on a plaintext port: use https:// in this "
+                        "member's --listen-peer-urls, or http:// on the peer",
                         now_ms);
         } else if (link->peer == NULL && speaks_http(buf_slice(&link->in))) {
             inlink_send_away(link, now_ms);
@@ -416,7 +417,7 @@ static bool inlink_late(struct inlink *link, uint64_t now_ms)
         return false;
     }
     if (link->peer != NULL && !link->replaced) {
-        peer_say(link->peer, "peer-silent", "no word from member", "");
+        peer_say(link->peer, "peer-silent", "no messages received from member", "");
         dial_drop(&link->peer->dial, now_ms);
     }
     return true;

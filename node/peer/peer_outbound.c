@@ -80,7 +80,7 @@ static void on_opened(void *owner, int rc, bool refused)
         const char *why = net_trouble(dial_net(dial), dial->stream);
 
         peer_say(dial->peer, "peer-unreachable",
-                 refused ? "member refuses connections" : "no way to member",
+                 refused ? "member refuses connections" : "member is unreachable",
                  why != NULL ? why : url_of(dial)->text);
         dial_give_up(dial, env_mono_ms(env));
         return;
@@ -151,16 +151,19 @@ static int dial_greeted(struct dial *dial)
         return 0;
     }
     if (rc < 0) {
-        peer_say(dial->peer, "peer-protocol", "member's answer is no frame", err.text);
+        peer_say(dial->peer, "peer-protocol", "member responded with a malformed frame",
+                 err.text);
     } else if (frame.type != LINK_HELLO) {
         rc = ERR_CORRUPT;
-        peer_say(dial->peer, "peer-protocol", "member's answer is no hello", "");
+        peer_say(dial->peer, "peer-protocol", "member did not respond with a handshake",
+                 "");
     } else {
         const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
 
         dial->peer->heard = true;
         if ((rc = hello_refusal(hello, &err)) != 0) {
-            peer_say(dial->peer, "peer-refuses", "member refuses this one", err.text);
+            peer_say(dial->peer, "peer-refuses",
+                     "member rejected this member's handshake", err.text);
             if (rc == ERR_STALE) {
                 peers->options.events->outdated(peers->options.owner, err.text);
             } else if (rc == ERR_NOT_FOUND) {
@@ -169,7 +172,8 @@ static int dial_greeted(struct dial *dial)
         } else if ((rc = hello_judge(&peers->options.self, hello, member, &err)) != 0 ||
                    (rc = peers->options.events->meet(peers->options.owner, hello,
                                                      &dial->baseline, &err)) != 0) {
-            peer_say(dial->peer, "peer-wrong", "member is not the right one", err.text);
+            peer_say(dial->peer, "peer-wrong", "member failed the identity check",
+                     err.text);
         } else {
             dial->peer->version = hello_version(hello);
             rc = 1;
@@ -200,7 +204,7 @@ void dial_receive(struct dial *dial, uint64_t now_ms)
     if (dial->ended) {
         const char *why = net_trouble(dial_net(dial), dial->stream);
 
-        peer_say(dial->peer, "peer-disconnected", "connection to member ended",
+        peer_say(dial->peer, "peer-disconnected", "connection to member closed",
                  why != NULL ? why : "");
         dial_give_up(dial, now_ms);
     }
@@ -215,7 +219,7 @@ void dial_flush(struct dial *dial, uint64_t now_ms)
         return;
     }
     if (now_ms >= dial->due_ms) {
-        peer_say(dial->peer, "peer-silent", "member does not answer", "");
+        peer_say(dial->peer, "peer-silent", "member is not responding", "");
         dial_give_up(dial, now_ms);
         return;
     }

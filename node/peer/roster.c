@@ -72,7 +72,7 @@ static void on_written(struct env_job *job)
 
     roster->writing = false;
     if (roster->rc != 0) {
-        log_warn("members-not-noted", "could not note the members, trying again",
+        log_warn("members-not-noted", "cannot save the member list; retrying",
                  LOG_TEXT("why", roster->err.text));
         roster->changed = true;
         roster->retry_ms = env_mono_ms(roster->env) + RETRY_MS;
@@ -170,16 +170,17 @@ static int recall_founders(struct membership *out, const struct identity *id,
         return rc;
     }
     if (out->cluster_id != id->cluster_id) {
-        rc = err_set(err, ERR_INVALID,
-                     "%s belongs to cluster %016" PRIx64 ", but --initial-cluster and "
-                     "--initial-cluster-token give %016" PRIx64 "; start with the same "
-                     "as the first time, or choose another --data-dir",
-                     config->data_dir, id->cluster_id, out->cluster_id);
+        rc =
+            err_set(err, ERR_INVALID,
+                    "%s belongs to cluster %016" PRIx64
+                    ", but --initial-cluster and --initial-cluster-token give %016" PRIx64
+                    "; use the values from the first start, or choose another --data-dir",
+                    config->data_dir, id->cluster_id, out->cluster_id);
     } else if (out->self != id->member_id) {
         rc = err_set(err, ERR_INVALID,
-                     "%s belongs to member %016" PRIx64 ", but --name is that of member "
-                     "%016" PRIx64 "; start with the name of the first time, or choose "
-                     "another --data-dir",
+                     "%s belongs to member %016" PRIx64
+                     ", but --name identifies member %016" PRIx64
+                     "; use the name from the first start, or choose another --data-dir",
                      config->data_dir, id->member_id, out->self);
     }
     if (rc != 0) {
@@ -216,12 +217,13 @@ static int judge(const struct membership *m, const struct config *config, struct
         (namesake == NULL && share_url(&self->peer_urls, &config->advertise_peer))) {
         return 0;
     }
-    return err_set(
-        err, ERR_INVALID,
-        "%s belongs to member %s, and --name=%s is %s; start with --name=%s, or "
-        "choose another --data-dir",
-        config->data_dir, self->name, config->name,
-        namesake != NULL ? "another member" : "found at other peer URLs", self->name);
+    return err_set(err, ERR_INVALID,
+                   "%s belongs to member %s, but --name=%s is %s; start with --name=%s, "
+                   "or choose another --data-dir",
+                   config->data_dir, self->name, config->name,
+                   namesake != NULL ? "another member"
+                                    : "configured with different peer URLs",
+                   self->name);
 }
 
 int roster_recall(struct membership *out, const struct identity *id,
@@ -231,7 +233,7 @@ int roster_recall(struct membership *out, const struct identity *id,
     int rc = load(&m, disk, config->data_dir, err);
 
     if (rc == ERR_CORRUPT) {
-        log_warn("members-damaged", "the note of the members is damaged, and made anew",
+        log_warn("members-damaged", "the MEMBERS file is damaged; recreating it",
                  LOG_TEXT("damage", err->text));
         membership_close(&m);
     }

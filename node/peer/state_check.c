@@ -90,10 +90,9 @@ static void doubt_silent(struct state_check *d)
 }
 
 static const char remedy[] =
-    "where a majority agrees, a member that does not fetches their state by itself; else "
-    "find out which are right, and on each other one: stop it, remove state-*.db from "
-    "its "
-    "data directory and start it";
+    "if a majority agrees, a diverged member automatically receives a snapshot from it; "
+    "otherwise determine which members are correct, and on each of the others: stop kvd, "
+    "remove state-*.db from the data directory and restart it";
 
 static void judge(struct state_check *d, const struct member *member,
                   struct state_check_point theirs)
@@ -167,13 +166,13 @@ uint64_t state_check_heard(const struct state_check *d, const struct member *mem
 void state_check_rotten(struct state_check *d)
 {
     if (!d->rotten) {
-        log_error(
-            "state-hash-wrong",
-            "the rows on disk do not add up to the state hash: the database is damaged",
-            LOG_UINT("index", d->applied),
-            LOG_TEXT("remedy", d->members->n > 1
-                                   ? "the state is fetched from another member"
-                                   : "restore the data directory from a copy"));
+        log_error("state-hash-wrong",
+                  "the rows on disk do not match the state hash: the database is damaged",
+                  LOG_UINT("index", d->applied),
+                  LOG_TEXT("remedy",
+                           d->members->n > 1
+                               ? "this member will receive a snapshot from another member"
+                               : "restore the data directory from a copy"));
     }
     d->rotten = true;
 }

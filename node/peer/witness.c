@@ -103,8 +103,8 @@ int witness_open(struct witness *witness, struct env *env, struct identity *iden
     if (rc == ERR_CORRUPT) {
         return err_set(err, rc,
                        "%s/" NAME
-                       " is damaged, by which old copies of other members' data "
-                       "directories are found; remove the file: it is made anew",
+                       " is damaged; it is used to detect old copies of other members' "
+                       "data directories; remove the file and kvd recreates it",
                        dir);
     }
     return rc == 0 ? parse(witness, text, err) : rc == ERR_NOT_FOUND ? 0 : rc;
@@ -136,7 +136,8 @@ static void on_written(struct env_job *job)
     } else {
         witness->retry_ms = env_mono_ms(witness->env) + RETRY_MS;
         log_error("peer-starts-unwritten",
-                  "cannot note the starts of other members, whose links wait for that",
+                  "cannot record the starts of other members; their connections wait "
+                  "until this write succeeds",
                   LOG_TEXT("detail", witness->job_err.text));
     }
     witness->env->ops->wake(witness->env);
@@ -184,17 +185,17 @@ static int judge(const struct witness_record *entry, const Kvd__Peer__Hello *hel
     }
     if (!starts_include(hello->starts, hello->n_starts, hello->start_count,
                         entry->start)) {
-        return err_set(err, ERR_STALE,
-                       "start %" PRIu64 " (%016" PRIx64 ") of member %016" PRIx64
-                       " is not in its data directory, which knows %" PRIu64 " starts",
-                       entry->start.number, entry->start.id, entry->member,
-                       hello->start_count);
+        return err_set(
+            err, ERR_STALE,
+            "start %" PRIu64 " (%016" PRIx64 ") of member %016" PRIx64
+            " is missing from its data directory, which records %" PRIu64 " starts",
+            entry->start.number, entry->start.id, entry->member, hello->start_count);
     }
     if (hello->term < entry->term || hello->last_index < entry->stored) {
         return err_set(err, ERR_STALE,
                        "member %016" PRIx64 " had stored term %" PRIu64
-                       " and the log up to entry %" PRIu64
-                       ", its data directory holds term %" PRIu64 " and entry %" PRIu64,
+                       " and the Raft log up to entry %" PRIu64
+                       ", but its data directory has term %" PRIu64 " and entry %" PRIu64,
                        entry->member, entry->term, entry->stored, hello->term,
                        hello->last_index);
     }
@@ -267,8 +268,8 @@ int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
         RARE_PATH("an old copy of a data directory is refused");
         entry->refused = hello->epoch;
         log_error("old-copy",
-                  "a member came back with an old copy of its data directory, and is "
-                  "refused; start it with --rejoin",
+                  "rejected a member that restarted with an old copy of its data "
+                  "directory; start it with --rejoin",
                   LOG_HEX("member", hello->from), LOG_TEXT("detail", err->text));
     }
     return rc;

@@ -15,7 +15,7 @@ void command_set_request(Kvd__Command__Command *command, ProtobufCMessage *reque
             return;
         }
     }
-    CHECK(!"a request that is no command");
+    CHECK(!"the request is not a command");
 }
 
 void own_command_init(struct own_command *own, size_t arena_max,

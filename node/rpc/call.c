@@ -276,8 +276,8 @@ static void call_closed(struct call *call, bool reset)
 
     look_if_slow(call, now_ms);
     if (call->state != CALL_ENDED) {
-        note_end(call, now_ms, GRPC_CANCELLED, "the client left before the answer",
-                 false);
+        note_end(call, now_ms, GRPC_CANCELLED,
+                 "the client disconnected before the response", false);
         call->canceled = conn_is_up(call->conn);
         call->disconnected = !call->canceled;
         call_stop(call);

@@ -251,7 +251,7 @@ static void refuse_short(struct call *call)
 
     limits_refuse(&call->node->metrics.limits, LIMIT_KIND_PASSWORD_LENGTH);
     snprintf(text, sizeof(text),
-             "kvd: a password needs %u characters here (--min-password-length)",
+             "kvd: a password must have at least %u characters (--min-password-length)",
              call->node->config->min_password);
     call_fail_text(call, GRPC_INVALID_ARGUMENT, text);
 }

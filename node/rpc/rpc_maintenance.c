@@ -53,7 +53,7 @@ void rpc_move_leader(struct call *call)
     if (disk_health_declines(node, req->targetid)) {
         call_fail_text(call, api_status_code(API_BAD_LEADER_TRANSFEREE),
                        "etcdserver: bad leader transferee: its disk is full or slow, or "
-                       "it waits for its state");
+                       "it is waiting for a snapshot");
         return;
     }
     if (req->targetid != node->members.self) {

@@ -194,7 +194,7 @@ static bool find_copy(struct backup *backup, uint64_t now_ms)
         call_fail_text(backup->call, GRPC_RESOURCE_EXHAUSTED, err.text);
     } else if (now_ms >= backup->due_ms) {
         call_fail_text(backup->call, GRPC_UNAVAILABLE,
-                       "this member is too busy to copy its state");
+                       "this member is too busy to take a snapshot");
     }
     return false;
 }
@@ -272,11 +272,11 @@ static void step(struct backup *backup, uint64_t now_ms)
     if (backup->rc != 0) {
         call_fail_text(call, GRPC_INTERNAL, backup->err.text);
     } else if (!keeps_copy(backup)) {
-        call_fail_text(call, GRPC_UNAVAILABLE, "the copy of the state could not be made");
+        call_fail_text(call, GRPC_UNAVAILABLE, "could not take a snapshot");
     } else if (!send_part(backup, now_ms)) {
         if (now_ms >= backup->due_ms) {
             call_fail_text(call, GRPC_DEADLINE_EXCEEDED,
-                           "the client takes nothing of the backup");
+                           "the client stopped reading the backup");
         }
     } else if (backup->call != NULL && backup->sent < backup->total) {
         read_more(backup);
@@ -306,7 +306,7 @@ void rpc_snapshot(struct call *call)
     if (node->n_backups >= LIMIT_BACKUPS) {
         limits_refuse(&node->metrics.limits, LIMIT_KIND_SNAPSHOTS);
         call_fail_text(call, GRPC_RESOURCE_EXHAUSTED,
-                       "too many backups of this member are under way");
+                       "too many backups of this member are in progress");
         return;
     }
     backup = mem_zero(sizeof(*backup));

@@ -50,10 +50,9 @@ void rpc_upgrade_finish(struct call *call)
     Kvd__Command__Raise *raise = arena_alloc(&call->arena, sizeof(*raise));
 
     if (version == 0) {
-        call_fail_text(
-            call, GRPC_FAILED_PRECONDITION,
-            "kvd: a member was not heard of since this one started, so what it "
-            "knows is not known; start it first");
+        call_fail_text(call, GRPC_FAILED_PRECONDITION,
+                       "kvd: the version of a member is unknown because it has not "
+                       "connected since this member started; start it first");
         return;
     }
     if (version <= kv_cluster_version(call->node->kv)) {

@@ -105,7 +105,7 @@ static void tell(struct call *call, uint64_t now_ms)
              rpc_get(call->method)->name);
     describe(call, about);
     log_warn(
-        "slow-request", "a request took long", LOG_TEXT("method", method),
+        "slow-request", "slow request", LOG_TEXT("method", method),
         LOG_TEXT("about", about),
         LOG_UINT("bytes", call->request != NULL
                               ? protobuf_c_message_get_packed_size(call->request)
@@ -117,7 +117,7 @@ static void tell(struct call *call, uint64_t now_ms)
         LOG_UINT("disk_ms", log_ms > 0 ? written_between(writes, began_ms, ready_ms) : 0),
         LOG_UINT(writes_log ? "apply_ms" : "read_ms", span(ready_ms, ended_ms)),
         LOG_UINT("send_ms", span(ended_ms, now_ms)),
-        LOG_TEXT("ended", times->ended_ms != 0 ? "answered" : "the client left"));
+        LOG_TEXT("ended", times->ended_ms != 0 ? "answered" : "the client disconnected"));
 }
 
 void slow_call_note(struct call *call, uint64_t now_ms)

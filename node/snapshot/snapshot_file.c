@@ -25,7 +25,7 @@ int snapshot_file_open(struct snapshot_file *sink, struct disk *disk, const char
                        const char *path, uint64_t size, struct err *err)
 {
     struct disk_file *file;
-    int rc = datadir_room(disk, dir, "the state", size, err);
+    int rc = datadir_room(disk, dir, "the snapshot", size, err);
 
     if (rc != 0) {
         return rc;
@@ -76,8 +76,8 @@ static int take_chunk(struct snapshot_file *sink, const Kvd__Peer__StateChunk *c
     if (chunk->offset != sink->offset || chunk->data.len == 0 ||
         chunk->data.len > sink->size - sink->offset) {
         return err_set(err, ERR_CORRUPT,
-                       "stream of the state: %zu bytes at offset %" PRIu64
-                       " came, where those at %" PRIu64 " of %" PRIu64 " were due",
+                       "snapshot stream: received %zu bytes at offset %" PRIu64
+                       ", expected offset %" PRIu64 " of %" PRIu64,
                        chunk->data.len, chunk->offset, sink->offset, sink->size);
     }
     rc = FAILPOINT_RC(STATE_TAKE);
@@ -102,15 +102,15 @@ static int take_end(struct snapshot_file *sink, const Kvd__Peer__StateEnd *end,
 
     if (sink->offset != sink->size) {
         return err_set(err, ERR_CORRUPT,
-                       "stream of the state ends after %" PRIu64 " of %" PRIu64 " bytes",
+                       "snapshot stream ended after %" PRIu64 " of %" PRIu64 " bytes",
                        sink->offset, sink->size);
     }
     if (end->checksum != found) {
         sink->spoiled = true;
         return err_set(err, ERR_CORRUPT,
-                       "stream of the state: the checksum of its %" PRIu64
-                       " bytes is %016" PRIx64 ", the sender's is %016" PRIx64
-                       "; it is fetched anew",
+                       "snapshot stream: the checksum of its %" PRIu64
+                       " bytes is %016" PRIx64 ", but the sender's is %016" PRIx64
+                       "; restarting the transfer",
                        sink->size, found, end->checksum);
     }
     rc = sink_sync(sink, err);
@@ -127,7 +127,7 @@ static int take_frame(struct snapshot_file *sink, const struct link_frame *frame
     if (frame->type == LINK_STATE_END && !sink->whole) {
         return take_end(sink, (const Kvd__Peer__StateEnd *)frame->message, err);
     }
-    return err_set(err, ERR_CORRUPT, "stream of the state: type %d at this place",
+    return err_set(err, ERR_CORRUPT, "snapshot stream: unexpected frame type %d",
                    (int)frame->type);
 }
 
@@ -138,7 +138,7 @@ int snapshot_file_take(struct snapshot_file *sink, struct buf *bytes, struct err
     int rc;
 
     if (buf_append(&sink->in, all.ptr, all.len) != 0) {
-        return err_set(err, ERR_CORRUPT, "stream of the state: a frame without end");
+        return err_set(err, ERR_CORRUPT, "snapshot stream: incomplete frame");
     }
     buf_clear(bytes);
     do {

@@ -23,7 +23,7 @@ void snapshot_progress_begin(struct snapshot_progress *report, const char *verb,
         .said_ms = now_ms,
         .said_tenths = size > 0 ? from * 10 / size : 0,
     };
-    snprintf(text, sizeof(text), "begins %s the snapshot", verb);
+    snprintf(text, sizeof(text), "started %s the snapshot", verb);
     log_info("snapshot-begun", text, LOG_HEX("member", member), LOG_UINT("index", index),
              LOG_UINT("bytes", size), LOG_UINT("from_byte", from));
 }
@@ -55,7 +55,7 @@ void snapshot_progress_end(const struct snapshot_progress *report, uint64_t now_
     char megabytes[32];
     char speed[32];
 
-    snprintf(text, sizeof(text), "ended %s the snapshot", report->verb);
+    snprintf(text, sizeof(text), "finished %s the snapshot", report->verb);
     snprintf(seconds, sizeof(seconds), "%.3f", (double)ms / 1000);
     snprintf(megabytes, sizeof(megabytes), "%.1f", (double)bytes / 1e6);
     snprintf(speed, sizeof(speed), "%.1f", (double)bytes / 1e3 / (double)ms);
@@ -69,7 +69,7 @@ void snapshot_progress_break(const struct snapshot_progress *report, uint64_t do
 {
     char text[64];
 
-    snprintf(text, sizeof(text), "broke off %s the snapshot", report->verb);
+    snprintf(text, sizeof(text), "aborted %s the snapshot", report->verb);
     log_warn("snapshot-broken", text, LOG_HEX("member", report->member),
              LOG_UINT("bytes", done), LOG_UINT("of", report->size), LOG_TEXT("why", why));
 }

@@ -113,7 +113,7 @@ static void give_up(struct snapshot_receive *fetch, uint64_t now_ms)
 
     if (fetch->state == FETCH_FETCHING) {
         snapshot_progress_break(&fetch->report, snapshot_file_offset(&fetch->sink),
-                                "it is gone on with, or begun anew, in a moment");
+                                "the transfer will resume or restart shortly");
     }
     fetch->next_url += fetch->state == FETCH_DIALLING || fetch->state == FETCH_GREETING;
     hang_up(fetch);
@@ -144,8 +144,8 @@ static void on_opened(void *owner, int rc, bool refused)
     if (rc != 0) {
         const char *why = net_trouble(net_of(fetch), fetch->stream);
 
-        say(fetch, refused ? "member refuses connections" : "no way to member",
-            why != NULL ? why : "no state from there");
+        say(fetch, refused ? "member refuses connections" : "member is unreachable",
+            why != NULL ? why : "cannot fetch a snapshot from this member");
         give_up(fetch, now_ms);
         return;
     }
@@ -275,7 +275,7 @@ static int next_frame(struct snapshot_receive *fetch, enum link_type type,
     int rc = link_next(&fetch->in, &fetch->arena, frame, err);
 
     if (rc > 0 && frame->type != type) {
-        rc = err_set(err, ERR_CORRUPT, "type %d at this place", (int)frame->type);
+        rc = err_set(err, ERR_CORRUPT, "unexpected frame type %d", (int)frame->type);
     }
     return rc;
 }
@@ -294,7 +294,8 @@ static void listen_for_hello(struct snapshot_receive *fetch, uint64_t now_ms)
     }
     arena_reset(&fetch->arena);
     if (rc < 0) {
-        say(fetch, "no state from a member that is not the right one", err.text);
+        say(fetch, "refused a snapshot from a member that failed the identity check",
+            err.text);
         leave_source(fetch, now_ms);
     }
 }
@@ -309,24 +310,25 @@ static int judge_begin(struct snapshot_receive *fetch, const Kvd__Peer__StateBeg
     }
     if (begin->copy == 0 || begin->size == 0 || begin->index < fetch->need.index) {
         return err_set(err, ERR_CORRUPT,
-                       "%" PRIu64 " bytes as of index %" PRIu64
-                       " were offered, where %" PRIu64 " is needed",
+                       "the offered snapshot has %" PRIu64 " bytes at index %" PRIu64
+                       ", but index %" PRIu64 " is required",
                        begin->size, begin->index, fetch->need.index);
     }
     if (begin->log_term < begin->term || begin->log_term > INT64_MAX) {
         return err_set(err, ERR_CORRUPT,
-                       "its last entry is of term %" PRIu64
-                       ", the member is in term %" PRIu64,
+                       "the snapshot's last entry has term %" PRIu64
+                       ", but the member is in term %" PRIu64,
                        begin->term, begin->log_term);
     }
     if (begin->copy == fetch->begin.copy &&
         (begin->size != fetch->begin.size || begin->index != fetch->begin.index ||
          begin->term != fetch->begin.term || begin->hash != fetch->begin.hash ||
          begin->offset != snapshot_file_offset(&fetch->sink))) {
-        return err_set(err, ERR_CORRUPT, "the copy is not what it was before");
+        return err_set(err, ERR_CORRUPT, "the snapshot changed since the transfer began");
     }
     if (begin->copy != fetch->begin.copy && begin->offset != 0) {
-        return err_set(err, ERR_CORRUPT, "a copy that is new begins at byte %" PRIu64,
+        return err_set(err, ERR_CORRUPT,
+                       "a new snapshot starts at byte %" PRIu64 " instead of 0",
                        begin->offset);
     }
     return 0;
@@ -361,7 +363,7 @@ static void disk_failed(struct snapshot_receive *fetch, int rc, const char *why,
     if (rc != ERR_FULL) {
         env_fatal(fetch->options.env, why);
     }
-    say(fetch, "cannot store the state that this member needs", why);
+    say(fetch, "cannot store the snapshot that this member needs", why);
     give_up(fetch, now_ms);
     drop_fetched(fetch);
     fetch->due_ms = now_ms + FULL_MS;
@@ -405,7 +407,7 @@ static void listen_for_begin(struct snapshot_receive *fetch, uint64_t now_ms)
     }
     arena_reset(&fetch->arena);
     if (rc < 0) {
-        say(fetch, "a member gives no state", err.text);
+        say(fetch, "a member declined to send a snapshot", err.text);
         leave_source(fetch, now_ms);
     }
 }
@@ -469,7 +471,7 @@ static void note_progress(struct snapshot_receive *fetch, uint64_t now_ms)
 static void fetch_bytes(struct snapshot_receive *fetch, uint64_t now_ms)
 {
     if (fetch->rc == ERR_CORRUPT) {
-        say(fetch, "the state that a member sent is damaged", fetch->err.text);
+        say(fetch, "the received snapshot is damaged", fetch->err.text);
         if (snapshot_file_spoiled(&fetch->sink)) {
             leave_source(fetch, now_ms);
             drop_fetched(fetch);
@@ -499,9 +501,9 @@ static int check_loaded(const struct snapshot_receive *fetch, const struct kv *f
         kv_applied_term(fresh) != fetch->begin.term ||
         kv_state_hash(fresh) != fetch->begin.hash) {
         return err_set(err, ERR_CORRUPT,
-                       "the state in %s is as of index %" PRIu64 " of term %" PRIu64
-                       " with hash %016" PRIx64 ", announced was %" PRIu64
-                       " of term %" PRIu64 " with hash %016" PRIx64,
+                       "the snapshot in %s is at index %" PRIu64 ", term %" PRIu64
+                       ", hash %016" PRIx64 "; the sender announced index %" PRIu64
+                       ", term %" PRIu64 ", hash %016" PRIx64,
                        fetch->path, kv_applied_index(fresh), kv_applied_term(fresh),
                        kv_state_hash(fresh), fetch->begin.index, fetch->begin.term,
                        fetch->begin.hash);
@@ -547,7 +549,7 @@ static void loaded(struct snapshot_receive *fetch, uint64_t now_ms)
         /* The next attempt uses another file name. */
         say(fetch,
             fetch->rc == ERR_BUSY ? "another process opened the received snapshot"
-                                  : "the state that a member sent is damaged",
+                                  : "the received snapshot is damaged",
             fetch->err.text);
         metrics_add(fetch->options.metrics, METRIC_FETCHES_FAILED, 1);
         leave_source(fetch, now_ms);
@@ -570,7 +572,7 @@ static void loaded(struct snapshot_receive *fetch, uint64_t now_ms)
 static void stop(struct snapshot_receive *fetch)
 {
     if (fetch->state != FETCH_IDLE) {
-        log_info("snapshot-not-needed", "the snapshot is not needed any more");
+        log_info("snapshot-not-needed", "the snapshot is no longer needed");
         hang_up(fetch);
         fetch_move(fetch, FETCH_IDLE);
     }
@@ -600,10 +602,10 @@ static void advance(struct snapshot_receive *fetch, uint64_t now_ms)
         return;
     }
     if (now_ms >= fetch->due_ms) {
-        say(fetch, "a member that was asked for the state does not answer", "");
+        say(fetch, "the member asked for a snapshot is not responding", "");
         give_up(fetch, now_ms);
     } else if (fetch->ended && fetch->state != FETCH_FETCHING) {
-        say(fetch, "a member that was asked for the state hung up", "");
+        say(fetch, "the member asked for a snapshot closed the connection", "");
         give_up(fetch, now_ms);
     }
 }

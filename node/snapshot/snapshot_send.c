@@ -211,7 +211,7 @@ static int read_request(struct serving *serving, struct err *err)
         raftlog_learn_commit(serving->server->options.copy->options.log,
                              request->at_least, request->term);
     } else if (rc > 0) {
-        rc = err_set(err, ERR_CORRUPT, "type %d at this place", (int)frame.type);
+        rc = err_set(err, ERR_CORRUPT, "unexpected frame type %d", (int)frame.type);
     }
     arena_reset(arena);
     return rc;
@@ -272,7 +272,7 @@ static void wait_for_state(struct serving *serving, uint64_t now_ms)
         serving->due_ms = now_ms + COPY_MS;
     } else if (now_ms >= serving->due_ms) {
         err_set(&err, ERR_BUSY,
-                "its own state is as of index %" PRIu64 ", where %" PRIu64 " is needed",
+                "its state is at index %" PRIu64 ", but index %" PRIu64 " is required",
                 applied, serving->at_least);
         serving_refuse(serving, err.text, now_ms);
     }
@@ -293,7 +293,7 @@ static void wait_for_copy(struct serving *serving, uint64_t now_ms)
     } else if (rc < 0) {
         serving_refuse(serving, err.text, now_ms);
     } else if (now_ms >= serving->due_ms) {
-        serving_refuse(serving, "it is too busy to copy its state", now_ms);
+        serving_refuse(serving, "it is too busy to take a snapshot", now_ms);
     }
 }
 
@@ -319,7 +319,8 @@ static int read_chunk(struct serving *serving)
         return atomic_file_error(&serving->err, (int)n, "read", path);
     }
     if ((size_t)n < serving->n_bytes) {
-        return err_set(&serving->err, ERR_IO, "read %s: it ends at %" PRIu64, path,
+        return err_set(&serving->err, ERR_IO,
+                       "read %s: unexpected end of file at %" PRIu64, path,
                        serving->offset + (uint64_t)n);
     }
     return 0;
@@ -386,7 +387,7 @@ static void send_more(struct serving *serving, uint64_t now_ms)
     struct net *net = env_of(serving)->net;
 
     if (copy->id != serving->copy) {
-        serving_break(serving, "the copy is gone", now_ms);
+        serving_break(serving, "the snapshot no longer exists", now_ms);
         return;
     }
     if (serving->rc != 0) {
@@ -416,7 +417,7 @@ static void serving_continue(struct serving *serving, uint64_t now_ms)
         return;
     }
     if (serving->broken) {
-        serving_break(serving, "the connection ended", now_ms);
+        serving_break(serving, "the connection closed", now_ms);
         return;
     }
     if (serving->state == SERVING_LISTENING) {
@@ -433,7 +434,7 @@ static void serving_continue(struct serving *serving, uint64_t now_ms)
     }
     if (serving->state != SERVING_ENDED && !serving->working &&
         now_ms >= serving->due_ms) {
-        serving_break(serving, "nothing was taken for a while", now_ms);
+        serving_break(serving, "the receiver stopped reading", now_ms);
     }
 }
 
@@ -511,7 +512,8 @@ void snapshot_send_accept(struct snapshot_send *server, uint64_t member,
     env->net->ops->attach(stream, &events, serving);
     on_received(serving, more);
     if (server->n > LIMIT_STATE_STREAMS) {
-        serving_refuse(serving, "too many other members fetch its state", now_ms);
+        serving_refuse(serving, "too many other members are fetching its snapshot",
+                       now_ms);
     }
 }
 

@@ -183,8 +183,8 @@ static void begin(struct snapshot_source *copy, uint64_t now_ms)
     copy->users = 0;
     copy->unused_ms = now_ms;
     copy->passes = !copy->is_shared;
-    copy->rc = datadir_room(disk_of(copy), copy->options.dir, "a copy of the state",
-                            copy->of.size, &copy->err);
+    copy->rc = datadir_room(disk_of(copy), copy->options.dir, "a snapshot", copy->of.size,
+                            &copy->err);
     if (copy->rc == 0) {
         copy->rc = open_file(copy);
     }
@@ -306,8 +306,8 @@ int snapshot_source_use(struct snapshot_source *copy, uint64_t id, uint64_t at_l
     }
     if (there && is_needed(copy)) {
         return err_set(err, ERR_BUSY,
-                       "its copy of the state is as of index %" PRIu64 ", not %" PRIu64
-                       ", and somebody else is fetching it",
+                       "its snapshot is at index %" PRIu64 ", not %" PRIu64
+                       ", and is in use by another transfer",
                        copy->of.index, at_least);
     }
     if (copy->failed_ms != 0 && now_ms < copy->failed_ms + LIMIT_COPY_AGAIN_MS) {

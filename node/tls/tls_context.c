@@ -91,10 +91,10 @@ static int read_all(const struct tls_context_file *file, int fd, struct buf *out
         return wrong(err, file, strerror(errno));
     }
     if (!S_ISREG(facts.st_mode)) {
-        return wrong(err, file, "is no file");
+        return wrong(err, file, "is not a regular file");
     }
     if (facts.st_size >= LIMIT_TLS_FILE) {
-        return wrong(err, file, "is too long for certificates and keys");
+        return wrong(err, file, "is too large for a certificate or key file");
     }
     room = (size_t)facts.st_size + 1;
     do {
@@ -166,9 +166,9 @@ static int read_certs(const struct tls_context_file *file, STACK_OF(X509) * cert
         CHECK(sk_X509_push(certs, cert) > 0);
     }
     if (rc == 0 && !at_end()) {
-        rc = wrong(err, file, "holds a certificate that is damaged");
+        rc = wrong(err, file, "contains a damaged certificate");
     } else if (rc == 0 && sk_X509_num(certs) == 0) {
-        rc = wrong(err, file, "holds no certificate in PEM form");
+        rc = wrong(err, file, "contains no certificate in PEM format");
     }
     close_file(bio, &buf);
     return rc;
@@ -200,10 +200,10 @@ static int check_times(const struct tls_context_file *file, const X509 *cert,
                        file->option, file->path, when);
     }
     if (early) {
-        return err_set(err, ERR_INVALID,
-                       "--%s=%s: the certificate is not valid before %s; is this "
-                       "machine's clock right?",
-                       file->option, file->path, when);
+        return err_set(
+            err, ERR_INVALID,
+            "--%s=%s: the certificate is not valid before %s; check this machine's clock",
+            file->option, file->path, when);
     }
     return 0;
 }
@@ -215,14 +215,14 @@ static int check_purpose(const struct load *load, X509 *cert, struct err *err)
 
     if (X509_check_purpose(cert, X509_PURPOSE_SSL_SERVER, 0) != 1) {
         return wrong(err, file,
-                     "the certificate is not for servers: its extended key usage lacks "
-                     "serverAuth");
+                     "the certificate is not valid for servers: its extended key usage "
+                     "lacks serverAuth");
     }
     if (load->side == NET_TLS_PEER &&
         X509_check_purpose(cert, X509_PURPOSE_SSL_CLIENT, 0) != 1) {
         return wrong(err, file,
-                     "the certificate is not for members: its extended key usage lacks "
-                     "clientAuth");
+                     "the certificate is not valid for peers: its extended key usage "
+                     "lacks clientAuth");
     }
     return 0;
 }
@@ -236,12 +236,11 @@ static int check_hosts(const struct load *load, X509 *cert, struct err *err)
     for (size_t i = 0; load->side == NET_TLS_PEER && i < urls->n; i++) {
         CHECK(address_parse(&address, urls->items[i].address, NULL) == 0);
         if (urls->items[i].tls && !tls_cert_is_for(cert, address.host)) {
-            return err_set(err, ERR_INVALID,
-                           "--%s=%s: the certificate is not made out for %s, which is in "
-                           "--initial-advertise-peer-urls; its alternative names must "
-                           "have it",
-                           load->files[FILE_CERT].option, load->files[FILE_CERT].path,
-                           address.host);
+            return err_set(
+                err, ERR_INVALID,
+                "--%s=%s: the certificate is not valid for %s, which is in "
+                "--initial-advertise-peer-urls; add it to the subject alternative names",
+                load->files[FILE_CERT].option, load->files[FILE_CERT].path, address.host);
         }
     }
     return 0;
@@ -285,13 +284,14 @@ static int load_key(struct load *load, struct err *err)
     if (rc == 0) {
         load->key = PEM_read_bio_PrivateKey(bio, NULL, no_passphrase, &asked);
         if (asked) {
-            rc = wrong(err, file, "the key needs a passphrase; kvd takes one without");
+            rc = wrong(err, file,
+                       "the key needs a passphrase; kvd supports only unencrypted keys");
         } else if (load->key == NULL) {
-            rc = wrong(err, file, "holds no private key in PEM form");
+            rc = wrong(err, file, "contains no private key in PEM format");
         } else if (X509_check_private_key(sk_X509_value(load->chain, 0), load->key) !=
                    1) {
             rc = err_set(err, ERR_INVALID,
-                         "--%s=%s: the key does not belong to the certificate in %s",
+                         "--%s=%s: the key does not match the certificate in %s",
                          file->option, file->path, load->files[FILE_CERT].path);
         }
     }
@@ -347,11 +347,11 @@ static int add_lists(struct load *load, BIO *bio, struct tls_end *first, struct 
     }
     if (!at_end()) {
         return wrong(err, &load->files[FILE_CRL],
-                     "holds a revocation list that is damaged");
+                     "contains a damaged certificate revocation list");
     }
     return n > 0 ? 0
                  : wrong(err, &load->files[FILE_CRL],
-                         "holds no certificate revocation list in PEM or DER form");
+                         "contains no certificate revocation list in PEM or DER format");
 }
 
 static int load_lists(struct load *load, struct err *err)

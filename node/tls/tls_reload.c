@@ -37,11 +37,11 @@ static void warn_expiry(const struct tls_expiry *expiry, int64_t now_s)
     int64_t left_s = expiry->end.at_s - now_s;
 
     if (left_s < 0) {
-        log_error("certificate-expired", "what this file holds has expired; renew it",
+        log_error("certificate-expired", "certificate or CRL has expired; renew it",
                   LOG_TEXT("option", expiry->option), LOG_TEXT("file", expiry->path),
                   LOG_INT("days", -left_s / DAY_S));
     } else if (now_s >= expiry->end.warn_s) {
-        log_warn("certificate-expires", "what this file holds expires soon; renew it",
+        log_warn("certificate-expires", "certificate or CRL expires soon; renew it",
                  LOG_TEXT("option", expiry->option), LOG_TEXT("file", expiry->path),
                  LOG_INT("days", left_s / DAY_S));
     }

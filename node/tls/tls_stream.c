@@ -222,7 +222,7 @@ static const char *complaint(const struct stream *s)
 /* Who speaks HTTP to a port that speaks TLS is told so in its own language. */
 static void answer_in_clear(struct stream *s)
 {
-    static const char said[] = "this port speaks TLS; use https://\n";
+    static const char said[] = "this port requires TLS; use https://\n";
     char answer[256];
     int len = snprintf(answer, sizeof(answer),
                        "HTTP/1.1 400 Bad Request\r\n"
@@ -248,8 +248,8 @@ static bool sniff(struct stream *s)
     if (s->sniffed) {
         return true;
     }
-    log_failure(s, "ending a connection that speaks no TLS to a port that does",
-                "write https:// in the endpoints");
+    log_failure(s, "closing a plaintext connection to a TLS port",
+                "use https:// in the endpoints");
     if (first >= 'A' && first <= 'Z') {
         answer_in_clear(s);
     }
@@ -359,7 +359,7 @@ static void judge_end_of_input(struct stream *s, int error)
         return;
     }
     s->usable = false;
-    log_failure(s, "ending a connection that breaks TLS", complaint(s));
+    log_failure(s, "closing a connection after a TLS protocol error", complaint(s));
     tell_end(s, true);
 }
 
@@ -395,8 +395,8 @@ static void read_all(struct stream *s)
         error = decrypt(s, &len);
         if (s->unasked > LIMIT_TLS_UNASKED) {
             s->usable = false;
-            log_failure(s, "ending a connection that breaks TLS",
-                        "it asks for new keys again and again");
+            log_failure(s, "closing a connection after a TLS protocol error",
+                        "the peer requested too many key updates");
             tell_end(s, true);
             return;
         }
@@ -670,7 +670,7 @@ void tls_stream_judge_known(struct tls *tls)
         if (why == NULL) {
             list_add_tail(known_like(s), &s->known);
         } else if (s->state == TLS_OPEN) {
-            log_failure(s, "ending a connection", why);
+            log_failure(s, "closing a connection", why);
             stream_break(s);
         }
     }
@@ -687,7 +687,8 @@ static void encrypt(struct stream *s, struct slice bytes)
         rc = SSL_write_ex(s->ssl, bytes.ptr, part, &done);
         flush_output(s);
         if (rc != 1) {
-            log_failure(s, "ending a connection that breaks TLS", complaint(s));
+            log_failure(s, "closing a connection after a TLS protocol error",
+                        complaint(s));
             stream_break(s);
         }
         bytes = slice_of(bytes.ptr + done, bytes.len - done);

@@ -96,6 +96,5 @@ const char *tls_verify_again(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) * chain,
         return revoked ? "the member's certificate was revoked" : NULL;
     }
     return good ? NULL
-                : "the client's certificate was revoked, or its authority is not "
-                  "trusted any more";
+                : "the client's certificate was revoked, or its CA is no longer trusted";
 }

@@ -47,14 +47,14 @@ static bool is_full(struct watch_stream *stream, char *text, size_t text_size)
          conn_count_watchers(stream->call->conn, 0), LIMIT_CLIENT_WATCHERS,
          "open another connection"},
         {LIMIT_KIND_WATCHES, "member", node->watching.n_watchers, LIMIT_WATCHERS,
-         "ask another member"},
+         "use another member"},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(limits); i++) {
         if (limits[i].n >= limits[i].max) {
             limits_refuse(met, limits[i].kind);
             snprintf(text, text_size,
-                     "kvd: this %s has %" PRIu64 " watchers, the most it may have; %s",
+                     "kvd: this %s has reached its limit of %" PRIu64 " watchers; %s",
                      limits[i].what, limits[i].n, limits[i].advice);
             return true;
         }
@@ -62,8 +62,8 @@ static bool is_full(struct watch_stream *stream, char *text, size_t text_size)
     if (ranges_are_full(node)) {
         limits_refuse(met, LIMIT_KIND_WATCHED_BYTES);
         snprintf(text, text_size,
-                 "kvd: the ranges watched on this member take %llu bytes, the most they "
-                 "may; ask another member, or watch shorter keys",
+                 "kvd: the ranges watched on this member have reached their limit of "
+                 "%llu bytes; use another member, or watch shorter keys",
                  LIMIT_WATCH_RANGES);
         return true;
     }

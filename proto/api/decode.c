@@ -134,7 +134,7 @@ static int scan_packed(struct scan *scan, const ProtobufCFieldDescriptor *field,
         struct slice number;
 
         if (!take_value(&at, end, wire_types[field->type], &number)) {
-            return err_set(err, ERR_INVALID, "%s: broken packed field", field->name);
+            return err_set(err, ERR_INVALID, "%s: malformed packed field", field->name);
         }
         n++;
     }
@@ -186,12 +186,13 @@ static int scan_field(struct scan *scan, struct level *level, struct err *err)
 
     if (!take_varint(&scan->at, level->end, TAG_BYTES, &tag) || tag > UINT32_MAX ||
         tag >> 3 == 0) {
-        return err_set(err, ERR_INVALID, "%s: broken field number", level->type->name);
+        return err_set(err, ERR_INVALID, "%s: invalid field number", level->type->name);
     }
     wire_type = (ProtobufCWireType)(tag & 7);
     field = protobuf_c_message_descriptor_get_field(level->type, (unsigned)(tag >> 3));
     if (!take_value(&scan->at, level->end, wire_type, &body)) {
-        return err_set(err, ERR_INVALID, "%s.%s: broken or cut off", level->type->name,
+        return err_set(err, ERR_INVALID, "%s.%s: malformed or truncated",
+                       level->type->name,
                        field != NULL ? field->name : "(unknown field)");
     }
     if (field == NULL) {
@@ -205,8 +206,8 @@ static int scan_field(struct scan *scan, struct level *level, struct err *err)
         field->label == PROTOBUF_C_LABEL_REPEATED) {
         return scan_packed(scan, field, body, err);
     }
-    return err_set(err, ERR_INVALID, "%s.%s: wire type %d does not fit",
-                   level->type->name, field->name, (int)wire_type);
+    return err_set(err, ERR_INVALID, "%s.%s: unexpected wire type %d", level->type->name,
+                   field->name, (int)wire_type);
 }
 
 static int scan_all(struct scan *scan, const ProtobufCMessageDescriptor *type,

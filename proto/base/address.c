@@ -66,14 +66,14 @@ int address_parse(struct address *out, const char *text, struct err *err)
     const char *port = find_port(text, &host, &host_len);
 
     if (port == NULL) {
-        return err_set(err, ERR_INVALID, "the port is missing; write host:port");
+        return err_set(err, ERR_INVALID, "the port is missing; use host:port");
     }
     if (!port_is_valid(port)) {
         return err_set(err, ERR_INVALID, "the port must be a number from 1 to 65535");
     }
     if (host_len == 0) {
         return err_set(err, ERR_INVALID,
-                       "the host is missing; 0.0.0.0 stands for all addresses");
+                       "the host is missing; use 0.0.0.0 for all addresses");
     }
     if (host_len >= sizeof(out->host)) {
         return err_set(err, ERR_INVALID, "the host is longer than %d characters",
@@ -81,7 +81,7 @@ int address_parse(struct address *out, const char *text, struct err *err)
     }
     if (!host_is_plain(host, host_len)) {
         return err_set(err, ERR_INVALID,
-                       "the host may have letters, digits, dots and dashes only");
+                       "the host may contain only letters, digits, dots and dashes");
     }
     if (text[0] != '[' && memchr(host, ':', host_len) != NULL) {
         return err_set(err, ERR_INVALID, "an IPv6 address needs brackets: [%.*s]:%s",

@@ -137,9 +137,10 @@ static int parse_trigger(char *text, struct item *item, struct err *err)
         *at = '\0';
         item->chance = strtod(at + 1, &end);
         if (end == at + 1 || *end != '\0' || !(item->chance > 0 && item->chance <= 1)) {
-            return err_set(err, ERR_INVALID,
-                           "%s: a chance is above 0 and at most 1, such as %%0.1",
-                           item->text);
+            return err_set(
+                err, ERR_INVALID,
+                "%s: a probability must be above 0 and at most 1, such as %%0.1",
+                item->text);
         }
         return 0;
     }
@@ -150,8 +151,8 @@ static int parse_trigger(char *text, struct item *item, struct err *err)
         at[len - 1] = '\0';
     }
     if (!parse_number(at, &item->from) || item->from == 0) {
-        return err_set(err, ERR_INVALID, "%s: after @ comes a number from 1 on",
-                       item->text);
+        return err_set(err, ERR_INVALID,
+                       "%s: @ must be followed by a number of 1 or more", item->text);
     }
     return 0;
 }
@@ -187,7 +188,7 @@ static int parse_action(char *text, struct item *item, struct err *err)
         }
         item->action = actions[i].action;
         if ((points[item->point].can & actions[i].needs) != actions[i].needs) {
-            return err_set(err, ERR_INVALID, "%s: %s is not possible at this point",
+            return err_set(err, ERR_INVALID, "%s: %s is not supported at this failpoint",
                            item->text, text);
         }
         if ((argument != NULL) != (actions[i].argument != NULL) ||
@@ -199,8 +200,8 @@ static int parse_action(char *text, struct item *item, struct err *err)
         return 0;
     }
     return err_set(err, ERR_INVALID,
-                   "%s: no action %s; there are crash, exit, delay:MS, error:EIO, "
-                   "error:ENOSPC and short",
+                   "%s: unknown action %s; valid actions are crash, exit, delay:MS, "
+                   "error:EIO, error:ENOSPC and short",
                    item->text, text);
 }
 
@@ -212,10 +213,10 @@ static int parse_item(const char *text, struct items *out, struct err *err)
     int rc;
 
     if (strlen(text) >= ITEM_MAX || out->n == LIMIT_FAILPOINTS) {
-        return err_set(err, ERR_TOO_BIG,
-                       "%.40s: an item has at most %d bytes, and %d are "
-                       "the most that can be armed",
-                       text, ITEM_MAX - 1, LIMIT_FAILPOINTS);
+        return err_set(
+            err, ERR_TOO_BIG,
+            "%.40s: an item may have at most %d bytes, and at most %d can be armed", text,
+            ITEM_MAX - 1, LIMIT_FAILPOINTS);
     }
     strcpy(copy, text);
     equals = strchr(copy, '=');
@@ -226,13 +227,13 @@ static int parse_item(const char *text, struct items *out, struct err *err)
     if (strcmp(copy, "seed") == 0) {
         return parse_number(equals + 1, &out->seed)
                    ? 0
-                   : err_set(err, ERR_INVALID, "%s: a seed is a number", text);
+                   : err_set(err, ERR_INVALID, "%s: the seed must be a number", text);
     }
     *item = (struct item){0};
     strcpy(item->text, text);
     if (!find_point(copy, &item->point)) {
         return err_set(err, ERR_INVALID,
-                       "%s: there is no failpoint %s; kvd --failpoints lists them", text,
+                       "%s: unknown failpoint %s; kvd --failpoints lists them", text,
                        copy);
     }
     rc = parse_trigger(equals + 1, item, err);
@@ -329,11 +330,10 @@ void failpoint_poll(void)
     }
     file_seen = now;
     if (read_file(&err) != 0) {
-        log_error("failpoints", "the file of failpoints was not taken",
+        log_error("failpoints", "cannot load the failpoints file",
                   LOG_TEXT("error", err.text));
     } else {
-        log_info("failpoints", "took the file of failpoints",
-                 LOG_TEXT("file", file_path));
+        log_info("failpoints", "loaded the failpoints file", LOG_TEXT("file", file_path));
     }
 }
 

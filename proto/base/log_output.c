@@ -108,7 +108,8 @@ static void *run(void *arg)
         } else if (n > 0) {
             untold = 0;
             pthread_mutex_unlock(&lock);
-            log_warn("log-lines-lost", "nobody took the lines of the log for a while",
+            log_warn("log-lines-lost",
+                     "dropped log lines because the log output was blocked",
                      LOG_UINT("lines", n));
             pthread_mutex_lock(&lock);
         } else {

@@ -46,14 +46,14 @@ int srv_read(const uint8_t *answer, size_t len, struct srv_record *out, size_t m
     ns_rr rr;
 
     if (ns_initparse(answer, (int)len, &message) != 0) {
-        return err_set(err, ERR_CORRUPT, "the name server's answer makes no sense");
+        return err_set(err, ERR_CORRUPT, "invalid response from the name server");
     }
     for (int i = 0; i < ns_msg_count(message, ns_s_an); i++) {
         struct srv_record record;
 
         if (ns_parserr(&message, ns_s_an, i, &rr) != 0 ||
             (ns_rr_type(rr) == ns_t_srv && read_record(&message, &rr, &record) != 0)) {
-            return err_set(err, ERR_CORRUPT, "the name server's answer makes no sense");
+            return err_set(err, ERR_CORRUPT, "invalid response from the name server");
         }
         /* A lone dot says that there is no such service; others are aliases on the way.
          */
@@ -66,7 +66,7 @@ int srv_read(const uint8_t *answer, size_t len, struct srv_record *out, size_t m
         }
         insert(out, n++, &record);
     }
-    return n > 0 ? (int)n : err_set(err, ERR_NOT_FOUND, "there are no such records");
+    return n > 0 ? (int)n : err_set(err, ERR_NOT_FOUND, "no such records");
 }
 
 static int ask(const char *name, uint8_t *answer, struct err *err)
@@ -76,7 +76,7 @@ static int ask(const char *name, uint8_t *answer, struct err *err)
     int len;
 
     if (ns_name_pton(name, wire, sizeof(wire)) < 0) {
-        return err_set(err, ERR_INVALID, "this is no name that DNS could have");
+        return err_set(err, ERR_INVALID, "not a valid DNS name");
     }
     if (res_ninit(&state) != 0) {
         return err_set(err, ERR_NETWORK, "/etc/resolv.conf cannot be used");
@@ -87,8 +87,8 @@ static int ask(const char *name, uint8_t *answer, struct err *err)
     if (len < 0) {
         bool none = state.res_h_errno == HOST_NOT_FOUND || state.res_h_errno == NO_DATA;
 
-        len = none ? err_set(err, ERR_NOT_FOUND, "there are no such records")
-                   : err_set(err, ERR_NETWORK, "no name server could say");
+        len = none ? err_set(err, ERR_NOT_FOUND, "no such records")
+                   : err_set(err, ERR_NETWORK, "no name server could answer");
     }
     res_nclose(&state);
     return len;

@@ -395,7 +395,7 @@ int wire_feed(struct wire *wire, struct slice bytes, uint64_t now_ms, struct err
 
     CHECK(!wire->inside);
     if (wire->broken) {
-        return err_set(err, ERR_NETWORK, "HTTP/2: the connection is broken already");
+        return err_set(err, ERR_NETWORK, "HTTP/2: the connection has already failed");
     }
     budget_leak(&wire->control, LIMIT_CONTROL_FRAMES, now_ms);
     wire->inside = true;

@@ -25,8 +25,7 @@ int files_fail(struct err *err, int rc, const char *what, const char *path)
     if (rc == -ENOSPC || rc == -EDQUOT) {
         return err_set(
             err, ERR_FULL,
-            "%s %s: the disk is full; make room on it, nothing that was acknowledged "
-            "is lost",
+            "%s %s: the disk is full; free disk space; no acknowledged write is lost",
             what, path);
     }
     return err_set(err, ERR_IO, "%s %s: %s", what, path, strerror(-rc));
@@ -66,10 +65,10 @@ int files_load(struct disk *disk, const char *path, size_t size_max, uint8_t **o
         goto done;
     }
     if ((uint64_t)size > size_max) {
-        rc = err_set(err, ERR_CORRUPT,
-                     "%s has %" PRId64
-                     " bytes, more than the %zu it can have; " FILES_REMEDY,
-                     path, size, size_max);
+        rc =
+            err_set(err, ERR_CORRUPT,
+                    "%s has %" PRId64 " bytes, more than the limit of %zu; " FILES_REMEDY,
+                    path, size, size_max);
         goto done;
     }
     bytes = mem_alloc((size_t)size);

@@ -11,8 +11,9 @@
 
 /* What to do about damage. */
 #define FILES_REMEDY                                                                     \
-    "this member must not go on with these files: remove it from the cluster, move its " \
-    "data directory away and add it anew (the only member: restore a backup)"
+    "this member cannot continue with these files: remove it from the cluster, move "    \
+    "its data directory away and add it again (if it is the only member, restore a "     \
+    "backup)"
 
 /* How many syncs there were and how long they took. */
 struct files_tally {

@@ -135,7 +135,7 @@ static int walk_image(struct recovery *r, const struct segment_image *image, boo
     if (rc == SEGMENT_TORN && !is_last) {
         return err_set(err, ERR_CORRUPT,
                        "%s: the record at offset %zu (index %" PRIu64
-                       ") is damaged though a later file follows; " FILES_REMEDY,
+                       ") is damaged, and a later segment exists; " FILES_REMEDY,
                        image->path, walk.offset, walk.next);
     }
     r->torn = rc == SEGMENT_TORN;
@@ -183,14 +183,14 @@ static int check_anchor(struct recovery *r, struct err *err)
     if (last < state->anchor_index) {
         return err_set(err, ERR_CORRUPT,
                        "%s: the log ends at entry %" PRIu64
-                       ", but %s says that it went on "
-                       "to %" PRIu64 " at least; " FILES_REMEDY,
+                       ", but %s records that it reached at least %" PRIu64
+                       "; " FILES_REMEDY,
                        r->log_dir, last, r->vote->path, state->anchor_index);
     }
     if (term != 0 && term != state->anchor_term) {
         return err_set(err, ERR_CORRUPT,
-                       "%s: entry %" PRIu64 " has term %" PRIu64 ", but %s says %" PRIu64
-                       "; " FILES_REMEDY,
+                       "%s: entry %" PRIu64 " has term %" PRIu64
+                       ", but %s records %" PRIu64 "; " FILES_REMEDY,
                        r->log_dir, state->anchor_index, term, r->vote->path,
                        state->anchor_term);
     }
@@ -211,8 +211,8 @@ static int look(struct recovery *r, bool *found, struct err *err)
     }
     if (*found && r->names.n == 0) {
         return err_set(err, ERR_CORRUPT,
-                       "%s: no segment is there, but %s exists; " FILES_REMEDY,
-                       r->log_dir, r->vote->path);
+                       "%s: no segment found, but %s exists; " FILES_REMEDY, r->log_dir,
+                       r->vote->path);
     }
     if (r->names.n == 0) {
         return 0;
@@ -223,7 +223,7 @@ static int look(struct recovery *r, bool *found, struct err *err)
     }
     if (rc == 0 && !*found && layout_last(r->layout) > 0) {
         return err_set(err, ERR_CORRUPT,
-                       "%s is missing, but %s has entries; a member that forgot its vote "
+                       "%s is missing, but %s has entries; a member that lost its vote "
                        "could vote twice: " FILES_REMEDY,
                        r->vote->path, r->log_dir);
     }

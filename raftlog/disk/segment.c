@@ -107,14 +107,15 @@ static int check_header(struct segment_image *image, uint64_t first, struct err 
     }
     if (little_get32(at + AT_FORMAT) > SEGMENT_FORMAT) {
         return err_set(err, ERR_VERSION,
-                       "%s: has format %" PRIu32 ", written by a newer version of kvd; "
-                       "this one reads up to %d: start the newer version",
+                       "%s: has format %" PRIu32
+                       ", written by a newer version of kvd; this version reads up to "
+                       "%d: start the newer version",
                        image->path, little_get32(at + AT_FORMAT), SEGMENT_FORMAT);
     }
     image->header = decode_header(at);
     if (image->header.first != first || little_get32(at + AT_FLAGS) > FLAG_AFTER_ANCHOR) {
         return err_set(err, ERR_CORRUPT,
-                       "%s: the header says that the file begins at index %" PRIu64
+                       "%s: according to its header the file begins at index %" PRIu64
                        "; " FILES_REMEDY,
                        image->path, image->header.first);
     }
@@ -243,13 +244,13 @@ int segment_end(const struct segment_walk *walk, struct err *err)
     if (intact > 0) {
         return err_set(err, ERR_CORRUPT,
                        "%s: the record at offset %zu (index %" PRIu64
-                       ") is damaged, the one at offset %zu is not; " FILES_REMEDY,
+                       ") is damaged, but the one at offset %zu is intact; " FILES_REMEDY,
                        image->path, walk->offset, walk->next, intact);
     }
     if (!lost_sector(image, walk->offset, end)) {
         return err_set(err, ERR_CORRUPT,
                        "%s: the record at offset %zu (index %" PRIu64
-                       ") is damaged, not merely unfinished; " FILES_REMEDY,
+                       ") is damaged, not merely incomplete; " FILES_REMEDY,
                        image->path, walk->offset, walk->next);
     }
     return SEGMENT_TORN;

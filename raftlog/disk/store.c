@@ -202,7 +202,7 @@ static void batch_run(struct env_job *job)
 static void wait_for_room(struct store *store, const struct err *err)
 {
     if (!store->waits) {
-        log_warn("log-waits-for-room", "the log waits for room on the disk",
+        log_warn("log-waits-for-room", "the Raft log is waiting for free disk space",
                  LOG_TEXT("error", err->text));
     }
     store->waits = true;
@@ -732,8 +732,8 @@ void store_get(struct store *store, uint64_t index, struct raftlog_entry *out)
     if (!record_decode(bytes, place.size, place.salt, out, &ignored) ||
         out->index != index || out->term != store_term_of(store, index)) {
         err_set(&err, ERR_CORRUPT,
-                "%s: the record of entry %" PRIu64 " in the file of %" PRIu64
-                " at offset %" PRIu64 " was damaged since it was written",
+                "%s: the record of entry %" PRIu64 " in segment %" PRIu64
+                " at offset %" PRIu64 " was damaged after it was written",
                 store->log_dir, index, place.segment, place.offset);
         fatal(store, &err);
     }

@@ -63,8 +63,9 @@ static int decode(const uint8_t *at, const char *path, struct vote_state *state,
     }
     if (little_get32(at + AT_FORMAT) > VOTE_FORMAT) {
         return err_set(err, ERR_VERSION,
-                       "%s: has format %" PRIu32 ", written by a newer version of kvd; "
-                       "this one reads up to %d: start the newer version",
+                       "%s: has format %" PRIu32
+                       ", written by a newer version of kvd; this version reads up to "
+                       "%d: start the newer version",
                        path, little_get32(at + AT_FORMAT), VOTE_FORMAT);
     }
     if (len > LIMIT_ANCHOR_CONFIG || little_get64(at + AT_SEQUENCE) > SEQUENCE_MAX) {
@@ -114,7 +115,7 @@ static int read_slots(struct vote *vote, struct err *err)
     if (vote->sequence == 0) {
         return err_set(
             err, ERR_CORRUPT,
-            "%s: both slots (offsets 0 and %d) are damaged or cut short; " FILES_REMEDY,
+            "%s: both slots (offsets 0 and %d) are damaged or truncated; " FILES_REMEDY,
             vote->path, VOTE_SLOT_SIZE);
     }
     return 0;

@@ -157,19 +157,19 @@ Test(failpoint, nonsense_is_refused_and_changes_nothing, .init = start)
         const char *why;
     } cases[] = {
         {"log-sync", "not of the form"},
-        {"log_sync=crash", "no failpoint log_sync"},
-        {"log-sync=explode", "no action explode"},
+        {"log_sync=crash", "unknown failpoint log_sync"},
+        {"log-sync=explode", "unknown action explode"},
         {"log-sync=crash:5", "takes no argument"},
         {"log-sync=delay", "takes milliseconds"},
         {"log-sync=delay:-1", "takes milliseconds"},
         {"log-sync=error:EPERM", "takes EIO or ENOSPC"},
-        {"log-synced=error:EIO", "not possible at this point"},
-        {"log-sync=short", "not possible at this point"},
-        {"log-sync=crash@0", "a number from 1 on"},
-        {"log-sync=crash@x", "a number from 1 on"},
+        {"log-synced=error:EIO", "not supported at this failpoint"},
+        {"log-sync=short", "not supported at this failpoint"},
+        {"log-sync=crash@0", "a number of 1 or more"},
+        {"log-sync=crash@x", "a number of 1 or more"},
         {"log-sync=crash%0", "above 0 and at most 1"},
         {"log-sync=crash%1.5", "above 0 and at most 1"},
-        {"seed=x", "a seed is a number"},
+        {"seed=x", "the seed must be a number"},
     };
 
     arm("log-sync=error:EIO");

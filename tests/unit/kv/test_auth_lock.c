@@ -126,7 +126,8 @@ Test(auth_lock, deadlock_is_told_without_what_may_not_be_read)
     act_as(&fx, "ann");
     cr_assert_eq(try_acquire("l", 1), API_OK);
     cr_expect_not_null(
-        strstr(refused, "deadlock: a lock that you may not read, which another lease has"
+        strstr(refused, "deadlock: a lock that you have no permission to read, which "
+                        "another lease holds"
                         " or waits for, who waits for the lock \"b\", which this lease"),
         "%s", refused);
     act_as(&fx, "root");

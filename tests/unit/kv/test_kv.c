@@ -311,7 +311,7 @@ static const struct lie {
     {"UPDATE meta SET state_sum = 0", "meta row"},
     {"DELETE FROM meta", "meta row"},
     {"DELETE FROM history WHERE seq = 1", "contradicts"},
-    {"DELETE FROM history WHERE seq = 3", "holds 3 rows and should hold 4"},
+    {"DELETE FROM history WHERE seq = 3", "has 3 rows, expected 4"},
     {"UPDATE history SET seq = 9 WHERE seq = 4", "contradicts"},
     {"UPDATE history SET rev = 99 WHERE seq = 4", "contradicts"},
     {"UPDATE history SET rev = 2 WHERE seq = 3", "contradicts"},
@@ -324,7 +324,7 @@ static const struct lie {
     {"UPDATE history SET prev = 7 WHERE seq = 3", "contradicts"},
     {"INSERT INTO history VALUES (5, 5, 0, 5, 1, 0, 0, 0, '', '', x'63', x'')",
      "contradicts"},
-    {"UPDATE history SET user = 'eve' WHERE seq = 3", "add up"},
+    {"UPDATE history SET user = 'eve' WHERE seq = 3", "do not match the state hash"},
     {"INSERT INTO member VALUES (1, x'ffff')", "member"},
 };
 

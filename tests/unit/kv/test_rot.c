@@ -310,7 +310,7 @@ static void expect_marked(size_t at)
     fixture_stop(&fx);
     cr_assert_eq(fixture_try_open(&fx), ERR_CORRUPT, "at %zu: %s, then %s", at, fx.fatal,
                  fx.err.text);
-    cr_assert_not_null(strstr(fx.err.text, "it was found damaged"), "%s", fx.err.text);
+    cr_assert_not_null(strstr(fx.err.text, "corruption was detected"), "%s", fx.err.text);
     counts.found++;
 }
 

@@ -435,5 +435,5 @@ Test(copy, whose_rows_do_not_add_up_is_refused)
         sqlite3_exec(conn, "INSERT INTO member VALUES (5, x'0805')", NULL, NULL, NULL),
         SQLITE_OK);
     sqlite3_close(conn);
-    expect_refused(ERR_CORRUPT, "do not add up");
+    expect_refused(ERR_CORRUPT, "do not match the state hash");
 }

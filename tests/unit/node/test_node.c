@@ -146,9 +146,9 @@ Test(node, the_pages_answer_while_the_state_is_read)
         node_begin(&member->node, &member->config, sim_host_env(member->host), &err), 0);
     sim_host_run(member->host, &waiting, member);
     cr_assert_not_null(strstr(read_page(), "503 "), "%s", page);
-    cr_assert_not_null(strstr(page, "reading the state from the disk"), "%s", page);
+    cr_assert_not_null(strstr(page, "loading the database"), "%s", page);
     node_describe(member->node, text);
-    cr_assert_str_eq(text, "reading the state from the disk");
+    cr_assert_str_eq(text, "loading the database");
     cr_assert_not(node_started(member->node));
     connect_to(1);
 

@@ -120,7 +120,7 @@ Test(snapshot_install, a_lost_database_comes_from_another_member)
     run_until_ready();
 
     cr_assert_eq(fetches(number), 1);
-    cr_assert_not_null(strstr(said, "the database of this member is missing"));
+    cr_assert_not_null(strstr(said, "this member's database is missing"));
     cr_assert_not_null(strstr(said, "installed a snapshot from another member"));
     assert_has(number, 0);
     assert_has(number, PAIRS - 1);
@@ -142,7 +142,7 @@ Test(snapshot_install, a_damaged_database_is_named_and_replaced)
     start_member(number);
     run_until_ready();
 
-    cr_assert_not_null(strstr(said, "the database of this member is damaged"));
+    cr_assert_not_null(strstr(said, "this member's database is damaged"));
     cr_assert_not_null(strstr(said, path), "%s is not named", path);
     assert_equal();
 }
@@ -233,7 +233,7 @@ Test(snapshot_install, a_state_that_is_too_old_is_not_copied_for_nothing)
     run_ms(5000);
 
     cr_assert_eq(members[away].node->metrics.counters[METRIC_COPIES], 0);
-    cr_assert_not_null(strstr(said, "its own state is as of index"));
+    cr_assert_not_null(strstr(said, "its state is at index"));
     cr_assert_not(node_ready(members[lost].node));
 
     start_member(down);

@@ -359,7 +359,7 @@ Test(lease, row_that_was_changed_is_found_at_open)
 
 Test(lease, row_that_is_missing_is_found_at_open)
 {
-    damage("DELETE FROM lease WHERE row = 2", "changes of leases are missing");
+    damage("DELETE FROM lease WHERE row = 2", "lease changes are missing");
 }
 
 Test(lease, rescan_finds_a_damaged_row)

@@ -443,8 +443,9 @@ Test(lock_apply, a_circle_of_two_is_refused_in_words)
         refused,
         "kvd: this would be a deadlock: the lock \"b\", which worker on box (lease 2) "
         "holds"
-        " with token 3, who waits for the lock \"a\", which this lease has with token 2;"
-        " release that one first, and take locks in the same order everywhere");
+        " with token 3, who waits for the lock \"a\", which this lease holds with token "
+        "2;"
+        " release that one first, and acquire locks in the same order everywhere");
     cr_expect_str_eq(line_of(&fx, "b"), "2+", "nothing is written");
     cr_expect_not(acquire(&fx, "b", 1, "h", EXCLUSIVE, 0), "to try is no deadlock");
 }
@@ -459,7 +460,7 @@ Test(lock_apply, a_circle_of_three_is_found)
 
     cr_expect(is_refused("a", 3, SHARED));
     cr_expect_not_null(strstr(refused, "the lock \"b\""));
-    cr_expect_not_null(strstr(refused, "\"c\", which this lease has"));
+    cr_expect_not_null(strstr(refused, "\"c\", which this lease holds"));
 }
 
 Test(lock_apply, who_only_waits_before_is_part_of_a_circle)

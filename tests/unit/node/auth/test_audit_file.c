@@ -93,7 +93,7 @@ Test(audit_file, a_full_disk_cuts_no_line_and_is_told_once)
     }
     sim_disk_set_capacity(sim, 1030);
     turn_after(0);
-    cr_assert_not_null(strstr(logged, "cannot be written"), "%s", logged);
+    cr_assert_not_null(strstr(logged, "cannot write the audit log"), "%s", logged);
     cr_assert_gt(sim_disk_file_size(sim, PATH) % 20, 0, "it ends amid a line");
     logged[0] = '\0';
     turn_after(500);
@@ -105,7 +105,7 @@ Test(audit_file, a_full_disk_cuts_no_line_and_is_told_once)
     turn_after(1000);
 
     cr_assert_eq(sim_disk_file_size(sim, PATH), 2000);
-    cr_assert_not_null(strstr(logged, "written again"), "%s", logged);
+    cr_assert_not_null(strstr(logged, "writes have resumed"), "%s", logged);
     cr_assert_eq(audit_file_deadline_ms(&file), UINT64_MAX);
 }
 
@@ -175,7 +175,7 @@ Test(audit_file, a_file_that_cannot_be_opened_again_stays_in_use)
     sim_disk_fail_after(sim, 0, -EACCES);
     audit_file_reopen(&file);
     turn_after(0);
-    cr_assert_not_null(strstr(logged, "may not write there"), "%s", logged);
+    cr_assert_not_null(strstr(logged, "has no write permission there"), "%s", logged);
     check_file(PATH, "one\n");
 }
 

@@ -244,7 +244,7 @@ Test(signer, what_is_no_token_is_refused)
 
 Test(signer, keys_that_will_not_do_are_refused_with_the_reason)
 {
-    refuse_to_open("none", secret_path, NULL, "sign-method=none: kvd has RS256");
+    refuse_to_open("none", secret_path, NULL, "sign-method=none: kvd supports RS256");
     refuse_to_open("RS256", NULL, NULL, "priv-key=FILE");
     refuse_to_open("RS256", "/nonexistent/key", NULL, "open /nonexistent/key: No such");
     refuse_to_open("HS256", NULL, NULL, "needs a secret");

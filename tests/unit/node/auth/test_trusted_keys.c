@@ -63,19 +63,19 @@ Test(trusted_keys, what_is_wrong_is_said)
         const char *text;
         const char *why;
     } files[] = {
-        {"", "no key for signatures"},
-        {"{\"keys\":[]}", "no key for signatures"},
-        {"{\"keys\":[{\"kty\":\"oct\",\"k\":\"AAAA\"}]}", "no key for signatures"},
+        {"", "no signing key"},
+        {"{\"keys\":[]}", "no signing key"},
+        {"{\"keys\":[{\"kty\":\"oct\",\"k\":\"AAAA\"}]}", "no signing key"},
         {"{\"keys\":", "no JSON"},
-        {"{\"issuer\":\"a\"}", "a JWKS file is"},
+        {"{\"issuer\":\"a\"}", "a JWKS file must have the form"},
         {"{\"issuer\":\"a\",\"jwks_uri\":\"https://x/keys\"}",
-         "save what is at https://x/keys"},
+         "download the keys from https://x/keys"},
         {"{\"keys\":[{\"kid\":\"a\",\"kty\":\"EC\",\"crv\":\"P-256\",\"x\":\"AA\",\"y\":"
          "\"AA\"}]}",
-         "the key a is no RSA, EC or Ed25519 key"},
+         "the key a is not an RSA, EC or Ed25519 key"},
         {"{\"keys\":[{\"kty\":\"RSA\",\"n\":\"AQAB\",\"e\":\"AQAB\"}]}", "too short"},
         {"-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n",
-         "PUBLIC KEY cannot be read"},
+         "cannot parse its PUBLIC KEY"},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(files); i++) {

@@ -99,9 +99,9 @@ Test(archive, gives_back_what_was_added)
 
 Test(archive, one_that_is_cut_off_is_refused_with_the_place)
 {
-    refused(100, "a.log is cut off at offset 100");
-    refused(ARCHIVE_ABOUT_SIZE, "cut off at offset 512");
-    refused(buf_len(&bytes) - 1, "a.log is cut off at offset");
+    refused(100, "a.log is truncated at offset 100");
+    refused(ARCHIVE_ABOUT_SIZE, "truncated at offset 512");
+    refused(buf_len(&bytes) - 1, "a.log is truncated at offset");
 }
 
 Test(archive, one_that_is_damaged_is_refused_with_the_place)
@@ -116,5 +116,5 @@ Test(archive, one_that_is_damaged_is_refused_with_the_place)
     at[40] ^= 1;
     refused(buf_len(&bytes), "damaged between offsets 0 and 512");
     at[0] = 'x';
-    refused(buf_len(&bytes), "no archive of kvd");
+    refused(buf_len(&bytes), "not a kvd log archive");
 }

@@ -75,7 +75,7 @@ Test(backup_check, a_damaged_one_is_refused_with_the_place)
     refused(WHOLE, "between offsets 1048576 and 2097152");
     file[BACKUP_BLOCK + 77] ^= 1;
     file[WHOLE - 1] ^= 1;
-    refused(WHOLE, "behind offset 2101248");
+    refused(WHOLE, "after offset 2101248");
 }
 
 Test(backup_check, one_that_was_cut_off_is_refused)
@@ -86,17 +86,17 @@ Test(backup_check, one_that_was_cut_off_is_refused)
     for (size_t i = 0; i < ARRAY_LEN(lens); i++) {
         char where[40];
 
-        snprintf(where, sizeof(where), "cut off at offset %zu", lens[i]);
+        snprintf(where, sizeof(where), "truncated at offset %zu", lens[i]);
         refused(lens[i], where);
     }
 }
 
 Test(backup_check, other_files_are_named)
 {
-    refused(0, "no backup of kvd");
+    refused(0, "not a kvd backup");
     strcpy((char *)file, "age-encryption.org/v1");
     refused(WHOLE, "encrypted");
     memset(file, 0, 32);
     strcpy((char *)file + 16, "\xed\xda\x0c\xed");
-    refused(WHOLE, "a snapshot of etcd");
+    refused(WHOLE, "an etcd snapshot");
 }

@@ -93,7 +93,7 @@ Test(backup_plan, a_folder_without_backups_is_refused)
     folder_remove();
     folder_make();
     cr_assert_eq(make(0, 0), ERR_NOT_FOUND);
-    cr_assert_not_null(strstr(err.text, "holds no backup"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "contains no kvd backup"), "%s", err.text);
 }
 
 /* ---- what stays, what is due ---- */

@@ -104,7 +104,7 @@ Test(backup_replay, an_archive_that_leads_elsewhere_is_refused)
 {
     archive_rest(77);
     cr_assert_eq(replay((struct backup_goal){0}), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "another state"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "a different state"), "%s", err.text);
 }
 
 Test(backup_replay, one_that_does_not_follow_is_refused)
@@ -112,5 +112,5 @@ Test(backup_replay, one_that_does_not_follow_is_refused)
     put(&fx, "between", "");
     archive_rest(0);
     cr_assert_eq(replay((struct backup_goal){0}), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "does not go on"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "does not continue"), "%s", err.text);
 }

@@ -157,7 +157,7 @@ Test(datadir, the_data_of_etcd_is_recognised)
     disk->ops->mkdir(disk, "/etcd/member");
 
     cr_assert_eq(open_as("/etcd", 0xc, 0x1), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "data of etcd"));
+    cr_assert_not_null(strstr(err.text, "etcd data"));
 }
 
 Test(datadir, a_full_disk_is_noticed_before_anything_is_made)

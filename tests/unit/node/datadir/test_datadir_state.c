@@ -128,8 +128,7 @@ Test(datadir_state, a_missing_database_makes_place_for_an_empty_one)
     touch("/d/state-1.db-wal");
 
     cr_assert_eq(open_dir(true), 0, "%s", err.text);
-    cr_assert_not_null(strstr(logged, "the database of this member is missing"), "%s",
-                       logged);
+    cr_assert_not_null(strstr(logged, "this member's database is missing"), "%s", logged);
     cr_assert_not_null(strstr(logged, "state-1.db"), "%s", logged);
     cr_assert_str_eq(dir.state_path, "/d/state-2.db");
     cr_assert_eq(dir.current.seed_index, 0);

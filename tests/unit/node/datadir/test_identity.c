@@ -180,7 +180,7 @@ Test(identity, the_first_store_of_a_member_is_pinned_for_ever)
 
     cr_assert_eq(identity_meet(&later, 0xb2, 0x22, &err), 0);
     cr_assert_eq(identity_meet(&later, 0xb2, 0x23, &err), ERR_STALE);
-    cr_assert_not_null(strstr(err.text, "came back with another store"));
+    cr_assert_not_null(strstr(err.text, "restarted with a different store ID"));
     cr_assert_eq(identity_meet(&later, 0xc3, 0x33, &err), 0);
 }
 

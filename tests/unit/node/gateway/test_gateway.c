@@ -123,8 +123,8 @@ Test(gateway, errors_have_a_status_of_http)
     ask("/v3/kv/put", "{\"lease\":[]}");
     cr_assert_null(call);
     expect(GATEWAY_ANSWER, 400,
-           "{\"error\":\"kvd: lease: not a whole number of 64 bits\",\"code\":3,"
-           "\"message\":\"kvd: lease: not a whole number of 64 bits\"}");
+           "{\"error\":\"kvd: lease: not a 64-bit integer\",\"code\":3,"
+           "\"message\":\"kvd: lease: not a 64-bit integer\"}");
 }
 
 Test(gateway, a_stream_goes_on_until_it_ends)

@@ -778,7 +778,7 @@ Test(env_uv, no_descriptors_left_is_survived_and_logged_once)
     }
     cr_assert_eq(bench->accepted, 1);
     cr_assert_eq(n_logged, 1);
-    cr_assert_not_null(strstr(logged[0], "limit of open files"));
+    cr_assert_not_null(strstr(logged[0], "open file limit"));
 
     limit.rlim_cur = before;
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);

@@ -78,7 +78,7 @@ static int on_meet(void *owner, const Kvd__Peer__Hello *hello,
         return err_set(err, ERR_STALE, "you are an old copy");
     }
     if (side->pinned != 0 && side->pinned != hello->store_id) {
-        return err_set(err, ERR_INVALID, "another store");
+        return err_set(err, ERR_INVALID, "different store ID");
     }
     side->pinned = hello->store_id;
     return 0;
@@ -378,7 +378,7 @@ Test(peer, another_store_under_a_known_id_is_refused)
 
     cr_assert_not(sides[1].up);
     cr_assert_not(sides[2].up);
-    cr_assert_not_null(strstr(seen, "another store"));
+    cr_assert_not_null(strstr(seen, "different store ID"));
 }
 
 /* Both know the other one, or member 1 knows nobody any more. */
@@ -493,8 +493,7 @@ Test(peer, a_certificate_for_another_members_host_is_refused_before_anything_is_
 
     cr_assert_not(sides[1].up);
     cr_assert_not(sides[2].up);
-    cr_assert_not_null(
-        strstr(seen, "(common name someone) is not made out for 10.0.0.2"));
+    cr_assert_not_null(strstr(seen, "(common name someone) is not valid for 10.0.0.2"));
     cr_assert_gt(sides[1].metrics.counters[METRIC_PEER_REFUSED], 0);
 }
 
@@ -572,7 +571,7 @@ Test(peer, who_speaks_tls_to_a_port_that_does_not_is_named_in_the_log)
     run_for(50);
 
     cr_assert(stranger.ended);
-    cr_assert_not_null(strstr(seen, "it speaks TLS to a port that does not"));
+    cr_assert_not_null(strstr(seen, "the peer uses TLS on a plaintext port"));
     net->ops->close(stranger.stream, true);
 }
 

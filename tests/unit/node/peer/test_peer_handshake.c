@@ -46,13 +46,15 @@ Test(hello, once_the_cluster_was_raised_an_earlier_kvd_is_told_to_be_replaced)
     struct err err;
 
     cr_expect_eq(judge(raised, 2, 2, &err), ERR_INVALID);
-    cr_expect_str_eq(err.text,
-                     "the cluster was raised to version 5, the kvd of member "
-                     "0000000000000002 knows up to 4; install the later kvd there");
+    cr_expect_str_eq(
+        err.text,
+        "the cluster version is 5, but member "
+        "0000000000000002 supports up to 4; install the newer kvd on that member");
     cr_expect_eq(judge(first, 5, 6, &err), ERR_INVALID);
-    cr_expect_str_eq(err.text,
-                     "the cluster was raised to version 5, the kvd of member "
-                     "0000000000000001 knows up to 4; install the later kvd there");
+    cr_expect_str_eq(
+        err.text,
+        "the cluster version is 5, but member "
+        "0000000000000001 supports up to 4; install the newer kvd on that member");
     cr_expect_eq(judge(raised, 2, 5, &err), 0, "it has not applied that yet");
 }
 

@@ -230,7 +230,7 @@ Test(witness, another_store_is_refused_for_ever)
     identity.pins[0].store++;
 
     cr_assert_eq(meet(&other), ERR_STALE);
-    cr_assert_not_null(strstr(err.text, "came back with another store"));
+    cr_assert_not_null(strstr(err.text, "restarted with a different store ID"));
 }
 
 Test(witness, a_disk_that_fails_is_told_and_tried_again)

@@ -170,8 +170,7 @@ Test(snapshot_file, more_than_was_announced_is_refused)
     state_stream_add_chunk(&stream, SIZE, 1);
 
     cr_assert_eq(snapshot_file_take(&sink, &stream, &err), ERR_CORRUPT);
-    cr_assert_not_null(strstr(err.text, "those at 2500 of 2500 were due"), "%s",
-                       err.text);
+    cr_assert_not_null(strstr(err.text, "expected offset 2500 of 2500"), "%s", err.text);
 }
 
 Test(snapshot_file, an_end_before_the_end_is_refused)
@@ -180,7 +179,8 @@ Test(snapshot_file, an_end_before_the_end_is_refused)
     state_stream_add_end(&stream, state_stream_checksum(CHUNK));
 
     cr_assert_eq(snapshot_file_take(&sink, &stream, &err), ERR_CORRUPT);
-    cr_assert_not_null(strstr(err.text, "ends after 1000 of 2500 bytes"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "ended after 1000 of 2500 bytes"), "%s",
+                       err.text);
     cr_assert_not(snapshot_file_spoiled(&sink));
 }
 
@@ -202,7 +202,7 @@ Test(snapshot_file, another_frame_is_refused)
     link_encode(&stream, LINK_STATE_REQUEST, &request.base);
 
     cr_assert_eq(snapshot_file_take(&sink, &stream, &err), ERR_CORRUPT);
-    cr_assert_not_null(strstr(err.text, "type 64 at this place"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "unexpected frame type 64"), "%s", err.text);
 }
 
 Test(snapshot_file, a_disk_without_room_is_noticed_before_anything_is_written)
@@ -212,7 +212,7 @@ Test(snapshot_file, a_disk_without_room_is_noticed_before_anything_is_written)
     sim_disk_set_capacity(sim, 70 * MIB);
 
     cr_assert_eq(snapshot_file_open(&sink, disk, DIR, PATH, 10 * MIB, &err), ERR_FULL);
-    cr_assert_not_null(strstr(err.text, "70 MiB are free, the state needs 11"), "%s",
+    cr_assert_not_null(strstr(err.text, "70 MiB are free, the snapshot needs 11"), "%s",
                        err.text);
 }
 

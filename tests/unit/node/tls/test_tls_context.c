@@ -59,7 +59,7 @@ Test(tls_context, missing_files_are_named)
     refused(NET_TLS_CLIENT, "--key-file", rig.paths[1], "No such file");
     unlink(rig.paths[2]);
     rig.config.peer_tls.key_file = rig.folder;
-    refused(NET_TLS_PEER, "--peer-key-file", rig.folder, "is no file");
+    refused(NET_TLS_PEER, "--peer-key-file", rig.folder, "is not a regular file");
     unlink(rig.paths[0]);
     refused(NET_TLS_CLIENT, "--cert-file", rig.paths[0], "No such file");
 }
@@ -92,7 +92,7 @@ Test(tls_context, a_key_with_a_passphrase_is_refused_without_asking)
 Test(tls_context, a_key_of_another_certificate_is_refused)
 {
     save_key(rig.paths[1], &rig.ca);
-    refused(NET_TLS_CLIENT, "--key-file", rig.paths[1], "does not belong to");
+    refused(NET_TLS_CLIENT, "--key-file", rig.paths[1], "does not match");
 }
 
 Test(tls_context, certificates_out_of_their_time_are_refused)
@@ -142,7 +142,7 @@ Test(tls_context, a_members_certificate_must_be_for_where_it_is_found)
     taken(NET_TLS_PEER);
     tls_context_close(&terms);
     urls->items[0].address = bad;
-    refused(NET_TLS_PEER, "--peer-cert-file", rig.paths[0], "not made out for node7");
+    refused(NET_TLS_PEER, "--peer-cert-file", rig.paths[0], "not valid for node7");
 }
 
 Test(tls_context, revocation_lists_are_read)

@@ -248,8 +248,8 @@ Test(tls_stream, who_speaks_http_in_clear_is_told_so)
     rig_serve(speak_http);
 
     cr_assert_not_null(strstr(answer, "HTTP/1.1 400 "), "%s", answer);
-    cr_assert_not_null(strstr(answer, "this port speaks TLS"), "%s", answer);
-    cr_assert(rig_logged("speaks no TLS to a port that does"));
+    cr_assert_not_null(strstr(answer, "this port requires TLS"), "%s", answer);
+    cr_assert(rig_logged("plaintext connection to a TLS port"));
     cr_assert_eq(rig.echoes[0].n_received, 0);
 }
 
@@ -292,7 +292,7 @@ Test(tls_stream, a_malformed_record_breaks_the_stream)
 {
     rig_serve(write_nonsense_later);
     cr_assert(rig.echoes[0].reset);
-    cr_assert(rig_logged("breaks TLS"));
+    cr_assert(rig_logged("TLS protocol error"));
 }
 
 static void speak_old_tls(void)
@@ -338,7 +338,7 @@ Test(tls_stream, a_flood_of_new_keys_is_ended)
 {
     signal(SIGPIPE, SIG_IGN);
     rig_serve(ask_for_new_keys_for_ever);
-    cr_assert(rig_logged("new keys again and again"));
+    cr_assert(rig_logged("too many key updates"));
 }
 
 /* ---- protocols above ---- */

@@ -110,7 +110,7 @@ Test(rpc_watch, a_member_takes_so_many_watchers_and_says_so)
 
     cr_assert(res->created && res->canceled);
     cr_assert_eq(res->watch_id, -1);
-    cr_assert_not_null(strstr(res->cancel_reason, "ask another member"));
+    cr_assert_not_null(strstr(res->cancel_reason, "use another member"));
     cr_assert_eq(create("a", NULL, 0), 0);
 }
 

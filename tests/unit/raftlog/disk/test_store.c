@@ -375,7 +375,7 @@ Test(store, damage_found_while_reading_back_ends_the_member)
         store_get(rig.store, index, &entry);
     }
 
-    cr_assert(strstr(rig.fatal, "damaged since it was written") != NULL, "%s", rig.fatal);
+    cr_assert(strstr(rig.fatal, "damaged after it was written") != NULL, "%s", rig.fatal);
 }
 
 Test(store, failed_sync_ends_the_member_and_nothing_is_tried_again)
