@@ -1,10 +1,10 @@
-/* Pairs of time and revision, the older the fewer.
+/* Samples of (time, revision), thinned out with age.
  *
- * Happy path: before an entry is applied, the revision and the time of the entry before
- * are noted, unless that was done within the last second. Then pairs go that compaction
- * has passed, and those whose neighbours are close enough: what is a day old is known to
- * some hours, what is a minute old to some seconds. So a few hundred last for ever. What
- * can fail: reading the row. */
+ * Before an entry is applied, the revision and time of the previous entry are recorded,
+ * at most once per second. Samples that compaction has passed are dropped, as are those
+ * whose neighbors are close enough: a day-old revision is dated to within hours, a
+ * minute-old one to within seconds. A few hundred samples therefore suffice for any age.
+ * Only loading the row can fail. */
 #include "kv/ages.h"
 
 #include "base/check.h"

@@ -1,6 +1,6 @@
-/* How old revisions are, for compaction by age: pairs of a cluster time and the revision
- * that the store had then. They are part of the state, so that the next leader, and this
- * member after a restart, know what the last one knew. */
+/* The age of revisions, for time-based compaction: samples of cluster time and the
+ * store's revision at that time. They are replicated state, so they survive leader
+ * changes and restarts. */
 #ifndef KVD_KV_AGES_H
 #define KVD_KV_AGES_H
 
@@ -12,28 +12,28 @@
 
 struct kv;
 
-#define AGES_ID  0x6b76642e61676573 /* "kvd.ages": of its row in the table of members */
-#define AGES_MAX 512 /* pairs: more than thinning leaves of any number of years */
+#define AGES_ID  0x6b76642e61676573 /* "kvd.ages": row ID in the member table */
+#define AGES_MAX 512 /* samples; thinning keeps fewer for any span of years */
 
 struct ages {
     bool compacts; /* see kv_compacts_itself */
     size_t n;
-    uint64_t at_ms[AGES_MAX]; /* ascending, as the revisions */
+    uint64_t at_ms[AGES_MAX]; /* ascending, like the revisions */
     uint64_t revisions[AGES_MAX];
-    uint64_t hash; /* of the row; 0: there is none */
+    uint64_t hash; /* of the row; 0 if there is no row */
 };
 
-/* At open; false: the row is damaged. */
+/* Called at open. Returns false if the row is damaged. */
 bool ages_load(struct kv *kv, struct slice bytes);
 
-/* Inside a batch: the cluster was raised to CLUSTER_VERSION_5; new: it has no data yet.
- */
+/* Called inside a batch when the cluster is raised to CLUSTER_VERSION_5. A new cluster is
+ * one without data. */
 void ages_raised(struct kv *kv, bool is_new);
 
-/* Inside a batch, before each entry changes anything. */
+/* Called inside a batch, before each entry is applied. */
 void ages_note(struct kv *kv);
 
-/* As kv_revision_at, also where that is compacted. */
+/* Like kv_revision_at, but also works for compacted revisions. */
 int64_t ages_revision_at(const struct kv *kv, uint64_t cluster_ms);
 
 #endif

@@ -1,9 +1,9 @@
-/* A short list in one row of the state, and what each kind of alarm forbids.
+/* Manually raised alarms: a short list in one row, and what each alarm type forbids.
  *
- * Happy path: a command raises an alarm for any member id, also one that nobody has, or
- * 0; from the next command on those of a table are refused; another command ends it. What
- * can fail: the list is full. An alarm that is there already, or is not there, changes
- * nothing; one of the kind NONE is kept, as in etcd, but forbids nothing. */
+ * A command can raise an alarm for any member ID, including 0 and unknown IDs. The
+ * commands that the alarm forbids are rejected until another command clears it. Raising
+ * fails if the list is full. Raising an existing alarm or clearing a missing one changes
+ * nothing. As in etcd, an alarm of type NONE is stored but forbids nothing. */
 #include "kv/alarm.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
-/* Alarms that somebody raised by hand, as etcd has them: a part of the state, so that all
- * members refuse the same commands until somebody ends them. What a member finds out
- * about itself is not here: see node/alarms.h. */
+/* Manually raised alarms, as in etcd. They are replicated state, so all members reject
+ * the same commands until the alarm is cleared. For the alarms that a member raises about
+ * itself, see node/alarms.h. */
 #ifndef KVD_KV_ALARM_H
 #define KVD_KV_ALARM_H
 
@@ -12,18 +12,18 @@
 #include "kv/kv.h"
 #include "kv/reply.h"
 
-#define ALARMS_ID 0x6b76642e616c726d /* "kvd.alrm": their row in the table of members */
+#define ALARMS_ID 0x6b76642e616c726d /* "kvd.alrm": row ID in the member table */
 
 struct alarms_raised {
     struct kv_alarm list[LIMIT_ALARMS]; /* sorted by member and kind */
     size_t n;
-    uint64_t hash; /* of the row; 0: there is none */
+    uint64_t hash; /* of the row; 0 if there is no row */
 };
 
-/* At open; false: the row is damaged. */
+/* Called at open. Returns false if the row is damaged. */
 bool alarm_load(struct kv *kv, struct slice bytes);
 
-/* Raises or ends one. */
+/* Raises or clears an alarm. */
 enum api_status alarm_apply(struct kv *kv, const Kvd__Command__Command *command,
                             struct reply *reply, ProtobufCMessage **out);
 

@@ -1,5 +1,6 @@
-/* Nothing here is stored, hashed or answered: who listens may miss facts, but must not
- * change the state. While a state is read from the disk nothing is told. */
+/* Reports lock and lease events. They are not stored, hashed or returned to clients: the
+ * listener may miss some and must not change the state. None are reported while the
+ * database is loading. */
 #include "kv/facts.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
-/* Tells the owner what people ask about later (kv_options.fact): the state machine knows
- * why a lock was lost only while it applies the entry that took it away. */
+/* Reports diagnostic events to the owner (kv_options.fact). The state machine knows why a
+ * lock was lost only while it applies the entry that released it. */
 #ifndef KVD_KV_FACTS_H
 #define KVD_KV_FACTS_H
 
@@ -8,18 +8,18 @@
 struct lease;
 struct lock_hold;
 
-/* Why keys go away that go away now; all zero: somebody deletes them. */
+/* Why keys are currently being deleted; all zero for an explicit delete. */
 struct ending {
     enum kv_cause cause;
-    const struct lease *lease; /* that ends; or NULL */
-    const char *reason;        /* of a release by force; or NULL */
+    const struct lease *lease; /* the lease being revoked, or NULL */
+    const char *reason;        /* of a forced release, or NULL */
 };
 
-/* The hold was granted, or leaves its line and was granted until now. Its key's newest
- * version is already the one that did this. */
+/* Reports that the hold was granted, or that a granted hold left the wait queue. The
+ * newest version of its key must already reflect the change. */
 void fact_lock(struct kv *kv, enum kv_fact_kind kind, const struct lock_hold *hold);
 
-/* Before its keys go. */
+/* Called before the lease's keys are deleted. */
 void fact_lease(struct kv *kv, const struct lease *lease, enum kv_cause cause);
 
 #endif

@@ -61,7 +61,7 @@ struct kv {
     struct kv_ops ops;
 
     /* The state: kv_replace exchanges all of this, so it holds no pointers into itself
-     * but those that replace.c sets anew. */
+     * but those that snapshot_swap.c resets. */
     char *path;
     struct db db;           /* the writer, of the loop thread */
     struct disk_file *file; /* the database once more, for what SQLite does not do */

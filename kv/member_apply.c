@@ -1,10 +1,9 @@
-/* Who shall be a member, changed by commands, in etcd's order of checks.
+/* Membership commands, validated in the same order as in etcd.
  *
- * Happy path: a member is added with its id and peer URLs; it starts and publishes its
- * name and where clients find it; one day it is removed, and its id stays behind so that
- * it never comes back. The configuration of consensus follows what stands here, one
- * change at a time. What can fail: what is named is not there, or there already; or a
- * limit. */
+ * A member is added with its ID and peer URLs, and publishes its name and client URLs
+ * when it starts. After removal its ID is retained, so that it is never reused. The Raft
+ * configuration follows this list one change at a time. A command fails if its target is
+ * missing or already exists, or if it exceeds a limit. */
 #include "kv/member_apply.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Commands on the members. */
+/* Applies membership commands. */
 #ifndef KVD_KV_MEMBER_APPLY_H
 #define KVD_KV_MEMBER_APPLY_H
 
@@ -7,11 +7,11 @@
 #include "kv/kv.h"
 #include "kv/reply.h"
 
-/* Inside a batch; any of the commands Publish and Member... *out stays as it is. */
+/* Applies a Publish or Member* command inside a batch. Leaves *out unchanged. */
 enum api_status member_apply(struct kv *kv, const Kvd__Command__Command *command,
                              struct reply *reply, ProtobufCMessage **out);
 
-/* Inside a batch: the cluster was raised to CLUSTER_VERSION_5. */
+/* Called inside a batch when the cluster is raised to CLUSTER_VERSION_5. */
 void members_raised(struct kv *kv, const Kvd__Command__Raise *raise);
 
 #endif

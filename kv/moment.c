@@ -1,10 +1,10 @@
-/* Which revision was the last one at a time: that before the first change which was
- * later. A clock that went back counts as standing still. Rows know when they were
- * written, so a search finds one from which on it is enough to look.
+/* Finds the revision that was current at a given time: the one before the first later
+ * change. A clock that went backward is treated as stopped. Rows carry their write time,
+ * so a search finds the row from which to scan.
  *
- * Of what is compacted only some rows are left. When the time lies between the revision
- * compacted last, which can still be read, and the one after it, the row of the first may
- * be gone; then the ages tell whether it was there already (ages.h). */
+ * Compaction leaves only some rows. If the time falls between the compaction revision,
+ * which is still readable, and the next one, the row of the former may be gone; the
+ * samples of ages.h then decide whether it already existed. */
 #include "kv/kv_private.h"
 #include "kv/reply.h"
 #include "kv/scan.h"

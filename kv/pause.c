@@ -1,6 +1,5 @@
-/* Happy path: most entries are applied without a stop, and all that is done beside is to
- * change the stack. Where one stops, what is left of its payload is kept, for that was
- * borrowed. Nothing here can fail. */
+/* Most entries are applied without a pause, at the cost of one stack switch. On a pause
+ * the rest of the payload is copied, because it was borrowed. Nothing here can fail. */
 #include "kv/pause.h"
 
 #include <stdlib.h>

@@ -1,11 +1,11 @@
-/* Applying an entry in parts.
+/* Applies an entry incrementally.
  *
- * An entry may remove millions of keys. It is applied as if at once, but on a stack of
- * its own (base/coroutine.h), and stops where the caller wishes; meanwhile he serves
- * others, and goes on with it later. Nothing of it is committed before it is whole, so a
- * crash leaves no trace of a part. What is changed by then, in memory, has a revision
- * above meta.revision: who reads at a revision sees nothing of it. Leases, their keys and
- * the lines of locks have no revisions: who reads those waits until kv_is_whole. */
+ * One entry may delete millions of keys. It is applied atomically, but on its own stack
+ * (base/coroutine.h), so the caller can pause it, serve other requests and resume it.
+ * Nothing is committed until the entry is complete, so a crash leaves no partial result.
+ * In-memory changes made so far have a revision above meta.revision and are invisible to
+ * reads at a revision. Leases, their keys and lock queues are not versioned, so their
+ * readers wait for kv_is_whole. */
 #ifndef KVD_KV_PAUSE_H
 #define KVD_KV_PAUSE_H
 
@@ -17,28 +17,27 @@ struct applying {
     struct coroutine *stack; /* NULL until it is needed */
     struct kv_entry entry;
     struct kv_waiters waiters;
-    uint8_t *payload;   /* a copy of what is left of the entry's, once it stopped */
-    struct meta before; /* as the entry before left it */
-    size_t steps;       /* of the command under way; 0: between two of them */
-    bool runs;          /* on the stack, at this moment */
-    bool paused;        /* it stopped, and is to go on */
+    uint8_t *payload;   /* copy of the remaining payload, after a pause */
+    struct meta before; /* as of the previous entry */
+    size_t steps;       /* of the current command; 0 between commands */
+    bool runs;          /* currently running on the stack */
+    bool paused;        /* waiting to be resumed */
 };
 
-/* True: it is finished. */
+/* Returns true if the entry is complete. */
 bool applying_begin(struct kv *kv, const struct kv_entry *entry,
                     const struct kv_waiters *waiters, void (*apply)(void *kv));
 
 void applying_close(struct kv *kv);
 
-/* The caller may have kv_apply stop here, in the middle of a command. A step: to be
- * called for each of many keys, with no row of SQLite in use. Elsewhere than in kv_apply
- * it does nothing. */
+/* A point at which kv_apply may pause in the middle of a command. Call it once per key in
+ * long loops, with no SQLite row in use. Does nothing outside kv_apply. */
 void pause_here(struct kv *kv);
 
-/* The same between two commands. */
+/* Like pause_here, between two commands. */
 void pause_between(struct kv *kv);
 
-/* As the last whole entry left it. */
+/* The metadata as of the last complete entry. */
 const struct meta *meta_whole(const struct kv *kv);
 
 #endif

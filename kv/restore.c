@@ -1,11 +1,10 @@
-/* The state of a backup becomes that of a new cluster.
+/* Converts the state in a backup into that of a new cluster.
  *
- * All members of the new cluster do the same to the same state, each by itself, so
- * nothing here depends on where or when it is done. What clients of the old cluster saw
- * after the backup was taken must not come again with another meaning: revisions, which
- * are the tokens of locks, too, and those of users and roles go on far ahead; the history
- * before counts as compacted, so that a watch that is behind hears that it missed
- * something. */
+ * Every member of the new cluster does this independently, so the result must be
+ * deterministic. Numbers that clients saw after the backup was taken must not be reused:
+ * the revision (and with it the fencing tokens) and the auth revision jump far ahead.
+ * Earlier history is marked compacted, so a lagging watcher learns that it missed
+ * events. */
 #include <inttypes.h>
 
 #include "base/check.h"

@@ -1,5 +1,5 @@
-/* How far the clocks of those who led went back at most, from one change to a later one:
- * changes lie in the order of their times, but for so much. */
+/* The largest backward step of the leaders' clocks between a change and any later one.
+ * Changes are ordered by time to within this bound. */
 #ifndef KVD_KV_SETBACK_H
 #define KVD_KV_SETBACK_H
 
@@ -10,7 +10,7 @@ struct setback {
     int64_t most_ms;
 };
 
-/* Each change in its order; 0: its time is not known. */
+/* Call for each change, in order, with 0 if its time is unknown. */
 static inline void setback_note(struct setback *setback, int64_t at_ms)
 {
     if (at_ms > setback->latest_ms) {

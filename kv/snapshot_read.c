@@ -1,15 +1,14 @@
-/* A copy of the state for another member: the database file itself, as of one moment.
+/* Reads a snapshot for another member: a point-in-time copy of the database file.
  *
- * Happy path: kv_copy_begin waits for a moment when all is in the file and nothing in the
- * WAL alone. From then on only checkpoints change the file, and they write pages through
- * us: before one is overwritten that the copy has not read yet, the old one goes to its
- * place in the copy's own file. So neither waits for the other, the WAL stays short, and
- * what was read stays right. Both threads look at is_kept in the order that this needs:
- * it is set before the page is overwritten, and looked at after it was read.
+ * kv_copy_begin waits until the SQLite WAL is fully checkpointed. From then on only
+ * checkpoints modify the file, and their writes pass through this module: before a page
+ * that the copy has not yet read is overwritten, the old page is saved at its offset in
+ * the copy's file. Neither side waits for the other, and the WAL stays short. is_kept is
+ * set before the page is overwritten and checked after the page is read.
  *
- * The file is read with a connection of its own, since only SQLite may open and close it:
- * to close it ourselves would drop SQLite's locks. What can fail: reading, and the room
- * for pages that are kept; then the copy fails, not the checkpoint. */
+ * The file is read through a dedicated SQLite connection, because closing a descriptor of
+ * our own would drop SQLite's locks. A read error or a lack of disk space for saved pages
+ * fails the copy, never the checkpoint. */
 #include "kv/snapshot_read.h"
 
 #include <errno.h>

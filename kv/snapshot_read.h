@@ -1,4 +1,4 @@
-/* A copy of the state that is being read. */
+/* A point-in-time copy of the database that is being read. */
 #ifndef KVD_KV_SNAPSHOT_READ_H
 #define KVD_KV_SNAPSHOT_READ_H
 
@@ -11,22 +11,22 @@
 #include "kv/sqlite/db.h"
 
 struct copy {
-    sqlite3_file *file; /* that checkpoints write to; NULL: there is no copy */
-    bool ended;         /* it goes as soon as no pass of a checkpoint is under way */
+    sqlite3_file *file; /* checkpoint target; NULL if there is no copy */
+    bool ended;         /* freed once no checkpoint pass is running */
     uint64_t size;
     struct disk *disk;
-    sqlite3 *conn;             /* opened for the file alone, of which the copy is read */
-    struct disk_file *keeping; /* the copy's file, as checkpoints write to it ... */
-    struct disk_file *kept;    /* ... and as the copy reads it */
-    _Atomic(uint8_t) *is_kept; /* for each page: it was written there in time */
-    _Atomic(uint64_t) read;    /* bytes that the copy has */
-    _Atomic(int) rc;           /* a page could not be kept: a negative errno */
-    uint8_t page[DB_PAGE_BYTES]; /* of the checkpoint */
+    sqlite3 *conn;               /* opened only to read the file */
+    struct disk_file *keeping;   /* the copy's file, for checkpoint writes */
+    struct disk_file *kept;      /* the copy's file, for reads */
+    _Atomic(uint8_t) *is_kept;   /* per page: the old content was saved */
+    _Atomic(uint64_t) read;      /* bytes copied so far */
+    _Atomic(int) rc;             /* negative errno if saving a page failed */
+    uint8_t page[DB_PAGE_BYTES]; /* checkpoint's buffer */
 };
 
 struct kv;
 
-/* The end of one that kv_copy_end left to a pass. */
+/* Finishes a copy that kv_copy_end left to a running checkpoint pass. */
 void copy_step(struct kv *kv);
 
 #endif

@@ -1,13 +1,10 @@
-/* Sums over the hashes of rows, by ranges of revisions, from the checksums that stand
- * beside the rows: no value is read.
+/* Sums of row hashes by revision range, computed from the stored checksums without
+ * reading values. HashKV is the sum over all revisions up to a given one.
  *
- * Happy path: a slice reads some rows without their values, asks the index about those
- * that a compaction may have superseded, and adds the checksums of the others to the part
- * that their revision lies in. When the store is compacted meanwhile, all begins anew:
- * rows that were counted may be superseded now. What can fail: SQLite, which is fatal for
- * the store.
- *
- * HashKV is the sum over all revisions up to one. */
+ * Each step reads some rows, asks the index about those that a compaction may have
+ * superseded, and adds the other checksums to the range of their revision. A concurrent
+ * compaction restarts the computation, because rows already counted may now be
+ * superseded. A SQLite error is fatal for the store. */
 #include <stdlib.h>
 
 #include <xxhash.h>

@@ -1,11 +1,10 @@
-/* Which prefixes are the largest.
+/* Estimates which key prefixes use the most space.
  *
- * Happy path: steps walk over the index in order of the keys and pick every so-manieth
- * version, so that a key with many old ones is picked often; of a picked one the size is
- * looked up. At the end neighbours in the sample that begin with the same words are
- * added up. A prefix that holds most of what a shorter one does stands for that: so the
- * answer is /registry/pods/, not /. What is written meanwhile is missed or seen, as it
- * comes. Nothing can fail. */
+ * Steps walk the index in key order and sample every nth version, so keys with many old
+ * versions are sampled more often. The sizes of adjacent samples with a common prefix are
+ * then summed. A prefix that accounts for most of a shorter one replaces it, so the
+ * result is /registry/pods/ rather than /. Concurrent writes may or may not be counted.
+ * Nothing can fail. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
-/* The database of a member that does not run: every row against its checksum, all of them
- * against the state hash, and the pages that lead to them. The history is read in order
- * and not kept, so memory does not grow with it; leases, users and members are.
+/* Offline verification of a member's database: each row against its checksum, all rows
+ * against the state hash, and the B-tree pages. The history is streamed, so memory use
+ * does not grow with it; leases, users and members are loaded.
  *
- * What can fail: err says which row it is, by key and revision where it has one. */
+ * On failure err identifies the row, by key and revision if it has them. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>

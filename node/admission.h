@@ -1,13 +1,12 @@
-/* Answers who asks who he is: a member that was added and starts for the first time, or
- * one that has lost its data and shall take its own former place (`kvd --rejoin`).
+/* Answers join requests: from a member that was added and starts for the first time, or
+ * from one that lost its data and replaces its former self (`kvd --rejoin`).
  *
- * Happy path: the state has a member with the URLs of the one who asks, which has not
- * started yet: that is he, if the state was not an old one. He must not be given an id
- * that has voted, so he is told when he asks again, after a linearizable read. To take a
- * place, a command replaces the former member by a new one, under another id since the
- * former one's votes must not come back; he asks again meanwhile, and is the new one
- * then. What can fail: nobody added him; who he wants to replace is here. Each is
- * answered with a sentence. */
+ * The requester is the unstarted member with the same peer URLs, provided that the local
+ * state is current. It must never receive an ID that has voted, so it gets its answer on
+ * a retry, after a linearizable read. For a rejoin, a command replaces the former member
+ * with one under a new ID, so that the old votes cannot return; the requester retries
+ * until that is applied. A request is rejected, with an explanation, if the member was
+ * never added or the member to replace is running. */
 #ifndef KVD_NODE_ADMISSION_H
 #define KVD_NODE_ADMISSION_H
 
@@ -22,27 +21,27 @@
 
 struct node;
 
-/* A linearizable read since that one asked first. */
+/* A linearizable read started after the requester's first attempt. */
 struct inquiry {
-    uint64_t epoch;             /* his */
-    struct health_probe *probe; /* under way; or NULL */
+    uint64_t epoch;             /* the requester's */
+    struct health_probe *probe; /* in progress, or NULL */
     bool sure;
 };
 
 struct admission {
     struct inquiry inquiries[LIMIT_MEMBERS];
-    size_t next_inquiry;    /* to be used for somebody else */
-    struct own_command own; /* private, as all below */
+    size_t next_inquiry;    /* the next slot to reuse */
+    struct own_command own; /* private from here on */
     enum api_status status; /* of the last command */
 };
 
 void admission_init(struct admission *admission);
 
-/* 0: he is *member. */
+/* Returns 0 if the requester is *member. */
 int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t *member,
                      struct err *err);
 
-/* The machine must be closed. */
+/* Close the proposals first. */
 void admission_close(struct admission *admission);
 
 #endif

@@ -1,13 +1,12 @@
-/* Compaction by itself, as etcd's: while this member leads it proposes to forget what is
- * older than --auto-compaction-retention, each hour, or as often as that time is long; or
- * every five minutes what is more revisions back.
+/* Automatic compaction, as in etcd. The leader proposes to compact history older than
+ * --auto-compaction-retention every hour, or once per retention period if that is
+ * shorter. In revision mode it does so every five minutes.
  *
- * Where nobody set that option, a cluster that began with a version that does this keeps
- * a day. Nobody asked for that day, so it gives way to writes: when old versions take
- * more than half of the room that live keys leave below the quota, the oldest of them go,
- * a little at a time, so that the work is as even as the writes are.
- * An older cluster keeps everything, and the log says once what to do. What can fail: a
- * proposal, which is made again. */
+ * If the option is unset, a cluster created by a version with this feature retains one
+ * day. That default yields to writes: when old versions use more than half of the quota
+ * that live keys leave free, the oldest are compacted in small steps, which spreads the
+ * work as evenly as the writes. An older cluster retains everything and logs advice once.
+ * Failed proposals are retried. */
 #ifndef KVD_NODE_COMPACTOR_H
 #define KVD_NODE_COMPACTOR_H
 
@@ -20,11 +19,11 @@
 struct node;
 
 struct compactor {
-    struct retention retention; /* private, as all below */
+    struct retention retention; /* private from here on */
     struct env *env;
-    uint64_t due_ms;  /* by retention */
-    uint64_t room_ms; /* for want of room */
-    uint64_t told_ms; /* when that may be logged again */
+    uint64_t due_ms;  /* next compaction by retention */
+    uint64_t room_ms; /* next compaction for lack of space */
+    uint64_t told_ms; /* earliest next warning */
     bool advised;
     struct own_command own;
     Etcdserverpb__CompactionRequest request;
@@ -33,14 +32,15 @@ struct compactor {
 void compactor_init(struct compactor *compactor, const struct config *config,
                     struct env *env);
 
-/* Once a turn while there is a leader. It asks for none: there is one each second. */
+/* Call once per loop iteration while there is a leader. It needs no timer, because the
+ * loop runs at least once per second. */
 void compactor_turn(struct node *node, uint64_t now_ms);
 
-/* The quota is nearly used up, and compaction would give room: what is written waits for
- * that, turn by turn, instead of being refused. */
+/* True if the quota is nearly exhausted and compaction would free space. Writes then wait
+ * for the compaction instead of being rejected. */
 bool compactor_goes_first(const struct node *node);
 
-/* The machine must be closed. */
+/* Close the proposals first. */
 void compactor_close(struct compactor *compactor);
 
 #endif

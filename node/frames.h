@@ -1,4 +1,4 @@
-/* What another member says, to the part of this one that it is for. */
+/* Dispatches frames from other members to the modules that handle them. */
 #ifndef KVD_NODE_FRAMES_H
 #define KVD_NODE_FRAMES_H
 

@@ -1,4 +1,4 @@
-/* The addresses at which a member is reached: of the options --listen-... */
+/* Binds the addresses of the --listen-* options. */
 #ifndef KVD_NODE_LISTEN_H
 #define KVD_NODE_LISTEN_H
 
@@ -6,7 +6,8 @@
 
 struct node;
 
-/* Binds them all, but takes no connection yet. err names the option and the address. */
+/* Binds all addresses without accepting connections yet. err names the option and the
+ * address. */
 int node_listen(struct node *node, struct err *err);
 
 #endif

@@ -1,10 +1,9 @@
-/* Back-pressure of the disk on writers. What is applied goes into SQLite's write-ahead
- * log first, and from there into the database file. Where the disk is too slow for the
- * second to keep up, the state machine rests after each transaction, the longer the more
- * is behind. Writers wait for their answers, so they slow down to what the disk can do:
- * nobody is refused, and nothing stands still.
+/* Back-pressure from the disk on writers. Applied changes go to the SQLite WAL and are
+ * then checkpointed into the database file. If checkpoints fall behind, the state machine
+ * pauses after each transaction, for longer as the backlog grows. Writers wait for their
+ * responses, so they slow to the disk's speed without rejections or stalls.
  *
- * Frames that a read transaction pins stay in the log however fast the disk is. Resting
+ * Frames pinned by a read transaction stay in the WAL however fast the disk is. Pausing
  * would not help, so they cause no pressure. */
 #ifndef KVD_NODE_PRESSURE_H
 #define KVD_NODE_PRESSURE_H
@@ -14,30 +13,31 @@
 
 #include "kv/kv.h"
 
-/* What the operator is told when it lasts, and again when it ends. */
+/* Tracks a condition that is logged when it persists and again when it ends. */
 struct pressure_news {
-    uint64_t since_ms; /* 0: it is not so */
-    uint64_t again_ms; /* not told before */
+    uint64_t since_ms; /* 0: the condition does not hold */
+    uint64_t again_ms; /* earliest next log message */
     bool told;
 };
 
 struct pressure {
-    int64_t limit;               /* private, as all below: bytes that may be behind */
-    int64_t wal_bytes;           /* after the last transaction */
-    uint64_t until_ms;           /* the state machine rests until then; 0: it does not */
-    struct pressure_news slow;   /* the disk is */
+    int64_t limit;             /* private from here on; allowed backlog in bytes */
+    int64_t wal_bytes;         /* after the last transaction */
+    uint64_t until_ms;         /* end of the current pause; 0: none */
+    struct pressure_news slow; /* the disk is slow */
 };
 
 void pressure_init(struct pressure *pressure);
 
-/* For tests: not LIMIT_WAL_BYTES. */
+/* Overrides LIMIT_WAL_BYTES, for tests. */
 void pressure_set_limit(struct pressure *pressure, int64_t bytes);
 
-/* Once a turn, when no transaction is open. */
+/* Call once per loop iteration, with no transaction open. */
 void pressure_observe(struct pressure *pressure, const struct kv_wal *wal,
                       uint64_t now_ms);
 
-/* Once a turn, before the state machine does anything: whether it rests. */
+/* Call once per loop iteration, before the state machine runs. Returns whether it must
+ * pause. */
 bool pressure_turn(struct pressure *pressure, uint64_t now_ms);
 uint64_t pressure_deadline_ms(const struct pressure *pressure);
 

@@ -1,5 +1,5 @@
-/* Says that the quota is nearly used up while there is time to do something about it: at
- * four fifths, once, with the keys that take the most room. */
+/* Logs one warning, with the largest key prefixes, when the database reaches 80% of its
+ * quota. */
 #ifndef KVD_NODE_QUOTA_NOTICE_H
 #define KVD_NODE_QUOTA_NOTICE_H
 
@@ -8,11 +8,12 @@
 struct node;
 
 struct quota_notice {
-    bool near;              /* private, as all below */
-    struct kv_usage *usage; /* while it is found out; or NULL */
+    bool near;              /* private from here on */
+    struct kv_usage *usage; /* the scan in progress, or NULL */
 };
 
-/* Once a turn, not while entries are applied; true when there is more to do at once. */
+/* Call once per loop iteration, but not while entries are being applied. Returns true if
+ * more work is ready. */
 bool quota_notice_turn(struct node *node);
 
 /* Before the state is closed or replaced. */

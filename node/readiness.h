@@ -1,11 +1,11 @@
-/* Letting clients in, and telling what a member waits for until then.
+/* Decides when to admit clients, and reports what the member is waiting for.
  *
- * The pages answer from the start on. Clients of gRPC wait for a first byte until
- * the member has caught up: so their libraries go to another one that has. Where there is
- * no leader to catch up with, they are let in as by a member that has lost its leader:
- * reads that ask for no agreement are served from the state of this disk, everything else
- * waits for a leader and says so. A state that is missing, damaged or not filled again
- * serves nobody. */
+ * HTTP endpoints respond from startup. gRPC clients receive nothing until the member has
+ * caught up, so their libraries fail over to a member that has. If there is no leader to
+ * catch up with, clients are admitted as on a member that lost its leader: serializable
+ * reads are served from local state, and other requests wait for a leader and report
+ * that. A member whose database is missing, damaged or not yet rebuilt serves no
+ * requests. */
 #ifndef KVD_NODE_READINESS_H
 #define KVD_NODE_READINESS_H
 
@@ -15,21 +15,22 @@
 
 struct node;
 
-/* The first three stay so once they are true. */
+/* The first three flags never revert to false. */
 struct readiness {
-    bool grpc;    /* is answered, if only to say why not more */
-    bool state;   /* is served */
-    bool settled; /* has caught up, with this member's announcement */
-    size_t said;  /* private: so many members were here when it was last logged */
+    bool grpc;    /* gRPC is answered, if only with errors */
+    bool state;   /* local state is served */
+    bool settled; /* caught up, including its own announcement */
+    size_t said;  /* private: members connected when last logged */
 };
 
-/* Once a turn. */
+/* Call once per loop iteration. */
 void readiness_turn(struct node *node, uint64_t now_ms);
 
-/* It has caught up, or others must be started before it can. */
+/* Whether the member has caught up, or cannot until other members are started. */
 bool readiness_started(const struct node *node);
 
-/* "waiting for a majority: 1 of 3"; false: it waits for nothing. */
+/* Writes a text such as "waiting for a majority: 1 of 3". Returns false if the member is
+ * not waiting. */
 bool readiness_describe(const struct node *node, char *text, size_t text_size);
 
 #endif

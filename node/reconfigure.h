@@ -1,11 +1,10 @@
-/* Lets consensus follow the state, which says who shall be a member.
+/* Makes the Raft configuration follow the member list in the replicated state.
  *
- * Happy path: a command of the log has added or removed a member; the leader compares the
- * state with the latest configuration of its log, and makes the next change that leads
- * there, one at a time. Who is new stores entries as a learner first, and gets its vote
- * when it has caught up: so a member that was never started endangers no quorum. A leader
- * that shall go hands over first. What can fail: a change that would leave no majority of
- * members that answer waits until more of them do. */
+ * After a command adds or removes a member, the leader compares the list with the latest
+ * configuration in its log and makes one change at a time. A new member starts as a
+ * learner and becomes a voter once it has caught up, so a member that never starts cannot
+ * endanger the quorum. A leader that is being removed transfers leadership first. A
+ * change that would leave no quorum of responsive members waits until more respond. */
 #ifndef KVD_NODE_RECONFIGURE_H
 #define KVD_NODE_RECONFIGURE_H
 
@@ -16,17 +15,17 @@ struct node;
 
 /* Zero is valid. */
 struct reconfigure {
-    uint64_t configuration; /* as of these two there was nothing to do */
+    uint64_t configuration; /* nothing was pending as of these two */
     uint64_t changes;
-    uint64_t marked_ms; /* when it was looked how long the log is */
+    uint64_t marked_ms; /* when the log length was last sampled */
     uint64_t marked;    /* its last index then */
-    uint64_t before;    /* the same one look earlier */
-    uint64_t near;      /* a learner that lacks little, and since when */
+    uint64_t before;    /* the previous sample */
+    uint64_t near;      /* a nearly caught-up learner, and since when */
     uint64_t near_ms;
     unsigned plants; /* injected bugs: enum raftlog_plant */
 };
 
-/* Once a turn. */
+/* Call once per loop iteration. */
 void reconfigure_turn(struct node *node);
 
 #endif

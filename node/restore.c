@@ -1,13 +1,12 @@
-/* Happy path: the file RESTORING marks the directory; the backup is cut to its
- * database, opened, and made that of a new cluster (kv_restore); it gets its name,
- * then come CURRENT and MEMBERS, and IDENTITY at the very end: without it kvd takes
- * the directory for somebody else's. The first start begins the log behind the state,
- * as after a snapshot of another member. That start verifies each row, as any does;
- * here it is only done where archived entries are applied.
+/* The file RESTORING marks the directory. The backup is truncated to its database,
+ * opened, converted for a new cluster (kv_restore) and renamed. CURRENT and MEMBERS
+ * follow, and IDENTITY comes last, because kvd refuses a directory without it. The first
+ * start begins the Raft log after the restored state, as after a snapshot. Every start
+ * verifies all rows, so they are verified here only if archives are replayed.
  *
- * Ids of members and cluster come from the peer URLs and the token, as ever, and from
- * the state: members that were made of different ones refuse each other, and so do
- * those of the cluster that the backup is of. */
+ * Member and cluster IDs derive from the peer URLs and the cluster token, as usual, and
+ * also from the state. Members restored from different states therefore reject each
+ * other, as do the members of the original cluster. */
 #include "node/restore.h"
 
 #include <errno.h>

@@ -1,12 +1,12 @@
-/* A data directory out of a backup: that of a member of a new cluster.
+/* Creates the data directory for a member of a new cluster from a backup.
  *
- *     restore_begin       the directory is there, empty and locked
- *     (the backup is written to restore_path, and checked)
- *     restore_finish      archived entries are applied; a member can start with it
+ *     restore_begin       creates and locks the empty directory
+ *     (the caller writes the backup to restore_path and checks it)
+ *     restore_finish      replays archived entries; a member can then start
  *     restore_close
  *
- * Until restore_finish has ended no member starts with the directory, and another restore
- * may begin anew in it. Not on a loop. */
+ * Until restore_finish completes, no member starts from the directory, and another
+ * restore may start over in it. Blocks; do not call on an event loop. */
 #ifndef KVD_NODE_RESTORE_H
 #define KVD_NODE_RESTORE_H
 
@@ -18,14 +18,14 @@
 
 struct restore;
 
-/* As kvd's options of these names; NULL: their defaults. */
+/* The kvd options of the same names; NULL selects the default. */
 struct restore_options {
     const char *data_dir;
     const char *name;
     const char *initial_cluster;
     const char *initial_cluster_token;
     const char *initial_advertise_peer_urls;
-    int64_t bump; /* by which revisions go on ahead of the backup's */
+    int64_t bump; /* added to the backup's revision */
 };
 
 struct restore_result {
@@ -33,23 +33,23 @@ struct restore_result {
     const char *name;
     size_t n_members;
     int64_t reached;  /* revision of the old cluster */
-    int64_t revision; /* that the new one begins with */
+    int64_t revision; /* first revision of the new cluster */
 };
 
-/* ERR_INVALID: an option is wrong, or the directory is used; ERR_BUSY, ERR_IO. */
+/* Returns ERR_INVALID for an invalid option or a nonempty directory, ERR_BUSY, or
+ * ERR_IO. */
 int restore_begin(struct restore **out, const struct restore_options *options,
                   struct err *err);
 
 const char *restore_path(const struct restore *restore);
 
-/* replay: what leads from the backup to where one wants to be; NULL: nothing. All members
- * of a cluster must be made of the same state, whichever member's files that comes from.
- */
+/* replay lists the archives to apply, or is NULL. All members of a cluster must be
+ * restored to the same state, though it may come from any member's files. */
 int restore_finish(struct restore *restore, const struct backup_about *about,
                    const struct backup_replay *replay, struct restore_result *out,
                    struct err *err);
 
-/* What is unfinished is removed. NULL is fine. */
+/* Removes an unfinished restore. Accepts NULL. */
 void restore_close(struct restore *restore);
 
 #endif

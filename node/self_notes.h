@@ -1,5 +1,5 @@
-/* Notes of what happens to this member: it looks at its parts once a turn, and writes
- * down what has changed since. */
+/* Writes member events to the diagnostic journal, by polling the member's components once
+ * per loop iteration for changes. */
 #ifndef KVD_NODE_SELF_NOTES_H
 #define KVD_NODE_SELF_NOTES_H
 
@@ -16,51 +16,51 @@ struct node;
 
 struct noted_peer {
     uint64_t id;
-    uint64_t down_ms; /* since when; 0: it is there */
-    bool lost;        /* and that is noted */
+    uint64_t down_ms; /* unreachable since; 0: reachable */
+    bool lost;        /* the outage was recorded */
 };
 
 struct self_notes {
     struct notes notes;
     struct fact_notes facts;
     uint64_t began_ms; /* this start */
-    uint64_t leader;   /* private, as all below: as last noted */
+    uint64_t leader;   /* private from here on; as last recorded */
     unsigned lacks;
-    uint64_t written_ms; /* the last slow write of the log that is noted */
+    uint64_t written_ms; /* the last slow log write recorded */
     unsigned alarms;
-    struct noted_peer peers[LIMIT_MEMBERS]; /* by place */
-    int64_t clock_ms;                       /* wall clock less the monotonic one */
+    struct noted_peer peers[LIMIT_MEMBERS]; /* by member slot */
+    int64_t clock_ms;                       /* wall clock minus monotonic clock */
     uint64_t look_ms;
-    struct metric_histogram writes[2]; /* as they were, the older ones first ... */
-    uint64_t writes_ms[2];             /* ... and when */
+    struct metric_histogram writes[2]; /* earlier samples, oldest first */
+    uint64_t writes_ms[2];             /* their times */
 };
 
 void self_notes_open(struct node *node);
 
-/* Once a turn, behind what was applied. */
+/* Call once per loop iteration, after applying entries. */
 void self_notes_turn(struct node *node, uint64_t now_ms);
 uint64_t self_notes_deadline_ms(const struct node *node);
 
-/* The loop did not turn for so long: it was busy, or it stood still. */
+/* Records that the event loop was busy or stalled for this long. */
 void self_notes_missed(struct node *node, uint64_t ms, bool busy);
 
-/* A client took a whole backup. */
+/* Records that a client received a complete backup. */
 void self_notes_backup(struct node *node);
 
-/* How long it could not be reached; 0: it can, or that is not known yet. */
+/* How long the peer has been unreachable; 0 if it is reachable or not yet known. */
 uint64_t self_notes_peer_down_ms(const struct node *node, const struct member *peer,
                                  uint64_t now_ms);
 
-/* Writes of the log in the last minutes. */
+/* Raft log write latency over the last few minutes. */
 struct self_notes_writes {
     uint64_t n;
-    int64_t p99_ms; /* at most, as the next one */
+    int64_t p99_ms; /* upper bound, like the next field */
     int64_t max_ms;
     int64_t span_ms;
 };
 void self_notes_get_writes(const struct node *node, struct self_notes_writes *out);
 
-/* The member stops, and says so. */
+/* Records that the member is stopping. */
 void self_notes_end(struct node *node);
 void self_notes_close(struct node *node);
 

@@ -1,11 +1,11 @@
-/* Where sending and fetching of states meet the rest of the member.
+/* Connects snapshot sending and receiving to the rest of the member.
  *
- * Happy path of a member that lacks a state: the log says so, the state is fetched and
- * verified beside the old one, which serves on; then, at a moment without open batch and
- * background work, CURRENT is switched, the state machine goes on with the new state, the
- * log begins behind it, and everything that knew the old one looks anew. A crash before
- * CURRENT was switched leaves the old state, after it the new one, whose line in CURRENT
- * tells the log where to begin. What can fail is said where it fails: nothing here. */
+ * When the Raft log reports that a snapshot is needed, one is received and verified
+ * beside the old database, which keeps serving. Then, with no open batch or background
+ * work, CURRENT is switched, the state machine moves to the new database, the log
+ * restarts after it, and all dependent modules refresh. A crash before the switch leaves
+ * the old database. A crash after it leaves the new one, whose line in CURRENT says where
+ * the log begins. Errors are reported by the modules in which they occur. */
 #include "node/snapshot_install.h"
 
 #include <inttypes.h>

@@ -1,5 +1,5 @@
-/* The state of this member to others, and of another one to here, when its own is behind
- * what the logs of the others hold, lost, or damaged. */
+/* Sends snapshots to other members, and installs one when this member's database is lost,
+ * damaged, or too far behind the other members' Raft logs. */
 #ifndef KVD_NODE_SNAPSHOT_INSTALL_H
 #define KVD_NODE_SNAPSHOT_INSTALL_H
 
@@ -16,48 +16,49 @@
 struct node;
 
 struct snapshot_install {
-    struct hello_self self; /* private, as all below */
+    struct hello_self self; /* private from here on */
     struct discards discards;
     struct snapshot_source copy;
     struct snapshot_send server;
     struct snapshot_receive fetch;
 };
 
-/* state: as the live one was opened. */
+/* state holds the options with which the live database was opened. */
 void snapshot_install_init(struct snapshot_install *snapshot_install, struct node *node,
                            const struct kv_options *state);
 
-/* A member made a connection to fetch on. */
+/* Accepts a connection on which a member requests a snapshot. */
 void snapshot_install_accept(struct snapshot_install *snapshot_install, uint64_t member,
                              struct stream *stream, struct slice more);
 
-/* It needs the state of another member. */
+/* Whether this member needs a snapshot. */
 bool snapshot_install_needed(const struct node *node);
 
-/* Nothing more must be applied to the state that is there: it is damaged, and another one
- * is on its way. */
+/* Whether the database is damaged and being replaced, so that nothing may be applied to
+ * it. */
 bool snapshot_install_repairs(const struct node *node);
 
-/* Once a turn: streams. */
+/* Advances the transfers. Call once per loop iteration. */
 void snapshot_install_continue(struct node *node, uint64_t now_ms);
 
-/* Something waits for a moment without an open batch of the state machine ... */
+/* Whether work is waiting for the state machine to have no open batch. */
 bool snapshot_install_waits(const struct node *node);
 
-/* ... which is now: the copy for others, and the change to a state that was fetched. */
+/* Call with no open batch. Starts a snapshot for other members, or switches to a received
+ * one. */
 void snapshot_install_quiet(struct node *node, uint64_t now_ms);
 
-/* The member serves with a state of its own: what was kept of a damaged one may go. */
+/* Called once the member serves from its own database; a saved damaged one may then be
+ * deleted. */
 void snapshot_install_settled(struct node *node);
 
-/* What is being done about the state of this member, as a person reads it; false:
- * nothing.
- */
+/* Describes the snapshot or repair in progress for the operator. Returns false if there
+ * is none. */
 bool snapshot_install_describe(const struct node *node, char *text, size_t text_size);
 
 uint64_t snapshot_install_deadline_ms(const struct snapshot_install *snapshot_install);
 
-/* No job is under way. */
+/* True if no worker job is running. */
 bool snapshot_install_idle(const struct snapshot_install *snapshot_install);
 void snapshot_install_close(struct snapshot_install *snapshot_install);
 

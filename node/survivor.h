@@ -1,13 +1,13 @@
-/* --force-new-cluster: the other members are lost for ever, and this one's data directory
- * becomes a cluster of its own.
+/* --force-new-cluster: turns this member's data directory into a single-member cluster
+ * after the other members are permanently lost.
  *
- * Happy path: the directory gets a new cluster id first, so that who comes back from the
- * old cluster is refused by name; then its log goes on with a configuration of this
- * member only, and with a command that takes the others out of the state. A crash between
- * the two leaves a member that finds no majority; the same command finishes it. All that
- * the log holds counts as committed: others may have acknowledged it. When the member has
- * applied that, it ends: the next start is an ordinary one, and the option cannot be left
- * behind to cut off members that join later. */
+ * The directory first gets a new cluster ID, so that returning members of the old cluster
+ * are rejected. The Raft log then continues with a configuration of only this member, and
+ * a command that removes the others from the state. A crash between these steps leaves a
+ * member without a quorum; running the same command again completes the change. Every
+ * entry in the log is treated as committed, because other members may have acknowledged
+ * it. The member exits after applying them, so the next start is a normal one and a
+ * forgotten option cannot remove members that join later. */
 #ifndef KVD_NODE_SURVIVOR_H
 #define KVD_NODE_SURVIVOR_H
 
@@ -16,10 +16,10 @@
 
 struct node;
 
-/* The data directory is open. */
+/* Call once the data directory is open. */
 int survivor_begin(struct node *node, struct err *err);
 
-/* The state is open: the command with which the log goes on. */
+/* Call once the database is open. Builds the command to append to the Raft log. */
 void survivor_command(const struct node *node, struct buf *out);
 
 #endif

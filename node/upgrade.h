@@ -1,11 +1,11 @@
-/* Raises the cluster to a new version (api/cluster_version.h).
+/* Raises the cluster version (api/cluster_version.h).
  *
- * Happy path: the last member was restarted with a later kvd; from then on all know a
- * later version than the cluster has. When that was so for --upgrade-hold, in which an
- * earlier kvd can be put back, or somebody says that all is well, the leader writes the
- * entry that raises it. A cluster that has no data yet is raised at once: there is
- * nothing to go back to. What can fail: a member that was not heard of since this one
- * started may know anything, so nothing is raised. */
+ * Once the last member runs a newer kvd, all members support a version above the
+ * cluster's. The leader appends the entry that raises it after --upgrade-hold, during
+ * which a downgrade is possible, or earlier on the operator's request. A cluster without
+ * data is raised immediately, because there is nothing to downgrade. The version is not
+ * raised while any member has not connected since this member started, because its
+ * version is unknown. */
 #ifndef KVD_NODE_UPGRADE_H
 #define KVD_NODE_UPGRADE_H
 
@@ -17,9 +17,9 @@
 struct node;
 
 struct upgrade {
-    uint64_t since_ms; /* all members know a later version; 0: they do not */
+    uint64_t since_ms; /* since when all support a later version; or 0 */
     uint64_t retry_ms;
-    bool is_new; /* private, as all below: so was the cluster when it was first tried */
+    bool is_new; /* private from here on; cluster was new at first try */
     struct env *env;
     struct own_command own;
     Kvd__Command__Raise raise;
@@ -29,20 +29,21 @@ void upgrade_init(struct upgrade *upgrade, struct env *env);
 void upgrade_continue(struct node *node, uint64_t now_ms);
 uint64_t upgrade_deadline_ms(const struct node *node);
 
-/* The highest version that all members know; 0: one was not heard of yet. */
+/* The highest version that all members support, or 0 if a member has not connected
+ * yet. */
 uint32_t upgrade_version(const struct node *node);
 
-/* The command that raises the cluster. It carries the members as this one knows them:
- * from CLUSTER_VERSION_5 on the state says who they are, whether they have started or
- * not. */
+/* Builds the command that raises the cluster version. It carries this member's view of
+ * the member list, because from CLUSTER_VERSION_5 on the state lists all members,
+ * including unstarted ones. */
 void upgrade_fill(const struct node *node, uint32_t version, struct arena *arena,
                   Kvd__Command__Raise *out);
 
-/* How long it is until the cluster is raised by itself, as far as this member knows; 0:
- * there is nothing to raise it to, or it is being done. */
+/* This member's estimate of the time until the version is raised automatically; 0 if
+ * there is no later version or the raise is in progress. */
 uint64_t upgrade_hold_ms(const struct node *node, uint64_t now_ms);
 
-/* The machine must be closed. */
+/* Close the proposals first. */
 void upgrade_close(struct upgrade *upgrade);
 
 #endif

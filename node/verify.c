@@ -1,7 +1,7 @@
-/* Happy path: nobody runs there; who the member is, which database is the live one, its
- * vote and its log, the database, and whether the two belong together. Each part says
- * what it found in a line, also behind one that is damaged. What can fail is the answer.
- */
+/* Checks, in order: that no kvd is using the directory, the member's identity, which
+ * database is current, the vote and Raft log, the database, and that log and database are
+ * consistent. Each check prints one line, even after an earlier one found damage. The
+ * result is the exit code. */
 #include "node/verify.h"
 
 #include <errno.h>

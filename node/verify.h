@@ -1,4 +1,4 @@
-/* kvd verify: is the data directory of a stopped member sound? */
+/* kvd verify: checks the data directory of a stopped member. */
 #ifndef KVD_NODE_VERIFY_H
 #define KVD_NODE_VERIFY_H
 
@@ -6,12 +6,11 @@
 
 enum verify_result {
     VERIFY_SOUND = 0,
-    VERIFY_DAMAGED = 1, /* what is there is not what was written */
-    VERIFY_IMPOSSIBLE =
-        2, /* it could not be looked at: it is in use, or no such directory */
+    VERIFY_DAMAGED = 1,    /* the data is damaged */
+    VERIFY_IMPOSSIBLE = 2, /* not checked: in use or not found */
 };
 
-/* Prints a line for each part, and what to do; changes nothing. */
+/* Prints one line per check, followed by advice. Modifies nothing. */
 enum verify_result verify_run(struct disk *disk, const char *dir);
 
 #endif

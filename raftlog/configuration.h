@@ -1,14 +1,15 @@
-/* Who takes part, from which entry on: the configurations of the log.
+/* The Raft configurations in the log, each with the index at which it takes effect.
  *
- * The latest one counts as soon as its entry is in the log, committed or not; when that
- * is cut off again, the one before it does (Raft dissertation, section 4.1). The one in
- * force where the log begins is kept, too. Changes are made one member at a time, by a
- * leader that has committed an entry of its own term (the erratum to section 4.1): so any
- * two majorities, of before and after, share a member.
+ * The latest applies as soon as its entry is in the log, committed or not; if that entry
+ * is truncated, the previous one applies again (Raft dissertation, section 4.1). The
+ * configuration in effect at the start of the log is also kept. A leader changes one
+ * member at a time, and only after committing an entry of its own term (the erratum to
+ * section 4.1), so any old and new quorums overlap.
  *
- * Other members are peers: those of the latest configuration, which votes, rounds and
- * replication count, and guests. A guest is heard all the same, for whoever lags behind,
- * or is new, cannot know who leads a later configuration. */
+ * Peers are the members of the latest configuration, which count for votes, rounds and
+ * replication, and guests. A guest is a member outside that configuration whose messages
+ * are still accepted, because a lagging or new member cannot know the leader of a later
+ * configuration. */
 #ifndef KVD_RAFTLOG_CONFIGURATION_H
 #define KVD_RAFTLOG_CONFIGURATION_H
 
@@ -31,25 +32,25 @@ struct configurations {
     size_t room;
     struct raftlog_configuration latest;
     size_t n_voters; /* of it */
-    bool votes;      /* this member is one of them */
+    bool votes;      /* this member is a voter */
 };
 
 /* An entry with a configuration was appended to the log. */
 void configuration_append(struct raftlog *log, uint64_t index, struct slice bytes);
 
-/* The entries from index on are gone. */
+/* Called after the entries from index on were truncated. */
 void configuration_cut(struct raftlog *log, uint64_t index);
 
-/* The log begins behind index. */
+/* Called when the log now begins after index. */
 void configuration_trim(struct raftlog *log, uint64_t index);
 
-/* The log is empty, and begins where this one is in force. */
+/* Called when the log is empty and begins under this configuration. */
 void configuration_reset(struct raftlog *log, uint64_t index, struct slice bytes);
 
-/* The one in force at an entry; NULL: none is known. */
+/* The configuration in effect at an entry, or NULL if unknown. */
 const struct configuration *configuration_at(const struct raftlog *log, uint64_t index);
 
-/* Decodes it. */
+/* Decodes a configuration. */
 struct raftlog_configuration configuration_view(
     const struct configuration *configuration);
 

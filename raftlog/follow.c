@@ -1,7 +1,7 @@
-/* Happy path: the next record stands behind the last one; where a file ends, the next one
- * is named by the index that is due. When neither is so (a new beginning, or the log went
- * on elsewhere), the file that holds the index is searched by name and read from its
- * start. What can fail: the entry is not there any more; the disk. */
+/* Reads records sequentially; at the end of a segment, the next segment is named after
+ * the next index. If the record is in neither place (at the first read, or because the
+ * log continued elsewhere), the segment that contains the index is found by name and
+ * scanned from its start. Fails if the entry is gone or on a disk error. */
 #include "raftlog/follow.h"
 
 #include <errno.h>

@@ -1,10 +1,9 @@
-/* The log of a member that runs, as another process reads it: entries that the member
- * knows to be committed and has on its disk, in order.
+/* Reads a running member's Raft log from another process: in order, and only entries that
+ * the member has reported as committed and on disk.
  *
- * Such entries stay where they are until truncation removes the file that they are in;
- * only what lies behind them may still be cut off and written anew. So nothing is read
- * before the member has told how far it is, and nothing is kept from one such word to the
- * next. */
+ * Such entries stay in place until their segment is deleted; only later entries can be
+ * truncated and rewritten. Nothing is therefore read before the member reports its
+ * progress, and nothing is cached from one report to the next. */
 #ifndef KVD_RAFTLOG_FOLLOW_H
 #define KVD_RAFTLOG_FOLLOW_H
 
@@ -16,10 +15,10 @@
 
 struct raftlog_follow {
     uint64_t next;     /* index of the entry that comes next */
-    uint64_t until;    /* private, as all below: the last one that may be read */
+    uint64_t until;    /* private from here on; last readable index */
     struct disk *disk; /* NULL: closed */
     char *dir;
-    struct disk_file *file; /* of the log, or NULL: to be found */
+    struct disk_file *file; /* current segment, or NULL */
     char *path;
     uint32_t salt;
     uint64_t offset; /* of the next record in it */
@@ -29,19 +28,19 @@ struct raftlog_follow {
     size_t room;
 };
 
-/* data_dir: the member's. */
+/* data_dir is the member's data directory. */
 void raftlog_follow_open(struct raftlog_follow *follow, struct disk *disk,
                          const char *data_dir, uint64_t next);
 
-/* All up to this index is committed and on disk. */
+/* Declares that all entries up to this index are committed and on disk. */
 void raftlog_follow_until(struct raftlog_follow *follow, uint64_t until);
 
-/* 1: the next entry, borrowed until the next call; 0: all up to `until` were given;
- * ERR_NOT_FOUND: the log does not hold the next one, or not any more; ERR_IO. */
+/* Returns 1 with the next entry, borrowed until the next call; 0 once all entries up to
+ * `until` were returned; ERR_NOT_FOUND if the log lacks the next entry; or ERR_IO. */
 int raftlog_follow_next(struct raftlog_follow *follow, struct raftlog_entry *out,
                         struct err *err);
 
-/* Zeroed ones are fine. */
+/* Accepts a zeroed reader. */
 void raftlog_follow_close(struct raftlog_follow *follow);
 
 #endif

@@ -1,10 +1,10 @@
-/* Hands leadership to another voter, in a blink.
+/* Leadership transfer to another voter.
  *
- * Happy path: once everything is on its way to the chosen one, no more entries are taken;
- * when it has stored them all it is told to ask for votes at once, again with each
- * heartbeat, until a later term ends this leadership (Raft dissertation, section 3.10).
- * What can fail: the chosen one does not follow, or is not elected; then entries are
- * taken again after half an election timeout at most, and this member leads on.
+ * Once all entries have been sent to the target, the leader stops accepting new ones.
+ * When the target has stored them all, the leader tells it to start an election, and
+ * repeats that with each heartbeat until a later term begins (Raft dissertation, section
+ * 3.10). If the target does not catch up or is not elected, the leader accepts entries
+ * again after at most half an election timeout.
  *
  * libraft's own transfer is not used (R10 in guard.h). */
 #ifndef KVD_RAFTLOG_TRANSFER_H
@@ -15,15 +15,15 @@
 
 struct raftlog;
 
-/* Zero is valid: nothing is handed over. */
+/* A zeroed transfer is inactive. */
 struct transfer {
     uint64_t to;
-    bool closed;       /* no entries are taken */
-    uint64_t until_ms; /* given up then */
-    uint64_t told_ms;  /* when it was last told to ask for votes */
+    bool closed;       /* new entries are not accepted */
+    uint64_t until_ms; /* deadline */
+    uint64_t told_ms;  /* when the target was last told to campaign */
 };
 
-/* After the turn's entries were sent. */
+/* Call after the loop iteration's entries were sent. */
 void transfer_turn(struct raftlog *log);
 
 #endif

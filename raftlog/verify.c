@@ -1,4 +1,4 @@
-/* The log of a member that does not run: read, and not repaired. */
+/* Verifies the Raft log of a stopped member without repairing it. */
 #include "raftlog/disk/recover.h"
 #include "raftlog/raftlog.h"
 

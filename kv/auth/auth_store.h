@@ -64,7 +64,7 @@ struct auth {
     /* Who the command is for that is being applied: may do all that it does. NULL:
      * nobody, auth is off, or it is internal. */
     struct auth_item *acting;
-    struct auth_memo memos[AUTH_MEMOS]; /* auth_may.c's */
+    struct auth_memo memos[AUTH_MEMOS]; /* auth_check.c's */
 };
 
 /* Reads the table, and compares it with what the meta row says. */

@@ -1,9 +1,9 @@
-/* What can be asked about leases: reads of the applied state.
+/* Lease queries against the applied state.
  *
- * A short answer is built at once. A long one takes several pages, like a long range: of
- * leases their ids are noted first; the keys of a lease are looked for in the index, in
- * the order of which one can go on by name. Who had the lease all the time is in the
- * answer, once. What can fail: the answer is too large. */
+ * A short response is built at once. A long one is paginated like a long range: a lease
+ * listing first records the IDs, and a lease's keys are found in the index, where the
+ * scan can resume by key. A key that was attached for the whole read appears exactly
+ * once. Fails if the response is too large. */
 #include <stdlib.h>
 
 #include "base/limits.h"
@@ -115,8 +115,8 @@ static struct key_list *list_new(struct kv *kv, struct arena *arena, int64_t id)
             .id = id,
             .next = slice_str(""),
         };
-        list->res = reply_message(
-            &list->reply, &etcdserverpb__lease_time_to_live_response__descriptor);
+        list->res = reply_message(&list->reply,
+                                  &etcdserverpb__lease_time_to_live_response__descriptor);
     }
     return list != NULL && list->res != NULL ? list : NULL;
 }

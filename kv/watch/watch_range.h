@@ -18,7 +18,7 @@ struct watch_spot {
     uint32_t n;          /* watches */
     uint32_t n_prev;     /* those that want prev_kv */
     union {
-        struct map_link single; /* private to watch_spot.c */
+        struct map_link single; /* private to watch_range.c */
         struct {
             struct watch_spot *left;
             struct watch_spot *right;

@@ -63,13 +63,13 @@ void authn_note(struct authn *authn, const struct kv_auth_event *event)
         break;
     case KV_AUTH_USER_OUT:
         tokens_forget_user(&authn->simple, event->user);
-        guests_put_out(&authn->guests, event->user,
-                       !kv_auth_find_user(authn->kv, event->user, &user));
+        guests_revoke(&authn->guests, event->user,
+                      !kv_auth_find_user(authn->kv, event->user, &user));
         authn->n_voided++;
         break;
     case KV_AUTH_ALL_OUT:
         tokens_forget_all(&authn->simple);
-        guests_compare(&authn->guests, authn->kv);
+        guests_recheck(&authn->guests, authn->kv);
         authn->n_voided++;
         break;
     }

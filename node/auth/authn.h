@@ -1,7 +1,7 @@
 /* Who calls: the users that tokens and certificates name, and whether passwords are
  * right. What a user may do is the state's matter (kv/auth/auth.h).
  *
- * Happy path: a client shows its password once (passwords.h compares it) and gets a
+ * Happy path: a client shows its password once (password_queue.h compares it) and gets a
  * token; with each call it shows the token, and authn_find says whose it is. All on the
  * loop. */
 #ifndef KVD_NODE_AUTH_AUTHN_H

@@ -16,7 +16,7 @@ struct party {
     struct list members;
     uint64_t revision; /* of users and roles when the last one was let in */
     bool with_token;
-    bool is_out;
+    bool is_revoked;
     char user[];
 };
 
@@ -66,11 +66,11 @@ static struct party *add(struct guests *guests, const char *user, bool with_toke
     return party;
 }
 
-static void put_out(struct guests *guests, struct party *party)
+static void revoke_party(struct guests *guests, struct party *party)
 {
     if (party != NULL) {
         map_remove(&guests->by_user, &party->by_user);
-        party->is_out = true;
+        party->is_revoked = true;
         list_del(&party->link);
         list_add_tail(&guests->out, &party->link);
     }
@@ -78,8 +78,8 @@ static void put_out(struct guests *guests, struct party *party)
 
 /* ---- guests ---- */
 
-void guests_let_in(struct guests *guests, struct guest *guest, const char *user,
-                   bool with_token, uint64_t revision)
+void guests_register(struct guests *guests, struct guest *guest, const char *user,
+                     bool with_token, uint64_t revision)
 {
     struct party *party;
 
@@ -95,7 +95,7 @@ void guests_let_in(struct guests *guests, struct guest *guest, const char *user,
     list_add_tail(&party->members, &guest->link);
 }
 
-void guests_leave(struct guests *guests, struct guest *guest)
+void guests_unregister(struct guests *guests, struct guest *guest)
 {
     struct party *party = guest->party;
 
@@ -105,7 +105,7 @@ void guests_leave(struct guests *guests, struct guest *guest)
     guest->party = NULL;
     list_del(&guest->link);
     if (list_empty(&party->members)) {
-        if (!party->is_out) {
+        if (!party->is_revoked) {
             map_remove(&guests->by_user, &party->by_user);
         }
         list_del(&party->link);
@@ -118,18 +118,18 @@ const char *guest_user(const struct guest *guest)
     return guest->party != NULL ? guest->party->user : NULL;
 }
 
-bool guest_is_out(const struct guest *guest)
+bool guest_is_revoked(const struct guest *guest)
 {
-    return guest->party != NULL && guest->party->is_out;
+    return guest->party != NULL && guest->party->is_revoked;
 }
 
 /* ---- whose rights end ---- */
 
-void guests_put_out(struct guests *guests, const char *user, bool is_gone)
+void guests_revoke(struct guests *guests, const char *user, bool is_gone)
 {
-    put_out(guests, find(guests, user, true));
+    revoke_party(guests, find(guests, user, true));
     if (is_gone) {
-        put_out(guests, find(guests, user, false));
+        revoke_party(guests, find(guests, user, false));
     }
 }
 
@@ -148,18 +148,18 @@ static bool is_over(const struct party *party, const struct kv *kv)
     return party->with_token && user.made > party->revision;
 }
 
-void guests_compare(struct guests *guests, const struct kv *kv)
+void guests_recheck(struct guests *guests, const struct kv *kv)
 {
     LIST_FOREACH_SAFE (at, &guests->in) {
         struct party *party = container_of(at, struct party, link);
 
         if (is_over(party, kv)) {
-            put_out(guests, party);
+            revoke_party(guests, party);
         }
     }
 }
 
-struct guest *guests_next_out(const struct guests *guests)
+struct guest *guests_next_revoked(const struct guests *guests)
 {
     const struct party *party;
 

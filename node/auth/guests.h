@@ -1,10 +1,10 @@
-/* Calls that stay open for long, by the user that each was let in for: watches,
- * keep-alives, who waits for a lock. Their rights end with what they showed: another
- * password puts out who came with the old one, and the end of a user all of his.
+/* Tracks long-lived authenticated calls (watches, keep-alives, lock waits) by user. A
+ * password change cancels the calls authenticated with the old password. Deleting a user
+ * cancels all of that user's calls.
  *
- * Happy path: guests_let_in when the user is known; authn.h tells what the state says;
- * from that moment on guest_is_out, and guests_next_out names them one after the other,
- * to be ended. Nothing can fail. Loop thread only. */
+ * guests_register adds a call once its user is known, and authn.h reports changes to
+ * users. A revoked call satisfies guest_is_revoked and is returned by guests_next_revoked
+ * until the caller cancels it. Nothing can fail. Loop thread only. */
 #ifndef KVD_NODE_AUTH_GUESTS_H
 #define KVD_NODE_AUTH_GUESTS_H
 
@@ -18,38 +18,39 @@
 struct kv;
 struct party;
 
-/* Embedded in a call; zeroed at first. */
+/* One authenticated call. Embedded in the call and initially zeroed. */
 struct guest {
-    struct party *party; /* private, as all; NULL: nobody was let in */
+    struct party *party; /* private; NULL if not registered */
     struct list link;
 };
 
 struct guests {
-    struct map by_user; /* private, as all: parties that are in */
-    struct list in;     /* the same */
-    struct list out;    /* whose time is over */
+    struct map by_user; /* private: valid parties, by user */
+    struct list in;     /* private: valid parties */
+    struct list out;    /* private: revoked parties */
 };
 
 void guests_init(struct guests *guests);
-void guests_close(struct guests *guests); /* all have left */
+void guests_close(struct guests *guests); /* must be empty */
 
-/* with_token: he showed a password for it once; else a certificate. revision: of users
- * and roles, now. Who is in already stays in as who he was. */
-void guests_let_in(struct guests *guests, struct guest *guest, const char *user,
-                   bool with_token, uint64_t revision);
-void guests_leave(struct guests *guests, struct guest *guest); /* fine for nobody */
+/* with_token is true for password authentication and false for a client certificate.
+ * revision is the current auth revision. An already registered call keeps its user. */
+void guests_register(struct guests *guests, struct guest *guest, const char *user,
+                     bool with_token, uint64_t revision);
+void guests_unregister(struct guests *guests, struct guest *guest); /* idempotent */
 
-/* NULL: nobody was let in. Borrowed until he leaves. */
+/* Returns NULL if the call is not registered. Valid until guests_unregister. */
 const char *guest_user(const struct guest *guest);
-bool guest_is_out(const struct guest *guest);
+bool guest_is_revoked(const struct guest *guest);
 
-/* The user got another password, or is no more. */
-void guests_put_out(struct guests *guests, const char *user, bool is_gone);
+/* Revokes a user's calls after a password change, or after deletion (is_gone). */
+void guests_revoke(struct guests *guests, const char *user, bool is_gone);
 
-/* Another state came, and nobody told what happened on the way to it. */
-void guests_compare(struct guests *guests, const struct kv *kv);
+/* Rechecks all calls after a snapshot replaced the state, which reports no individual
+ * changes. */
+void guests_recheck(struct guests *guests, const struct kv *kv);
 
-/* One whose call is to be ended, which makes him leave; NULL: there is none. */
-struct guest *guests_next_out(const struct guests *guests);
+/* Returns a revoked call, or NULL. Canceling the call unregisters it. */
+struct guest *guests_next_revoked(const struct guests *guests);
 
 #endif

@@ -1,8 +1,8 @@
-/* The order of the questions is that of trust: nothing of a token counts, nor is told,
- * until its signature is good.
+/* Validates tokens of external issuers. No claim is trusted or reported until the
+ * signature has been verified.
  *
- * A name that its owner may choose at the provider must not make him root: that takes a
- * rule of the file. */
+ * A name that users can choose at the identity provider never maps to root; that requires
+ * an explicit rule in the file. */
 #include "node/auth/issuers.h"
 
 #include <jansson.h>

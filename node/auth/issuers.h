@@ -1,11 +1,10 @@
-/* Others whose tokens count (--token-issuers): Keycloak, Dex, Kubernetes and whoever else
- * signs JSON Web Tokens as OpenID Connect has them. A file names each issuer, its keys,
- * the audience that is ours, and which of its claims say who the user is.
+/* External token issuers (--token-issuers): Keycloak, Dex, Kubernetes or any other
+ * provider of OpenID Connect JWTs. A file lists each issuer, its keys, the expected
+ * audience, and the claims that identify the user.
  *
- * Happy path: issuers_read; then issuers_check for each token that is new. What is read
- * does not change any more: any thread may use it. What can fail: the file, or one of
- * keys, with a sentence that has its line; and a token, in as many ways as there are
- * texts of status.def. */
+ * Call issuers_read once, then issuers_check for each new token. The result of
+ * issuers_read is immutable, so any thread may use it. Errors in the file or in a key
+ * file are reported with a line number; token errors are statuses of status.def. */
 #ifndef KVD_NODE_AUTH_ISSUERS_H
 #define KVD_NODE_AUTH_ISSUERS_H
 
@@ -24,13 +23,14 @@ struct issuers_claims {
 };
 
 int issuers_read(struct issuers **out, const char *path, struct err *err);
-void issuers_close(struct issuers *issuers); /* NULL is fine */
+void issuers_close(struct issuers *issuers); /* accepts NULL */
 
-/* One of the files was changed since it was read. */
+/* Whether any of the files changed since it was read. */
 bool issuers_are_old(const struct issuers *issuers);
 
-/* API_INVALID_AUTH_TOKEN: the text is no such token, API_TOKEN_ISSUER: it is of somebody
- * else; to both there may be another meaning. All others say what is wrong with it. */
+/* Returns API_INVALID_AUTH_TOKEN if the text is not a JWT and API_TOKEN_ISSUER if its
+ * issuer is unknown; in both cases it may be another kind of token. Any other error says
+ * why the token is invalid. */
 enum api_status issuers_check(const struct issuers *issuers, const char *token,
                               int64_t now_s, struct issuers_claims *out);
 

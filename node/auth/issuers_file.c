@@ -1,7 +1,7 @@
-/* The file of --token-issuers: YAML, a list of issuers. Each value has its place in a
- * table; what is not in it, or is not what it should be, is told with its line. Keys are
- * in files of their own, as their issuer publishes them; a path that does not begin with
- * a slash is beside this file. */
+/* Parses the --token-issuers file, a YAML list of issuers. Fields are defined in a table;
+ * unknown or invalid ones are reported with their line number. Keys are in separate
+ * files, in the form that the issuer publishes. Relative paths are resolved against this
+ * file's directory. */
 #include <stdlib.h>
 #include <string.h>
 #include <yaml.h>

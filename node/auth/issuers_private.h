@@ -1,4 +1,4 @@
-/* What the file of issuers says, for those who read it and those who ask it. */
+/* The parsed --token-issuers file, shared by the parser and the token validator. */
 #ifndef KVD_NODE_AUTH_ISSUERS_PRIVATE_H
 #define KVD_NODE_AUTH_ISSUERS_PRIVATE_H
 
@@ -7,15 +7,15 @@
 #include "node/auth/trusted_keys.h"
 
 #define ISSUERS_MAX       32
-#define ISSUERS_TEXTS_MAX 64   /* in a list */
-#define ISSUERS_RULES_MAX 1024 /* users of an issuer */
+#define ISSUERS_TEXTS_MAX 64   /* entries per list */
+#define ISSUERS_RULES_MAX 1024 /* user rules per issuer */
 
 struct texts {
     char *items[ISSUERS_TEXTS_MAX];
     size_t n;
 };
 
-/* Who has this value among those of this claim is this user. */
+/* Maps a token whose claim contains this value to this user. */
 struct issuer_rule {
     char *claim;
     char *value;
@@ -23,12 +23,12 @@ struct issuer_rule {
 };
 
 struct issuer {
-    char *name; /* as its tokens say it */
+    char *name; /* the iss claim */
     struct texts audience;
     struct texts key_files; /* as paths */
     struct trusted_keys keys;
-    char *user;   /* the claim that names the user; NULL: only rules do */
-    char *prefix; /* in front of that; or NULL */
+    char *user;   /* claim with the user name; NULL: rules only */
+    char *prefix; /* prepended to that name, or NULL */
     struct issuer_rule *rules;
     size_t n_rules;
 };
@@ -41,11 +41,11 @@ struct issuers_file {
 struct issuers {
     struct issuer items[ISSUERS_MAX];
     size_t n;
-    struct issuers_file *files; /* the first is that of the issuers */
+    struct issuers_file *files; /* the first is the issuers file */
     size_t n_files;
 };
 
-/* Reads a file whose change is noticed from now on. */
+/* Reads a file and watches it for changes from now on. */
 const char *issuers_watch(struct issuers *issuers, const char *path);
 
 #endif

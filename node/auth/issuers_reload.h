@@ -1,10 +1,9 @@
-/* The issuers of --token-issuers, kept up to date with their files.
+/* Reloads --token-issuers when its files change.
  *
- * Happy path: issuers_reload_open reads them while the daemon starts; then once a second
- * a worker looks whether one of the files was changed, and reads all of them again. What
- * can fail: at the start any file, and with it the start; later the new ones, then those
- * from before stay and one line says why. Files that belong together cannot be replaced
- * at once, so what is wrong is read a second time before anything is said. */
+ * issuers_reload_open reads them at startup, where any error is fatal. A worker then
+ * checks once per second for changes and rereads all files. If a reload fails, the
+ * previous issuers stay in use and the error is logged once. Related files cannot be
+ * replaced atomically, so a failed reload is retried once before it is logged. */
 #ifndef KVD_NODE_AUTH_ISSUERS_RELOAD_H
 #define KVD_NODE_AUTH_ISSUERS_RELOAD_H
 
@@ -13,16 +12,16 @@
 
 struct issuers_reload {
     struct issuers *now; /* NULL: the option is not set */
-    uint64_t n_read;     /* another number: what tokens meant may have changed */
-    struct env *env;     /* private, as all below */
+    uint64_t n_read;     /* changes when cached token results are invalid */
+    struct env *env;     /* private from here on */
     const char *path;
     uint64_t look_ms;
     bool forced;             /* by SIGHUP */
-    bool doubted;            /* what was read was of no use */
-    char said[ERR_TEXT_MAX]; /* the trouble that was logged last */
+    bool doubted;            /* the last reload failed */
+    char said[ERR_TEXT_MAX]; /* the last error logged */
     bool working;
     struct env_job job;
-    struct issuers *fresh; /* the job's, as what follows; NULL: nothing was changed */
+    struct issuers *fresh; /* job result from here on; NULL: no change */
     bool reads_all;
     int rc;
     struct err err;
@@ -37,7 +36,7 @@ uint64_t issuers_reload_deadline_ms(const struct issuers_reload *reload);
 /* Reads all files again, changed or not. */
 void issuers_reload_now(struct issuers_reload *reload);
 
-/* No worker reads; only then may it be closed. */
+/* True if no worker is reading; required before closing. */
 bool issuers_reload_idle(const struct issuers_reload *reload);
 void issuers_reload_close(struct issuers_reload *reload);
 

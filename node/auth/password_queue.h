@@ -1,19 +1,19 @@
-/* Passwords on their way: to be compared, or to be hashed. Both take long on purpose, so
- * one after the other goes over a lane of its own, and the others wait in a line.
+/* The queue for password verification and hashing. Both are deliberately slow, so jobs
+ * run one at a time on a dedicated worker queue.
  *
- * After a restart thousands of programs may show the same password at once, and a single
- * one may try an old password again and again. So equal ones are compared once for all
- * who wait; what was found is remembered, be it right or wrong; and addresses take turns,
- * so that whoever has many in the line holds up the others by one. An address may have as
- * many in it as there are places left.
+ * After a restart thousands of clients may present the same password, and one client may
+ * retry an old password forever. Identical requests therefore share one comparison, and
+ * both positive and negative results are cached. Client addresses are served round-robin,
+ * so an address with many queued jobs delays the others by one job. An address may queue
+ * as many jobs as there are free slots.
  *
- * Who guesses is slowed down: an address may be wrong about a user's password
- * LIMIT_GUESSES times a minute. Others are not: nobody can lock a user out but at the
- * address that he guesses from, and not even there where the right password was shown
- * lately. One that is known to be wrong is no new guess.
+ * Guessing is rate-limited to LIMIT_GUESSES wrong passwords per minute for each pair of
+ * address and user. An attacker can therefore lock a user out only at the attacker's own
+ * address, and not even there if the correct password was presented recently. Repeating a
+ * known wrong password does not count as a guess.
  *
- * What is remembered are keyed digests of hash, user and password, under a key that ends
- * with the process: nobody can try passwords on them. */
+ * The cache holds keyed digests of hash, user and password. The key exists only in this
+ * process, so the digests cannot be used to test passwords. */
 #ifndef KVD_NODE_AUTH_PASSWORD_QUEUE_H
 #define KVD_NODE_AUTH_PASSWORD_QUEUE_H
 
@@ -27,29 +27,29 @@
 #include "node/auth/token_signer.h"
 #include "node/auth/tokens.h"
 
-/* Embedded by the one who waits; zeroed, then the first fields set. */
+/* Embedded in the waiting call. Zero it, then set the input fields. */
 struct password_job {
-    /* On the loop, where nothing may be done but to record it. */
+    /* Called on the loop thread; may only record the result. */
     void (*done)(struct password_job *job);
-    struct slice client;         /* whose turn it is: an address. Borrowed until done */
-    bool compare;                /* with the hash; else one is made */
-    struct slice hash;           /* empty: takes as long, and does not match */
-    struct signer_claims claims; /* whose password it is, and more for the token */
-    const struct signer *signer; /* makes a token when it matches; NULL: none is made */
+    struct slice client;         /* client address; borrowed until done */
+    bool compare;                /* verify against hash; false: create a hash */
+    struct slice hash;           /* if empty, fails after the usual time */
+    struct signer_claims claims; /* the user and other token claims */
+    const struct signer *signer; /* signs a token on a match, or NULL */
 
     bool matches;                     /* out */
     char made[PASSWORD_HASH_LEN + 1]; /* out: the hash */
-    const char *token;                /* out: "" when none could be made; only in done */
-    uint64_t wait_ms;                 /* out: of PASSWORDS_GUESSED */
+    const char *token;                /* out: "" on failure; valid only in done */
+    uint64_t wait_ms;                 /* out: for PASSWORDS_GUESSED */
 
-    struct env_job job; /* private, as all below */
+    struct env_job job; /* private from here on */
     struct passwords *passwords;
-    struct list place;    /* in the line, or in same of the one that is there */
-    struct list same;     /* those who wait for the outcome of this one */
-    struct token_key key; /* equal ones have the same; len 0: there are none */
+    struct list place;    /* in the queue, or in another job's same */
+    struct list same;     /* jobs waiting for this job's result */
+    struct token_key key; /* equal for identical jobs; len 0: none */
     uint64_t turn;
-    bool known;   /* it matches: only a token is wanted */
-    bool follows; /* it waits for the outcome of another one */
+    bool known;   /* known to match; only needs a token */
+    bool follows; /* waits for another job's result */
     char password[PASSWORD_MAX + 2];
     char kept[PASSWORD_HASH_LEN + 1];
     unsigned cost;
@@ -57,41 +57,41 @@ struct password_job {
 };
 
 struct passwords {
-    struct env *env; /* private, as all */
+    struct env *env; /* private from here on */
     unsigned cost;
-    struct list line; /* in the order of turns; the first one is at work while busy */
+    struct list line; /* round-robin order; the head runs while busy */
     size_t n_line;
-    size_t n; /* with those who wait for the same */
+    size_t n; /* jobs, including followers */
     bool busy;
-    uint64_t turn;      /* whose jobs are done now */
-    uint64_t began_ms;  /* the one at work */
-    uint64_t took_ms;   /* the last one that took long */
+    uint64_t turn;      /* the current round */
+    uint64_t began_ms;  /* start of the running job */
+    uint64_t took_ms;   /* duration of the last slow job */
     uint8_t secret[32]; /* of this process: the key of the digests */
     struct tokens right;
     struct tokens wrong;
     struct rate guesses;
-    char token[SIGNER_TOKEN_MAX]; /* of the one at work */
+    char token[SIGNER_TOKEN_MAX]; /* of the running job */
 };
 
 void passwords_init(struct passwords *passwords, struct env *env, unsigned cost);
-void passwords_close(struct passwords *passwords); /* none may be at work */
+void passwords_close(struct passwords *passwords); /* no job may be running */
 
 enum passwords_answer {
     PASSWORDS_KNOWN,   /* matches is set, and done will not be called */
-    PASSWORDS_WAIT,    /* for done */
-    PASSWORDS_FULL,    /* too many wait, and done will not be called */
-    PASSWORDS_GUESSED, /* too many were wrong: not before wait_ms. The same */
+    PASSWORDS_WAIT,    /* done will be called */
+    PASSWORDS_FULL,    /* the queue is full; done will not be called */
+    PASSWORDS_GUESSED, /* rate-limited for wait_ms; done will not be called */
 };
 
 /* Copies the password. */
 enum passwords_answer passwords_submit(struct passwords *passwords,
                                        struct password_job *job, const char *password);
 
-/* Nobody needs it any more: done is called now, or when the work that has begun is over.
- * Nothing happens where nothing waits. */
+/* Cancels a job: done is called now, or when work that has started finishes. Does nothing
+ * if the job is not queued. */
 void passwords_leave(struct password_job *job);
 
-/* After which time there may be a place for one more. */
+/* Estimated time until the queue accepts another job. */
 uint64_t passwords_wait_ms(const struct passwords *passwords);
 
 bool passwords_idle(const struct passwords *passwords);

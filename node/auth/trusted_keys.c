@@ -1,7 +1,7 @@
-/* JWKs are put together from their numbers by OpenSSL. A secret of HMAC is never taken:
- * who can check with it can sign, too.
+/* OpenSSL builds each JWK from its parameters. HMAC secrets are never accepted, because a
+ * verifier could also sign with them.
  *
- * PEM has no ids, so its keys are tried for any token; there are few. */
+ * PEM keys have no IDs, so all of them are tried for every token; there are few. */
 #include "node/auth/trusted_keys.h"
 
 #include <ctype.h>

@@ -1,5 +1,5 @@
-/* Public keys of those whose tokens count: of a JWKS file (RFC 7517), as an identity
- * provider publishes it, or of PEM, as Kubernetes and openssl have them. */
+/* Public keys of trusted token issuers, from a JWKS file (RFC 7517) as identity providers
+ * publish it, or from a PEM file as used by Kubernetes and openssl. */
 #ifndef KVD_NODE_AUTH_TRUSTED_KEYS_H
 #define KVD_NODE_AUTH_TRUSTED_KEYS_H
 
@@ -16,27 +16,27 @@
 struct trusted_key {
     EVP_PKEY *key;
     char *id;                        /* kid; NULL: tokens need not name it */
-    const struct jws_method *method; /* the only one it is for; NULL: any that fits */
+    const struct jws_method *method; /* the only allowed one; NULL: any suitable */
 };
 
-/* Zeroed at first. */
+/* Initially zeroed. */
 struct trusted_keys {
     struct trusted_key items[TRUSTED_KEYS_MAX];
     size_t n;
 };
 
-/* Adds those of a file; what is for other things than signatures is left out. err names
- * the file, what is wrong with it and what would be right. */
+/* Adds the signing keys in a file and skips other keys. err names the file, the problem
+ * and the expected content. */
 int trusted_keys_read(struct trusted_keys *keys, const char *path, struct err *err);
 void trusted_keys_close(struct trusted_keys *keys);
 
 enum trusted_verdict {
     TRUSTED_YES,
     TRUSTED_UNKNOWN, /* no key of that id and kind */
-    TRUSTED_FORGED,  /* not signed with it */
+    TRUSTED_FORGED,  /* the signature is invalid */
 };
 
-/* Whether one of them signed the token, whose header says how; id may be NULL. */
+/* Verifies the token's signature with the method from its header. id may be NULL. */
 enum trusted_verdict trusted_keys_check(const struct trusted_keys *keys,
                                         const struct jws_method *method, const char *id,
                                         struct slice token);

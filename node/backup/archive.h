@@ -1,10 +1,10 @@
-/* A file of archived log entries:
+/* A file of archived Raft log entries:
  *
- *     ARCHIVE_ABOUT_SIZE bytes of text: whose entries these are, and which; at its end
- *     the CRC-32C of the rest, little endian
- *     the entries, each as a record of the log (raftlog/disk/record.h) with its CRC-32C
+ *     ARCHIVE_ABOUT_SIZE bytes of text that identify the member and the entries,
+ *       ending with the little-endian CRC-32C of the rest
+ *     the entries, each a log record (raftlog/disk/record.h) with its CRC-32C
  *
- * It is read from front to end, so it may come out of a command. */
+ * The file is read sequentially, so it can come from a pipe. */
 #ifndef KVD_NODE_BACKUP_ARCHIVE_H
 #define KVD_NODE_BACKUP_ARCHIVE_H
 
@@ -22,8 +22,8 @@ struct archive_about {
     uint64_t member;
     uint64_t first; /* index of the first entry */
     uint64_t last;
-    int64_t revision; /* that the store had after the last entry, and ... */
-    uint64_t hash;    /* ... the hash of its state; 0: not known */
+    int64_t revision; /* of the store after the last entry */
+    uint64_t hash;    /* state hash at that point; 0: unknown */
 };
 
 void archive_about_write(const struct archive_about *about,
@@ -32,7 +32,7 @@ void archive_about_write(const struct archive_about *about,
 /* Appends an entry. ERR_TOO_BIG: out is full. */
 int archive_add(struct buf *out, const struct raftlog_entry *entry);
 
-/* How far a member is that is archived. */
+/* The progress of the member being archived. */
 struct archive_mark {
     uint64_t index; /* applied */
     int64_t revision;
@@ -42,21 +42,21 @@ struct archive_mark {
 struct archive_reader {
     struct archive_about about;
     const char *path; /* for messages */
-    int fd;           /* private, as all below */
+    int fd;           /* private from here on */
     uint64_t next;
     uint64_t offset;
     struct buf in;
-    size_t taken; /* of these bytes, by the entry given last */
+    size_t taken; /* bytes used by the last entry returned */
 };
 
-/* Reads from fd, which stays the caller's. ERR_INVALID: that is no archive, or a damaged
- * one, said with path and offset; ERR_IO. archive_reader_close must follow in any case.
- */
+/* Reads from fd, which the caller keeps. Returns ERR_INVALID, with path and offset, if
+ * the input is not an archive or is damaged; or ERR_IO. Always call archive_reader_close
+ * afterward. */
 int archive_reader_open(struct archive_reader *reader, int fd, const char *path,
                         struct err *err);
 
-/* 1: the next entry, borrowed until the next call; 0: that was the last one; or an error
- * as above. */
+/* Returns 1 with the next entry, borrowed until the next call; 0 at the end; or an error
+ * as archive_reader_open does. */
 int archive_reader_next(struct archive_reader *reader, struct raftlog_entry *out,
                         struct err *err);
 void archive_reader_close(struct archive_reader *reader);

@@ -1,9 +1,9 @@
-/* Committed entries on their way from a member's log into its folder of backups. For the
- * process that may wait for that folder.
+/* Copies committed entries from a member's Raft log to its backup directory. Runs in the
+ * backup process, which may block on that directory.
  *
- * Each time the member tells how far it is, what is new becomes a file. A file takes in
- * those before it that are not larger: so there are few small ones, each entry is written
- * a few times only, and none that is there ever changes. */
+ * Each time the member reports progress, the new entries become a file. A new file
+ * absorbs the preceding files that are not larger, so there are few small files, each
+ * entry is rewritten only a few times, and existing files are never modified. */
 #ifndef KVD_NODE_BACKUP_BACKUP_ARCHIVER_H
 #define KVD_NODE_BACKUP_BACKUP_ARCHIVER_H
 
@@ -25,7 +25,7 @@ struct archiver_options {
     uint64_t member;
 };
 
-/* A file that may become part of a larger one. */
+/* A file that may be merged into a larger one. */
 struct archiver_piece {
     size_t at; /* of its first entry in the run */
     uint64_t first;
@@ -34,27 +34,28 @@ struct archiver_piece {
 
 struct archiver {
     struct archiver_options options;
-    uint64_t archived;            /* the last entry in the folder */
-    int64_t stamp_ms;             /* when it was made, by its leader; 0: not known */
-    int64_t at_ms;                /* the latest of such times */
-    struct raftlog_follow follow; /* private, as all below */
+    uint64_t archived;            /* the last archived entry */
+    int64_t stamp_ms;             /* its leader's timestamp; 0: unknown */
+    int64_t at_ms;                /* the latest such timestamp */
+    struct raftlog_follow follow; /* private from here on */
     int64_t revision;             /* of the last mark */
     sigset_t mask;
-    struct buf run; /* entries of the pieces, and behind them what is new */
+    struct buf run; /* entries of the pieces, then new entries */
     struct archiver_piece pieces[ARCHIVER_PIECES];
     size_t n;
 };
 
-/* Goes on behind the entry `archived`. */
+/* Resumes after the entry `archived`. */
 void archiver_open(struct archiver *archiver, const struct archiver_options *options,
                    uint64_t archived, int64_t revision);
 
-/* Archives all up to the mark. ERR_NOT_FOUND: the log does not hold what comes next, so
- * there is a gap: see archiver_skip. Another error: it goes on there the next time. */
+/* Archives all entries up to the mark. Returns ERR_NOT_FOUND if the log no longer has the
+ * next entry, which leaves a gap (see archiver_skip). After any other error the next call
+ * resumes at the same point. */
 int archiver_take(struct archiver *archiver, const struct archive_mark *mark,
                   struct err *err);
 
-/* Goes on behind this entry, and leaves out what is before. */
+/* Resumes after this entry and skips everything before it. */
 void archiver_skip(struct archiver *archiver, uint64_t index);
 void archiver_close(struct archiver *archiver);
 

@@ -1,6 +1,6 @@
-/* Happy path: the file begins as a database, its end says how long that is, each block
- * has its checksum, and all of it the SHA-256 at the very end. What can fail: it is
- * something else, was cut off, or has changed since; the message says where. */
+/* Checks that the file begins as a database, that its trailer gives the right length, and
+ * that the block checksums and the final SHA-256 match. Errors distinguish a foreign,
+ * truncated or modified file and give the offset. */
 #include "node/backup/backup_check.h"
 
 #include <errno.h>

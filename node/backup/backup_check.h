@@ -1,12 +1,12 @@
-/* Is a file a backup (api/backup.h), and whole? */
+/* Checks that a file is an intact backup (api/backup.h). */
 #ifndef KVD_NODE_BACKUP_BACKUP_CHECK_H
 #define KVD_NODE_BACKUP_BACKUP_CHECK_H
 
 #include "api/backup.h"
 #include "base/err.h"
 
-/* Reads all of it. ERR_INVALID: what is wrong with it, and from which offset on; ERR_IO.
- */
+/* Reads the whole file. Returns ERR_INVALID with the problem and its offset, or
+ * ERR_IO. */
 int backup_check(int fd, const char *path, struct backup_about *out, struct err *err);
 
 #endif

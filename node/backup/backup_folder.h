@@ -1,5 +1,5 @@
-/* What lies in a member's folder of backups, by the names alone: states, and archives of
- * log entries that lead on from them. Any thread that may wait for the disk. */
+/* Lists a member's backup directory by file names alone: snapshots and the log archives
+ * that continue from them. For any thread that may block on the disk. */
 #ifndef KVD_NODE_BACKUP_BACKUP_FOLDER_H
 #define KVD_NODE_BACKUP_BACKUP_FOLDER_H
 
@@ -8,7 +8,8 @@
 #include "base/err.h"
 #include "node/backup/backup_name.h"
 
-/* Says until when the archive is complete, also where nothing was written for long. */
+/* Records the time up to which the archive is complete, even if there were no recent
+ * writes. */
 #define BACKUP_UNTIL "until"
 
 struct backup_file {
@@ -22,21 +23,21 @@ struct backup_folder {
     size_t n_states;
     struct backup_file *archives; /* by first index, of equal ones the longest first */
     size_t n_archives;
-    int64_t until_ms; /* all entries up to then, since 1970, are there ... */
-    uint64_t until;   /* ... the last of which has this index, */
-    int64_t stamp_ms; /* and was made then, which tells it from others; 0: not known */
+    int64_t until_ms; /* Unix time up to which all entries are archived */
+    uint64_t until;   /* index of the last such entry */
+    int64_t stamp_ms; /* its timestamp, which identifies it; 0: unknown */
 };
 
-/* ERR_IO; a folder without backups is empty. */
+/* Returns 0 or ERR_IO. A directory without backups yields an empty list. */
 int backup_folder_read(struct backup_folder *out, const char *path, struct err *err);
 void backup_folder_close(struct backup_folder *folder);
 
-/* The archive that goes on behind index the furthest; NULL: none does. *from: where to
- * look, 0 at first; later calls with greater indexes go on there. */
+/* Returns the archive that continues furthest after index, or NULL. *from is a search
+ * cursor: start with 0 and reuse it for calls with increasing indexes. */
 const struct backup_file *backup_folder_next(const struct backup_folder *folder,
                                              uint64_t index, size_t *from);
 
-/* How far one gets. */
+/* The latest point that can be restored. */
 struct backup_reach {
     uint64_t index;
     int64_t revision;
@@ -45,7 +46,7 @@ struct backup_reach {
 struct backup_reach backup_folder_reach(const struct backup_folder *folder,
                                         const struct backup_file *state);
 
-/* In place, not durably: another one comes soon. */
+/* Overwrites the file in place without syncing, because it is rewritten frequently. */
 int backup_until_write(const char *folder, int64_t at_ms, uint64_t index,
                        int64_t stamp_ms, struct err *err);
 

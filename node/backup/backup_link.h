@@ -1,6 +1,6 @@
-/* What a member and its process for backups say to each other, over a socket of packets.
- * Both are the same program, so these are plain structs. The member never waits: a word
- * that finds no room is dropped, for a newer one follows soon. */
+/* Messages between a member and its backup process, over a packet socket. Both are the
+ * same program, so the messages are plain structs. The member never blocks: if the socket
+ * is full, the message is dropped, because a newer one follows soon. */
 #ifndef KVD_NODE_BACKUP_BACKUP_LINK_H
 #define KVD_NODE_BACKUP_BACKUP_LINK_H
 
@@ -13,11 +13,11 @@
 #include "node/backup/archive.h"
 #include "node/backup/backup_status.h"
 
-#define BACKUP_PROCESS "kvd-backup" /* its first argument, by which main.c knows it */
+#define BACKUP_PROCESS "kvd-backup" /* first argument; main.c checks it */
 #define BACKUP_LINK    3            /* its end of the socket */
 
-/* The process's own name for the copy of the state, in the data directory, where the next
- * start of the member removes it: see datadir.h. */
+/* The backup process's name for the snapshot in the data directory. The member removes it
+ * at its next start; see datadir.h. */
 #define BACKUP_COPY "copy.db-backup"
 
 /* The first packet. */
@@ -37,20 +37,20 @@ struct backup_setup {
     enum log_format log_format;
 };
 
-/* To the process. */
+/* From the member to the backup process. */
 struct backup_order {
     struct archive_mark mark;
-    int64_t complete_ms; /* since 1970: nothing that was committed before is missing */
+    int64_t complete_ms; /* Unix time; includes all earlier commits */
 
-    uint32_t copied; /* what was wanted is there: DATADIR_COPY, until none is, of: */
+    uint32_t copied; /* request that DATADIR_COPY fulfills, as of: */
     struct backup_about about;
     bool last; /* the member stops */
 };
 
-/* From it. */
+/* From the backup process to the member. */
 struct backup_report {
     struct backup_news news;
-    uint32_t wants; /* the number of this wish for a copy of the state; 0: none */
+    uint32_t wants; /* number of the snapshot request; 0: none */
 };
 
 #endif

@@ -1,10 +1,10 @@
-/* Happy path: the copy goes into the file, block by block, with its checksums, what it is
- * and the SHA-256 of all (api/backup.h); once that is on the disk, it is read back, by
- * the command that undoes --backup-pipe if there is one, and must be byte by byte what
- * was written; it is opened as a database, each row is compared with its checksum and all
- * of them with the state hash that the member had at that index; then the result is
- * written beside it and the file gets its name. So whatever has a name is good. What can
- * fail: any of this, and then nothing is left of it. */
+/* Writes the snapshot block by block with its checksums, trailer and SHA-256
+ * (api/backup.h). Once synced, the file is read back, through the reverse of
+ * --backup-pipe if there is one, and compared byte for byte. It is then opened as a
+ * database, and each row is checked against its checksum and all rows against the
+ * member's state hash at that index. Only then is the result recorded beside the file and
+ * the file renamed, so every named backup is verified. A failure at any step leaves
+ * nothing behind. */
 #include "node/backup/backup_make.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
-/* One backup, from a copy of the state to a file that is known to be good. For a process
- * of its own, of low priority: it waits for disks and commands as long as they take. */
+/* Creates and verifies one backup from a snapshot. Runs in a separate low-priority
+ * process and blocks on disks and commands for as long as they take. */
 #ifndef KVD_NODE_BACKUP_BACKUP_MAKE_H
 #define KVD_NODE_BACKUP_BACKUP_MAKE_H
 
@@ -11,13 +11,13 @@
 struct backup_make {
     struct disk *disk;
     const char *folder;
-    const char *copy;      /* path of the database, which nobody changes */
-    const char *pipe;      /* NULL: the file is what a restore reads */
-    const char *pipe_back; /* undoes that, for the proof; NULL: not known */
+    const char *copy;      /* path of the immutable snapshot */
+    const char *pipe;      /* filter command, or NULL */
+    const char *pipe_back; /* its reverse, for verification; or NULL */
     struct backup_about about;
 };
 
-/* ERR_CORRUPT: what was read back is another state than was written. */
+/* Returns ERR_CORRUPT if the state read back differs from the one written. */
 int backup_make(const struct backup_make *make, struct backup_record *out,
                 struct err *err);
 

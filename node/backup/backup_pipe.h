@@ -1,5 +1,5 @@
-/* A command of the shell on the way of a backup: its input or its output is a file, the
- * other end is ours; or one beside it. Any thread that waits. */
+/* Runs a shell command as a filter between a backup file and this process, or in the
+ * background. For any thread that may block. */
 #ifndef KVD_NODE_BACKUP_BACKUP_PIPE_H
 #define KVD_NODE_BACKUP_BACKUP_PIPE_H
 
@@ -14,20 +14,20 @@ struct backup_pipe {
     const char *command;
 };
 
-/* What is written to *fd passes through the command into the file to; or what it makes of
- * the file from is read there. The other one of the two is -1. mask: of signals, that the
- * command starts with. */
+/* Data written to *fd passes through the command into the file `to`; or the command's
+ * output for the file `from` is read from *fd. The unused one of `from` and `to` is -1.
+ * mask is the command's initial signal mask. */
 int backup_pipe_open(struct backup_pipe *pipe, const char *command, int from, int to,
                      const sigset_t *mask, int *fd, struct err *err);
 
-/* Once *fd is closed: waits for the command. ERR_INVALID: it failed. */
+/* Waits for the command; close *fd first. Returns ERR_INVALID if the command failed. */
 int backup_pipe_close(struct backup_pipe *pipe, struct err *err);
 
-/* Starts a command that reads nothing, with an argument ($1). */
+/* Starts a command with no input and one argument ($1). */
 int backup_pipe_start(struct backup_pipe *pipe, const char *command, const char *argument,
                       const sigset_t *mask, struct err *err);
 
-/* Whether that has ended, and then how: *rc is 0 or ERR_INVALID. */
+/* Returns whether that command has exited, and if so sets *rc to 0 or ERR_INVALID. */
 bool backup_pipe_ended(struct backup_pipe *pipe, int *rc, struct err *err);
 
 #endif

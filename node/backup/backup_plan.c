@@ -1,6 +1,6 @@
-/* A member's folder is chosen by how far it leads: with the goal in reach, the newest
- * state before it is the one with the fewest entries to apply. Where several members have
- * archives, any of them will do, since their entries are the same. */
+/* Chooses a member's directory by how far its backups reach. If the target is reachable,
+ * the newest snapshot before it needs the fewest entries replayed. Any member's archives
+ * will do, because all members have the same entries. */
 #include "node/backup/backup_plan.h"
 
 #include <inttypes.h>

@@ -1,12 +1,12 @@
-/* Happy path: the member tells several times a second how far it is; what is new in its
- * log is archived (backup_archiver.c). When a backup is due, or the archive has a gap, a
- * copy of the state is asked for, and a child of this process makes the backup of it
- * (backup_make.c), so that archiving goes on meanwhile. When the member has ended, the
- * last entries are archived, and so does this.
+/* The member reports its progress several times per second, and new log entries are
+ * archived (backup_archiver.c). When a backup is due or the archive has a gap, this
+ * process requests a snapshot and forks a child to create the backup (backup_make.c), so
+ * archiving continues meanwhile. When the member exits, this process archives the last
+ * entries and exits too.
  *
- * The folder is DIR/NAME-CLUSTER-STORE. What can fail: everything about it; that is told,
- * counted and tried again. If it was there before and is not now, it is not made again:
- * it would be on the disk below a mount that is missing. */
+ * The directory is DIR/NAME-CLUSTER-STORE. Errors are reported, counted and retried. If
+ * the directory disappears it is not recreated, because it would end up on the disk
+ * beneath a missing mount. */
 #include "node/backup/backup_process.h"
 
 #include <errno.h>

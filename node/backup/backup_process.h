@@ -1,14 +1,14 @@
-/* The process that makes a member's backups: the same program as the member, started by
- * it (node/backups.h). Here a disk or a command may hang as long as it likes. */
+/* The backup process: the kvd binary, started by the member (node/backups.h). A hung disk
+ * or command blocks only this process. */
 #ifndef KVD_NODE_BACKUP_BACKUP_PROCESS_H
 #define KVD_NODE_BACKUP_BACKUP_PROCESS_H
 
 #include <stdbool.h>
 
-/* It was started as that. */
+/* Whether the program was started as the backup process. */
 bool backup_process_is(int argc, char **argv);
 
-/* Until the member ends; the exit code. */
+/* Runs until the member exits, and returns the exit code. */
 int backup_process_run(void);
 
 #endif

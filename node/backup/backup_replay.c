@@ -1,8 +1,7 @@
-/* Happy path: the archives are read one after the other, each as a stream; entries that
- * the state has already are passed over, the others applied, some thousand in a
- * transaction; between two of these the state machine does its upkeep, so that neither
- * its write-ahead log nor what compaction left grows. The last entry may be applied in
- * part, when the revision that is wanted lies in the middle of it. */
+/* Streams the archives in order, skips entries that are already applied, and applies the
+ * rest, several thousand per transaction. The state machine's maintenance runs between
+ * transactions, so neither the SQLite WAL nor the compaction backlog grows. The last
+ * entry is applied partially if the target revision lies inside it. */
 #include "node/backup/backup_replay.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* Archived entries applied to the state of a backup, up to a moment or a revision. */
+/* Replays archived entries onto a backup, up to a time or a revision. */
 #ifndef KVD_NODE_BACKUP_BACKUP_REPLAY_H
 #define KVD_NODE_BACKUP_BACKUP_REPLAY_H
 
@@ -12,15 +12,15 @@ struct kv;
 struct backup_replay {
     char *const *archives; /* paths, as in struct backup_plan */
     size_t n_archives;
-    const char *pipe; /* a command that makes archives of those that were piped */
+    const char *pipe; /* command that decodes .piped archives */
     const sigset_t *mask;
     struct backup_goal goal;
-    uint64_t cluster; /* whose entries they must be */
+    uint64_t cluster; /* expected cluster ID */
 };
 
-/* Wherever the member had told the hash of its state, ours must be the same there.
- * ERR_INVALID names the file that is damaged, and where, or not of this history; ERR_IO.
- * An error of the store itself is told to its fatal. */
+/* Verifies the state hash wherever the member recorded one. Returns ERR_INVALID, naming
+ * the file, if an archive is damaged or belongs to another history; or ERR_IO. Errors of
+ * the store go to its fatal callback. */
 int backup_replay(const struct backup_replay *replay, struct kv *kv, struct err *err);
 
 #endif

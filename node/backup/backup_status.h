@@ -1,5 +1,5 @@
-/* How the backups of a member are doing, and what is known of a single one, which is kept
- * beside it as NAME.proof. */
+/* The status of a member's backups, and the verification record that is stored beside
+ * each backup as NAME.proof. */
 #ifndef KVD_NODE_BACKUP_BACKUP_STATUS_H
 #define KVD_NODE_BACKUP_BACKUP_STATUS_H
 
@@ -11,13 +11,13 @@
 
 enum backup_proof {
     BACKUP_PROOF_NONE,
-    BACKUP_PROOF_WHOLE,  /* what a restore would read was read, and is the state */
-    BACKUP_PROOF_BEFORE, /* the state was, before a command made something else of it */
+    BACKUP_PROOF_WHOLE,  /* the final file was read back and verified */
+    BACKUP_PROOF_BEFORE, /* verified before it was filtered by a command */
 };
 
-/* One that is good. */
+/* A verified backup. */
 struct backup_record {
-    int64_t taken_ms; /* since 1970; 0: there is none */
+    int64_t taken_ms; /* Unix time; 0: no backup */
     uint64_t index;
     int64_t revision;
     uint64_t hash; /* of the state */
@@ -25,7 +25,7 @@ struct backup_record {
     uint64_t bytes; /* of the file */
     uint64_t took_ms;
     enum backup_proof proof;
-    int64_t proven_ms; /* since 1970 */
+    int64_t proven_ms; /* Unix time */
     uint64_t proof_took_ms;
 };
 
@@ -36,17 +36,17 @@ int backup_record_load(struct backup_record *out, struct disk *disk, const char 
 
 struct backup_news {
     bool on;                     /* there is a --backup-dir */
-    bool late;                   /* the newest good one is too old */
-    struct backup_record newest; /* good one */
+    bool late;                   /* the newest verified backup is too old */
+    struct backup_record newest; /* newest verified backup */
     int64_t archived_ms;         /* entries up to then are archived; 0: none */
     uint64_t made;               /* since start, as failures */
     uint64_t failures;           /* of backups and archives */
-    char trouble[ERR_TEXT_MAX];  /* what went wrong last, until it goes right */
+    char trouble[ERR_TEXT_MAX];  /* the last error, until the next success */
 };
 
-/* "restored 02:14 today, 3.1 s, equal at revision 88120", and what is wrong, if anything
- * is: one line, in local time. It stands on a member's /readyz?verbose behind
- * "[+]backup " or "[!]backup ". */
+/* One line in local time, such as "restored 02:14 today, 3.1 s, verified at revision
+ * 88120", followed by any problems. /readyz?verbose shows it after "[+]backup " or
+ * "[!]backup ". */
 #define BACKUP_STATUS_MAX 1024
 void backup_status_text(const struct backup_news *news, int64_t now_ms,
                         char out[BACKUP_STATUS_MAX]);

@@ -1,5 +1,5 @@
-/* Happy path: there is something new, the command runs, and that is elsewhere. What can
- * fail: the command; it runs again after RETRY_MS, for what is new by then. */
+/* Runs the command whenever the directory has changed. A failed command is retried after
+ * RETRY_MS and then covers all changes so far. */
 #include "node/backup/backup_sync.h"
 
 #include <stddef.h>

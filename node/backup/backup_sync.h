@@ -1,5 +1,5 @@
-/* --backup-sync: a command that takes the folder elsewhere, whenever something new is
- * there. One at a time; what comes meanwhile has its turn after it. */
+/* --backup-sync: a command that copies the backup directory elsewhere after each change.
+ * Only one runs at a time; changes made meanwhile trigger another run. */
 #ifndef KVD_NODE_BACKUP_BACKUP_SYNC_H
 #define KVD_NODE_BACKUP_BACKUP_SYNC_H
 
@@ -12,13 +12,13 @@ struct backup_sync {
     const char *command; /* NULL: there is none */
     const char *folder;
     struct backup_pipe run;
-    uint64_t running; /* the state of the folder that the command finds */
-    uint64_t done;    /* the one that is elsewhere */
-    int64_t next_ms;  /* on the monotonic clock: not before then */
+    uint64_t running; /* change number being copied */
+    uint64_t done;    /* change number last copied */
+    int64_t next_ms;  /* earliest next run, monotonic clock */
 };
 
-/* change: any number that is another one whenever the folder has something new; not 0.
- * Negative: the command failed, which is tried again. */
+/* change is a nonzero number that differs whenever the directory has changed. Returns a
+ * negative code if the command failed; it will be retried. */
 int backup_sync_step(struct backup_sync *sync, uint64_t change, int64_t now_ms,
                      struct err *err);
 

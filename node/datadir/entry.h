@@ -1,5 +1,5 @@
-/* An entry of the log as the state machine takes it: the member and whoever applies an
- * archived log must come to the same state. */
+/* Converts a Raft log entry for the state machine. Shared by the member and by archive
+ * replay, which must reach the same state. */
 #ifndef KVD_NODE_DATADIR_ENTRY_H
 #define KVD_NODE_DATADIR_ENTRY_H
 

@@ -1,6 +1,6 @@
-/* A data directory that must not be used any more, since the others know better than it:
- * RETIRED in it says why. With --rejoin what it holds is set aside in DIR/replaced-<n>,
- * until a new member in its place has caught up. */
+/* Retires a data directory that the other members have shown to be stale; its RETIRED
+ * file gives the reason. With --rejoin its contents are moved to DIR/replaced-<n> and
+ * kept until the replacement member has caught up. */
 #ifndef KVD_NODE_DATADIR_REPLACED_H
 #define KVD_NODE_DATADIR_REPLACED_H
 
@@ -9,22 +9,22 @@
 #include "base/env.h"
 #include "base/err.h"
 
-/* From now on the directory serves no start. err: a sentence for the operator, with
- * code. ERR_STALE: it is an old copy, or another one; ERR_NOT_FOUND: the member was
- * removed from the cluster. */
+/* Prevents any further start from this directory, and sets err to a message for the
+ * operator. The code is ERR_STALE for an old copy or a different directory, and
+ * ERR_NOT_FOUND for a member that was removed from the cluster. */
 int replaced_retire(struct disk *disk, const char *dir, int code, const char *why,
                     struct err *err);
 
-/* 0: it was not retired; else the same sentence again. */
+/* Returns 0 unless the directory is retired, in which case it repeats that error. */
 int replaced_judge(struct disk *disk, const char *dir, struct err *err);
 
-/* Sets aside all that is in it. After a crash it is gone on with. */
+/* Moves the directory's contents aside. Resumes after a crash. */
 int replaced_set_aside(struct disk *disk, const char *dir, struct err *err);
 
-/* Removes what was set aside. Takes a while. */
+/* Deletes what was moved aside. May be slow. */
 void replaced_remove(struct disk *disk, const char *dir);
 
-/* The name of what was set aside. */
+/* Whether this is the name of a directory that was moved aside. */
 bool replaced_is(const char *name);
 
 #endif

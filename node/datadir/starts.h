@@ -1,9 +1,8 @@
-/* The starts of a member, by which an old copy of its data directory is told from the
- * directory itself.
+/* The history of a member's starts, used to detect an old copy of its data directory.
  *
- * Each start adds a random id to DIR/STARTS before it shows it to anybody. Whoever was
- * shown a start that is not in the list knows more of this member than the member itself:
- * the directory is a copy from before that start. */
+ * Each start appends a random ID to DIR/STARTS before presenting it to any peer. If a
+ * peer has seen a start that is not in the list, the directory is a copy from before that
+ * start. */
 #ifndef KVD_NODE_DATADIR_STARTS_H
 #define KVD_NODE_DATADIR_STARTS_H
 
@@ -22,17 +21,17 @@ struct start {
 };
 
 struct starts {
-    uint64_t count; /* of all times */
+    uint64_t count; /* total number of starts */
     size_t n;
     uint64_t ids[STARTS_MAX]; /* of the last n, oldest first */
 };
 
-/* This start begins: durable on return. Without a list there was none before. */
+/* Records this start, durably. A missing list means that this is the first start. */
 int starts_add(struct starts *out, struct disk *disk, const char *dir, uint64_t id,
                struct err *err);
 
-/* Of count starts, of which the ids of the last n are here, that start is one, or was so
- * long ago that nobody can tell. */
+/* Whether the start is among `count` starts, given the IDs of the last n. Also true if it
+ * is too old to check. */
 bool starts_include(const uint64_t *ids, size_t n, uint64_t count, struct start start);
 
 #endif

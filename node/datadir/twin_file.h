@@ -1,9 +1,9 @@
-/* Small files of the data directory that must be writable while the disk is full: STARTS,
- * PEER_STARTS. They hold their text twice and are rewritten in place, the second copy
- * only when the first is durable: a crash leaves the old text or the new one, and either
- * copy may rot.
+/* Small files in the data directory that must stay writable on a full disk: STARTS and
+ * PEER_STARTS. Each holds two copies of its text and is rewritten in place, the second
+ * copy only after the first is durable. A crash leaves the old or the new text, and
+ * corruption of either copy is tolerated.
  *
- * Sealed texts only: see atomic_file_seal. */
+ * The text must be sealed; see atomic_file_seal. */
 #ifndef KVD_NODE_DATADIR_TWIN_FILE_H
 #define KVD_NODE_DATADIR_TWIN_FILE_H
 
@@ -11,7 +11,7 @@
 #include "base/err.h"
 #include "node/datadir/atomic_file.h"
 
-/* ERR_NOT_FOUND, ERR_CORRUPT when neither copy is whole. */
+/* Returns ERR_NOT_FOUND, or ERR_CORRUPT if neither copy is intact. */
 int twin_file_read(struct disk *disk, const char *dir, const char *name,
                    char text[SMALLFILE_MAX], struct err *err);
 

@@ -1,10 +1,10 @@
-/* The JSON gateway of one HTTP/1.1 connection, without I/O: a request with a JSON body is
- * a call of gRPC that came another way (wire.h, "without HTTP/2"), so that its checks,
- * rights, limits and metrics are the same.
+/* The JSON gateway for one HTTP/1.1 connection; performs no I/O. Each request becomes an
+ * in-process gRPC call (wire.h, "without HTTP/2"), so validation, permissions, limits and
+ * metrics are the same as for gRPC.
  *
- * Happy path: gateway_begin, gateway_body as the body comes, gateway_call; then
- * gateway_next gives the replies until the last one. What can fail: the body is too large
- * or there is no memory for it, which gateway_body says; everything else is an answer. */
+ * Call gateway_begin, gateway_body for each part of the body, and gateway_call; then call
+ * gateway_next until the last reply. gateway_body fails if the body is too large or
+ * memory is short. All other errors become responses. */
 #ifndef KVD_NODE_GATEWAY_GATEWAY_H
 #define KVD_NODE_GATEWAY_GATEWAY_H
 
@@ -13,25 +13,25 @@
 
 struct gateway;
 
-/* events hears of the calls, as of those of an HTTP/2 connection. */
+/* events receives the calls, as for an HTTP/2 connection. */
 struct gateway *gateway_open(const struct wire_limits *limits,
                              const struct wire_events *events, void *owner);
 void gateway_close(struct gateway *gateway);
 
-/* body_len: as the client says; 0 when it does not. */
+/* body_len is the length that the client declared, or 0. */
 void gateway_begin(struct gateway *gateway, const struct gateway_path *path,
                    uint64_t body_len);
 
-/* ERR_TOO_BIG, or ERR_FULL: clients hold too much memory already. */
+/* Returns ERR_TOO_BIG, or ERR_FULL if clients already use too much memory. */
 int gateway_body(struct gateway *gateway, struct slice bytes);
 
-/* The body is whole. metadata: as for wire_accept. */
+/* Starts the call once the body is complete. metadata is as for wire_accept. */
 void gateway_call(struct gateway *gateway, const char *const *metadata);
 
 enum gateway_step {
     GATEWAY_WAITS,  /* nothing yet */
-    GATEWAY_ANSWER, /* the whole answer, with a status of HTTP */
-    GATEWAY_PIECE,  /* of a stream whose status is 200 */
+    GATEWAY_ANSWER, /* a complete response with an HTTP status */
+    GATEWAY_PIECE,  /* part of a stream with status 200 */
     GATEWAY_END,    /* of the stream */
 };
 
@@ -42,10 +42,10 @@ struct gateway_reply {
 
 enum gateway_step gateway_next(struct gateway *gateway, struct gateway_reply *out);
 
-/* Takes the call back, if there is one. */
+/* Cancels the current call, if any. */
 void gateway_cancel(struct gateway *gateway);
 
-/* So many bytes of replies wait for the client: they count as those of gRPC do. */
+/* Accounts for reply bytes that the client has not read, as for gRPC replies. */
 void gateway_hold(struct gateway *gateway, size_t bytes);
 
 #endif

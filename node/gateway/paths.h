@@ -1,4 +1,4 @@
-/* The paths of the JSON gateway: each stands for a method of gRPC (paths.def). */
+/* Maps JSON gateway paths to gRPC methods (paths.def). */
 #ifndef KVD_NODE_GATEWAY_PATHS_H
 #define KVD_NODE_GATEWAY_PATHS_H
 
@@ -9,20 +9,19 @@
 enum gateway_kind { GATEWAY_UNARY, GATEWAY_SERVER_STREAM, GATEWAY_BIDI };
 
 struct gateway_path {
-    const char *path; /* behind the prefix */
+    const char *path; /* after the prefix */
     const ProtobufCServiceDescriptor *service;
     const char *method;
     enum gateway_kind kind;
 };
 
-/* The target is a path with or without a query, which says nothing. NULL: none of ours.
- */
+/* Looks up a request target and ignores its query. Returns NULL for an unknown path. */
 const struct gateway_path *gateway_find(struct slice target);
 
-/* Its types of request and reply. */
+/* The method descriptor, with the request and response types. */
 const ProtobufCMethodDescriptor *gateway_method(const struct gateway_path *path);
 
-/* The i-th; NULL behind the last. */
+/* Returns the path at index i, or NULL past the end. */
 const struct gateway_path *gateway_path_at(size_t i);
 
 #endif

@@ -1,14 +1,13 @@
-/* JSON to messages.
+/* Parses JSON into protobuf messages.
  *
- * Happy path: one pass over the text, guided by the descriptor: each member of an object
- * is looked up, and its value put where the message has it. What can fail: no JSON, a
- * value that does not fit its field (ERR_INVALID), more values or deeper nesting than a
- * message may have, or too little memory (ERR_TOO_BIG).
+ * A single pass, guided by the descriptor, stores each value directly in its field. It
+ * returns ERR_INVALID for malformed JSON or a value of the wrong type, and ERR_TOO_BIG
+ * for too many values, excessive nesting or lack of memory.
  *
- * jansson, which reads JSON elsewhere, would build a tree first: of small objects that
- * takes a hundred times their text, and a value of 1.5 MiB would hold up the loop for 30
- * ms. It has no unsigned numbers of 64 bits, and passwords would stay in its memory. The
- * fuzz target holds what is accepted here against jansson. */
+ * jansson, used elsewhere, would build a tree first: for small objects that takes a
+ * hundred times the size of the text, and a 1.5 MiB value would block the loop for 30 ms.
+ * It also lacks unsigned 64-bit integers and would leave passwords in its memory. The
+ * fuzz target compares this parser with jansson. */
 #include "node/gateway/read_json.h"
 
 #include <ctype.h>

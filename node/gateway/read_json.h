@@ -1,7 +1,6 @@
-/* JSON to messages, by their descriptors, as the JSON mapping of protobuf says: fields by
- * their names or these in lowerCamelCase, bytes in base64, numbers plain or as text,
- * enums by name or number; null and fields that the message does not have are passed
- * over. */
+/* Parses JSON into messages by descriptor, following the protobuf JSON mapping: field
+ * names as declared or in lowerCamelCase, bytes in base64, numbers bare or quoted, enums
+ * by name or number. Nulls and unknown fields are ignored. */
 #ifndef KVD_NODE_GATEWAY_READ_JSON_H
 #define KVD_NODE_GATEWAY_READ_JSON_H
 
@@ -13,13 +12,13 @@
 #include "base/err.h"
 #include "base/slice.h"
 
-/* Reads the object that text begins with and moves text behind it. The message lives as
- * long as the arena. NULL: err says what is wrong, without the values that were sent. */
+/* Parses the object at the start of text and advances text past it. The message lives as
+ * long as the arena. Returns NULL on error; err never quotes the submitted values. */
 ProtobufCMessage *json_read_message(const ProtobufCMessageDescriptor *type,
                                     struct slice *text, struct arena *arena,
                                     struct err *err);
 
-/* Moves text to the next byte that is not white space; false: there is none. */
+/* Skips white space. Returns false at the end of the text. */
 bool json_skip_space(struct slice *text);
 
 #endif

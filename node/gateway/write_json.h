@@ -1,5 +1,5 @@
-/* Messages to JSON: the opposite of read_json.h. Fields that are zero or empty are left
- * out, 64-bit numbers are text, enums names. */
+/* Writes messages as JSON; the inverse of read_json.h. Zero and empty fields are omitted,
+ * 64-bit integers are written as strings, and enums as names. */
 #ifndef KVD_NODE_GATEWAY_WRITE_JSON_H
 #define KVD_NODE_GATEWAY_WRITE_JSON_H
 
@@ -7,7 +7,8 @@
 
 #include "base/buf.h"
 
-/* Appends an object. ERR_TOO_BIG: the buffer has no room, and holds a part of it. */
+/* Appends an object. Returns ERR_TOO_BIG if the buffer fills up, leaving partial
+ * output. */
 int json_write_message(const ProtobufCMessage *message, struct buf *out);
 
 /* Appends text in quotes. */

@@ -1,4 +1,4 @@
-/* The headers of an HTTP/1.1 request that mean something here. */
+/* The HTTP/1.1 request headers that kvd interprets. */
 #ifndef KVD_NODE_HTTP_HEADERS_H
 #define KVD_NODE_HTTP_HEADERS_H
 
@@ -15,9 +15,9 @@ enum header {
 };
 
 struct headers {
-    enum header current; /* whose value comes; NHEADERS: nobody's */
+    enum header current; /* header being read; NHEADERS: none */
     bool in_name;
-    bool in_metadata; /* the value that comes is metadata of a call */
+    bool in_metadata; /* the current value is call metadata */
     char name[64];
     size_t name_len;
     struct buf values[NHEADERS];
@@ -28,16 +28,16 @@ struct headers {
 
 void headers_init(struct headers *headers);
 
-/* Forgets all, without a trace. */
+/* Clears all headers and wipes their memory. */
 void headers_clear(struct headers *headers);
 
-/* Names and values come in pieces. */
+/* Names and values may arrive in pieces. */
 void headers_add_name(struct headers *headers, struct slice piece);
 void headers_add_value(struct headers *headers, struct slice piece);
 
 bool headers_have(const struct headers *headers, enum header which);
 
-/* Empty without one; valid until they change. */
+/* Returns an empty value if the header is absent. Valid until the headers change. */
 struct slice headers_get(const struct headers *headers, enum header which);
 
 /* For wire_accept, once per request: every header that gRPC would take as metadata, named

@@ -1,11 +1,11 @@
-/* The places for connections of clients: what the limit of open files leaves to them when
- * files and members have theirs, and who gives way when all are taken.
+/* Client connection slots: how many the open file limit leaves after files and peers, and
+ * which connection is evicted when all are in use.
  *
- * Programs that never close their connections must not keep others out. So of the address
- * that has most, the connection that has been without a call for longest gives way to one
- * of an address that has fewer; else the one that has been so longest of all, after a
- * while. Calls count, and not what HTTP/2 says to stay alive. Where all are at work, who
- * comes is turned away. Nothing here can fail. */
+ * Clients that leak connections must not lock others out. A new connection from an
+ * address with fewer connections evicts the longest-idle connection of the address with
+ * the most. Otherwise the longest-idle connection overall is evicted, once it has been
+ * idle long enough. Only calls count as activity; HTTP/2 keepalives do not. If all
+ * connections are busy, the new one is rejected. Nothing here can fail. */
 #ifndef KVD_NODE_HTTP_PLACES_H
 #define KVD_NODE_HTTP_PLACES_H
 
@@ -22,39 +22,39 @@ struct place_host;
 /* Embedded in a connection. */
 struct place {
     struct list link;        /* in places->all */
-    struct place_host *host; /* private, as all below */
-    struct list idle;        /* in places->idle, but for those at work */
-    struct list own;         /* the same in host->idle */
-    uint64_t idle_ms;        /* since when */
+    struct place_host *host; /* private from here on */
+    struct list idle;        /* in places->idle, unless busy */
+    struct list own;         /* in host->idle, unless busy */
+    uint64_t idle_ms;        /* idle since */
 };
 
 struct places {
     struct list all;
     size_t n;
     size_t n_max;
-    struct list idle;    /* private, as all below: the one idle longest comes first */
+    struct list idle;    /* private from here on; longest idle first */
     struct map hosts;    /* by address */
-    struct list *crowds; /* hosts with idle ones, by how many connections they have */
+    struct list *crowds; /* hosts with idle connections, by connection count */
     size_t largest;      /* no host in crowds has more */
     uint64_t now_ms;     /* at the last tick: exact enough */
-    uint64_t said_ms;    /* when it was last said that all are taken */
+    uint64_t said_ms;    /* when exhaustion was last logged */
     bool said;
 };
 
-/* Says so where there are few. */
+/* Logs a warning if there are few slots. */
 void places_init(struct places *places, const struct net *net, uint64_t now_ms);
-void places_close(struct places *places); /* all are free */
+void places_close(struct places *places); /* all slots must be free */
 void places_tick(struct places *places, uint64_t now_ms);
 
-/* A new one is idle. address: of the client, with its port. */
+/* Adds a connection, initially idle. address is the client's, including the port. */
 void places_add(struct places *places, struct place *place, const char *address);
 void places_remove(struct places *places, struct place *place);
 
 void place_work(struct places *places, struct place *place);
 void place_rest(struct places *places, struct place *place); /* idle from now on */
 
-/* All are taken, and one comes from that address. Logs that, though not each time;
- * returns who has to give way, or NULL: nobody does. */
+/* Called when all slots are in use and a client connects from address. Logs this,
+ * rate-limited, and returns the connection to evict, or NULL. */
 struct place *places_find_idle(struct places *places, const char *address);
 
 #endif

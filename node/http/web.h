@@ -1,10 +1,10 @@
-/* Pages and calls in JSON over HTTP/2: each stream has an http1 of its own, to which it
- * is a connection with one request of HTTP/1.0, whose answer ends when that connection
- * does.
+/* HTTP endpoints and the JSON gateway over HTTP/2. Each stream has its own http1, which
+ * sees it as a connection with a single HTTP/1.0 request whose response ends when the
+ * connection closes.
  *
- * Happy path: webs_ask for a request, whose body comes by the events; webs_collect hands
- * answers on to the wire, one in a turn for each connection. What can fail: too many at
- * once, which the client may ask for again; all else is an answer of http1's. */
+ * webs_ask starts a request, whose body arrives through events. webs_collect passes
+ * responses to the wire, one per connection and loop iteration. A request beyond the
+ * concurrency limit is refused and may be retried; http1 answers all other errors. */
 #ifndef KVD_NODE_HTTP_WEB_H
 #define KVD_NODE_HTTP_WEB_H
 
@@ -13,7 +13,7 @@
 #include "node/http/http1.h"
 #include "wire/wire.h"
 
-/* Those of one connection. */
+/* The HTTP streams of one connection. */
 struct webs {
     struct env *env;
     struct list all;
@@ -22,10 +22,11 @@ struct webs {
 
 void webs_init(struct webs *webs, struct env *env);
 
-/* There may be one more. */
+/* Whether another stream can be accepted. */
 bool webs_have_room(const struct webs *webs);
 
-/* head, body_len: as asked told them (wire.h). http1 is the stream's from now on. */
+/* head and body_len come from the asked event (wire.h). The stream takes ownership of
+ * http1. */
 void webs_ask(struct webs *webs, struct http1 *http1, struct wire_call *call,
               struct slice head, int64_t body_len);
 
@@ -34,8 +35,8 @@ void webs_on_body(void *owner, struct wire_call *call, struct slice bytes);
 void webs_on_whole(void *owner, struct wire_call *call);
 void webs_on_closed(void *owner, struct wire_call *call);
 
-/* Appends the output of the connection, with an answer that is due; calls: those in JSON
- * are, too. True when there is more. */
+/* Appends the connection's output, including one pending response. JSON gateway responses
+ * are included if calls is true. Returns true if more is pending. */
 bool webs_collect(struct webs *webs, struct wire *wire, bool calls, struct buf *out);
 
 /* See http1_tick and http1_woke. */

@@ -1,12 +1,11 @@
-/* What a member writes down for people who ask the next morning: leaders, stalls, members
- * that could not be reached, locks and leases that ended, and why.
+/* The diagnostic journal: leader changes, stalls, unreachable members, and why locks and
+ * leases ended.
  *
- * Happy path: notes_add encodes a note; once a second those that came go to the work
- * lane, which appends them to their journal; notes_ask has the lane read them back. What
- * can fail: the disk; then notes wait for it as long as there is room, are left out
- * beyond, and the next one says how many. A power cut takes the last NOTES_SYNC_MS, a
- * crash of the process the last second. Each kind has a journal of its own, so that busy
- * locks cannot wash out what happened to the member. Loop thread only. */
+ * notes_add encodes a note. Once per second the worker queue appends new notes to their
+ * journal; notes_ask reads them back on the same queue. After a disk error notes are
+ * buffered up to a limit and then dropped, and the next note records how many. A power
+ * failure loses the last NOTES_SYNC_MS, a process crash the last second. Each kind has
+ * its own journal, so busy locks cannot displace member events. Loop thread only. */
 #ifndef KVD_NODE_NOTES_NOTES_H
 #define KVD_NODE_NOTES_NOTES_H
 
@@ -16,50 +15,50 @@
 #include "node/notes/journal.h"
 
 #define NOTES_SYNC_MS 10000
-#define NOTES_KEY_MAX 1024 /* bytes of a name or a key; what is longer is cut */
+#define NOTES_KEY_MAX 1024 /* longer names and keys are truncated */
 
 enum notes_kind {
     NOTES_MEMBER, /* what happened to the member */
-    NOTES_LOST,   /* locks and leases that ended although nobody let them go */
-    NOTES_GOT,    /* locks that were got, and let go */
+    NOTES_LOST,   /* locks and leases that ended without being released */
+    NOTES_GOT,    /* locks that were acquired and released */
     NOTES_NKINDS,
 };
 
 struct notes {
-    struct env *env;                       /* private, as all; NULL: not open */
-    struct journal journals[NOTES_NKINDS]; /* the job's, while it is at work */
+    struct env *env;                       /* private from here on; NULL: not open */
+    struct journal journals[NOTES_NKINDS]; /* owned by the job while it runs */
     struct buf writing[NOTES_NKINDS];      /* likewise */
     struct list reading;                   /* likewise: questions */
     struct buf waiting[NOTES_NKINDS];      /* for the next job */
     struct list asked;
-    uint64_t left_out[NOTES_NKINDS]; /* since the last one that was taken */
-    uint64_t second;                 /* in which so many were taken */
+    uint64_t left_out[NOTES_NKINDS]; /* dropped since the last accepted */
+    uint64_t second;                 /* the current rate-limit window */
     uint64_t taken[NOTES_NKINDS];
     uint64_t write_ms; /* when the next job is due; UINT64_MAX: nothing waits */
     uint64_t sync_ms;  /* likewise, to sync what is written */
-    bool syncs;        /* the job, too */
+    bool syncs;        /* the job also syncs */
     bool busy;
     bool ending;
-    bool failed; /* said, and not well since */
+    bool failed; /* an error was logged and persists */
     int rc;      /* of the job */
     struct env_job job;
 };
 
 void notes_open(struct notes *notes, struct env *env, const char *dir);
 
-/* False: there are too many of that kind in this second, so it need not be made. The next
- * one will tell. */
+/* Returns false if this kind has exceeded its rate for the current second; the caller
+ * then skips the note, and the next one records the omission. */
 bool notes_take(struct notes *notes, enum notes_kind kind);
 void notes_add(struct notes *notes, enum notes_kind kind, Kvd__V1__Note *note);
 
-/* A question, embedded in the asker's memory until done is called. */
+/* A query. The caller keeps it alive until done is called. */
 struct notes_question {
-    struct slice name; /* of a lock or a key, as notes have it: notes_cut */
+    struct slice name; /* lock or key, truncated by notes_cut */
     bool sees_lock;    /* notes of the lock of that name */
     bool sees_key;     /* notes of that key */
     int64_t since_ms;
     void (*done)(struct notes_question *question); /* on the loop */
-    struct arena arena; /* of the answer, to be closed by the asker */
+    struct arena arena; /* holds the result; the caller closes it */
     Kvd__V1__Note **found;
     size_t n;
     size_t room;      /* private */
@@ -70,11 +69,12 @@ void notes_ask(struct notes *notes, struct notes_question *question);
 
 struct slice notes_cut(struct slice name);
 
-/* Once a turn. rests: there is no room on the disk, so nothing is written. */
+/* Call once per loop iteration. If rests is true, the disk is full and nothing is
+ * written. */
 void notes_turn(struct notes *notes, uint64_t now_ms, bool rests);
 uint64_t notes_deadline_ms(const struct notes *notes);
 
-/* No turns follow: writes all. */
+/* Writes all pending notes at shutdown. */
 void notes_end(struct notes *notes);
 bool notes_idle(const struct notes *notes);
 void notes_close(struct notes *notes);

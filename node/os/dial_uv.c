@@ -1,9 +1,9 @@
-/* Connecting.
+/* Outgoing connections on libuv.
  *
- * Happy path: dial_uv_connect makes a connector; whenever its descriptor or its time says
- * so it goes on; the socket that it brings becomes the stream's. What can fail: every
- * address, or the lookup; then the stream fails, as refused when each address refused:
- * nobody listens there, the process is gone. */
+ * dial_uv_connect creates a connector and advances it whenever its descriptor or timer
+ * fires; the connected socket passes to the stream. The stream fails if the lookup or
+ * every address fails. It reports a refusal only if every address refused, which means
+ * that the remote process is not running. */
 #include "node/os/dial_uv.h"
 
 #include <stdlib.h>

@@ -1,6 +1,6 @@
-/* The members of the cluster: their ids, names and peer addresses, and which of them is
- * this one. The list changes while the member runs: it is replaced as a whole, and each
- * member keeps its place in the arrays that others hold by member. */
+/* The cluster's members: IDs, names, peer URLs, and which one is this member. The list is
+ * replaced as a whole at run time. Each member keeps its slot (`place`) in the per-member
+ * arrays of other modules. */
 #ifndef KVD_NODE_PEER_MEMBERSHIP_H
 #define KVD_NODE_PEER_MEMBERSHIP_H
 
@@ -14,13 +14,12 @@
 
 struct member {
     uint64_t id;
-    unsigned
-        place;    /* in arrays by member, below LIMIT_MEMBERS: its own while it is one */
-    bool learner; /* has no vote */
-    char *name;   /* "" while it was never started */
+    unsigned place; /* stable slot in per-member arrays, below LIMIT_MEMBERS */
+    bool learner;   /* has no vote */
+    char *name;     /* "" until its first start */
     struct config_urls peer_urls;
-    /* Where it may be found, too: by its own word, or by --initial-cluster, for a cluster
-     * whose members all moved. Not sorted. */
+    /* Additional URLs, reported by the member itself or taken from --initial-cluster, for
+     * a cluster whose members all moved. Not sorted. */
     struct config_urls other_urls;
 };
 
@@ -31,29 +30,28 @@ struct membership {
     uint64_t self; /* this member's id */
 };
 
-/* As --initial-cluster gives them. ERR_INVALID: two members with the same URLs, or this
- * member is not among them. */
+/* Builds the list from --initial-cluster. Returns ERR_INVALID if two members have the
+ * same URLs or this member is not listed. */
 int membership_init(struct membership *out, const struct config *config, struct err *err);
 void membership_close(struct membership *m);
 
-/* Adds a member, which must not be there, to a list with room; name and URLs are copied.
- * The place is its number in the list. */
+/* Adds a member and copies its name and URLs. The member must be new and the list must
+ * not be full. Its slot is its position in the list. */
 struct member *membership_add(struct membership *m, uint64_t id, const char *name,
                               const struct config_urls *peer_urls);
 
-/* One that is there is no more. */
+/* Removes a member, which must be in the list. */
 void membership_remove(struct membership *m, uint64_t id);
 
-/* Takes over the members of next, which is empty then. Those that stay keep their place.
- * Returns the places that have a new member now, as bits: what was known of them was of
- * somebody else. Pointers to members are void. */
+/* Moves the members of next into the list and leaves next empty. Remaining members keep
+ * their slots. Returns a bit mask of the slots that have a new member, whose per-member
+ * data must be reset. Invalidates pointers to members. */
 unsigned membership_replace(struct membership *m, struct membership *next);
 
-/* The member is perhaps found there, too. Returns the number of the URL for member_url.
- */
+/* Records an additional URL for the member. Returns its index for member_url. */
 size_t membership_note_url(struct membership *m, uint64_t id, const char *url);
 
-/* Those of both lists, from 0 on, again and again. NULL: it has none. */
+/* Cycles through both URL lists by index. Returns NULL if the member has no URL. */
 const struct config_url *member_url(const struct member *member, size_t number);
 
 /* NULL for an unknown id. */
@@ -61,7 +59,7 @@ const struct member *membership_find(const struct membership *m, uint64_t id);
 
 size_t membership_voters(const struct membership *m);
 
-/* Voters that make a majority. */
+/* The number of voters that form a quorum. */
 static inline size_t membership_quorum(const struct membership *m)
 {
     return membership_voters(m) / 2 + 1;

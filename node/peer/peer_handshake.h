@@ -31,7 +31,7 @@ struct hello_self {
 /* What a connection is for, as the one who dials says. */
 enum hello_purpose {
     HELLO_LINK = 0,  /* messages */
-    HELLO_FETCH = 1, /* to fetch the state: snapshot_receive.c, state_serve.c */
+    HELLO_FETCH = 1, /* to fetch the state: snapshot_receive.c, snapshot_send.c */
     HELLO_JOIN = 2,  /* to learn who the one who dials is: join.c */
     HELLO_NPURPOSES,
 };

@@ -1,5 +1,5 @@
-/* The two halves of a link, for peer.c: dial.c owns the connection that is dialled and
- * written, inlink.c the one that is accepted and read. */
+/* The two halves of a link, for peer.c: peer_outbound.c owns the connection that is
+ * dialled and written, peer_inbound.c the one that is accepted and read. */
 #ifndef KVD_NODE_PEER_PEER_LINK_H
 #define KVD_NODE_PEER_PEER_LINK_H
 

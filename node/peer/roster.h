@@ -1,5 +1,5 @@
-/* DIR/MEMBERS: the members as this one last knew them. The state is the truth; this is
- * for a member whose state is lost or not fetched yet, and which must find the others. */
+/* DIR/MEMBERS: the last known member list. The replicated state is authoritative; this
+ * file lets a member find its peers when its database is lost or not yet received. */
 #ifndef KVD_NODE_PEER_ROSTER_H
 #define KVD_NODE_PEER_ROSTER_H
 
@@ -10,10 +10,10 @@
 #include "node/peer/membership.h"
 
 struct roster {
-    struct env *env; /* private, as all below */
+    struct env *env; /* private from here on */
     const char *dir;
-    char text[SMALLFILE_MAX]; /* as it shall be */
-    bool changed;             /* it is not written yet */
+    char text[SMALLFILE_MAX]; /* the content to write */
+    bool changed;             /* not yet written */
     uint64_t retry_ms;
     struct env_job job; /* writes */
     bool writing;
@@ -22,25 +22,25 @@ struct roster {
     struct err err;
 };
 
-/* The text of the file. URLs for which there is no room are left out. */
+/* Renders the file's text. URLs that do not fit are omitted. */
 void roster_render(const struct membership *m, char text[SMALLFILE_MAX]);
 
 void roster_init(struct roster *roster, struct env *env, const char *dir);
 
-/* The members are these now. */
+/* Sets the current member list. */
 void roster_note(struct roster *roster, const struct membership *m);
 
-/* Once a turn: writes what changed, on a lane. */
+/* Call once per loop iteration. Writes changes on a worker queue. */
 void roster_turn(struct roster *roster, uint64_t now_ms);
 bool roster_idle(const struct roster *roster);
 
-/* There is a note, and --initial-cluster is not needed any more. */
+/* Whether the file exists, so that --initial-cluster is no longer needed. */
 bool roster_is_noted(struct disk *disk, const char *dir);
 
-/* Whom this member, which has started before, looks for: those of DIR/MEMBERS; without
- * it, as after an earlier kvd, those of --initial-cluster, if that is still the one of
- * the first start; or nobody, where it began alone. ERR_INVALID: the directory is none of
- * this member's; ERR_IO. */
+/* Determines the peers of a member that has started before. They come from DIR/MEMBERS
+ * or, if an earlier kvd wrote none, from --initial-cluster, provided that it is unchanged
+ * since the first start. A member that started alone has none. Returns ERR_INVALID if the
+ * directory belongs to another member, or ERR_IO. */
 int roster_recall(struct membership *out, const struct identity *id,
                   const struct config *config, struct disk *disk, struct err *err);
 

@@ -1,14 +1,13 @@
-/* Do all members have the same state? Members tell each other their state hash at an
- * applied index; each compares with its own hash at that index, which a ring of recent
- * ones holds.
+/* Detects state divergence. Members exchange their state hash at an applied index, and
+ * each compares it with its own hash at that index, kept in a ring of recent hashes.
  *
- * Once somebody differs, a member serves only while those that agree with it, itself
- * counted, are a majority: with three members the one that is wrong stops and the others
- * go on; with two nobody can know, and both stop.
+ * After a mismatch, a member serves only while it and the members that agree with it form
+ * a majority. With three members the diverged one stops and the others continue; with
+ * two, neither can be trusted and both stop.
  *
- * Members vote, too: when a majority has one and the same hash at an index, and this
- * member another one, it is this one that is wrong. So that under load they speak of the
- * same indexes, each also tells its hash at the last multiple of STATE_CHECK_STEP. */
+ * Members also vote: if a majority has the same hash at an index and this member has
+ * another, this member has diverged. So that votes refer to the same indexes under load,
+ * each member also reports its hash at the last multiple of STATE_CHECK_STEP. */
 #ifndef KVD_NODE_PEER_STATE_CHECK_H
 #define KVD_NODE_PEER_STATE_CHECK_H
 
@@ -19,8 +18,9 @@
 
 #define DIVERGE_RING      4096 /* recent hashes; a power of two */
 #define STATE_CHECK_STEP  1024
-#define STATE_CHECK_VOTES 8 /* of a member, kept */
-/* Who has not agreed again after so many looks at one that differs is not counted. */
+#define STATE_CHECK_VOTES 8 /* votes kept per member */
+/* A member is no longer counted if it has not agreed again after this many comparisons
+ * with a differing member. */
 #define STATE_CHECK_OVERDUE 8
 
 enum state_check_verdict { DIVERGE_UNKNOWN, DIVERGE_AGREES, DIVERGE_DIFFERS };
@@ -34,50 +34,54 @@ struct state_check {
     const struct membership *members;
     struct state_check_point ring[DIVERGE_RING]; /* private: by index modulo its size */
     uint64_t applied;                            /* private: the newest in the ring */
-    /* Private, by place of the member: what was heard last, and its point if that is
-     * still ahead of what is applied here. */
+    /* Private, by member slot: the last report, and its point if that is still ahead of
+     * the local applied index. */
     enum state_check_verdict verdicts[LIMIT_MEMBERS];
     struct state_check_point ahead[LIMIT_MEMBERS];
-    unsigned overdue[LIMIT_MEMBERS]; /* private: such looks since it agreed */
+    unsigned overdue[LIMIT_MEMBERS]; /* private: since it last agreed */
     struct state_check_point votes[LIMIT_MEMBERS][STATE_CHECK_VOTES]; /* private */
-    unsigned n_votes[LIMIT_MEMBERS]; /* private: that came, of all times */
+    unsigned n_votes[LIMIT_MEMBERS]; /* private: total received */
     uint64_t outvoted;               /* private: at that index; 0: not */
-    unsigned outvoters;              /* private: their places, as bits */
-    bool rotten;                     /* private: a rescan of the own rows failed */
+    unsigned outvoters;              /* private: bit mask of their slots */
+    bool rotten;                     /* private: a rescan of local rows failed */
 };
 
 void state_check_init(struct state_check *d, const struct membership *members);
 
-/* These places (bits) have new members. */
+/* Resets these member slots (a bit mask), which have new members. */
 void state_check_forget(struct state_check *d, unsigned places);
 
-/* The own hash after applying an entry. */
+/* Records the local hash after applying an entry. */
 void state_check_record(struct state_check *d, uint64_t index, uint64_t hash);
 
-/* A member's hash; what is still ahead is compared once it is applied here. */
+/* Records a member's hash. A hash for a later index is compared once that index is
+ * applied locally. */
 void state_check_receive(struct state_check *d, uint64_t from, uint64_t index,
                          uint64_t hash);
 
-/* How far that member had applied when it was last heard; 0: not known. */
+/* The applied index that the member last reported, or 0 if unknown. */
 uint64_t state_check_heard(const struct state_check *d, const struct member *member);
 
-/* The own rows do not add up to the own hash. */
+/* Records that the local rows do not match the local state hash. */
 void state_check_rotten(struct state_check *d);
 
-/* The own rows are known not to add up, whatever the others say. */
+/* Whether the local rows are known to be corrupt, regardless of other members'
+ * reports. */
 bool state_check_is_rotten(const struct state_check *d);
 
-/* The index at which a majority agrees on another state than this member's; 0: none is
- * known. *places: of the members of that majority, as bits. */
+/* Returns the index at which a majority agrees on a different state than this member's,
+ * or 0. Sets *places to the bit mask of that majority's slots. */
 uint64_t state_check_outvoted(const struct state_check *d, unsigned *places);
 
-/* The newest point that this member tells for others to vote on; index 0: none yet. */
+/* The newest point that this member reports for voting; its index is 0 if there is
+ * none. */
 struct state_check_point state_check_vote(const struct state_check *d);
 
-/* The state came anew, from another member: nothing is known of it yet but this. */
+/* Resets the history to this point after a snapshot was installed. */
 void state_check_restart(struct state_check *d, uint64_t index, uint64_t hash);
 
-/* This member must not answer: it cannot count itself to a majority that agrees. */
+/* Whether this member must stop serving because it is not part of an agreeing
+ * majority. */
 bool state_check_stops(const struct state_check *d);
 
 #endif

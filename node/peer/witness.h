@@ -1,12 +1,12 @@
-/* What this member knows of the others' past, by which an old copy of a data directory is
- * found when it comes back: a machine that was rolled back, a folder that was restored.
+/* Records the other members' history, to detect a member that restarts with an old copy
+ * of its data directory, such as a rolled-back machine or a restored directory.
  *
- * Happy path: a member shows the list of its starts and how far its log reaches; both
- * must hold what is known here. When it then says something, having asked all others, its
- * new start is written to DIR/PEER_STARTS by a worker thread, and only when that is
- * durable does what it says count (witness_trusts).
- * What a member has said to have stored is noted while it says it, and written when its
- * link ends. What can fail: the disk; it is tried again, and the member waits. */
+ * In its handshake a member presents its list of starts and the end of its log; both must
+ * include what is recorded here. It sends messages only after it has asked all other
+ * members. On its first message a worker writes its new start to DIR/PEER_STARTS, and its
+ * messages count only once that is durable (witness_trusts). The log position that a
+ * member acknowledges is tracked in memory and written when its connection closes. A
+ * failed write is retried while the member waits. */
 #ifndef KVD_NODE_PEER_WITNESS_H
 #define KVD_NODE_PEER_WITNESS_H
 
@@ -21,17 +21,17 @@
 #include "raftlog/link.h"
 #include "raftlog/raftlog.h"
 
-#define WITNESS_MAX (2 * LIMIT_MEMBERS) /* some of them may be gone */
+#define WITNESS_MAX (2 * LIMIT_MEMBERS) /* includes former members */
 
 struct witness_entry {
     uint64_t member;
-    struct start shown; /* in its last hello; number 0: it shows none */
-    struct start start; /* the last that counted */
-    uint64_t term;      /* it has said that it stored this term */
-    uint64_t stored;    /* ... and all that was committed up to this index */
+    struct start shown; /* from its last handshake; number 0: none */
+    struct start start; /* the last accepted start */
+    uint64_t term;      /* the term that it acknowledged storing */
+    uint64_t stored;    /* it stored all committed entries up to here */
     uint64_t change;    /* the number of the last change that must be durable */
-    uint64_t met;       /* a higher one was met later; 0: not since this one started */
-    bool advanced;      /* term or stored, since they were last written */
+    uint64_t met;       /* order of last contact; 0: none since startup */
+    bool advanced;      /* term or stored changed since the last write */
     uint64_t refused;   /* id of the start that was refused last */
 };
 
@@ -52,12 +52,12 @@ struct witness {
     struct env *env;
     struct identity *identity;
     const char *dir;
-    struct witness_entry entries[WITNESS_MAX]; /* private, as all below */
+    struct witness_entry entries[WITNESS_MAX]; /* private from here on */
     size_t n;
     uint64_t meetings;
     uint64_t changes;      /* so far */
     uint64_t store_change; /* the last that DIR/PEERS must have, too */
-    uint64_t durable;      /* changes up to this one are on the disk */
+    uint64_t durable;      /* changes up to this one are on disk */
     uint64_t retry_ms;
     struct env_job job;
     bool writing;
@@ -69,34 +69,35 @@ struct witness {
     unsigned plants; /* injected bugs: enum raftlog_plant */
 };
 
-/* Reads DIR/PEER_STARTS. Identity and dir must outlive it. */
+/* Reads DIR/PEER_STARTS. identity and dir must outlive the witness. */
 int witness_open(struct witness *witness, struct env *env, struct identity *identity,
                  const char *dir, struct err *err);
 
 void witness_get_baseline(const struct witness *witness, struct witness_baseline *out);
 
-/* A member of this cluster says hello; baseline is NULL for what is known now. 0: it may
- * go on. ERR_STALE: its data directory is an old copy; ERR_INVALID: it has another store
- * than before; ERR_BUSY: the hello is from before the member's last restart. */
+/* Checks the handshake of a member of this cluster, against current knowledge if baseline
+ * is NULL. Returns 0 to accept it, ERR_STALE if its data directory is an old copy,
+ * ERR_INVALID if its store ID changed, or ERR_BUSY if the handshake predates its last
+ * restart. */
 int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
                  const struct witness_baseline *baseline, struct err *err);
 
-/* A member that was met says something: true once its start is durable here, so that its
- * votes and acknowledgements count. */
+/* Call when an accepted member sends a message. Returns true once its start is durable
+ * here, so that its votes and acknowledgments count. */
 bool witness_trusts(struct witness *witness, uint64_t member);
 
-/* What a member says. */
+/* Records what a member's message acknowledges. */
 void witness_hear(struct witness *witness, uint64_t member,
                   const struct link_frame *frame);
 
-/* What members have stored for this one, if it leads. Each turn. */
+/* Call once per loop iteration. On the leader, records what the members have stored. */
 void witness_turn(struct witness *witness, const struct raftlog *log,
                   const struct raftlog_status *status, uint64_t now_ms);
 
-/* The link with the member has ended. */
+/* Called when the connection to the member has closed. */
 void witness_part(struct witness *witness, uint64_t member);
 
-/* No job is under way. */
+/* True if no worker job is running. */
 bool witness_idle(const struct witness *witness);
 
 #endif

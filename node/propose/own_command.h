@@ -1,5 +1,5 @@
-/* A command that a member proposes by itself, and not for a client: so nobody's
- * permission is asked for. One at a time. */
+/* A command that a member proposes on its own behalf, without a permission check. One at
+ * a time. */
 #ifndef KVD_NODE_PROPOSE_OWN_COMMAND_H
 #define KVD_NODE_PROPOSE_OWN_COMMAND_H
 
@@ -8,9 +8,9 @@
 #include "node/propose/proposals.h"
 
 struct own_command {
-    struct arena arena; /* for the request, and of its response */
+    struct arena arena; /* for the request and its response */
     bool under_way;     /* until applied is called */
-    struct proposal op; /* private, as all below */
+    struct proposal op; /* private from here on */
     Kvd__Command__Command command;
     void (*applied)(struct own_command *own, enum api_status status);
 };
@@ -19,15 +19,14 @@ struct own_command {
 void own_command_init(struct own_command *own, size_t arena_max,
                       void (*applied)(struct own_command *own, enum api_status status));
 
-/* The request stays as it is until then. */
+/* The request must stay unchanged until applied is called. */
 void own_command_submit(struct own_command *own, struct proposals *proposals,
                         ProtobufCMessage *request);
 
-/* The machine must be closed. */
+/* Close the proposals first. */
 void own_command_close(struct own_command *own);
 
-/* Makes it a command of this request: each has a type of its own, and finds its field by
- * it. */
+/* Stores the request in the command field that matches its message type. */
 void command_set_request(Kvd__Command__Command *command, ProtobufCMessage *request);
 
 #endif

@@ -1,4 +1,4 @@
-/* Whether a learner is ready for a vote, which only the leader can tell. */
+/* Decides whether a learner is ready for promotion, which only the leader knows. */
 #ifndef KVD_NODE_PROPOSE_PROMOTION_H
 #define KVD_NODE_PROPOSE_PROMOTION_H
 

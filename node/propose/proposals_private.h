@@ -1,4 +1,4 @@
-/* What machine.c, forward.c and resubmit.c share: the commands on their way. */
+/* What proposals.c, forward.c and resubmit.c share: the commands on their way. */
 #ifndef KVD_NODE_PROPOSE_PROPOSALS_PRIVATE_H
 #define KVD_NODE_PROPOSE_PROPOSALS_PRIVATE_H
 

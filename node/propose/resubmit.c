@@ -1,19 +1,19 @@
-/* Submits commands again that surely were not taken the first time.
+/* Resubmits commands that are known not to have been accepted.
  *
- * A command is submitted in one term: by the leader of that term, or to it, for a leader
- * takes forwarded commands of its own term only. So if it comes, it comes in an entry of
- * that term. The terms of entries never fall along the log, and this member applies every
- * committed entry in order: once it has applied one of a later term, it has applied all
- * that there will ever be of the earlier one. What did not come by then is lost. The
- * other sure sign is a leader's word that it did not take it.
+ * A command is submitted in one term, by or to that term's leader, and a leader accepts
+ * forwarded commands only for its own term. The command can therefore appear only in an
+ * entry of that term. Terms never decrease along the log, and this member applies every
+ * committed entry in order, so once it has applied an entry of a later term, any command
+ * that has not appeared is lost. The other proof is an explicit refusal from the leader.
  *
  * Commands stay queued until the leader of the current term is known, so a term names
  * exactly one recipient. A refusal that names the command's term therefore answers the
  * only copy of the command that is still in flight.
  *
- * Nothing is sure where the state was replaced meanwhile (proposals_replaced), or where
- * the leader was of a release that takes commands of any term. Whom nobody waits for any
- * more is not submitted again: something may have taken its effect back by then. */
+ * The outcome is unknown if a snapshot was installed meanwhile (proposals_replaced), or
+ * if the leader ran a kvd version that accepts commands of any term. A command whose
+ * caller is no longer waiting is not resubmitted, because a later request may already
+ * have undone it. */
 #include "base/check.h"
 #include "base/injected.h"
 #include "base/rare_path.h"

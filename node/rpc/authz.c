@@ -63,8 +63,8 @@ static void keep(struct call *call, const struct who *who)
 
 static void let_in(struct call *call, const char *user)
 {
-    guests_let_in(&call->node->authn.guests, &call->guest, user, call->token[0] != '\0',
-                  kv_auth_revision(state_of(call)));
+    guests_register(&call->node->authn.guests, &call->guest, user, call->token[0] != '\0',
+                    kv_auth_revision(state_of(call)));
 }
 
 /* While the call waited, this member may have heard that its token is void. What was let
@@ -74,7 +74,7 @@ static bool is_void(struct call *call)
     struct who who;
 
     if (guest_user(&call->guest) != NULL) {
-        return guest_is_out(&call->guest);
+        return guest_is_revoked(&call->guest);
     }
     return call->user != NULL && call->n_voided != authn_n_voided(&call->node->authn) &&
            kv_auth_enabled(state_of(call)) && find(call, &who) != AUTHN_KNOWN;
@@ -93,11 +93,11 @@ enum api_status authz_stay(struct call *call)
 
 bool authz_put_out(struct node *node)
 {
-    struct guest *guest = guests_next_out(&node->authn.guests);
+    struct guest *guest = guests_next_revoked(&node->authn.guests);
 
     for (int n = 0; n < LIMIT_PUT_OUT && guest != NULL; n++) {
         call_fail(container_of(guest, struct call, guest), API_INVALID_AUTH_TOKEN);
-        guest = guests_next_out(&node->authn.guests);
+        guest = guests_next_revoked(&node->authn.guests);
     }
     return guest != NULL;
 }
@@ -255,7 +255,7 @@ static bool outlives_token(const struct call *call, enum authn_verdict verdict,
                        ? who->why == API_TOKEN_EXPIRED
                        : verdict == AUTHN_INVALID && call->node->authn.signer == NULL;
 
-    return is_over && guest_user(&call->guest) != NULL && !guest_is_out(&call->guest);
+    return is_over && guest_user(&call->guest) != NULL && !guest_is_revoked(&call->guest);
 }
 
 enum api_status authz_message(struct call *call, const char **user)

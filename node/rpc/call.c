@@ -99,7 +99,7 @@ static void call_stop(struct call *call)
     call_drop_large(call);
     call_end_scan(call);
     list_del(&call->talking);
-    guests_leave(&call->node->authn.guests, &call->guest);
+    guests_unregister(&call->node->authn.guests, &call->guest);
     call_place(call, &calls->all);
     call_move(call, CALL_ENDED);
     if (call->events != NULL && call->events->on_close != NULL) {

@@ -1,5 +1,5 @@
-/* A call that reads the state: it waits for its read index, builds its reply when the
- * client takes it, and goes on page by page where that is long. */
+/* Read calls: each waits for its ReadIndex, builds its reply when the client can receive
+ * it, and continues page by page if the reply is long. */
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/minmax.h"

@@ -1,5 +1,5 @@
-/* What calls send. A large reply goes out in parts, a few each turn, in the line of long
- * reads. */
+/* Sends replies. A large reply is sent in parts, a few per loop iteration, in the queue
+ * of long reads. */
 #include <string.h>
 
 #include "api/encode.h"

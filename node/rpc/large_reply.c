@@ -1,5 +1,5 @@
-/* protobuf-c packs a message in one go, in a coroutine that stops when the room is used
- * up. */
+/* protobuf-c packs a message in a single call, so it runs in a coroutine that yields when
+ * the output buffer is full. */
 #include "node/rpc/large_reply.h"
 
 #include <stdlib.h>

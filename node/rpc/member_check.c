@@ -1,7 +1,7 @@
-/* Happy path: count the voters, how many of them have ever started, and with how many
- * this member has been connected for a while; a majority must be left in each case. As
- * etcd does it, so that its clients see the same answers: consensus itself would be safe,
- * for a new member has no vote until it has caught up. */
+/* Counts the voters, those that have ever started, and those that have been connected to
+ * this member for a while; each count must still leave a quorum. The checks match etcd's,
+ * so that its clients get the same responses. Raft would be safe without them, because a
+ * new member does not vote until it has caught up. */
 #include "node/rpc/member_check.h"
 
 #include "node/config/config_tls.h"

@@ -1,10 +1,10 @@
-/* The size limit of --quota-backend-bytes, judged before a write enters the log, against
- * the bytes that the database of this member uses.
+/* Enforces --quota-backend-bytes against this member's database size, before a write
+ * enters the Raft log.
  *
- * Deletes, compaction and renewals of leases are never refused. Beyond the limit lies a
- * reserve for what must go on while somebody makes room: leases, locks, elections,
- * services that register themselves. The alarm is raised where something did not fit, and
- * ends by itself when there is room again. */
+ * Deletes, compaction and lease renewals are never rejected. A reserve above the quota
+ * keeps leases, locks, elections and service registration working while an operator frees
+ * space. The alarm is raised when a write does not fit and clears automatically when
+ * space is available. */
 #ifndef KVD_NODE_RPC_QUOTA_H
 #define KVD_NODE_RPC_QUOTA_H
 
@@ -19,20 +19,20 @@
 
 /* What a request adds to the database. */
 struct quota_need {
-    size_t bytes; /* about; 0: it is never refused */
-    bool passing; /* small, and all of it ends with a lease: it may use the reserve */
+    size_t bytes; /* estimate; 0: never rejected */
+    bool passing; /* small and bound to a lease; may use the reserve */
 };
 
 struct quota_need quota_need_put(const Etcdserverpb__PutRequest *req);
 struct quota_need quota_need_txn(const Etcdserverpb__TxnRequest *req);
 
-/* A lease, or a hold of a lock with names of so many bytes. */
+/* The space needed by a lease, or by a lock hold whose names have this many bytes. */
 struct quota_need quota_need_lease(size_t bytes);
 
 struct quota {
-    const struct config *config; /* private, as what follows */
+    const struct config *config; /* private from here on */
     bool exceeded;
-    size_t wanted; /* the most that was refused since */
+    size_t wanted; /* the largest rejected request */
 };
 
 void quota_init(struct quota *quota, const struct config *config);
@@ -41,11 +41,11 @@ void quota_init(struct quota *quota, const struct config *config);
 enum api_status quota_ask(struct quota *quota, const struct kv_stats *stats,
                           struct quota_need need);
 
-/* Raises or ends the alarm; once a turn. */
+/* Raises or clears the alarm. Call once per loop iteration. */
 void quota_look(struct quota *quota, const struct kv_stats *stats);
 bool quota_is_exceeded(const struct quota *quota);
 
-/* The alarm ends until something does not fit again. */
+/* Clears the alarm until another write does not fit. */
 void quota_disarm(struct quota *quota);
 
 #endif

@@ -24,7 +24,7 @@ enum rpc_kind { RPC_UNARY, RPC_SERVER_STREAM, RPC_BIDI };
 enum rpc_need {
     RPC_NEEDS_NOTHING = 1, /* no row may leave it out */
     RPC_NEEDS_LOGIN,
-    RPC_NEEDS_READ,  /* of what the request names: admit.h, asked before the reply */
+    RPC_NEEDS_READ,  /* of what the request names: authz.h, asked before the reply */
     RPC_NEEDS_WRITE, /* the same, asked where the command is applied */
     RPC_NEEDS_SELF,  /* the user or a role of the user; or ADMIN */
     RPC_NEEDS_ADMIN, /* the role root */

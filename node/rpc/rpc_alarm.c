@@ -1,8 +1,9 @@
-/* Alarms: those that members found out about themselves (node/alarms.h), which end with
- * their cause, and those that somebody raised by hand (kv/alarm.h), which end by hand.
+/* The Alarm RPC. It covers alarms that members raise about themselves (node/alarms.h),
+ * which clear with their cause, and manually raised alarms (kv/alarm.h), which are
+ * cleared manually.
  *
- * What is listed is what all members agree on, while there is a leader. Raising and
- * ending goes through the log. */
+ * Listing is linearizable while there is a leader. Raising and clearing go through the
+ * Raft log. */
 #include "api/cluster_version.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"

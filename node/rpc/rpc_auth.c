@@ -1,9 +1,9 @@
 /* The Auth service: users, roles and their permissions, and tokens for passwords.
  *
  * Changes are commands of the log. Passwords never get there: they are hashed, or
- * compared, on the work lane first (passwords.h), and taken out of the request; the rest
- * is what RPC_SECRET in a method's row does. What is read is read behind a read gate.
- * What can fail: what kv/auth/auth.h says; too many passwords that wait. */
+ * compared, on the work lane first (password_queue.h), and taken out of the request; the
+ * rest is what RPC_SECRET in a method's row does. What is read is read behind a read
+ * gate. What can fail: what kv/auth/auth.h says; too many passwords that wait. */
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <string.h>

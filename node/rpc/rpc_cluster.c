@@ -1,11 +1,10 @@
-/* The Cluster service: who is a member, and commands that change it.
+/* The Cluster service: listing and changing members.
  *
- * Happy path: the request is checked as etcd does it, goes through the log, and is
- * answered with all members once consensus has followed (member_wait.h). What
- * can fail: URLs that are none, a cluster that could lose its majority by it
- * (member_check.h), and what only the state can tell (kv/member_apply.c) or only the
- * leader (node/propose). Before CLUSTER_VERSION_5 the members are those of
- * --initial-cluster, and stay. */
+ * A request is validated as in etcd and goes through the Raft log. The response, with all
+ * members, is sent once the Raft configuration has followed (member_wait.h). A request
+ * fails for invalid URLs, if it could cause quorum loss (member_check.h), or on checks by
+ * the state machine (kv/member_apply.c) or the leader (node/propose). Before
+ * CLUSTER_VERSION_5 membership is fixed by --initial-cluster. */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
-/* The Diagnosis service: what this member noted, and how it is. Answered also without a
- * leader, for that is when people ask. */
+/* The Diagnosis service: this member's diagnostic journal and condition. It also works
+ * without a leader, which is when it is needed most. */
 #include <stdlib.h>
 
 #include "api/bytes.h"

@@ -1,5 +1,5 @@
-/* Hashes of the state, for who compares members: also one that has stopped serving since
- * it differs from the others is asked. */
+/* State hashes, for comparing members. Also served by a member that is out of service
+ * because it diverged. */
 #include "node/node_parts.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"

@@ -1,13 +1,11 @@
-/* KV/RangeStream: a range in parts, for clients that would rather not hold it whole.
+/* KV/RangeStream: returns a range in chunks, so that clients need not buffer all of it.
  *
- * Happy path: the first part fixes the revision that all others are read at; each is read
- * when the client has taken most of the one before, and is sent at once; the last one has
- * the header, more and the count. Clients stop reading at the part that reaches their
- * limit, so that part must be the last: the range is counted before a part that may reach
- * the limit is read. A part has a few keys at first, so that the client can begin,
- * and later as many as a page of a read gives. What can fail: a compaction passes the
- * revision, or the caller loses the right to read the range: the stream ends with that.
- */
+ * The first chunk fixes the revision for the rest. Each chunk is read and sent once the
+ * client has received most of the previous one; the last carries the header, more and
+ * count. Clients stop reading at the chunk that reaches their limit, so that chunk must
+ * be the last: the range is counted before any chunk that might reach the limit is read.
+ * Chunks start with a few keys, for low latency, and grow to a full read page. The stream
+ * fails if the revision is compacted or the caller loses read permission. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,13 +1,13 @@
-/* Maintenance/Snapshot: a backup of this member's state, as a stream of blobs.
+/* Maintenance/Snapshot: streams a backup of this member's state.
  *
- * Happy path: the copy of the database that is made, or was made for somebody else, is as
- * new as the state was when the call came; the bulk lane reads it, a block at a time, or
- * has the next one from who fills it, and the turn sends it when the client has taken the
- * one before; what it is a backup of follows (api/backup.h), then the SHA-256 of all.
- * Once the copy is whole, the open file is enough: it may be removed for a newer one, and
- * members that lack a state do not wait for a slow client. What can fail: there is no
- * room for a copy, or no copy in time; the client takes nothing for STALL_MS. Memory: two
- * blocks, one that is sent and one that is read, for each of LIMIT_BACKUPS. */
+ * The database copy, new or shared with another reader, is at least as recent as the
+ * state when the call arrived. The bulk worker queue reads it block by block, or receives
+ * blocks from the job that creates it, and the loop sends each block once the client has
+ * received the previous one. The trailer (api/backup.h) and the SHA-256 follow. Once the
+ * copy is complete the open file suffices, so a newer copy can replace it and members
+ * that need a snapshot never wait for a slow client. The call fails if there is no disk
+ * space for a copy, none is ready in time, or the client reads nothing for STALL_MS. Each
+ * of up to LIMIT_BACKUPS calls holds two blocks in memory. */
 #include <errno.h>
 #include <openssl/evp.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* What a member says of itself in etcd's Maintenance service. */
+/* Maintenance/Status: this member's status. */
 #include <inttypes.h>
 #include <stdio.h>
 

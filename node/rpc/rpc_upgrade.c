@@ -1,4 +1,4 @@
-/* The Upgrade service: the version of the cluster, and raising it before its time. */
+/* The Upgrade service: reports the cluster version and raises it early on request. */
 #include "base/check.h"
 #include "node/node_parts.h"
 #include "node/rpc/calls.h"

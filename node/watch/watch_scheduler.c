@@ -209,7 +209,7 @@ static bool still_may(struct watcher *watcher)
     if (watcher->auth_epoch == kv_auth_epoch(kv)) {
         return true;
     }
-    if (guest_is_out(&stream->call->guest)) {
+    if (guest_is_revoked(&stream->call->guest)) {
         call_fail(stream->call, API_INVALID_AUTH_TOKEN);
         return false;
     }

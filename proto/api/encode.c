@@ -1,5 +1,5 @@
-/* Happy path: the fields of a message from the last to the first; of each its value, then
- * the length where it has one, then its tag. What can fail: there is no room left. */
+/* Encodes fields from last to first: the value, then its length if it has one, then the
+ * tag. Fails only if the buffer is too small. */
 #include "api/encode.h"
 
 #include <string.h>
@@ -137,8 +137,8 @@ static bool put_list(struct room *room, const ProtobufCFieldDescriptor *field,
 static bool put_choice(struct room *room, const ProtobufCFieldDescriptor *field,
                        const void *member, uint32_t chosen)
 {
-    bool points = field->type == PROTOBUF_C_TYPE_MESSAGE ||
-                  field->type == PROTOBUF_C_TYPE_STRING;
+    bool points =
+        field->type == PROTOBUF_C_TYPE_MESSAGE || field->type == PROTOBUF_C_TYPE_STRING;
 
     if (chosen != field->id || (points && *(const void *const *)member == NULL)) {
         return true;

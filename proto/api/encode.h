@@ -1,8 +1,8 @@
-/* Packing of small messages, byte for byte as protobuf-c does it.
+/* Packs small messages, with output identical to protobuf-c's.
  *
- * protobuf-c measures a message with all that is in it before it packs it, and then each
- * inner one again. Here a message is written from its end to its beginning, where the
- * length of what follows is known: half the instructions for an answer to a read. */
+ * protobuf-c measures the whole message before packing, and then each nested message
+ * again. Writing from the end to the beginning makes each length known when it is needed,
+ * which halves the instructions for a read response. */
 #ifndef KVD_API_ENCODE_H
 #define KVD_API_ENCODE_H
 
@@ -10,8 +10,9 @@
 
 #include "base/slice.h"
 
-/* Packs into the end of room; out is the part that it fills. False when it does not fit,
- * or has what only protobuf-c packs: unknown fields, fixed-size numbers, packed lists. */
+/* Packs into the end of room and sets out to the part used. Returns false if the message
+ * does not fit or needs protobuf-c: unknown fields, fixed-size numbers or packed
+ * lists. */
 bool api_encode(const ProtobufCMessage *message, uint8_t *room, size_t len,
                 struct slice *out);
 

@@ -1,8 +1,10 @@
-/* Happy path: the host is an address, or one that worked before, and is tried at once;
- * its socket becomes writable and has no error. A lookup adds addresses when it is over.
+/* A numeric host, or the address that worked last, is tried immediately; it has connected
+ * when its socket becomes writable without an error. A lookup adds more addresses when it
+ * completes.
  *
- * What can fail: an address, then the next one is tried without a delay; all of them, or
- * the lookup, then it is over. An epoll descriptor gathers the sockets and the lookup. */
+ * When an address fails, the next is tried without delay. The attempt fails when the
+ * lookup or all addresses have failed. One epoll descriptor covers the sockets and the
+ * lookup. */
 #include "base/connector.h"
 
 #include <errno.h>

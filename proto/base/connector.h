@@ -1,10 +1,10 @@
-/* Connects to a host that may have several addresses, as RFC 8305 (Happy Eyeballs) says:
- * when an address has not answered for 250 ms the next one is tried beside it, families
- * in turn; the first that connects wins, the others are closed. The address that worked
- * last is tried at once, while the name is looked up anew.
+/* Connects to a host with several addresses as in RFC 8305 (Happy Eyeballs). If an
+ * address has not responded within 250 ms, the next is tried in parallel, alternating
+ * address families. The first to connect wins and the others are closed. The address that
+ * worked last is tried immediately, while the name is resolved again.
  *
- * It never blocks and has no thread: one descriptor and one moment say when it can go on.
- */
+ * The connector never blocks and has no thread; the caller waits on one descriptor and
+ * one deadline. */
 #ifndef KVD_BASE_CONNECTOR_H
 #define KVD_BASE_CONNECTOR_H
 
@@ -17,31 +17,31 @@
 
 struct connector;
 
-/* host is a name or an address without brackets, port a number. Times are of any clock of
- * milliseconds, the same in all calls. lookup_ms: how long a lookup may hold up the news
- * that the address that worked before does not any more. */
+/* host is a name or an address without brackets, and port is numeric. Times are
+ * milliseconds on any one clock. lookup_ms limits how long a lookup may delay the report
+ * that the last working address has failed. */
 struct connector *connector_open(const char *host, const char *port, int64_t deadline_ms,
                                  int64_t lookup_ms);
 
-/* Also closes all sockets that have not won. NULL is fine. */
+/* Also closes all sockets except the winner. Accepts NULL. */
 void connector_close(struct connector *connector);
 
-/* Goes on as far as it can. CONNECTOR_AGAIN, or 0: the socket *fd is connected, does not
- * block, and is the caller's. ERR_NETWORK or ERR_TIMEOUT: it cannot be; err names the
- * step that failed, not the host. */
+/* Advances the connector. Returns CONNECTOR_AGAIN; 0 with a connected nonblocking socket
+ * in *fd, which the caller owns; or ERR_NETWORK or ERR_TIMEOUT, with err naming the
+ * failed step but not the host. */
 #define CONNECTOR_AGAIN 1
 
 int connector_step(struct connector *connector, int64_t now_ms, int *fd, struct err *err);
 
-/* What to wait for before the next step: the descriptor is readable (-1: there is none),
- * or the moment has come. */
+/* Take the next step when this descriptor (-1 if none) is readable or the deadline has
+ * passed. */
 int connector_fd(const struct connector *connector);
 int64_t connector_due_ms(const struct connector *connector);
 
-/* After a failure: every address refused, so nobody listens there. */
+/* After a failure: whether every address refused the connection. */
 bool connector_refused(const struct connector *connector);
 
-/* After a failure: why the name has no address; NULL: it has. */
+/* After a failure: why the name did not resolve, or NULL if it did. */
 const char *connector_unresolved(const struct connector *connector);
 
 #endif

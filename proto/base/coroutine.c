@@ -1,5 +1,5 @@
-/* Stacks are changed with swapcontext of the C library. The address sanitizer has to be
- * told of each change. */
+/* Switches stacks with the C library's swapcontext. AddressSanitizer must be notified of
+ * each switch. */
 #include "base/coroutine.h"
 
 #include <stddef.h>

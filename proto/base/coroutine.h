@@ -1,8 +1,8 @@
-/* A function on a stack of its own, which can stop anywhere, also deep in what it calls,
- * and go on later where it was.
+/* Coroutines: a function on its own stack that can yield at any call depth and resume
+ * later.
  *
- * All on one thread, and never one within another. Nothing can fail: without memory for
- * the stack the process ends, as everywhere. */
+ * Single-threaded and never nested. Nothing can fail; as elsewhere, the process aborts if
+ * memory for the stack is unavailable. */
 #ifndef KVD_BASE_COROUTINE_H
 #define KVD_BASE_COROUTINE_H
 
@@ -12,19 +12,19 @@ struct coroutine;
 
 struct coroutine *coroutine_open(void);
 
-/* Nothing is under way in it. NULL is fine. */
+/* The coroutine must be idle. Accepts NULL. */
 void coroutine_close(struct coroutine *coroutine);
 
-/* The same while something is under way, which never goes on: only where it holds nothing
- * that it would have freed. */
+/* Closes a suspended coroutine without resuming it. It must hold no resources that it
+ * would have freed. */
 void coroutine_abandon(struct coroutine *coroutine);
 
-/* Calls run. True: it has returned; false: it stopped, and coroutine_resume must follow,
- * which returns the same. */
+/* Calls run. Returns true if run returned, or false if it yielded; then call
+ * coroutine_resume, which has the same result. */
 bool coroutine_run(struct coroutine *coroutine, void (*run)(void *owner), void *owner);
 bool coroutine_resume(struct coroutine *coroutine);
 
-/* Inside of run: stops, and returns when it is to go on. */
+/* Yields from inside run, and returns when resumed. */
 void coroutine_stop(struct coroutine *coroutine);
 
 #endif

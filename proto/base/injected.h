@@ -1,5 +1,5 @@
-/* Injected bugs: faults on purpose, which a test switches on to prove that it finds them.
- * They are in the builds for tests only (sanitizers, failpoints): what ships has none. */
+/* Injected bugs, which a test enables to prove that it detects them. They exist only in
+ * test builds (sanitizers, failpoints), never in release builds. */
 #ifndef KVD_BASE_INJECTED_H
 #define KVD_BASE_INJECTED_H
 

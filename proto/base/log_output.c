@@ -1,6 +1,6 @@
-/* Two buffers: one is written while lines gather in the other. What is written at a time
- * are whole lines of at most LOG_LINE_MAX bytes, which a pipe takes without mixing them
- * with those of other processes. */
+/* Double buffering: one buffer is written while the other collects lines. Each write
+ * holds whole lines and at most LOG_LINE_MAX bytes, so a pipe does not interleave it with
+ * other processes' output. */
 #include "base/log_output.h"
 
 #include <errno.h>

@@ -1,8 +1,8 @@
-/* Where lines of the log leave the process: stderr, which may be a pipe that nobody reads
- * for a while, or a file on a disk that hangs. Who writes a line never waits for that.
+/* Nonblocking output of the server log to stderr, which may be an unread pipe or a file
+ * on a hung disk.
  *
- * Lines gather in memory, and a thread writes them, in order. With LIMIT_STDERR_BYTES
- * waiting, newer ones are lost, and a line tells how many. Any thread. */
+ * Lines are buffered in memory and written in order by a thread. Once LIMIT_STDERR_BYTES
+ * are pending, new lines are dropped and a later line reports how many. Any thread. */
 #ifndef KVD_BASE_LOG_OUTPUT_H
 #define KVD_BASE_LOG_OUTPUT_H
 
@@ -10,20 +10,20 @@
 
 #include "base/slice.h"
 
-/* Once, before there are other threads. Without it lines are written at once. */
+/* Call once, before other threads start. Until then lines are written synchronously. */
 void log_output_start(void);
 
-/* A line with its end, of at most LOG_LINE_MAX bytes. */
+/* Writes one line of at most LOG_LINE_MAX bytes, including its newline. */
 void log_output(struct slice line);
 
-/* Before the process ends, or another line goes to stderr by another way: what waits is
- * written, unless that takes longer than a second. */
+/* Writes pending lines, waiting at most one second. Call before exiting or writing to
+ * stderr directly. */
 void log_output_flush(void);
 
-/* _exit after that. */
+/* Flushes, then calls _exit. */
 _Noreturn void log_output_exit(int status);
 
-/* Lines so far. */
+/* The number of lines dropped so far. */
 uint64_t log_output_lost(void);
 
 #endif

@@ -1,9 +1,8 @@
-/* Happy path: lookup_begin puts the name into a queue and starts a thread for it; that
- * one asks the system, notes the answer, makes the descriptor readable and ends, unless
- * more names wait. What can fail: the name service; then its reason is the answer.
+/* lookup_begin queues the name and starts a thread. The thread calls the system resolver,
+ * stores the result or error, makes the descriptor readable, and exits unless more names
+ * are queued.
  *
- * A lookup lives as long as somebody uses it: those who asked, the table of names, the
- * thread. */
+ * A lookup lives as long as a caller, the name table or the thread refers to it. */
 #include "base/lookup.h"
 
 #include <errno.h>

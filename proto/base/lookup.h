@@ -1,10 +1,9 @@
-/* Names on their way to addresses, without anybody who waits: on threads of their own, as
- * many names at a time as LOOKUP_THREADS. One lookup serves all who ask for a name while
- * it runs and for a moment after, also those who come when the first ones have given up:
- * name servers may take longer than a dial has time. Nobody need end it: not the last who
- * asked, nor a process that exits.
+/* Asynchronous name resolution on up to LOOKUP_THREADS threads. One lookup serves all
+ * requests for a name while it runs and briefly afterward, even if the first callers have
+ * given up, because a name server may take longer than a dial timeout. Neither the last
+ * caller nor an exiting process has to wait for it.
  *
- * What is known of names is the process's. Any thread may call. */
+ * Results are shared by the whole process. Any thread. */
 #ifndef KVD_BASE_LOOKUP_H
 #define KVD_BASE_LOOKUP_H
 
@@ -16,26 +15,27 @@
 
 struct lookup;
 
-/* NULL: no descriptor is left, errno tells. *worked is the address of this host to which
- * somebody connected last, unless a lookup has shown since that it is another's; family
- * AF_UNSPEC: none. */
+/* Returns NULL and sets errno if no descriptor is available. *worked is the host's
+ * address that last accepted a connection, unless a later lookup no longer returned it;
+ * its family is AF_UNSPEC if there is none. */
 struct lookup *lookup_begin(const char *host, struct sockaddr_storage *worked);
 
-/* The caller needs it no more. NULL is fine. */
+/* Releases the caller's reference. Accepts NULL. */
 void lookup_end(struct lookup *lookup);
 
 bool lookup_is_over(struct lookup *lookup);
 
-/* Readable once it is over; while it is not. */
+/* While the lookup is running: a descriptor that becomes readable when it completes. */
 int lookup_fd(const struct lookup *lookup);
 
-/* Once it is over: the addresses, without a port, until lookup_end; NULL: *why. */
+/* After completion: returns the addresses, without ports and valid until lookup_end; or
+ * NULL with the reason in *why. */
 const struct addrinfo *lookup_found(const struct lookup *lookup, const char **why);
 
-/* Somebody connected to this address of the host. */
+/* Records that a connection to this address of the host succeeded. */
 void lookup_worked(const char *host, const struct sockaddr_storage *address);
 
-/* Whatever the port. */
+/* Compares two addresses and ignores their ports. */
 bool lookup_same_host(const struct sockaddr *a, const struct sockaddr *b);
 
 #endif

@@ -1,4 +1,4 @@
-/* Whether the address sanitizer of gcc or clang watches, and what it can be told. */
+/* Detects AddressSanitizer under gcc and clang, and wraps its annotations. */
 #ifndef KVD_BASE_SANITIZER_H
 #define KVD_BASE_SANITIZER_H
 

@@ -1,5 +1,5 @@
-/* Files that people write and replace while a program runs: keys, certificates, tokens.
- * Any thread; a disk may take its time. */
+/* Reads small files that operators replace at run time: keys, certificates and tokens.
+ * Any thread; may block on the disk. */
 #ifndef KVD_BASE_SMALL_FILE_H
 #define KVD_BASE_SMALL_FILE_H
 
@@ -9,7 +9,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 
-/* What tells one content of a file from the next without reading it. */
+/* File metadata that reveals a change without reading the content. */
 struct file_mark {
     dev_t device;
     ino_t inode;
@@ -24,8 +24,8 @@ struct file_mark file_mark_at(const char *path);
 
 bool file_mark_same(const struct file_mark *a, const struct file_mark *b);
 
-/* Appends all of a file, up to what the buffer may hold, without a byte order mark. Never
- * waits for a pipe. err names the file. */
+/* Appends the whole file, up to the buffer's limit, and strips a byte order mark. Never
+ * blocks on a pipe. err names the file. */
 int small_file_read(const char *path, struct buf *out, struct err *err);
 
 #endif

@@ -1,10 +1,10 @@
-/* Calls of a client in this process, which need no HTTP/2: the same events, checks and
- * memory as those of a connection.
+/* In-process calls without HTTP/2, with the same events, checks and memory accounting as
+ * calls on a connection.
  *
- * Happy path: wire_accept announces a call with its metadata; wire_take and wire_take_end
- * hand over messages; what the server sends is queued as for HTTP/2, and wire_next gives
- * it out; at last wire_outcome tells the status, and wire_forget ends the call. What can
- * fail: metadata that is refused, or a message that is too large; the outcome says so. */
+ * wire_accept starts a call with its metadata; wire_take and wire_take_end deliver
+ * messages. The server's replies are queued as for HTTP/2 and returned by wire_next.
+ * Finally wire_outcome returns the status and wire_forget frees the call. Invalid
+ * metadata and oversized messages are reported in that status. */
 #include "api/status.h"
 #include "base/check.h"
 #include "wire/session.h"

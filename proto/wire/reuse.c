@@ -1,6 +1,6 @@
-/* Happy path: a block comes from the list of its size and goes back there; the word in
- * front of it says which. What can fail: there is no memory, which nghttp2 hears as NULL.
- * The address sanitizer is told that nobody may use what is kept. */
+/* Blocks come from and return to per-size free lists; a word before each block records
+ * its size class. An allocation failure returns NULL to nghttp2. Cached blocks are
+ * poisoned for AddressSanitizer. */
 #include "wire/reuse.h"
 
 #include <stdint.h>

@@ -1,5 +1,5 @@
-/* Memory of nghttp2: for each call it takes the same few small blocks, which a connection
- * keeps for the next call. */
+/* An allocator for nghttp2. Every call needs the same few small blocks, so each
+ * connection caches them for the next call. */
 #ifndef KVD_WIRE_REUSE_H
 #define KVD_WIRE_REUSE_H
 
@@ -12,10 +12,10 @@ struct reuse {
     unsigned n_kept;                       /* private */
 };
 
-/* For a session; reuse must outlive it. */
+/* Returns the allocator for a session; reuse must outlive the session. */
 nghttp2_mem reuse_memory(struct reuse *reuse);
 
-/* After the session has ended. */
+/* Call after the session has been deleted. */
 void reuse_close(struct reuse *reuse);
 
 #endif

@@ -1,8 +1,8 @@
-/* Happy path: request.c notes method, target and fields as they arrive; web_begin writes
- * them down as a request of HTTP/1.0 and tells the owner; the body follows in pieces. The
- * answer's head comes as text, too, and goes out as HEADERS, its body as DATA. What can
- * fail: bytes that would mean something else in a text, or a body of another length than
- * was said: the stream is reset. */
+/* request.c records method, target and header fields as they arrive. web_begin renders
+ * them as an HTTP/1.0 request for the owner, and the body follows in pieces. The response
+ * head arrives as text and is sent as HEADERS, its body as DATA. The stream is reset if a
+ * field contains bytes that would change the meaning of the text, or if the body's length
+ * differs from the declared one. */
 #include "wire/web.h"
 
 #include <ctype.h>

@@ -1,5 +1,5 @@
-/* Requests over HTTP/2 that are no calls of gRPC: for pages, or in JSON. Who answers them
- * speaks HTTP/1, so they are handed over as its text, and answers come back so. */
+/* Non-gRPC requests over HTTP/2, for HTTP endpoints and the JSON gateway. Their handlers
+ * use HTTP/1, so requests and responses are translated to and from its text form. */
 #ifndef KVD_WIRE_WEB_H
 #define KVD_WIRE_WEB_H
 
@@ -13,33 +13,33 @@ struct wire_call;
 
 #define WEB_METHOD_MAX 16
 
-/* What is noted of a request while its headers arrive. */
+/* The state of a request while its headers arrive. */
 struct web_request {
     char method[WEB_METHOD_MAX];
     struct buf target;
     struct buf fields;
-    int64_t length; /* of the body, as the client says; -1: it does not */
+    int64_t length; /* declared body length, or -1 */
     bool malformed;
 };
 
-/* Forgets the request before; memory of a few bytes is reused. */
+/* Resets for the next request; small buffers are reused. */
 void web_clear(struct web_request *web, size_t size_max);
 void web_free(struct web_request *web);
 
-/* Whether a path is no method of gRPC, which is called /package.Service/Method. */
+/* Whether a path is not a gRPC method, which has the form /package.Service/Method. */
 bool web_is_target(struct slice path);
 
 void web_take_method(struct web_request *web, struct slice method);
 void web_take_target(struct web_request *web, struct slice target);
 void web_take_field(struct web_request *web, struct slice name, struct slice value);
 
-/* The headers are complete; whole: there is no body. */
+/* Called when the headers are complete. whole is true if there is no body. */
 void web_begin(struct wire_call *call, bool whole);
 void web_take_body(struct wire_call *call, struct slice bytes);
 void web_end_body(struct wire_call *call);
 
-/* It is answered, and little of its body is missing: some clients that are told to stop
- * while they send forget the answer. */
+/* Whether the request was answered and little of its body remains. Some clients discard
+ * the response if the stream is reset while they are sending. */
 bool web_is_nearly_read(const struct wire_call *call);
 
 #endif

@@ -14,10 +14,10 @@ static void let_in_all(void)
 {
     uint64_t now = kv_auth_revision(fx.kv);
 
-    guests_let_in(&guests, &tokens[0], "ann", true, now);
-    guests_let_in(&guests, &tokens[1], "ann", true, now);
-    guests_let_in(&guests, &certificate, "ann", false, now);
-    guests_let_in(&guests, &other, "bob", true, now);
+    guests_register(&guests, &tokens[0], "ann", true, now);
+    guests_register(&guests, &tokens[1], "ann", true, now);
+    guests_register(&guests, &certificate, "ann", false, now);
+    guests_register(&guests, &other, "bob", true, now);
 }
 
 static void open_all(void)
@@ -32,10 +32,10 @@ static void open_all(void)
 
 static void close_all(void)
 {
-    guests_leave(&guests, &tokens[0]);
-    guests_leave(&guests, &tokens[1]);
-    guests_leave(&guests, &certificate);
-    guests_leave(&guests, &other);
+    guests_unregister(&guests, &tokens[0]);
+    guests_unregister(&guests, &tokens[1]);
+    guests_unregister(&guests, &certificate);
+    guests_unregister(&guests, &other);
     guests_close(&guests);
     fixture_close(&fx);
 }
@@ -46,26 +46,26 @@ static void expect_out(bool with_token, bool with_certificate)
 {
     size_t n = 0;
 
-    cr_expect_eq(guest_is_out(&tokens[0]), with_token);
-    cr_expect_eq(guest_is_out(&tokens[1]), with_token);
-    cr_expect_eq(guest_is_out(&certificate), with_certificate);
-    cr_expect_not(guest_is_out(&other));
-    for (struct guest *next; (next = guests_next_out(&guests)) != NULL; n++) {
+    cr_expect_eq(guest_is_revoked(&tokens[0]), with_token);
+    cr_expect_eq(guest_is_revoked(&tokens[1]), with_token);
+    cr_expect_eq(guest_is_revoked(&certificate), with_certificate);
+    cr_expect_not(guest_is_revoked(&other));
+    for (struct guest *next; (next = guests_next_revoked(&guests)) != NULL; n++) {
         cr_assert(next != &other);
-        guests_leave(&guests, next);
+        guests_unregister(&guests, next);
     }
     cr_expect_eq(n, 2 * with_token + with_certificate);
 }
 
 Test(guests, another_password_puts_out_who_came_with_the_old_one)
 {
-    guests_put_out(&guests, "ann", false);
+    guests_revoke(&guests, "ann", false);
     expect_out(true, false);
 }
 
 Test(guests, the_end_of_a_user_puts_out_all_of_his)
 {
-    guests_put_out(&guests, "ann", true);
+    guests_revoke(&guests, "ann", true);
     expect_out(true, true);
 }
 
@@ -73,10 +73,10 @@ Test(guests, who_comes_with_the_new_password_stays)
 {
     struct guest late = {0};
 
-    guests_put_out(&guests, "ann", false);
-    guests_let_in(&guests, &late, "ann", true, kv_auth_revision(fx.kv));
-    cr_expect_not(guest_is_out(&late));
-    guests_leave(&guests, &late);
+    guests_revoke(&guests, "ann", false);
+    guests_register(&guests, &late, "ann", true, kv_auth_revision(fx.kv));
+    cr_expect_not(guest_is_revoked(&late));
+    guests_unregister(&guests, &late);
     cr_expect_null(guest_user(&late));
     expect_out(true, false);
 }
@@ -84,20 +84,20 @@ Test(guests, who_comes_with_the_new_password_stays)
 Test(guests, a_state_in_which_nothing_happened_to_them_puts_nobody_out)
 {
     cr_assert_eq(user_add(&fx, "eve", "hash"), API_OK);
-    guests_compare(&guests, fx.kv);
+    guests_recheck(&guests, fx.kv);
     expect_out(false, false);
 }
 
 Test(guests, a_state_tells_of_another_password)
 {
     cr_assert_eq(user_password(&fx, "ann", "another"), API_OK);
-    guests_compare(&guests, fx.kv);
+    guests_recheck(&guests, fx.kv);
     expect_out(true, false);
 }
 
 Test(guests, a_state_tells_that_a_user_is_gone)
 {
     cr_assert_eq(user_delete(&fx, "ann"), API_OK);
-    guests_compare(&guests, fx.kv);
+    guests_recheck(&guests, fx.kv);
     expect_out(true, true);
 }
