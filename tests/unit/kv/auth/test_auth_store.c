@@ -295,7 +295,7 @@ Test(auth_store, row_that_is_gone_is_found)
 {
     fill();
     expect_damage("DELETE FROM auth WHERE row = 2",
-                  "users or roles are missing (3 and 1");
+                  "users or roles are missing (found 3 users and 1");
 }
 
 Test(auth_store, row_that_came_back_is_found)

@@ -250,7 +250,7 @@ Test(signer, keys_that_will_not_do_are_refused_with_the_reason)
     refuse_to_open("HS256", NULL, NULL, "needs a secret");
 
     write_secret("too short");
-    refuse_to_open("HS256", secret_path, NULL, "needs 32 bytes");
+    refuse_to_open("HS256", secret_path, NULL, "at least 32 bytes");
     refuse_to_open("RS256", secret_path, NULL, "no private key in PEM");
 
     write_keys(EVP_EC_gen("P-256"));

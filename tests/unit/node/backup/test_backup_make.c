@@ -67,7 +67,7 @@ Test(backup_make, what_went_through_a_command_is_proven_as_far_as_it_can_be)
 Test(backup_make, a_command_that_loses_something_is_found_out)
 {
     cr_assert_eq(make("head -c 9000; cat >/dev/null", "cat"), ERR_CORRUPT);
-    cr_assert_not_null(strstr(err.text, "read back, 9000 bytes"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "9000 bytes read back"), "%s", err.text);
     cr_assert_eq(make("cat", "exit 4"), ERR_INVALID);
     cr_assert_eq(make("cat >/dev/null", NULL), ERR_INVALID);
     cr_assert_eq(files_in_folder(), 0);

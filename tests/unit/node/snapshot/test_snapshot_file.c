@@ -155,7 +155,7 @@ Test(snapshot_file, a_gap_and_an_overlap_are_refused)
     state_stream_add_chunk(&stream, 0, CHUNK);
     state_stream_add_chunk(&stream, CHUNK + 1, CHUNK);
     cr_assert_eq(snapshot_file_take(&sink, &stream, &err), ERR_CORRUPT);
-    cr_assert_not_null(strstr(err.text, "1000 bytes at offset 1001 came"), "%s",
+    cr_assert_not_null(strstr(err.text, "received 1000 bytes at offset 1001"), "%s",
                        err.text);
 
     open_anew();
