@@ -36,7 +36,7 @@ int changes_next(struct changes *changes, const Kvd__V1__ChangesResponse **page,
                      &res, err);
     if (rc != 0) {
         return rc == ERR_REFUSED
-                   ? need_kvd(changes->session, "to tell who changed what", err)
+                   ? need_kvd(changes->session, "reading the change history", err)
                    : rc;
     }
     if (changes->request.revision == 0 && res->header != NULL) {

@@ -36,7 +36,7 @@ int command_take_child(const char **words, size_t *n, struct arena *arena,
     }
     len = *n - at - 1;
     if (len == 0) {
-        return err_set(err, ERR_INVALID, "there is no command behind --");
+        return err_set(err, ERR_INVALID, "missing command after --");
     }
     taken = arena_alloc(arena, (len + 1) * sizeof(*taken));
     memcpy(taken, &words[at + 1], len * sizeof(*taken));
@@ -69,14 +69,12 @@ int command_check_output(const struct command *command, enum print_format format
                          struct err *err)
 {
     if (command->output == OUTPUT_NO_TABLE && format == PRINT_TABLE) {
-        return err_set(
-            err, ERR_INVALID,
-            "kvctl %s tells what it finds in sentences: leave -w table out, or "
-            "take -w json",
-            command->name);
+        return err_set(err, ERR_INVALID,
+                       "kvctl %s does not support -w table; omit it or use -w json",
+                       command->name);
     }
     if (command->output == OUTPUT_TEXT && format != PRINT_SIMPLE) {
-        return err_set(err, ERR_INVALID, "kvctl %s prints text alone: leave -w out",
+        return err_set(err, ERR_INVALID, "kvctl %s prints only plain text; omit -w",
                        command->name);
     }
     return 0;
@@ -119,8 +117,7 @@ int command_check_empty(const struct command *command, const char *const *args,
         }
         if (!fine) {
             return err_set(err, ERR_INVALID,
-                           "%s is empty: is the variable set that it came from? usage: "
-                           "kvctl %s %s",
+                           "%s is empty (is a shell variable unset?); usage: kvctl %s %s",
                            usage, command->name, command->args);
         }
     }

@@ -231,7 +231,7 @@ enum exit_code command_unknown(const char *const *words, size_t n, const char *u
 
     if (is_group(first) && unknown == first) {
         return command_fail(
-            err, EXIT_ARGUMENTS, "\"%s\" needs a second word: %s", first,
+            err, EXIT_ARGUMENTS, "\"%s\" needs a subcommand: %s", first,
             command_second_words(first, strlen(first), line, sizeof(line)));
     }
     other = unknown == first ? elsewhere(first, names, sizeof(names)) : "";

@@ -1,18 +1,19 @@
-/* Which command a command line names. Global options may stand before, between and after
- * the words of the command. */
+/* Finds the command that a command line names. Global options may appear before, between
+ * and after the words of the command name. */
 #ifndef KVD_CLI_COMMAND_FIND_H
 #define KVD_CLI_COMMAND_FIND_H
 
 #include "cli/command.h"
 
-/* Finds the command and takes its words out of words[0..*n). NULL when the line names
- * none: then *unknown is the word that is wrong, or NULL when there is no word at all. */
+/* Finds the command and removes its name from words[0..*n). Returns NULL if there is no
+ * valid command; *unknown is then the unrecognized word, or NULL if none was given. */
 const struct command *command_take(const char **words, size_t *n, const char **unknown);
 
-/* "grant, revoke, list": the commands of a group, whose word has len characters. */
+/* Lists the subcommands of a group, such as "grant, revoke, list". The group name is the
+ * first len characters of `first`. */
 const char *command_second_words(const char *first, size_t len, char *out, size_t room);
 
-/* "no such command", with a suggestion if one is near. */
+/* Reports an unknown command and suggests a similar one, if there is any. */
 enum exit_code command_unknown(const char *const *words, size_t n, const char *unknown,
                                struct err *err);
 

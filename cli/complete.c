@@ -1,6 +1,6 @@
-/* Happy path: what is typed is an option, the value of one, a word of a command, or an
- * argument; the usage line says what that argument is. Nothing fails: who cannot be asked
- * offers nothing. */
+/* Classifies the word being typed as an option, an option value, part of a command name
+ * or an argument; the usage line gives the type of an argument. Completion never fails:
+ * an unreachable cluster yields no candidates. */
 #include "cli/complete.h"
 
 #include <ctype.h>
@@ -65,7 +65,7 @@ static void offer_first_words(const struct line *line)
                                     : command_second_words(name, len, group, WORD_MAX));
         }
     }
-    offer(line, "help", 4, "explain a command or a topic");
+    offer(line, "help", 4, "show help for a command or topic");
 }
 
 static void offer_second_words(const struct line *line, const char *first)

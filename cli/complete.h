@@ -1,14 +1,14 @@
-/* What may stand at the end of a command line that somebody is typing: commands, options,
- * fixed values, and what the cluster has, if it answers within a moment. All of it comes
- * from the tables behind --help. The scripts of `kvctl completion` ask for it. */
+/* Shell completion of commands, options, fixed values and, if the cluster responds
+ * quickly, names stored in it. Candidates come from the tables that also produce --help.
+ * The scripts printed by `kvctl completion` call this code. */
 #ifndef KVD_CLI_COMPLETE_H
 #define KVD_CLI_COMPLETE_H
 
 #include "cli/session.h"
 
-/* The words behind "kvctl" up to the one that is typed, which may be empty. Prints what
- * the shell shall do (words, keys, files, folders, commands), then a line for each word,
- * with a tab before its explanation. */
+/* `words` holds the words after "kvctl"; the last one is being typed and may be empty.
+ * Prints the completion type (words, keys, files, folders or commands), then one line per
+ * candidate: the word, a tab and a description. */
 void complete(struct session *session, const char **words, size_t n);
 
 #endif

@@ -1,6 +1,6 @@
-/* The table says which word of a usage line stands for what. The cluster is asked with
- * short timeouts, any member of it, and never for a password: somebody waits at the
- * keyboard. */
+/* A table maps each placeholder of a usage line to a source of names. Because the user is
+ * waiting, requests go to any member, use short timeouts and never prompt for a
+ * password. */
 #include "cli/complete_names.h"
 
 #include <stdio.h>
@@ -190,8 +190,8 @@ static const struct {
     void (*offer)(const struct names *names); /* NULL: the shell knows them */
 } rows[] = {
     {"FILE", "", "files", NULL},
-    {"FILE|FOLDER", "", "files", NULL},
-    {"FOLDER", "", "folders", NULL},
+    {"FILE|BACKUP_DIR", "", "files", NULL},
+    {"BACKUP_DIR", "", "folders", NULL},
     {"DIR", "", "folders", NULL},
     {"KEY", "", "keys", offer_keys},
     {"RANGE_END", "", "keys", offer_keys},

@@ -1,4 +1,4 @@
-/* Names that the shell or the cluster knows, for the end of a command line. */
+/* Completion of names that come from the file system or the cluster. */
 #ifndef KVD_CLI_COMPLETE_NAMES_H
 #define KVD_CLI_COMPLETE_NAMES_H
 
@@ -6,15 +6,15 @@
 
 struct typed_name {
     struct session *session;
-    const struct command *command; /* or NULL */
-    const char *first;             /* argument of the command; NULL: none yet */
-    const char *usage;             /* of what is typed, as in a usage line: KEY or FILE */
+    const struct command *command; /* may be NULL */
+    const char *first;             /* first argument of the command, or NULL */
+    const char *usage;             /* placeholder being completed, such as KEY or FILE */
     const char *typed;
-    const char *lead; /* before each name: "--file=" */
+    const char *lead; /* printed before each name, such as "--file=" */
 };
 
-/* Prints what the shell shall do, and the names that begin so. False: it stands for no
- * such names, and nothing was printed. */
+/* Prints the completion type and the names that match the typed prefix. Returns false,
+ * and prints nothing, if the placeholder does not stand for such names. */
 bool complete_names(const struct typed_name *typed);
 
 #endif

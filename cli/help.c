@@ -16,64 +16,64 @@ static const struct {
     const char *summary;
     const char *text;
 } topics[] = {
-    {"formats", "what -w prints",
-     "Formats of -w, --write-out:\n"
-     "  simple       keys and values on lines of their own, as etcdctl's (default)\n"
-     "  table        aligned columns, for people\n"
-     "  json         one JSON object; a key or value that is UTF-8 text is a string "
-     "under\n"
-     "               \"key\" or \"value\", any other is base64 under \"key_base64\" or\n"
-     "               \"value_base64\"; ids of leases, members and clusters are numbers, "
-     "and\n"
-     "               beside them texts (lease_hex, member_hex ...), as commands take "
-     "them\n"
-     "  json-base64  etcdctl's JSON, unchanged: \"key\" and \"value\" are always base64\n"
-     "  fields       a line per field, as etcdctl's\n"
-     "  raw          get: the bytes of one value, without a newline; watch: of each "
-     "event\n"},
-    {"exit-codes", "what the exit code says",
+    {"formats", "output formats of -w",
+     "Output formats (-w, --write-out):\n"
+     "  simple       keys and values on separate lines, as in etcdctl (default)\n"
+     "  table        aligned columns\n"
+     "  json         one JSON object. UTF-8 keys and values are strings in \"key\" and\n"
+     "               \"value\"; binary ones are base64 in \"key_base64\" and\n"
+     "               \"value_base64\". Lease, member and cluster IDs appear as numbers\n"
+     "               and as hexadecimal strings (lease_hex, member_hex, ...), the\n"
+     "               form that commands accept.\n"
+     "  json-base64  etcdctl's JSON format: \"key\" and \"value\" are always base64\n"
+     "  fields       one line per field, as in etcdctl\n"
+     "  raw          the bytes of one value (get) or of each event's value (watch),\n"
+     "               without a trailing newline\n"},
+    {"exit-codes", "exit codes and their meanings",
      "Exit codes:\n"
-     "    0  done; get and del also when there was nothing\n"
-     "    1  the server refused, or the system did\n"
-     "    2  no endpoint could be used, or none answered in time; nothing was changed\n"
-     "    3  stdin, a file or a folder cannot be used as it is\n"
-     "    4  not found (--must-exist), or a condition (--if-rev ...) does not hold\n"
-     "    5  a write was sent, but its outcome is not known: it may have been applied\n"
-     "    6  watch, undo: what they need of the history is compacted\n"
-     "    7  --fence: the lock is not held with this token any more, nothing was "
-     "written\n"
-     "    8  release status, --wait, the first start of reload: a host did not take a\n"
-     "       release\n"
-     "  121  lock, elect: not acquired within --wait (or at once, with --try)\n"
-     "  122  lock, elect: it was held, and lost before the command or the wait ended\n"
-     "  128  the command line is wrong\n"
-     "\n"
-     "lock, elect and reload with a command exit with the command's code: 128 + the\n"
-     "signal's number when it was killed, 126 when it cannot be run, 127 when it is not\n"
-     "found. What kvctl itself has to say is on stderr and begins with \"Error:\".\n"},
-    {"tls", "connections that are encrypted",
-     "An endpoint with https:// speaks TLS, one with http:// does not; one with neither "
-     "does\n"
-     "when --cacert, --cert or --key is given, or --insecure-transport=false. The server "
-     "must\n"
-     "have a certificate of one of the CAs in --cacert (default: the system's) for the "
-     "host\n"
-     "of the endpoint. --cert and --key are for clusters that want certificates of "
-     "clients.\n"
-     "--insecure-skip-tls-verify believes every server, and whoever poses as one.\n"
-     "\n"
-     "  kvctl cert init certs                         # a CA and certificates of a "
-     "cluster\n"
+     "    0  success; for get and del, also when no key matched\n"
+     "    1  the server rejected the request, or a system error occurred\n"
+     "    2  no endpoint was reachable or responded in time; nothing was changed\n"
+     "    3  invalid input on stdin, in a file or in a directory\n"
+     "    4  not found (--must-exist), a condition such as --if-rev failed, or a\n"
+     "       comparison found differences\n"
+     "    5  a write was sent but its outcome is unknown; it may have been applied\n"
+     "    6  watch, undo: the required revision has been compacted\n"
+     "    7  --fence: the lock is no longer held with this token; nothing was written\n"
+     "    8  release status, --wait, first start of reload: a host did not apply a\n"
+     "       configuration release\n"
+     "  121  lock, elect: not acquired within --wait, or immediately with --try\n"
+     "  122  lock, elect: lock or leadership lost before the command or wait finished\n"
+     "  128  invalid command line\n\n"
+     "When lock, elect or reload runs a command, kvctl exits with that\n"
+     "command's exit code: 128 plus the signal number if it was killed, 126 if\n"
+     "it is not executable, and 127 if it was not found. kvctl prints its own\n"
+     "errors on stderr with the prefix \"Error:\".\n"},
+    {"tls", "TLS and client certificates",
+     "kvctl uses TLS for https:// endpoints and plain text for http://\n"
+     "endpoints. An endpoint without a scheme uses TLS if --cacert, --cert,\n"
+     "--key or --insecure-transport=false is given.\n\n"
+     "The server certificate must be valid for the endpoint's host and be\n"
+     "issued by a CA in --cacert (default: the system CAs). For mutual TLS,\n"
+     "pass a client certificate with --cert and --key.\n"
+     "--insecure-skip-tls-verify disables verification, which lets an attacker\n"
+     "impersonate the server.\n\n"
+     "  kvctl cert init certs      # create a CA and certificates for a cluster\n"
      "  kvctl --endpoints https://127.0.0.1:2379 --cacert certs/ca.crt \\\n"
-     "      --cert certs/root.crt --key certs/root.key get --prefix /app/\n"
-     "\n"
-     "In the environment: KVCTL_CACERT, KVCTL_CERT, KVCTL_KEY, or ETCDCTL_...\n"},
-    {"environment", "settings from the environment",
-     "Every global option can be set in the environment: --write-out is "
-     "KVCTL_WRITE_OUT,\n"
-     "or else ETCDCTL_WRITE_OUT. The command line comes first. NO_COLOR turns colour "
-     "off,\n"
-     "which is used for messages on a terminal only.\n"},
+     "      --cert certs/root.crt --key certs/root.key get --prefix /app/\n\n"
+     "The equivalent environment variables are KVCTL_CACERT, KVCTL_CERT and\n"
+     "KVCTL_KEY, or the same names with the prefix ETCDCTL_.\n"},
+    {"environment", "environment variables",
+     "Every global option can be set with an environment variable. For\n"
+     "example, --write-out is read from KVCTL_WRITE_OUT or, if that is unset\n"
+     "or empty, from ETCDCTL_WRITE_OUT. The command line takes precedence.\n\n"
+     "Other variables:\n\n"
+     "  KVCTL_FROM_PASSWORD    mirror: password of --from-user\n"
+     "  KVCTL_WATCH_KEY        watch: KEY, if no argument is given; also ETCDCTL_...\n"
+     "  KVCTL_WATCH_RANGE_END  watch: RANGE_END, with KVCTL_WATCH_KEY\n"
+     "  NO_COLOR               disables colored messages on a terminal\n\n"
+     "The help for lock, elect, watch and reload lists the variables that\n"
+     "kvctl sets for the commands it runs.\n"},
 };
 
 static void print_options(FILE *out, const struct option_spec *specs, size_t n)
@@ -141,13 +141,13 @@ static const char *title_above(const struct command *command)
     } parts[] = {
         {&command_get, "Keys"},
         {&command_lease_grant, "Leases, locks and elections"},
-        {&command_why, "When something is wrong"},
-        {&command_compaction, "The cluster and its members"},
+        {&command_why, "Troubleshooting"},
+        {&command_compaction, "Cluster maintenance and membership"},
         {&command_snapshot_save, "Backups and upgrades"},
-        {&command_auth_enable, "Users and their rights"},
-        {&command_import, "Configuration in files"},
-        {&command_mirror, "Copies of other clusters"},
-        {&command_cert_init, "To begin with"},
+        {&command_auth_enable, "Authentication, users and roles"},
+        {&command_import, "Configuration files and releases"},
+        {&command_mirror, "Migration and standby clusters"},
+        {&command_cert_init, "Certificates and setup"},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
@@ -160,7 +160,7 @@ static const char *title_above(const struct command *command)
 
 void help_overview(FILE *out)
 {
-    fputs("kvctl reads and changes a kvd cluster, or any server of the etcd v3 API.\n\n"
+    fputs("kvctl is the command-line client for kvd and other etcd v3 API servers.\n\n"
           "Usage: kvctl [OPTIONS] COMMAND [ARGUMENTS]\n",
           out);
     for (size_t i = 0; commands[i] != NULL; i++) {
@@ -171,9 +171,9 @@ void help_overview(FILE *out)
         }
         print_command(out, commands[i]);
     }
-    fputs("\nOptions of every command:\n", out);
+    fputs("\nGlobal options:\n", out);
     print_options(out, settings_specs, settings_n_specs);
-    fputs("\nMore help: kvctl help COMMAND, and\n", out);
+    fputs("\nMore help: kvctl help COMMAND, or\n", out);
     for (size_t i = 0; i < ARRAY_LEN(topics); i++) {
         fprintf(out, "  kvctl help %-12s %s\n", topics[i].name, topics[i].summary);
     }
@@ -193,7 +193,7 @@ void help_command(FILE *out, const struct command *command)
         print_options(out, command->specs, command->n_specs);
     }
     print_relatives(out, command->name);
-    fputs("\nOptions of every command:\n", out);
+    fputs("\nGlobal options:\n", out);
     print_options(out, settings_specs, settings_n_specs);
 }
 

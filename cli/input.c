@@ -57,6 +57,6 @@ bool input_confirm(const char *question)
     if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
         return false;
     }
-    fprintf(stderr, "%s Type yes to go on: ", question);
+    fprintf(stderr, "%s Type yes to continue: ", question);
     return fgets(answer, sizeof(answer), stdin) != NULL && strcmp(answer, "yes\n") == 0;
 }

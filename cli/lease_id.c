@@ -1,5 +1,5 @@
-/* A decimal number is told from a hexadecimal one by its length: ids have 16 digits at
- * most in the latter. */
+/* Decimal and hexadecimal IDs are distinguished by length: a hexadecimal ID has at most
+ * 16 digits. */
 #include "cli/lease_id.h"
 
 #include <ctype.h>
@@ -32,7 +32,7 @@ static int parse_decimal(const char *text, int64_t *id, struct err *err)
     errno = 0;
     *id = strtoll(text, NULL, 10);
     if (errno != 0) {
-        return err_set(err, ERR_INVALID, "\"%s\" is more than 64 bits", text);
+        return err_set(err, ERR_INVALID, "\"%s\" does not fit in 64 bits", text);
     }
     if (rounded < 0x1p63 && (int64_t)rounded >> MARK_SHIFT == MARK) {
         *id = (int64_t)rounded;
@@ -40,8 +40,8 @@ static int parse_decimal(const char *text, int64_t *id, struct err *err)
     }
     if (strcmp(text + strlen(text) - 2, "00") == 0) {
         return err_set(err, ERR_INVALID,
-                       "\"%s\" was rounded by what read the JSON: take \"lease_hex\" "
-                       "from it, which is a text",
+                       "\"%s\" was rounded by a JSON parser; use the string field "
+                       "\"lease_hex\" instead",
                        text);
     }
     return 0;
@@ -59,8 +59,8 @@ int lease_id_parse(const char *text, int64_t *id, struct err *err)
     *id = strtoll(text, &end, 16);
     if (*text == '\0' || isspace((unsigned char)*text) || *end != '\0' || errno != 0) {
         return err_set(err, ERR_INVALID,
-                       "\"%s\" is not the id of a lease: a hexadecimal number, as "
-                       "kvctl lease list prints it",
+                       "\"%s\" is not a lease ID; expected a hexadecimal number, as "
+                       "printed by kvctl lease list",
                        text);
     }
     return 0;

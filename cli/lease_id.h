@@ -1,7 +1,7 @@
-/* Ids of leases on the command line: in hexadecimal, as every command prints them, or the
- * decimal number out of JSON. Many programs that read JSON (jq 1.6, JavaScript) keep 53
- * bits of a number, and would name another lease. So kvctl chooses the ids of its leases
- * such that they survive that, and refuses a number that may have been rounded. */
+/* Lease IDs on the command line: hexadecimal, as all commands print them, or decimal, as
+ * in JSON output. Many JSON parsers (jq 1.6, JavaScript) keep only 53 bits of a number,
+ * which would identify a different lease. kvctl therefore generates IDs that survive this
+ * rounding and rejects numbers that may have been rounded. */
 #ifndef KVD_CLI_LEASE_ID_H
 #define KVD_CLI_LEASE_ID_H
 
@@ -9,10 +9,10 @@
 
 #include "base/err.h"
 
-/* A random one: "kv", 38 bits, and zeros where such programs round. */
+/* Returns a random ID: "kv", 38 random bits, and zeros in the bits lost to rounding. */
 int64_t lease_id_new(void);
 
-/* ERR_INVALID. */
+/* Returns ERR_INVALID if the text is not a lease ID or may have been rounded. */
 int lease_id_parse(const char *text, int64_t *id, struct err *err);
 
 #endif

@@ -13,6 +13,5 @@ int need_kvd(struct session *session, const char *what, struct err *err)
     }
     client_endpoint(client, where);
     return err_set(err, ERR_UNSUPPORTED,
-                   "%s: %s needs a kvd server of this version or a newer one", where,
-                   what);
+                   "%s: %s needs a kvd server of this version or newer", where, what);
 }

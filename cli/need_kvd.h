@@ -1,11 +1,12 @@
-/* What to say where a server has only what etcd has. */
+/* Error message for servers that implement only the etcd API. */
 #ifndef KVD_CLI_NEED_KVD_H
 #define KVD_CLI_NEED_KVD_H
 
 #include "cli/session.h"
 
-/* After ERR_REFUSED: if the server does not have the method, ERR_UNSUPPORTED with a
- * sentence that says that `what` needs kvd; else ERR_REFUSED and err as it is. */
+/* Call after ERR_REFUSED. If the server does not implement the method, returns
+ * ERR_UNSUPPORTED with a message that `what` needs kvd. Otherwise returns ERR_REFUSED and
+ * leaves err unchanged. */
 int need_kvd(struct session *session, const char *what, struct err *err);
 
 #endif

@@ -90,7 +90,8 @@ int duration_parse(const char *text, int64_t *ms, struct err *err)
 
     if ((end == text || *end != '\0' || !(total >= 0)) && !duration_read(text, &total)) {
         return err_set(err, ERR_INVALID,
-                       "\"%s\" is not a duration; write 5s, 100ms or 1m30s", text);
+                       "\"%s\" is not a duration; use a value such as 5s, 100ms or 1m30s",
+                       text);
     }
     if (total > 366.0 * 24 * 3600e3) {
         return err_set(err, ERR_INVALID, "\"%s\" is longer than a year", text);
@@ -103,7 +104,7 @@ static int add_text(const struct option_spec *spec, struct option_texts *texts,
                     const char *text, struct err *err)
 {
     if (texts->n == OPTION_TEXTS_MAX) {
-        return err_set(err, ERR_INVALID, "--%s: at most %d of them", spec->name,
+        return err_set(err, ERR_INVALID, "--%s may be given at most %d times", spec->name,
                        OPTION_TEXTS_MAX);
     }
     texts->items[texts->n++] = text;
@@ -116,22 +117,22 @@ int option_set(const struct option_spec *spec, void *values, const char *text,
     void *field = (char *)values + spec->offset;
 
     if (*text == '\0' && spec->argument != NULL && strcmp(spec->name, "prefix") == 0) {
-        return err_set(err, ERR_INVALID,
-                       "--prefix is empty: is the variable set that it came from? / "
-                       "stands for all keys");
+        return err_set(
+            err, ERR_INVALID,
+            "--prefix is empty (is a shell variable unset?); use / for all keys");
     }
     switch (spec->type) {
     case OPTION_FLAG:
         return parse_bool(text, field)
                    ? 0
-                   : bad_value(spec, text, "true or false; leave the value out", err);
+                   : bad_value(spec, text,
+                               "true or false; omit the value to enable the option", err);
     case OPTION_TEXT:
         *(const char **)field = arena_text(arena, text);
         return 0;
     case OPTION_NUMBER:
-        return parse_number(text, field)
-                   ? 0
-                   : bad_value(spec, text, "a whole number of 64 bits", err);
+        return parse_number(text, field) ? 0
+                                         : bad_value(spec, text, "a 64-bit integer", err);
     case OPTION_LEASE:
         if (lease_id_parse(text, field, err) != 0) {
             return err_prefix(err, ERR_INVALID, "--%s", spec->name);

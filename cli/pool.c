@@ -1,4 +1,5 @@
-/* A queue under a lock. Jobs go on after one has failed: each is right by itself. */
+/* A job queue protected by a mutex. Jobs are independent, so the remaining ones still run
+ * after a failure. */
 #include "cli/pool.h"
 
 #include <pthread.h>

@@ -1,4 +1,4 @@
-/* Some threads for calls that may be under way together. */
+/* A thread pool for concurrent requests. */
 #ifndef KVD_CLI_POOL_H
 #define KVD_CLI_POOL_H
 
@@ -9,24 +9,24 @@
 
 struct pool;
 
-/* Embedded in the user's struct, which run frees. */
+/* Embedded in the caller's struct, which `run` frees. */
 struct pool_job {
-    int (*run)(struct pool_job *job, struct err *err); /* on one of the threads */
+    int (*run)(struct pool_job *job, struct err *err); /* called on a pool thread */
     struct list link;                                  /* private */
 };
 
 struct pool *pool_open(size_t n_threads);
 
-/* Waits for the jobs that were added. */
+/* Waits for all queued jobs, then frees the pool. */
 void pool_close(struct pool *pool);
 
-/* Waits while enough others wait. */
+/* Queues a job. Blocks while the queue holds one job per thread. */
 void pool_add(struct pool *pool, struct pool_job *job);
 
-/* Until all are done: the first failure since the last time. */
+/* Waits for all jobs. Returns and clears the first error since the previous call. */
 int pool_wait(struct pool *pool, struct err *err);
 
-/* Whether one has failed since then. */
+/* Returns the first error since the last pool_wait, or 0. Does not wait for jobs. */
 int pool_failed(struct pool *pool);
 
 #endif

@@ -47,7 +47,7 @@ int consistency_parse(const char *level, bool *serializable, struct err *err)
     *serializable = found > 0;
     return found >= 0 ? 0
                       : err_set(err, ERR_INVALID,
-                                "--consistency \"%s\": l (linearizable) or s "
+                                "--consistency \"%s\": expected l (linearizable) or s "
                                 "(serializable)",
                                 level);
 }
@@ -65,11 +65,12 @@ int get_request(const struct get_options *options, const struct slice *args,
     int rc;
 
     if (order < 0) {
-        return err_set(err, ERR_INVALID, "--order \"%s\": ASCEND or DESCEND", order_name);
+        return err_set(err, ERR_INVALID, "--order \"%s\": expected ASCEND or DESCEND",
+                       order_name);
     }
     if (target < 0) {
         return err_set(err, ERR_INVALID,
-                       "--sort-by \"%s\": CREATE, KEY, MODIFY, VALUE or VERSION",
+                       "--sort-by \"%s\": expected CREATE, KEY, MODIFY, VALUE or VERSION",
                        target_name);
     }
     rc = consistency_parse(options->consistency, &serializable, err);
@@ -121,11 +122,12 @@ int put_request(const struct put_options *options, struct slice key, struct slic
                 Etcdserverpb__PutRequest *out, struct err *err)
 {
     if (options->ignore_value && value.ptr != NULL) {
-        return err_set(err, ERR_INVALID, "with --ignore-value there is no value to give");
+        return err_set(err, ERR_INVALID,
+                       "--ignore-value cannot be combined with a value");
     }
     if (options->ignore_lease && options->lease != 0) {
         return err_set(err, ERR_INVALID,
-                       "--lease and --ignore-lease exclude each other, choose one");
+                       "--lease and --ignore-lease are mutually exclusive");
     }
     etcdserverpb__put_request__init(out);
     out->key = binary_of(key);

@@ -64,7 +64,8 @@ int secret_ask(const char *prompt, struct arena *arena, const char **out, struct
         if (tty >= 0) {
             close(tty);
         }
-        return err_set(err, ERR_INVALID, "there is no terminal to ask for the password");
+        return err_set(err, ERR_INVALID,
+                       "cannot prompt for the password: no terminal is available");
     }
     silent = before;
     silent.c_lflag &= ~(tcflag_t)(ECHO | ICANON | ISIG);
@@ -105,7 +106,7 @@ int secret_ask_new(const char *name, struct arena *arena, const char **out,
         return rc;
     }
     if (strcmp(first, again) != 0) {
-        return err_set(err, ERR_INVALID, "the passwords are not the same");
+        return err_set(err, ERR_INVALID, "the passwords do not match");
     }
     *out = first;
     return 0;

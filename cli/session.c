@@ -14,41 +14,43 @@
 
 const struct option_spec settings_specs[] = {
     {"endpoints", 0, OPTION_TEXT, FIELD(endpoints), "LIST",
-     "servers, separated by commas; default 127.0.0.1:2379"},
+     "comma-separated server addresses (default: 127.0.0.1:2379)"},
     {"discovery-srv", 'd', OPTION_TEXT, FIELD(discovery_srv), "DOMAIN",
-     "take them from this domain's SRV records _etcd-client-ssl and _etcd-client"},
+     "discover endpoints from the domain's SRV records _etcd-client-ssl and "
+     "_etcd-client"},
     {"discovery-srv-name", 0, OPTION_TEXT, FIELD(discovery_srv_name), "TEXT",
-     "the records are _etcd-client-ssl-TEXT and _etcd-client-TEXT"},
+     "suffix for SRV discovery: query _etcd-client-ssl-TEXT and _etcd-client-TEXT"},
     {"insecure-discovery", 0, OPTION_FLAG, FIELD(insecure_discovery), NULL,
-     "false: only _etcd-client-ssl counts; default true"},
+     "accept SRV records of unencrypted endpoints (default: true)"},
     {"fixed-endpoints", 0, OPTION_FLAG, FIELD(fixed_endpoints), NULL,
-     "use only these, never other members that the cluster names"},
+     "use only the given endpoints; do not discover other members"},
     {"write-out", 'w', OPTION_TEXT, FIELD(write_out), "FORMAT",
-     "simple (default), table, json, json-base64, fields, raw"},
-    {"user", 0, OPTION_TEXT, FIELD(user), "NAME[:TEXT]",
-     "who you are, and the password; without it you are asked"},
+     "output format: simple (default), table, json, json-base64, fields or raw"},
+    {"user", 0, OPTION_TEXT, FIELD(user), "NAME[:PASSWORD]",
+     "user to authenticate as; prompts for the password if none is given"},
     {"password", 0, OPTION_TEXT, FIELD(password), "TEXT",
-     "the password of --user; better in KVCTL_PASSWORD, others can see it in ps"},
+     "password for --user; visible in ps, so prefer KVCTL_PASSWORD"},
     {"password-file", 0, OPTION_TEXT, FIELD(password_file), "FILE",
-     "holds it, and is read again whenever it is asked for"},
+     "read the password for --user from FILE at every login"},
     {"token-file", 0, OPTION_TEXT, FIELD(token_file), "FILE",
-     "instead: a token of your identity provider; read again when it has changed"},
+     "authenticate with the OIDC token in FILE, which is reread when it changes"},
     {"command-timeout", 0, OPTION_DURATION, FIELD(command_timeout_ms), "TIME",
-     "give up a request after this long; default 5s"},
+     "timeout for each request (default: 5s)"},
     {"dial-timeout", 0, OPTION_DURATION, FIELD(dial_timeout_ms), "TIME",
-     "give up connecting to a server after this long; default 2s"},
+     "timeout for connecting to a server (default: 2s)"},
     {"cacert", 0, OPTION_TEXT, FIELD(cacert), "FILE",
-     "TLS: the CAs that servers are from; default: the system's"},
-    {"cert", 0, OPTION_TEXT, FIELD(cert), "FILE", "TLS: the client's certificate"},
+     "CA certificates for verifying servers (default: the system CAs)"},
+    {"cert", 0, OPTION_TEXT, FIELD(cert), "FILE", "client certificate for mutual TLS"},
     {"key", 0, OPTION_TEXT, FIELD(key), "FILE",
-     "TLS: its key; default: in the certificate's file"},
+     "private key for --cert (default: read from the certificate file)"},
     {"insecure-transport", 0, OPTION_FLAG, FIELD(insecure_transport), NULL,
-     "false: endpoints without a scheme use TLS; default true"},
+     "do not use TLS for endpoints without a scheme (default: true)"},
     {"insecure-skip-tls-verify", 0, OPTION_FLAG, FIELD(insecure_skip_tls_verify), NULL,
-     "TLS: believe every server; for tests only"},
-    {"hex", 0, OPTION_FLAG, FIELD(hex), NULL, "print keys and values as \\x61\\x62"},
-    {"debug", 0, OPTION_FLAG, FIELD(debug), NULL, "say on stderr what is being done"},
-    {"help", 'h', OPTION_FLAG, FIELD(help), NULL, "explain the command"},
+     "do not verify the server's certificate; for testing only"},
+    {"hex", 0, OPTION_FLAG, FIELD(hex), NULL,
+     "print keys and values in hexadecimal (\\x61\\x62)"},
+    {"debug", 0, OPTION_FLAG, FIELD(debug), NULL, "print debug messages on stderr"},
+    {"help", 'h', OPTION_FLAG, FIELD(help), NULL, "show help for the command"},
 };
 const size_t settings_n_specs = ARRAY_LEN(settings_specs);
 
@@ -116,12 +118,12 @@ static int take_user(struct session *session, struct err *err)
 
     if (set->token_file != NULL && (set->user != NULL || set->password != NULL)) {
         return err_set(err, ERR_INVALID,
-                       "--token-file says who you are: leave --user and --password out");
+                       "--token-file cannot be combined with --user or --password");
     }
     if (set->user == NULL) {
         return set->password == NULL && set->password_file == NULL
                    ? 0
-                   : err_set(err, ERR_INVALID, "--password%s needs --user NAME, too",
+                   : err_set(err, ERR_INVALID, "--password%s needs --user NAME",
                              set->password_file != NULL ? "-file" : "");
     }
     if (set->password_file != NULL) {
@@ -207,14 +209,15 @@ int session_configure(struct session *session, struct err *err)
     }
     session->printer.hex = set->hex;
     if (set->dial_timeout_ms == 0 || set->command_timeout_ms == 0) {
-        return err_set(err, ERR_INVALID, "a timeout of 0 leaves no time; try 5s");
+        return err_set(err, ERR_INVALID,
+                       "a timeout must be greater than 0, for example 5s");
     }
     if (take_user(session, err) != 0) {
         return err->code;
     }
     if (set->discovery_srv_name != NULL && set->discovery_srv == NULL) {
         return err_set(err, ERR_INVALID,
-                       "--discovery-srv-name needs --discovery-srv DOMAIN, too");
+                       "--discovery-srv-name needs --discovery-srv DOMAIN");
     }
     session->endpoints =
         arena_alloc(&session->arena, LIMIT_ENDPOINTS * sizeof(*session->endpoints));
@@ -381,8 +384,9 @@ int session_call_if(struct session *session, const struct conditions *conditions
         return conditions_explain(conditions, name, res, err);
     }
     if (!answers(res, op)) {
-        return err_set(err, ERR_IO,
-                       "the write was done, but the reply does not say what");
+        return err_set(
+            err, ERR_IO,
+            "the write succeeded, but the response does not contain its result");
     }
     *out = res->responses[0];
     if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT) {

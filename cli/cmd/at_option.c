@@ -28,8 +28,7 @@ enum exit_code at_option_take(struct session *session, const char *at, int64_t *
         return EXIT_OK;
     }
     if (*rev != 0) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "--at and --rev exclude each other, choose one");
+        return command_fail(err, EXIT_ARGUMENTS, "--at and --rev are mutually exclusive");
     }
     if (moment_parse_past(at, now_ms(), &request.at_ms, err) != 0) {
         err_prefix(err, ERR_INVALID, "--at");
@@ -42,7 +41,8 @@ enum exit_code at_option_take(struct session *session, const char *at, int64_t *
     } else if (rc == ERR_REFUSED) {
         rc = need_kvd(session, "--at", err);
         if (strstr(err->text, api_status_text(API_COMPACTED)) != NULL) {
-            err_set(err, rc, "--at %s: the history does not reach back so far", at);
+            err_set(err, rc,
+                    "--at %s: the retained history does not reach back to that time", at);
         }
     }
     return exit_code_of(rc);

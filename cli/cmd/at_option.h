@@ -1,5 +1,5 @@
-/* The option --at TIME, which is there wherever --rev is: the revision of a time, as the
- * cluster has noted it. */
+/* The --at TIME option, an alternative to --rev. The cluster maps the time to a revision
+ * using its recorded timestamps. */
 #ifndef KVD_CLI_CMD_AT_OPTION_H
 #define KVD_CLI_CMD_AT_OPTION_H
 
@@ -8,9 +8,9 @@
 #include "cli/exit.h"
 #include "cli/session.h"
 
-#define AT_OPTION_HELP "the same at a time: 2h (ago), 15:30, \"2026-12-18 15:30\""
+#define AT_OPTION_HELP "like --rev, but by time: 2h (ago), 15:30 or \"2026-12-18 15:30\""
 
-/* at NULL: it was not given, and *rev stays. */
+/* Resolves `at` to *rev. Leaves *rev unchanged if `at` is NULL. */
 enum exit_code at_option_take(struct session *session, const char *at, int64_t *rev,
                               struct err *err);
 

@@ -182,7 +182,7 @@ int cert_make(const struct cert_order *order, const struct cert *ca, struct cert
         !fill(cert, order, ca != NULL ? ca->x509 : cert->x509) ||
         X509_sign(cert->x509, ca != NULL ? ca->key : cert->key, EVP_sha256()) == 0) {
         cert_free(cert);
-        return openssl_failed("making a certificate", err);
+        return openssl_failed("creating a certificate", err);
     }
     *out = cert;
     return 0;
@@ -281,11 +281,11 @@ int cert_parse(struct slice cert_pem, struct slice key_pem, struct cert **out,
     cert->key =
         second != NULL ? PEM_read_bio_PrivateKey(second, NULL, no_password, NULL) : NULL;
     if (cert->x509 == NULL) {
-        wrong = "there is no certificate in PEM";
+        wrong = "no PEM certificate found";
     } else if (cert->key == NULL) {
-        wrong = "there is no private key in PEM that has no password";
+        wrong = "no unencrypted PEM private key found";
     } else if (X509_check_private_key(cert->x509, cert->key) != 1) {
-        wrong = "the key does not belong to the certificate";
+        wrong = "the private key does not match the certificate";
     }
     BIO_free(first);
     BIO_free(second);

@@ -53,8 +53,8 @@ int cert_dir_open(struct cert_dir *dir, const char *path, bool make, struct err 
         rc = failed(dir, "open", err);
     } else if ((st.st_mode & (S_IWGRP | S_IWOTH)) != 0) {
         rc = err_set(err, ERR_INVALID,
-                     "%s: others may write to this folder (mode %03o), who could put "
-                     "certificates of their own into it; try chmod 700",
+                     "%s: the directory is writable by other users (mode %03o), who "
+                     "could add their own certificates; run chmod 700 on it",
                      path, st.st_mode & 0777);
     }
     if (rc != 0) {
@@ -96,7 +96,7 @@ static int exists(const struct cert_dir *dir, const char *file, struct err *err)
 {
     return err_set(err, ERR_EXISTS,
                    "%s/%s exists; certificates and keys are never overwritten: remove "
-                   "what is not needed any more, or take another folder or name",
+                   "the file or choose another directory or name",
                    dir->path, file);
 }
 
@@ -193,14 +193,14 @@ int cert_dir_load_ca(const struct cert_dir *dir, struct cert **out, struct err *
     int rc = cert_dir_load(dir, CERT_CA_NAME, out, err);
 
     if (rc == ERR_NOT_FOUND) {
-        return err_prefix(err, rc, "kvctl cert init %s makes a CA; there is none",
+        return err_prefix(err, rc, "no CA found (create one with kvctl cert init %s)",
                           dir->path);
     }
     if (rc == 0 && !cert_is_ca(*out)) {
         cert_free(*out);
         *out = NULL;
-        return err_set(err, ERR_INVALID, "%s/" CERT_CA_NAME ".crt is not of a CA",
-                       dir->path);
+        return err_set(err, ERR_INVALID,
+                       "%s/" CERT_CA_NAME ".crt is not a CA certificate", dir->path);
     }
     return rc;
 }

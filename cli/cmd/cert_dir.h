@@ -1,6 +1,6 @@
-/* A folder of certificates: NAME.crt (0644) and NAME.key (0600) for each, the folder
- * itself 0700 when it is made here. What is there is never overwritten, but moved away
- * when it is renewed; what a run that fails has written is removed. */
+/* A certificate directory (created with mode 0700) holding NAME.crt (0644) and NAME.key
+ * (0600) for each certificate. Existing files are never overwritten; renewal renames
+ * them. A failed run removes the files that it wrote. */
 #ifndef KVD_CLI_CMD_CERT_DIR_H
 #define KVD_CLI_CMD_CERT_DIR_H
 
@@ -11,47 +11,47 @@
 #include "base/limits.h"
 #include "cli/cmd/cert.h"
 
-#define CERT_NAME_MAX 64 /* of a common name; RFC 5280, appendix A.1 */
+#define CERT_NAME_MAX 64 /* common name length; RFC 5280, appendix A.1 */
 #define CERT_CA_NAME  "ca"
-#define CERT_SKEW_S   3600 /* valid so long before now: clocks differ */
-#define CERT_DAYS_MAX 3650 /* also the life of the CA */
+#define CERT_SKEW_S   3600 /* backdating, to tolerate clock skew */
+#define CERT_DAYS_MAX 3650 /* also the lifetime of the CA */
 
 struct cert_dir {
     const char *path;
     int fd;
-    bool made; /* private, as what follows */
+    bool made; /* private from here on */
     char written[2 * (LIMIT_MEMBERS + 2)][CERT_NAME_MAX + sizeof(".crt")];
     size_t n_written;
 };
 
-/* A name for files and for a subject: letters, digits, and . _ - @ + behind the first. */
+/* Valid file and subject names consist of letters, digits and, after the first character,
+ * . _ - @ +. */
 bool cert_name_valid(const char *name);
 
-/* make: it may be missing, and is made. ERR_INVALID: it is no folder, or others may write
- * to it. ERR_NOT_FOUND, ERR_IO. */
+/* Creates a missing directory if `make` is true. Returns ERR_INVALID if other users can
+ * write to it, ERR_NOT_FOUND or ERR_IO. */
 int cert_dir_open(struct cert_dir *dir, const char *path, bool make, struct err *err);
 
-/* keep false: removes what was written since it was opened. */
+/* If keep is false, removes the files written since cert_dir_open. */
 void cert_dir_close(struct cert_dir *dir, bool keep);
 
-/* ERR_EXISTS names the file that is there already. */
+/* Returns ERR_EXISTS, naming the file, if the certificate or key exists. */
 int cert_dir_check_free(const struct cert_dir *dir, const char *name, struct err *err);
 
 /* Writes both files. ERR_EXISTS, ERR_IO. */
 int cert_dir_add(struct cert_dir *dir, const char *name, const struct cert *cert,
                  struct err *err);
 
-/* Puts both in place of those that are there, which are called NAME.crt.old and
- * NAME.key.old from then on. Owner and rights stay. Each file is there at any time, the
- * old or the new one. */
+/* Replaces the certificate and key, keeping the previous files as NAME.crt.old and
+ * NAME.key.old. Preserves owner and mode. Each file is replaced atomically. */
 int cert_dir_replace(struct cert_dir *dir, const char *name, const struct cert *cert,
                      struct err *err);
 
-/* Those that have both files, in order. */
+/* Returns the sorted names that have both a certificate and a key. */
 int cert_dir_names(const struct cert_dir *dir, struct arena *arena, const char ***out,
                    size_t *n, struct err *err);
 
-/* Reads both. ERR_NOT_FOUND, ERR_INVALID, ERR_IO. */
+/* Reads the certificate and key. ERR_NOT_FOUND, ERR_INVALID, ERR_IO. */
 int cert_dir_load(const struct cert_dir *dir, const char *name, struct cert **out,
                   struct err *err);
 int cert_dir_load_ca(const struct cert_dir *dir, struct cert **out, struct err *err);

@@ -1,5 +1,5 @@
-/* kvctl alarm list, activate and disarm: with etcdctl's outputs. A member is named by its
- * name or its id; an alarm by hand need not be any member's. */
+/* kvctl alarm list, activate and disarm, with etcdctl-compatible output. Members are
+ * identified by name or ID. A manually raised alarm need not belong to a member. */
 #include <inttypes.h>
 #include <strings.h>
 
@@ -16,7 +16,7 @@ struct alarm_options {
 
 static const struct option_spec specs[] = {
     {"member", 0, OPTION_TEXT, offsetof(struct alarm_options, member), "NAME|ID",
-     "whose alarm it is"},
+     "member to raise the alarm for"},
 };
 
 static const char *const kinds[] = {"NONE", "NOSPACE", "CORRUPT"};
@@ -34,7 +34,8 @@ static int parse_kind(const char *text, Etcdserverpb__AlarmType *out, struct err
             return 0;
         }
     }
-    return err_set(err, ERR_INVALID, "\"%s\" is not an alarm: NOSPACE or CORRUPT", text);
+    return err_set(err, ERR_INVALID,
+                   "\"%s\" is not an alarm type; expected NOSPACE or CORRUPT", text);
 }
 
 /* ---- output ---- */
@@ -223,11 +224,10 @@ static enum exit_code run_disarm(struct session *session, const void *values,
 const struct command command_alarm_list = {
     .name = "alarm list",
     .args = "",
-    .summary = "list the alarms that are raised",
-    .details = "Those that members raised themselves, which end with their cause, and "
-               "those that\n"
-               "were raised by hand. Nothing is printed when there is none.\n"
-               "\n"
+    .summary = "list active alarms",
+    .details = "Lists alarms raised by members, which clear automatically when their\n"
+               "cause is resolved, and alarms raised manually. Prints nothing if no\n"
+               "alarm is active.\n\n"
                "Example:\n"
                "  kvctl alarm list\n",
     .run = run_list,
@@ -236,14 +236,13 @@ const struct command command_alarm_list = {
 const struct command command_alarm_activate = {
     .name = "alarm activate",
     .args = "NOSPACE|CORRUPT",
-    .summary = "raise an alarm by hand, which refuses writes",
+    .summary = "raise an alarm manually to block writes",
     .details =
-        "NOSPACE refuses what adds keys: put, transactions with a put, new leases and\n"
-        "locks. Reads, deletes and compaction go on. CORRUPT refuses every change of "
-        "keys\n"
-        "and leases. All members refuse, until kvctl alarm disarm.\n"
-        "\n"
-        "Example, to keep a store as it is while its keys are copied:\n"
+        "NOSPACE rejects requests that add data: puts, transactions containing a\n"
+        "put, new leases and locks. Reads, deletes and compaction continue.\n"
+        "CORRUPT rejects all changes to keys and leases. The alarm applies to all\n"
+        "members until you run kvctl alarm disarm.\n\n"
+        "Example:\n"
         "  kvctl alarm activate NOSPACE\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
@@ -256,11 +255,9 @@ const struct command command_alarm_activate = {
 const struct command command_alarm_disarm = {
     .name = "alarm disarm",
     .args = "[NOSPACE|CORRUPT]",
-    .summary = "end alarms: all, or those of a kind",
-    .details = "Prints those that it ended. One that a member raised itself comes back "
-               "while its\n"
-               "cause is there.\n"
-               "\n"
+    .summary = "clear all alarms, or those of one type",
+    .details = "Prints the alarms that were cleared. A member raises its alarm again if\n"
+               "the cause persists.\n\n"
                "Example:\n"
                "  kvctl alarm disarm\n",
     .args_max = 1,

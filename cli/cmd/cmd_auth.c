@@ -30,9 +30,9 @@ static enum exit_code run_enable(struct session *session, const void *values,
 const struct command command_auth_enable = {
     .name = "auth enable",
     .args = "",
-    .summary = "from now on everybody must say who they are",
-    .details = "A user root with the role root must be there first:\n"
-               "\n"
+    .summary = "enable authentication",
+    .details = "The user root must exist and have the role root.\n\n"
+               "Example:\n"
                "  kvctl user add root\n"
                "  kvctl user grant-role root root\n"
                "  kvctl auth enable\n",
@@ -58,11 +58,12 @@ static enum exit_code run_disable(struct session *session, const void *values,
 const struct command command_auth_disable = {
     .name = "auth disable",
     .args = "",
-    .summary = "from now on everybody may do everything",
-    .details = "Users and roles stay; all tokens are void.\n"
-               "\n"
-               "Example:\n"
-               "  kvctl --user root auth disable\n",
+    .summary = "disable authentication",
+    .details =
+        "Gives all clients full access. Users and roles are kept; all auth tokens\n"
+        "become invalid.\n\n"
+        "Example:\n"
+        "  kvctl --user root auth disable\n",
     .run = run_disable,
 };
 
@@ -85,9 +86,12 @@ static enum exit_code run_status(struct session *session, const void *values,
 const struct command command_auth_status = {
     .name = "auth status",
     .args = "",
-    .summary = "show whether it is on, and how often users and roles were changed",
-    .details = "Example:\n"
-               "  kvctl auth status\n",
+    .summary = "show whether authentication is enabled",
+    .details =
+        "Also prints the auth revision, which increases with each change to users\n"
+        "and roles.\n\n"
+        "Example:\n"
+        "  kvctl auth status\n",
     .run = run_status,
 };
 
@@ -270,17 +274,18 @@ static enum exit_code run_check(struct session *session, const void *values,
 }
 
 static const struct option_spec check_specs[] = {
-    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "all keys that begin with KEY"},
-    {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL, "KEY and all keys behind it"},
+    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "check all keys with the prefix KEY"},
+    {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
+     "check all keys greater than or equal to KEY"},
 };
 
 const struct command command_auth_check = {
     .name = "auth check",
     .args = "USER get|watch|put|del KEY [RANGE_END]",
-    .summary = "say whether a user may do this, and by which roles",
-    .details = "Looks at the roles of the user and does nothing else. The exit code is 4 "
-               "when the user may not.\n"
-               "\n"
+    .summary = "check whether a user has a permission",
+    .details = "Evaluates the user's roles and prints those that grant the permission.\n"
+               "The operation is not performed. Exits with code 4 if the user lacks the\n"
+               "permission.\n\n"
                "Examples:\n"
                "  kvctl auth check alice get /app/x\n"
                "  kvctl auth check alice put /app/ --prefix\n",

@@ -51,8 +51,8 @@ static enum exit_code split(const char *list, struct arena *arena, const char **
             continue;
         }
         if (*n == max) {
-            return command_fail(err, EXIT_ARGUMENTS, "\"%s\": more than %zu are given",
-                                list, max);
+            return command_fail(err, EXIT_ARGUMENTS,
+                                "\"%s\": too many items; the limit is %zu", list, max);
         }
         items[(*n)++] = item;
     }
@@ -72,8 +72,8 @@ static enum exit_code plan_hosts(struct plan *plan, const char *list, struct are
     for (size_t i = 0; code == EXIT_OK && i < plan->n_hosts; i++) {
         if (!cert_host_valid(plan->hosts[i])) {
             return command_fail(err, EXIT_ARGUMENTS,
-                                "--hosts: \"%s\" is neither an address nor a host name; "
-                                "leave schemes and ports out",
+                                "--hosts: \"%s\" is not an IP address or a host name; "
+                                "omit the scheme and port",
                                 plan->hosts[i]);
         }
     }
@@ -84,8 +84,8 @@ static enum exit_code check_name(const char *name, struct err *err)
 {
     if (!cert_name_valid(name)) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "\"%s\" cannot be the name of a certificate: up to %d "
-                            "letters, digits, and behind the first . _ - @ +",
+                            "\"%s\" is not a valid certificate name: use up to %d "
+                            "letters, digits and, after the first character, . _ - @ +",
                             name, CERT_NAME_MAX);
     }
     return EXIT_OK;
@@ -103,15 +103,15 @@ static enum exit_code plan_members(struct plan *plan, const char *list,
         code = check_name(name, err);
         for (size_t k = 0; code == EXIT_OK && k < i; k++) {
             if (strcmp(plan->members[k], name) == 0) {
-                code = command_fail(err, EXIT_ARGUMENTS, "--members: %s is there twice",
+                code = command_fail(err, EXIT_ARGUMENTS, "--members: %s is listed twice",
                                     name);
             }
         }
         if (code == EXIT_OK &&
             (strcmp(name, CERT_CA_NAME) == 0 || strcmp(name, ROOT_NAME) == 0)) {
             code = command_fail(err, EXIT_ARGUMENTS,
-                                "--members: the files of \"%s\" are those of another "
-                                "certificate; name the member differently",
+                                "--members: the name \"%s\" is reserved for another "
+                                "certificate; choose a different member name",
                                 name);
         }
     }
@@ -152,7 +152,9 @@ static int issue(struct cert_dir *dir, enum cert_use use, const char *name,
         order.until_s = cert_until_s(ca);
     }
     if (order.until_s <= now_s) {
-        return err_set(err, ERR_INVALID, "the CA in %s has expired: make a new one",
+        return err_set(err, ERR_INVALID,
+                       "the CA in %s has expired; renew it with kvctl cert renew or "
+                       "create a new one",
                        dir->path);
     }
     if (use == CERT_MEMBER) {
@@ -260,28 +262,30 @@ static void say_client(FILE *out, const char *path, const char *name)
 
 static void say_all(FILE *out, const char *path, const struct plan *plan)
 {
-    fprintf(out, "%s: a CA, and certificates for %lld days of", path,
+    fprintf(out, "%s: created a CA and certificates, valid for %lld days, for", path,
             (long long)plan->days);
     for (size_t i = 0; i < plan->n_members; i++) {
         fprintf(out, " %s,", plan->members[i]);
     }
-    fprintf(out, " and of a client, " ROOT_NAME "\nhosts:");
+    fprintf(out, " and the client " ROOT_NAME "\nhosts:");
     for (size_t i = 0; i < plan->n_hosts; i++) {
         fprintf(out, " %s", plan->hosts[i]);
     }
-    fprintf(out,
-            "\n\nEach member, all its URLs with https:// (NAME.crt, NAME.key, ca.crt "
-            "are what it needs):\n");
+    fprintf(
+        out,
+        "\n\n"
+        "Start each member with https:// URLs and its NAME.crt, NAME.key and ca.crt:\n");
     if (plan->n_members > 0) {
         say_member(out, path, plan->members[0]);
     }
     fprintf(out, "\nClients:\n");
     say_client(out, path, ROOT_NAME);
-    fprintf(
-        out,
-        "\nWho has ca.key can make certificates of anybody: keep it off the members.\n"
-        "More: kvctl cert client %s NAME, kvctl cert member %s NAME --hosts LIST\n",
-        path, path);
+    fprintf(out,
+            "\n"
+            "ca.key can issue a certificate for any identity: do not copy it to the "
+            "members.\n"
+            "More: kvctl cert client %s NAME, kvctl cert member %s NAME --hosts LIST\n",
+            path, path);
 }
 
 /* ---- the commands ---- */
@@ -345,18 +349,18 @@ static enum exit_code run_client(struct session *session, const void *values,
 #define DAYS_ROW                                                                         \
     {                                                                                    \
         "days", 0, OPTION_NUMBER, FIELD(days), "N",                                      \
-            "how long they are valid; default 365"                                       \
+            "validity period in days (default: 365)"                                     \
     }
 #define HOSTS_ROW                                                                        \
     {                                                                                    \
         "hosts", 0, OPTION_TEXT, FIELD(hosts), "LIST",                                   \
-            "addresses and names besides localhost, 127.0.0.1 and ::1"                   \
+            "IP addresses and DNS names in addition to localhost, 127.0.0.1 and ::1"     \
     }
 
 static const struct option_spec init_specs[] = {
     HOSTS_ROW,
     {"members", 0, OPTION_TEXT, FIELD(members), "LIST",
-     "names of the members; default m1,m2,m3"},
+     "member names (default: m1,m2,m3)"},
     DAYS_ROW,
 };
 static const struct option_spec member_specs[] = {HOSTS_ROW, DAYS_ROW};
@@ -366,22 +370,20 @@ static const struct cert_options defaults_of_one = {.days = 365};
 const struct command command_cert_init = {
     .name = "cert init",
     .args = "DIR",
-    .summary = "make a CA and certificates for a cluster",
+    .summary = "create a CA and TLS certificates for a cluster",
     .details =
-        "DIR gets ca.crt and ca.key (valid for ten years), NAME.crt and NAME.key for "
-        "each "
-        "member,\nand root.crt and root.key for a client whose common name is root. "
-        "Members' certificates\nserve both of their ports, as server and as client. "
-        "Files "
-        "that exist are never overwritten.\n"
-        "\n"
-        "All members get all of --hosts. Where that is too much, make them one by one:\n"
-        "kvctl cert init DIR --members m1 --hosts 10.0.0.1, then kvctl cert member DIR "
-        "m2\n"
-        "--hosts 10.0.0.2.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl cert init certs --hosts 10.0.0.1,10.0.0.2,10.0.0.3,kvd.example.com\n",
+        "Writes to DIR: ca.crt and ca.key (valid for ten years), NAME.crt and\n"
+        "NAME.key for each member, and root.crt and root.key for a client with\n"
+        "the common name root. A member certificate works as a server and client\n"
+        "certificate on both the client and peer ports. Existing files are never\n"
+        "overwritten.\n\n"
+        "Every member certificate contains all of --hosts. To give each member\n"
+        "only its own addresses, create the certificates one at a time, as in the\n"
+        "last two examples.\n\n"
+        "Examples:\n"
+        "  kvctl cert init certs --hosts 10.0.0.1,10.0.0.2,10.0.0.3,kvd.example.com\n"
+        "  kvctl cert init certs --members m1 --hosts 10.0.0.1\n"
+        "  kvctl cert member certs m2 --hosts 10.0.0.2\n",
     .output = OUTPUT_TEXT,
     .specs = init_specs,
     .n_specs = ARRAY_LEN(init_specs),
@@ -396,11 +398,11 @@ const struct command command_cert_init = {
 const struct command command_cert_member = {
     .name = "cert member",
     .args = "DIR NAME",
-    .summary = "make a certificate of one more member",
-    .details = "Signed by the CA that kvctl cert init put into DIR.\n"
-               "\n"
-               "Example:\n"
-               "  kvctl cert member certs m4 --hosts 10.0.0.4\n",
+    .summary = "issue a member certificate",
+    .details =
+        "Signs the certificate with the CA that kvctl cert init created in DIR.\n\n"
+        "Example:\n"
+        "  kvctl cert member certs m4 --hosts 10.0.0.4\n",
     .output = OUTPUT_TEXT,
     .specs = member_specs,
     .n_specs = ARRAY_LEN(member_specs),
@@ -415,10 +417,10 @@ const struct command command_cert_member = {
 const struct command command_cert_client = {
     .name = "cert client",
     .args = "DIR NAME",
-    .summary = "make a certificate of one more client",
-    .details = "Signed by the CA that kvctl cert init put into DIR. NAME is its common "
-               "name: the user that\nit stands for, where the cluster has users.\n"
-               "\n"
+    .summary = "issue a client certificate",
+    .details = "Signs the certificate with the CA that kvctl cert init created in DIR.\n"
+               "NAME is the common name, which identifies the user when authentication\n"
+               "is enabled.\n\n"
                "Example:\n"
                "  kvctl cert client certs backup --days 90\n",
     .output = OUTPUT_TEXT,

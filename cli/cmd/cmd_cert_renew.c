@@ -1,6 +1,5 @@
-/* kvctl cert renew: the certificates of a folder for another time, with new keys, and the
- * names that they had. Nothing here talks to a server: members read the files again by
- * themselves. */
+/* kvctl cert renew: reissues the certificates in a directory with new keys and the same
+ * names. It contacts no server; members reload the files automatically. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -65,8 +64,9 @@ static int replace(struct renewal *run, const char *name, const struct cert *old
         cert_free(cert);
     }
     if (rc == 0) {
-        fprintf(run->out, "%s: renewed for %lld days; the old one is %s.crt.old\n", name,
-                (long long)((until_s - run->now_s) / DAY_S), name);
+        fprintf(run->out,
+                "%s: renewed for %lld days; the previous certificate is %s.crt.old\n",
+                name, (long long)((until_s - run->now_s) / DAY_S), name);
     }
     return rc;
 }
@@ -82,14 +82,14 @@ static int renew(struct renewal *run, const char *name, bool named, struct err *
     }
     if (!cert_is_from(old, run->ca)) {
         rc = named ? err_set(err, ERR_INVALID,
-                             "%s/%s.crt is not of the CA in this folder: who issued it "
-                             "renews it",
+                             "%s/%s.crt was not issued by the CA in this directory; "
+                             "renew it with its issuer",
                              run->dir->path, name)
                    : 0;
     } else if (named || is_due(old, run->now_s)) {
         rc = replace(run, name, old, err);
     } else {
-        fprintf(run->out, "%s: good for %lld days, not renewed\n", name,
+        fprintf(run->out, "%s: valid for %lld more days, not renewed\n", name,
                 (long long)((cert_until_s(old) - run->now_s) / DAY_S));
     }
     cert_free(old);
@@ -99,9 +99,10 @@ static int renew(struct renewal *run, const char *name, bool named, struct err *
 /* What the CA signs ends with it: from here on with the new one. */
 static int renew_named(struct renewal *run, const char *name, struct err *err)
 {
-    int rc = cert_name_valid(name)
-                 ? renew(run, name, true, err)
-                 : err_set(err, ERR_INVALID, "\"%s\" is no name of a certificate", name);
+    int rc =
+        cert_name_valid(name)
+            ? renew(run, name, true, err)
+            : err_set(err, ERR_INVALID, "\"%s\" is not a valid certificate name", name);
 
     if (rc == 0 && is_ca_name(name)) {
         cert_free(run->ca);
@@ -122,8 +123,8 @@ static int renew_all(struct renewal *run, struct arena *arena, struct err *err)
     }
     if (rc == 0 && is_due(run->ca, run->now_s)) {
         fprintf(run->out,
-                "The CA is good for %lld days: kvctl cert renew %s " CERT_CA_NAME
-                ", then give everybody the new ca.crt\n",
+                "The CA expires in %lld days: run kvctl cert renew %s " CERT_CA_NAME
+                ", then distribute the new ca.crt to all members and clients\n",
                 (long long)((cert_until_s(run->ca) - run->now_s) / DAY_S),
                 run->dir->path);
     }
@@ -163,28 +164,25 @@ static enum exit_code run(struct session *session, const void *values, const cha
 
 static const struct option_spec specs[] = {
     {"days", 0, OPTION_NUMBER, offsetof(struct renew_options, days), "N",
-     "how long they are valid; default: as long as they were"},
+     "validity period in days (default: same as the previous certificate)"},
 };
 static const struct renew_options defaults;
 
 const struct command command_cert_renew = {
     .name = "cert renew",
     .args = "DIR [NAME...]",
-    .summary = "renew certificates that kvctl cert made",
-    .details =
-        "Without names it renews those that have a third of their life left or less, so\n"
-        "that it can run each day. Names, hosts and the kind of key stay, the key is a\n"
-        "new one. What was there is kept as NAME.crt.old and NAME.key.old.\n"
-        "\n"
-        "Members and clients read their files again by themselves: where they have "
-        "copies,\n"
-        "copy the new ones over them. The CA is renewed by its name alone, and keeps "
-        "its\n"
-        "key, so that what it signed stays good.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl cert renew certs\n"
-        "  kvctl cert renew certs m1 --days 90\n",
+    .summary = "renew certificates issued by kvctl cert",
+    .details = "Without NAME, renews the certificates that have less than a third of\n"
+               "their lifetime left, so it is safe to run daily. A renewed certificate\n"
+               "has the same names, hosts and key type, and a new key. The previous\n"
+               "files are kept as NAME.crt.old and NAME.key.old.\n\n"
+               "Members and clients reload certificate files automatically. If they use\n"
+               "copies, replace those with the new files. The CA is renewed only when\n"
+               "you name it (ca). It keeps its key, so the certificates that it signed\n"
+               "remain valid.\n\n"
+               "Examples:\n"
+               "  kvctl cert renew certs\n"
+               "  kvctl cert renew certs m1 --days 90\n",
     .output = OUTPUT_TEXT,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

@@ -11,7 +11,7 @@ struct compaction_options {
 
 static const struct option_spec specs[] = {
     {"physical", 0, OPTION_FLAG, offsetof(struct compaction_options, physical), NULL,
-     "return when the old revisions are removed from the disk"},
+     "wait until the old revisions are removed from disk"},
 };
 
 static enum exit_code run(struct session *session, const void *values, const char **args,
@@ -40,9 +40,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_compaction = {
     .name = "compaction",
     .args = "REVISION",
-    .summary = "forget the history before a revision",
-    .details = "The state at REVISION and later stays readable; older states do not.\n"
-               "\n"
+    .summary = "compact the key history before a revision",
+    .details = "REVISION and later revisions remain readable; earlier revisions are\n"
+               "discarded.\n\n"
                "Example:\n"
                "  kvctl compaction 1200 --physical\n",
     .specs = specs,

@@ -1,6 +1,5 @@
-/* kvctl completion: scripts that have a shell complete command lines of kvctl. What there
- * is to choose from they ask kvctl itself, each time, so that it fits the installed one.
- */
+/* kvctl completion: prints shell completion scripts. The scripts call kvctl for
+ * candidates every time, so they always match the installed version. */
 #include <stdio.h>
 #include <string.h>
 
@@ -30,7 +29,7 @@ static const char bash_script[] =
     "nospace\n"
     "        ;;\n"
     "    esac\n"
-    "    # readline takes what stands behind a colon for a word of its own\n"
+    "    # readline treats the text after a colon as a separate word\n"
     "    if [[ $cur == *:* && $COMP_WORDBREAKS == *:* ]]; then\n"
     "        for i in \"${!COMPREPLY[@]}\"; do\n"
     "            COMPREPLY[i]=${COMPREPLY[i]#\"${cur%\"${cur##*:}\"}\"}\n"
@@ -110,13 +109,11 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_completion = {
     .name = "completion",
     .args = "bash|zsh|fish",
-    .summary = "have the shell complete command lines of kvctl",
+    .summary = "print a shell completion script",
     .details =
-        "Prints a script for the shell. With it the tab key completes commands, "
-        "options,\n"
-        "their values, and what the cluster has, if it answers within a moment: keys up "
-        "to\nthe next slash, members, users, roles and locks.\n"
-        "\n"
+        "The script completes commands, options and option values. If the cluster\n"
+        "responds quickly, it also completes keys (up to the next slash),\n"
+        "members, users, roles and locks.\n\n"
         "Examples:\n"
         "  source <(kvctl completion bash)       # in ~/.bashrc\n"
         "  source <(kvctl completion zsh)        # in ~/.zshrc, after compinit\n"

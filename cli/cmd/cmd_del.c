@@ -9,17 +9,20 @@
 #define FIELD(name) offsetof(struct del_options, name)
 
 static const struct option_spec specs[] = {
-    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "all keys that begin with KEY"},
+    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL,
+     "delete all keys with the prefix KEY"},
     {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
-     "all keys from KEY on, in the order of bytes"},
-    {"prev-kv", 0, OPTION_FLAG, FIELD(prev_kv), NULL, "print the deleted pairs"},
+     "delete all keys greater than or equal to KEY, in byte order"},
+    {"prev-kv", 0, OPTION_FLAG, FIELD(prev_kv), NULL,
+     "print the deleted key-value pairs"},
     {"if-rev", 0, OPTION_NUMBER, FIELD(conditions.if_rev), "N",
-     "only if the key was last changed at revision N"},
+     "delete only if the key was last modified at revision N"},
     {"if-value", 0, OPTION_TEXT, FIELD(conditions.if_value), "VALUE",
-     "only if the key has this value"},
+     "delete only if the key has this value"},
     {"fence", 0, OPTION_TEXT, FIELD(fence), "NAME:TOKEN",
-     "only while the lock NAME is held with this token"},
-    {"yes", 0, OPTION_FLAG, FIELD(yes), NULL, "do not ask before deleting all keys"},
+     "delete only while lock NAME is held with this fencing token"},
+    {"yes", 0, OPTION_FLAG, FIELD(yes), NULL,
+     "do not ask for confirmation before deleting all keys"},
 };
 
 static const struct del_options defaults = {.conditions = CONDITIONS_NONE};
@@ -65,12 +68,12 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     if (conditions_given(&conditions) && del.range_end.len > 0) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--if-rev and --if-value are for a single key");
+                            "--if-rev and --if-value apply only to a single key");
     }
     if (key_range_is_all(&(struct key_range){del.key, del.range_end}) && !options->yes &&
-        !input_confirm("This deletes every key of the cluster.")) {
+        !input_confirm("This deletes every key in the cluster.")) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "this deletes every key of the cluster; say so with --yes");
+                            "this deletes every key in the cluster; confirm with --yes");
     }
     rc = fence_check_server(session, conditions.fence, err);
     if (rc == 0 && conditions_given(&conditions)) {
@@ -86,10 +89,9 @@ const struct command command_del = {
     .name = "del",
     .args = "KEY [RANGE_END]",
     .summary = "delete a key or a range of keys",
-    .details = "Prints how many keys were deleted; none is not a failure. All keys of a "
-               "range go in\none revision. Deleting all keys there are must be confirmed "
-               "with --yes.\n"
-               "\n"
+    .details = "Prints the number of deleted keys; zero is not an error. A range is\n"
+               "deleted atomically, in one revision. Deleting every key in the cluster\n"
+               "requires confirmation or --yes.\n\n"
                "Examples:\n"
                "  kvctl del /app/mode\n"
                "  kvctl del --prefix /app/old/\n"

@@ -1,14 +1,14 @@
-/* kvctl doctor: what is wrong with a cluster, and what to do about it.
+/* kvctl doctor: diagnoses a cluster and recommends fixes.
  *
- * Happy path: all members are asked at once (cli/doctor/sources.h, checkup.h); what
- * follows from their answers (judge.c) is printed, a line each. Nothing is changed. */
+ * Queries all members concurrently (cli/doctor/sources.h, checkup.h) and prints one line
+ * for each finding (judge.c). It changes nothing. */
 #include <string.h>
 
 #include "cli/command.h"
 #include "cli/doctor/checkup.h"
 #include "cli/print/print_ops.h"
 
-#define LOOKED_AT "Looked at: names and ports, TLS, login, leader, alarms, quota"
+#define LOOKED_AT "Checked: names and ports, TLS, authentication, leader, alarms, quota"
 #define REPORTED                                                                         \
     ", certificates, links\nbetween members, disks, stalls, clocks, open files, "        \
     "backups, versions"
@@ -47,11 +47,10 @@ static void print_little(const struct sources *sources)
 {
     for (size_t i = 0; i < sources->n; i++) {
         if (says_little(&sources->items[i])) {
-            fprintf(
-                stderr,
-                "%s gives no report (it is etcd's, or an earlier kvd): its disk, clock "
-                "and links were not looked at\n",
-                sources->items[i].name);
+            fprintf(stderr,
+                    "%s provides no health report (etcd or an earlier kvd): its disk, "
+                    "clock and peer links were not checked\n",
+                    sources->items[i].name);
         }
     }
 }
@@ -84,7 +83,7 @@ static void print_text(struct printer *p, const struct sources *sources,
                 finding_advice(finding->kind));
     }
     if (findings->n == 0 && sources->members != NULL) {
-        fprintf(p->out, "Nothing is wrong: %zu of %zu members answer.\n",
+        fprintf(p->out, "No problems found: %zu of %zu members responded.\n",
                 count_answers(sources), sources->members->n_members);
         fprintf(p->out, "%s%s.\n", LOOKED_AT, count_little(sources) > 0 ? "" : REPORTED);
     }
@@ -147,8 +146,7 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     }
     if (findings.n > 0) {
         code = command_fail(err, sources.members != NULL ? EXIT_ERROR : EXIT_CONNECTION,
-                            "%zu thing%s to look after", findings.n,
-                            findings.n > 1 ? "s" : "");
+                            "%zu problem%s found", findings.n, findings.n > 1 ? "s" : "");
     }
     findings_close(&findings);
     sources_close(&sources);
@@ -158,18 +156,15 @@ static enum exit_code run_doctor(struct session *session, const void *values,
 const struct command command_doctor = {
     .name = "doctor",
     .args = "",
-    .summary = "what is wrong with the cluster, and what to do about it",
+    .summary = "diagnose cluster problems and recommend fixes",
     .details =
-        "Asks the endpoints, and through them all members: whether names resolve, ports "
-        "answer and\nwho answers there, TLS and certificates, login, the links between "
-        "members, alarms, disks,\nstalls of the last day, clocks, quota, open files, "
-        "versions. A line for each finding, the\nheaviest first, with what to do next. "
-        "It "
-        "changes nothing.\n"
-        "\n"
-        "The exit code is 0 only when nothing is wrong, 2 when no member answered, else "
-        "1.\n"
-        "\n"
+        "Queries the endpoints and all members that they list. Checks name\n"
+        "resolution, ports and the services behind them, TLS and certificates,\n"
+        "authentication, peer links, alarms, disks, stalls in the last day,\n"
+        "clocks, quota, open files and versions. Prints one line per finding,\n"
+        "most severe first, with a recommended action. It changes nothing.\n\n"
+        "Exits with code 0 if no problem was found, 2 if no member responded, and\n"
+        "1 otherwise.\n\n"
         "Example:\n"
         "  kvctl doctor --endpoints 10.0.0.1:2379\n",
     .output = OUTPUT_NO_TABLE,

@@ -19,7 +19,7 @@ struct elect_options {
 
 static const struct option_spec specs[] = {
     {"listen", 'l', OPTION_FLAG, FIELD(listen), NULL,
-     "print who leads, now and whenever it changes"},
+     "print the current leader and every leader change"},
     TENURE_FLAGS(FIELD(tenure)),
 };
 
@@ -74,7 +74,7 @@ static void explain_silence(struct listening *l)
 
     if (kvd_get(l->client, kvd_key(l->name), &count, &result, &error) == 0) {
         kvd_result_free(result);
-        fprintf(stderr, "Nobody leads it yet.\n");
+        fprintf(stderr, "The election has no leader yet.\n");
     } else {
         fprintf(stderr, "Contact lost: %s\n", error.text);
     }
@@ -174,21 +174,21 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     if (options->listen && (n_args == 2 || session->child != NULL)) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--listen only looks on: leave the proposal and the command "
-                            "out");
+                            "--listen cannot be combined with a proposal or a command");
     }
     if (options->listen) {
         return run_listen(session, args[0], err);
     }
     if (n_args == 1) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "say what you propose: kvctl elect %s PROPOSAL, or listen: "
-                            "kvctl elect --listen %s",
+                            "missing proposal: use kvctl elect %s PROPOSAL to campaign, "
+                            "or kvctl elect --listen %s to observe",
                             args[0], args[0]);
     }
     if (wanted.wait_ms == 0) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "--wait 0 leaves no time for an election; try 1s");
+        return command_fail(
+            err, EXIT_ARGUMENTS,
+            "--wait must be greater than 0 for an election, for example 1s");
     }
     wanted.value = args[1];
     return held_lock_and_hold(session, &options->tenure, &wanted, session->child,
@@ -198,20 +198,17 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_elect = {
     .name = "elect",
     .args = "NAME PROPOSAL [-- COMMAND ARGS...]",
-    .summary = "stand for an election, lead while a command runs; or listen",
+    .summary = "campaign in a leader election, or observe it",
     .details =
-        "Waits until it leads the election NAME. Then it runs the command, or without "
-        "one "
-        "prints its\nkey and the proposal, and leads until a signal. Others see the "
-        "proposal: kvctl elect\n--listen NAME prints the leader's key and proposal, now "
-        "and at each change.\n"
-        "\n"
-        "The command runs only while we lead: it is stopped in time when contact is "
-        "lost, "
-        "as with\nkvctl lock, and the exit code is then 122. It has in its environment "
-        "KVD_ELECT_NAME,\nKVD_ELECT_TOKEN, KVD_ELECT_KEY, KVD_ELECT_LEASE and KVD_FENCE, "
-        "for kvctl put --fence.\n"
-        "\n"
+        "Waits until it is elected leader of NAME, then runs the command. Without\n"
+        "a command, it prints its key and proposal and remains leader until it\n"
+        "receives a signal. kvctl elect --listen NAME prints the current leader's\n"
+        "key and proposal, and again at every change.\n\n"
+        "The command runs only while kvctl is the leader. If contact with the\n"
+        "cluster is lost, kvctl stops the command before the lease can expire, as\n"
+        "kvctl lock does, and exits with code 122. The command's environment\n"
+        "contains KVD_ELECT_NAME, KVD_ELECT_TOKEN, KVD_ELECT_KEY, KVD_ELECT_LEASE\n"
+        "and KVD_FENCE (for kvctl put --fence).\n\n"
         "Examples:\n"
         "  kvctl elect cron/nightly \"$(hostname)\" -- ./scheduler\n"
         "  kvctl elect --listen cron/nightly\n",

@@ -28,9 +28,9 @@ struct endpoint_options {
 
 static const struct option_spec specs[] = {
     {"cluster", 0, OPTION_FLAG, offsetof(struct endpoint_options, cluster), NULL,
-     "ask all members of the cluster"},
+     "use the endpoints of all cluster members"},
     {"rev", 0, OPTION_NUMBER, offsetof(struct endpoint_options, rev), "REVISION",
-     "the keys as of that revision"}, /* hashkv */
+     "hash the keys as of this revision"}, /* hashkv */
 };
 
 struct endpoints {
@@ -62,7 +62,8 @@ static int choose_endpoints(struct session *session,
     for (size_t m = 0; m < res->n_members; m++) {
         for (size_t u = 0; u < res->members[m]->n_clienturls; u++) {
             if (out->n == LIMIT_ENDPOINTS) {
-                return err_set(err, ERR_TOO_BIG, "the members publish more than %d URLs",
+                return err_set(err, ERR_TOO_BIG,
+                               "the members advertise more than %d URLs",
                                LIMIT_ENDPOINTS);
             }
             rc =
@@ -74,7 +75,7 @@ static int choose_endpoints(struct session *session,
     }
     return out->n > 0 ? 0
                       : err_set(err, ERR_NOT_FOUND,
-                                "no member publishes a client URL; leave --cluster out");
+                                "no member advertises a client URL; omit --cluster");
 }
 
 /* ---- status ---- */
@@ -121,10 +122,10 @@ static enum exit_code run_status(struct session *session, const void *values,
 const struct command command_endpoint_status = {
     .name = "endpoint status",
     .args = "",
-    .summary = "print the state of each endpoint",
-    .details = "The simple format prints endpoint, ID, version, db size, is leader, is "
-               "learner, raft\nterm, raft index, raft applied index, errors.\n"
-               "\n"
+    .summary = "show the status of each endpoint",
+    .details = "The simple format prints these fields: endpoint, ID, version, database\n"
+               "size, is leader, is learner, Raft term, Raft index, Raft applied index,\n"
+               "errors.\n\n"
                "Example:\n"
                "  kvctl endpoint status --cluster -w table\n",
     .specs = specs,
@@ -162,13 +163,12 @@ static enum exit_code run_defrag(struct session *session, const void *values,
 const struct command command_defrag = {
     .name = "defrag",
     .args = "",
-    .summary = "have members of etcd give free space back",
-    .details =
-        "Members of kvd do so by themselves, while they serve, and say so at once. "
-        "Those of\netcd stand still until it is done: do one after the other.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl defrag --cluster\n",
+    .summary = "defragment etcd members to reclaim disk space",
+    .details = "kvd members reclaim space automatically while serving requests, so the\n"
+               "command returns immediately. An etcd member blocks until it has\n"
+               "finished; defragment one at a time.\n\n"
+               "Example:\n"
+               "  kvctl defrag --cluster\n",
     .output = OUTPUT_TEXT,
     .specs = specs,
     .n_specs = 1,
@@ -290,10 +290,9 @@ static enum exit_code run_health(struct session *session, const void *values,
 const struct command command_endpoint_health = {
     .name = "endpoint health",
     .args = "",
-    .summary = "ask each endpoint whether it can serve",
-    .details = "An endpoint is healthy when it answers a linearizable read and no alarm "
-               "is raised.\nThe exit code is 1 when one is not.\n"
-               "\n"
+    .summary = "check the health of each endpoint",
+    .details = "An endpoint is healthy if it serves a linearizable read and no alarm is\n"
+               "active. Exits with code 1 if any endpoint is unhealthy.\n\n"
                "Example:\n"
                "  kvctl endpoint health --cluster\n",
     .specs = specs,
@@ -439,12 +438,13 @@ static enum exit_code run_hashkv(struct session *session, const void *values,
 const struct command command_endpoint_hashkv = {
     .name = "endpoint hashkv",
     .args = "",
-    .summary = "compare the keys of the members by a hash",
-    .details = "The simple format prints endpoint, hash. All are asked for the same "
-               "revision. The exit\ncode is 1 when the hashes differ.\n"
-               "\n"
-               "Example:\n"
-               "  kvctl endpoint hashkv --cluster\n",
+    .summary = "compare the members' data by hash",
+    .details =
+        "Requests the hash of the same revision from every endpoint. The simple\n"
+        "format prints the endpoint and its hash. Exits with code 1 if the hashes\n"
+        "differ.\n\n"
+        "Example:\n"
+        "  kvctl endpoint hashkv --cluster\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
     .options_size = sizeof(struct endpoint_options),

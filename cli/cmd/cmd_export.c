@@ -1,4 +1,4 @@
-/* kvctl export: keys become files again. */
+/* kvctl export: writes keys to files. */
 #include <inttypes.h>
 
 #include "base/mem.h"
@@ -27,20 +27,22 @@ struct export_options {
 
 static const struct option_spec specs[] = {
     {"prefix", 0, OPTION_TEXTS, FIELD(prefixes), "PREFIX",
-     "write the keys under PREFIX/, or its current release"},
-    {"release-id", 0, OPTION_TEXT, FIELD(release_id), "ID", "write this release instead"},
-    {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "the state as of revision N"},
+     "export the keys under PREFIX/, or its current release; repeatable"},
+    {"release-id", 0, OPTION_TEXT, FIELD(release_id), "ID",
+     "export this release instead of the current one"},
+    {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "export the keys as of revision N"},
     {"at", 0, OPTION_TEXT, FIELD(at), "TIME", AT_OPTION_HELP},
     {"label", 0, OPTION_TEXTS, FIELD(labels), "WORD",
-     "as a canary of this kind; may be repeated"},
-    {"name", 0, OPTION_TEXT, FIELD(name), "NAME", "as the host of this name"},
+     "export the release for hosts with this label; repeatable"},
+    {"name", 0, OPTION_TEXT, FIELD(name), "NAME",
+     "export the release for the host with this name"},
     {"render", 0, OPTION_FLAG, FIELD(render), NULL,
-     "fill in the templates, files that end in .kvt"},
+     "render templates (files ending in .kvt)"},
     {"pipe", 0, OPTION_TEXTS, FIELD(pipes), "SUFFIX=COMMAND",
-     "files that end so go through the command"},
-    {"yes", 0, OPTION_FLAG, FIELD(yes), NULL, "replace files that exist"},
+     "pipe files ending in SUFFIX through COMMAND"},
+    {"yes", 0, OPTION_FLAG, FIELD(yes), NULL, "overwrite existing files"},
     {"consistency", 0, OPTION_TEXT, FIELD(consistency), "LEVEL",
-     "l: linearizable (default), s: what this server has"},
+     "l for linearizable (default) or s for serializable reads"},
 };
 
 /* What is to be done, out of the options. */
@@ -58,10 +60,11 @@ static int make_plan(const struct export_options *options, struct arena *arena,
 
     if (options->prefixes.n == 0) {
         return err_set(err, ERR_INVALID,
-                       "say which keys: kvctl export DIR --prefix /app");
+                       "missing --prefix; example: kvctl export DIR --prefix /app");
     }
     if (options->release_id != NULL && !layout_id_valid(options->release_id)) {
-        return err_set(err, ERR_INVALID, "--release-id \"%s\": one name, without slashes",
+        return err_set(err, ERR_INVALID,
+                       "--release-id \"%s\": expected a single name without slashes",
                        options->release_id);
     }
     rc = consistency_parse(options->consistency, &plan->here, err);
@@ -158,19 +161,19 @@ const struct command command_export = {
     .args = "DIR --prefix PREFIX...",
     .summary = "write keys to files",
     .details =
-        "The reverse of import: each key under PREFIX/, or under the release that\n"
-        "PREFIX/current names, becomes a file with the value's bytes. All is read at\n"
-        "one revision. A release that is incomplete is refused, and so is a key that\n"
-        "cannot be a file within DIR (a .. in it, a zero byte, a file and a folder at\n"
-        "once), before anything is written; replacing files is, too, unless --yes is\n"
-        "given. Other files in DIR are left alone.\n"
-        "\n"
-        "It shows what a host would get. Of several prefixes the last one's counts\n"
-        "where files have the same path. --render fills in files that end in .kvt:\n"
-        "{{/KEY}}, {{/KEY|DEFAULT}}, {{each /PREFIX/}}{{name}} {{value}}{{end}} and\n"
-        "{{host}}. With --pipe .age='age -d -i host.key' the file db.key.age becomes\n"
-        "db.key, of mode 0600, with what the command writes.\n"
-        "\n"
+        "The reverse of kvctl import. Writes each key under PREFIX/, or in the\n"
+        "release that PREFIX/current points to, to a file in DIR. All keys are\n"
+        "read at one revision. Other files in DIR are not touched.\n\n"
+        "The command fails before writing anything if the release is incomplete,\n"
+        "if a file exists and --yes is not given, or if a key is not a valid path\n"
+        "inside DIR: it contains .. or a zero byte, or is both a file and a\n"
+        "directory (a and a/b).\n\n"
+        "Use export to preview what a host would receive. If several prefixes\n"
+        "contain the same path, the last prefix takes precedence. --render\n"
+        "expands {{/KEY}}, {{/KEY|DEFAULT}}, {{each /PREFIX/}}{{name}}\n"
+        "{{value}}{{end}} and {{host}} in files ending in .kvt. With --pipe\n"
+        ".age='age -d -i host.key', the file db.key.age is piped through the\n"
+        "command and written as db.key with mode 0600.\n\n"
         "Examples:\n"
         "  kvctl export /tmp/app --prefix /app\n"
         "  kvctl export /tmp/old --prefix /www --release-id build-56\n"

@@ -14,23 +14,24 @@ struct options {
 #define FIELD(name) offsetof(struct options, get.name)
 
 static const struct option_spec specs[] = {
-    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "all keys that begin with KEY"},
+    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "read all keys with the prefix KEY"},
     {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
-     "all keys from KEY on, in the order of bytes"},
-    {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "the state as of revision N"},
+     "read all keys greater than or equal to KEY, in byte order"},
+    {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "read as of revision N"},
     {"at", 0, OPTION_TEXT, offsetof(struct options, at), "TIME", AT_OPTION_HELP},
-    {"limit", 0, OPTION_NUMBER, FIELD(limit), "N", "at most N keys"},
-    {"order", 0, OPTION_TEXT, FIELD(order), "ORDER", "ASCEND or DESCEND"},
+    {"limit", 0, OPTION_NUMBER, FIELD(limit), "N", "return at most N keys"},
+    {"order", 0, OPTION_TEXT, FIELD(order), "ORDER", "sort order: ASCEND or DESCEND"},
     {"sort-by", 0, OPTION_TEXT, FIELD(sort_by), "TARGET",
-     "CREATE, KEY, MODIFY, VALUE or VERSION"},
-    {"keys-only", 0, OPTION_FLAG, FIELD(keys_only), NULL, "without values"},
-    {"count-only", 0, OPTION_FLAG, FIELD(count_only), NULL, "how many keys there are"},
+     "sort by CREATE, KEY, MODIFY, VALUE or VERSION"},
+    {"keys-only", 0, OPTION_FLAG, FIELD(keys_only), NULL, "print keys without values"},
+    {"count-only", 0, OPTION_FLAG, FIELD(count_only), NULL,
+     "print only the number of keys"},
     {"consistency", 0, OPTION_TEXT, FIELD(consistency), "LEVEL",
-     "l: linearizable (default), s: serializable, what this server has"},
+     "l for linearizable (default) or s for serializable reads, which may be stale"},
     {"print-value-only", 0, OPTION_FLAG, FIELD(value_only), NULL,
-     "in the simple format, values without keys"},
+     "print values without keys (simple format)"},
     {"must-exist", 0, OPTION_FLAG, FIELD(must_exist), NULL,
-     "exit with 4 when there is no such key"},
+     "exit with code 4 if no key matches"},
 };
 
 /* What must hold of the first page before anything is printed. */
@@ -99,17 +100,17 @@ const struct command command_get = {
     .name = "get",
     .args = "KEY [RANGE_END]",
     .summary = "read a key or a range of keys",
-    .details = "Prints the key and the value of KEY, or of all keys from KEY up to, but "
-               "without,\nRANGE_END. Finding nothing prints nothing and exits with 0 "
-               "unless --must-exist is given.\n"
-               "A large range is read in pages, all of the same revision.\n"
-               "\n"
-               "Examples:\n"
-               "  kvctl get /app/config\n"
-               "  kvctl get --prefix /app/ --keys-only\n"
-               "  kvctl get --prefix '' --count-only\n"
-               "  kvctl get /app/config --at 2h\n"
-               "  kvctl get /app/logo.png -w raw > logo.png\n",
+    .details =
+        "Prints KEY and its value, or all keys from KEY up to but excluding\n"
+        "RANGE_END. If no key matches, it prints nothing and exits with code 0,\n"
+        "unless --must-exist is given. Large ranges are read in pages, all at the\n"
+        "same revision.\n\n"
+        "Examples:\n"
+        "  kvctl get /app/config\n"
+        "  kvctl get --prefix /app/ --keys-only\n"
+        "  kvctl get --prefix '' --count-only\n"
+        "  kvctl get /app/config --at 2h\n"
+        "  kvctl get /app/logo.png -w raw > logo.png\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
     .options_size = sizeof(struct options),

@@ -18,23 +18,25 @@
 
 static const struct option_spec specs[] = {
     {"prefix", 0, OPTION_TEXT, FIELD(prefix), "PREFIX",
-     "keys are PREFIX/ and the path in the folder"},
+     "store each file as PREFIX/ plus its path in DIR"},
     {"prune", 0, OPTION_FLAG, FIELD(prune), NULL,
-     "delete keys under PREFIX/ that the folder lacks"},
-    {"follow", 0, OPTION_FLAG, FIELD(follow), NULL, "store what symbolic links point to"},
+     "delete keys under PREFIX/ that have no file in DIR"},
+    {"follow", 0, OPTION_FLAG, FIELD(follow), NULL, "follow symbolic links"},
     {"release", 0, OPTION_FLAG, FIELD(release), NULL,
-     "store a release, even if the folder is small"},
+     "store a release even if the files fit in one transaction"},
     {"release-id", 0, OPTION_TEXT, FIELD(release_id), "ID",
-     "name of the release; default: made from the time"},
-    {"message", 0, OPTION_TEXT, FIELD(message), "TEXT", "why, for who reads the list"},
-    {"to", 0, OPTION_TEXT, FIELD(to), "WHO",
-     "only a host, a label or 10% of all; none: nobody"},
-    {"onto", 0, OPTION_TEXT, FIELD(onto), "ID", "only if this release is still in place"},
+     "ID of the release (default: derived from the time)"},
+    {"message", 0, OPTION_TEXT, FIELD(message), "TEXT",
+     "description of the release, shown by release list"},
+    {"to", 0, OPTION_TEXT, FIELD(to), "HOSTS",
+     "activate only on one host, a label or a percentage (10%); none: do not activate"},
+    {"onto", 0, OPTION_TEXT, FIELD(onto), "ID",
+     "import only if this release is still current"},
     {"wait", 0, OPTION_DURATION, FIELD(wait_ms), "TIME", HOSTS_WAIT_HELP},
     {"dry-run", 0, OPTION_FLAG, FIELD(dry_run), NULL,
-     "print what differs and what would be done"},
+     "show the differences without changing anything"},
     {"keep", 0, OPTION_NUMBER, FIELD(keep), "N",
-     "after a release, delete all but the N newest"},
+     "after storing a release, delete all but the N newest"},
 };
 
 /* A new id can be seen, whoever lists it. */
@@ -51,15 +53,15 @@ static enum exit_code check_options(const struct import_options *options, struct
 {
     if (options->prefix == NULL) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "say where the files go: kvctl import DIR --prefix /app");
+                            "missing --prefix; example: kvctl import DIR --prefix /app");
     }
     if (options->release_id != NULL && !is_good_id(options->release_id)) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--release-id: one name of visible characters, without "
-                            "slashes");
+                            "--release-id: expected a single name of printable "
+                            "characters without slashes");
     }
     if (options->keep < 0) {
-        return command_fail(err, EXIT_ARGUMENTS, "--keep takes a number from 1 on");
+        return command_fail(err, EXIT_ARGUMENTS, "--keep must be at least 1");
     }
     if (switching_check_message(options->message, err) != 0 ||
         (options->to != NULL && switching_check_who(options->to, err) != 0)) {
@@ -76,8 +78,8 @@ static enum exit_code check_reserved(const struct tree *tree, const struct layou
             char *path = tree_path_text(tree, tree->files[i].path);
 
             command_fail(err, EXIT_INPUT,
-                         "%s: below %.*s, current and releases/ are where releases are "
-                         "kept; use --release or another prefix",
+                         "%s: under %.*s, the names current and releases/ are reserved "
+                         "for releases; use --release or another prefix",
                          path, (int)layout->base.len, (const char *)layout->base.ptr);
             free(path);
             return EXIT_INPUT;
@@ -107,8 +109,8 @@ static enum exit_code check_prune(const struct import *import, struct err *err)
     rc = layout_read(&above, parent, 0, import->client, arena, err);
     if (rc == 0 && above.pointer.len > 0) {
         return command_fail(err, EXIT_INPUT,
-                            "%.*s is where the releases of %s are kept, and --prune "
-                            "would delete them; say --prefix %s",
+                            "%.*s holds the releases of %s, and --prune would delete "
+                            "them; use --prefix %s",
                             (int)base.len, (const char *)base.ptr, parent, parent);
     }
     return exit_code_of(rc);
@@ -196,7 +198,7 @@ static void print_stored(FILE *out, const struct import *import,
 
     size_text((int64_t)import->tree->bytes, size);
     if (result->known && result->pointer.len > 0) {
-        fprintf(out, "%s has these files already: %s", id, dry ? "would " : "");
+        fprintf(out, "%s already contains these files: %s", id, dry ? "would " : "");
     } else if (result->same || result->known) {
         fprintf(out, "%s has the same %zu file%s: nothing %s stored", id, n, plural(n),
                 dry ? "would be" : "was");
@@ -251,19 +253,19 @@ static void print_remarks(const struct import *import, const struct import_resul
     struct slice base = import->layout.base;
 
     if (import->tree->n_git > 0) {
-        fprintf(stderr, ".git was left out\n");
+        fprintf(stderr, "skipped .git\n");
     }
     if (result->beside_releases) {
         fprintf(
             stderr,
-            "there are releases, but no %.*scurrent that names one: who had one keeps "
-            "it. --release makes this folder one.\n",
+            "releases exist, but %.*scurrent does not point to one, so hosts keep the "
+            "release they have; use --release to store this directory as a release\n",
             (int)base.len, (const char *)base.ptr);
     }
     if (import->options->prune && result->n_nested > 0) {
-        fprintf(stderr, "%.*s has releases of its own and was left alone%s\n",
+        fprintf(stderr, "%.*s has its own releases and was not pruned%s\n",
                 (int)result->nested.len, (const char *)result->nested.ptr,
-                result->n_nested > 1 ? ", as were others" : "");
+                result->n_nested > 1 ? " (nor were other such prefixes)" : "");
     }
     if (result->stale > 0) {
         fprintf(stderr, "%zu keys under %.*s are not in %s; --prune deletes them\n",
@@ -286,7 +288,7 @@ static void print_text(struct session *session, const struct import *import,
     }
     fputc('\n', out);
     if (result->release.len > 0 && result->deleted > 0) {
-        fprintf(out, "deleted %zu keys that lay beside the releases\n", result->deleted);
+        fprintf(out, "deleted %zu keys outside the releases\n", result->deleted);
     }
     if (result->releases_gone > 0) {
         fprintf(out, "deleted %zu old release%s\n", result->releases_gone,
@@ -304,8 +306,8 @@ static enum exit_code check_sizes(const struct tree *tree, struct err *err)
             char *path = tree_path_text(tree, tree->files[i].path);
 
             command_fail(err, EXIT_INPUT,
-                         "%s has %" PRIu64 " bytes; values have at most %llu MiB", path,
-                         tree->files[i].size, LIMIT_CLIENT_SEND / MIB - 1);
+                         "%s has %" PRIu64 " bytes; the maximum value size is %llu MiB",
+                         path, tree->files[i].size, LIMIT_CLIENT_SEND / MIB - 1);
             free(path);
             return EXIT_INPUT;
         }
@@ -320,7 +322,7 @@ static enum exit_code prepare(struct import *import, bool *release, struct err *
     int rc;
 
     if (import->tree->n == 0) {
-        return command_fail(err, EXIT_INPUT, "%s holds no files", import->tree->name);
+        return command_fail(err, EXIT_INPUT, "%s contains no files", import->tree->name);
     }
     code = check_sizes(import->tree, err);
     if (code != EXIT_OK) {
@@ -381,7 +383,7 @@ static enum exit_code store(struct session *session, const struct import_options
     }
     if (options->wait_ms > 0 && !release) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--wait is for releases: say --release, too");
+                            "--wait applies only to releases; add --release");
     }
     if (json && options->dry_run) {
         open_json(session, &import); /* differences come while they are found */
@@ -433,29 +435,28 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_import = {
     .name = "import",
     .args = "DIR --prefix PREFIX",
-    .summary = "store the files of a folder",
+    .summary = "store the files of a directory as keys",
     .details =
-        "Each file becomes the key PREFIX/path with the file's bytes as its value. A\n"
-        "folder that fits one transaction (128 files, 1.5 MiB) is stored by one: files\n"
-        "that are there already are left alone. A larger one is stored as a release, "
-        "and\n"
-        "so is any where one of --release, --release-id, --message, --to or --onto is\n"
-        "given, or where there are releases:\n"
-        "\n"
+        "Stores each file as the key PREFIX/path. A directory that fits in one\n"
+        "transaction (128 files, 1.5 MiB) is written atomically, and unchanged\n"
+        "files are skipped. The directory is stored as a release instead if it is\n"
+        "larger, if PREFIX already has releases, or if --release, --release-id,\n"
+        "--message, --to or --onto is given:\n\n"
         "  PREFIX/releases/ID/path   the files\n"
-        "  PREFIX/releases/ID.json   message, number of files, sha256, modes\n"
-        "  PREFIX/current            holds \"PREFIX/releases/ID/\", switched at the end\n"
-        "\n"
-        "Readers read PREFIX/current first, then below what it says, and so never see\n"
-        "half a release. When nothing differs from what is in place, nothing is stored.\n"
-        "Files that kvctl release rollback took away are refused until they change.\n"
-        "\n"
-        "--prune never deletes releases, nor the keys of a prefix below that has some.\n"
-        "\n"
-        "Symbolic links, devices and pipes are refused; .git and empty folders are left\n"
-        "out. A file that the cluster does not take is refused before anything is\n"
-        "written.\n"
-        "\n"
+        "  PREFIX/releases/ID.json   message, number of files, sha256, file modes\n"
+        "  PREFIX/current            holds \"PREFIX/releases/ID/\"; updated last\n\n"
+        "Readers get PREFIX/current first and then the keys that it points to, so\n"
+        "they never see a partial release. If nothing differs from the current\n"
+        "release, nothing is stored. The files of a release that was rolled back\n"
+        "are rejected until they change.\n\n"
+        "Because large directories become releases, export and import are not a\n"
+        "way to back up and restore arbitrary keys. To copy a prefix between\n"
+        "clusters, use kvctl mirror --prefix PREFIX --once.\n\n"
+        "--prune never deletes releases, or keys under a nested prefix that has\n"
+        "releases.\n\n"
+        "Symbolic links (without --follow), devices and pipes are rejected; .git\n"
+        "and empty directories are skipped. A file that the cluster would not\n"
+        "accept is rejected before anything is written.\n\n"
         "Examples:\n"
         "  kvctl import conf/ --prefix /app --prune\n"
         "  kvctl import conf/ --prefix /app --release --message \"new port\" --dry-run\n"

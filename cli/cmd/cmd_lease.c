@@ -79,21 +79,22 @@ static enum exit_code run_grant(struct session *session, const void *values,
 }
 
 static const struct option_spec grant_specs[] = {
-    {"id", 0, OPTION_LEASE, FIELD(id), "ID", "the id it shall have; default: any"},
+    {"id", 0, OPTION_LEASE, FIELD(id), "ID", "ID of the new lease (default: random)"},
 };
 
 const struct command command_lease_grant = {
     .name = "lease grant",
     .args = "TTL",
-    .summary = "make a lease",
-    .details = "A lease lives TTL seconds (or 90s, 10m, 2h) after it was granted or last "
-               "kept alive.\nWhen it ends, the keys that were put with it (kvctl put "
-               "--lease) are deleted, all at one\nrevision. The server has a minimum of "
-               "a few seconds, and prints what it granted.\n"
-               "\n"
-               "Examples:\n"
-               "  kvctl lease grant 30\n"
-               "  kvctl put /services/web/7 10.0.0.7:80 --lease 694d5765fc71500b\n",
+    .summary = "create a lease",
+    .details =
+        "A lease expires TTL after it was granted or last renewed. TTL is a\n"
+        "number of seconds or a duration such as 90s, 10m or 2h. On expiry, all\n"
+        "keys attached to the lease (kvctl put --lease) are deleted in one\n"
+        "revision. The server enforces a minimum TTL of a few seconds; the output\n"
+        "shows the granted TTL.\n\n"
+        "Examples:\n"
+        "  kvctl lease grant 30\n"
+        "  kvctl put /services/web/7 10.0.0.7:80 --lease 694d5765fc71500b\n",
     .specs = grant_specs,
     .n_specs = ARRAY_LEN(grant_specs),
     .options_size = sizeof(struct lease_options),
@@ -126,10 +127,9 @@ static enum exit_code run_revoke(struct session *session, const void *values,
 const struct command command_lease_revoke = {
     .name = "lease revoke",
     .args = "ID",
-    .summary = "end a lease and delete its keys",
-    .details =
-        "The keys go at once, all at one revision. A lease that does not exist (any "
-        "more) is a\nfailure, with exit code 1.\n",
+    .summary = "revoke a lease and delete its keys",
+    .details = "The keys are deleted immediately, in one revision. Exits with code 1 if\n"
+               "the lease does not exist.\n",
     .options_size = sizeof(struct lease_options),
     .args_min = 1,
     .args_max = 1,
@@ -160,16 +160,16 @@ static enum exit_code run_timetolive(struct session *session, const void *values
 }
 
 static const struct option_spec timetolive_specs[] = {
-    {"keys", 0, OPTION_FLAG, FIELD(keys), NULL, "also the keys that go with it"},
+    {"keys", 0, OPTION_FLAG, FIELD(keys), NULL,
+     "also list the keys attached to the lease"},
 };
 
 const struct command command_lease_timetolive = {
     .name = "lease timetolive",
     .args = "ID",
-    .summary = "how long a lease still lives",
-    .details =
-        "A lease that does not exist (any more) is printed as expired; that is not "
-        "a failure, as\nin etcdctl.\n",
+    .summary = "show the remaining TTL of a lease",
+    .details = "As in etcdctl, a lease that does not exist is reported as expired, and\n"
+               "the exit code is 0.\n",
     .specs = timetolive_specs,
     .n_specs = ARRAY_LEN(timetolive_specs),
     .options_size = sizeof(struct lease_options),
@@ -199,8 +199,9 @@ static enum exit_code run_list(struct session *session, const void *values,
 const struct command command_lease_list = {
     .name = "lease list",
     .args = "",
-    .summary = "the ids of all leases",
-    .details = "In hexadecimal, as the other commands take them.\n",
+    .summary = "list all leases",
+    .details = "Prints the lease IDs in hexadecimal, the form that other commands\n"
+               "accept.\n",
     .options_size = sizeof(struct lease_options),
     .run = run_list,
 };
@@ -258,7 +259,7 @@ static enum exit_code keep_alive_on(struct session *session, int64_t id, int64_t
         } else if (clock_ms() >= ends_ms) {
             return exit_code_of(rc);
         } else if (!told) {
-            fprintf(stderr, "No contact, tried again while the lease can live: %s\n",
+            fprintf(stderr, "Contact lost; retrying until the lease expires: %s\n",
                     err->text);
         }
         told = rc != 0;
@@ -267,8 +268,8 @@ static enum exit_code keep_alive_on(struct session *session, int64_t id, int64_t
         fprintf(session->printer.out, "lease %016" PRIx64 " expired or revoked.\n",
                 (uint64_t)id);
     }
-    return command_fail(err, EXIT_CONDITION,
-                        "lease %016" PRIx64 " does not exist any more", (uint64_t)id);
+    return command_fail(err, EXIT_CONDITION, "lease %016" PRIx64 " no longer exists",
+                        (uint64_t)id);
 }
 
 static enum exit_code run_keep_alive(struct session *session, const void *values,
@@ -294,16 +295,17 @@ static enum exit_code run_keep_alive(struct session *session, const void *values
 }
 
 static const struct option_spec keep_alive_specs[] = {
-    {"once", 0, OPTION_FLAG, FIELD(once), NULL, "renew it once and return"},
+    {"once", 0, OPTION_FLAG, FIELD(once), NULL, "renew the lease once and exit"},
 };
 
 const struct command command_lease_keep_alive = {
     .name = "lease keep-alive",
     .args = "ID",
-    .summary = "renew a lease again and again",
-    .details = "Renews the lease every third of its time until it is interrupted or the "
-               "lease is gone\n(exit code 4). Lost contact is tried again for as long as "
-               "the lease can still live.\n",
+    .summary = "renew a lease continuously",
+    .details =
+        "Renews the lease every third of its TTL until kvctl is interrupted or\n"
+        "the lease no longer exists (exit code 4). If contact with the cluster is\n"
+        "lost, kvctl retries until the TTL has elapsed.\n",
     .specs = keep_alive_specs,
     .n_specs = ARRAY_LEN(keep_alive_specs),
     .options_size = sizeof(struct lease_options),

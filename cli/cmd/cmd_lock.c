@@ -19,15 +19,15 @@ struct lock_options {
 #define FIELD(name) offsetof(struct lock_options, name)
 
 static const struct option_spec specs[] = {
-    {"try", 0, OPTION_FLAG, FIELD(try), NULL, "do not wait when it is not free"},
+    {"try", 0, OPTION_FLAG, FIELD(try), NULL,
+     "fail immediately if the lock is not available"},
     {"quiet", 0, OPTION_FLAG, FIELD(quiet), NULL,
-     "when it is not acquired, say so by the exit code only"},
+     "print no error if the lock is not acquired"},
     TENURE_FLAGS(FIELD(tenure)),
-    {"shared", 0, OPTION_FLAG, FIELD(shared), NULL,
-     "together with others that hold it shared"},
-    {"slots", 0, OPTION_NUMBER, FIELD(slots), "N", "one of N that hold it at a time"},
+    {"shared", 0, OPTION_FLAG, FIELD(shared), NULL, "acquire a shared (read) lock"},
+    {"slots", 0, OPTION_NUMBER, FIELD(slots), "N", "acquire one of N slots (semaphore)"},
     {"owner", 0, OPTION_TEXT, FIELD(owner), "TEXT",
-     "who holds it, for lock show; default: the user"},
+     "owner name shown by lock show (default: the user name)"},
 };
 
 static const struct lock_options defaults = {.tenure = TENURE_FLAGS_DEFAULT};
@@ -37,14 +37,15 @@ static enum exit_code read_options(const struct lock_options *options, const cha
 {
     if (options->shared && options->slots != 0) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--shared and --slots exclude each other, choose one");
+                            "--shared and --slots are mutually exclusive");
     }
     if (options->slots < 0 || options->slots > UINT32_MAX) {
-        return command_fail(err, EXIT_ARGUMENTS, "--slots takes a number from 1 on");
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--slots must be between 1 and 4294967295");
     }
     if (options->try && options->tenure.wait_ms >= 0) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--try and --wait exclude each other, choose one");
+                            "--try and --wait are mutually exclusive");
     }
     *tenure = (struct held_lock_options){
         .name = name,
@@ -105,41 +106,38 @@ const struct command command_lock = {
     .args = "NAME [-- COMMAND ARGS...]",
     .summary = "hold a lock while a command runs",
     .details =
-        "Waits until it has the lock NAME, runs the command, gives the lock back and "
-        "exits with the\ncommand's code. Without a command it prints the lock's key and "
-        "token and holds it until a\nsignal (INT, TERM, HUP). Who waits is served in "
-        "order. Locks are exclusive unless --shared\nor --slots says otherwise; all "
-        "kinds stand in one line. etcdctl lock and locks of etcd's\nlibraries with the "
-        "same name are the same lock.\n"
-        "\n"
-        "The lock lives on a lease that kvctl keeps alive. When contact is lost, the "
-        "command gets\nSIGTERM, and SIGKILL after the grace time, both before the lease "
-        "can end; then the exit\ncode is 122. The same happens when an operator takes "
-        "the lock away (lock release), and when\nkvctl is killed. The command is "
-        "stopped with all processes that it started.\n"
-        "\n"
-        "The lock is held until the command and all processes that it started have "
-        "exited, also after\na signal. Start a daemon with setsid to exclude it.\n"
-        "\n"
-        "The command has in its environment KVD_LOCK_NAME, KVD_LOCK_TOKEN, KVD_LOCK_KEY, "
-        "KVD_LOCK_LEASE,\nKVD_FENCE (NAME:TOKEN), ETCD_LOCK_KEY and ETCD_LOCK_REV. "
-        "Signals to kvctl are passed on to it.\n"
-        "\n"
-        "A lock that another kvctl lock around this one has already is had at once; two "
-        "scripts\nthat take the same locks in opposite order are told so, and do not "
-        "hang.\n"
-        "\n"
-        "No lock can keep a process that was paused from going on when the lock is "
-        "another's\nalready. So let the store check: kvctl put --fence \"$KVD_FENCE\" "
-        "writes only while the token\nis the newest. Give other resources the token, and "
-        "have them refuse older ones.\n"
-        "\n"
-        "To lock a name such as list, show or release, write it with a slash: /list.\n"
-        "\n"
+        "Acquires the lock NAME, runs the command, releases the lock and exits\n"
+        "with the command's exit code. Without a command, it prints the lock's\n"
+        "key and fencing token and holds the lock until it receives SIGINT,\n"
+        "SIGTERM or SIGHUP. Locks are exclusive unless --shared or --slots is\n"
+        "given. All modes share one wait queue, served in order. The lock is\n"
+        "compatible with etcdctl lock and with etcd client library locks of the\n"
+        "same name.\n\n"
+        "The lock is attached to a lease that kvctl keeps alive. If contact with\n"
+        "the cluster is lost, kvctl sends SIGTERM to the command and SIGKILL\n"
+        "after the grace period, both before the lease can expire, and exits with\n"
+        "code 122. The command is also stopped if an operator runs kvctl lock\n"
+        "release or if kvctl is killed. All processes that the command started\n"
+        "are stopped with it.\n\n"
+        "The lock is held until the command and all processes that it started\n"
+        "have exited, even after a signal. Start a daemon with setsid to exclude\n"
+        "it.\n\n"
+        "The command's environment contains KVD_LOCK_NAME, KVD_LOCK_TOKEN,\n"
+        "KVD_LOCK_KEY, KVD_LOCK_LEASE, KVD_FENCE (NAME:TOKEN), ETCD_LOCK_KEY and\n"
+        "ETCD_LOCK_REV. kvctl forwards signals to the command.\n\n"
+        "kvctl lock is reentrant: a nested call for the same lock succeeds\n"
+        "immediately. Scripts that acquire locks in opposite order get a deadlock\n"
+        "error instead of hanging.\n\n"
+        "A paused process can resume after it has lost its lock, so protect\n"
+        "writes with fencing. kvctl put --fence \"$KVD_FENCE\" writes only while\n"
+        "the lock is still held with that token; the token of every current\n"
+        "shared or semaphore holder is valid. With an exclusive lock, pass the\n"
+        "token to external resources and have them reject older tokens.\n\n"
+        "To lock the name list, show or release, add a slash: /list.\n\n"
         "Examples:\n"
         "  kvctl lock deploy -- ./deploy.sh production\n"
         "  kvctl lock backup --try --quiet -- pg_dump ... || [ $? = 121 ]\n"
-        "  kvctl lock licences --slots 5 --wait 10m -- ./simulate\n",
+        "  kvctl lock licenses --slots 5 --wait 10m -- ./simulate\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
     .defaults = &defaults,

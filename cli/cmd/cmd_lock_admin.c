@@ -28,7 +28,7 @@ static int call(struct session *session, const struct client_method *method,
 {
     int rc = session_call(session, method, request, reply, err);
 
-    return rc == ERR_REFUSED ? need_kvd(session, "looking at locks", err) : rc;
+    return rc == ERR_REFUSED ? need_kvd(session, "inspecting locks", err) : rc;
 }
 
 /* ---- list ---- */
@@ -79,7 +79,7 @@ static enum exit_code run_list(struct session *session, const void *values,
     int rc;
 
     if (options->limit < 0) {
-        return command_fail(err, EXIT_ARGUMENTS, "--limit takes a number from 1 on");
+        return command_fail(err, EXIT_ARGUMENTS, "--limit must be at least 1");
     }
     rc = read_list(session, n_args > 0 ? args[0] : "", options->limit, &res, err);
     if (rc == 0) {
@@ -89,17 +89,17 @@ static enum exit_code run_list(struct session *session, const void *values,
 }
 
 static const struct option_spec list_specs[] = {
-    {"limit", 0, OPTION_NUMBER, FIELD(limit), "N", "at most N locks"},
+    {"limit", 0, OPTION_NUMBER, FIELD(limit), "N", "list at most N locks"},
 };
 
 const struct command command_lock_list = {
     .name = "lock list",
     .args = "[PREFIX]",
-    .summary = "locks and elections that are held or waited for",
-    .details = "One line per lock whose name begins with PREFIX: its mode, how many hold "
-               "it and wait for\nit, and the first holder. Locks of etcd's clients and "
-               "candidates of elections are among\nthem. -w table gives columns, -w json "
-               "all details.\n",
+    .summary = "list active locks and elections",
+    .details = "Prints one line for each lock whose name starts with PREFIX: its mode,\n"
+               "the number of holders and waiters, and the first holder. Includes locks\n"
+               "of etcd clients and election candidates. Use -w table for columns or -w\n"
+               "json for all details.\n",
     .specs = list_specs,
     .n_specs = ARRAY_LEN(list_specs),
     .options_size = sizeof(struct admin_options),
@@ -135,11 +135,11 @@ static enum exit_code run_show(struct session *session, const void *values,
 const struct command command_lock_show = {
     .name = "lock show",
     .args = "NAME",
-    .summary = "who holds a lock and who waits for it",
-    .details = "The line of the lock: those that hold it, then those that wait, in the "
-               "order in which\nthey will get it, with mode, owner, host and process "
-               "(as the client said), how long they\nare there, fencing token, lease and "
-               "what is left of it; and the last forced release.\n",
+    .summary = "show the holders and waiters of a lock",
+    .details = "Prints the holders, then the waiters in queue order, then the last\n"
+               "forced release. Each entry shows the mode, the owner, host and process\n"
+               "reported by the client, the entry's age, the fencing token, and the\n"
+               "lease with its remaining TTL.\n",
     .options_size = sizeof(struct admin_options),
     .args_min = 1,
     .args_max = 1,
@@ -159,12 +159,11 @@ static enum exit_code confirm(struct session *session, const char *name, int64_t
         return exit_code_of(rc);
     }
     print_lock_line(&to_stderr, name, res);
-    fprintf(stderr, "This takes the hold with token %" PRId64 " away.", token);
-    if (!input_confirm(" Its owner may still be at work.")) {
+    fprintf(stderr, "This force-releases the hold with token %" PRId64 ".", token);
+    if (!input_confirm(" Its owner may still be running.")) {
         fputc('\n', stderr);
         return command_fail(err, EXIT_ARGUMENTS,
-                            "the hold's owner may still be at work; say that you are "
-                            "sure with --yes");
+                            "the lock's owner may still be running; confirm with --yes");
     }
     return EXIT_OK;
 }
@@ -180,12 +179,12 @@ static enum exit_code run_release(struct session *session, const void *values,
     (void)n_args;
     if (options->token <= 0) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "say whose hold: --token N, as kvctl lock show %s prints it",
+                            "missing --token N; kvctl lock show %s lists the tokens",
                             args[0]);
     }
     if (options->reason == NULL || *options->reason == '\0') {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "say why, for the record: --reason TEXT");
+                            "missing --reason TEXT, which is recorded with the release");
     }
     if (!options->yes) {
         enum exit_code code = confirm(session, args[0], options->token, err);
@@ -210,26 +209,25 @@ static enum exit_code run_release(struct session *session, const void *values,
 }
 
 static const struct option_spec release_specs[] = {
-    {"token", 0, OPTION_NUMBER, FIELD(token), "N", "of the hold, as lock show prints it"},
-    {"reason", 0, OPTION_TEXT, FIELD(reason), "TEXT", "for the record"},
-    {"yes", 0, OPTION_FLAG, FIELD(yes), NULL, "do not ask"},
+    {"token", 0, OPTION_NUMBER, FIELD(token), "N",
+     "fencing token of the holder or waiter, as printed by lock show"},
+    {"reason", 0, OPTION_TEXT, FIELD(reason), "TEXT",
+     "reason to record with the release"},
+    {"yes", 0, OPTION_FLAG, FIELD(yes), NULL, "do not ask for confirmation"},
 };
 
 const struct command command_lock_release = {
     .name = "lock release",
     .args = "NAME --token N --reason TEXT",
-    .summary = "take a lock away from its holder",
-    .details =
-        "For operators: ends the hold with this token, or takes a waiter out of the "
-        "line. "
-        "The\nnext in the line gets the lock at once, so make sure first that the owner "
-        "is really gone:\na process that still works can only be kept from harm by "
-        "fences (kvctl put --fence), as\nits token is old from now on. The owner's kvctl "
-        "stops its command when it hears of it.\nWho did it, when and why is kept, see "
-        "lock show.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl lock release deploy --token 4711 --reason 'build7 burnt down'\n",
+    .summary = "force-release a lock",
+    .details = "Removes the holder or waiter with this token. The next waiter acquires\n"
+               "the lock immediately, so first make sure that the holder has stopped.\n"
+               "Its token becomes invalid, but only fencing (kvctl put --fence) blocks\n"
+               "the writes of a holder that is still running. A holder that uses kvctl\n"
+               "lock stops its command when it learns of the release. kvctl lock show\n"
+               "reports the user, time and reason.\n\n"
+               "Example:\n"
+               "  kvctl lock release deploy --token 4711 --reason 'host build7 failed'\n",
     .specs = release_specs,
     .n_specs = ARRAY_LEN(release_specs),
     .options_size = sizeof(struct admin_options),

@@ -35,8 +35,7 @@ static enum exit_code request_of(struct session *session,
         return EXIT_ARGUMENTS;
     }
     if (options->limit < 0 || options->rev < 0) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "--limit and --rev take a number from 1 on");
+        return command_fail(err, EXIT_ARGUMENTS, "--limit and --rev must be at least 1");
     }
     kvd__v1__changes_request__init(out);
     out->key = range.key;
@@ -87,24 +86,25 @@ static enum exit_code run_log(struct session *session, const void *values,
 }
 
 static const struct option_spec log_specs[] = {
-    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "all keys that begin with KEY"},
+    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL,
+     "include all keys with the prefix KEY"},
     {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
-     "all keys from KEY on, in the order of bytes"},
-    {"limit", 0, OPTION_NUMBER, FIELD(limit), "N", "the N newest changes"},
-    {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "up to revision N"},
+     "include all keys greater than or equal to KEY, in byte order"},
+    {"limit", 0, OPTION_NUMBER, FIELD(limit), "N", "show only the N newest changes"},
+    {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "show changes up to revision N"},
     {"at", 0, OPTION_TEXT, FIELD(at), "TIME", AT_OPTION_HELP},
-    {"values", 0, OPTION_FLAG, FIELD(values), NULL, "with values"},
+    {"values", 0, OPTION_FLAG, FIELD(values), NULL, "also print values"},
 };
 
 const struct command command_log = {
     .name = "log",
     .args = "KEY [RANGE_END]",
-    .summary = "who changed a key or a range, and when",
+    .summary = "show the change history of a key or range",
     .details =
-        "The changes that compaction has left, the newest first, a line each: revision, "
-        "time, user\nand address, what was done. Without a user: nobody was asked who "
-        "they are (kvctl auth).\nWho may read the keys may read this.\n"
-        "\n"
+        "Prints one line for each change since the last compaction, newest first:\n"
+        "revision, time, user, client address and operation. Changes made while\n"
+        "authentication was disabled have no user. Requires read permission on\n"
+        "the keys.\n\n"
         "Examples:\n"
         "  kvctl log --prefix /app/ --limit 20\n"
         "  kvctl log /app/motd --values\n",
@@ -160,7 +160,7 @@ static enum exit_code blame_key(struct session *session,
     if (rc == 0 && (page->n_changes == 0 || page->changes[0]->deleted)) {
         changes_close(&changes);
         return command_fail(err, EXIT_CONDITION,
-                            "no such key: \"%s\"; kvctl log tells who deleted it", key);
+                            "no such key: \"%s\"; kvctl log shows who deleted it", key);
     }
     if (rc == 0) {
         rc = blame_value(session, &changes, page, err);
@@ -188,26 +188,25 @@ static enum exit_code run_blame(struct session *session, const void *values,
 }
 
 static const struct option_spec blame_specs[] = {
-    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "all keys that begin with KEY"},
+    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL,
+     "include all keys with the prefix KEY"},
     {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
-     "all keys from KEY on, in the order of bytes"},
-    {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "the state as of revision N"},
+     "include all keys greater than or equal to KEY, in byte order"},
+    {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "read as of revision N"},
     {"at", 0, OPTION_TEXT, FIELD(at), "TIME", AT_OPTION_HELP},
 };
 
 const struct command command_blame = {
     .name = "blame",
     .args = "KEY [RANGE_END]",
-    .summary = "who made a value what it is, line by line",
-    .details =
-        "Each line of the value of KEY with the change that brought it: revision, time, "
-        "user and\naddress. ^ before a revision: it was this change, or an earlier one "
-        "that compaction has\nremoved. Of a range: for each key that is there, who "
-        "changed it last, the newest first.\n"
-        "\n"
-        "Examples:\n"
-        "  kvctl blame /app/server.ini\n"
-        "  kvctl blame --prefix /app/\n",
+    .summary = "show who last changed each line of a value",
+    .details = "Prints each line of the value with the change that introduced it:\n"
+               "revision, time, user and client address. A ^ before the revision means\n"
+               "that the line may come from an earlier, compacted change. For a range,\n"
+               "prints the last change of each existing key, newest first.\n\n"
+               "Examples:\n"
+               "  kvctl blame /app/server.ini\n"
+               "  kvctl blame --prefix /app/\n",
     .specs = blame_specs,
     .n_specs = ARRAY_LEN(blame_specs),
     .options_size = sizeof(struct log_options),

@@ -1,5 +1,5 @@
-/* kvctl member list, remove, update and promote, and move-leader, with etcdctl's outputs.
- * A member is named by its name or its id. */
+/* kvctl member list, remove, update and promote, and move-leader, with etcdctl-compatible
+ * output. Members are identified by name or ID. */
 #include <inttypes.h>
 
 #include "cli/cmd/member.h"
@@ -34,16 +34,15 @@ static enum exit_code run_list(struct session *session, const void *values,
 
 static const struct option_spec list_specs[] = {
     {"consistency", 0, OPTION_TEXT, offsetof(struct member_options, consistency), "LEVEL",
-     "l: linearizable (default), s: what this server knows"},
+     "l for linearizable (default) or s for serializable reads"},
 };
 
 const struct command command_member_list = {
     .name = "member list",
     .args = "",
     .summary = "list the members of the cluster",
-    .details = "The simple format prints ID, status, name, peer addresses, client "
-               "addresses, is learner.\n"
-               "\n"
+    .details = "The simple format prints these fields: ID, status, name, peer URLs,\n"
+               "client URLs, is learner.\n\n"
                "Example:\n"
                "  kvctl member list -w table\n",
     .specs = list_specs,
@@ -58,7 +57,7 @@ const struct command command_member_list = {
 static void say_done(struct session *session, const char *what, uint64_t id,
                      const Etcdserverpb__MemberRemoveResponse *res)
 {
-    if (!member_print_left(session, res->header, res->members, res->n_members)) {
+    if (!member_print_list(session, res->header, res->members, res->n_members)) {
         fprintf(session->printer.out, "Member %16" PRIx64 " %s cluster %16" PRIx64 "\n",
                 id, what, res->header->cluster_id);
     }
@@ -103,14 +102,14 @@ static enum exit_code run_remove(struct session *session, const void *values,
 const struct command command_member_remove = {
     .name = "member remove",
     .args = "MEMBER",
-    .summary = "remove a member, which then ends by itself",
+    .summary = "remove a member from the cluster",
     .details =
-        "MEMBER is a name or an id, as kvctl member list prints them. The leader\n"
-        "hands over before it goes. A removed member never comes back: on the same\n"
-        "machine start a new one with an empty data directory (kvctl member add).\n"
+        "MEMBER is a name or ID from kvctl member list. A leader transfers\n"
+        "leadership before it is removed. The removed member exits and cannot\n"
+        "rejoin; to reuse its machine, run kvctl member add and start with an\n"
+        "empty data directory.\n\n"
         "Exit code 0 means that the removal is committed and the machine can be\n"
-        "switched off. After a timeout, keep it running and repeat the command.\n"
-        "\n"
+        "switched off. After a timeout, keep it running and repeat the command.\n\n"
         "Example:\n"
         "  kvctl member remove m3\n",
     .args_min = 1,
@@ -129,7 +128,7 @@ static enum exit_code run_update(struct session *session, const void *values,
     (void)n_args;
     if (options->peer_urls == NULL) {
         err_set(err, ERR_INVALID,
-                "--peer-urls is missing: where the member is from now on");
+                "--peer-urls is missing; specify the member's new peer URLs");
         return EXIT_ARGUMENTS;
     }
     rc = find(session, args, &request.id, err);
@@ -145,19 +144,18 @@ static enum exit_code run_update(struct session *session, const void *values,
 
 static const struct option_spec update_specs[] = {
     {"peer-urls", 0, OPTION_TEXT, offsetof(struct member_options, peer_urls), "URLS",
-     "where the others find it, separated by commas"},
+     "new peer URLs of the member, comma-separated"},
 };
 
 const struct command command_member_update = {
     .name = "member update",
     .args = "MEMBER",
-    .summary = "tell the others where a member is from now on",
-    .details =
-        "A member that starts with another --initial-advertise-peer-urls tells them\n"
-        "itself; this is for one that they cannot hear.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl member update m3 --peer-urls http://10.0.0.7:2380\n",
+    .summary = "change the peer URLs of a member",
+    .details = "A member that starts with a new --initial-advertise-peer-urls announces\n"
+               "the change automatically. Use this command if the announcement cannot\n"
+               "reach the other members.\n\n"
+               "Example:\n"
+               "  kvctl member update m3 --peer-urls http://10.0.0.7:2380\n",
     .specs = update_specs,
     .n_specs = ARRAY_LEN(update_specs),
     .options_size = sizeof(struct member_options),
@@ -188,13 +186,11 @@ static enum exit_code run_promote(struct session *session, const void *values,
 const struct command command_member_promote = {
     .name = "member promote",
     .args = "MEMBER",
-    .summary = "give a learner its vote",
-    .details =
-        "Only needed for one that was added with --learner; others get their vote by\n"
-        "themselves when they have caught up.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl member promote m4\n",
+    .summary = "promote a learner to a voting member",
+    .details = "Required only for members added with --learner. Other new members are\n"
+               "promoted automatically when they have caught up.\n\n"
+               "Example:\n"
+               "  kvctl member promote m4\n",
     .args_min = 1,
     .args_max = 1,
     .run = run_promote,
@@ -231,7 +227,7 @@ static int ask_leader(struct session *session, uint64_t target, uint64_t *leader
     }
     return rc != 0 ? rc
                    : err_set(err, ERR_NOT_FOUND,
-                             "none of the --endpoints is the leader's; name all members");
+                             "the leader is not among --endpoints; list all members");
 }
 
 static void say_transferred(struct printer *p, uint64_t from, uint64_t to)
@@ -267,13 +263,11 @@ static enum exit_code run_move_leader(struct session *session, const void *value
 const struct command command_move_leader = {
     .name = "move-leader",
     .args = "MEMBER",
-    .summary = "let another member lead",
-    .details =
-        "Writes go on: they wait for some milliseconds. --endpoints must name the\n"
-        "leader, too.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl move-leader m2\n",
+    .summary = "transfer leadership to another member",
+    .details = "Writes pause for a few milliseconds during the transfer. --endpoints\n"
+               "must include the current leader.\n\n"
+               "Example:\n"
+               "  kvctl move-leader m2\n",
     .args_min = 1,
     .args_max = 1,
     .run = run_move_leader,

@@ -1,8 +1,8 @@
 /* kvctl member add and member replace.
  *
- * replace is made of the steps that a person would do: add a member, wait until it runs
- * and has caught up, give it its vote, remove the old one. Each looks first at what there
- * is: so the same command goes on after an interruption at any point. */
+ * replace automates the manual procedure: add a learner, wait until it has started and
+ * caught up, promote it, and remove the old member. Each step first checks the current
+ * membership, so repeating the command resumes after an interruption at any point. */
 #include <inttypes.h>
 #include <string.h>
 #include <time.h>
@@ -28,10 +28,9 @@ static int check_urls(const struct add_options *options, struct err *err)
 
     return urls != NULL && strstr(urls, "://") != NULL
                ? 0
-               : err_set(
-                     err, ERR_INVALID,
-                     "--peer-urls: where the others will find the new member, such as "
-                     "http://10.0.0.4:2380");
+               : err_set(err, ERR_INVALID,
+                         "--peer-urls: specify the new member's peer URLs, such as "
+                         "http://10.0.0.4:2380");
 }
 
 static int add(struct session *session, const struct add_options *options, bool learner,
@@ -61,13 +60,14 @@ static enum exit_code run_add(struct session *session, const void *values,
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    if (member_print_left(session, res->header, res->members, res->n_members)) {
+    if (member_print_list(session, res->header, res->members, res->n_members)) {
         return EXIT_OK;
     }
-    fprintf(session->printer.out,
-            "Member %16" PRIx64 " added to cluster %16" PRIx64 "\n\n"
-            "Start it on its machine, with the options for TLS that the others have:\n\n",
-            res->member->id, res->header->cluster_id);
+    fprintf(
+        session->printer.out,
+        "Member %16" PRIx64 " added to cluster %16" PRIx64 "\n\n"
+        "Start it on its machine, adding the TLS options that the other members use:\n\n",
+        res->member->id, res->header->cluster_id);
     member_print_start(session, args[0], options->peer_urls, res->members, res->n_members,
                        res->member->id);
     return EXIT_OK;
@@ -75,18 +75,18 @@ static enum exit_code run_add(struct session *session, const void *values,
 
 static const struct option_spec add_specs[] = {
     {"peer-urls", 0, OPTION_TEXT, FIELD(peer_urls), "URLS",
-     "where the others find it, separated by commas"},
+     "peer URLs of the new member, comma-separated"},
     {"learner", 0, OPTION_FLAG, FIELD(learner), NULL,
-     "without a vote, until kvctl member promote"},
+     "keep the member non-voting until kvctl member promote"},
 };
 
 const struct command command_member_add = {
     .name = "member add",
     .args = "NAME",
-    .summary = "add a member, and print how to start it",
-    .details = "The new member copies the data and gets its vote by itself when it has\n"
-               "caught up. Until then the cluster needs as many members as before.\n"
-               "\n"
+    .summary = "add a member and print its start command",
+    .details = "The new member receives the data and is promoted to a voting member\n"
+               "automatically when it has caught up. The quorum size does not change\n"
+               "until then.\n\n"
                "Example:\n"
                "  kvctl member add m4 --peer-urls http://10.0.0.4:2380\n",
     .specs = add_specs,
@@ -145,7 +145,8 @@ static int await_start(struct session *session, uint64_t id, struct err *err)
             return rc;
         }
         if (member == NULL) {
-            return err_set(err, ERR_NOT_FOUND, "the new member was removed meanwhile");
+            return err_set(err, ERR_NOT_FOUND,
+                           "the new member was removed while kvctl was waiting for it");
         }
         if (member->name[0] != '\0') {
             return 0;
@@ -201,9 +202,9 @@ static int begin(struct session *session, const struct add_options *options,
     }
     rc = member_list(session, true, &list, err);
     if (rc == 0 && (*new)->name[0] == '\0') {
-        say(session,
-            "1. The new member was added. Start it on its machine, with the options "
-            "for TLS\n   that the others have; this command waits for it:\n");
+        say(session, "1. The new member was added. Start it on its machine, adding the "
+                     "TLS options\n"
+                     "   that the other members use. This command waits for it:\n");
         member_print_start(session, options->name, options->peer_urls, list->members,
                            list->n_members, (*new)->id);
         say(session, "");
@@ -248,12 +249,12 @@ static int replace(struct session *session, const struct add_options *options,
     }
     if (old != NULL && old == new) {
         return err_set(err, ERR_INVALID,
-                       "%s is at %s: for a new disk on the same machine start kvd there "
-                       "with --rejoin",
+                       "%s already uses %s; to replace a disk on the same machine, start "
+                       "kvd there with --rejoin",
                        old_name, options->peer_urls);
     }
     if (new == NULL && member_find(list, options->name, &other, NULL) == 0) {
-        return err_set(err, ERR_EXISTS, "%s is the name of another member already",
+        return err_set(err, ERR_EXISTS, "another member is already named %s",
                        options->name);
     }
     rc = begin(session, options, &new, err);
@@ -261,21 +262,21 @@ static int replace(struct session *session, const struct add_options *options,
         rc = await_start(session, new->id, err);
     }
     if (rc == 0 && new->islearner) {
-        say(session, "2. The new member runs, and copies the data.");
+        say(session, "2. The new member is running and receiving the data.");
     }
     if (rc == 0) {
         rc = await_promotion(session, new->id, err);
     }
     if (rc == 0) {
-        say(session, "3. The new member has caught up, and has its vote.");
+        say(session, "3. The new member has caught up and is a voting member.");
     }
     if (rc == 0) {
         return remove_old(session, old, old_name, err);
     }
     if (rc != ERR_INVALID && rc != ERR_EXISTS && rc != ERR_NOT_FOUND) {
         err_prefix(err, err->code,
-                   "not finished; repeat the command to resume, or kvctl member remove "
-                   "the new member to give up");
+                   "not finished; repeat the command to resume, or cancel by removing "
+                   "the new member with kvctl member remove");
     }
     return rc;
 }
@@ -291,7 +292,8 @@ static enum exit_code run_replace(struct session *session, const void *values,
         return EXIT_ARGUMENTS;
     }
     if (options->name == NULL || options->name[0] == '\0') {
-        err_set(err, ERR_INVALID, "--name is missing: that of the new member");
+        err_set(err, ERR_INVALID,
+                "--name is missing; specify the name of the new member");
         return EXIT_ARGUMENTS;
     }
     rc = replace(session, options, args[0], err);
@@ -299,21 +301,23 @@ static enum exit_code run_replace(struct session *session, const void *values,
 }
 
 static const struct option_spec replace_specs[] = {
-    {"name", 0, OPTION_TEXT, FIELD(name), "NAME", "of the new member"},
+    {"name", 0, OPTION_TEXT, FIELD(name), "NAME", "name of the new member"},
     {"peer-urls", 0, OPTION_TEXT, FIELD(peer_urls), "URLS",
-     "where the others find the new member, separated by commas"},
+     "peer URLs of the new member, comma-separated"},
 };
 
 const struct command command_member_replace = {
     .name = "member replace",
     .args = "OLD",
-    .summary = "put a new member in the place of another one",
+    .summary = "replace a member with a new one",
     .details =
-        "For a machine that is lost, or that shall go: adds the new member, says how\n"
-        "to start it, waits until it has caught up, gives it its vote and removes the\n"
-        "old one. Interrupted, the same command goes on. Where only the disk was\n"
-        "lost, start kvd there with --rejoin instead.\n"
-        "\n"
+        "Replaces a failed or retired machine: adds the new member, prints its\n"
+        "start command, waits until it has caught up, promotes it and removes the\n"
+        "old member. After an interruption, repeat the command to resume. If only\n"
+        "the disk was lost, start kvd on the same machine with --rejoin instead.\n\n"
+        "Check --peer-urls carefully: if an existing member has one of these\n"
+        "URLs, kvctl treats it as the new member and removes OLD without adding\n"
+        "one.\n\n"
         "Example:\n"
         "  kvctl member replace m3 --name m4 --peer-urls http://10.0.0.4:2380\n",
     .specs = replace_specs,

@@ -1,4 +1,4 @@
-/* kvctl mirror, mirror status and mirror cutover: a live copy of another cluster. */
+/* kvctl mirror and its subcommands: continuous replication from another cluster. */
 #include <inttypes.h>
 
 #include "base/mem.h"
@@ -26,29 +26,29 @@ struct options {
 /* Those of cutover, of all, of mirror: each command has a part of the table. */
 static const struct option_spec specs[] = {
     {"undo", 0, OPTION_FLAG, FIELD(undo), NULL,
-     "let the source take writes again, and the mirror go on"},
+     "undo the cutover: allow writes at the source and resume mirroring"},
     {"source-lost", 0, OPTION_FLAG, FIELD(source_lost), NULL,
-     "the source does not answer any more: the target counts as it is"},
+     "cut over without the source, using the target's current data"},
     {"from", 0, OPTION_TEXT, FIELD(from), "LIST",
-     "the source: its servers, separated by commas"},
+     "comma-separated endpoints of the source cluster"},
     {"from-user", 0, OPTION_TEXT, FIELD(user), "NAME",
-     "who you are there; the password: KVCTL_FROM_PASSWORD, or you are asked"},
+     "user at the source; the password is read from KVCTL_FROM_PASSWORD or a prompt"},
     {"from-cacert", 0, OPTION_TEXT, FIELD(cacert), "FILE",
-     "TLS: the CAs that its servers are from"},
+     "CA certificates for verifying the source"},
     {"from-cert", 0, OPTION_TEXT, FIELD(cert), "FILE",
-     "TLS: the certificate shown there"},
-    {"from-key", 0, OPTION_TEXT, FIELD(key), "FILE", "TLS: its key"},
+     "client certificate for the source"},
+    {"from-key", 0, OPTION_TEXT, FIELD(key), "FILE", "private key for --from-cert"},
     {"from-insecure-skip-tls-verify", 0, OPTION_FLAG, FIELD(skip_verify), NULL,
-     "TLS: believe every server there; for tests only"},
+     "do not verify the source's certificate; for testing only"},
     {"prefix", 0, OPTION_TEXT, FIELD(mirror.prefix), "PREFIX",
-     "only keys that begin so; default: all"},
+     "mirror only keys with this prefix (default: all keys)"},
     {"to-prefix", 0, OPTION_TEXT, FIELD(mirror.to_prefix), "PREFIX",
-     "they begin so at the target; default: as at the source"},
+     "replace --prefix with this prefix at the target"},
     {"metrics-file", 0, OPTION_TEXT, FIELD(mirror.metrics_file), "FILE",
-     "metrics for Prometheus' node exporter, written anew every 5 s"},
-    {"once", 0, OPTION_FLAG, FIELD(mirror.once), NULL, "copy, and do not follow"},
+     "write metrics for the Prometheus node exporter to FILE every 5s"},
+    {"once", 0, OPTION_FLAG, FIELD(mirror.once), NULL, "copy the data once and exit"},
     {"replace", 0, OPTION_FLAG, FIELD(mirror.replace), NULL,
-     "replace what the target holds"},
+     "replace existing data at the target"},
 };
 
 #define N_CUTOVER 2 /* first */
@@ -105,7 +105,7 @@ static enum exit_code with_mirror(struct session *session, const struct options 
 
     if (options->from == NULL) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "say what to copy: --from URL; the target is --endpoints");
+                            "missing --from URL (the source); the target is --endpoints");
     }
     if (open_source(&source, session, options, err) == 0) {
         code = mirror_open(&m, &options->mirror, &source, session, err);
@@ -176,7 +176,7 @@ static enum exit_code cutover(struct mirror *m, const struct options *options,
 {
     if (options->undo && options->source_lost) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--undo and --source-lost exclude each other");
+                            "--undo and --source-lost are mutually exclusive");
     }
     return options->undo          ? cutover_undo(m, err)
            : options->source_lost ? cutover_without_source(m, err)
@@ -211,13 +211,12 @@ static enum exit_code run_users(struct session *session, const void *values,
 const struct command command_mirror_users = {
     .name = "mirror users",
     .args = "--from LIST",
-    .summary = "make the roles and users of another cluster here, too",
+    .summary = "copy users and roles from another cluster",
     .details =
-        "Each role with its permissions, each user with its roles; what is there\n"
-        "already stays, and gets what it lacks. Nobody can read a password: new users\n"
-        "get one that nobody knows, until kvctl user passwd. The user root is left to\n"
-        "you.\n"
-        "\n"
+        "Copies each role with its permissions and each user with its roles.\n"
+        "Existing users and roles are kept and receive any missing grants.\n"
+        "Passwords cannot be read from the source, so new users get a random\n"
+        "password; set one with kvctl user passwd. The user root is not copied.\n\n"
         "Example:\n"
         "  kvctl mirror users --from http://etcd1:2379 --from-user root\n",
     .output = OUTPUT_TEXT,
@@ -230,16 +229,17 @@ const struct command command_mirror_users = {
 const struct command command_mirror = {
     .name = "mirror",
     .args = "--from LIST",
-    .summary = "copy another cluster into this one and follow it",
+    .summary = "replicate another cluster into this one",
     .details =
-        "Copies all keys and leases of the source, a live kvd or etcd, into the\n"
-        "cluster of --endpoints, and then each change, until it is stopped. Started\n"
-        "again it goes on where it was. Either side may be kvd or etcd.\n"
-        "\n"
-        "A target that holds other data is refused. Failures of both sides are waited\n"
-        "for; only when one of them does not answer at the start, the command fails.\n"
-        "Users and roles come with kvctl mirror users.\n"
-        "\n"
+        "Copies all keys and leases from a running source cluster to the cluster\n"
+        "at --endpoints, then replicates every change until it is stopped. After\n"
+        "a restart it resumes from its last position. Source and target can each\n"
+        "be kvd or etcd.\n\n"
+        "A target that contains other data is rejected unless --replace is given.\n"
+        "The command fails if either cluster is unreachable at startup; after\n"
+        "later failures it retries. Copy users and roles with kvctl mirror users.\n\n"
+        "Warning: stop the mirror before you rebuild its source. Mirroring a\n"
+        "source that was rebuilt empty deletes the keys at the target.\n\n"
         "Examples:\n"
         "  kvctl mirror --from http://etcd1:2379,http://etcd2:2379\n"
         "  kvctl mirror --from https://a:2379 --from-cacert a.crt --endpoints b:2379\n"
@@ -256,11 +256,10 @@ const struct command command_mirror_status = {
     .args = "--from LIST",
     .summary = "compare the source of a mirror with its target",
     .details =
-        "Compares all keys, values and leases at one revision of the source, also while\n"
-        "it is written to. Prints the first differences. The exit code is 0 only when\n"
-        "there is none, and 4 when there are some. Takes the options that mirror was\n"
-        "given.\n"
-        "\n"
+        "Compares all keys, values and leases at one revision of the source,\n"
+        "which may continue to accept writes. Prints the first differences. Exits\n"
+        "with code 0 if the clusters match and 4 if they differ. Use the same\n"
+        "source and prefix options as for kvctl mirror.\n\n"
         "Example:\n"
         "  kvctl mirror status --from http://etcd1:2379\n",
     .output = OUTPUT_TEXT,
@@ -273,16 +272,16 @@ const struct command command_mirror_status = {
 const struct command command_mirror_cutover = {
     .name = "mirror cutover",
     .args = "--from LIST",
-    .summary = "make the target of a mirror the cluster that counts",
+    .summary = "switch over from a mirror's source to its target",
     .details =
-        "While kvctl mirror runs: stops the writes of the source, waits until the "
-        "target\n"
-        "has all, compares both, and says that clients may be pointed at the target.\n"
-        "Interrupted, it can be repeated or undone. Takes the options that mirror was\n"
-        "given.\n"
-        "\n"
-        "The source refuses puts from then on, with the alarm NOSPACE; reads go on.\n"
-        "\n"
+        "Run this command while kvctl mirror is running, with the same source and\n"
+        "prefix options. It blocks puts at the source, waits until the target has\n"
+        "caught up, compares the clusters and reports when clients can switch to\n"
+        "the target. An interrupted cutover can be repeated or undone.\n\n"
+        "The cutover raises the NOSPACE alarm on the whole source cluster, even\n"
+        "with --prefix. The source then rejects puts but still accepts reads and\n"
+        "deletes. Deletes made after the cutover never reach the target.\n\n"
+        "--source-lost does not check that the source is down. Verify that first.\n\n"
         "Examples:\n"
         "  kvctl mirror cutover --from http://etcd1:2379\n"
         "  kvctl mirror cutover --from http://etcd1:2379 --undo\n",

@@ -14,19 +14,22 @@
 #define FIELD(name) offsetof(struct put_options, name)
 
 static const struct option_spec specs[] = {
-    {"file", 0, OPTION_TEXT, FIELD(file), "FILE", "the value is the content of FILE"},
+    {"file", 0, OPTION_TEXT, FIELD(file), "FILE", "read the value from FILE"},
     {"lease", 0, OPTION_LEASE, FIELD(lease), "ID", "attach the key to this lease"},
-    {"prev-kv", 0, OPTION_FLAG, FIELD(prev_kv), NULL, "print the pair it replaces"},
-    {"ignore-value", 0, OPTION_FLAG, FIELD(ignore_value), NULL, "keep the value"},
-    {"ignore-lease", 0, OPTION_FLAG, FIELD(ignore_lease), NULL, "keep the lease"},
+    {"prev-kv", 0, OPTION_FLAG, FIELD(prev_kv), NULL,
+     "print the previous key-value pair"},
+    {"ignore-value", 0, OPTION_FLAG, FIELD(ignore_value), NULL,
+     "keep the key's current value"},
+    {"ignore-lease", 0, OPTION_FLAG, FIELD(ignore_lease), NULL,
+     "keep the key's current lease"},
     {"if-rev", 0, OPTION_NUMBER, FIELD(conditions.if_rev), "N",
-     "only if the key was last changed at revision N; 0: if it is absent"},
+     "write only if the key was last modified at revision N (0: does not exist)"},
     {"if-absent", 0, OPTION_FLAG, FIELD(conditions.if_absent), NULL,
-     "only if the key does not exist"},
+     "write only if the key does not exist"},
     {"if-value", 0, OPTION_TEXT, FIELD(conditions.if_value), "VALUE",
-     "only if the key has this value"},
+     "write only if the key has this value"},
     {"fence", 0, OPTION_TEXT, FIELD(fence), "NAME:TOKEN",
-     "only while the lock NAME is held with this token"},
+     "write only while lock NAME is held with this fencing token"},
 };
 
 static const struct put_options defaults = {.conditions = CONDITIONS_NONE};
@@ -110,24 +113,21 @@ const struct command command_put = {
     .args = "KEY [VALUE]",
     .summary = "store a value under a key",
     .details =
-        "Without VALUE, or with -, the value is read from stdin. A value or key that "
-        "begins\nwith a dash goes behind --: kvctl put KEY -- -5\n"
-        "\n"
-        "With --if-rev, --if-absent or --if-value the key is written only if all of "
-        "these\nhold at that moment; otherwise nothing changes and the exit code is "
-        "4.\n"
-        "\n"
-        "With --fence the key is written only while that lock is held with that token; "
-        "else the\nexit code is 7. So a holder that was overtaken without noticing can "
-        "do no harm.\n"
-        "\n"
+        "If VALUE is omitted or is -, the value is read from stdin. Put -- before\n"
+        "a key or value that starts with a dash.\n\n"
+        "--if-rev, --if-absent and --if-value make the write an atomic\n"
+        "compare-and-swap. If any condition fails, nothing is written and the\n"
+        "exit code is 4.\n\n"
+        "With --fence, the key is written only while the lock is held with that\n"
+        "token; otherwise the exit code is 7. This blocks writes from a process\n"
+        "that has lost its lock without noticing.\n\n"
         "Examples:\n"
         "  kvctl put /app/mode fast\n"
+        "  kvctl put /app/offset -- -5\n"
         "  kvctl put /app/logo.png --file logo.png\n"
         "  generate | kvctl put /app/list\n"
         "  kvctl put /app/mode slow --if-rev 42\n"
-        "  kvctl lock deploy -- sh -c 'kvctl put /app/live v7 --fence "
-        "deploy:$KVD_LOCK_TOKEN'\n",
+        "  kvctl lock deploy -- sh -c 'kvctl put /app/live v7 --fence \"$KVD_FENCE\"'\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
     .defaults = &defaults,

@@ -1,4 +1,4 @@
-/* kvctl release diff: what differs between two releases, or a release and a folder. */
+/* kvctl release diff: compares two releases, or a release and a directory. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,7 +15,7 @@ struct diff_options {
 
 static const struct option_spec specs[] = {
     {"private", 0, OPTION_FLAG, offsetof(struct diff_options, private), NULL,
-     "also contents that only their owner may read"},
+     "also show the contents of files that only their owner may read"},
 };
 
 struct side {
@@ -81,7 +81,7 @@ static int open_side(struct side *side, const struct catalog *catalog, const cha
         info = id.len > 0 ? catalog_get(catalog, id) : NULL;
         if (id.len > 0 && info == NULL) {
             return err_set(err, ERR_NOT_FOUND,
-                           "the release before the current one is deleted; name two: "
+                           "the previous release has been deleted; specify two releases: "
                            "kvctl release diff PREFIX FROM TO");
         }
         if (info == NULL) {
@@ -158,16 +158,15 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_release_diff = {
     .name = "release diff",
     .args = "PREFIX [FROM [TO]]",
-    .summary = "what differs between two releases, or a release and a folder",
-    .details =
-        "FROM and TO are ids, current, or a folder, written with a slash. TO is the\n"
-        "current release unless it is given, FROM the one before it. Ends with 4 when\n"
-        "something differs. The program diff is needed (package diffutils).\n"
-        "\n"
-        "Examples:\n"
-        "  kvctl release diff /app\n"
-        "  kvctl release diff /app current ./conf\n"
-        "  kvctl release diff /app v1 v3\n",
+    .summary = "compare two releases, or a release and a directory",
+    .details = "FROM and TO are release IDs, the word current, or directory paths\n"
+               "containing a slash. TO defaults to the current release and FROM to the\n"
+               "previous one. Exits with code 4 if they differ. Requires the diff\n"
+               "program (package diffutils).\n\n"
+               "Examples:\n"
+               "  kvctl release diff /app\n"
+               "  kvctl release diff /app current ./conf\n"
+               "  kvctl release diff /app v1 v3\n",
     .output = OUTPUT_NO_TABLE,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

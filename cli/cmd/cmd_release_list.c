@@ -1,5 +1,4 @@
-/* kvctl release list, show and log: which releases there are, what is in them, and who
- * ran which one since when. */
+/* kvctl release list and show: the stored releases and their contents. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +14,7 @@
 
 /* ---- list ---- */
 
-/* Who runs it, and what is wrong with it: "current, @canary", "taken back". */
+/* Who runs it, and what is wrong with it: "current, @canary", "rolled back". */
 static char *state_text(const struct catalog *catalog, const struct release_info *info)
 {
     char *state = mem_strdup("");
@@ -36,7 +35,7 @@ static char *state_text(const struct catalog *catalog, const struct release_info
     if (!catalog_whole(info) ||
         catalog_taken_back(&catalog->pointers, info->id) != NULL) {
         char *more = mem_printf("%s%s%s", state, *state != '\0' ? ", " : "",
-                                catalog_whole(info) ? "taken back" : "unfinished");
+                                catalog_whole(info) ? "rolled back" : "unfinished");
 
         free(state);
         state = more;
@@ -139,16 +138,13 @@ static enum exit_code run_list(struct session *session, const void *values,
 const struct command command_release_list = {
     .name = "release list",
     .args = "PREFIX",
-    .summary = "the releases of a configuration, the newest first",
-    .details =
-        "A line each: its id, when and by whom it was stored, its files, who runs it, "
-        "and\n"
-        "why it was made. An id may be shortened wherever one is asked for: to a\n"
-        "beginning that only one release has, also of the part behind its dash, or of\n"
-        "its sha256.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl release list /app\n",
+    .summary = "list configuration releases, newest first",
+    .details = "Prints one line per release: ID, time, user, number of files, state and\n"
+               "message. Wherever a command expects a release ID, you can give a unique\n"
+               "prefix of the ID, of the part after its dash, or of the release's\n"
+               "sha256.\n\n"
+               "Example:\n"
+               "  kvctl release list /app\n",
     .args_min = 1,
     .args_max = 1,
     .run = run_list,
@@ -213,7 +209,7 @@ static char *text_of(struct slice text)
 static void show_facts(struct session *session, const struct catalog *catalog,
                        const struct release_info *info, const struct whose *whose)
 {
-    static const char *const headings[] = {"WHAT", "VALUE", NULL};
+    static const char *const headings[] = {"FIELD", "VALUE", NULL};
     const struct release_switch *back = catalog_taken_back(&catalog->pointers, info->id);
     const char *name = whose_name(whose);
     struct rows rows;
@@ -223,11 +219,11 @@ static void show_facts(struct session *session, const struct catalog *catalog,
     rows_open(&rows, &session->printer, headings);
     add_fact(&rows, "release", text_of(info->id));
     add_fact(&rows, "state", state_text(catalog, info));
-    add_fact(&rows, "because", text_of(back != NULL ? back->message : slice_of("", 0)));
+    add_fact(&rows, "reason", text_of(back != NULL ? back->message : slice_of("", 0)));
     add_fact(&rows, "message", text_of(info->note.message));
     add_fact(&rows, "stored",
              mem_printf("%s%s%s", time, *name != '\0' ? " by " : "", name));
-    add_fact(&rows, "made from", text_of(info->note.from));
+    add_fact(&rows, "based on", text_of(info->note.from));
     add_fact(&rows, "sha256", text_of(info->note.sum));
     add_fact(&rows, "files", files_text(info));
     rows_close(&rows);
@@ -285,7 +281,10 @@ static enum exit_code run_show(struct session *session, const void *values,
         report_json_end(shown.j);
     }
     if (rc == 0 && info->note.sum.len > 0 && !slice_eq(info->note.sum, slice_str(sum))) {
-        fprintf(stderr, "its files are not those that were stored: they give %s\n", sum);
+        fprintf(stderr,
+                "the files were modified after the release was stored; their sha256 is "
+                "now %s\n",
+                sum);
     }
     return exit_code_of(rc);
 }
@@ -293,12 +292,12 @@ static enum exit_code run_show(struct session *session, const void *values,
 const struct command command_release_show = {
     .name = "release show",
     .args = "PREFIX [ID]",
-    .summary = "what is in a release, and what is known of it",
+    .summary = "show the metadata and files of a release",
     .details =
-        "Without ID: of the current one. Its sha256 is that of the lines of sha256sum\n"
-        "for all files, sorted by path as bytes, so that a shell can check it; whoever\n"
-        "names a release by it gets just what was reviewed.\n"
-        "\n"
+        "ID defaults to the current release. A release's sha256 is the hash of\n"
+        "the sha256sum output for all its files, sorted by path in byte order;\n"
+        "the last example computes it for a directory. Selecting a release by its\n"
+        "sha256 guarantees that you get the files that were reviewed.\n\n"
         "Examples:\n"
         "  kvctl release show /app\n"
         "  kvctl release show /app v2\n"

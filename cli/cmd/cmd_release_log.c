@@ -1,5 +1,5 @@
-/* kvctl release log: who ran what since when. Switches have notes; a pointer that was
- * written by hand has none, and is told from what it is now. */
+/* kvctl release log: the history of release switches. Each switch has a log record. A
+ * manually written pointer has none and is reported from its current value. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -170,10 +170,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_release_log = {
     .name = "release log",
     .args = "PREFIX",
-    .summary = "who switched to which release, and why",
+    .summary = "show the history of release switches",
     .details =
-        "The newest hundred switches, a line each. @WHO: it was for some hosts only.\n"
-        "\n"
+        "Prints the last 100 switches, one per line, with time, user and message.\n"
+        "A switch marked @HOSTS applied only to that host, label or percentage.\n\n"
         "Example:\n"
         "  kvctl release log /app\n",
     .args_min = 1,

@@ -1,4 +1,5 @@
-/* kvctl release status: which hosts run which release, and which did not take theirs. */
+/* kvctl release status: the release that each host runs, and hosts that failed to apply
+ * theirs. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -84,16 +85,16 @@ static char *trouble_of(const struct host_info *info)
         return host_remark_text(info);
     }
     if (info->age_ms < 0) {
-        return mem_strdup("away, nobody knows for how long");
+        return mem_strdup("unreachable for an unknown time");
     }
     hosts_age_text(info->age_ms, age);
-    return mem_printf("away for %s", age);
+    return mem_printf("unreachable for %s", age);
 }
 
 static void print_text(struct session *session, const struct hosts *hosts,
                        const struct uses *uses)
 {
-    static const char *const releases[] = {"RELEASE", "HOSTS", "WHO", NULL};
+    static const char *const releases[] = {"RELEASE", "HOSTS", "ASSIGNED TO", NULL};
     static const char *const names[] = {"HOST", "STATE", NULL};
     struct rows rows;
 
@@ -209,16 +210,14 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_release_status = {
     .name = "release status",
     .args = "PREFIX",
-    .summary = "which hosts run which release",
-    .details =
-        "A line for each release that hosts run or are to run, then one for each host\n"
-        "that does not run its own: its check refused it, its program failed with it,\n"
-        "or it was not heard for a minute. Hosts are those of kvctl reload.\n"
-        "\n"
-        "Exit code 8: a host in contact did not take its release.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl release status /app\n",
+    .summary = "show which hosts run which release",
+    .details = "Prints one line for each release that is running or assigned, then one\n"
+               "for each host that is not running its assigned release: its check\n"
+               "rejected the release, its program failed, or it has not reported for a\n"
+               "minute. Hosts report their status through kvctl reload.\n\n"
+               "Exits with code 8 if a reachable host did not apply its release.\n\n"
+               "Example:\n"
+               "  kvctl release status /app\n",
     .args_min = 1,
     .args_max = 1,
     .run = run,

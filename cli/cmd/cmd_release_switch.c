@@ -1,4 +1,4 @@
-/* kvctl release switch and rollback: hosts get another release that is stored already. */
+/* kvctl release switch and rollback: activate a release that is already stored. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,9 +54,9 @@ static void print(struct session *session, const struct switching *done, int64_t
 static int not_finished(const struct release_info *info, struct err *err)
 {
     char *id = switching_id_text(info->id);
-    int rc =
-        err_set(err, ERR_EXISTS, "%s is not finished: %zu of %" PRId64 " files are there",
-                id, info->files, info->note.files);
+    int rc = err_set(err, ERR_EXISTS,
+                     "%s is not finished: %zu of %" PRId64 " files are stored", id,
+                     info->files, info->note.files);
 
     free(id);
     return rc;
@@ -76,8 +76,8 @@ static int check_meant(const struct catalog *catalog, const char *prefix,
     id = switching_id_text(info->id);
     message = quote_unless_plain(back->message);
     rc = err_set(err, ERR_EXISTS,
-                 "%s would be %s, which was taken back%s%s; to bring it back, write its "
-                 "whole id: kvctl release switch %s %s",
+                 "%s matches %s, which was rolled back%s%s; to activate it again, give "
+                 "its full ID: kvctl release switch %s %s",
                  name, id, *message != '\0' ? ": " : "", message, prefix, id);
     free(id);
     free(message);
@@ -98,9 +98,9 @@ static int check(struct session *session, const struct catalog *catalog,
     if (rc == 0 && info->note.sum.len > 0 && !slice_eq(*sum, info->note.sum)) {
         char *id = switching_id_text(info->id);
 
-        rc = err_set(err, ERR_EXISTS,
-                     "the files of %s were changed after it was stored; import them anew",
-                     id);
+        rc = err_set(
+            err, ERR_EXISTS,
+            "the files of %s were changed after it was stored; import them again", id);
         free(id);
     }
     return rc;
@@ -200,24 +200,25 @@ static enum exit_code run_switch(struct session *session, const void *values,
 }
 
 static const struct option_spec switch_specs[] = {
-    {"to", 0, OPTION_TEXT, FIELD(to), "WHO", "only a host, a label or 10% of all"},
-    {"message", 0, OPTION_TEXT, FIELD(message), "TEXT", "why, for who reads the log"},
+    {"to", 0, OPTION_TEXT, FIELD(to), "HOSTS",
+     "activate only on one host, a label or a percentage (10%)"},
+    {"message", 0, OPTION_TEXT, FIELD(message), "TEXT",
+     "reason for the switch, shown by release log"},
     {"wait", 0, OPTION_DURATION, FIELD(wait_ms), "TIME", HOSTS_WAIT_HELP},
 };
 
 const struct command command_release_switch = {
     .name = "release switch",
     .args = "PREFIX ID",
-    .summary = "give hosts a release that is stored",
-    .details =
-        "With --to only some hosts get it: the one with this name, those with this\n"
-        "label, or a percentage of all. ID none ends that: they run what all run. To\n"
-        "give all hosts a release while some try another one is refused.\n"
-        "\n"
-        "Examples:\n"
-        "  kvctl release switch /app v2 --message \"reviewed by bob\"\n"
-        "  kvctl release switch /app v3 --to 10%\n"
-        "  kvctl release switch /app none --to 10%\n",
+    .summary = "activate a stored release",
+    .details = "With --to, activates the release only on the host with that name, the\n"
+               "hosts with that label, or a percentage of all hosts (a canary rollout).\n"
+               "The ID none returns those hosts to the current release. Switching all\n"
+               "hosts is rejected while some hosts are testing a different release.\n\n"
+               "Examples:\n"
+               "  kvctl release switch /app v2 --message \"reviewed by bob\"\n"
+               "  kvctl release switch /app v3 --to 10%\n"
+               "  kvctl release switch /app none --to 10%\n",
     .specs = switch_specs,
     .n_specs = ARRAY_LEN(switch_specs),
     .options_size = sizeof(struct switch_options),
@@ -308,8 +309,8 @@ static int nothing_before(const char *prefix, struct slice bad, struct err *err)
 {
     char *id = switching_id_text(bad);
     int rc = err_set(err, ERR_NOT_FOUND,
-                     "no release that all ran before %s is left; say which one: kvctl "
-                     "release switch %s ID",
+                     "no release that ran on all hosts before %s is available; choose "
+                     "one with kvctl release switch %s ID",
                      id, prefix);
 
     free(id);
@@ -370,24 +371,21 @@ static enum exit_code run_rollback(struct session *session, const void *values,
 
 static const struct option_spec rollback_specs[] = {
     {"message", 0, OPTION_TEXT, FIELD(message), "TEXT",
-     "why; told to who imports the same files again"},
+     "reason for the rollback, shown if the same files are imported again"},
     {"wait", 0, OPTION_DURATION, FIELD(wait_ms), "TIME", HOSTS_WAIT_HELP},
 };
 
 const struct command command_release_rollback = {
     .name = "release rollback",
     .args = "PREFIX",
-    .summary = "take back the release that went live last",
-    .details =
-        "All hosts that run it return to the newest one before it that nobody took "
-        "back;\n"
-        "called again, it goes one further back. What was taken back does not return by\n"
-        "itself: an import of the same files is refused until they are changed, or "
-        "until\n"
-        "somebody says release switch.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl release rollback /app --message \"web-3 cannot take it\"\n",
+    .summary = "roll back the most recently activated release",
+    .details = "Returns the hosts that run the release to the newest earlier release\n"
+               "that has not been rolled back. Repeat the command to go back further. A\n"
+               "release that was rolled back is never reactivated automatically:\n"
+               "importing the same files is rejected until they change or you run kvctl\n"
+               "release switch.\n\n"
+               "Example:\n"
+               "  kvctl release rollback /app --message \"fails on web-3\"\n",
     .specs = rollback_specs,
     .n_specs = ARRAY_LEN(rollback_specs),
     .options_size = sizeof(struct switch_options),

@@ -1,5 +1,5 @@
-/* kvctl reload: runs a program, and restarts or signals it whenever the configuration
- * below a prefix has changed. */
+/* kvctl reload: runs a program and restarts or signals it when the configuration under a
+ * prefix changes. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,37 +23,37 @@ struct options {
 
 static const struct option_spec specs[] = {
     {"prefix", 0, OPTION_TEXTS, FIELD(prefixes), "PREFIX",
-     "the keys under PREFIX/, or its release; may be repeated"},
+     "watch the keys under PREFIX/, or its current release; repeatable"},
     {"into", 0, OPTION_TEXT, FIELD(reload.into), "DIR",
-     "write them there first; DIR is replaced as a whole"},
+     "write the keys to DIR, replacing the whole directory"},
     {"backup", 0, OPTION_TEXT, FIELD(reload.backup), "DIR",
-     "keep them here, too, for a start without the cluster"},
+     "keep a copy in DIR for starting while the cluster is unreachable"},
     {"check", 0, OPTION_TEXT, FIELD(reload.check), "COMMAND",
-     "ask this command first if what is new is good"},
+     "validate a new configuration with this command before applying it"},
     {"render", 0, OPTION_FLAG, FIELD(reload.filter.render), NULL,
-     "fill in the templates, files that end in .kvt"},
+     "render templates (files ending in .kvt)"},
     {"pipe", 0, OPTION_TEXTS, FIELD(pipes), "SUFFIX=COMMAND",
-     "files that end so go through the command"},
+     "pipe files ending in SUFFIX through COMMAND"},
     {"env", 0, OPTION_TEXT, FIELD(reload.env), "PATH",
-     "variables of the program, from this path in DIR"},
+     "load the program's environment variables from this path in the --into directory"},
     {"signal", 0, OPTION_TEXT, FIELD(signal), "NAME",
-     "send this signal, such as HUP; do not restart"},
+     "send this signal, such as HUP, instead of restarting"},
     {"each", 0, OPTION_FLAG, FIELD(reload.each), NULL,
-     "run the program to its end for each change"},
+     "run the program to completion for each change"},
     {"name", 0, OPTION_TEXT, FIELD(name), "NAME",
-     "who this host is; default: its host name"},
+     "name of this host (default: the host name)"},
     {"label", 0, OPTION_TEXTS, FIELD(labels), "WORD",
-     "it is one of these canaries; may be repeated"},
+     "label of this host, for canary rollouts; repeatable"},
     {"debounce", 0, OPTION_DURATION, FIELD(reload.debounce_ms), "TIME",
-     "nothing must have changed for so long; default 1s"},
+     "wait until the keys are unchanged for this long (default: 1s)"},
     {"settle", 0, OPTION_DURATION, FIELD(reload.settle_ms), "TIME",
-     "an error so soon after a change undoes it; 10s"},
+     "revert a change if the program fails within this time (default: 10s)"},
     {"at-most", 0, OPTION_NUMBER, FIELD(reload.at_most), "N",
-     "take what is new on so many hosts at a time"},
+     "apply a change on at most N hosts at a time"},
     {"grace", 0, OPTION_DURATION, FIELD(reload.grace_ms), "TIME",
-     "from SIGTERM to SIGKILL when restarting; 10s"},
+     "time from SIGTERM to SIGKILL on restart (default: 10s)"},
     {"yes", 0, OPTION_FLAG, FIELD(reload.yes), NULL,
-     "replace DIR also when it holds files of others"},
+     "replace the --into directory even if it contains other files"},
 };
 
 static const struct options defaults = {
@@ -81,12 +81,13 @@ static enum exit_code take_signal(struct options *options, struct err *err)
     }
     options->reload.signal = parse_signal(options->signal);
     if (options->reload.signal == 0) {
-        return command_fail(err, EXIT_ARGUMENTS, "--signal \"%s\": a name such as HUP",
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--signal \"%s\": expected a signal name such as HUP",
                             options->signal);
     }
     if (options->reload.each) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--signal %s and --each exclude each other, choose one",
+                            "--signal %s and --each are mutually exclusive",
                             options->signal);
     }
     return EXIT_OK;
@@ -116,30 +117,28 @@ static enum exit_code run(struct session *session, const void *values, const cha
     options.reload.n_prefixes = options.prefixes.n;
     if (options.prefixes.n == 0 || session->child == NULL) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "say what to follow and what to run: kvctl reload --prefix "
+                            "missing --prefix or command; example: kvctl reload --prefix "
                             "/app -- COMMAND");
     }
     if (options.reload.into == NULL && needs_files(&options) != NULL) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "%s is about files: say where with --into DIR",
+        return command_fail(err, EXIT_ARGUMENTS, "%s needs --into DIR",
                             needs_files(&options));
     }
     if (options.reload.backup != NULL &&
         strcmp(options.reload.backup, options.reload.into) == 0) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--backup and --into name the same folder");
+                            "--backup and --into must be different directories");
     }
     if (options.reload.at_most < 0 || options.reload.at_most > UINT32_MAX) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--at-most: a number of hosts, or 0 for all at once");
+                            "--at-most: expected a number of hosts, or 0 for no limit");
     }
     if (options.reload.env != NULL &&
         (options.reload.into == NULL || options.signal != NULL ||
          tree_path_check(slice_str(options.reload.env), NULL) != 0)) {
-        return command_fail(
-            err, EXIT_ARGUMENTS,
-            "--env PATH: a file or folder of the release; it needs --into "
-            "DIR, and a restart instead of --signal");
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--env PATH must name a file or directory in the release; it "
+                            "needs --into DIR and cannot be combined with --signal");
     }
     code = take_signal(&options, err);
     if (code == EXIT_OK &&
@@ -155,48 +154,44 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_reload = {
     .name = "reload",
     .args = "--prefix PREFIX... -- COMMAND ARGS...",
-    .summary = "run a program anew whenever its configuration changes",
+    .summary = "run a program and reload it on configuration changes",
     .details =
-        "Runs the program and follows the keys under PREFIX/: those that kvctl import\n"
-        "put there, or single ones. When they have changed, and nothing more changes\n"
-        "for the debounce time, the program is restarted (SIGTERM, after the grace\n"
-        "time SIGKILL), or with --signal told by a signal. Values that are written\n"
-        "anew without a change are none.\n"
-        "\n"
-        "With releases (kvctl import --release) only the switch of PREFIX/current\n"
-        "counts, so no half of a release is ever seen. When it names none, or one that\n"
-        "is incomplete, all stays as it is, and the reason is printed.\n"
-        "\n"
-        "--prefix may be given up to 16 times: all their files become one folder. Of\n"
-        "files with the same path the last prefix's counts, whole. Only the first one\n"
-        "must have any. All of them are read at one revision.\n"
-        "\n"
-        "With --into DIR the keys are written to DIR first. DIR is replaced as a\n"
-        "whole, in one step, so programs must open its files by their path again. When\n"
-        "the cluster is away, the program goes on with what it has, and starts with\n"
-        "what DIR holds from an earlier run.\n"
-        "\n"
-        "--render and --pipe are those of kvctl export. When a key changes that a\n"
-        "template has read, the templates are filled in anew; that counts as a change "
-        "if\n"
-        "a file comes out different.\n"
-        "\n"
-        "--check is run by /bin/sh with the new folder in KVD_RELOAD_DIR, for a minute\n"
-        "at most. If it fails, all stays as it is, and its first line on stderr is the\n"
-        "reason. A program that ends with an error soon after a change gets back the\n"
-        "folder that it had before.\n"
-        "\n"
-        "--env names a folder of the release in which each file is a variable of the\n"
-        "program, or a file with lines NAME=VALUE. Values are taken as they are.\n"
-        "\n"
-        "What runs here, and why not something else, is kept in PREFIX.hosts/NAME.\n"
-        "Before PREFIX/current come the pointers PREFIX/current@NAME, @LABEL and @N%.\n"
-        "\n"
-        "--each is for programs that end: it is run for the first configuration and\n"
-        "for each change. Otherwise kvctl ends when the program does, with its exit\n"
-        "code. The program has KVD_RELOAD_PREFIX, _REVISION and _DIR in its\n"
-        "environment, and gets the signals that kvctl gets.\n"
-        "\n"
+        "Runs the program and watches the keys under PREFIX/, whether written by\n"
+        "kvctl import or individually. When they have changed and the debounce\n"
+        "time has passed without further changes, kvctl restarts the program\n"
+        "(SIGTERM, then SIGKILL after the grace period) or sends it the --signal.\n"
+        "Rewriting a key with the same value is not a change.\n\n"
+        "With releases (kvctl import --release), only a switch of PREFIX/current\n"
+        "triggers a reload, so the program never sees a partial release. If it\n"
+        "points to a missing or incomplete release, kvctl keeps the configuration\n"
+        "and prints the reason.\n\n"
+        "--prefix may be given up to 16 times. The files of all prefixes are read\n"
+        "at one revision and merged into one directory. If a path occurs more\n"
+        "than once, the file from the last prefix is used. Only the first prefix\n"
+        "must contain files.\n\n"
+        "With --into DIR, kvctl writes the keys to DIR before each reload. DIR is\n"
+        "replaced atomically, so the program must reopen files by path. While the\n"
+        "cluster is unreachable, the program keeps running, or starts with the\n"
+        "files that an earlier run left in DIR.\n\n"
+        "--render and --pipe work as in kvctl export. Templates are rendered\n"
+        "again when a key that they read changes; the program is reloaded if the\n"
+        "output differs.\n\n"
+        "--check runs in /bin/sh for at most one minute, with the new directory\n"
+        "in KVD_RELOAD_DIR. If it fails, kvctl keeps the configuration and\n"
+        "reports the first line of its stderr. If the program exits with an error\n"
+        "within the --settle time after a change, kvctl restores the previous\n"
+        "directory.\n\n"
+        "--env names either a directory in the release with one file per\n"
+        "environment variable, or a file of NAME=VALUE lines. Values are used\n"
+        "literally.\n\n"
+        "Each host reports its release and any failure in PREFIX.hosts/NAME. The\n"
+        "pointers PREFIX/current@NAME, @LABEL and @N% take precedence over\n"
+        "PREFIX/current.\n\n"
+        "With --each, the program runs once for the initial configuration and\n"
+        "once for each change. Otherwise kvctl exits when the program does, with\n"
+        "its exit code. The program's environment contains KVD_RELOAD_PREFIX,\n"
+        "KVD_RELOAD_REVISION and KVD_RELOAD_DIR. kvctl forwards signals to the\n"
+        "program.\n\n"
         "Examples:\n"
         "  kvctl reload --prefix /app --into /run/app/conf -- ./server /run/app/conf\n"
         "  kvctl reload --prefix /base --prefix /app --into /run/app/conf -- ./server\n"

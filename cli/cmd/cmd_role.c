@@ -35,9 +35,8 @@ static enum exit_code run_add(struct session *session, const void *values,
 const struct command command_role_add = {
     .name = "role add",
     .args = "NAME",
-    .summary = "make a role",
-    .details = "It permits nothing until permissions are granted to it.\n"
-               "\n"
+    .summary = "create a role",
+    .details = "A new role has no permissions.\n\n"
                "Example:\n"
                "  kvctl role add readers\n",
     .args_min = 1,
@@ -66,7 +65,7 @@ static enum exit_code run_delete(struct session *session, const void *values,
 const struct command command_role_delete = {
     .name = "role delete",
     .args = "NAME",
-    .summary = "delete a role and take it from all users",
+    .summary = "delete a role and revoke it from all users",
     .details = "Example:\n"
                "  kvctl role delete readers\n",
     .args_min = 1,
@@ -96,9 +95,8 @@ static enum exit_code run_get(struct session *session, const void *values,
 const struct command command_role_get = {
     .name = "role get",
     .args = "NAME",
-    .summary = "show what a role permits",
-    .details = "Users may look at their own roles.\n"
-               "\n"
+    .summary = "show the permissions of a role",
+    .details = "Users can view their own roles.\n\n"
                "Example:\n"
                "  kvctl role get readers\n",
     .args_min = 1,
@@ -127,7 +125,7 @@ static enum exit_code run_list(struct session *session, const void *values,
 const struct command command_role_list = {
     .name = "role list",
     .args = "",
-    .summary = "list the roles",
+    .summary = "list all roles",
     .details = "Example:\n"
                "  kvctl role list\n",
     .run = run_list,
@@ -189,22 +187,23 @@ static enum exit_code run_grant(struct session *session, const void *values,
         print_done(&session->printer, res->header, "Role %s updated", args[0]);
     }
     if (rc == 0 && *args[2] == '\0') { /* a variable that was not set does that, too */
-        fprintf(stderr, "It holds for every key of the cluster.\n");
+        fprintf(stderr, "The permission applies to every key in the cluster.\n");
     }
     return exit_code_of(rc);
 }
 
 static const struct option_spec range_specs[] = {
-    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "all keys that begin with KEY"},
-    {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL, "KEY and all keys behind it"},
+    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL,
+     "select all keys with the prefix KEY"},
+    {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
+     "select all keys greater than or equal to KEY"},
 };
 
 const struct command command_role_grant_permission = {
     .name = "role grant-permission",
     .args = "ROLE read|write|readwrite KEY [RANGE_END]",
-    .summary = "let a role read or write keys",
-    .details = "A permission of the same keys is replaced.\n"
-               "\n"
+    .summary = "grant a role read or write permission on keys",
+    .details = "Replaces the role's existing permission for the same key range.\n\n"
                "Examples:\n"
                "  kvctl role grant-permission readers read /app/ --prefix\n"
                "  kvctl role grant-permission deploy readwrite /app/version\n",
@@ -264,9 +263,9 @@ static enum exit_code run_revoke(struct session *session, const void *values,
 const struct command command_role_revoke_permission = {
     .name = "role revoke-permission",
     .args = "ROLE KEY [RANGE_END]",
-    .summary = "take a permission from a role",
-    .details = "The keys must be those of the grant: a part of them is not taken.\n"
-               "\n"
+    .summary = "revoke a permission from a role",
+    .details = "The key range must match the granted range exactly; part of a range\n"
+               "cannot be revoked.\n\n"
                "Example:\n"
                "  kvctl role revoke-permission readers /app/ --prefix\n",
     .specs = range_specs,

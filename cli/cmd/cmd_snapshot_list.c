@@ -1,4 +1,4 @@
-/* kvctl snapshot list: the states that one can go back to. */
+/* kvctl snapshot list: the backups in a directory and the range that each can restore. */
 #include <inttypes.h>
 
 #include "base/mem.h"
@@ -88,8 +88,8 @@ static void print_folder(struct printer *p, bool json, struct rows *rows,
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
-    static const char *const headings[] = {"FOLDER",   "TAKEN",    "REVISION",
-                                           "LEADS TO", "REVISION", NULL};
+    static const char *const headings[] = {"DIRECTORY",     "TAKEN",    "REVISION",
+                                           "RESTORABLE TO", "REVISION", NULL};
     struct printer *p = &session->printer;
     bool table = p->format == PRINT_TABLE;
     struct backup_folder *folders;
@@ -127,15 +127,13 @@ static enum exit_code run(struct session *session, const void *values, const cha
 
 const struct command command_snapshot_list = {
     .name = "snapshot list",
-    .args = "FOLDER",
-    .summary = "show what one can go back to with the backups in a folder",
+    .args = "BACKUP_DIR",
+    .summary = "list the backups and restore points in a directory",
     .details =
-        "FOLDER is the --backup-dir of kvd, or a member's folder in it. A line for "
-        "each\n"
-        "backup, the newest first: when it was taken and its revision, and up to "
-        "when and\n"
-        "which revision the archived log leads on from it. Times are local.\n"
-        "\n"
+        "BACKUP_DIR is kvd's --backup-dir or a member's subdirectory in it.\n"
+        "Prints one line per backup, newest first: its time and revision, and the\n"
+        "latest time and revision that can be restored from it with the archived\n"
+        "Raft log. Times are local.\n\n"
         "Example:\n"
         "  kvctl snapshot list /backup\n",
     .args_min = 1,

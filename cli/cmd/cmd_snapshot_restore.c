@@ -1,8 +1,7 @@
-/* kvctl snapshot restore: the data directory of a member of a new cluster.
+/* kvctl snapshot restore: creates the data directory for a member of a new cluster.
  *
- * Happy path: of a folder the files that lead to the goal are chosen; the backup is
- * copied there, through a command if one is given, and every byte of the copy checked;
- * node/restore.h does the rest. */
+ * Selects the files needed to reach the recovery target, copies the backup (through a
+ * command, if one is given) and verifies its checksum. node/restore.h does the rest. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -38,22 +37,22 @@ struct options {
 
 static const struct option_spec specs[] = {
     {"data-dir", 0, OPTION_TEXT, FIELD(data_dir), "DIR",
-     "where the member's data shall be: an empty or a new directory"},
-    {"name", 0, OPTION_TEXT, FIELD(name), "NAME", "the member's; default: default"},
+     "data directory to create; must be empty or not exist"},
+    {"name", 0, OPTION_TEXT, FIELD(name), "NAME", "member name (default: default)"},
     {"initial-cluster", 0, OPTION_TEXT, FIELD(initial_cluster), "LIST",
-     "all members, NAME=URL,...; default: this one alone"},
+     "all members as NAME=URL,... (default: only this member)"},
     {"initial-cluster-token", 0, OPTION_TEXT, FIELD(initial_cluster_token), "TEXT",
-     "tells clusters apart that were made of the same backup"},
+     "cluster token; distinguishes clusters restored from the same backup"},
     {"initial-advertise-peer-urls", 0, OPTION_TEXT, FIELD(initial_advertise_peer_urls),
-     "URLS", "where the others find this member"},
+     "URLS", "peer URLs of this member"},
     {"bump-revision", 0, OPTION_NUMBER, FIELD(bump), "N",
-     "revisions go on so far ahead of the backup's; default: 100000000000"},
+     "advance the revision by N (default: 100000000000)"},
     {"pipe", 0, OPTION_TEXT, offsetof(struct options, pipe), "COMMAND",
-     "restore what this command of the shell makes of each file"},
+     "pipe each file through this shell command, for example to decrypt it"},
     {"to-revision", 0, OPTION_NUMBER, offsetof(struct options, to_revision), "N",
-     "the state as of this revision, with the archived log"},
+     "restore to revision N using the archived Raft log"},
     {"to-time", 0, OPTION_TEXT, offsetof(struct options, to_time), "TIME",
-     "the state at that time: \"2026-12-18 14:05\", or 2026-12-18T14:05:00Z"},
+     "restore to this time: \"2026-12-18 14:05\" (local) or 2026-12-18T14:05:00Z"},
 };
 
 static const struct options defaults = {.restore = {.bump = BUMP}};
@@ -169,7 +168,7 @@ static int fetch(const char *path, const char *command, const char *target,
     if (from < 0) {
         rc = err_set(err, ERR_INVALID, "%s: %s", path, strerror(errno));
     } else if (to < 0) {
-        rc = err_set(err, ERR_IO, "make %s: %s", target, strerror(errno));
+        rc = err_set(err, ERR_IO, "create %s: %s", target, strerror(errno));
     }
     if (rc == 0) {
         rc = copy_and_check(command, from, to, path, about, err);
@@ -201,7 +200,7 @@ static void report(struct session *session, const struct backup_about *about,
                 result->reached, taken, result->data_dir);
     }
     fprintf(stderr,
-            "for the member %s, of %zu in all; revisions go on from %" PRId64 "\n",
+            "for the member %s (cluster size %zu); revisions continue from %" PRId64 "\n",
             result->name, result->n_members, result->revision);
 }
 
@@ -216,11 +215,10 @@ static int choose_pipe(const struct backup_plan *from, const char *given,
     *command = piped || from->name.index == 0 ? given : NULL;
     return !piped || given != NULL
                ? 0
-               : err_set(
-                     err, ERR_INVALID,
-                     "%s went through the --backup-pipe of kvd: name the command that "
-                     "undoes it, such as --pipe \"age -d -i key\"",
-                     from->state);
+               : err_set(err, ERR_INVALID,
+                         "%s was written through kvd's --backup-pipe; specify the "
+                         "reverse command, such as --pipe \"age -d -i key\"",
+                         from->state);
 }
 
 /* A file alone is restored as it is; with a goal, what its folder has behind it, too. */
@@ -306,14 +304,15 @@ static enum exit_code run(struct session *session, const void *values, const cha
 
     (void)n_args;
     if (options->restore.data_dir == NULL) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "say where to: kvctl snapshot restore FILE --data-dir DIR");
+        return command_fail(
+            err, EXIT_ARGUMENTS,
+            "missing --data-dir; example: kvctl snapshot restore FILE --data-dir DIR");
     }
     if (options->to_revision < 0 ||
         (options->to_revision != 0 && options->to_time != NULL)) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "--to-revision and --to-time: one of them, and revisions "
-                            "begin with 1");
+        return command_fail(
+            err, EXIT_ARGUMENTS,
+            "specify either --to-revision (at least 1) or --to-time, not both");
     }
     log_setup(LOG_WARN, LOG_CONSOLE); /* the store tells of what it did long ago */
     rc = plan(options, args[0], &goal, &from, err);
@@ -326,21 +325,21 @@ static enum exit_code run(struct session *session, const void *values, const cha
 
 const struct command command_snapshot_restore = {
     .name = "snapshot restore",
-    .args = "FILE|FOLDER --data-dir DIR",
-    .summary = "make a member of a new cluster out of backups",
+    .args = "FILE|BACKUP_DIR --data-dir DIR",
+    .summary = "restore a backup into a new data directory",
     .details =
-        "Once for each member, with the same FILE, --initial-cluster and token; then "
-        "start\n"
-        "them as always. All is there again: keys, leases with their full time, locks,\n"
-        "users. Revisions go on far ahead, so that no token of a lock comes again; "
-        "logins\n"
-        "of before are void, and watches hear that they missed something.\n"
-        "\n"
-        "FOLDER is the --backup-dir of kvd, or a member's folder in it: the newest "
-        "state\n"
-        "that it leads to is restored, or that of --to-revision or --to-time. See\n"
-        "snapshot list.\n"
-        "\n"
+        "Run the command once for each member of the new cluster, with the same\n"
+        "FILE, --initial-cluster and cluster token, then start the members\n"
+        "normally. It restores keys, leases (with their full TTL), locks and\n"
+        "users. The revision advances by --bump-revision so that fencing tokens\n"
+        "issued after the backup are not reused. Existing auth tokens become\n"
+        "invalid, and watches report that they missed events.\n\n"
+        "BACKUP_DIR is kvd's --backup-dir or a member's subdirectory in it. kvctl\n"
+        "restores the newest reachable state or, for point-in-time recovery, the\n"
+        "state at --to-revision or --to-time.\n\n"
+        "Warning: a gap in the archived log or a stale member's files can yield\n"
+        "an older state without an error. Compare the reported revision with\n"
+        "kvctl snapshot list, and restore every member to the same revision.\n\n"
         "Examples:\n"
         "  kvctl snapshot restore /backup/kvd.db --data-dir /var/lib/kvd\n"
         "  kvctl snapshot restore /backup --to-time \"2026-12-18 14:05\" --data-dir "

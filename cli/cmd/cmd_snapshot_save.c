@@ -1,10 +1,9 @@
-/* kvctl snapshot save: a backup of the cluster into a file.
+/* kvctl snapshot save: writes a backup of the cluster to a file.
  *
- * Happy path: blobs come and gather in blocks; another thread writes these to FILE.part,
- * through a command if one is given, while more comes; the last 32 bytes are the SHA-256
- * of the others; then the file is synced and gets its name. What can fail: the server,
- * the connection, the disk, the command, the checksum; an earlier FILE is then what it
- * was. */
+ * Received chunks are collected into blocks, which a second thread writes to FILE.part,
+ * through a command if one is given. The last 32 bytes are the SHA-256 of the rest. The
+ * file is then synced and renamed. If the server, connection, disk, command or checksum
+ * fails, an existing FILE is left unchanged. */
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <stdlib.h>
@@ -30,7 +29,7 @@ struct save_options {
 
 static const struct option_spec specs[] = {
     {"pipe", 0, OPTION_TEXT, offsetof(struct save_options, pipe), "COMMAND",
-     "write what this command of the shell makes of it"},
+     "pipe the backup through this shell command, for example to encrypt it"},
 };
 
 /* What may be the end of it: as long as that can be, it is not hashed. */
@@ -150,8 +149,8 @@ static int check_sum(struct save *save, struct err *err)
                    memcmp(found, save->end + BACKUP_ABOUT_SIZE, BACKUP_SHA_SIZE) == 0
                ? 0
                : err_set(err, ERR_CORRUPT,
-                         "what came, %" PRIu64 " bytes, does not match its checksum: try "
-                         "again",
+                         "the received backup (%" PRIu64
+                         " bytes) does not match its checksum; try again",
                          save->taken);
 }
 
@@ -252,15 +251,15 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_snapshot_save = {
     .name = "snapshot save",
     .args = "FILE",
-    .summary = "back up the whole store into a file",
+    .summary = "save a backup of the cluster to a file",
     .details =
-        "All of it, as of one moment: keys, history, leases, locks, users. Any member "
-        "can\n"
-        "give it, while writes go on, also one that is alone; with users it takes one\n"
-        "that has the role root. An earlier FILE is replaced when the new one is whole.\n"
-        "Whoever reads it reads everything: it has mode 0600, and a command can encrypt\n"
-        "it on the way.\n"
-        "\n"
+        "Saves a consistent snapshot of keys, history, leases, locks and users\n"
+        "without blocking writes. Any member can serve it, even without a quorum.\n"
+        "With authentication enabled, it requires the root role, and logging in\n"
+        "with a password requires a quorum.\n\n"
+        "An existing FILE is replaced only when the new backup is complete. The\n"
+        "backup contains all data, so it is created with mode 0600; use --pipe to\n"
+        "encrypt it.\n\n"
         "Examples:\n"
         "  kvctl snapshot save /backup/kvd.db\n"
         "  kvctl snapshot save /backup/kvd.db.age --pipe \"age -r age1...\"\n",

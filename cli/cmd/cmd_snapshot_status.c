@@ -1,4 +1,4 @@
-/* kvctl snapshot status: what a backup is of, and whether it is whole. */
+/* kvctl snapshot status: verifies a backup and prints its metadata. */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -33,15 +33,12 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_snapshot_status = {
     .name = "snapshot status",
     .args = "FILE",
-    .summary = "check a backup, and show what it is of",
-    .details =
-        "Hash of the state, revision, keys, size of the file, and when it was "
-        "taken.\n"
-        "Every byte is read: exit code 3 says that the file is damaged, cut off or\n"
-        "something else.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl snapshot status /backup/kvd.db -w table\n",
+    .summary = "verify a backup and show its metadata",
+    .details = "Prints the state hash, revision, number of keys, file size and creation\n"
+               "time. Reads the whole file and exits with code 3 if it is corrupt,\n"
+               "truncated or not a backup.\n\n"
+               "Example:\n"
+               "  kvctl snapshot status /backup/kvd.db -w table\n",
     .args_min = 1,
     .args_max = 1,
     .offline = true,

@@ -1,8 +1,8 @@
-/* kvctl member survivors: after a lost majority, who is the best to go on with.
+/* kvctl member survivors: selects the member to recover from after quorum loss.
  *
- * Each endpoint tells how far its log goes. The longest log of the latest term has every
- * acknowledged write, if so many members are left that one of each majority is among
- * them; otherwise those may be missing that only lost members had stored. */
+ * Each endpoint reports its last Raft log entry. The longest log of the latest term
+ * contains every acknowledged write if the survivors intersect every possible majority.
+ * Otherwise, writes stored only on the lost members may be missing. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -75,20 +75,21 @@ static void advise(FILE *out, const char *best,
 {
     size_t voters = list != NULL ? count_voters(list) : 0;
 
-    fprintf(out, "\nThe best to go on with is %s. ", best);
+    fprintf(out, "\nThe best member to recover from is %s. ", best);
     if (voters > 0 && n_left > voters - (voters / 2 + 1)) {
         fputs("It has every acknowledged write.\n", out);
     } else {
-        fputs("Writes may be missing that were\nacknowledged shortly before the others "
-              "were lost, and that only those had stored.\n",
+        fputs("Writes may be missing if they were\n"
+              "acknowledged shortly before the failure and stored only on the lost "
+              "members.\n",
               out);
     }
     fprintf(
         out,
-        "Only if the others are lost for ever, on the machine of %s:\n"
+        "Only if the other members are permanently lost, on the machine of %s:\n"
         "  1. stop kvd\n"
-        "  2. run it once with its options and --force-new-cluster; it ends by itself\n"
-        "  3. start it as always, and add new members with kvctl member add\n",
+        "  2. run it once with its usual options and --force-new-cluster; it then exits\n"
+        "  3. start it normally and add new members with kvctl member add\n",
         best);
 }
 
@@ -115,16 +116,15 @@ static enum exit_code run(struct session *session, const void *values, const cha
 
         ask(session, &session->endpoints[i], survivor);
         if (survivor->status == NULL) {
-            fprintf(out, "%s: no answer: %s\n", survivor->endpoint->text, survivor->why);
+            fprintf(out, "%s: no response: %s\n", survivor->endpoint->text,
+                    survivor->why);
             continue;
         }
         if (survivor->status->leader != 0) {
-            fprintf(
-                out,
-                "%s has a leader: a majority is there, and nothing is lost.\n"
-                "Put new members in the place of lost ones with kvctl member replace, "
-                "or kvd --rejoin.\n",
-                name_of(session, list, survivor));
+            fprintf(out,
+                    "%s has a leader: the cluster has a quorum and no data is lost.\n"
+                    "Replace lost members with kvctl member replace or kvd --rejoin.\n",
+                    name_of(session, list, survivor));
             return EXIT_OK;
         }
         fprintf(out, "%s: last entry %" PRIu64 " of term %" PRIu64 "%s\n",
@@ -137,7 +137,8 @@ static enum exit_code run(struct session *session, const void *values, const cha
         }
     }
     if (best == NULL) {
-        err_set(err, ERR_NETWORK, "no endpoint answers; name those of all members");
+        err_set(err, ERR_NETWORK,
+                "no endpoint responded; list all members in --endpoints");
         return EXIT_CONNECTION;
     }
     advise(out, name_of(session, list, best), list, n_left);
@@ -147,11 +148,12 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_member_survivors = {
     .name = "member survivors",
     .args = "",
-    .summary = "after a lost majority: who is the best to go on with",
+    .summary = "find the best member to recover from after quorum loss",
     .details =
-        "Asks each of --endpoints how far its log goes, says which one to make a new\n"
-        "cluster of, how, and what may be missing. Changes nothing.\n"
-        "\n"
+        "Compares the Raft logs of the members in --endpoints. Reports the best\n"
+        "member for --force-new-cluster, the recovery steps, and whether\n"
+        "acknowledged writes may be missing. It changes nothing. List each member\n"
+        "only once: two addresses of one member are counted as two survivors.\n\n"
         "Example:\n"
         "  kvctl member survivors --endpoints 10.0.0.1:2379,10.0.0.2:2379\n",
     .output = OUTPUT_TEXT,

@@ -11,9 +11,9 @@ struct txn_options {
 
 static const struct option_spec specs[] = {
     {"interactive", 'i', OPTION_FLAG, offsetof(struct txn_options, interactive), NULL,
-     "announce each section"},
+     "prompt for each section"},
     {"fence", 0, OPTION_TEXT, offsetof(struct txn_options, fence), "NAME:TOKEN",
-     "only while the lock NAME is held with this token"},
+     "commit only while lock NAME is held with this fencing token"},
 };
 
 static enum exit_code run(struct session *session, const void *values, const char **args,
@@ -46,29 +46,23 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_txn = {
     .name = "txn",
     .args = "",
-    .summary = "do several things in one transaction",
-    .details =
-        "Reads three sections from stdin, each ended by an empty line: compares, what to "
-        "do\nwhen all of them hold, what to do otherwise. Both outcomes exit with 0; the "
-        "first line\nprinted is SUCCESS or FAILURE.\n"
-        "\n"
-        "  compare:  ver(\"KEY\"), c(\"KEY\"), mod(\"KEY\"), val(\"KEY\") or "
-        "lease(\"KEY\"),\n"
-        "            then =, !=, < or >, then \"OPERAND\"\n"
-        "  request:  get, put or del, with the options of these commands\n"
-        "\n"
-        "Texts in double quotes may hold escapes (\\n, \\x00), in single quotes they are "
-        "as they are.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl txn <<'END'\n"
-        "  mod(\"/app/mode\") = \"42\"\n"
-        "\n"
-        "  put /app/mode \"very fast\"\n"
-        "\n"
-        "  get /app/mode\n"
-        "\n"
-        "  END\n",
+    .summary = "run several operations in one transaction",
+    .details = "Reads three sections from stdin, each terminated by an empty line: the\n"
+               "comparisons, the requests to run if all comparisons succeed, and the\n"
+               "requests to run otherwise. The first line of output is SUCCESS or\n"
+               "FAILURE; the exit code is 0 in both cases.\n\n"
+               "  compare:  ver(\"KEY\"), c(\"KEY\"), mod(\"KEY\"), val(\"KEY\") or "
+               "lease(\"KEY\"),\n"
+               "            then =, !=, < or >, then \"OPERAND\"\n"
+               "  request:  get, put or del, with the options of these commands\n\n"
+               "Double-quoted strings may contain escapes (\\n, \\x00); single-quoted\n"
+               "strings are literal.\n\n"
+               "Example:\n"
+               "  kvctl txn <<'END'\n"
+               "  mod(\"/app/mode\") = \"42\"\n\n"
+               "  put /app/mode \"very fast\"\n\n"
+               "  get /app/mode\n\n"
+               "  END\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
     .options_size = sizeof(struct txn_options),

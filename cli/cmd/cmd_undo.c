@@ -1,4 +1,4 @@
-/* kvctl undo: what a revision has changed becomes what it was before. */
+/* kvctl undo: reverts the changes made by one revision. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,9 +18,9 @@ struct options {
 
 static const struct option_spec specs[] = {
     {"prefix", 0, OPTION_FLAG, offsetof(struct options, prefix), NULL,
-     "only keys that begin with KEY"},
+     "revert only keys with the prefix KEY"},
     {"dry-run", 0, OPTION_FLAG, offsetof(struct options, dry_run), NULL,
-     "show what would change, and change nothing"},
+     "show the changes without applying them"},
 };
 
 static int parse_revision(const char *text, int64_t *revision, struct err *err)
@@ -32,7 +32,7 @@ static int parse_revision(const char *text, int64_t *revision, struct err *err)
                ? 0
                : err_set(
                      err, ERR_INVALID,
-                     "\"%s\" is no revision; kvctl log tells them, in its first column",
+                     "\"%s\" is not a valid revision; see the first column of kvctl log",
                      text);
 }
 
@@ -112,9 +112,9 @@ static void print_json(struct session *session, const struct undo *undo, bool dr
 
 static void print_text(FILE *out, const struct undo *undo, bool dry_run)
 {
-    const char *are = undo->done == 1 ? "key is what it was" : "keys are what they were";
+    const char *are = undo->done == 1 ? "key restored" : "keys restored";
     const char *name = whose_name(&undo->by);
-    const char *of = *name != '\0' ? " of " : "";
+    const char *of = *name != '\0' ? " by " : "";
     char *by = plain_text(slice_str(name), strlen(name));
 
     if (dry_run) {
@@ -124,23 +124,25 @@ static void print_text(FILE *out, const struct undo *undo, bool dry_run)
         fprintf(out, "undid revision %" PRId64 "%s%s: %zu %s, at revision %" PRId64 "\n",
                 undo->revision, of, by, undo->done, are, undo->done_at);
     } else if (undo->ended == 0) {
-        fprintf(out, "revision %" PRId64 "%s%s is undone already\n", undo->revision, of,
+        fprintf(out, "revision %" PRId64 "%s%s is already undone\n", undo->revision, of,
                 by);
     }
     if (undo->ended > 0) {
-        fprintf(out, "%zu key%s had a lease that has ended: left as %s\n", undo->ended,
-                undo->ended == 1 ? "" : "s", undo->ended == 1 ? "it is" : "they are");
+        fprintf(out, "%zu key%s not restored because %s\n", undo->ended,
+                undo->ended == 1 ? "" : "s",
+                undo->ended == 1 ? "its lease no longer exists"
+                                 : "their leases no longer exist");
     }
     free(by);
 }
 
-static int take_back(struct undo *undo, struct err *err)
+static int revert(struct undo *undo, struct err *err)
 {
     int rc = undo_check(undo, NULL, NULL, err);
 
     rc = rc == 0 ? undo_do(undo, err) : rc;
     if (rc != 0 && undo->done > 0) {
-        fprintf(stderr, "%zu of %zu keys were put back before this:\n", undo->done,
+        fprintf(stderr, "%zu of %zu keys were restored before this error:\n", undo->done,
                 undo->n);
     }
     return rc;
@@ -163,7 +165,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     rc = undo_open(&undo, session, &range, revision, err);
     if (rc == 0) {
-        rc = options->dry_run ? show_all(session, &undo, err) : take_back(&undo, err);
+        rc = options->dry_run ? show_all(session, &undo, err) : revert(&undo, err);
     }
     if (rc == 0 && is_json(session)) {
         print_json(session, &undo, options->dry_run);
@@ -174,7 +176,8 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (rc == KVD_REFUSED && n_args == 1 &&
         strstr(err->text, api_status_text(API_PERMISSION_DENIED)) != NULL) {
         err_set(err, rc,
-                "you may not read all keys; say which: kvctl undo %s --prefix /app/",
+                "no permission to read all keys; specify a range, such as kvctl undo %s "
+                "--prefix /app/",
                 args[0]);
     }
     return session_kvd_exit_code(rc);
@@ -183,23 +186,19 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_undo = {
     .name = "undo",
     .args = "REVISION [KEY [RANGE_END]]",
-    .summary = "take back what a revision has changed",
-    .details =
-        "All keys that the transaction of this revision wrote or deleted, or those of\n"
-        "them that are named, become what they were before it. If one of them was "
-        "changed\n"
-        "since, nothing is done: exit code 4, and who it was. kvctl log tells "
-        "revisions.\n"
-        "\n"
-        "Keys that had a lease get it back while it lives; else they are left as they "
-        "are.\n"
-        "More keys than one transaction holds go back in several; when that was cut "
-        "off,\n"
-        "the same command goes on. It reaches back to the last compaction.\n"
-        "\n"
-        "Examples:\n"
-        "  kvctl undo 8213 --dry-run\n"
-        "  kvctl undo 8213 --prefix /app/\n",
+    .summary = "revert the changes made by a revision",
+    .details = "Restores the keys that REVISION wrote or deleted to their previous\n"
+               "state. Specify a key or range to restore only some of them. If any of\n"
+               "these keys has changed since, kvctl writes nothing, reports who changed\n"
+               "it and exits with code 4. Use kvctl log to find the revision; compacted\n"
+               "revisions cannot be undone.\n\n"
+               "A key that had a lease is restored with that lease, or skipped if the\n"
+               "lease no longer exists. Keys that do not fit in one transaction are\n"
+               "restored in several; after an interruption, repeat the command to\n"
+               "resume.\n\n"
+               "Examples:\n"
+               "  kvctl undo 8213 --dry-run\n"
+               "  kvctl undo 8213 --prefix /app/\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
     .options_size = sizeof(struct options),

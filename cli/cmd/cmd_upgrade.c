@@ -1,4 +1,4 @@
-/* kvctl upgrade status and finish: where a cluster stands between two releases. */
+/* kvctl upgrade status and finish: show and complete a rolling upgrade. */
 #include <inttypes.h>
 
 #include "cli/command.h"
@@ -36,21 +36,21 @@ static void show_next(FILE *out, const Kvd__V1__UpgradeStatusResponse *res)
     char time[48];
 
     if (res->next == 0) {
-        fputs("A member was not heard of yet: the version stays until it is there.\n",
+        fputs("A member has not reported its version; the cluster version cannot advance "
+              "yet.\n",
               out);
     } else if (res->next <= res->version) {
-        fputs(is_begun(res)
-                  ? "The upgrade is under way: go on with the members that know "
-                    "less than the others.\n"
-                  : "Nothing is left to do.\n",
+        fputs(is_begun(res) ? "The upgrade is in progress: upgrade the members that "
+                              "support a lower version.\n"
+                            : "No upgrade is pending.\n",
               out);
     } else {
         show_time(res->hold_ms, time, sizeof(time));
-        fprintf(out,
-                "All members know version %" PRIu32
-                ". The cluster is raised to it in %s; until then the earlier kvd can be "
-                "put back.\nTo raise it now: kvctl upgrade finish\n",
-                res->next, time);
+        fprintf(
+            out,
+            "All members support version %" PRIu32 ". The cluster advances to it in %s;\n"
+            "until then you can downgrade kvd. To advance now: kvctl upgrade finish\n",
+            res->next, time);
     }
 }
 
@@ -81,7 +81,7 @@ static void write_json(struct json *j, const Kvd__V1__UpgradeStatusResponse *res
 
 static void write_table(struct printer *p, const Kvd__V1__UpgradeStatusResponse *res)
 {
-    static const char *const headings[] = {"MEMBER", "KNOWS UP TO", "CLUSTER VERSION",
+    static const char *const headings[] = {"MEMBER", "SUPPORTS UP TO", "CLUSTER VERSION",
                                            NULL};
     struct rows rows;
 
@@ -101,9 +101,9 @@ static void write_text(FILE *out, const Kvd__V1__UpgradeStatusResponse *res)
         const Kvd__V1__MemberVersion *member = res->members[i];
 
         if (member->knows == 0) {
-            fprintf(out, "%s: not heard of\n", member->name);
+            fprintf(out, "%s: version unknown\n", member->name);
         } else {
-            fprintf(out, "%s: knows up to %" PRIu32 "\n", member->name, member->knows);
+            fprintf(out, "%s: supports up to %" PRIu32 "\n", member->name, member->knows);
         }
     }
     show_next(out, res);
@@ -160,29 +160,26 @@ static enum exit_code run_finish(struct session *session, const void *values,
 const struct command command_upgrade_status = {
     .name = "upgrade status",
     .args = "",
-    .summary = "show where the cluster stands between two releases",
-    .details =
-        "Prints the version of the cluster, which all members agree on, and up to\n"
-        "which version the kvd of each member knows. In json, next is the version that\n"
-        "all members know (0: one was not heard of), and hold_ms the time until the\n"
-        "cluster is raised to it.\n"
-        "\n"
-        "Examples:\n"
-        "  kvctl upgrade status\n"
-        "  kvctl upgrade status -w json\n",
+    .summary = "show the progress of a rolling upgrade",
+    .details = "Prints the cluster version and the highest version that each member\n"
+               "supports. In JSON output, next is the highest version that all members\n"
+               "support (0 if a member has not reported), and hold_ms is the time until\n"
+               "the cluster advances to it.\n\n"
+               "Examples:\n"
+               "  kvctl upgrade status\n"
+               "  kvctl upgrade status -w json\n",
     .run = run_status,
 };
 
 const struct command command_upgrade_finish = {
     .name = "upgrade finish",
     .args = "",
-    .summary = "raise the cluster to the version that all members know",
-    .details =
-        "After an upgrade of all members the cluster is raised by itself when\n"
-        "--upgrade-hold of kvd is over (a day). This does it now. The earlier kvd\n"
-        "cannot be put back afterwards.\n"
-        "\n"
-        "Example:\n"
-        "  kvctl upgrade finish\n",
+    .summary = "finalize an upgrade by raising the cluster version",
+    .details = "After all members are upgraded, the cluster version advances\n"
+               "automatically when kvd's --upgrade-hold period (default: one day) has\n"
+               "elapsed. This command advances it immediately. You cannot downgrade kvd\n"
+               "afterward.\n\n"
+               "Example:\n"
+               "  kvctl upgrade finish\n",
     .run = run_finish,
 };

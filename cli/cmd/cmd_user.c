@@ -36,10 +36,11 @@ static int new_password(struct session *session, const struct user_options *opti
             return rc;
         }
     }
-    return (*out)[0] != '\0' ? 0
-                             : err_set(err, ERR_INVALID,
-                                       "an empty password lets everybody in; see "
-                                       "--no-password for users with certificates");
+    return (*out)[0] != '\0'
+               ? 0
+               : err_set(err, ERR_INVALID,
+                         "an empty password would let anyone log in; use --no-password "
+                         "for users who authenticate with a certificate");
 }
 
 static enum exit_code run_add(struct session *session, const void *values,
@@ -60,7 +61,7 @@ static enum exit_code run_add(struct session *session, const void *values,
         rc = new_password(session, options, name, given, &password, err);
     } else if (given != NULL || options->new_password != NULL) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "a password and --no-password contradict each other");
+                            "--no-password cannot be combined with a password");
     }
     if (rc != 0) {
         return exit_code_of(rc);
@@ -78,19 +79,18 @@ static enum exit_code run_add(struct session *session, const void *values,
 
 static const struct option_spec add_specs[] = {
     {"new-user-password", 0, OPTION_TEXT, FIELD(new_password), "TEXT",
-     "the password, instead of asking for it; others can see it in ps"},
+     "password of the new user; visible in ps"},
     {"interactive", 0, OPTION_FLAG, FIELD(interactive), NULL,
-     "ask for the password on the terminal (default); =false: read it from stdin"},
+     "prompt for the password (default); if false, read it from stdin"},
     {"no-password", 0, OPTION_FLAG, FIELD(no_password), NULL,
-     "the user comes with a certificate of this name, and has no password"},
+     "create a user without a password, for certificate authentication"},
 };
 
 const struct command command_user_add = {
     .name = "user add",
     .args = "NAME[:PASSWORD]",
-    .summary = "make a user",
-    .details = "The user may do nothing until a role is granted to it.\n"
-               "\n"
+    .summary = "create a user",
+    .details = "A new user has no permissions until you grant a role.\n\n"
                "Examples:\n"
                "  kvctl user add alice\n"
                "  kvctl user add ci --interactive=false <password.txt\n"
@@ -109,19 +109,21 @@ const struct command command_user_add = {
 static int end_leases(struct session *session, const char *name, struct err *err)
 {
     size_t n;
-    int rc = user_leases_end(session, name, &n, err);
+    int rc = user_leases_revoke(session, name, &n, err);
 
     if (n > 0) {
-        fprintf(stderr, "%zu lease%s of %s ended, with the keys and locks\n", n,
-                n == 1 ? "" : "s", name);
+        fprintf(stderr, "%zu lease%s of %s revoked, including attached keys and locks\n",
+                n, n == 1 ? "" : "s", name);
     }
     if (rc == ERR_REFUSED) {
-        rc = need_kvd(session, "ending the leases of a user", err);
+        rc = need_kvd(session, "revoking a user's leases", err);
     }
     return rc == 0
                ? 0
-               : err_prefix(err, rc, "%s is locked out, but leases stay until their time",
-                            name);
+               : err_prefix(
+                     err, rc,
+                     "%s is locked out, but the user's leases remain until they expire",
+                     name);
 }
 
 static enum exit_code run_delete(struct session *session, const void *values,
@@ -146,8 +148,10 @@ static enum exit_code run_delete(struct session *session, const void *values,
 const struct command command_user_delete = {
     .name = "user delete",
     .args = "NAME",
-    .summary = "delete a user; what it has open, its leases and locks end at once",
-    .details = "Example:\n"
+    .summary = "delete a user",
+    .details = "Immediately closes the user's streams and revokes the user's leases and\n"
+               "locks.\n\n"
+               "Example:\n"
                "  kvctl user delete alice\n",
     .args_min = 1,
     .args_max = 1,
@@ -195,15 +199,14 @@ static enum exit_code run_get(struct session *session, const void *values,
 
 static const struct option_spec get_specs[] = {
     {"detail", 0, OPTION_FLAG, FIELD(detail), NULL,
-     "also what each of the roles permits"},
+     "also show the permissions of each role"},
 };
 
 const struct command command_user_get = {
     .name = "user get",
     .args = "NAME",
     .summary = "show the roles of a user",
-    .details = "Users may look at themselves.\n"
-               "\n"
+    .details = "Users can view their own account.\n\n"
                "Example:\n"
                "  kvctl user get alice --detail\n",
     .specs = get_specs,
@@ -235,7 +238,7 @@ static enum exit_code run_list(struct session *session, const void *values,
 const struct command command_user_list = {
     .name = "user list",
     .args = "",
-    .summary = "list the users",
+    .summary = "list all users",
     .details = "Example:\n"
                "  kvctl user list\n",
     .run = run_list,
@@ -275,22 +278,22 @@ static enum exit_code run_passwd(struct session *session, const void *values,
 
 static const struct option_spec passwd_specs[] = {
     {"interactive", 0, OPTION_FLAG, FIELD(interactive), NULL,
-     "ask for the password on the terminal (default); =false: read it from stdin"},
+     "prompt for the password (default); if false, read it from stdin"},
     {"revoke-leases", 0, OPTION_FLAG, FIELD(revoke_leases), NULL,
-     "end the leases and locks of the user, too, which else stay until their time"},
+     "also revoke the user's leases and locks"},
 };
 
 const struct command command_user_passwd = {
     .name = "user passwd",
     .args = "NAME",
-    .summary = "change the password of a user; what it has open ends at once",
+    .summary = "change a user's password",
     .details =
-        "Leases and locks stay until their time: whoever has the new password goes on "
-        "with them.\n"
-        "\n"
+        "Immediately invalidates the user's auth tokens and closes streams opened\n"
+        "with the old password. Leases and locks remain until they expire, and\n"
+        "clients with the new password can keep renewing them.\n\n"
         "Examples:\n"
         "  kvctl user passwd alice\n"
-        "  kvctl user passwd alice --revoke-leases      # the old one has leaked\n",
+        "  kvctl user passwd alice --revoke-leases      # after a password leak\n",
     .specs = passwd_specs,
     .n_specs = ARRAY_LEN(passwd_specs),
     .defaults = &defaults,
@@ -325,9 +328,9 @@ static enum exit_code run_grant(struct session *session, const void *values,
 const struct command command_user_grant_role = {
     .name = "user grant-role",
     .args = "NAME ROLE",
-    .summary = "give a role to a user",
-    .details = "The role root permits everything; it need not be made first.\n"
-               "\n"
+    .summary = "grant a role to a user",
+    .details = "The built-in role root has all permissions and does not need to be\n"
+               "created.\n\n"
                "Example:\n"
                "  kvctl user grant-role alice readers\n",
     .args_min = 2,
@@ -358,7 +361,7 @@ static enum exit_code run_revoke(struct session *session, const void *values,
 const struct command command_user_revoke_role = {
     .name = "user revoke-role",
     .args = "NAME ROLE",
-    .summary = "take a role from a user",
+    .summary = "revoke a role from a user",
     .details = "Example:\n"
                "  kvctl user revoke-role alice readers\n",
     .args_min = 2,

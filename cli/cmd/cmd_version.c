@@ -44,8 +44,9 @@ const struct command command_version = {
     .name = "version",
     .args = "",
     .summary = "print the version of kvctl",
-    .details = "The API version is that of etcd's v3 API which kvctl speaks. The others\n"
-               "are those of libraries that read what servers and files say.\n",
+    .details =
+        "Also prints the version of the etcd v3 API that kvctl implements and the\n"
+        "versions of the libraries that parse untrusted input.\n",
     .offline = true,
     .run = run,
 };

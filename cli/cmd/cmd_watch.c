@@ -13,21 +13,23 @@
 #define FIELD(name) offsetof(struct watch_options, name)
 
 static const struct option_spec specs[] = {
-    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "all keys that begin with KEY"},
+    {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "watch all keys with the prefix KEY"},
     {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
-     "all keys from KEY on, in the order of bytes"},
+     "watch all keys greater than or equal to KEY, in byte order"},
     {"rev", 0, OPTION_NUMBER, FIELD(rev), "N",
-     "from revision N on; default: what comes from now on"},
-    {"prev-kv", 0, OPTION_FLAG, FIELD(prev_kv), NULL, "also the pair before the event"},
-    {"filter", 0, OPTION_TEXT, FIELD(filter), "KIND", "leave out: put or delete"},
+     "start at revision N (default: new events only)"},
+    {"prev-kv", 0, OPTION_FLAG, FIELD(prev_kv), NULL,
+     "also print the previous key-value pair"},
+    {"filter", 0, OPTION_TEXT, FIELD(filter), "KIND",
+     "omit events of this type: put or delete"},
     {"progress-notify", 0, OPTION_FLAG, FIELD(progress_notify), NULL,
-     "print now and then up to which revision all is known"},
+     "print periodic progress notifications"},
     {"interactive", 'i', OPTION_FLAG, FIELD(interactive), NULL,
-     "watches are lines on stdin: watch ..., progress, cancel N"},
+     "read commands from stdin: watch ..., progress, cancel N"},
     {"state", 0, OPTION_TEXT, FIELD(state), "FILE",
-     "keep in FILE what was handled, and go on from there"},
-    {"on-compacted", 0, OPTION_TEXT, FIELD(on_compacted), "WHAT",
-     "when events are lost to a compaction: fail (default) or reread"},
+     "save the position in FILE and resume from it"},
+    {"on-compacted", 0, OPTION_TEXT, FIELD(on_compacted), "ACTION",
+     "action if events were compacted: fail (default) or reread"},
 };
 
 static const struct watch_options defaults = {.on_compacted = "fail"};
@@ -111,8 +113,7 @@ static enum exit_code watch_on(struct watching *w, bool reread, struct err *err)
         code = watch_once(w, client, err);
         if (code == EXIT_COMPACTED && reread) {
             fprintf(stderr,
-                    "Events were compacted away before they were read; the keys that "
-                    "there are follow as puts.\n");
+                    "Unread events were compacted; the current keys follow as puts.\n");
             code = watching_reread(w, err);
         }
     }
@@ -172,12 +173,14 @@ static enum exit_code run(struct session *session, const void *values, const cha
 
     if (strcmp(options->on_compacted, "fail") != 0 &&
         strcmp(options->on_compacted, "reread") != 0) {
-        return command_fail(err, EXIT_ARGUMENTS, "--on-compacted \"%s\": fail or reread",
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--on-compacted \"%s\": expected fail or reread",
                             options->on_compacted);
     }
     if (options->interactive && (n_args > 0 || options->state != NULL)) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "with -i, keys are given on stdin, and there is no --state");
+        return command_fail(
+            err, EXIT_ARGUMENTS,
+            "-i reads keys from stdin and cannot be combined with KEY or --state");
     }
     if (options->interactive) {
         return watch_lines(session, err);
@@ -187,9 +190,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
         n_args = args_of_environment(from_environment);
     }
     if (n_args == 0) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "say what to watch: kvctl watch KEY, or kvctl watch --prefix "
-                            "KEY");
+        return command_fail(
+            err, EXIT_ARGUMENTS,
+            "missing key; use kvctl watch KEY or kvctl watch --prefix KEY");
     }
     return run_watch(session, options, args, n_args, err);
 }
@@ -197,24 +200,22 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_watch = {
     .name = "watch",
     .args = "KEY [RANGE_END] [-- COMMAND ARGS...]",
-    .summary = "print changes of keys as they happen",
+    .summary = "watch a key or a range of keys for changes",
     .details =
-        "Prints each change of KEY, or of all keys from KEY up to, but without, "
-        "RANGE_END: PUT or\nDELETE, the key and the value. Lost contact is taken up "
-        "again, with any endpoint, without\nmissing or repeating an event.\n"
-        "\n"
-        "A command is run for each event, one after the other, with "
-        "KVD_WATCH_EVENT_TYPE, "
-        "_KEY,\n_VALUE, _PREV_VALUE and _REVISION in its environment (ETCD_WATCH_...: "
-        "quoted, as etcdctl's)\nand the value on its standard input. When it fails, so "
-        "does kvctl.\n"
-        "\n"
-        "--state FILE remembers what was printed, or handled by the command, so that the "
-        "next start\ngoes on right behind it. After a kill in the middle of a command "
-        "its event comes again.\nWhen the history that is needed was compacted away, the "
-        "exit code is 6; with\n--on-compacted reread the keys that there are come as "
-        "puts instead, and the watch goes on.\n"
-        "\n"
+        "Prints each change to KEY, or to the keys from KEY up to but excluding\n"
+        "RANGE_END: PUT or DELETE, the key and the value. After a lost\n"
+        "connection, kvctl reconnects to any endpoint without missing or\n"
+        "repeating events.\n\n"
+        "If a command is given, it runs once per event, sequentially, with the\n"
+        "value on stdin. Its environment contains KVD_WATCH_EVENT_TYPE,\n"
+        "KVD_WATCH_KEY, KVD_WATCH_VALUE, KVD_WATCH_PREV_VALUE and\n"
+        "KVD_WATCH_REVISION, and the quoted ETCD_WATCH_* variables that etcdctl\n"
+        "sets. If the command fails, kvctl fails.\n\n"
+        "--state FILE records the last event that was printed or handled, and the\n"
+        "next run resumes after it. If kvctl is killed while the command runs,\n"
+        "that event is delivered again. If the required history has been\n"
+        "compacted, the exit code is 6; with --on-compacted reread, kvctl instead\n"
+        "delivers the current keys as puts and continues.\n\n"
         "Examples:\n"
         "  kvctl watch --prefix /app/\n"
         "  kvctl watch --prefix /services/ --state services.state -- ./update-proxy\n"

@@ -1,10 +1,10 @@
-/* kvctl why: why a lock, an election or a key with a lease was lost, from what all
- * members noted; or who has it.
+/* kvctl why: explains the loss of a lock, an election or a leased key, and reports the
+ * current holder.
  *
- * Happy path: every member is asked for its notes (cli/doctor/sources.h), which become
- * one story (cli/doctor/story.h); the last loss in it is told, with what happened to the
- * members meanwhile, and who has the lock now. What can fail: members that do not answer,
- * or keep no notes, as etcd's; the rest is told, and who was silent. */
+ * Reads every member's diagnostic journal (cli/doctor/sources.h) and merges them into one
+ * timeline (cli/doctor/story.h). Prints the most recent loss and the member events around
+ * it. Members that do not respond or have no journal, such as etcd members, are listed,
+ * and the report uses the remaining ones. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -208,17 +208,14 @@ static enum exit_code run_why(struct session *session, const void *values,
 const struct command command_why = {
     .name = "why",
     .args = "NAME",
-    .summary = "why a lock, an election or a key with a lease was lost",
+    .summary = "explain why a lock, election or leased key was lost",
     .details =
-        "Asks all members what they noted, and tells the last loss: when, whose it was, "
-        "why, and\nwhat happened to the members meanwhile; then who has it now. Names "
-        "are "
-        "those of kvctl lock\nand elect, of libkvd, and of etcd's lock and election "
-        "services; or of a key.\n"
-        "\n"
-        "The exit code is 4 when it was not lost, as far as notes reach, and is not held "
-        "either.\nWho may read the lock's keys may read this.\n"
-        "\n"
+        "Reads the diagnostic journals of all members and reports the most recent\n"
+        "loss: its time, holder and cause, what happened to the members at that\n"
+        "time, and the current holder. NAME is a key, or a lock or election of\n"
+        "kvctl, libkvd or etcd's lock and election services.\n\n"
+        "Exits with code 4 if NAME is not held and the journals record no loss.\n"
+        "Requires read permission on the lock's keys.\n\n"
         "Example:\n"
         "  kvctl why cron/report\n",
     .output = OUTPUT_NO_TABLE,

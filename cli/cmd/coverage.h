@@ -1,5 +1,5 @@
-/* Do permissions together cover a range of keys? As the server decides it: every key of
- * the range must lie in one of them. */
+/* Checks whether a set of permissions covers a key range. As on the server, every key in
+ * the range must be covered by at least one permission. */
 #ifndef KVD_CLI_CMD_COVERAGE_H
 #define KVD_CLI_CMD_COVERAGE_H
 
@@ -12,7 +12,7 @@
 struct grant {
     const char *role;
     const Authpb__Permission *permission; /* borrowed */
-    bool used;                            /* out: by coverage_holds */
+    bool used;                            /* set by coverage_holds */
 };
 
 struct coverage {
@@ -24,7 +24,7 @@ struct coverage {
 void coverage_add(struct coverage *coverage, struct arena *arena, const char *role,
                   const Authpb__Permission *permission);
 
-/* type: READ or WRITE. Marks the grants that it took. */
+/* type is READ or WRITE. Sets `used` on the grants that cover the range. */
 bool coverage_holds(struct coverage *coverage, Authpb__Permission__Type type,
                     const struct key_range *range);
 

@@ -24,8 +24,8 @@ int fence_parse(const char *text, struct arena *arena, Kvd__V1__Fence **out,
         option_set(&spec, &fence->token, colon + 1, NULL, NULL) != 0 ||
         fence->token <= 0) {
         return err_set(err, ERR_INVALID,
-                       "--fence \"%s\": NAME:TOKEN, the lock's name and the number that "
-                       "came with it (KVD_LOCK_TOKEN)",
+                       "--fence \"%s\": expected NAME:TOKEN, the lock name and its "
+                       "fencing token (KVD_LOCK_TOKEN)",
                        text);
     }
     fence->name = binary_of(slice_of(text, (size_t)(colon - text)));

@@ -14,11 +14,13 @@ int host_option_take(const char *name, const struct option_texts *labels,
                           .n_labels = labels->n};
     if (!host_word_valid(host->name)) {
         return err_set(err, ERR_INVALID,
-                       "--name \"%s\": one word, such as the name of a host", host->name);
+                       "--name \"%s\": expected one word, such as a host name",
+                       host->name);
     }
     for (size_t i = 0; i < host->n_labels; i++) {
         if (!host_word_valid(host->labels[i])) {
-            return err_set(err, ERR_INVALID, "--label \"%s\": one word, such as canary",
+            return err_set(err, ERR_INVALID,
+                           "--label \"%s\": expected one word, such as canary",
                            host->labels[i]);
         }
     }

@@ -1,12 +1,12 @@
-/* The options --name and --label: who a host is, as far as releases go. */
+/* The --name and --label options, which identify a host for release targeting. */
 #ifndef KVD_CLI_CMD_HOST_OPTION_H
 #define KVD_CLI_CMD_HOST_OPTION_H
 
 #include "cli/files/host.h"
 #include "cli/option.h"
 
-/* name NULL: that of this machine. The labels must live as long as the host.
- * ERR_INVALID. */
+/* If name is NULL, uses this machine's host name. The labels must outlive the host.
+ * Returns ERR_INVALID for an invalid name or label. */
 int host_option_take(const char *name, const struct option_texts *labels,
                      struct arena *arena, struct host *host, struct err *err);
 

@@ -19,7 +19,7 @@ int member_list(struct session *session, bool linearizable,
     return session_call(session, &client_member_list, &request.base, out, err);
 }
 
-bool member_print_left(struct session *session, Etcdserverpb__ResponseHeader *header,
+bool member_print_list(struct session *session, Etcdserverpb__ResponseHeader *header,
                        Etcdserverpb__Member **members, size_t n)
 {
     struct printer *p = &session->printer;
@@ -47,9 +47,9 @@ const char *member_label(struct session *session, const Etcdserverpb__Member *me
     return id;
 }
 
-/* The names that could have been meant, for the error. */
-static int nobody(const Etcdserverpb__MemberListResponse *list, const char *text,
-                  struct err *err)
+/* Reports an unknown member and lists the existing ones. */
+static int unknown_member(const Etcdserverpb__MemberListResponse *list, const char *text,
+                          struct err *err)
 {
     char names[256] = "";
 
@@ -61,9 +61,10 @@ static int nobody(const Etcdserverpb__MemberListResponse *list, const char *text
                        i > 0 ? ", " : "", member->id, member->name[0] != '\0' ? " " : "",
                        member->name);
     }
-    return err_set(err, ERR_NOT_FOUND,
-                   "\"%s\" is neither the name nor the id of a member; there are: %s",
-                   text, names);
+    return err_set(
+        err, ERR_NOT_FOUND,
+        "\"%s\" is neither the name nor the ID of a member; the members are: %s", text,
+        names);
 }
 
 int member_find(const Etcdserverpb__MemberListResponse *list, const char *text,
@@ -84,7 +85,7 @@ int member_find(const Etcdserverpb__MemberListResponse *list, const char *text,
             return 0;
         }
     }
-    return nobody(list, text, err);
+    return unknown_member(list, text, err);
 }
 
 int member_remove(struct session *session, uint64_t id,

@@ -1,23 +1,25 @@
-/* What the commands of kvctl member share. */
+/* Helpers shared by the kvctl member commands. */
 #ifndef KVD_CLI_CMD_MEMBER_H
 #define KVD_CLI_CMD_MEMBER_H
 
 #include "cli/session.h"
 
-/* linearizable: as a majority knows them, and not only the server that answers. */
+/* Lists the members. A linearizable request needs a quorum; otherwise the responding
+ * server returns its local view. */
 int member_list(struct session *session, bool linearizable,
                 Etcdserverpb__MemberListResponse **out, struct err *err);
 
-/* After a change, those that are left, in the formats for programs; false: it is one for
- * people. */
-bool member_print_left(struct session *session, Etcdserverpb__ResponseHeader *header,
+/* Prints the member list after a change in a machine-readable format. Returns false, and
+ * prints nothing, for the simple and table formats. */
+bool member_print_list(struct session *session, Etcdserverpb__ResponseHeader *header,
                        Etcdserverpb__Member **members, size_t n);
 
-/* The member of that name or hexadecimal id. ERR_NOT_FOUND names those that there are. */
+/* Finds a member by name or hexadecimal ID. The ERR_NOT_FOUND message lists all
+ * members. */
 int member_find(const Etcdserverpb__MemberListResponse *list, const char *text,
                 const Etcdserverpb__Member **out, struct err *err);
 
-/* MemberRemove. If the outcome is unknown, err explains how to find it out. */
+/* Calls MemberRemove. If the outcome is unknown, err explains how to determine it. */
 int member_remove(struct session *session, uint64_t id,
                   Etcdserverpb__MemberRemoveResponse **res, struct err *err);
 
@@ -27,13 +29,13 @@ int member_remove(struct session *session, uint64_t id,
 int member_resume_removal(struct session *session, const char *text, uint64_t *id,
                           Etcdserverpb__MemberRemoveResponse **res, struct err *err);
 
-/* "m4", or its id while it has no name. */
+/* Returns the member's name, or its ID if it has no name yet. */
 const char *member_label(struct session *session, const Etcdserverpb__Member *member);
 
-/* URLs between commas, as a request has them; *n: their number. */
+/* Splits a comma-separated URL list for a request and sets *n to the count. */
 char **member_urls(struct session *session, const char *text, size_t *n);
 
-/* The command line that starts kvd on the new member's machine. */
+/* Prints the command line that starts kvd on the new member's machine. */
 void member_print_start(struct session *session, const char *name, const char *peer_urls,
                         Etcdserverpb__Member *const *members, size_t n, uint64_t id);
 

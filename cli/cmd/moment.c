@@ -10,7 +10,7 @@
 #include "base/minmax.h"
 #include "cli/option.h"
 
-/* What stands behind the minutes: ":07.250"; returns the rest. */
+/* Parses optional seconds, such as ":07.250", and returns the remaining text. */
 static const char *read_seconds(const char *at, struct tm *tm, int *ms)
 {
     int n = 0;
@@ -80,7 +80,7 @@ int moment_parse(const char *text, int64_t *out, struct err *err)
         }
     }
     return err_set(err, ERR_INVALID,
-                   "%s is no moment; write \"2026-12-18 14:05\" for local time, or "
+                   "%s is not a valid time; use \"2026-12-18 14:05\" for local time, or "
                    "2026-12-18T14:05:00Z",
                    text);
 }
@@ -128,14 +128,13 @@ int moment_parse_past(const char *text, int64_t now_ms, int64_t *out, struct err
         return 0;
     }
     if (!clock && moment_parse(text, out, NULL) != 0) {
-        return err_set(
-            err, ERR_INVALID,
-            "%s is no time; write 2h for two hours ago, 15:30, or \"2026-12-18 "
-            "15:30\"",
-            text);
+        return err_set(err, ERR_INVALID,
+                       "%s is not a valid time; use 2h for two hours ago, 15:30, or "
+                       "\"2026-12-18 15:30\"",
+                       text);
     }
     if (*out > now_ms) {
-        return err_set(err, ERR_INVALID, "%s is still to come", text);
+        return err_set(err, ERR_INVALID, "%s is in the future", text);
     }
     if (strchr(text, '.') == NULL) {
         *out = i64_min(*out + 999, now_ms);

@@ -1,4 +1,4 @@
-/* A moment as people write it. */
+/* Parsing of times given on the command line. */
 #ifndef KVD_CLI_CMD_MOMENT_H
 #define KVD_CLI_CMD_MOMENT_H
 
@@ -6,13 +6,15 @@
 
 #include "base/err.h"
 
-/* Milliseconds since 1970 of "2026-12-18 14:05", local time, or "2026-12-18T14:05:00Z",
- * RFC 3339; seconds and their fraction may be left out. ERR_INVALID: it is neither. */
+/* Parses "2026-12-18 14:05" (local time) or "2026-12-18T14:05:00Z" (RFC 3339) into Unix
+ * milliseconds. Seconds and their fraction are optional. Returns ERR_INVALID
+ * otherwise. */
 int moment_parse(const char *text, int64_t *out, struct err *err);
 
-/* A moment that has been, also as "2h", so long before now_ms, and as "15:30", the last
- * time that it was. Without a fraction it is the end of its second: what kvctl shows with
- * this time has happened by then. ERR_INVALID. */
+/* Parses a time in the past. Also accepts an age relative to now_ms ("2h") and a time of
+ * day ("15:30", its most recent occurrence). A time without a fraction means the end of
+ * that second, so it includes every change that kvctl displays with that timestamp.
+ * Returns ERR_INVALID otherwise. */
 int moment_parse_past(const char *text, int64_t now_ms, int64_t *out, struct err *err);
 
 #endif

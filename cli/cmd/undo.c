@@ -1,7 +1,7 @@
-/* A watch tells which keys the revision changed. They are looked at in batches, each key
- * as it was one revision before and as it is now; a batch goes back in one transaction,
- * on the condition that all its keys are as the revision has left them. When that does
- * not hold, or nobody knows what became of it, the batch is looked at again. */
+/* A watch finds the keys that the revision changed. They are read in batches, at the
+ * preceding and the current revision. Each batch is reverted in one transaction, on
+ * condition that its keys are unchanged since the revision. If the condition fails or the
+ * outcome is unknown, the batch is read again. */
 #include "cli/cmd/undo.h"
 
 #include <inttypes.h>
@@ -35,7 +35,7 @@ static int refuse_changed(struct undo *undo, struct kvd_bytes key, struct err *e
     }
     name = quote_unless_plain(slice_of(key.ptr, key.len));
     when = changed > 0 ? mem_printf(", at revision %" PRId64, changed) : mem_strdup("");
-    err_set(err, KVD_EXISTS, "%s was changed since%s%s%s", name,
+    err_set(err, KVD_EXISTS, "%s has since been changed%s%s%s", name,
             *whose_name(&whose) != '\0' ? " by " : "", whose_name(&whose), when);
     free(name);
     free(when);
@@ -65,8 +65,8 @@ static void keep_keys(struct undo *undo, const struct kvd_news *news)
 static int refuse_compacted(const struct undo *undo, struct err *err)
 {
     return err_set(err, KVD_COMPACTED,
-                   "what was there before revision %" PRId64
-                   " is compacted; a backup may have it",
+                   "the state before revision %" PRId64
+                   " is compacted; a backup may contain it",
                    undo->revision);
 }
 
@@ -132,7 +132,7 @@ static int check_revision(const struct undo *undo, struct err *err)
     return undo->revision <= newest
                ? 0
                : err_set(err, KVD_NOT_FOUND,
-                         "there is no revision %" PRId64 " yet, the newest is %" PRId64,
+                         "there is no revision %" PRId64 " yet; the newest is %" PRId64,
                          undo->revision, newest);
 }
 
@@ -402,8 +402,8 @@ static void add_key(const struct undo *undo, struct kvd_txn *txn,
 }
 
 /* Puts back the keys of a batch as far as they fit: *settled are dealt with. */
-static int put_back(struct undo *undo, const struct batch *batch, size_t *settled,
-                    struct err *err)
+static int revert_batch(struct undo *undo, const struct batch *batch, size_t *settled,
+                        struct err *err)
 {
     struct kvd_txn *txn = kvd_txn_new();
     struct kvd_txn_result *result = NULL;
@@ -457,7 +457,7 @@ int undo_do(struct undo *undo, struct err *err)
         if (rc != 0) {
             break;
         }
-        rc = put_back(undo, &batch, &settled, err);
+        rc = revert_batch(undo, &batch, &settled, err);
         batch_close(&batch);
         at += settled;
         tries = settled > 0 ? 0 : tries + 1;
@@ -468,7 +468,8 @@ int undo_do(struct undo *undo, struct err *err)
         } else if ((rc == KVD_NOT_FOUND || rc == KVD_UNKNOWN) && tries < TRIES) {
             rc = 0;
         } else if (rc == 0 && tries == TRIES) {
-            rc = err_set(err, KVD_EXISTS, "its keys are changed all the time");
+            rc = err_set(err, KVD_EXISTS,
+                         "the keys keep changing concurrently; try again");
         }
     }
     return rc;

@@ -1,11 +1,11 @@
-/* Takes back what one revision changed, for keys that nobody has changed since.
+/* Reverts the changes of one revision, provided that the keys have not changed since.
  *
- *     undo_open    which keys it changed, and whose doing that was
- *     undo_check   are they as it has left them? Nothing is written before all are
- *     undo_do      puts them back, in as many transactions as it takes
+ *     undo_open    finds the changed keys and the author of the change
+ *     undo_check   verifies that all keys are unchanged, before anything is written
+ *     undo_do      restores the keys, in as many transactions as needed
  *
- * A key that is already what it was before needs nothing: so it can be done again after a
- * part of it. One that had a lease returns only while that lives. */
+ * Keys that already have their previous state are skipped, so a partial undo can be
+ * repeated. A key that had a lease is restored only if the lease still exists. */
 #ifndef KVD_CLI_CMD_UNDO_H
 #define KVD_CLI_CMD_UNDO_H
 
@@ -18,35 +18,35 @@ struct undo_key {
 };
 
 struct undo {
-    struct session *session; /* private, as the next three */
+    struct session *session; /* private, as are the next three */
     struct whose_source source;
     struct kvd_client *client;
     struct kvd_keys range;
     int64_t revision;
-    struct whose by; /* who made the change: nobody when a lease has ended */
+    struct whose by; /* author of the change; empty if a lease expired */
     struct undo_key *keys;
     size_t n;
-    size_t done;     /* keys that undo_do has put back */
-    size_t ended;    /* whose lease has ended: they stay as they are */
-    int64_t done_at; /* revision of the last transaction; 0: there was none */
-    bool quiet;      /* private, as what follows: nothing in the range changed since */
-    size_t ops_max;  /* of a transaction */
-    int64_t lease;   /* asked for last */
+    size_t done;     /* keys restored by undo_do */
+    size_t ended;    /* keys skipped because their lease no longer exists */
+    int64_t done_at; /* revision of the last transaction, or 0 */
+    bool quiet;      /* private from here on; the range is unchanged since the revision */
+    size_t ops_max;  /* operations per transaction */
+    int64_t lease;   /* most recently checked lease */
     bool lease_lives;
-    struct arena arena; /* of the keys */
+    struct arena arena; /* holds the keys */
 };
 
-/* A key that is not what it was; NULL: there is, or was, none. */
+/* Called for each key to restore. `now` or `was` is NULL if the key is or was absent. */
 typedef int (*undo_cb)(void *owner, const struct kvd_kv *now, const struct kvd_kv *was,
                        struct err *err);
 
-/* What fails has one of the codes of libkvd and a sentence. KVD_NOT_FOUND: the revision
- * changed no key of the range. KVD_COMPACTED: what was before is not known any more. */
+/* These functions return libkvd error codes and set err. KVD_NOT_FOUND: the revision
+ * changed no key in the range. KVD_COMPACTED: the previous state has been compacted. */
 int undo_open(struct undo *undo, struct session *session, const struct key_range *range,
               int64_t revision, struct err *err);
 void undo_close(struct undo *undo);
 
-/* each may be NULL. KVD_EXISTS: a key was changed since, and by whom. */
+/* `each` may be NULL. Returns KVD_EXISTS, naming the user, if a key has changed since. */
 int undo_check(struct undo *undo, undo_cb each, void *owner, struct err *err);
 int undo_do(struct undo *undo, struct err *err);
 

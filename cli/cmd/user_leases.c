@@ -1,6 +1,6 @@
-/* Happy path: the keys with a lease are told by the page, with who wrote them; the ids of
- * his are gathered, each once, and revoked one after the other. What can fail: a call;
- * what has ended stays so, and to do it again does the rest. */
+/* Pages through the leased keys with their last writers, collects the user's distinct
+ * lease IDs and revokes them one at a time. If a request fails, repeating the operation
+ * revokes the rest. */
 #include "cli/cmd/user_leases.h"
 
 #include <stdlib.h>
@@ -76,7 +76,8 @@ static int revoke(struct session *session, int64_t id, size_t *n, struct err *er
     return request.grpc_code == GRPC_NOT_FOUND ? 0 : rc;
 }
 
-int user_leases_end(struct session *session, const char *user, size_t *n, struct err *err)
+int user_leases_revoke(struct session *session, const char *user, size_t *n,
+                       struct err *err)
 {
     struct ids ids = {0};
     int rc = find(session, user, &ids, err);
