@@ -70,11 +70,11 @@ int command_check_output(const struct command *command, enum print_format format
 {
     if (command->output == OUTPUT_NO_TABLE && format == PRINT_TABLE) {
         return err_set(err, ERR_INVALID,
-                       "kvctl %s does not support -w table; omit it or use -w json",
+                       "kvctl %s has no table format; leave -w out or use -w json",
                        command->name);
     }
     if (command->output == OUTPUT_TEXT && format != PRINT_SIMPLE) {
-        return err_set(err, ERR_INVALID, "kvctl %s prints only plain text; omit -w",
+        return err_set(err, ERR_INVALID, "kvctl %s prints only plain text; leave -w out",
                        command->name);
     }
     return 0;
@@ -117,8 +117,8 @@ int command_check_empty(const struct command *command, const char *const *args,
         }
         if (!fine) {
             return err_set(err, ERR_INVALID,
-                           "%s is empty (is a shell variable unset?); usage: kvctl %s %s",
-                           usage, command->name, command->args);
+                           "%s is empty: is the variable set? usage: kvctl %s %s", usage,
+                           command->name, command->args);
         }
     }
     return 0;

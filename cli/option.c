@@ -117,9 +117,8 @@ int option_set(const struct option_spec *spec, void *values, const char *text,
     void *field = (char *)values + spec->offset;
 
     if (*text == '\0' && spec->argument != NULL && strcmp(spec->name, "prefix") == 0) {
-        return err_set(
-            err, ERR_INVALID,
-            "--prefix is empty (is a shell variable unset?); use / for all keys");
+        return err_set(err, ERR_INVALID,
+                       "--prefix is empty: is the variable set? Use / for all keys");
     }
     switch (spec->type) {
     case OPTION_FLAG:

@@ -10,7 +10,7 @@
 
 #define LOOKED_AT "Checked: names and ports, TLS, authentication, leader, alarms, quota"
 #define REPORTED                                                                         \
-    ", certificates, links\nbetween members, disks, stalls, clocks, open files, "        \
+    ",\ncertificates, peer links, disks, stalls, clocks, open files, "                   \
     "backups, versions"
 
 /* ---- what was looked at ---- */

@@ -109,8 +109,8 @@ static enum exit_code check_prune(const struct import *import, struct err *err)
     rc = layout_read(&above, parent, 0, import->client, arena, err);
     if (rc == 0 && above.pointer.len > 0) {
         return command_fail(err, EXIT_INPUT,
-                            "%.*s holds the releases of %s, and --prune would delete "
-                            "them; use --prefix %s",
+                            "%.*s is where the releases of %s are kept, and --prune "
+                            "would delete them; use --prefix %s",
                             (int)base.len, (const char *)base.ptr, parent, parent);
     }
     return exit_code_of(rc);
@@ -256,16 +256,15 @@ static void print_remarks(const struct import *import, const struct import_resul
         fprintf(stderr, "skipped .git\n");
     }
     if (result->beside_releases) {
-        fprintf(
-            stderr,
-            "releases exist, but %.*scurrent does not point to one, so hosts keep the "
-            "release they have; use --release to store this directory as a release\n",
-            (int)base.len, (const char *)base.ptr);
+        fprintf(stderr,
+                "there are releases, but no %.*scurrent key points to one, so hosts keep "
+                "their release; use --release to store this directory as a release\n",
+                (int)base.len, (const char *)base.ptr);
     }
     if (import->options->prune && result->n_nested > 0) {
-        fprintf(stderr, "%.*s has its own releases and was not pruned%s\n",
+        fprintf(stderr, "%.*s has releases of its own and was left alone by --prune%s\n",
                 (int)result->nested.len, (const char *)result->nested.ptr,
-                result->n_nested > 1 ? " (nor were other such prefixes)" : "");
+                result->n_nested > 1 ? ", as were others" : "");
     }
     if (result->stale > 0) {
         fprintf(stderr, "%zu keys under %.*s are not in %s; --prune deletes them\n",

@@ -117,8 +117,8 @@ static enum exit_code run(struct session *session, const void *values, const cha
     options.reload.n_prefixes = options.prefixes.n;
     if (options.prefixes.n == 0 || session->child == NULL) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "missing --prefix or command; example: kvctl reload --prefix "
-                            "/app -- COMMAND");
+                            "specify what to watch and what to run: kvctl reload "
+                            "--prefix /app -- COMMAND");
     }
     if (options.reload.into == NULL && needs_files(&options) != NULL) {
         return command_fail(err, EXIT_ARGUMENTS, "%s needs --into DIR",

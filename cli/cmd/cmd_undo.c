@@ -114,7 +114,7 @@ static void print_text(FILE *out, const struct undo *undo, bool dry_run)
 {
     const char *are = undo->done == 1 ? "key restored" : "keys restored";
     const char *name = whose_name(&undo->by);
-    const char *of = *name != '\0' ? " by " : "";
+    const char *of = *name != '\0' ? " made by " : "";
     char *by = plain_text(slice_str(name), strlen(name));
 
     if (dry_run) {

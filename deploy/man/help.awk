@@ -1,12 +1,12 @@
-# A help text of kvd or kvctl, as it is printed, to a manual page in roff.
+# Converts the help text of kvd or kvctl to a man page in roff.
 #
-# It begins with "NAME: what it is" and the usage. Further on the form of a line says what it is:
-# "Examples:" or "WORDS:" a section, other "Words:" a part of one, an indented line that begins
-# with a dash an option; what is indented otherwise stays as it is, and the rest are paragraphs.
+# The text starts with "NAME: summary" and the usage. After that, the form of a line determines its
+# meaning: "Examples:" or "WORDS:" starts a section, any other "Words:" a subsection, and an indented
+# line that starts with a dash an option. Other indented lines are literal; the rest are paragraphs.
 #
-# section=N of the manual, version=TEXT, see=PAGES: "kvd(8), kvctl(1)". keys=1: options are those
-# of the configuration file, without dashes. In the page of a command kvctl(1) is named instead of
-# the options that all commands have.
+# Variables: section=N (manual section), version=TEXT, see="kvd(8), kvctl(1)", and keys=1 to print
+# options as configuration file keys, without dashes. A command's page refers to kvctl(1) instead
+# of repeating the global options.
 
 function roff(text) {
     gsub(/\\/, "\\e", text)
@@ -26,7 +26,7 @@ function say(text) {
 
 # ---- the top of the page ----
 
-# "kvctl get: read a key", or "kvctl reads and changes".
+# "kvctl get: read a key", or "kvctl is the command-line client".
 function begin(text,    name) {
     if (match(text, /: /)) {
         name = substr(text, 1, RSTART - 1)
@@ -34,6 +34,7 @@ function begin(text,    name) {
     } else {
         name = substr(text, 1, index(text, " ") - 1)
         text = substr(text, index(text, " ") + 1)
+        sub(/^is the /, "", text)
     }
     of_command = name ~ / /
     gsub(/ /, "-", name)
@@ -42,7 +43,7 @@ function begin(text,    name) {
     printf ".SH NAME\n%s \\- %s\n", roff(name), roff(text)
 }
 
-# "kvctl get [OPTIONS] KEY": in bold up to what one chooses.
+# "kvctl get [OPTIONS] KEY": bold up to the first placeholder.
 function synopsis(line,    at) {
     sub(/   +.*/, "", line)
     at = match(line, / ([[A-Z]|.*\|)/)
@@ -88,7 +89,7 @@ function option(words,    n, word, i, line) {
     entry = options = 1
 }
 
-# "kvctl lock COMMAND, with list, show" are pages, too.
+# Adds the pages of "kvctl lock COMMAND, with list, show" to SEE ALSO.
 function relatives(text,    group, n, name, i) {
     group = text
     sub(/ COMMAND.*/, "", group)
@@ -121,8 +122,8 @@ state == "top" && NF {
 
 /^See also: / { relatives(substr($0, 11)); next }
 /^More help: / { exit }
-/^Options of every command:$/ && of_command { common = 1; exit }
-/^Options( of every command)?:$/ { title(".SH", "OPTIONS"); next }
+/^Global options:$/ && of_command { common = 1; exit }
+/^(Options|Global options):$/ { title(".SH", "OPTIONS"); next }
 /^Examples?:$/ { title(".SH", "EXAMPLES"); next }
 /^[A-Z][A-Z ]*:$/ { title(".SH", substr($0, 1, length($0) - 1)); next }
 /^[A-Z][A-Za-z, ]*:$/ && !of_command && paragraph {
@@ -168,7 +169,7 @@ END {
     end_literal()
     if (common) {
         print options ? ".PP" : ".SH OPTIONS"
-        print "Options of every command are in\n.BR kvctl (1)."
+        print "Global options are described in\n.BR kvctl (1)."
     }
     if (see) see_also()
 }

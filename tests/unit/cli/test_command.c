@@ -51,5 +51,5 @@ Test(command, two_dashes_need_a_command_behind_them)
     const char *const *child;
 
     cr_assert_eq(command_take_child(words, &n, &arena, &child, &err), ERR_INVALID);
-    cr_assert_str_eq(err.text, "there is no command behind --");
+    cr_assert_str_eq(err.text, "missing command after --");
 }

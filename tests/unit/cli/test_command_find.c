@@ -86,7 +86,7 @@ Test(words, unknown_words_get_a_suggestion)
 Test(words, a_group_needs_a_second_word)
 {
     cr_assert_null(FIND("endpoint", NULL));
-    cr_assert_str_eq(complaint(), "\"endpoint\" needs a second word: status, health");
+    cr_assert_str_eq(complaint(), "\"endpoint\" needs a subcommand: status, health");
 }
 
 Test(words, two_words_win_over_one_and_its_argument)

@@ -159,7 +159,7 @@ Test(cert, what_does_not_belong_together_is_refused)
     struct cert *read;
 
     cr_assert_eq(cert_parse(slice_str(text), slice_str(key), &read, &err), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "does not belong"));
+    cr_assert_not_null(strstr(err.text, "does not match the certificate"));
     cr_assert_eq(cert_parse(slice_str("x"), slice_str(key), &read, &err), ERR_INVALID);
     cr_assert_eq(cert_parse(slice_str(text), slice_str(""), &read, &err), ERR_INVALID);
 
