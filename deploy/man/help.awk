@@ -1,8 +1,9 @@
 # Converts the help text of kvd or kvctl to a man page in roff.
 #
 # The text starts with "NAME: summary" and the usage. After that, the form of a line determines its
-# meaning: "Examples:" or "WORDS:" starts a section, any other "Words:" a subsection, and an indented
-# line that starts with a dash an option. Other indented lines are literal; the rest are paragraphs.
+# meaning: "Examples:" or "WORDS:" starts a section, any other "Words:" a subsection, and an
+# indented line that starts with a dash an option. Other indented lines are literal; the rest are
+# paragraphs.
 #
 # Variables: section=N (manual section), version=TEXT, see="kvd(8), kvctl(1)", and keys=1 to print
 # options as configuration file keys, without dashes. A command's page refers to kvctl(1) instead
