@@ -119,6 +119,7 @@ state == "usage" { synopsis(used); state = "top"; next }
 state == "top" && NF {
     state = "body"
     if ($0 !~ /^(Options|Examples?):$/) print ".SH DESCRIPTION"
+    if ($0 ~ /:$/) paragraph = 1
 }
 
 /^See also: / { relatives(substr($0, 11)); next }
