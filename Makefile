@@ -467,7 +467,7 @@ check-bare: ## start and test kvd on fresh Debian 12 and 13 (root, debootstrap)
 
 # ---- housekeeping ----------------------------------------------------------------------
 
-.PHONY: deps clean fmt help
+.PHONY: deps clean fmt reference help
 deps: ## install missing Debian packages
 	@deploy/deps build tour test
 
@@ -476,6 +476,11 @@ clean: ## remove build outputs; keep the local clusters and their data
 
 fmt: ## format the C sources
 	clang-format -i $$(git ls-files '*.c' '*.h')
+
+reference: $(B)/kvctl ## regenerate the reference pages for options, metrics and kvctl
+	deploy/reference docs/server-options.md docs/metrics.md
+	deploy/man/kvctl-reference $(B)/kvctl >$(B)/kvctl.md
+	cp $(B)/kvctl.md docs/kvctl.md
 
 help: ## list these targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 13

@@ -263,6 +263,7 @@ def repository(effort):
         Suite("console", ["nodejs", path("tests/unit/node/pages/console.mjs")], 30),
         script("judge", "tests/canary/test_judge.py", 30),
         script("cost_judge", "tests/canary/test_cost.py", 30),
+        script("docs/reference", "tests/docs/test_reference.py", 60),
     ]
 
 

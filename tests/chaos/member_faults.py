@@ -11,7 +11,7 @@ import time
 from faults import Fault
 
 STOP_SECONDS = 15
-DISMISSED = "is that of a member that is none any more"
+DISMISSED = "belongs to a former member"
 OLD_COPY = "is an old copy of this member's data directory"
 
 

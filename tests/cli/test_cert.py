@@ -99,10 +99,10 @@ class Cert(unittest.TestCase):
 
     def test_mistakes_on_the_command_line(self):
         for arguments, why in (
-                (("init", self.folder, "--hosts", "http://10.0.0.1"), "neither an address"),
-                (("init", self.folder, "--members", "m1,m1"), "there twice"),
-                (("init", self.folder, "--members", "root"), "name the member differently"),
-                (("init", self.folder, "--members", "../m1"), "cannot be the name"),
+                (("init", self.folder, "--hosts", "http://10.0.0.1"), "not an IP address"),
+                (("init", self.folder, "--members", "m1,m1"), "listed twice"),
+                (("init", self.folder, "--members", "root"), "choose a different member"),
+                (("init", self.folder, "--members", "../m1"), "not a valid certificate name"),
                 (("init", self.folder, "--days", "0"), "from 1 to 3650"),
                 (("init",), "usage: kvctl cert init DIR")):
             self.assertIn(why, self.run_cert(*arguments, code=ARGUMENTS))
@@ -115,9 +115,9 @@ class Cert(unittest.TestCase):
         certs = os.path.join(self.folder, "")
         for options, why in (
                 (("--cacert", certs + "none"), "cannot read"),
-                (("--cacert", ""), "the path of a file is empty"),
-                (("--cert", certs + "m1.crt", "--key", certs + "m2.key"), "does not belong to"),
-                (("--key", certs + "m1.key"), "of no use without its certificate")):
+                (("--cacert", ""), "the path of the CA, certificate or key file is empty"),
+                (("--cert", certs + "m1.crt", "--key", certs + "m2.key"), "does not match"),
+                (("--key", certs + "m1.key"), "requires a certificate")):
             ended = tls_side.kvctl("get", "x", *options)
             self.assertEqual(ended.returncode, INPUT)
             self.assertIn("Error: TLS: ", ended.stderr.decode())
@@ -137,7 +137,7 @@ class Cert(unittest.TestCase):
 
         said = self.run_cert("renew", self.folder)
         self.assertIn("m1: renewed for 90 days", said)
-        self.assertIn("new: good for 365 days, not renewed", said)
+        self.assertIn("new: valid for 365 more days, not renewed", said)
         after = self.facts("m1")
         for part in ("subject", "issuer", "subjectAltName"):
             self.assertEqual(after[part], before[part])
@@ -149,7 +149,7 @@ class Cert(unittest.TestCase):
         loaded = ssl.create_default_context(cafile=os.path.join(self.folder, "ca.crt"))
         loaded.load_cert_chain(*[os.path.join(self.folder, "m1" + end) for end in (".crt", ".key")])
 
-        self.assertIn("m1: good", self.run_cert("renew", self.folder))
+        self.assertIn("m1: valid for", self.run_cert("renew", self.folder))
         self.run_cert("renew", self.folder, "ca", "m1", "--days", "30")
         self.assertAlmostEqual(self.ends_in_days("m1"), 30, delta=0.1)
         self.assertIn("nobody.crt", self.run_cert("renew", self.folder, "nobody", code=CONDITION))

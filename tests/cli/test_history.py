@@ -47,14 +47,14 @@ class Moments(kvctl.Case):
         self.assertEqual(self.out("get", KEY, "--at", before, "-w", "raw"), b"1")
 
     def test_what_cannot_be_answered_is_told(self):
-        self.fails(ARGUMENTS, "--at: noon is no time; write 2h", "get", KEY, "--at", "noon")
-        self.fails(ARGUMENTS, "still to come", "get", KEY, "--at", "2100-01-01 00:00")
-        self.fails(ARGUMENTS, "exclude each other", "get", KEY, "--at", "1h", "--rev", "3")
+        self.fails(ARGUMENTS, "--at: noon is not a valid time; use 2h", "get", KEY, "--at", "noon")
+        self.fails(ARGUMENTS, "is in the future", "get", KEY, "--at", "2100-01-01 00:00")
+        self.fails(ARGUMENTS, "mutually exclusive", "get", KEY, "--at", "1h", "--rev", "3")
         self.out("put", KEY, "1")
         self.out("put", KEY, "2")
         revision = json.loads(self.out("get", KEY, "-w", "json"))["header"]["revision"]
         self.out("compact", str(revision))
-        self.fails(ERROR, "--at 1h: the history does not reach back so far", "get", KEY, "--at",
+        self.fails(ERROR, "--at 1h: the retained history does not reach back", "get", KEY, "--at",
                    "1h")
 
 
@@ -82,16 +82,16 @@ class Undo(kvctl.Case):
         revision = self.txn("put %s/a 2" % BASE, "del %s/b" % BASE, "put %s/c 2" % BASE)
         self.assertEqual(self.undo(revision, BASE + "/a", "--dry-run"),
                          "--- now%s/a\n+++ before%s/a\n@@ -1 +1 @@\n-2\n\\ No newline at end of "
-                         "file\n+1\n\\ No newline at end of file\nwould undo revision %d of "
-                         "127.0.0.1: 1 key\n" % (BASE, BASE, revision))
+                         "file\n+1\n\\ No newline at end of file\nwould undo revision %d made "
+                         "by 127.0.0.1: 1 key\n" % (BASE, BASE, revision))
         self.assertEqual(self.values(), {"/a": "2", "/c": "2"})
-        self.assertEqual(self.undo(revision), "undid revision %d of 127.0.0.1: 3 keys are what "
-                         "they were, at revision REV\n" % revision)
+        self.assertEqual(self.undo(revision), "undid revision %d made by 127.0.0.1: 3 keys "
+                         "restored, at revision REV\n" % revision)
         self.assertEqual(self.values(), before)
-        self.assertEqual(self.undo(revision), "revision %d of 127.0.0.1 is undone already\n"
+        self.assertEqual(self.undo(revision), "revision %d made by 127.0.0.1 is already undone\n"
                          % revision)
         self.assertEqual(self.undo(self.revision(), BASE + "/c"),
-                         "undid revision %d of 127.0.0.1: 1 key is what it was, at revision REV\n"
+                         "undid revision %d made by 127.0.0.1: 1 key restored, at revision REV\n"
                          % (revision + 1), "an undo can be undone")
         self.assertEqual(self.values(), {"/a": "1", "/b": "1", "/c": "2"})
 
@@ -101,12 +101,13 @@ class Undo(kvctl.Case):
         revision = self.txn("put %s/a 2" % BASE, "del %s/b" % BASE)
         self.out("put", BASE + "/b", "3")
         for value in ("3", None):  # also one that came and went
-            text = "%s/b was changed since by 127.0.0.1, at revision %d\n" % (BASE, self.revision())
+            text = "%s/b has since been changed by 127.0.0.1, at revision %d\n" % (
+                BASE, self.revision())
             self.fails(CONDITION, text, "undo", str(revision))
             self.assertEqual(self.values().get("/b"), value)
             self.out("del", BASE + "/b")
         self.assertEqual(self.values(), {"/a": "2"})
-        self.assertIn("1 key is what it was", self.undo(revision, BASE + "/a"))
+        self.assertIn("1 key restored", self.undo(revision, BASE + "/a"))
 
     def test_many_keys_go_back_in_parts(self):
         for first in range(0, 300, 100):
@@ -115,7 +116,7 @@ class Undo(kvctl.Case):
         self.assertEqual(self.out("del", "--prefix", BASE + "/"), b"300\n")
         revision = self.revision()
         self.out("put", BASE + "/7", "7")  # as if it had been cut off
-        self.assertIn("299 keys are what they were", self.undo(revision, "--prefix", BASE + "/"))
+        self.assertIn("299 keys restored", self.undo(revision, "--prefix", BASE + "/"))
         self.assertEqual(self.values(), before)
 
     def test_keys_return_to_leases_that_live(self):
@@ -127,8 +128,8 @@ class Undo(kvctl.Case):
         revision = self.revision()
         self.out("lease", "revoke", leases[1])
         self.assertEqual(self.undo(revision, "--prefix", BASE + "/"),
-                         "undid revision %d of 127.0.0.1: 2 keys are what they were, at revision "
-                         "REV\n1 key had a lease that has ended: left as it is\n" % revision)
+                         "undid revision %d made by 127.0.0.1: 2 keys restored, at revision "
+                         "REV\n1 key not restored because its lease no longer exists\n" % revision)
         self.assertEqual(self.values(), {"/a": "a", "/c": "c"})
         self.out("lease", "revoke", leases[0])
         self.assertEqual(self.values(), {"/c": "c"})
@@ -136,14 +137,14 @@ class Undo(kvctl.Case):
     def test_what_cannot_be_undone_is_told(self):
         self.out("put", KEY, "1")
         revision = self.revision()
-        self.fails(ARGUMENTS, "is no revision", "undo", "yesterday")
+        self.fails(ARGUMENTS, "is not a valid revision", "undo", "yesterday")
         self.fails(CONDITION, "there is no revision %d yet" % (revision + 9), "undo",
                    str(revision + 9))
         self.fails(CONDITION, "changed none of these keys", "undo", str(revision), BASE + "/b")
         self.out("put", KEY, "2")
         self.out("compact", str(revision + 1))
         self.fails(COMPACTED, "before revision %d is compacted" % revision, "undo", str(revision))
-        self.fails(COMPACTED, "is compacted; a backup may have it", "undo", str(revision + 1))
+        self.fails(COMPACTED, "is compacted; a backup may contain it", "undo", str(revision + 1))
 
 
 if __name__ == "__main__":

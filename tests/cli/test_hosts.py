@@ -90,7 +90,7 @@ class Hosts(Case):
             self.runs(name, "v2")
         self.assertEqual(self.status(HOST), "v2  2 hosts  current\nv1  1 host\n"
                          "web-3  refused v2: 9090 is taken here (runs v1)\n")
-        self.assertEqual(refuses.errors[-1], "Refused v2, v1 stays: 9090 is taken here")
+        self.assertEqual(refuses.errors[-1], "Refused v2, keeping v1: 9090 is taken here")
         self.assertEqual(self.read("web-3/server.conf"), "port=8080\n")
         told = self.out("release", "rollback", self.prefix, "--wait", "20s")
         self.assertIn("\nv1 runs on 3 of 3 hosts\n", told)
@@ -102,7 +102,7 @@ class Hosts(Case):
         self.runs("web-1", "v1")
         told = self.release("v2", "port=9090; exit 3\n", "--wait", "20s")
         self.assertEqual((told.returncode, told.stderr.decode()),
-                         (HOST, "Error: web-1 went back from v2 to v1: sh ended with 3\n"))
+                         (HOST, "Error: web-1 rolled back from v2 to v1: sh ended with 3\n"))
         self.assertIn("web-1  failed with v2: sh ended with 3 (runs v1)\n", self.status(HOST))
         self.assertEqual(self.read("web-1/server.conf"), "port=8080\n")
         eventually("it runs again", lambda: host.lines == ["listens on 8080"] * 2)
@@ -117,9 +117,10 @@ class Hosts(Case):
             self.runs(name, "v1")
         told = self.release("v2", "port=9090; exit 3\n", "--wait", "20s").stderr.decode()
         bad, good = sorted(self.hosts, key=lambda name: name not in told)
-        self.assertEqual(told, "Error: %s went back from v2 to v1: sh ended with 3\n" % bad)
+        self.assertEqual(told, "Error: %s rolled back from v2 to v1: sh ended with 3\n" % bad)
         self.wait_state(good, "waits")
-        lines = {bad: "failed with v2: sh ended with 3", good: "waits with v2: it failed on " + bad}
+        lines = {bad: "failed with v2: sh ended with 3",
+                 good: "is holding back v2: it failed on " + bad}
         self.assertEqual(self.status(HOST), "v2  0 hosts  current\nv1  2 hosts\n" + "".join(
             "%s  %s (runs v1)\n" % (name, lines[name]) for name in sorted(lines)))
         self.assertEqual(self.hosts[good].lines, ["listens on 8080"], "it has never seen v2")
@@ -163,7 +164,7 @@ class Hosts(Case):
         self.assertEqual(late.errors[-1],
                          "Error: there are no keys under %s/releases/v1/" % self.prefix)
         revision = self.out("log", "--prefix", self.prefix + "/", "--limit", "1").split()[0]
-        self.assertIn("1 key is what it was",
+        self.assertIn("1 key restored",
                       self.out("undo", revision, "--prefix", self.prefix + "/"))
         self.host("web-2")
         self.runs("web-2", "v1")
@@ -182,7 +183,7 @@ class Hosts(Case):
         self.assertEqual(self.status(), "v1  1 host  current\nv2  1 host  @canary\n")
         told = run(["release", "switch", self.prefix, "v2", "--to", "nobody", "--wait", "200ms"])
         self.assertEqual(told.returncode, HOST, "a label that no host has")
-        nobody = "--to %s: none of the 2 hosts that report is meant"
+        nobody = "--to %s matches none of the 2 reporting hosts"
         self.assertTrue(told.stderr.decode().startswith(nobody % "nobody" + "\n"), told.stderr)
         told = run(["release", "switch", self.prefix, "v2", "--to", "canray"])
         self.assertEqual((told.returncode, told.stderr.decode()),
@@ -278,9 +279,9 @@ class Hosts(Case):
             for host in hosts:
                 host.wait_line("listens on %d" % number)
             time.sleep(0.5)
-        told = [line for host in hosts for line in host.errors if "Another program" in line]
+        told = [line for host in hosts for line in host.errors if "Another process" in line]
         self.assertEqual(set(told), {
-            "Another program reports as web-1 in %s.hosts/web-1, too: give each a name of its own "
+            "Another process also reports as web-1 in %s.hosts/web-1: give each a unique name "
             "(--name)." % self.prefix})
         self.assertLessEqual(len(told), 2, "each says it once")
 
@@ -331,9 +332,9 @@ class Hosts(Case):
                     "--wait", "20s"])
         name = "web-1%s-none" % self.prefix
         self.assertEqual(told.stderr.decode(),
-                         "Error: %s went back from v2 to v1: sh ended with 3\n" % name)
+                         "Error: %s rolled back from v2 to v1: sh ended with 3\n" % name)
         self.assertEqual(self.status(), "v2  1 host  current\n", "it is not to blame")
-        self.assertIn("v2 failed, v1 is back: sh ended with 3", host.errors)
+        self.assertIn("v2 failed, rolled back to v1: sh ended with 3", host.errors)
 
     def test_all_layers_are_of_one_moment(self):
         top = self.prefix + "-top"
@@ -383,7 +384,7 @@ class Hosts(Case):
         try:
             host = self.host("web-1", *keeps)
             host.wait_line("listens on 1")
-            self.assertRegex(host.errors[0], "^Starting with what .*/backup holds, [0-9]+s old: ")
+            self.assertRegex(host.errors[0], "^Starting with the files in .*/backup, [0-9]+s old: ")
         finally:
             server.signal(signal.SIGCONT)
         self.runs("web-1", "v1")
@@ -432,7 +433,7 @@ class Hosts(Case):
         self.release("v2", "port=9090\n")
         host = self.host("web-1", "--check", CHECK, "--backup", self.path("conf"))
         self.assertEqual(host.wait(), INPUT, "nobody said that this folder may be replaced")
-        self.assertIn("holds files that are not from here", host.errors[-1])
+        self.assertIn("contains files that kvctl did not write", host.errors[-1])
         host = self.host("web-1", "--check", CHECK, "--backup", self.path("image"))
         host.wait_line("listens on 1")
         self.wait_state("web-1", "refused")

@@ -59,7 +59,7 @@ class Installed(unittest.TestCase):
 
     def test_each_command_has_a_page(self):
         pages = files(self.path("usr/share/man/man1"))
-        overview = run(self.path("usr/bin/kvctl"), "help").stdout.split("\nOptions")[0]
+        overview = run(self.path("usr/bin/kvctl"), "help").stdout.split("\nGlobal options")[0]
         names = re.findall(r"^  ([a-z-]+(?: [a-z-]+)?)  ", overview, re.MULTILINE)
         self.assertGreater(len(names), 70)
         self.assertEqual(pages, {"kvctl.1"} | {
@@ -72,9 +72,9 @@ class Installed(unittest.TestCase):
         self.assertIn("kvctl lock [OPTIONS] NAME [-- COMMAND ARGS...]", page)
         self.assertRegex(page, r"\n +--grace TIME\n +from SIGTERM to SIGKILL")
         self.assertRegex(page, r"kvctl-lock-list\(1\), .*kvctl\(1\)")
-        self.assertRegex(self.manual("kvd.8"), r"\n +--data-dir DIR\n +directory of the data")
-        self.assertRegex(self.manual("kvd.yaml.5"), r"\n +data-dir DIR\n +directory of the data")
-        self.assertRegex(self.manual("kvctl.1"), r"EXIT STATUS\n +0  done")
+        self.assertRegex(self.manual("kvd.8"), r"\n +--data-dir DIR\n +data directory, ")
+        self.assertRegex(self.manual("kvd.yaml.5"), r"\n +data-dir DIR\n +data directory, ")
+        self.assertRegex(self.manual("kvctl.1"), r"EXIT STATUS\n +0  success")
 
     def test_the_configuration_is_one(self):
         """As it is, and with what is proposed for clusters in place."""

@@ -620,8 +620,8 @@ class Cluster(Case):
 
     def test_upgrade(self):
         status = self.out("upgrade", "status").decode()
-        self.assertRegex(status, r"^cluster version: \d+\n.*: knows up to \d+\n")
-        self.assertIn("Nothing is left to do.", status)
+        self.assertRegex(status, r"^cluster version: \d+\n.*: supports up to \d+\n")
+        self.assertIn("No upgrade is pending.", status)
         self.assertIn(self.out("upgrade", "finish").decode(), status)
 
     def test_upgrade_in_json(self):

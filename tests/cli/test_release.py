@@ -79,7 +79,7 @@ class Scenarios(Case):
         self.says("TIME  BY  v2 -> v1  clients know 8080 only\n"
                   "TIME  BY  v1 -> v2  new port\n"
                   "TIME  BY  none -> v1  first\n", "release", "log", P)
-        self.says("v2  TIME  BY  1 file  taken back  new port\n"
+        self.says("v2  TIME  BY  1 file  rolled back  new port\n"
                   "v1  TIME  BY  1 file  current  first\n", "release", "list", P)
 
     def test_a_release_that_was_never_finished(self):
@@ -90,7 +90,7 @@ class Scenarios(Case):
         self.out("put", P + "/releases/big/a", "1")
         self.says("big  TIME  BY  1 of 3 files  unfinished  half\n"
                   "v1  TIME  BY  1 file  current\n", "release", "list", P)
-        self.says("Error: big is not finished: 1 of 3 files are there\n",
+        self.says("Error: big is not finished: 1 of 3 files are stored\n",
                   "release", "switch", P, "big", code=CONDITION)
 
     def test_layers_and_a_template(self):
@@ -122,7 +122,7 @@ class Exports(Case):
         self.bring("--release-id", "v2")
         self.write("copy/server.conf", b"port=3\n")
         text = self.kvctl("import", "copy", "--prefix", P, code=CONDITION)
-        self.assertIn("v2 is in place, but the folder is a copy of v1", text)
+        self.assertIn("the current release is v2, but the directory is a copy of v1", text)
         self.kvctl("export", "copy", "--prefix", P, "--yes")
         self.write("copy/server.conf", b"port=3\n")
         self.assertIn("stored 1 file", self.kvctl("import", "copy", "--prefix", P))
@@ -189,7 +189,7 @@ class Imports(Case):
             self.bring("--release-id", "v%d" % number)
         self.kvctl("release", "rollback", P, "--message", "too \x1b[31mhigh")
         text = self.bring("--release-id", "v4", code=CONDITION)
-        self.assertIn('taken back as v3: "too \\x1b[31mhigh"; change them', text)
+        self.assertIn('rolled back as v3: "too \\x1b[31mhigh"; change them', text)
         self.says("switched /app/current from v2 back to v1, at revision REV\n",
                   "release", "rollback", P)
         self.kvctl("release", "rollback", P, code=CONDITION)
@@ -202,9 +202,9 @@ class Imports(Case):
             self.bring("--release-id", "%s%d" % ("ag"[number - 1], number))
         self.kvctl("release", "rollback", P, "--message", "too high")
         text = self.kvctl("release", "switch", P, "g", code=CONDITION)
-        self.assertIn('g would be g2, which was taken back: too high; to bring it back, write its '
-                      "whole id: kvctl release switch /app g2\n", text)
-        self.assertIn("g2  TIME  BY  1 file  taken back", self.kvctl("release", "list", P))
+        self.assertIn('g matches g2, which was rolled back: too high; to activate it again, give '
+                      "its full ID: kvctl release switch /app g2\n", text)
+        self.assertIn("g2  TIME  BY  1 file  rolled back", self.kvctl("release", "list", P))
         self.kvctl("release", "switch", P, "g2")
         self.kvctl("release", "switch", P, "a")
 
@@ -219,11 +219,11 @@ class Imports(Case):
             self.bring("--release-id", "r%d" % number)
         self.kvctl("release", "rollback", P, "--message", "r3 is bad")
         before = self.kvctl("release", "list", P), self.kvctl("release", "log", P)
-        self.assertIn("r3  TIME  BY  1 file  taken back\nr2", before[0])
+        self.assertIn("r3  TIME  BY  1 file  rolled back\nr2", before[0])
         self.delete_and_undo()
         self.assertEqual((self.kvctl("release", "list", P), self.kvctl("release", "log", P)),
                          before)
-        self.assertIn("taken back as r3: r3 is bad", self.bring("--dry-run", code=CONDITION))
+        self.assertIn("rolled back as r3: r3 is bad", self.bring("--dry-run", code=CONDITION))
         self.says("switched /app/current from r2 back to r1, at revision REV\n",
                   "release", "rollback", P)
 
@@ -241,11 +241,11 @@ class Imports(Case):
         self.port(2)
         self.assertIn("switched /app/current@10% to it", self.bring("--release-id", "v2",
                                                                     "--to", "10%"))
-        self.assertIn("v2 has these files already: switched /app/current@50%",
+        self.assertIn("v2 already contains these files: switched /app/current@50%",
                       self.bring("--to", "50%"))
         self.assertIn("v2  TIME  BY  1 file  @50%\n", self.kvctl("release", "list", P))
         self.port(3)
-        self.assertIn("v2 is tried by @50%", self.bring(code=CONDITION))
+        self.assertIn("v2 is being tested on @50%", self.bring(code=CONDITION))
         self.port(2)
         self.assertIn("switched /app/current to it", self.bring())
         self.assertEqual(self.out("get", "--prefix", P + "/current@", "--count-only"), b"0\n")
@@ -261,7 +261,8 @@ class Imports(Case):
         self.port(2)
         self.bring("--release-id", "v2", "--onto", "v1")
         self.port(3)
-        self.assertIn("v2 is in place, not v1", self.bring("--onto", "v1", code=CONDITION))
+        self.assertIn("the current release is v2, not v1",
+                      self.bring("--onto", "v1", code=CONDITION))
         self.assertEqual(self.current(), "/releases/v2/")
 
     def test_an_old_copy_does_not_undo_the_work_of_others(self):
@@ -274,7 +275,8 @@ class Imports(Case):
         self.bring("--release-id", "v3")
         self.write(".conf.release", b"v2\n%s\n" % P.encode())
         self.port(4)
-        self.assertIn("v3 is in place, but the folder is a copy of v2", self.bring(code=CONDITION))
+        self.assertIn("the current release is v3, but the directory is a copy of v2",
+                      self.bring(code=CONDITION))
         self.bring("--release-id", "v4", "--onto", "current")
         with open(self.path(".conf.release"), "rb") as file:
             self.assertEqual(file.read(), b"v4\n%s\n" % P.encode())
@@ -329,7 +331,7 @@ class Imports(Case):
             shutil.rmtree(self.path("conf/.git"), ignore_errors=True)
             self.write("conf/..2026/server.conf", b"port=2\n")
         text = self.kvctl("import", "git", "--prefix", P, "--release-id", "v2")
-        self.assertEqual(text.count(".git was left out"), 1)
+        self.assertEqual(text.count("skipped .git"), 1)
         self.assertEqual(self.out("get", "--prefix", P + "/releases/v2/", "--count-only"), b"1\n")
 
     def test_secrets_are_not_shown(self):
@@ -372,7 +374,7 @@ class Limits(Case):
         self.assertEqual(kvctl.compare_folders(self.path("conf"), self.path("out")), [])
         self.write("conf/larger", b"x" * 3500000)
         text = self.bring("--release-id", "v2", code=INPUT)
-        self.assertIn("conf/larger has 3500000 bytes, which is more than this cluster takes", text)
+        self.assertIn("conf/larger has 3500000 bytes, which exceeds the cluster's request", text)
         self.assertEqual(self.out("get", "--prefix", P + "/releases/v2", "--count-only"), b"0\n")
 
 
@@ -393,7 +395,8 @@ class Rights(Case):
         try:
             self.port(2)
             text = self.bring("--release-id", "v2", "--user", "eve:e", code=ERROR)
-            self.assertIn("v2 is stored, but this user may not switch to it; who may says: kvctl "
+            self.assertIn("v2 is stored, but this user may not switch to it; a user with "
+                          "permission can run: kvctl "
                           "release switch /app v2", text)
             self.kvctl("release", "switch", P, "v2", "--user", "root:r")
             text = self.kvctl("release", "list", P, "--user", "root:r")

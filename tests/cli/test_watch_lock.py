@@ -376,7 +376,7 @@ class Watches(Case):
         self.assertEqual(running.stdout.readline(), b"PUT\n")
         running.kill()
         running.communicate()
-        self.fails(ARGUMENTS, "say what to watch", "watch")
+        self.fails(ARGUMENTS, "missing key", "watch")
 
 
 class Locks(Case):
@@ -409,9 +409,9 @@ class Locks(Case):
         self.expect(128 + signal.SIGKILL, "lock", self.name, "--", "sh", "-c", "kill -9 $$")
         self.fails(127, "no such command", "lock", self.name, "--", "/nonexistent")
         self.fails(126, "cannot be run", "lock", self.name, "--", "/etc/passwd")
-        self.fails(ARGUMENTS, "no command behind --", "lock", self.name, "--")
-        self.fails(ARGUMENTS, "exclude each other", "lock", self.name, "--shared", "--slots", "2")
-        self.fails(ARGUMENTS, "exclude each other", "lock", self.name, "--try", "--wait", "1s")
+        self.fails(ARGUMENTS, "missing command after --", "lock", self.name, "--")
+        self.fails(ARGUMENTS, "mutually exclusive", "lock", self.name, "--shared", "--slots", "2")
+        self.fails(ARGUMENTS, "mutually exclusive", "lock", self.name, "--try", "--wait", "1s")
         self.fails(ARGUMENTS, "half of --ttl", "lock", self.name, "--ttl", "4", "--grace", "3s")
 
     def test_who_does_not_get_it_is_told_so(self):
@@ -469,7 +469,7 @@ class Locks(Case):
         shown = json.loads(self.out("lock", "list", BASE, "-w", "json"))["locks"]
         self.assertEqual([lock["name"] for lock in shown], [self.name])
         self.assertEqual(str(shown[0]["first"]["token"]), token)
-        self.fails(ARGUMENTS, "say that you are sure", "lock", "release", self.name, "--token",
+        self.fails(ARGUMENTS, "confirm with --yes", "lock", "release", self.name, "--token",
                    token, "--reason", "test")
         self.fails(ARGUMENTS, "--token", "lock", "release", self.name, "--reason", "x", "--yes")
         self.fails(ARGUMENTS, "--reason", "lock", "release", self.name, "--token", token, "--yes")
@@ -796,8 +796,8 @@ class Elections(Case):
         self.start("elect", self.name, "one").wait_line("one")
         self.fails(NOT_ACQUIRED, "not acquired in time", "elect", self.name, "two", "--wait",
                    "500ms", "--", "true")
-        self.fails(ARGUMENTS, "what you propose", "elect", self.name)
-        self.fails(ARGUMENTS, "only looks on", "elect", "-l", self.name, "x")
+        self.fails(ARGUMENTS, "missing proposal", "elect", self.name)
+        self.fails(ARGUMENTS, "--listen cannot be combined", "elect", "-l", self.name, "x")
 
     @needs_etcdctl
     def test_etcdctl_and_kvctl_stand_for_one_election(self):

@@ -90,7 +90,7 @@ class Names(unittest.TestCase):
             cluster.start()
             first = cluster.members[0]
             eventually("it says what it waits for",
-                       lambda: "m2.test cannot be looked up" in first.log_text())
+                       lambda: "cannot resolve m2.test" in first.log_text())
             self.assertTrue(all(member.running() for member in cluster.members))
             known.hosts = cluster.hosts()
             cluster.wait_ready()
@@ -165,11 +165,11 @@ class Discovery(unittest.TestCase):
             known.services = {"_etcd-client._tcp.kvd.test": [("127.0.0.1", 1)]}
             for options, why in (
                     (("--discovery-srv", "other.test"),
-                     "SRV records _etcd-client-ssl._tcp.other.test: there are no such records"),
+                     "SRV records _etcd-client-ssl._tcp.other.test: no such records"),
                     (("--discovery-srv", "kvd.test", "--insecure-discovery=false"),
-                     "_etcd-client-ssl._tcp.kvd.test: there are no such records"),
+                     "_etcd-client-ssl._tcp.kvd.test: no such records"),
                     (("--discovery-srv", "kvd.test", "--discovery-srv-name", "blue"),
-                     "_etcd-client-blue._tcp.kvd.test: there are no such records")):
+                     "_etcd-client-blue._tcp.kvd.test: no such records")):
                 for command in (("get", "key"), ("member", "survivors")):
                     ended = self.kvctl(cluster, *options, *command)
                     self.assertEqual(ended.returncode, 2, ended.stderr)

@@ -68,7 +68,7 @@ class Prometheus:
 
 class Alerts(unittest.TestCase):
     def test_they_ask_for_metrics_that_there_are(self):
-        with open(os.path.join(ports.ROOT, "docs", "operations.md"), encoding="utf-8") as docs:
+        with open(os.path.join(ports.ROOT, "docs", "metrics.md"), encoding="utf-8") as docs:
             known = set(re.findall(r"^\| `([a-z0-9_]+)`", docs.read(), re.MULTILINE))
         for name in ("alerts.yml", "dashboard.json"):
             asked = {re.sub("_bucket$", "", metric) for metric in METRIC.findall(text_of(name))}

@@ -68,7 +68,7 @@ class Alone(unittest.TestCase):
             status, text = fetch(first, "/health")
             self.assertEqual((status, json.loads(text)["reason"]), (503, "ALARM NOSPACE"))
             self.assertIn("alarm:NOSPACE", kvctl(other, "endpoint", "status")[1])
-            self.assertEqual(first.log_text().count("alarm NOSPACE"), 1)
+            self.assertEqual(first.log_text().count("NOSPACE alarm"), 1)
             self.assertEqual(kvctl(first, "lock", "--try", "demo", "--", "echo", "held"),
                              (0, "held\n"))
 

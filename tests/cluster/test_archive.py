@@ -233,9 +233,9 @@ class Archive(unittest.TestCase):
             with open(path, "rb") as file:
                 whole = file.read()
             shutil.rmtree(member.data_dir)
-            for bad, text in ((whole[:-50], "is cut off at offset %d" % (len(whole) - 50)),
+            for bad, text in ((whole[:-50], "is truncated at offset %d" % (len(whole) - 50)),
                               (whole[:-50] + b"x" + whole[-49:], "is damaged at offset "),
-                              (b"x" * 1000, "is no archive of kvd (seen at offset 0)")):
+                              (b"x" * 1000, "is not a kvd log archive (detected at offset 0)")):
                 with open(path, "wb") as file:
                     file.write(bad)
                 refused = restore(cluster, member, folder)

@@ -210,10 +210,10 @@ class Places(unittest.TestCase):
 
     def test_a_full_disk_costs_nobody_anything(self):
         member, caller = self.start("audit-full", **{"--audit-log": "/dev/full"})
-        eventually("it is told", lambda: "the audit log cannot be written" in member.log_text())
+        eventually("it is told", lambda: "cannot write the audit log" in member.log_text())
         self.assertIn(EMPTY, caller.ask("KV/Put", PUT)[1])
         self.assertEqual(member.terminate(), 0)
-        self.assertIn("the last lines of the audit log were not written", member.log_text())
+        self.assertIn("the last audit log records were not written", member.log_text())
 
     def test_a_path_that_is_of_no_use_is_refused_at_the_start(self):
         cluster = Cluster("audit-path", size=1, options={"--audit-log": "/nowhere/audit.log"})

@@ -248,7 +248,7 @@ class Backup(unittest.TestCase):
                     if "RESTORING" in found:
                         cluster.start()
                         self.assertEqual(member.process.wait(30), 1)
-                        self.assertIn("no data directory of kvd", member.log_tail())
+                        self.assertIn("not a kvd data directory", member.log_tail())
                     restore(cluster, path)
                 cluster.start_and_wait()
                 self.assertEqual(len(member.client.everything().kvs), 20)
@@ -262,16 +262,16 @@ class Backup(unittest.TestCase):
             save(member, path)
             used = try_restore(cluster, path)
             self.assertEqual(used.returncode, 3)
-            self.assertIn("is used", used.stderr)
+            self.assertIn("is not empty", used.stderr)
             member.kill()
             shutil.rmtree(member.data_dir)
             with open(path, "rb") as file:
                 whole = file.read()
             damaged = bytearray(whole)
             damaged[10000] ^= 1
-            for bad, text in ((whole[:9000], "cut off at offset 9000"),
+            for bad, text in ((whole[:9000], "truncated at offset 9000"),
                               (bytes(damaged), "damaged between offsets 0 and"),
-                              (b"hello", "no backup of kvd")):
+                              (b"hello", "not a kvd backup")):
                 with open(path, "wb") as file:
                     file.write(bad)
                 refused = try_restore(cluster, path)

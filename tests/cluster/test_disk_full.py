@@ -210,9 +210,9 @@ class DiskFull(unittest.TestCase):
 
             disk.fill_up()
             add_roles("full")
-            eventually("it is told", lambda: "audit log cannot be written" in member.log_text())
+            eventually("it is told", lambda: "cannot write the audit log" in member.log_text())
             disk.free()
-            eventually("it goes on", lambda: "audit log is written again" in member.log_text())
+            eventually("it goes on", lambda: "audit log writes have resumed" in member.log_text())
             disk.hang(True)
             try:
                 add_roles("hung")

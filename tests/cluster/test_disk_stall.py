@@ -101,7 +101,7 @@ class Failpoints(unittest.TestCase):
         refused = subprocess.run([BREAKABLE], capture_output=True, text=True, check=False,
                                  env=dict(os.environ, KVD_FAILPOINTS="log-sync=explode"))
         self.assertEqual(refused.returncode, 2)
-        self.assertIn("no action explode", refused.stderr)
+        self.assertIn("unknown action explode", refused.stderr)
 
     def test_an_error_of_the_disk_ends_the_member_with_one_line(self):
         for point in ("log-sync", "state-sync"):

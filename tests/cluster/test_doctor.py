@@ -60,13 +60,13 @@ class Doctor(DoctorTest):
         cluster = self.start("ports", size=1).start_and_wait()
         member = cluster.members[0]
         self.assertEqual(self.ask([member.endpoint])[0], 0)
-        self.finds(2, "port for members.* Correct --endpoints",
+        self.finds(2, "peer port.* Correct --endpoints",
                    ["127.0.0.1:%d" % member.peer_port])
-        self.finds(2, "does not speak TLS: write http://", ["https://" + member.endpoint])
+        self.finds(2, "does not use TLS: use http://", ["https://" + member.endpoint])
         self.finds(2, "Connection refused", ["127.0.0.1:%d" % ports.take()])
         server = http.server.HTTPServer(("127.0.0.1", 0), Quiet)
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.finds(1, "another program answers there: BaseHTTP",
+        self.finds(1, "another program is listening on this port: BaseHTTP",
                    [member.endpoint, "127.0.0.1:%d" % server.server_port])
         server.shutdown()
         server.server_close()
@@ -78,10 +78,10 @@ class Doctor(DoctorTest):
                      "--key", cluster.pki + "/root.key")
             url = "https://127.0.0.1:%d" % member.client_port
             self.assertEqual(self.ask([url], *files)[0], 0)
-            self.finds(2, "speaks TLS: write https://", ["http://" + member.endpoint])
-            self.finds(2, "unknown CA .* See --cacert", [url])
+            self.finds(2, "uses TLS: use https://", ["http://" + member.endpoint])
+            self.finds(2, "unknown CA .* Check --cacert", [url])
             self.finds(2, "certificate .* expired at", [url], *files, **faked(4000 * 86400))
-            self.finds(1, "port for members", [url, "https://127.0.0.1:%d" % member.peer_port],
+            self.finds(1, "peer port", [url, "https://127.0.0.1:%d" % member.peer_port],
                        *files)
 
     def test_login(self):
@@ -90,17 +90,18 @@ class Doctor(DoctorTest):
                       ("auth", "enable")):
             kvctl.must(cluster.members, *words)
         endpoints = [cluster.members[0].endpoint]
-        self.finds(2, "do not let you in: .*user name is empty", endpoints)
-        self.finds(2, "do not let you in: .*authentication failed", endpoints, "--user", "root:x")
+        self.finds(2, "denied access: .*user name is empty", endpoints)
+        self.finds(2, "denied access: .*authentication failed", endpoints, "--user", "root:x")
         self.assertEqual(self.ask(endpoints, "--user", "root:secret")[0], 0)
 
     def test_members_that_are_missing(self):
         cluster = self.start("missing").start_and_wait()
         first, second, third = cluster.members
         third.pause()
-        self.finds(1, "m3 cannot be reached: .* says nothing: it is stopped", [first.endpoint])
+        self.finds(1, "m3 cannot be reached: .* does not respond: it is suspended",
+                   [first.endpoint])
         third.resume()
-        self.eventually_finds("m3(, or its machine, stood still| was too busy to serve) once",
+        self.eventually_finds("m3 (or its host was paused|was overloaded) once",
                               [first.endpoint])
         second.kill()
         third.kill()
@@ -108,7 +109,7 @@ class Doctor(DoctorTest):
         self.finds(1, "m2 cannot be reached: .*Connection refused", [first.endpoint])
         cluster.start(second, third)
         cluster.wait_ready()
-        self.finds(1, "m2 was killed, or its machine failed, once", [first.endpoint])
+        self.finds(1, "m2 was killed, or its host failed, once", [first.endpoint])
 
     def test_two_clusters(self):
         one = self.start("one", size=1).start_and_wait().members[0]
@@ -123,7 +124,7 @@ class Doctor(DoctorTest):
         second.start(dict(cluster.options_of(second), **{
             "--advertise-client-urls": first.client_url}))
         cluster.wait_ready()
-        self.finds(1, "m2 is said to be at .*, but m1 answers", [third.endpoint])
+        self.finds(1, "m2 advertises .*, but m1 responds", [third.endpoint])
 
     @unittest.skipUnless(FAKETIME, "needs the package libfaketime")
     def test_clocks(self):
@@ -131,7 +132,8 @@ class Doctor(DoctorTest):
         cluster.members[1].variables = faked(300)
         cluster.start_and_wait()
         endpoints = [cluster.members[0].endpoint]
-        self.finds(1, "the clock of m2 is 5 min ahead of the others. Set it by NTP", endpoints)
+        self.finds(1, "the clock of m2 is 5 min ahead of the others. Synchronize the clock",
+                   endpoints)
         self.finds(1, "the clock of this machine is .* behind", endpoints, **faked(-3600))
 
     def test_the_quota(self):
@@ -141,13 +143,13 @@ class Doctor(DoctorTest):
         while self.ask([member.endpoint])[0] == 0:
             number += 1
             member.client.put(b"k%d" % number, b"x" * 200000)
-        self.finds(1, r"the database of m1 has \d+ % of what --quota-backend-bytes", [
+        self.finds(1, r"the database of m1 uses \d+% of its quota", [
             member.endpoint])
         with self.assertRaises(Exception):
             while True:
                 number += 1
                 member.client.put(b"k%d" % number, b"x" * 200000)
-        self.eventually_finds("m1 has raised the alarm NOSPACE: puts are refused",
+        self.eventually_finds("m1 has raised the NOSPACE alarm: puts are refused",
                               [member.endpoint])
 
     def test_a_backup_is_noted(self):
@@ -209,7 +211,7 @@ class DoctorOfEtcd(DoctorTest):
             member = cluster.start_and_wait().members[0]
             done = kvctl.run([member], "doctor")
             self.assertEqual(done.returncode, 0, done.stdout)
-            self.assertIn("m1 gives no report", done.stderr)
+            self.assertIn("m1 provides no health report", done.stderr)
 
 
 if __name__ == "__main__":

@@ -32,7 +32,7 @@ def reset_peers(cluster):
 
 def links_ended(member):
     with open(member.log_path, encoding="utf-8") as log:
-        return log.read().count("connection to member ended")
+        return log.read().count("connection to member closed")
 
 
 def kill(cluster, leader):

@@ -168,14 +168,14 @@ class Issuers(unittest.TestCase):
         path = os.path.join(self.cluster.folder, "wrong.yml")
         issuer = "- issuer: a\n  audience: b\n  user: sub\n"
         for text, why in (
-                ("issuer: a\n", "a list of issuers is wanted"),
-                ("- issuer: a\n  audiense: b\n", "wrong.yml:2: audiense does not fit"),
+                ("issuer: a\n", "expected a list of issuers"),
+                ("- issuer: a\n  audiense: b\n", "wrong.yml:2: audiense is not a valid field"),
                 ("- issuer: a\n  user: sub\n", "audience is missing"),
                 (issuer, "keys is missing"),
                 (issuer + "  keys: none.json\n", "none.json: No such file"),
-                (issuer + "  keys: %s\n" % self.pods.private, "has a private key"),
-                (issuer + "  keys: wrong.yml\n", "no key for signatures"),
-                ("- issuer: [a\n", "no YAML")):
+                (issuer + "  keys: %s\n" % self.pods.private, "contains a private key"),
+                (issuer + "  keys: wrong.yml\n", "no signing key"),
+                ("- issuer: [a\n", "invalid YAML")):
             with open(path, "w", encoding="ascii") as file:
                 file.write(text)
             done = subprocess.run([SERVER, "--check-config", "--token-issuers", path], timeout=30,

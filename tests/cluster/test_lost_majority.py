@@ -26,7 +26,7 @@ class LostMajority(unittest.TestCase):
             leader = cluster.leader()
             for i in range(100):
                 leader.client.put(b"k%d" % i, b"v%d" % i)
-            self.assertIn("nothing is lost", kvctl.must(cluster.members, "member", "survivors"))
+            self.assertIn("no data is lost", kvctl.must(cluster.members, "member", "survivors"))
             behind, best, lost = cluster.members
             behind.kill()
             eventually("a write without it", lambda: best.client.put(b"last", b"one") or True)
@@ -36,8 +36,8 @@ class LostMajority(unittest.TestCase):
             eventually("it answers", lambda: best.client.status().raftTerm > 0)
 
             advice = kvctl.must([best, lost], "member", "survivors")
-            self.assertIn("The best to go on with is %s" % best.name, advice)
-            self.assertIn("no answer", advice)
+            self.assertIn("The best member to recover from is %s" % best.name, advice)
+            self.assertIn(": no response: ", advice)
 
             self.assertEqual(best.terminate(), 0)
             forced = force(cluster, best)
@@ -51,7 +51,7 @@ class LostMajority(unittest.TestCase):
 
             # Who comes back from the old cluster is refused, and changes nothing.
             cluster.start(behind, lost)
-            eventually("the refusal", lambda: "is of cluster" in best.log_text())
+            eventually("the refusal", lambda: "belongs to cluster" in best.log_text())
             best.client.put(b"after", b"all")
             self.assertEqual(len(best.client.call(
                 "Cluster/MemberList", etcdrpc.MemberListRequest()).members), 1)

@@ -135,7 +135,7 @@ class OldCopies(unittest.TestCase):
                             ignore=shutil.ignore_patterns("*.tmp"))
             double.name = first.name
             cluster.start(double)
-            eventually("it is refused", lambda: "runs already" in double.log_text())
+            eventually("it is refused", lambda: "is already running" in double.log_text())
             self.assertTrue(first.running())
             self.assertTrue(cluster.wait_writable(first))
             double.kill()

@@ -230,7 +230,7 @@ class WipedMember(unittest.TestCase):
             shutil.rmtree(wiped.data_dir)
             cluster.start(wiped)
             eventually("the wiped member says why it cannot join",
-                       lambda: "another store" in wiped.log_tail(50))
+                       lambda: "different store ID" in wiped.log_tail(50))
             self.assertEqual(keeper.client.get(b"key").value, b"value")
             keeper.client.put(b"key", b"still")
 

@@ -106,7 +106,7 @@ class Restarts(unittest.TestCase):
             with subprocess.Popen(kvctl.command([member], "lock", "l", "--wait", "20s", "--",
                                                 "echo", "got it"), text=True,
                                   stdout=subprocess.PIPE, stderr=subprocess.PIPE) as waiter:
-                self.assertIn("No contact, waiting goes on", waiter.stderr.readline())
+                self.assertIn("Connection lost, still waiting", waiter.stderr.readline())
                 cluster.start_and_wait()
                 self.assertEqual(waiter.stdout.read(), "got it\n")
             self.assertEqual(waiter.returncode, 0)

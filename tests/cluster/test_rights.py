@@ -180,7 +180,7 @@ class Rights(unittest.TestCase):
                           "--revoke-leases", "--interactive=false"), input="new\n", text=True,
             capture_output=True, timeout=20, env=environment(), check=False)
         self.assertEqual((asked.returncode, asked.stdout), (0, "Password updated\n"), asked.stderr)
-        self.assertIn("2 leases of gone ended", asked.stderr)
+        self.assertIn("2 leases of gone revoked", asked.stderr)
         self.assertEqual(self.holders(b"gone0") + self.holders(b"gone1"), [])
         deleted = kvctl.must(self.cluster.members, "--user", "root:root", "user", "delete", "gone")
         self.assertEqual(deleted, "User gone deleted\n")

@@ -81,7 +81,7 @@ class Scarcity(unittest.TestCase):
         self.cluster.start(late)
         self.cluster.wait_ready()
         for member in others:
-            self.assertIn("all places for connections of clients are taken", member.log_text())
+            self.assertIn("client connection limit reached", member.log_text())
             self.assertIn("LimitNOFILE", member.log_text())
         for connection in leaked:
             connection.close()

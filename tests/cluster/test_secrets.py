@@ -246,7 +246,7 @@ class Crashes(unittest.TestCase):
 
     def test_a_member_leaves_one_if_it_is_told_to(self):
         left, log = self.member_leaves_core(KVD_CORE_FILES="true")
-        self.assertIn("a crash will leave a core file", log)
+        self.assertIn("core dumps are enabled", log)
         _, hard = resource.getrlimit(resource.RLIMIT_CORE)
         if hard != 0 and not read("/proc/sys/kernel/core_pattern").startswith(b"|"):
             self.assertTrue(left)
@@ -282,7 +282,7 @@ class Directories(unittest.TestCase):
                 modes |= {os.lstat(os.path.join(folder, name)).st_mode & 0o7777
                           for name in folders + names}
             self.assertEqual(modes, {0o700, 0o600})
-            self.assertIn("others had rights", member.log_text())
+            self.assertIn("removed group and other permissions", member.log_text())
 
 
 @unittest.skipUnless(is_kvd(), "kvd's own promises")

@@ -120,7 +120,7 @@ class StateStreaming(unittest.TestCase):
             cluster.start(member)
             self.wait_ready(cluster)
             self.assertEqual(fetched(member), 0)
-            self.assertIn("the database of this member is missing", log_of(member))
+            self.assertIn("this member's database is missing", log_of(member))
             write(cluster.leader(), b"before")
             # Two at once, and one of them may have led.
             both = self.random.sample(cluster.members, 2)
@@ -142,7 +142,7 @@ class StateStreaming(unittest.TestCase):
             database.write(bytes([byte[0] ^ 1]))
         cluster.start(member)
         self.wait_ready(cluster)
-        self.assertIn("the database of this member is damaged", log_of(member))
+        self.assertIn("this member's database is damaged", log_of(member))
         self.check_equal(cluster)
         eventually("the damaged database is gone", lambda: not glob.glob(
             os.path.join(member.data_dir, "damaged-*")))

@@ -129,7 +129,7 @@ class Tls(unittest.TestCase):
                 client.get(b"key", timeout=2)
         with socket.create_connection(("127.0.0.1", member.client_port), 5) as plain:
             plain.sendall(b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n")
-            self.assertIn(b"this port speaks TLS", plain.recv(1000))
+            self.assertIn(b"this port requires TLS", plain.recv(1000))
         self.assertIn("did not return a certificate", member.log_text())
 
     def check_certificates(self, cluster):
@@ -146,12 +146,12 @@ class Tls(unittest.TestCase):
                         shake_hands(cluster, port, protocol, shown, hostile.opening())
                     self.assertIn(alert, caught.exception.reason)
         own, other = (one.client.status().header.member_id for one in cluster.members[:2])
-        for shown, answer in ((("pki", "root"), b"is not made out for 127.0.0.1"),
+        for shown, answer in ((("pki", "root"), b"is not valid for 127.0.0.1"),
                               (("pki", "m2"), b"")):
             said = shake_hands(cluster, member.peer_port, "kvd-peer", shown,
                                hello(cluster, other, own))
             self.assertIn(answer, said)
-            self.assertEqual(b"is not made out" in said, bool(answer))
+            self.assertEqual(b"is not valid for" in said, bool(answer))
         answer = shake_hands(cluster, member.client_port, "h2", ("pki", "m2"), hostile.opening())
         self.assertEqual(answer[3], hostile.SETTINGS, "a member may be a client, too")
 
@@ -188,7 +188,7 @@ class Tls(unittest.TestCase):
                             "--initial-cluster": "m1=" + elsewhere})
             member.start(options)
             self.assertEqual(member.process.wait(20), 1)
-            self.assertIn("is not made out for 127.0.0.9", member.log_text())
+            self.assertIn("is not valid for 127.0.0.9", member.log_text())
 
     def test_a_cluster_in_clear_becomes_one_with_tls(self):
         """Its data and its identity stay, although its URLs change."""

@@ -108,7 +108,7 @@ class Verify(unittest.TestCase):
         self.assertIn("in use", self.in_use[1])
 
     def test_what_is_no_data_directory_is_refused(self):
-        self.check(self.cluster.folder, IMPOSSIBLE, "no data directory")
+        self.check(self.cluster.folder, IMPOSSIBLE, "not a kvd data directory")
 
     def test_a_value_that_changed(self):
         folder, database, _ = self.damaged("value")
@@ -120,10 +120,11 @@ class Verify(unittest.TestCase):
     def test_a_row_that_is_gone(self):
         folder, database, _ = self.damaged("row")
         change(database, "DELETE FROM history WHERE seq = (SELECT max(seq) - 9 FROM history)")
-        self.check(folder, DAMAGED, r"database +DAMAGED .*rows and should hold")
+        self.check(folder, DAMAGED, r"database +DAMAGED .*rows, expected")
 
     def test_a_lease_and_a_user_that_are_gone(self):
-        for table, said in (("lease", "leases are missing"), ("auth", "users or roles are miss")):
+        for table, said in (("lease", "lease changes are missing"),
+                            ("auth", "users or roles are miss")):
             with self.subTest(table):
                 folder, database, _ = self.damaged(table)
                 change(database, "DELETE FROM " + table)

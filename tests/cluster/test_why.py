@@ -79,7 +79,7 @@ class Why(unittest.TestCase):
         self.cluster.start()
         self.cluster.wait_ready()
         told = self.ask("killed")
-        self.assertRegex(told, "the leader moved from %s to m" % leader.name)
+        self.assertRegex(told, "leadership moved from %s to m" % leader.name)
         self.assertRegex(told, "could not reach %s" % leader.name)
 
     def test_a_paused_member_says_so(self):
@@ -92,7 +92,7 @@ class Why(unittest.TestCase):
             self.cluster.running(), "lock", "show", "slept"))
         follower.resume()
         eventually("it is told", lambda: re.search(
-            "%s, or its machine, stood still for" % follower.name, self.ask("slept")))
+            "%s or its host was paused for" % follower.name, self.ask("slept")))
 
     def test_by_force_and_let_go(self):
         holder = Holder(self.members, "forced")
@@ -102,19 +102,20 @@ class Why(unittest.TestCase):
         kvctl.must(self.members, "lock", "release", "forced", "--token", str(held["token"]),
                    "--reason", "burnt\x1b[31m down", "--yes")
         told = self.ask("forced")
-        self.assertIn(r'by force, and said why: "burnt\x1b[31m down"', told)
+        self.assertIn(r'; reason: "burnt\x1b[31m down"', told)
+        self.assertIn("force-released the lock", told)
         kvctl.must(self.members, "lock", "calm", "--", "true")
-        self.assertRegex(self.ask("calm", code=4), "is free: .* let it go at")
+        self.assertRegex(self.ask("calm", code=4), "is free: .* released it at")
 
     def test_a_key_whose_lease_ended(self):
         lease = kvctl.must(self.members, "lease", "grant", "2").split()[1]
         kvctl.must(self.members, "put", "/services/a", "there", "--lease", lease)
-        self.assertIn("/services/a is there", self.ask("/services/a"))
+        self.assertIn("/services/a exists", self.ask("/services/a"))
         eventually("it is gone", lambda: not kvctl.must(self.members, "get", "/services/a"))
         self.assertRegex(self.ask("/services/a"), r"was lost at .* had not renewed its lease")
 
     def test_nothing_is_known(self):
-        self.assertIn("the notes reach back to", self.ask("never/heard/of", code=4))
+        self.assertIn("the diagnostic journal goes back to", self.ask("never/heard/of", code=4))
 
 
 class WhyOfEtcd(unittest.TestCase):
@@ -132,7 +133,7 @@ class WhyOfEtcd(unittest.TestCase):
                 lock.kill()
             self.assertEqual(done.returncode, 0, done.stderr)
             self.assertIn("theirs is held by", done.stdout)
-            self.assertIn("keeps no notes", done.stderr)
+            self.assertIn("no diagnostic journal: the server does not keep one", done.stderr)
 
 
 if __name__ == "__main__":

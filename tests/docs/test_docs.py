@@ -131,8 +131,9 @@ class Commands(unittest.TestCase):
                       flags=re.MULTILINE)
         self.assertIn("KVCTL_ENDPOINTS=$(", text)
         try:
-            (_, _, printed), = run_blocks(text, cluster.environment(), folder)
-            self.assertIn("\nOK\ngreeting\nhello\nm1 stopped\n", printed)
+            printed = [out for _, _, out in run_blocks(text, cluster.environment(), folder)]
+            self.assertIn("\nOK\ngreeting\nhello\n", printed[0])
+            self.assertIn("m1 stopped\n", printed[-1])
         finally:
             run(os.path.join(folder, "kvd", "deploy", "cluster"), "down")
         shutil.rmtree(folder)

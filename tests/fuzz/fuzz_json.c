@@ -49,8 +49,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t len)
 
         if (message == NULL) {
             CHECK(err.text[0] != '\0');
-            CHECK(!is_json(text) || (strstr(err.text, "not JSON") == NULL &&
-                                     strstr(err.text, "cut off") == NULL));
+            CHECK(!is_json(text) || (strstr(err.text, "not valid JSON") == NULL &&
+                                     strstr(err.text, "truncated") == NULL));
             break;
         }
         buf_clear(&json);

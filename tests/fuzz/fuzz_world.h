@@ -39,7 +39,7 @@ static void fuzz_count_fatal(void *owner, const char *text)
     struct fuzz_world *w = owner;
 
     w->fatals++;
-    w->contradicted = strstr(text, "contradicts what the others committed") != NULL;
+    w->contradicted = strstr(text, "what the other members committed") != NULL;
 }
 
 static const struct sim_program fuzz_program = {fuzz_no_turn, fuzz_no_deadline,

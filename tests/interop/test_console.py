@@ -94,14 +94,14 @@ class Console(unittest.TestCase):
     def test_one_look_tells_who_leads_and_who_is_missing(self):
         leader = self.cluster.leader()
         self.page.open(self.member)
-        self.page.sees(leader.name + " leads", "3 of 3 members", "/shop/mode.json")
-        self.assertNotIn("out of reach", self.page.text())
+        self.page.sees(leader.name + " is leader", "3 of 3 members", "/shop/mode.json")
+        self.assertNotIn("unreachable", self.page.text())
         other = next(one for one in self.cluster.followers() if one is not self.member)
         other.kill()
-        self.page.sees(other.name + " has been out of reach", "2 of 3 members")
+        self.page.sees(other.name + " has been unreachable", "2 of 3 members")
         self.cluster.start(other)
         self.page.sees("3 of 3 members")
-        self.page.misses("out of reach")
+        self.page.misses("unreachable")
 
     def test_a_key_is_found_and_compared_by_keyboard(self):
         self.page.open(self.member, "keys")
@@ -134,7 +134,7 @@ class Console(unittest.TestCase):
         self.assertEqual(self.page.count("main img, main script"), 0)
         self.assertNotEqual(self.page.browser.title, "1")
         self.page.open(self.member, "keys//names/%FF%00")
-        self.page.sees("are no text", "00 01 02 03")
+        self.page.sees("Binary value", "00 01 02 03")
 
     def test_of_many_keys_only_what_is_open_is_read(self):
         with Rest(self.member) as rest:
@@ -153,7 +153,7 @@ class Console(unittest.TestCase):
 
     def test_who_holds_a_lock_and_who_waits(self):
         ended = []
-        for place in ("deploy", "1. in line"):
+        for place in ("deploy", "waiter 1"):
             process = subprocess.Popen(kvctl.command(
                 [self.member], "lock", "deploy", "--wait", "1h", "--", "sleep", "600"))
             ended.append(process)
@@ -184,7 +184,7 @@ class Console(unittest.TestCase):
         browser.resize(self.page.browser, 360, 740)
         for view in ("", "keys", "keys//shop/mode.json", "locks", "releases"):
             self.page.open(self.member, view)
-            self.page.sees("leads, 3/3")
+            self.page.sees("is leader, 3/3")
             wide = self.page.browser.execute_script(
                 "return document.documentElement.scrollWidth > innerWidth")
             self.assertFalse(wide, view)
@@ -194,9 +194,9 @@ class Console(unittest.TestCase):
         self.page.open(other)
         self.page.sees("3 of 3 members")
         other.kill()
-        self.page.sees("This member has not answered", self.member.endpoint)
+        self.page.sees("This member has not responded", self.member.endpoint)
         self.cluster.start(other)
-        self.page.misses("This member has not answered")
+        self.page.misses("This member has not responded")
 
 
 @fetches
@@ -223,12 +223,12 @@ class Users(unittest.TestCase):
             page.sees("Sign in")
             page.press("alice", "\t")
             page.press("wrong", "\n")
-            page.sees("do not belong together")
+            page.sees("Invalid user name or password")
             page.press("a", "\n")
             page.sees("/app/", "alice")
             self.assertNotIn("/secret/", page.text())
             page.open(member, "keys//secret/b")
-            page.sees("You may not see this")
+            page.sees("You do not have permission to read this")
             page.open(member, "keys//app/a")
             page.sees("value")
 
@@ -236,11 +236,11 @@ class Users(unittest.TestCase):
             taken = rest.call("auth/role/revoke", dict(permission, role="readers"))
             self.assertEqual(taken[0], 200)
             page.misses("value")
-            page.sees("You may not see this key")
+            page.sees("You do not have permission to read this key")
 
             new = {"name": "alice", "password": "another"}
             self.assertEqual(rest.call("auth/user/changepw", new)[0], 200)
-            page.sees("Your session has ended", "Password")
+            page.sees("Your session has expired", "Password")
             self.assertNotIn("/app/", page.text())
 
 

@@ -239,7 +239,7 @@ class FromEtcd(unittest.TestCase):
             done = mirror.run("mirror status")
             self.assertEqual(done.returncode, 4, done.stderr)
             self.assertIn('only at the target: "foreign"', done.stdout)
-            self.assertIn('another value: "lock/100"', done.stdout)
+            self.assertIn('different value: "lock/100"', done.stdout)
 
     @staticmethod
     def line(side):
@@ -339,7 +339,7 @@ class FromEtcd(unittest.TestCase):
             self.assertEqual(list(target.keys()), [b"copy/1", b"copy/2", b"copy/3", b"others"])
             with Mirror(source, target, "--prefix", "a/", "--to-prefix", "copy/a/") as other:
                 self.assertNotEqual(other.process.wait(20), 0)
-            self.assertIn("another mirror fills", mirror.log())
+            self.assertIn("another mirror writes to the overlapping", mirror.log())
         with Mirror(source, target, "--once") as mirror:
             self.assertNotEqual(mirror.process.wait(20), 0)
 

@@ -182,8 +182,8 @@ class Moving(unittest.TestCase):
         self.fill(self.places["etcd"])
         program = Program(self.places["etcd"])
         self.addCleanup(program.close)
-        self.follow("In an evening", program, self.places["kvd"])
-        self.follow("Back", program, self.places["etcd"])
+        self.follow("Migration procedure", program, self.places["kvd"])
+        self.follow("Migrating back to etcd", program, self.places["etcd"])
         self.assertEqual(program.seen, sorted(set(program.seen)), "news came twice")
 
     @staticmethod
@@ -227,7 +227,7 @@ class Moving(unittest.TestCase):
         for earlier in self.mirrors:  # the way there had not ended when the way back began
             said = earlier.communicate(timeout=SECONDS)[0]
             self.assertEqual(earlier.returncode, 0, said)
-            self.assertIn("this one ends", said)
+            self.assertIn("this mirror is exiting", said)
         self.mirrors.append(mirror)
 
     def await_line(self, mirror, beginning):

@@ -102,7 +102,7 @@ class Matrix:
         self.refused("from an unknown CA (CN = kvd cluster CA), which is not in ")
 
     def test_without_a_ca_file(self):
-        self.refused("which the system does not have", ca=None)
+        self.refused("which is not in the system trust store", ca=None)
 
     def test_for_another_host(self):
         self.refused("not for 127.0.0.2; it is for localhost, 127.0.0.1, ::1",
@@ -116,7 +116,7 @@ class Matrix:
     # ---- the client's certificate ----
 
     def test_none(self):
-        self.refused("wants a certificate of the client", client=None)
+        self.refused("requires a client certificate", client=None)
 
     def test_of_a_client_of_another_ca(self):
         self.refused("other/root.crt", client=("other", "root"))
@@ -157,7 +157,7 @@ class Etcd(Matrix, unittest.TestCase):
 
     def test_for_clients_only(self):
         self.side.serve("ca", "root")
-        self.refused("is not one for servers")
+        self.refused("does not permit server authentication")
 
 
 @unittest.skipUnless(is_kvd(), "SERVER is not kvd")
