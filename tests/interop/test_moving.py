@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""An etcd cluster is moved to kvd, and back the next day, with the commands of docs/migrating-from-etcd.md as
+"""An etcd cluster is moved to kvd, and back the next day, with the commands of
+docs/migrating-from-etcd.md as
 they stand there: only the names of hosts are replaced. A program writes all the while, and moves
 when the page says so; another one watches, a third holds a lock.
 
