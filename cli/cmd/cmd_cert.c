@@ -153,8 +153,8 @@ static int issue(struct cert_dir *dir, enum cert_use use, const char *name,
     }
     if (order.until_s <= now_s) {
         return err_set(err, ERR_INVALID,
-                       "the CA in %s has expired; renew it with kvctl cert renew or "
-                       "create a new one",
+                       "the CA in %s has expired; renew it with kvctl cert renew DIR ca, "
+                       "or create a new one",
                        dir->path);
     }
     if (use == CERT_MEMBER) {

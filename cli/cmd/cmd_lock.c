@@ -40,8 +40,7 @@ static enum exit_code read_options(const struct lock_options *options, const cha
                             "--shared and --slots are mutually exclusive");
     }
     if (options->slots < 0 || options->slots > UINT32_MAX) {
-        return command_fail(err, EXIT_ARGUMENTS,
-                            "--slots must be between 1 and 4294967295");
+        return command_fail(err, EXIT_ARGUMENTS, "--slots must be between 1 and 1000000");
     }
     if (options->try && options->tenure.wait_ms >= 0) {
         return command_fail(err, EXIT_ARGUMENTS,

@@ -224,7 +224,9 @@ static int remove_old(struct session *session, const Etcdserverpb__Member *old,
     if (rc == 0) {
         say(session, "4. The old member is removed.");
     } else if (rc == ERR_NOT_FOUND && old == NULL) {
-        say(session, "4. No member has the old name or ID, and no removal is pending.");
+        say(session,
+            "4. Nothing was removed: no member has the old name or ID. If no earlier\n"
+            "   run removed it, check the name with kvctl member list.");
         rc = 0;
     }
     return rc;

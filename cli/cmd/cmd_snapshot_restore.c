@@ -199,8 +199,7 @@ static void report(struct session *session, const struct backup_about *about,
                 "%s, into %s\n",
                 result->reached, taken, result->data_dir);
     }
-    fprintf(stderr,
-            "for the member %s (cluster size %zu); revisions continue from %" PRId64 "\n",
+    fprintf(stderr, "Member %s, cluster size %zu. Revisions continue from %" PRId64 "\n",
             result->name, result->n_members, result->revision);
 }
 

@@ -101,7 +101,8 @@ static void write_text(FILE *out, const Kvd__V1__UpgradeStatusResponse *res)
         const Kvd__V1__MemberVersion *member = res->members[i];
 
         if (member->knows == 0) {
-            fprintf(out, "%s: version unknown\n", member->name);
+            fprintf(out, "%s: version unknown\n",
+                    member->name[0] != '\0' ? member->name : "(unstarted member)");
         } else {
             fprintf(out, "%s: supports up to %" PRIu32 "\n", member->name, member->knows);
         }

@@ -1,4 +1,4 @@
-/* The client's connection. Happy path: base/connector.h connects; channel.h agrees on
+/* The client's connection. Happy path: base/connector.h connects; transport.h agrees on
  * TLS; preface and SETTINGS out, the server's SETTINGS in; then streams: messages out,
  * messages and trailers in.
  *

@@ -1,4 +1,4 @@
-/* Leases: granted here, kept alive by keeper.h, their loss told by the thread for
+/* Leases: granted here, kept alive by keepalive.h, their loss told by the thread for
  * warnings and to whoever uses the lease. The memory goes with the last user. */
 #include <stdlib.h>
 

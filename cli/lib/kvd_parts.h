@@ -1,6 +1,6 @@
 /* What the public functions of libkvd share. Each kvd_*.c is one chapter of kvd.h; it
  * translates between its structs and the messages, and leaves the work to client.h,
- * watch.h and keeper.h. */
+ * watch.h and keepalive.h. */
 #ifndef KVD_LIB_KVD_PARTS_H
 #define KVD_LIB_KVD_PARTS_H
 

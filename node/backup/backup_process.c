@@ -488,7 +488,7 @@ static int make_room(const struct process *process, uint64_t size, struct err *e
                ? 0
                : err_set(err, ERR_FULL,
                          "%s has %" PRId64 " MB free, but a backup needs %" PRIu64
-                         " MB: free disk space or lower --backup-keep",
+                         " MB: free disk space or delete old backups",
                          process->folder, space / 1000000, size / 1000000 + 1);
 }
 

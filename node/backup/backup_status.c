@@ -102,8 +102,8 @@ static size_t describe(const struct backup_record *newest, int64_t now_ms, char 
     write_moment(newest->proven_ms, now_ms, moment);
     return (size_t)snprintf(
         out, BACKUP_STATUS_MAX, "%s %s, %.1f s, verified at revision %" PRId64,
-        newest->proof == BACKUP_PROOF_WHOLE ? "restored"
-                                            : "restored (before --backup-pipe)",
+        newest->proof == BACKUP_PROOF_WHOLE ? "completed"
+                                            : "completed (before --backup-pipe)",
         moment, (double)newest->proof_took_ms / 1000, newest->revision);
 }
 

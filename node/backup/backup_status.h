@@ -44,7 +44,7 @@ struct backup_news {
     char trouble[ERR_TEXT_MAX];  /* the last error, until the next success */
 };
 
-/* One line in local time, such as "restored 02:14 today, 3.1 s, verified at revision
+/* One line in local time, such as "completed 02:14 today, 3.1 s, verified at revision
  * 88120", followed by any problems. /readyz?verbose shows it after "[+]backup " or
  * "[!]backup ". */
 #define BACKUP_STATUS_MAX 1024

@@ -117,7 +117,7 @@ static void tell(struct call *call, uint64_t now_ms)
         LOG_UINT("disk_ms", log_ms > 0 ? written_between(writes, began_ms, ready_ms) : 0),
         LOG_UINT(writes_log ? "apply_ms" : "read_ms", span(ready_ms, ended_ms)),
         LOG_UINT("send_ms", span(ended_ms, now_ms)),
-        LOG_TEXT("ended", times->ended_ms != 0 ? "answered" : "the client disconnected"));
+        LOG_TEXT("ended", times->ended_ms != 0 ? "answered" : "the client left"));
 }
 
 void slow_call_note(struct call *call, uint64_t now_ms)

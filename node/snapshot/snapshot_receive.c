@@ -602,10 +602,10 @@ static void advance(struct snapshot_receive *fetch, uint64_t now_ms)
         return;
     }
     if (now_ms >= fetch->due_ms) {
-        say(fetch, "the member asked for a snapshot is not responding", "");
+        say(fetch, "the snapshot sender is not responding", "");
         give_up(fetch, now_ms);
     } else if (fetch->ended && fetch->state != FETCH_FETCHING) {
-        say(fetch, "the member asked for a snapshot closed the connection", "");
+        say(fetch, "the snapshot sender closed the connection", "");
         give_up(fetch, now_ms);
     }
 }

@@ -69,7 +69,7 @@ class Archive(unittest.TestCase):
             folder = schedule(cluster, "2s")
             cluster.start_and_wait()
             eventually("each has a backup", lambda: all(
-                "restored" in shown(member) for member in cluster.members))
+                "completed" in shown(member) for member in cluster.members))
             with Writers(cluster.members[:2]):
                 time.sleep(0.7)
                 cluster.members[2].kill()
@@ -146,7 +146,7 @@ class Archive(unittest.TestCase):
             folder = schedule(cluster)
             cluster.start_and_wait()
             member = cluster.members[0]
-            eventually("a backup", lambda: "restored" in shown(member))
+            eventually("a backup", lambda: "completed" in shown(member))
             own = folder_of(folder, member)
             os.rename(own, own + ".away")
             member.client.put(b"k", b"1")
@@ -225,7 +225,7 @@ class Archive(unittest.TestCase):
             folder = schedule(cluster)
             cluster.start_and_wait()
             member = cluster.members[0]
-            eventually("a backup", lambda: "restored" in shown(member))
+            eventually("a backup", lambda: "completed" in shown(member))
             revision = member.client.put(b"k", b"v" * 100)
             eventually("it is archived", lambda: reaches(folder, revision))
             self.assertEqual(member.terminate(), 0)
