@@ -90,7 +90,7 @@ static int renew(struct renewal *run, const char *name, bool named, struct err *
         rc = replace(run, name, old, err);
     } else {
         fprintf(run->out, "%s: valid for %lld more days, not renewed\n", name,
-                (long long)((cert_until_s(old) - run->now_s) / DAY_S));
+                (long long)((cert_until_s(old) - run->now_s + DAY_S / 2) / DAY_S));
     }
     cert_free(old);
     return rc;
