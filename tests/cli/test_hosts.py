@@ -215,7 +215,8 @@ class Hosts(Case):
         self.runs("web-1", "v1")
         self.write("conf/env/NO-NAME", "x")
         told = self.release("v2", "port=1\n", "--wait", "20s")
-        self.assertIn('web-1 refused v2: env/NO-NAME: "NO-NAME" cannot be', told.stderr.decode())
+        self.assertIn('web-1 refused v2: env/NO-NAME: "NO-NAME" is not a valid variable name',
+                      told.stderr.decode())
         self.assertEqual(host.lines, ["is info"])
 
     def test_programs_and_private_files_stay_so(self):

@@ -70,7 +70,7 @@ class Installed(unittest.TestCase):
         page = self.manual("kvctl-lock.1")
         self.assertIn("kvctl-lock - hold a lock while a command runs", page)
         self.assertIn("kvctl lock [OPTIONS] NAME [-- COMMAND ARGS...]", page)
-        self.assertRegex(page, r"\n +--grace TIME\n +from SIGTERM to SIGKILL")
+        self.assertRegex(page, r"\n +--grace TIME\n +delay from SIGTERM to SIGKILL")
         self.assertRegex(page, r"kvctl-lock-list\(1\), .*kvctl\(1\)")
         self.assertRegex(self.manual("kvd.8"), r"\n +--data-dir DIR\n +data directory, ")
         self.assertRegex(self.manual("kvd.yaml.5"), r"\n +data-dir DIR\n +data directory, ")

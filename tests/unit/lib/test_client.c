@@ -550,7 +550,7 @@ Test(client, other_protocols_are_recognised)
         {SCRIPT_HANG_UP_AT_ONCE, 0, NULL},
     };
     static const char *const reasons[] = {"in HTTP/1", "in TLS", "not HTTP/2",
-                                          "does this port use TLS"};
+                                          "the port may use TLS"};
     struct client *client;
 
     script_start(&a, steps, 4);
