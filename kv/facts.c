@@ -138,7 +138,7 @@ bool kv_fact_holder(struct kv *kv, int64_t row, bool is_lock, struct arena *aren
         return false;
     }
     cold_begin(kv);
-    known = history_read_any(kv, row, &found) && !cold_met(kv);
+    known = history_find(kv, row, &found) && !cold_met(kv);
     if (known) {
         out->user = arena_dup(arena, found.author.user);
         out->address = arena_dup(arena, found.author.address);

@@ -393,7 +393,7 @@ struct kv_fact {
 };
 
 /* Who had it, as they said when they put the key; texts live in the arena. To be asked
- * after kv_apply, and soon, since compaction may remove the row. False: not known, or,
+ * after kv_apply. False: not known, since compaction has removed the row, or,
  * when awaits is not 0, to be asked again once kv_fact_arrived. */
 struct kv_holder {
     uint64_t awaits;

@@ -120,9 +120,9 @@ void history_pin(struct kv *kv)
     }
 }
 
-/* name: NULL: of whichever key. */
+/* name: NULL: of whichever key. optional: a missing row is no damage. */
 static bool read_row(struct kv *kv, enum db_stmt which, const struct slice *name,
-                     int64_t seq, struct row *row)
+                     int64_t seq, bool optional, struct row *row)
 {
     sqlite3_stmt *stmt = kv->db.stmts[which];
     int step;
@@ -138,8 +138,8 @@ static bool read_row(struct kv *kv, enum db_stmt which, const struct slice *name
         (name == NULL || slice_eq(row->key, *name))) {
         return true;
     }
-    if (cold_met(kv)) {
-        /* the caller tries again */
+    if (cold_met(kv) || (optional && step == SQLITE_DONE)) {
+        /* the caller tries again, or does without */
     } else if (step == SQLITE_ROW || step == SQLITE_DONE) {
         kv_fail_damaged(kv,
                         "row %" PRId64
@@ -158,7 +158,7 @@ bool history_read(struct kv *kv, struct slice name, int64_t seq, struct row *row
     if (!kv->dead && row_cache_find(&kv->rows, seq, row) && slice_eq(row->key, name)) {
         return true;
     }
-    if (!read_row(kv, DB_FETCH, &name, seq, row)) {
+    if (!read_row(kv, DB_FETCH, &name, seq, false, row)) {
         return false;
     }
     row_cache_keep(&kv->rows, row);
@@ -167,7 +167,12 @@ bool history_read(struct kv *kv, struct slice name, int64_t seq, struct row *row
 
 bool history_read_any(struct kv *kv, int64_t seq, struct row *row)
 {
-    return read_row(kv, DB_FETCH, NULL, seq, row);
+    return read_row(kv, DB_FETCH, NULL, seq, false, row);
+}
+
+bool history_find(struct kv *kv, int64_t seq, struct row *row)
+{
+    return read_row(kv, DB_FETCH, NULL, seq, true, row);
 }
 
 void history_release(struct kv *kv)
@@ -177,7 +182,7 @@ void history_release(struct kv *kv)
 
 bool history_read_old(struct kv *kv, struct slice name, int64_t seq, struct row *row)
 {
-    return read_row(kv, DB_FETCH_OLD, &name, seq, row);
+    return read_row(kv, DB_FETCH_OLD, &name, seq, false, row);
 }
 
 void history_release_old(struct kv *kv)

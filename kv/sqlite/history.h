@@ -27,6 +27,8 @@ void history_flush(struct kv *kv);
  * store failed, or the row is not in memory (cold_met), and what we have is empty. */
 bool history_read(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 bool history_read_any(struct kv *kv, int64_t seq, struct row *row); /* of any key */
+/* The same for a row that compaction may have removed: false if it is missing. */
+bool history_find(struct kv *kv, int64_t seq, struct row *row);
 void history_release(struct kv *kv);
 
 /* The same for a second row, while the first may be in use. */

@@ -132,3 +132,18 @@ Test(facts, what_is_read_from_the_disk_is_no_news)
 
     cr_expect_eq(n_told, 0);
 }
+
+/* A member with an apply backlog applies a release and a compaction in one go. */
+Test(facts, a_holder_whose_row_was_compacted_is_unknown)
+{
+    struct kv_holder holder;
+
+    cr_assert(acquire(&fx, "a", 1, "h", EXCLUSIVE, 0));
+    cr_assert_eq(release(&fx, "a", 1, "h"), 0);
+    cr_assert(acquire(&fx, "b", 1, "h", EXCLUSIVE, 0));
+    compact_fully(&fx, kv_revision(fx.kv));
+
+    cr_expect_not(kv_fact_holder(fx.kv, rows[1], true, &fx.arena, &holder));
+    cr_expect_eq(holder.awaits, 0);
+    cr_expect_eq(release(&fx, "b", 1, "h"), 0, "the store is not taken for damaged");
+}
