@@ -184,7 +184,7 @@ const SENTENCES = {
     NOTE_DISK_STALLED: (note) => ["The disk stalled" + lasted(note), "bad"],
     NOTE_LOOP_STALLED: (note) => ["The event loop was blocked" + lasted(note), "warn"],
     NOTE_SLEPT: (note) => ["The process was paused" + lasted(note), "warn"],
-    NOTE_PEER_LOST: (note, name) => [name(note.member) + " is unreachable", "bad"],
+    NOTE_PEER_LOST: (note, name) => [name(note.member) + " stopped responding", "bad"],
     NOTE_PEER_FOUND: (note, name) => [
         name(note.member) +
             " is reachable again" +
