@@ -159,14 +159,21 @@ class Backup(unittest.TestCase):
             for number in range(60):
                 revision = member.client.put(b"k%d" % number, os.urandom(400000))
             path = os.path.join(cluster.folder, "b.db")
+            # The filter passes one byte, then stalls for as long as this file exists.
+            gate = os.path.join(cluster.folder, "stalled")
+            stall = 'dd bs=1 count=1; : >"$GATE"; while [ -e "$GATE" ]; do sleep 0.05; done; cat'
             stalled = subprocess.Popen(
-                kvctl.command([member], "snapshot", "save", path, "--pipe", "sleep 2; cat"),
-                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=environment())
-            time.sleep(0.5)
-            for number in range(60):
-                member.client.put(b"k%d" % number, b"later")
-            self.assertGreater(save(member, path + "2")["revision"], revision)
-            self.assertIsNone(stalled.poll())
+                kvctl.command([member], "snapshot", "save", path, "--pipe", stall),
+                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+                env=dict(environment(), GATE=gate))
+            eventually("the filter has the first byte", lambda: os.path.exists(gate))
+            try:
+                for number in range(60):
+                    member.client.put(b"k%d" % number, b"later")
+                self.assertGreater(save(member, path + "2")["revision"], revision)
+                self.assertIsNone(stalled.poll())
+            finally:
+                os.remove(gate)
             self.assertEqual(stalled.wait(30), 0)
             shown = kvctl.must([member], "snapshot", "status", path, "-w", "json")
             self.assertEqual(json.loads(shown)["revision"], revision)
