@@ -45,7 +45,7 @@ struct member_view {
     uint64_t epoch;
     uint64_t commit;
     uint64_t led_term;
-    uint64_t configuration;
+    struct raftlog_configuration configuration;
     uint64_t transferee;
     uint64_t pending_index; /* as leader it has yet to apply this; 0: nothing */
     uint64_t pending_since;
@@ -135,10 +135,12 @@ static void note_configuration(struct node_observer *observer,
     observer->configuration = *next;
 }
 
-/* The leader has appended a configuration, which follows the last committed one. */
-static void check_change(struct node_observer *observer, const struct node_member *leader)
+/* The leader has appended a configuration. Compare it with the leader's own previous one:
+ * a deposed leader does not know what its successors have committed. */
+static void check_change(struct node_observer *observer, const struct node_member *leader,
+                         const struct raftlog_configuration *before)
 {
-    const struct raftlog_configuration *before = &observer->configuration;
+    bool up_to_date = before->index >= observer->configuration.index;
     const struct raftlog_configuration *after = raftlog_configuration(leader->node->log);
 
     for (size_t i = 0; i < before->n; i++) {
@@ -154,7 +156,8 @@ static void check_change(struct node_observer *observer, const struct node_membe
         const struct raftlog_member *was = raftlog_find_member(before, now->id);
         unsigned facts = *facts_of(observer, now->id);
 
-        if (was == NULL && (!(facts & ADD_REQUESTED) || facts & REMOVED)) {
+        if (was == NULL &&
+            (!(facts & ADD_REQUESTED) || (up_to_date && facts & REMOVED))) {
             fail(leader, "unrequested addition of member %016" PRIx64, now->id);
         }
         if (now->role == RAFTLOG_VOTER && (was == NULL || was->role != RAFTLOG_VOTER) &&
@@ -298,7 +301,7 @@ static void check_leader(struct node_observer *observer, struct node_member *lea
                          struct member_view *view)
 {
     const struct raftlog *log = leader->node->log;
-    uint64_t configuration = raftlog_configuration(log)->index;
+    const struct raftlog_configuration *configuration = raftlog_configuration(log);
     bool event = log->transfer.to != 0 && log->transfer.to != view->transferee;
 
     if (view->led_term != log->raft.current_term) {
@@ -307,11 +310,11 @@ static void check_leader(struct node_observer *observer, struct node_member *lea
         view->pending_since = sim_world_now(leader->cluster->world);
         check_new_leader(observer, leader);
         event = true;
-    } else if (configuration != view->configuration) {
-        check_change(observer, leader);
+    } else if (configuration->index != view->configuration.index) {
+        check_change(observer, leader, &view->configuration);
         event = true;
     }
-    view->configuration = configuration;
+    view->configuration = *configuration;
     view->transferee = log->transfer.to;
     note_pauses(leader, view);
     if (event) {
