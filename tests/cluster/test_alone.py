@@ -61,14 +61,16 @@ class Alone(unittest.TestCase):
             self.assertEqual(kvctl(first, "get", "key"), (0, "key\nvalue\n"))
 
     def test_a_store_that_is_full_and_has_room_again(self):
-        with Cluster("full", options={"--quota-backend-bytes": str(QUOTA)}) as cluster:
+        # With the default retention, automatic compaction would clear the alarm at any moment.
+        options = {"--quota-backend-bytes": str(QUOTA), "--auto-compaction-retention": "0"}
+        with Cluster("full", options=options) as cluster:
             cluster.start_and_wait()
             first, other = cluster.members[:2]
             revision = self.fill(first)
             status, text = fetch(first, "/health")
             self.assertEqual((status, json.loads(text)["reason"]), (503, "ALARM NOSPACE"))
             self.assertIn("alarm:NOSPACE", kvctl(other, "endpoint", "status")[1])
-            self.assertEqual(first.log_text().count("NOSPACE alarm"), 1)
+            self.assertEqual(first.log_text().count("NOSPACE alarm raised"), 1)
             self.assertEqual(kvctl(first, "lock", "--try", "demo", "--", "echo", "held"),
                              (0, "held\n"))
 
