@@ -30,7 +30,7 @@ void members_begin(struct node *node);
 /* Call once per loop iteration. */
 void members_turn(struct node *node, uint64_t now_ms);
 
-/* Handles a member that the local state does not list, announced by itself or by a peer.
+/* Handles a member that the local state does not list, whether it or a peer reported it.
  * Without a leader the state may be stale: all members that it lists may have left, or
  * may not know this member's address. The unknown member's messages are then accepted
  * until the state catches up. It never counts toward a quorum. */

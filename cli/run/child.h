@@ -79,7 +79,7 @@ void child_signal(const struct child *child, int number);
 void child_signal_group(const struct child *child, int number);
 
 /* What a signal to kvctl means for the program: USR1 and USR2 are for it alone, others
- * for its group, which goes on if it was stopped, so that it can act on them. A draining
+ * for its group, which is resumed if stopped, so that it can act on them. A draining
  * job gets SIGTERM for INT and QUIT, which shells make background processes ignore. */
 void child_pass_on(const struct child *child, int number);
 

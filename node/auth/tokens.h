@@ -1,7 +1,7 @@
 /* Tokens that name a user: what a client shows instead of its password. In memory only.
  *
  * Two uses. Simple tokens are letters, a dot and the index of the log entry that issued
- * them; each use begins their time anew. Signed tokens (token_signer.h) are kept once
+ * them; each use restarts their TTL. Signed tokens (token_signer.h) are kept once
  * their signature was found good, until the moment that they name themselves.
  *
  * They are kept under a key made with SHA-256: neither the log nor the memory of this

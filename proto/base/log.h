@@ -1,6 +1,6 @@
 /* Log lines on stderr: one JSON object a line with ts, level, event, msg and the caller's
  * fields, or plain text for consoles. The event names what happened and stays when msg is
- * worded anew: alerts match it. docs/log-events.md lists them. Secrets never come here.
+ * reworded: alerts match it. docs/log-events.md lists them. Secrets never come here.
  * Any thread. */
 #ifndef KVD_BASE_LOG_H
 #define KVD_BASE_LOG_H

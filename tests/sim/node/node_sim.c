@@ -10,7 +10,7 @@
  * healing the cluster takes a write within 10 s, though other processes still read its
  * databases; no write is refused for too many requests unless limits are tiny, and what
  * slows writers down ends when they do; where members come and go, those who shall be
- * there are in the end, each with its role, and whoever was removed has ended by itself;
+ * there are in the end, each with its role, and every removed member has exited;
  * all clients come to an end, all members hold equal states, all watchers are told of
  * everything; the history is linearizable (linear.c) and fits the store's own order of
  * revisions (revision_order.c); watches, leases and locks did what they promise
