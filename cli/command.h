@@ -57,6 +57,7 @@ extern const struct command command_elect;
 extern const struct command command_why;
 extern const struct command command_doctor;
 extern const struct command command_compaction;
+extern const struct command command_revision_advance;
 extern const struct command command_endpoint_status;
 extern const struct command command_endpoint_health;
 extern const struct command command_endpoint_hashkv;

@@ -151,6 +151,7 @@ const struct command *const commands[] = {
     &command_why,
     &command_doctor,
     &command_compaction,
+    &command_revision_advance,
     &command_endpoint_status,
     &command_endpoint_health,
     &command_endpoint_hashkv,

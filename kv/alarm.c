@@ -180,22 +180,37 @@ static bool txn_puts(const Kvd__Command__Command *command)
     return kv_txn_puts(command->txn);
 }
 
+static bool txn_changes(const Kvd__Command__Command *command)
+{
+    return !kv_txn_is_read_only(command->txn);
+}
+
 /* As etcd does it, and for what it does not have in the same sense. What a member does
- * by itself to clean up goes on. */
+ * by itself to clean up goes on. A read-only cluster still lets leases end, because a
+ * mirror follows those. */
 static const struct rule {
     int request_case;
     bool (*needs_space)(const Kvd__Command__Command *command);
+    bool (*writes)(const Kvd__Command__Command *command);
 } rules[] = {
-    {KVD__COMMAND__COMMAND__REQUEST_PUT, always},
-    {KVD__COMMAND__COMMAND__REQUEST_DELETE_RANGE, never},
-    {KVD__COMMAND__COMMAND__REQUEST_TXN, txn_puts},
-    {KVD__COMMAND__COMMAND__REQUEST_COMPACT, never},
-    {KVD__COMMAND__COMMAND__REQUEST_LEASE_GRANT, always},
-    {KVD__COMMAND__COMMAND__REQUEST_LEASE_REVOKE, never},
-    {KVD__COMMAND__COMMAND__REQUEST_LOCK_ACQUIRE, always},
-    {KVD__COMMAND__COMMAND__REQUEST_LOCK_RELEASE, never},
-    {KVD__COMMAND__COMMAND__REQUEST_LOCK_FORCE_RELEASE, never},
+    {KVD__COMMAND__COMMAND__REQUEST_PUT, always, always},
+    {KVD__COMMAND__COMMAND__REQUEST_DELETE_RANGE, never, always},
+    {KVD__COMMAND__COMMAND__REQUEST_TXN, txn_puts, txn_changes},
+    {KVD__COMMAND__COMMAND__REQUEST_COMPACT, never, never},
+    {KVD__COMMAND__COMMAND__REQUEST_LEASE_GRANT, always, always},
+    {KVD__COMMAND__COMMAND__REQUEST_LEASE_REVOKE, never, never},
+    {KVD__COMMAND__COMMAND__REQUEST_LOCK_ACQUIRE, always, always},
+    {KVD__COMMAND__COMMAND__REQUEST_LOCK_RELEASE, never, always},
+    {KVD__COMMAND__COMMAND__REQUEST_LOCK_FORCE_RELEASE, never, always},
 };
+
+static bool is_read_only(const struct kv *kv)
+{
+    const struct kv_alarm alarm = {ALARM_MEMBER_READ_ONLY, NO_SPACE};
+
+    return kv->meta.version >= CLUSTER_VERSION_6 &&
+           is_at(&kv->alarms, place_of(&kv->alarms, &alarm), &alarm);
+}
 
 static bool is_raised(const struct kv *kv, Etcdserverpb__AlarmType type)
 {
@@ -216,8 +231,10 @@ enum api_status alarm_check(const struct kv *kv, const Kvd__Command__Command *co
         if (is_raised(kv, CORRUPT)) {
             return API_CORRUPT;
         }
-        return is_raised(kv, NO_SPACE) && rules[i].needs_space(command) ? API_NO_SPACE
-                                                                        : API_OK;
+        if (is_raised(kv, NO_SPACE) && rules[i].needs_space(command)) {
+            return API_NO_SPACE;
+        }
+        return is_read_only(kv) && rules[i].writes(command) ? API_READ_ONLY : API_OK;
     }
     return API_OK;
 }

@@ -128,6 +128,7 @@ static enum api_status apply_raise(struct kv *kv, const Kvd__Command__Command *c
         members_raised(kv, cmd->raise);
         ages_raised(kv, cmd->raise->founds);
     }
+    lineage_note(kv);
     log_info("cluster-version-raised", "raised the cluster version",
              LOG_UINT("version", version), LOG_UINT("index", kv->meta.applied_index));
     return API_OK;
@@ -253,6 +254,7 @@ static const struct command_type {
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_PROMOTE, member_apply},
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_REPLACE, member_apply},
     {KVD__COMMAND__COMMAND__REQUEST_ALARM, alarm_apply},
+    {KVD__COMMAND__COMMAND__REQUEST_ADVANCE_REVISION, lineage_advance},
 };
 
 static const struct command_type *type_of(const Kvd__Command__Command *cmd)
@@ -279,7 +281,7 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     if (type == NULL) {
         kv_fail(kv,
                 "entry %" PRIu64 " contains a command that this version of kvd does not "
-                                 "support; upgrade this member",
+                "support; upgrade this member",
                 kv->meta.applied_index);
         return;
     }
@@ -377,6 +379,7 @@ static void apply_entry(void *arg)
     if (entry->configuration.len > 0 && kv->meta.version >= CLUSTER_VERSION_5) {
         members_configure(kv, entry->index, entry->configuration);
     }
+    lineage_note(kv);
     lease_expire(kv);
     if (entry->payload.len > 0 && FAILPOINT_RC(APPLY_LOSE) != 0) {
         return;

@@ -20,6 +20,7 @@
 #include <stdint.h>
 
 #include "api/status.h"
+#include "api/timeline.h"
 #include "base/arena.h"
 #include "base/env.h"
 #include "base/err.h"
@@ -540,19 +541,28 @@ void kv_replace(struct kv *kv, struct kv *fresh);
 
 /* ---- the state of a backup ---- */
 
-#define KV_REVISION_MAX (INT64_MAX / 2)
+#define KV_REVISION_MAX    (INT64_MAX / 2)
+#define KV_REVISION_EXACT  (INT64_C(1) << 53)    /* JSON numbers are exact below this */
+#define KV_REVISION_MARGIN INT64_C(100000000000) /* a month at 30,000 changes a second   \
+                                                  */
 
 struct kv_restore {
     const struct kv_member *members; /* of the new cluster: ids, names, peer URLs */
     size_t n_members;
     struct slice configuration; /* of consensus: these members */
-    int64_t bump;               /* by which revisions go on ahead */
+    int64_t bump; /* added to the revision; 0: the first entry advances it */
 };
 
 /* The state becomes that of a new cluster: other members, revisions that were never
  * given, an empty history, leases with their full time, no login of before. Equal states
  * become equal ones. ERR_INVALID: no such bump. */
 int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err);
+
+/* Whether no entry has been applied since kv_restore. */
+bool kv_is_just_restored(const struct kv *kv);
+
+/* Borrowed until the next kv_apply. */
+const struct timelines *kv_timelines(const struct kv *kv);
 
 /* Rereads all rows, LIMIT_RESCAN_SLICE a call, compares each with its checksum and at the
  * end their sum with the state hash, then begins anew. False: a mismatch was found and

@@ -11,6 +11,7 @@
 #include "kv/index.h"
 #include "kv/kv.h"
 #include "kv/lease/lease.h"
+#include "kv/lineage.h"
 #include "kv/lock/lock.h"
 #include "kv/member.h"
 #include "kv/pause.h"
@@ -75,6 +76,7 @@ struct kv {
     struct ages ages;
     struct setback setback; /* of the rows that were read or written here */
     struct alarms_raised alarms;
+    struct lineage lineage;
     struct auth auth;
     struct compact compact;
     struct checkpoint checkpoint;

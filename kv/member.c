@@ -1,6 +1,6 @@
 /* A table of encoded messages, and in memory the same with the list that kv_members
  * shows. Some rows have ids that no member has: 0 is the configuration of consensus,
- * AGES_ID and ALARMS_ID what ages.c and alarm.c keep. What can fail: reading the table at
+ * the others belong to ages.c, alarm.c and lineage.c. What can fail: reading the table at
  * open. */
 #include "kv/member.h"
 
@@ -141,6 +141,8 @@ static bool load_row(struct kv *kv, uint64_t id, struct slice bytes)
         return ages_load(kv, bytes);
     case ALARMS_ID:
         return alarm_load(kv, bytes);
+    case LINEAGE_ID:
+        return lineage_load(kv, bytes);
     default:
         return keep(&kv->members, id, bytes, &old);
     }
@@ -240,12 +242,12 @@ static uint64_t sum_rows(const struct members *m)
 void members_clear(struct kv *kv)
 {
     uint64_t changes = kv->members.changes;
-    char forget[96];
+    char forget[128];
     struct err err;
 
     snprintf(forget, sizeof(forget),
-             "DELETE FROM member WHERE id NOT IN (%" PRId64 ", %" PRId64 ")",
-             (int64_t)AGES_ID, (int64_t)ALARMS_ID);
+             "DELETE FROM member WHERE id NOT IN (%" PRId64 ", %" PRId64 ", %" PRId64 ")",
+             (int64_t)AGES_ID, (int64_t)ALARMS_ID, (int64_t)LINEAGE_ID);
     kv->meta.state_sum -= sum_rows(&kv->members);
     members_close(kv);
     kv->members.changes = changes + 1;
@@ -266,7 +268,7 @@ void members_configure(struct kv *kv, uint64_t index, struct slice payload)
 
 uint64_t members_sum(const struct kv *kv)
 {
-    return sum_rows(&kv->members) + kv->ages.hash + kv->alarms.hash;
+    return sum_rows(&kv->members) + kv->ages.hash + kv->alarms.hash + kv->lineage.hash;
 }
 
 /* ---- shown ---- */

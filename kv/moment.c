@@ -1,6 +1,7 @@
 /* Finds the revision that was current at a given time: the one before the first later
- * change. A clock that went backward is treated as stopped. Rows carry their write time,
- * so a search finds the row from which to scan.
+ * change on the timeline of that time, so that a step of the clock does not mislead the
+ * search. Before the first timeline, a clock that went backward is treated as stopped.
+ * Rows carry their write time, so a search finds the row from which to scan.
  *
  * Compaction leaves only some rows. If the time falls between the compaction revision,
  * which is still readable, and the next one, the row of the former may be gone; the
@@ -15,6 +16,8 @@
 struct moment {
     struct kv_scan base;
     int64_t at_ms;
+    int64_t after; /* the timeline has the revisions after this one, up to `until` */
+    int64_t until;
     int64_t seq;  /* rows from here on are looked at; -1: it is not known from where on */
     int64_t last; /* revision of the last change up to the time; 0: none was seen */
     int64_t next; /* of the first one after it */
@@ -49,7 +52,8 @@ static bool look(struct moment *moment, struct kv *kv)
     while (moment->next == 0 && !kv->dead && (step = sqlite3_step(stmt)) == SQLITE_ROW) {
         int64_t rev = sqlite3_column_int64(stmt, 1);
 
-        if (sqlite3_column_int64(stmt, 2) > moment->at_ms) {
+        if (rev > moment->until ||
+            (rev > moment->after && sqlite3_column_int64(stmt, 2) > moment->at_ms)) {
             moment->next = rev;
         } else {
             moment->last = rev;
@@ -71,6 +75,7 @@ static enum api_status judge(const struct moment *moment, int64_t *revision)
     int64_t compacted = kv->meta.compact_revision;
 
     *revision = moment->next > 0 ? moment->next - 1 : kv->meta.revision;
+    *revision = *revision < moment->until ? *revision : moment->until;
     if (kv->dead) {
         return API_CORRUPT;
     }
@@ -113,6 +118,18 @@ static void moment_close(struct kv_scan *base)
     (void)base;
 }
 
+/* Returns false if the time is ambiguous. */
+static bool find_timeline(struct moment *moment, const struct timelines *list)
+{
+    size_t found[2];
+    int n = timelines_at(list, moment->at_ms, found);
+    size_t next = n > 0 ? found[0] + 1 : 0;
+
+    moment->after = n > 0 ? list->items[found[0]].revision : 0;
+    moment->until = next < list->n ? list->items[next].revision : INT64_MAX;
+    return n < 2;
+}
+
 enum api_status kv_moment(struct kv *kv, const Kvd__V1__RevisionAtRequest *req,
                           struct arena *arena, Kvd__V1__RevisionAtResponse **out,
                           struct kv_scan **scan)
@@ -124,6 +141,9 @@ enum api_status kv_moment(struct kv *kv, const Kvd__V1__RevisionAtRequest *req,
                               .at_ms = req->at_ms,
                               .seq = -1,
                               .reply = reply_for(arena)};
+    if (!find_timeline(moment, kv_timelines(kv))) {
+        return API_TIME_AMBIGUOUS;
+    }
     if (moment_step(&moment->base, &status, (ProtobufCMessage **)out) == 0) {
         *scan = &moment->base;
     }

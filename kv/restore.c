@@ -1,10 +1,10 @@
 /* Converts the state in a backup into that of a new cluster.
  *
  * Every member of the new cluster does this independently, so the result must be
- * deterministic. Numbers that clients saw after the backup was taken must not be reused:
- * the revision (and with it the fencing tokens) and the auth revision jump far ahead.
- * Earlier history is marked compacted, so a lagging watcher learns that it missed
- * events. */
+ * deterministic. Numbers that clients saw after the backup was taken must not be reused.
+ * The auth revision jumps ahead here. The revision, and with it the fencing tokens, jumps
+ * by the given amount, or else at the new cluster's first entry (lineage.c). Earlier
+ * history is marked compacted, so a lagging watcher learns that it missed events. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -33,8 +33,9 @@ static void put_members(struct kv *kv, const struct kv_restore *how)
 
 static void move_on(struct kv *kv, int64_t bump)
 {
-    kv->meta.revision += bump;
-    kv->meta.auth_revision += (uint64_t)bump;
+    lineage_restored(kv, bump == 0);
+    kv->meta.revision += bump != 0 ? bump : 1;
+    kv->meta.auth_revision += (uint64_t)(bump != 0 ? bump : KV_REVISION_MARGIN);
     CHECK(compact_apply(kv, kv->meta.revision) == API_OK);
     auth_void_tokens(kv);
     lease_restart_all(kv);
@@ -42,18 +43,21 @@ static void move_on(struct kv *kv, int64_t bump)
 
 int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
 {
+    uint32_t version = kv->meta.version;
     int rc = 0;
 
-    if (how->bump <= 0 || how->bump > KV_REVISION_MAX - kv->meta.revision) {
+    if (how->bump < 0 || how->bump > KV_REVISION_MAX - kv->meta.revision) {
         return err_set(err, ERR_INVALID,
                        "cannot increase revision %" PRId64 " by %" PRId64
                        ": the increase must be between 1 and %" PRId64,
                        kv->meta.revision, how->bump, KV_REVISION_MAX - kv->meta.revision);
     }
     kv_begin(kv);
-    if (kv->meta.version < CLUSTER_VERSION_5) {
-        rc = schema_raise(&kv->db, CLUSTER_VERSION_5, err);
-        kv->meta.version = CLUSTER_VERSION_5;
+    if (version < CLUSTER_VERSION_6) {
+        rc = schema_raise(&kv->db, CLUSTER_VERSION_6, err);
+        kv->meta.version = CLUSTER_VERSION_6;
+    }
+    if (version < CLUSTER_VERSION_5) {
         ages_raised(kv, false);
     }
     if (rc == 0) {

@@ -25,6 +25,8 @@ static void take_state(struct kv *to, const struct kv *from)
     to->members = from->members;
     to->ages = from->ages;
     to->setback = from->setback;
+    to->alarms = from->alarms;
+    to->lineage = from->lineage;
     to->auth = from->auth;
     to->compact = from->compact;
     to->checkpoint = from->checkpoint;

@@ -73,12 +73,16 @@ void survivor_command(const struct node *node, struct buf *out)
     const struct kv_member *members;
     size_t n = kv_members(node->kv, &members);
     Kvd__Command__MemberPromote self = KVD__COMMAND__MEMBER_PROMOTE__INIT;
+    Kvd__V1__AdvanceRevisionRequest advance = KVD__V1__ADVANCE_REVISION_REQUEST__INIT;
     Kvd__Command__Raise raise;
 
     /* The state of an earlier cluster version has no list of members yet. */
     upgrade_fill(node, CLUSTER_VERSION_MAX, &arena, &raise);
     append(out, &raise.base);
     arena_close(&arena);
+    advance.lost_history = true; /* the lost members may have been ahead */
+    advance.compact = true;
+    append(out, &advance.base);
     self.id = node->members.self;
     append(out, &self.base);
     for (size_t i = 0; i < n; i++) {

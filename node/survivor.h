@@ -3,11 +3,11 @@
  *
  * The directory first gets a new cluster ID, so that returning members of the old cluster
  * are rejected. The Raft log then continues with a configuration of only this member, and
- * a command that removes the others from the state. A crash between these steps leaves a
- * member without a quorum; running the same command again completes the change. Every
- * entry in the log is treated as committed, because other members may have acknowledged
- * it. The member exits after applying them, so the next start is a normal one and a
- * forgotten option cannot remove members that join later. */
+ * a command that removes the others from the state and advances the revision. A crash
+ * between these steps leaves a member without a quorum; running the same command again
+ * completes the change. Every entry in the log is treated as committed, because other
+ * members may have acknowledged it. The member exits after applying them, so the next
+ * start is a normal one and a forgotten option cannot remove members that join later. */
 #ifndef KVD_NODE_SURVIVOR_H
 #define KVD_NODE_SURVIVOR_H
 

@@ -117,6 +117,11 @@ const struct client_method client_changes =
     METHOD("kvd.v1", "History", "Changes", kvd__v1__changes_response, true);
 const struct client_method client_revision_at =
     METHOD("kvd.v1", "History", "RevisionAt", kvd__v1__revision_at_response, true);
+const struct client_method client_list_timelines =
+    METHOD("kvd.v1", "History", "ListTimelines", kvd__v1__list_timelines_response, true);
+/* Advancing twice is harmless. */
+const struct client_method client_advance_revision = METHOD(
+    "kvd.v1", "History", "AdvanceRevision", kvd__v1__advance_revision_response, true);
 const struct client_method client_notes =
     METHOD("kvd.v1", "Diagnosis", "Notes", kvd__v1__notes_response, true);
 const struct client_method client_report =

@@ -73,6 +73,8 @@ extern const struct client_method client_lock_inspect;
 extern const struct client_method client_lock_force_release;
 extern const struct client_method client_changes; /* kvd.v1.History */
 extern const struct client_method client_revision_at;
+extern const struct client_method client_list_timelines;
+extern const struct client_method client_advance_revision;
 extern const struct client_method client_notes; /* kvd.v1.Diagnosis */
 extern const struct client_method client_report;
 extern const struct client_method client_upgrade_status; /* kvd.v1.Upgrade */

@@ -312,6 +312,7 @@ static const struct rule {
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_PROMOTE, 0, only_root},
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_REPLACE, 0, only_root},
     {KVD__COMMAND__COMMAND__REQUEST_ALARM, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_ADVANCE_REVISION, 0, only_root},
 };
 
 static const struct rule *rule_of(const Kvd__Command__Command *command)

@@ -227,8 +227,8 @@ static bool step_seek(struct kv *kv, sqlite3_stmt *stmt)
 int64_t history_before(struct kv *kv, int64_t rev)
 {
     sqlite3_stmt *stmt = kv->db.stmts[DB_SEEK];
-    int64_t low = rev > 1 ? rev - 1 : 1;
-    int64_t high = kv->meta.seq - (kv->meta.revision - rev);
+    int64_t low = 1; /* revisions can jump, so they do not bound the position */
+    int64_t high = kv->meta.seq + 1;
 
     history_pin(kv);
     while (low < high && !kv->dead && !cold_met(kv)) {

@@ -83,6 +83,8 @@ void rpc_force_release(struct call *call);
 /* rpc_history.c */
 void rpc_changes(struct call *call);
 void rpc_revision_at(struct call *call);
+void rpc_list_timelines(struct call *call);
+void rpc_advance_revision(struct call *call);
 
 /* rpc_upgrade.c */
 void rpc_upgrade_status(struct call *call);

@@ -1,5 +1,6 @@
 /* The History service: who changed what, and what was there when. Answered from the
  * applied state behind a read gate, as a range is, to those who may read the keys. */
+#include "api/cluster_version.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
@@ -35,4 +36,34 @@ static void revision_at_now(struct call *call)
 void rpc_revision_at(struct call *call)
 {
     call_read_index(call, revision_at_now);
+}
+
+static void list_timelines_now(struct call *call)
+{
+    Kvd__V1__ListTimelinesResponse reply = KVD__V1__LIST_TIMELINES_RESPONSE__INIT;
+    Kvd__V1__Timelines timelines;
+
+    timelines_encode(kv_timelines(call->node->kv), &call->arena, &timelines);
+    reply.timelines = &timelines;
+    call_reply(call, &reply.base);
+}
+
+void rpc_list_timelines(struct call *call)
+{
+    call_read_index(call, list_timelines_now);
+}
+
+/* An earlier kvd would stop at the command, so it must not reach the Raft log. */
+static void advance_now(struct call *call)
+{
+    if (kv_cluster_version(call->node->kv) < CLUSTER_VERSION_6) {
+        call_fail(call, API_NEEDS_VERSION_6);
+    } else {
+        call_propose(call, call->request, call_answer);
+    }
+}
+
+void rpc_advance_revision(struct call *call)
+{
+    call_read_index(call, advance_now);
 }

@@ -8,6 +8,8 @@
 #ifndef KVD_API_CLUSTER_VERSION_H
 #define KVD_API_CLUSTER_VERSION_H
 
+#include <stdint.h>
+
 /* These values appear in logs, databases and on the wire; never change them. */
 enum cluster_version {
     CLUSTER_VERSION_NONE = 0, /* not known */
@@ -17,9 +19,15 @@ enum cluster_version {
     /* State: users record the revision of their password. Peer protocol: forwarded
      * commands carry the term. */
     CLUSTER_VERSION_5 = 5,
+    /* State: timelines, advancing the revision, and the read-only alarm. */
+    CLUSTER_VERSION_6 = 6,
 
     CLUSTER_VERSION_FIRST = CLUSTER_VERSION_4,
-    CLUSTER_VERSION_MAX = CLUSTER_VERSION_5,
+    CLUSTER_VERSION_MAX = CLUSTER_VERSION_6,
 };
+
+/* A NOSPACE alarm for this member ID makes a cluster read-only: from version 6 on, it
+ * also rejects deletes and lock releases. */
+#define ALARM_MEMBER_READ_ONLY UINT64_C(0x6b76642e726f6e6c) /* "kvd.ronl" */
 
 #endif
