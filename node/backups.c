@@ -248,6 +248,19 @@ static int64_t taken_ms(const struct backups *backups, const struct snapshot_sou
     return copy->taken_ms > backups->wished_ms ? copy->taken_ms : backups->wished_ms;
 }
 
+static void describe_history(const struct kv *kv, struct backup_history *out)
+{
+    const struct kv_member *members;
+    size_t n = kv_members(kv, &members);
+
+    out->timelines = *kv_timelines(kv);
+    for (size_t i = 0; i < n && out->n_unstarted < LIMIT_MEMBERS; i++) {
+        if (members[i].store_id == 0) {
+            out->unstarted[out->n_unstarted++] = backup_history_name(members[i].name);
+        }
+    }
+}
+
 static void tell(struct node *node, uint64_t now_ms, bool last)
 {
     const struct snapshot_source *copy = &node->snapshot_install.copy;
@@ -264,6 +277,7 @@ static void tell(struct node *node, uint64_t now_ms, bool last)
         backups->complete_ms = env_wall_ms(node->env) - node->config->election_ms;
     }
     order.complete_ms = backups->complete_ms;
+    describe_history(node->kv, &order.history);
     if (!last && find_copy(node, now_ms)) {
         order.copied = backups->wants;
         order.about =
@@ -271,6 +285,9 @@ static void tell(struct node *node, uint64_t now_ms, bool last)
         order.about.taken_ms = taken_ms(backups, copy);
     }
     backups->told_index = order.mark.index;
+    if (kv_is_just_restored(node->kv)) {
+        order.mark.index = 0; /* the new history has not begun: nothing to back up yet */
+    }
     send(backups->link, &order, sizeof(order), MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 

@@ -1,8 +1,8 @@
 /* The file RESTORING marks the directory. The backup is truncated to its database,
  * opened, converted for a new cluster (kv_restore) and renamed. CURRENT and MEMBERS
  * follow, and IDENTITY comes last, because kvd refuses a directory without it. The first
- * start begins the Raft log after the restored state, as after a snapshot. Every start
- * verifies all rows, so they are verified here only if archives are replayed.
+ * start begins the Raft log after the restored state, as after a snapshot. Opening the
+ * database verifies all rows.
  *
  * Member and cluster IDs derive from the peer URLs and the cluster token, as usual, and
  * also from the state. Members restored from different states therefore reject each
@@ -45,6 +45,7 @@ struct restore {
     struct env env;
     struct config config;
     int64_t bump;
+    uint64_t joins;
     char *path; /* of the backup, then of the state */
     struct disk_file *lock;
     bool marked; /* what is there is ours */
@@ -248,6 +249,7 @@ int restore_begin(struct restore **out, const struct restore_options *options,
 
     restore->env = (struct env){.ops = &env_ops, .disk = disk_posix()};
     restore->bump = options->bump;
+    restore->joins = options->joins;
     if ((rc = read_options(&restore->config, options, err)) != 0 ||
         (rc = judge(restore, err)) != 0 ||
         (rc = datadir_make(disk_of(restore), restore->config.data_dir, err)) != 0 ||
@@ -345,8 +347,17 @@ static int work_on_state(struct restore *restore, struct kv *kv,
         of->revision = kv_revision(kv);
         of->hash = kv_state_hash(kv);
     }
-    if (rc == 0) {
-        rc = find_members(restore, of, members, err);
+    if (rc != 0 || (replay != NULL && replay->trial)) {
+        return rc;
+    }
+    rc = find_members(restore, of, members, err);
+    if (rc == 0 && restore->joins != 0 && restore->joins != members->cluster_id) {
+        return err_set(
+            err, ERR_EXISTS,
+            "cluster %016" PRIx64 " is waiting for this member, but was restored "
+            "with other options: repeat its --initial-cluster, token and target. "
+            "To restore that cluster's own backups, specify one of its directories",
+            restore->joins);
     }
     return rc == 0 ? change_state(restore, kv, members, err) : rc;
 }
@@ -358,9 +369,7 @@ static int make_state(struct restore *restore, const struct backup_replay *repla
     const struct kv_options options = {.env = &restore->env,
                                        .path = restore->path,
                                        .fatal = on_fatal,
-                                       .fatal_owner = restore,
-                                       .without_history =
-                                           replay == NULL || replay->n_archives == 0};
+                                       .fatal_owner = restore};
     struct kv *kv;
     int rc = kv_open_copy(&kv, &options, err);
 
@@ -450,9 +459,12 @@ int restore_finish(struct restore *restore, const struct backup_about *about,
     struct backup_about of = *about;
     int rc;
 
-    if ((rc = end_file(restore, about->size, err)) == 0 &&
-        (rc = make_state(restore, replay, &of, &members, &out->revision, err)) == 0 &&
-        (rc = end_file(restore, 0, err)) == 0) {
+    rc = end_file(restore, about->size, err);
+    rc = rc == 0 ? make_state(restore, replay, &of, &members, &out->revision, err) : rc;
+    if (replay != NULL && replay->trial) {
+        return rc;
+    }
+    if (rc == 0 && (rc = end_file(restore, 0, err)) == 0) {
         rc = make_files(restore, &of, &members, err);
     }
     if (rc == 0) {

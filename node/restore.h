@@ -25,7 +25,8 @@ struct restore_options {
     const char *initial_cluster;
     const char *initial_cluster_token;
     const char *initial_advertise_peer_urls;
-    int64_t bump; /* added to the backup's revision */
+    int64_t bump;   /* added to the backup's revision; 0: advance it at the first start */
+    uint64_t joins; /* required ID of the new cluster, or 0 */
 };
 
 struct restore_result {
@@ -33,7 +34,7 @@ struct restore_result {
     const char *name;
     size_t n_members;
     int64_t reached;  /* revision of the old cluster */
-    int64_t revision; /* first revision of the new cluster */
+    int64_t revision; /* first revision of the new cluster, if a bump was given */
 };
 
 /* Returns ERR_INVALID for an invalid option or a nonempty directory, ERR_BUSY, or
@@ -44,7 +45,8 @@ int restore_begin(struct restore **out, const struct restore_options *options,
 const char *restore_path(const struct restore *restore);
 
 /* replay lists the archives to apply, or is NULL. All members of a cluster must be
- * restored to the same state, though it may come from any member's files. */
+ * restored to the same state, though it may come from any member's files. A trial
+ * replay only verifies; restore_close then removes the result. */
 int restore_finish(struct restore *restore, const struct backup_about *about,
                    const struct backup_replay *replay, struct restore_result *out,
                    struct err *err);

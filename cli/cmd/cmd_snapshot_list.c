@@ -65,8 +65,16 @@ static void add_row(struct rows *rows, const struct row *row)
 static void print_folder(struct printer *p, bool json, struct rows *rows,
                          const struct backup_folder *folder)
 {
+    struct backup_gap gap;
+
     if (!json && rows == NULL) {
         fprintf(p->out, "%s\n", folder->path);
+    }
+    if (backup_folder_gap(folder, &gap)) {
+        fprintf(stderr,
+                "Warning: %s has a gap: it cannot restore revisions %" PRId64
+                " to %" PRId64 ".\n",
+                folder->path, gap.first, gap.last);
     }
     for (size_t i = folder->n_states; i-- > 0;) {
         const struct row row = {

@@ -22,15 +22,14 @@
 #include "node/backup/backup_plan.h"
 #include "node/restore.h"
 
-/* At 30,000 changes a second, the most that a cluster was seen to make, a backup may be a
- * month old. */
-#define BUMP 100000000000
+#define DAMAGED_MAX 32 /* files to skip before giving up */
 
 struct options {
     struct restore_options restore;
     const char *pipe;
     int64_t to_revision;
     const char *to_time;
+    bool allow_gap;
 };
 
 #define FIELD(name) offsetof(struct options, restore.name)
@@ -46,16 +45,20 @@ static const struct option_spec specs[] = {
     {"initial-advertise-peer-urls", 0, OPTION_TEXT, FIELD(initial_advertise_peer_urls),
      "URLS", "peer URLs of this member"},
     {"bump-revision", 0, OPTION_NUMBER, FIELD(bump), "N",
-     "advance the revision by N (default: 100000000000)"},
+     "advance the revision by N instead of to the Unix time in microseconds"},
     {"pipe", 0, OPTION_TEXT, offsetof(struct options, pipe), "COMMAND",
      "pipe each file through this shell command, for example to decrypt it"},
     {"to-revision", 0, OPTION_NUMBER, offsetof(struct options, to_revision), "N",
      "restore to revision N using the archived Raft log"},
     {"to-time", 0, OPTION_TEXT, offsetof(struct options, to_time), "TIME",
      "restore to this time: \"2026-12-18 14:05\" (local) or 2026-12-18T14:05:00Z"},
+    {"allow-gap", 0, OPTION_FLAG, offsetof(struct options, allow_gap), NULL,
+     "accept an older state if archive files are missing or damaged"},
 };
 
-static const struct options defaults = {.restore = {.bump = BUMP}};
+#define NO_BUMP INT64_MIN
+
+static const struct options defaults = {.restore = {.bump = NO_BUMP}};
 
 #define WRITE_OUT (8 * MIB)
 
@@ -182,8 +185,8 @@ static int fetch(const char *path, const char *command, const char *target,
     return rc;
 }
 
-static void report(struct session *session, const struct backup_about *about,
-                   const struct restore_result *result)
+static void report(struct session *session, const struct options *options,
+                   const struct backup_about *about, const struct restore_result *result)
 {
     char taken[MOMENT_TEXT_MAX];
 
@@ -199,8 +202,17 @@ static void report(struct session *session, const struct backup_about *about,
                 "%s, into %s\n",
                 result->reached, taken, result->data_dir);
     }
-    fprintf(stderr, "Member %s, cluster size %zu. Revisions continue from %" PRId64 "\n",
-            result->name, result->n_members, result->revision);
+    fprintf(stderr, "Member %s, cluster size %zu. ", result->name, result->n_members);
+    if (options->restore.bump == NO_BUMP) {
+        fprintf(stderr, "The revision advances when the cluster starts.\n");
+    } else {
+        fprintf(
+            stderr,
+            "Revisions continue from %" PRId64 "\n"
+            "Fencing tokens repeat if the lost cluster, or an earlier restore, passed "
+            "that revision. Omit --bump-revision to rule that out.\n",
+            result->revision);
+    }
 }
 
 /* ---- where to ---- */
@@ -221,22 +233,15 @@ static int choose_pipe(const struct backup_plan *from, const char *given,
 }
 
 /* A file alone is restored as it is; with a goal, what its folder has behind it, too. */
-static int plan(const struct options *options, const char *path, struct backup_goal *goal,
-                struct backup_plan *out, struct err *err)
+static int plan(const char *path, struct backup_goal *goal, struct backup_plan *out,
+                struct err *err)
 {
     struct stat file;
     const char *slash = strrchr(path, '/');
     char *folder;
-    int rc = 0;
+    int rc;
 
-    *goal = (struct backup_goal){.revision = options->to_revision};
     *out = (struct backup_plan){0};
-    if (options->to_time != NULL) {
-        rc = moment_parse(options->to_time, &goal->at_ms, err);
-        if (rc != 0) {
-            return err_prefix(err, rc, "--to-time");
-        }
-    }
     if (stat(path, &file) != 0) {
         return err_set(err, ERR_INVALID, "%s: %s", path, strerror(errno));
     }
@@ -255,13 +260,44 @@ static int plan(const struct options *options, const char *path, struct backup_g
     return rc;
 }
 
-static int restore_plan(struct session *session, const struct options *options,
-                        const struct backup_goal *goal, const struct backup_plan *from,
-                        struct err *err)
+/* One pass over the plan's files. *failed is the path of a file that proved unusable. */
+static int apply_plan(struct session *session, const struct options *options,
+                      const struct backup_plan *from, struct backup_replay replay,
+                      struct err *err)
 {
+    struct restore_options how = options->restore;
     struct restore_result result;
     struct backup_about about;
     struct restore *restore;
+    const char *command;
+    int rc = choose_pipe(from, options->pipe, &command, err);
+
+    how.bump = how.bump == NO_BUMP ? 0 : how.bump;
+    how.joins = from->joins;
+    rc = rc == 0 ? restore_begin(&restore, &how, err) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fetch(from->state, command, restore_path(restore), &about, err);
+    if (rc == 0) {
+        replay.cluster = about.cluster;
+        rc = restore_finish(restore, &about, &replay, &result, err);
+        *replay.failed = rc == ERR_CORRUPT ? from->state : *replay.failed;
+    } else if (rc == ERR_INVALID) {
+        *replay.failed = from->state;
+    }
+    if (rc == 0 && !replay.trial) {
+        report(session, options, &about, &result);
+        fputs(from->notes != NULL ? from->notes : "", stderr);
+    }
+    restore_close(restore);
+    return rc;
+}
+
+static int restore_plan(struct session *session, const struct options *options,
+                        const struct backup_goal *goal, const struct backup_plan *from,
+                        const char **failed, struct err *err)
+{
     sigset_t mask;
     struct backup_replay replay = {
         .archives = from->archives,
@@ -269,27 +305,52 @@ static int restore_plan(struct session *session, const struct options *options,
         .pipe = options->pipe,
         .mask = &mask,
         .goal = *goal,
+        .span = from->span,
+        .trial = (goal->revision != 0 || goal->at_ms != 0) && from->n_archives > 0,
+        .failed = failed,
     };
-    const char *command;
-    int rc = choose_pipe(from, options->pipe, &command, err);
+    int rc;
 
-    if (rc == 0) {
-        rc = restore_begin(&restore, &options->restore, err);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    pthread_sigmask(SIG_SETMASK, NULL, &mask);
     CHECK(from->state != NULL);
-    rc = fetch(from->state, command, restore_path(restore), &about, err);
-    if (rc == 0) {
-        replay.cluster = about.cluster;
-        rc = restore_finish(restore, &about, &replay, &result, err);
+    pthread_sigmask(SIG_SETMASK, NULL, &mask);
+    rc = replay.trial ? apply_plan(session, options, from, replay, err) : 0;
+    replay.trial = false;
+    return rc == 0 ? apply_plan(session, options, from, replay, err) : rc;
+}
+
+/* Plans again without each file that proves unusable. If no plan is left, the error is
+ * about the last such file. */
+static int restore_any(struct session *session, const struct options *options,
+                       const char *path, struct backup_goal *goal, struct err *err)
+{
+    char *damaged[DAMAGED_MAX];
+    struct backup_plan from;
+    int rc = plan(path, goal, &from, err);
+
+    goal->damaged = damaged;
+    while (rc == 0) {
+        const char *failed = NULL;
+        struct err ignored;
+
+        rc = restore_plan(session, options, goal, &from, &failed, err);
+        if (failed == NULL || from.name.index == 0 || goal->n_damaged == DAMAGED_MAX) {
+            break;
+        }
+        damaged[goal->n_damaged++] = mem_strdup(failed);
+        backup_plan_close(&from);
+        if (plan(path, goal, &from, &ignored) == 0) {
+            fprintf(stderr, "Warning: %s. Trying other files.\n", err->text);
+            rc = 0;
+        } else if (!options->allow_gap) {
+            fprintf(stderr, "No other files lead to the target. --allow-gap accepts the "
+                            "last state before the damaged file.\n");
+        }
     }
-    if (rc == 0) {
-        report(session, &about, &result);
+    backup_plan_close(&from);
+    while (goal->n_damaged > 0) {
+        free(damaged[--goal->n_damaged]);
     }
-    restore_close(restore);
+    goal->damaged = NULL;
     return rc;
 }
 
@@ -297,9 +358,11 @@ static enum exit_code run(struct session *session, const void *values, const cha
                           size_t n_args, struct err *err)
 {
     const struct options *options = values;
-    struct backup_goal goal;
-    struct backup_plan from;
-    int rc;
+    struct backup_goal goal = {
+        .revision = options->to_revision,
+        .member = options->restore.name != NULL ? options->restore.name : "default",
+        .allow_gap = options->allow_gap,
+    };
 
     (void)n_args;
     if (options->restore.data_dir == NULL) {
@@ -313,13 +376,15 @@ static enum exit_code run(struct session *session, const void *values, const cha
             err, EXIT_ARGUMENTS,
             "specify either --to-revision (at least 1) or --to-time, not both");
     }
-    log_setup(LOG_WARN, LOG_CONSOLE); /* the store tells of what it did long ago */
-    rc = plan(options, args[0], &goal, &from, err);
-    if (rc == 0) {
-        rc = restore_plan(session, options, &goal, &from, err);
+    if (options->restore.bump <= 0 && options->restore.bump != NO_BUMP) {
+        return command_fail(err, EXIT_INPUT, "--bump-revision must be at least 1");
     }
-    backup_plan_close(&from);
-    return exit_code_of(rc);
+    if (options->to_time != NULL &&
+        moment_parse(options->to_time, &goal.at_ms, err) != 0) {
+        return exit_code_of(err_prefix(err, err->code, "--to-time"));
+    }
+    log_setup(LOG_ERROR, LOG_CONSOLE); /* replayed entries log what happened long ago */
+    return exit_code_of(restore_any(session, options, args[0], &goal, err));
 }
 
 const struct command command_snapshot_restore = {
@@ -330,15 +395,14 @@ const struct command command_snapshot_restore = {
         "Run the command once for each member of the new cluster, with the same\n"
         "FILE, --initial-cluster and cluster token, then start the members\n"
         "normally. It restores keys, leases (with their full TTL), locks and\n"
-        "users. The revision advances by --bump-revision so that fencing tokens\n"
+        "users. The revision advances at the first start, so that fencing tokens\n"
         "issued after the backup are not reused. Existing auth tokens become\n"
         "invalid, and watches report that they missed events.\n\n"
         "BACKUP_DIR is kvd's --backup-dir or a member's subdirectory in it. kvctl\n"
-        "restores the newest reachable state or, for point-in-time recovery, the\n"
-        "state at --to-revision or --to-time.\n\n"
-        "Warning: a gap in the archived log or a stale member's files can yield\n"
-        "an older state without an error. Compare the reported revision with\n"
-        "kvctl snapshot list, and restore every member to the same revision.\n\n"
+        "restores the latest state of the newest history or, for point-in-time\n"
+        "recovery, the state at --to-revision or --to-time. It verifies the\n"
+        "result, and uses other members' files in place of missing or damaged\n"
+        "ones. If none lead to that state, it fails.\n\n"
         "Examples:\n"
         "  kvctl snapshot restore /backup/kvd.db --data-dir /var/lib/kvd\n"
         "  kvctl snapshot restore /backup --to-time \"2026-12-18 14:05\" --data-dir "

@@ -73,6 +73,10 @@ static const struct {
     [FINDING_BACKUP_FAILS] =
         {"backup-fails", "Check the member's server log, and that its --backup-dir is "
                          "writable."},
+    [FINDING_BACKUP_GAP] =
+        {"backup-gap",
+         "Copy the missing files back from an off-site copy. Otherwise this "
+         "clears when the backups before the gap expire."},
     [FINDING_BACKUP] = {"backup-old",
                         "Create a backup with kvctl snapshot save, and schedule daily "
                         "backups."},

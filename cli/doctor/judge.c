@@ -436,6 +436,12 @@ static bool judge_own_backups(const struct judging *judging, const struct source
     if (report == NULL || report->backup[0] == '\0') {
         return false;
     }
+    if (report->backup_gap[0] != '\0') {
+        findings_add(judging->out, FINDING_BACKUP_GAP,
+                     mem_printf("the log archive of %s has a gap: its backups cannot "
+                                "restore revisions %s",
+                                source->name, report->backup_gap));
+    }
     if (report->backup_fails) {
         findings_add(judging->out, FINDING_BACKUP_FAILS,
                      mem_printf("backups on %s: %s", source->name, report->backup));

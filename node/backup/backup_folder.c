@@ -11,28 +11,31 @@
 
 #define UNTIL_SIZE 64
 
-static void add(struct backup_file **files, size_t *n, const struct backup_name *name,
-                const char *text)
+static void add(struct backup_file **files, size_t *n, const struct backup_file *file)
 {
     if ((*n & (*n - 1)) == 0) {
         *files = mem_grow(*files, (*n == 0 ? 1 : 2 * *n) * sizeof(**files));
     }
-    (*files)[*n] = (struct backup_file){.name = *name};
-    snprintf((*files)[*n].text, BACKUP_NAME_MAX, "%s", text);
-    (*n)++;
+    (*files)[(*n)++] = *file;
+}
+
+static void add_file(struct backup_folder *folder, const struct backup_file *file)
+{
+    if (file->name.kind == BACKUP_STATE) {
+        add(&folder->states, &folder->n_states, file);
+    } else {
+        add(&folder->archives, &folder->n_archives, file);
+    }
 }
 
 static bool look_at(void *owner, const char *text)
 {
     struct backup_folder *folder = owner;
-    struct backup_name name;
+    struct backup_file file = {.folder = folder->path};
 
-    if (backup_name_read(&name, text)) {
-        if (name.kind == BACKUP_STATE) {
-            add(&folder->states, &folder->n_states, &name, text);
-        } else {
-            add(&folder->archives, &folder->n_archives, &name, text);
-        }
+    if (backup_name_read(&file.name, text)) {
+        snprintf(file.text, sizeof(file.text), "%s", text);
+        add_file(folder, &file);
     }
     return true;
 }
@@ -52,8 +55,9 @@ static int compare(const void *a, const void *b)
     if (order != 0) {
         return order;
     }
-    return x->kind == BACKUP_STATE ? compare_u64(x->index, y->index)
-                                   : compare_u64(y->index, x->index);
+    order = x->kind == BACKUP_STATE ? compare_u64(x->index, y->index)
+                                    : compare_u64(y->index, x->index);
+    return order != 0 ? order : compare_u64((uint64_t)x->at_ms, (uint64_t)y->at_ms);
 }
 
 static void sort(struct backup_file *files, size_t n)
@@ -106,6 +110,22 @@ static void read_until(struct backup_folder *folder)
 
 /* ---- all of it ---- */
 
+static void read_name(struct backup_folder *folder)
+{
+    const char *at = folder->path + strlen(folder->path);
+    uint64_t store;
+    int len = 0;
+
+    for (int dashes = 0; at > folder->path && dashes < 2;) {
+        dashes += *--at == '-';
+    }
+    if (sscanf(at, "-%16" SCNx64 "-%16" SCNx64 "%n", &folder->cluster, &store, &len) !=
+        2) {
+        folder->cluster = 0;
+    }
+    folder->has_suffix = len > 0 && at[len] == '.';
+}
+
 int backup_folder_read(struct backup_folder *out, const char *path, struct err *err)
 {
     struct disk *disk = disk_posix();
@@ -114,6 +134,9 @@ int backup_folder_read(struct backup_folder *out, const char *path, struct err *
     *out = (struct backup_folder){.path = mem_strdup(path)};
     read_until(out); /* first: what is added meanwhile is newer */
     rc = disk->ops->list(disk, path, look_at, out);
+    out->history = mem_alloc(sizeof(*out->history));
+    backup_history_read(out->history, path); /* last: it is written before the files */
+    read_name(out);
     if (rc < 0) {
         return atomic_file_error(err, rc, "read directory", path);
     }
@@ -125,9 +148,41 @@ int backup_folder_read(struct backup_folder *out, const char *path, struct err *
 void backup_folder_close(struct backup_folder *folder)
 {
     free(folder->path);
+    free(folder->history);
     free(folder->states);
     free(folder->archives);
     *folder = (struct backup_folder){0};
+}
+
+static void merge_files(struct backup_folder *to, const struct backup_file *files,
+                        size_t n, char *const *excluded, size_t n_excluded)
+{
+    for (size_t i = 0; i < n; i++) {
+        char *path = mem_printf("%s/%s", files[i].folder, files[i].text);
+        size_t k = 0;
+
+        while (k < n_excluded && strcmp(excluded[k], path) != 0) {
+            k++;
+        }
+        if (k == n_excluded) {
+            add_file(to, &files[i]);
+        }
+        free(path);
+    }
+}
+
+void backup_folder_merge(struct backup_folder *to, const struct backup_folder *from,
+                         char *const *excluded, size_t n_excluded)
+{
+    merge_files(to, from->states, from->n_states, excluded, n_excluded);
+    merge_files(to, from->archives, from->n_archives, excluded, n_excluded);
+    sort(to->states, to->n_states);
+    sort(to->archives, to->n_archives);
+    if (from->until > to->until ||
+        (from->until == to->until && from->until_ms > to->until_ms)) {
+        to->until = from->until;
+        to->until_ms = from->until_ms;
+    }
 }
 
 /* ---- what leads on ---- */
@@ -173,4 +228,43 @@ struct backup_reach backup_folder_reach(const struct backup_folder *folder,
         reach.at_ms = folder->until_ms;
     }
     return reach;
+}
+
+static void extend(struct backup_reach *end, const struct backup_name *name)
+{
+    end->index = name->index > end->index ? name->index : end->index;
+    end->revision = name->revision > end->revision ? name->revision : end->revision;
+}
+
+struct backup_reach backup_folder_end(const struct backup_folder *folder)
+{
+    struct backup_reach end = {.index = folder->until,
+                               .at_ms = folder->until != 0 ? folder->until_ms : 0};
+
+    for (size_t i = 0; i < folder->n_states; i++) {
+        extend(&end, &folder->states[i].name);
+    }
+    for (size_t i = 0; i < folder->n_archives; i++) {
+        const struct backup_name *name = &folder->archives[i].name;
+
+        extend(&end, name);
+        end.at_ms = name->at_ms > end.at_ms ? name->at_ms : end.at_ms;
+    }
+    return end;
+}
+
+bool backup_folder_gap(const struct backup_folder *folder, struct backup_gap *out)
+{
+    int64_t next = backup_folder_end(folder).revision + 1;
+
+    for (size_t i = folder->n_states; i-- > 0;) {
+        int64_t reached = backup_folder_reach(folder, &folder->states[i]).revision;
+
+        if (reached + 1 < next) {
+            *out = (struct backup_gap){.first = reached + 1, .last = next - 1};
+            return true;
+        }
+        next = folder->states[i].name.revision;
+    }
+    return false;
 }

@@ -1,11 +1,13 @@
-/* Lists a member's backup directory by file names alone: snapshots and the log archives
- * that continue from them. For any thread that may block on the disk. */
+/* Lists a member's backup directory without reading the backups: snapshots, the log
+ * archives that continue from them, and their history. For any thread that may block on
+ * the disk. */
 #ifndef KVD_NODE_BACKUP_BACKUP_FOLDER_H
 #define KVD_NODE_BACKUP_BACKUP_FOLDER_H
 
 #include <stddef.h>
 
 #include "base/err.h"
+#include "node/backup/backup_history.h"
 #include "node/backup/backup_name.h"
 
 /* Records the time up to which the archive is complete, even if there were no recent
@@ -15,10 +17,14 @@
 struct backup_file {
     struct backup_name name;
     char text[BACKUP_NAME_MAX];
+    const char *folder; /* path of its directory */
 };
 
 struct backup_folder {
     char *path;
+    uint64_t cluster; /* from the name NAME-CLUSTER-STORE[.SUFFIX]; 0: another name */
+    bool has_suffix;
+    struct backup_history *history;
     struct backup_file *states; /* by index */
     size_t n_states;
     struct backup_file *archives; /* by first index, of equal ones the longest first */
@@ -31,6 +37,11 @@ struct backup_folder {
 /* Returns 0 or ERR_IO. A directory without backups yields an empty list. */
 int backup_folder_read(struct backup_folder *out, const char *path, struct err *err);
 void backup_folder_close(struct backup_folder *folder);
+
+/* Adds the files of another directory of the same history, except those at the given
+ * paths. `to` starts zeroed and must be closed before `from`. */
+void backup_folder_merge(struct backup_folder *to, const struct backup_folder *from,
+                         char *const *excluded, size_t n_excluded);
 
 /* Returns the archive that continues furthest after index, or NULL. *from is a search
  * cursor: start with 0 and reuse it for calls with increasing indexes. */
@@ -45,6 +56,18 @@ struct backup_reach {
 };
 struct backup_reach backup_folder_reach(const struct backup_folder *folder,
                                         const struct backup_file *state);
+
+/* The latest point that the directory is known to have held, restorable or not. Its time
+ * is that of the last progress of the cluster, not of the last snapshot. */
+struct backup_reach backup_folder_end(const struct backup_folder *folder);
+
+/* Finds the newest range of revisions after the oldest snapshot that cannot be restored
+ * because a file is missing. Returns false if there is none. */
+struct backup_gap {
+    int64_t first;
+    int64_t last;
+};
+bool backup_folder_gap(const struct backup_folder *folder, struct backup_gap *out);
 
 /* Overwrites the file in place without syncing, because it is rewritten frequently. */
 int backup_until_write(const char *folder, int64_t at_ms, uint64_t index,

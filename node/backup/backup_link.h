@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "node/backup/archive.h"
+#include "node/backup/backup_history.h"
 #include "node/backup/backup_status.h"
 
 #define BACKUP_PROCESS "kvd-backup" /* first argument; main.c checks it */
@@ -40,7 +41,8 @@ struct backup_setup {
 /* From the member to the backup process. */
 struct backup_order {
     struct archive_mark mark;
-    int64_t complete_ms; /* Unix time; includes all earlier commits */
+    struct backup_history history; /* as of the mark */
+    int64_t complete_ms;           /* Unix time; includes all earlier commits */
 
     uint32_t copied; /* request that DATADIR_COPY fulfills, as of: */
     struct backup_about about;

@@ -1,6 +1,7 @@
-/* Chooses a member's directory by how far its backups reach. If the target is reachable,
- * the newest snapshot before it needs the fewest entries replayed. Any member's archives
- * will do, because all members have the same entries. */
+/* Chooses by history and Raft index. The directories that hold one history are merged,
+ * because all members have the same entries: one member's files fill another's gaps and
+ * replace its damaged files. Of the snapshots that lead to the target, the newest needs
+ * the fewest entries replayed. */
 #include "node/backup/backup_plan.h"
 
 #include <inttypes.h>
@@ -9,9 +10,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/check.h"
 #include "base/disk_posix.h"
 #include "base/mem.h"
+#include "node/backup/backup_branch.h"
 
 /* ---- folders ---- */
 
@@ -40,7 +41,8 @@ static void add_folder(struct backup_folder **out, size_t *n, const char *path)
     struct backup_folder folder;
     struct err err;
 
-    if (backup_folder_read(&folder, path, &err) != 0 || folder.n_states == 0) {
+    if (backup_folder_read(&folder, path, &err) != 0 ||
+        folder.n_states + folder.n_archives == 0) {
         backup_folder_close(&folder);
         return;
     }
@@ -87,43 +89,157 @@ void backup_folders_close(struct backup_folder *folders, size_t n)
     free(folders);
 }
 
-/* ---- the choice ---- */
+/* ---- the choice within one history ---- */
 
-struct choice {
-    const struct backup_folder *folder;
-    const struct backup_file *state;
-    struct backup_reach reach;
+struct planning {
+    const char *path;
+    const struct backup_goal *goal;
+    struct backup_folder *folders;
+    size_t n;
 };
 
-static bool leads_to(const struct backup_file *state, const struct backup_reach *reach,
-                     const struct backup_goal *goal)
+static bool is_latest(const struct backup_goal *goal)
 {
-    return (goal->state == NULL || strcmp(goal->state, state->text) == 0) &&
-           (goal->revision == 0 || (state->name.revision <= goal->revision &&
-                                    reach->revision >= goal->revision)) &&
-           (goal->at_ms == 0 ||
-            (state->name.at_ms <= goal->at_ms && reach->at_ms >= goal->at_ms));
+    return goal->revision == 0 && goal->at_ms == 0;
 }
 
-/* With a goal, what has the least to apply; else what leads the furthest. */
-static bool is_better(const struct choice *a, const struct choice *b,
+static int find_span(const struct timelines *list, int64_t at_ms, struct backup_span *out,
+                     struct err *err)
+{
+    size_t found[2];
+    int n = timelines_at(list, at_ms, found);
+    size_t next = n > 0 ? found[0] + 1 : 0;
+
+    if (n > 1) {
+        return err_set(
+            err, ERR_INVALID,
+            "the leader's clock was set back and showed that time twice, after "
+            "revision %" PRId64 " and after revision %" PRId64
+            "; specify --to-revision instead",
+            list->items[found[0]].revision, list->items[found[1]].revision);
+    }
+    out->first = n > 0 ? list->items[found[0]].index : 0;
+    out->last = next < list->n ? list->items[next].index - 1 : UINT64_MAX;
+    return 0;
+}
+
+static bool leads_to(const struct backup_plan *plan, const struct backup_goal *goal)
+{
+    const struct backup_name *state = &plan->name;
+    const struct backup_span *span = &plan->span;
+
+    if (goal->revision != 0) {
+        return state->revision <= goal->revision &&
+               plan->reach.revision >= goal->revision;
+    }
+    return goal->at_ms == 0 ||
+           ((state->index < span->first ||
+             (state->index <= span->last && state->at_ms <= goal->at_ms)) &&
+            (plan->reach.index >= span->last ||
+             (plan->reach.index >= span->first && plan->reach.at_ms >= goal->at_ms)));
+}
+
+static bool is_better(const struct backup_plan *a, const struct backup_plan *b,
                       const struct backup_goal *goal)
 {
-    bool any = goal->revision == 0 && goal->at_ms == 0;
-    bool a_is_at_goal = a->state->name.revision == goal->revision;
+    bool a_is_at_goal = a->name.revision == goal->revision;
 
     if (b->state == NULL) {
         return true;
     }
     /* A backup at the target revision may include later entries that changed no key.
      * Replaying up to the target yields the same state from every member's backups. */
-    if (a_is_at_goal != (b->state->name.revision == goal->revision)) {
+    if (a_is_at_goal != (b->name.revision == goal->revision)) {
         return !a_is_at_goal;
     }
-    if (any && a->reach.at_ms != b->reach.at_ms) {
-        return a->reach.at_ms > b->reach.at_ms;
+    if (is_latest(goal) && a->reach.index != b->reach.index) {
+        return a->reach.index > b->reach.index;
     }
-    return a->state->name.at_ms > b->state->name.at_ms;
+    return a->name.index >= b->name.index;
+}
+
+static void fill(struct backup_plan *plan, const struct backup_folder *files,
+                 const struct backup_file *state)
+{
+    const struct backup_file *next;
+    uint64_t index = state->name.index;
+    size_t from = 0;
+
+    plan->state = mem_printf("%s/%s", state->folder, state->text);
+    while ((next = backup_folder_next(files, index, &from)) != NULL) {
+        plan->archives =
+            mem_grow(plan->archives, (plan->n_archives + 1) * sizeof(*plan->archives));
+        plan->archives[plan->n_archives++] =
+            mem_printf("%s/%s", next->folder, next->text);
+        index = next->name.index;
+    }
+}
+
+/* Archives do not continue across a restore or a forced cluster, so each cluster ID
+ * within the history is planned separately. */
+static void plan_cluster(const struct planning *p, const struct backup_folder *branch,
+                         uint64_t cluster, struct backup_span span,
+                         struct backup_plan *best)
+{
+    const struct backup_goal *goal = p->goal;
+    struct backup_folder files = {0};
+
+    for (size_t i = 0; i < p->n; i++) {
+        if (p->folders[i].cluster == cluster &&
+            backup_branch_contains(branch, &p->folders[i])) {
+            backup_folder_merge(&files, &p->folders[i], goal->damaged, goal->n_damaged);
+        }
+    }
+    for (size_t i = 0; i < files.n_states; i++) {
+        const struct backup_file *state = &files.states[i];
+        struct backup_plan plan = {.name = state->name,
+                                   .reach = backup_folder_reach(&files, state),
+                                   .span = span};
+
+        plan.span.complete = files.until != 0 && files.until <= plan.reach.index &&
+                             files.until_ms >= goal->at_ms;
+        if ((goal->state == NULL || strcmp(goal->state, state->text) == 0) &&
+            leads_to(&plan, goal) && is_better(&plan, best, goal)) {
+            backup_plan_close(best);
+            *best = plan;
+            fill(best, &files, state);
+        }
+    }
+    backup_folder_close(&files);
+}
+
+/* Leaves out->state NULL if the history does not cover the target. */
+static int plan_branch(const struct planning *p, const struct backup_folder *branch,
+                       struct backup_plan *out, struct err *err)
+{
+    struct backup_span span = {0};
+    int rc = p->goal->at_ms != 0
+                 ? find_span(&branch->history->timelines, p->goal->at_ms, &span, err)
+                 : 0;
+
+    for (size_t i = 0; rc == 0 && i < p->n; i++) {
+        size_t first = 0;
+
+        while (p->folders[first].cluster != p->folders[i].cluster) {
+            first++;
+        }
+        if (first == i) {
+            plan_cluster(p, branch, p->folders[i].cluster, span, out);
+        }
+    }
+    return rc;
+}
+
+/* ---- messages ---- */
+
+/* Takes the line. */
+static void note(struct backup_plan *plan, char *line)
+{
+    char *notes = mem_printf("%s%s\n", plan->notes != NULL ? plan->notes : "", line);
+
+    free(plan->notes);
+    free(line);
+    plan->notes = notes;
 }
 
 void backup_moment(int64_t at_ms, char out[BACKUP_MOMENT_MAX])
@@ -164,6 +280,10 @@ static int out_of_reach(const struct backup_folder *folders, size_t n, const cha
                                     reach.revision, from, to);
         }
     }
+    if (len == 0 || is_latest(goal)) {
+        return err_set(err, ERR_NOT_FOUND,
+                       "%s contains no usable full backup of its newest history", path);
+    }
     if (goal->state != NULL) {
         return err_set(err, ERR_NOT_FOUND,
                        "%s cannot be restored to that point; %s covers %s", goal->state,
@@ -173,80 +293,187 @@ static int out_of_reach(const struct backup_folder *folders, size_t n, const cha
                    ranges);
 }
 
-static void fill(struct backup_plan *plan, const struct choice *choice)
-{
-    const struct backup_folder *folder = choice->folder;
-    const struct backup_file *next;
-    uint64_t index;
-    size_t from = 0;
+/* ---- the choice among histories ---- */
 
-    CHECK(choice->state != NULL);
-    index = choice->state->name.index;
-    *plan = (struct backup_plan){
-        .state = mem_printf("%s/%s", folder->path, choice->state->text),
-        .name = choice->state->name,
-        .reach = choice->reach,
-    };
-    while ((next = backup_folder_next(folder, index, &from)) != NULL) {
-        plan->archives =
-            mem_grow(plan->archives, (plan->n_archives + 1) * sizeof(*plan->archives));
-        plan->archives[plan->n_archives++] =
-            mem_printf("%s/%s", folder->path, next->text);
-        index = next->name.index;
+static int plan_latest(const struct planning *p, const struct backup_folder *newest,
+                       struct backup_plan *out, struct err *err)
+{
+    struct backup_reach end = {0};
+    const char *holder = NULL;
+    int rc = plan_branch(p, newest, out, err);
+
+    for (size_t i = 0; rc == 0 && out->state != NULL && i < p->n; i++) {
+        const struct backup_folder *folder = &p->folders[i];
+        struct backup_reach own = backup_folder_end(folder);
+
+        if (!backup_branch_contains(newest, folder)) {
+            note(out, mem_printf("Not restored: %s holds a history that was abandoned at "
+                                 "revision %" PRId64 " by a restore or rollback.",
+                                 folder->path, own.revision));
+        } else if (own.index > end.index) {
+            end = own;
+            holder = folder->path;
+        }
     }
+    if (rc != 0 || out->state == NULL || out->reach.index >= end.index) {
+        return rc;
+    }
+    if (!p->goal->allow_gap) {
+        return err_set(
+            err, ERR_NOT_FOUND,
+            "the log archive has a gap: it can be restored up to revision %" PRId64
+            " (Raft index %" PRIu64 "), but %s reached index %" PRIu64
+            ". Copy the missing files there, or accept the loss with --allow-gap",
+            out->reach.revision, out->reach.index, holder, end.index);
+    }
+    note(out, mem_printf("Warning: Raft entries %" PRIu64 " to %" PRIu64
+                         " are lost because of a gap in the log archive.",
+                         out->reach.index + 1, end.index));
+    return 0;
 }
 
-/* The folder of a member is called NAME-CLUSTER-STORE; 0: this one is not. */
-static uint64_t cluster_of(const struct backup_folder *folder)
+static bool is_shared(const struct backup_folder *a, const struct backup_folder *b,
+                      const struct backup_goal *goal)
 {
-    const char *at = folder->path + strlen(folder->path);
-    uint64_t cluster = 0;
-    uint64_t store;
+    struct backup_fork fork = backup_branch_fork(a, b);
 
-    for (int dashes = 0; at > folder->path && dashes < 2;) {
-        dashes += *--at == '-';
+    return backup_branch_contains(a, b) || backup_branch_contains(b, a) ||
+           (goal->revision != 0 ? goal->revision <= fork.revision
+                                : goal->at_ms <= fork.at_ms);
+}
+
+/* Whether another directory continues this one's history on a later timeline. */
+static bool is_continued(const struct planning *p, const struct backup_folder *folder)
+{
+    for (size_t i = 0; i < p->n; i++) {
+        if (backup_branch_contains(&p->folders[i], folder) &&
+            !backup_branch_contains(folder, &p->folders[i])) {
+            return true;
+        }
     }
-    return sscanf(at, "-%16" SCNx64 "-%16" SCNx64, &cluster, &store) == 2 ? cluster : 0;
+    return false;
+}
+
+/* Any history may have the target, but they must not disagree about it. */
+static int plan_target(const struct planning *p, const struct backup_folder *newest,
+                       struct backup_plan *out, struct err *err)
+{
+    const struct backup_folder *chosen = newest;
+    int rc = plan_branch(p, newest, out, err);
+
+    for (size_t i = 0; rc == 0 && i < p->n; i++) {
+        const struct backup_folder *branch = &p->folders[i];
+        struct backup_plan plan = {0};
+
+        if (!backup_branch_contains(newest, branch) && !is_continued(p, branch)) {
+            rc = plan_branch(p, branch, &plan, err);
+        }
+        if (plan.state != NULL && out->state == NULL) {
+            *out = plan;
+            chosen = branch;
+            note(out, mem_printf("The target is in %s, a history that a later restore or "
+                                 "rollback replaced.",
+                                 branch->path));
+            continue;
+        }
+        if (plan.state != NULL && !is_shared(chosen, branch, p->goal)) {
+            rc = err_set(err, ERR_INVALID,
+                         "two histories have that point, because the cluster was rolled "
+                         "back: specify %s or %s",
+                         chosen->path, branch->path);
+        }
+        backup_plan_close(&plan);
+    }
+    return rc;
+}
+
+static bool is_unstarted(const struct backup_folder *folder, const char *member)
+{
+    for (size_t i = 0; i < folder->history->n_unstarted; i++) {
+        if (folder->history->unstarted[i] == backup_history_name(member)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The first members of a restored cluster can be running and making backups before the
+ * last is restored. That one needs the state that they started from, so their directories
+ * are moved out of view. Returns the ID of their cluster, or 0. */
+static uint64_t hide_running_cluster(struct planning *p)
+{
+    const struct backup_folder *latest = NULL;
+    uint64_t cluster;
+    size_t others = 0;
+
+    for (size_t i = 0; p->goal->member != NULL && i < p->n; i++) {
+        const struct backup_folder *folder = &p->folders[i];
+
+        if (latest == NULL ||
+            backup_folder_end(folder).at_ms > backup_folder_end(latest).at_ms) {
+            latest = folder;
+        }
+    }
+    if (latest == NULL || !is_unstarted(latest, p->goal->member)) {
+        return 0;
+    }
+    cluster = latest->cluster;
+    for (size_t i = 0; i < p->n; i++) {
+        if (p->folders[i].cluster != cluster) {
+            struct backup_folder moved = p->folders[i];
+
+            p->folders[i] = p->folders[others];
+            p->folders[others++] = moved;
+        }
+    }
+    p->n = others > 0 ? others : p->n;
+    return others > 0 ? cluster : 0;
+}
+
+static int plan_newest(struct planning *p, struct backup_plan *out, struct err *err)
+{
+    uint64_t joins = hide_running_cluster(p);
+    const struct backup_folder *rival;
+    const struct backup_folder *other;
+    const struct backup_folder *newest =
+        backup_branch_newest(p->folders, p->n, &rival, &other);
+    int rc;
+
+    if (newest == NULL) {
+        return err_set(
+            err, ERR_INVALID,
+            "%s contains backups of several clusters or histories: specify one "
+            "member's directory, such as %s or %s",
+            p->path, other->path, rival->path);
+    }
+    rc = is_latest(p->goal) ? plan_latest(p, newest, out, err)
+                            : plan_target(p, newest, out, err);
+    if (rc == 0 && out->state == NULL) {
+        return out_of_reach(p->folders, p->n, p->path, p->goal, err);
+    }
+    out->joins = joins;
+    if (joins != 0) {
+        note(out, mem_printf("Cluster %016" PRIx64 " was restored from these backups and "
+                             "has run without this member, which will catch up with it.",
+                             joins));
+    }
+    return rc;
 }
 
 int backup_plan_make(struct backup_plan *out, const char *path,
                      const struct backup_goal *goal, struct err *err)
 {
-    struct choice best = {0};
-    struct backup_folder *folders;
+    struct planning planning = {.path = path, .goal = goal};
     size_t n;
-    int rc = backup_folders_read(&folders, &n, path, err);
+    int rc = backup_folders_read(&planning.folders, &n, path, err);
 
     *out = (struct backup_plan){0};
-    for (size_t i = 1; rc == 0 && i < n; i++) {
-        if (cluster_of(&folders[0]) != cluster_of(&folders[i])) {
-            rc = err_set(err, ERR_INVALID,
-                         "%s contains backups of several clusters: specify one member's "
-                         "directory, such as %s or %s",
-                         path, folders[0].path, folders[i].path);
-        }
+    planning.n = n;
+    rc = rc == 0 ? plan_newest(&planning, out, err) : rc;
+    backup_folders_close(planning.folders, n);
+    if (rc != 0) {
+        backup_plan_close(out);
     }
-    for (size_t i = 0; rc == 0 && i < n; i++) {
-        for (size_t k = 0; k < folders[i].n_states; k++) {
-            const struct backup_file *state = &folders[i].states[k];
-            const struct choice choice = {
-                .folder = &folders[i],
-                .state = state,
-                .reach = backup_folder_reach(&folders[i], state),
-            };
-
-            if (leads_to(state, &choice.reach, goal) && is_better(&choice, &best, goal)) {
-                best = choice;
-            }
-        }
-    }
-    if (rc == 0 && best.state == NULL) {
-        rc = out_of_reach(folders, n, path, goal, err);
-    }
-    if (rc == 0) {
-        fill(out, &best);
-    }
-    backup_folders_close(folders, n);
     return rc;
 }
 
@@ -257,6 +484,7 @@ void backup_plan_close(struct backup_plan *plan)
     }
     free(plan->archives);
     free(plan->state);
+    free(plan->notes);
     *plan = (struct backup_plan){0};
 }
 

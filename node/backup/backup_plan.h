@@ -9,9 +9,20 @@
 
 /* The restore target. Zeroed, it means the latest available state. */
 struct backup_goal {
-    int64_t revision;  /* 0: any */
-    int64_t at_ms;     /* Unix time; 0: any */
-    const char *state; /* snapshot to start from; NULL: the best one */
+    int64_t revision;     /* 0: any */
+    int64_t at_ms;        /* Unix time; 0: any */
+    const char *state;    /* snapshot to start from; NULL: the best one */
+    const char *member;   /* name of the member being restored, or NULL */
+    bool allow_gap;       /* accept an older state than the latest known one */
+    char *const *damaged; /* paths of files to avoid */
+    size_t n_damaged;
+};
+
+/* Where replay stops for a time: the entries of the timeline that was current then. */
+struct backup_span {
+    uint64_t first; /* 0: the history is unknown */
+    uint64_t last;
+    bool complete; /* the archives have all entries up to that time */
 };
 
 /* A restore plan: load this snapshot, then replay these archives. */
@@ -21,11 +32,14 @@ struct backup_plan {
     size_t n_archives;
     struct backup_name name; /* of the state */
     struct backup_reach reach;
+    struct backup_span span;
+    uint64_t joins; /* ID of the running cluster that the member must join, or 0 */
+    char *notes;    /* lines that tell the operator what is left out, or NULL */
 };
 
 /* Plans from one member's directory or from the parent of several members' directories.
- * Returns ERR_NOT_FOUND if the target is unreachable; the message lists what can be
- * restored. */
+ * Returns ERR_NOT_FOUND if the target is unreachable, with what can be restored; or
+ * ERR_INVALID if the target is ambiguous. */
 int backup_plan_make(struct backup_plan *out, const char *path,
                      const struct backup_goal *goal, struct err *err);
 void backup_plan_close(struct backup_plan *plan);

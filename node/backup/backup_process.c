@@ -4,7 +4,8 @@
  * archiving continues meanwhile. When the member exits, this process archives the last
  * entries and exits too.
  *
- * The directory is DIR/NAME-CLUSTER-STORE. Errors are reported, counted and retried. If
+ * The directory is DIR/NAME-CLUSTER-STORE, with a suffix after a rollback
+ * (backup_series.h). Errors are reported, counted and retried. If
  * the directory disappears it is not recreated, because it would end up on the disk
  * beneath a missing mount. */
 #include "node/backup/backup_process.h"
@@ -34,6 +35,7 @@
 #include "node/backup/backup_link.h"
 #include "node/backup/backup_make.h"
 #include "node/backup/backup_plan.h"
+#include "node/backup/backup_series.h"
 #include "node/backup/backup_sync.h"
 #include "node/datadir/atomic_file.h"
 #include "node/datadir/datadir.h"
@@ -65,10 +67,8 @@ struct process {
     struct archiver archiver;  /* open with the folder */
     struct backup_order order; /* the last one */
     struct backup_report report;
-    uint64_t begins; /* no state below this index leads to what is archived now */
-    uint64_t
-        known; /* index of an archived entry that the log must have, too; 0: it has */
-    int64_t known_stamp_ms;
+    uint64_t begins;   /* no state below this index leads to what is archived now */
+    uint64_t timeline; /* the newest one that was checked against the directory */
     uint32_t n_wishes;
     int64_t step_ms; /* on the monotonic clock, as all below: the next one */
     int64_t until_ms;
@@ -223,8 +223,6 @@ static void take_up(struct process *process, const struct backup_folder *folder)
 
     process->report.news.newest = (struct backup_record){0};
     process->begins = reach.index;
-    process->known = folder->stamp_ms != 0 ? folder->until : 0;
-    process->known_stamp_ms = folder->stamp_ms;
     if (folder->n_states > 0) {
         const struct backup_file *newest = &folder->states[folder->n_states - 1];
 
@@ -240,6 +238,7 @@ static void take_up(struct process *process, const struct backup_folder *folder)
         }
     }
     archiver_open(&process->archiver, &options, reach.index, reach.revision);
+    process->timeline = UINT64_MAX;
     process->archiver.stamp_ms = folder->until == reach.index ? folder->stamp_ms : 0;
 }
 
@@ -275,53 +274,75 @@ static void close_folder(struct process *process)
     archiver_close(&process->archiver);
 }
 
-/* The log has another entry than was archived: the data of this member are an old copy,
- * from which another history began. */
-static int set_aside(struct process *process, struct err *err)
+static void name_folder(struct process *process, const char *suffix)
 {
-    struct disk *disk = process->disk;
-    char *made = mem_printf("%s/" MADE_FILE, process->setup.data_dir);
-    char *to = mem_printf("%s.replaced%" PRId64, process->folder,
-                          clock_ms(CLOCK_REALTIME) / 1000);
-    int rc = disk->ops->rename(disk, process->folder, to);
+    const struct backup_setup *setup = &process->setup;
 
-    if (rc == 0) {
-        log_warn("archive-set-aside",
-                 "this member's data is older than its backups; moved the existing "
-                 "backups aside and started a new series",
-                 LOG_TEXT("folder", to),
-                 LOG_UINT("archived_index", process->archiver.archived),
-                 LOG_UINT("index", process->order.mark.index));
-        disk->ops->unlink(disk, made);
-        close_folder(process);
-        rc = open_folder(process, err);
-    } else {
-        rc = atomic_file_error(err, rc, "rename", process->folder);
+    free(process->folder);
+    process->folder = mem_printf("%s/%s-%016" PRIx64 "-%016" PRIx64 "%s", setup->dir,
+                                 setup->name, setup->cluster, setup->store, suffix);
+    process->sync.folder = process->folder;
+}
+
+/* The data directory records the suffix. */
+static void find_folder(struct process *process)
+{
+    char made[SMALLFILE_MAX] = "";
+    struct err ignored;
+    size_t len;
+
+    name_folder(process, "");
+    len = strlen(process->folder);
+    if (atomic_file_read(process->disk, process->setup.data_dir, MADE_FILE, made,
+                         &ignored) == 0 &&
+        strncmp(made, process->folder, len) == 0 && made[len] == '.') {
+        name_folder(process, made + len);
     }
-    free(made);
-    free(to);
-    return rc;
+}
+
+/* The old directory keeps its name, so that off-site copies of the two stay separate. */
+static int begin_series(struct process *process, struct err *err)
+{
+    char suffix[32];
+
+    log_warn(
+        "archive-set-aside",
+        "this member's data does not continue its backups; keeping them and starting "
+        "a new backup directory",
+        LOG_TEXT("folder", process->folder),
+        LOG_UINT("archived_index", process->archiver.archived),
+        LOG_UINT("index", process->order.mark.index));
+    snprintf(suffix, sizeof(suffix), ".%" PRId64, clock_ms(CLOCK_REALTIME));
+    close_folder(process);
+    name_folder(process, suffix);
+    process->retry_ms = 0;
+    return open_folder(process, err);
 }
 
 /* ---- the archive ---- */
 
-/* Once, when the log is as far again. What it does not hold any more is a gap. */
-static int look_for_known(struct process *process, struct err *err)
+/* A rollback shows at the start, or as a new timeline if this process was rolled back
+ * with its VM. */
+static int check_series(struct process *process, struct err *err)
 {
-    struct raftlog_follow follow;
-    struct raftlog_entry entry;
-    bool other;
+    const struct timeline *last = timelines_last(&process->order.history.timelines);
+    uint64_t timeline = last != NULL ? last->id : 0;
+    struct backup_folder folder = {0};
+    int rc = 0;
 
-    if (process->known == 0 || process->order.mark.index < process->known) {
-        return 0;
+    if (timeline != process->timeline) {
+        rc = backup_folder_read(&folder, process->folder, err);
+        if (rc == 0 &&
+            !backup_series_agrees(&folder, process->setup.data_dir, &process->order)) {
+            rc = begin_series(process, err);
+        }
+        backup_folder_close(&folder);
     }
-    raftlog_follow_open(&follow, process->disk, process->setup.data_dir, process->known);
-    raftlog_follow_until(&follow, process->known);
-    other = raftlog_follow_next(&follow, &entry, err) == 1 &&
-            entry.wall_ms != process->known_stamp_ms;
-    raftlog_follow_close(&follow);
-    process->known = 0;
-    return other ? set_aside(process, err) : 0;
+    if (rc != 0) {
+        return rc;
+    }
+    process->timeline = timeline;
+    return backup_series_record(process->folder, &process->order, err);
 }
 
 static void close_gap(struct process *process, const struct err *err)
@@ -344,18 +365,21 @@ static int archive(struct process *process, struct err *err)
     const struct backup_order *order = &process->order;
     struct archiver *archiver = &process->archiver;
     int64_t now_ms = clock_ms(CLOCK_MONOTONIC);
+    uint64_t before;
     int rc = 0;
 
     if (process->lock == NULL) {
         rc = open_folder(process, err);
     }
     if (rc == 0) {
-        rc = look_for_known(process, err);
+        rc = check_series(process, err);
     }
-    if (rc == 0) {
-        rc = archiver_take(archiver, &order->mark, err);
+    if (rc != 0) {
+        return rc;
     }
-    if (rc == ERR_NOT_FOUND && process->lock != NULL) {
+    before = archiver->archived;
+    rc = archiver_take(archiver, &order->mark, err);
+    if (rc == ERR_NOT_FOUND) {
         close_gap(process, err);
         return 0;
     }
@@ -363,7 +387,7 @@ static int archive(struct process *process, struct err *err)
         return rc; /* after a crash the member is about to catch up with its log */
     }
     process->report.news.archived_ms = order->complete_ms;
-    if (now_ms >= process->until_ms || process->ends) {
+    if (now_ms >= process->until_ms || process->ends || archiver->archived != before) {
         process->until_ms = now_ms + UNTIL_MS;
         rc = backup_until_write(process->folder, order->complete_ms, archiver->archived,
                                 archiver->stamp_ms, err);
@@ -527,7 +551,10 @@ static void begin(struct process *process)
     process->report.wants = 0;
     *outcome = (struct outcome){0};
     unlink(ours);
-    if (link(theirs, ours) != 0) {
+    outcome->rc = check_series(process, &outcome->err);
+    if (outcome->rc != 0) {
+        note_outcome(process);
+    } else if (link(theirs, ours) != 0) {
         outcome->rc = err_set(&outcome->err, ERR_IO, "link the copy to %s: %s", ours,
                               strerror(errno));
         note_outcome(process);
@@ -546,6 +573,24 @@ static void begin(struct process *process)
     free(ours);
 }
 
+/* Reports lost files. If they cut off the newest state, a new backup is due now. */
+static bool check_files(struct process *process, const struct backup_folder *folder)
+{
+    struct backup_gap *gap = &process->report.news.gap;
+    struct backup_gap found = {0};
+
+    if (backup_folder_gap(folder, &found) && found.first != gap->first) {
+        log_warn("archive-gap", "files are missing from the backup directory",
+                 LOG_TEXT("folder", process->folder),
+                 LOG_INT("first_revision", found.first),
+                 LOG_INT("last_revision", found.last));
+    }
+    *gap = found;
+    return folder->n_states == 0 ||
+           backup_folder_reach(folder, &folder->states[folder->n_states - 1]).index <
+               process->archiver.archived;
+}
+
 static bool is_due(struct process *process, int64_t now_ms)
 {
     struct backup_folder folder;
@@ -559,10 +604,14 @@ static bool is_due(struct process *process, int64_t now_ms)
     process->look_ms =
         now_ms + (int64_t)u64_min(process->setup.interval_ms / 20, LOOK_MS);
     if (backup_folder_read(&folder, process->folder, &err) == 0) {
-        due = backup_is_due(&folder, process->setup.store, process->setup.interval_ms,
-                            clock_ms(CLOCK_REALTIME));
-        backup_folder_close(&folder);
+        if (check_files(process, &folder)) {
+            process->begins = process->archiver.archived;
+            due = true;
+        }
+        due |= backup_is_due(&folder, process->setup.store, process->setup.interval_ms,
+                             clock_ms(CLOCK_REALTIME));
     }
+    backup_folder_close(&folder);
     return due;
 }
 
@@ -675,8 +724,7 @@ int backup_process_run(void)
     log_setup(setup->log_level, setup->log_format);
     process->disk = disk_posix();
     process->report.news.on = true;
-    process->folder = mem_printf("%s/%s-%016" PRIx64 "-%016" PRIx64, setup->dir,
-                                 setup->name, setup->cluster, setup->store);
+    find_folder(process);
     process->sync =
         (struct backup_sync){.command = or_null(setup->sync), .folder = process->folder};
     process->outcome = mmap(NULL, sizeof(*process->outcome), PROT_READ | PROT_WRITE,

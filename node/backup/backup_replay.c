@@ -1,7 +1,10 @@
 /* Streams the archives in order, skips entries that are already applied, and applies the
  * rest, several thousand per transaction. The state machine's maintenance runs between
  * transactions, so neither the SQLite WAL nor the compaction backlog grows. The last
- * entry is applied partially if the target revision lies inside it. */
+ * entry is applied partially if the target revision lies inside it.
+ *
+ * Only the end of an archive has a state hash. A state before that end is verified by a
+ * trial on a separate copy, which continues to the hash. */
 #include "node/backup/backup_replay.h"
 
 #include <errno.h>
@@ -24,7 +27,11 @@ struct replaying {
     bool open; /* a transaction */
     size_t entries;
     size_t bytes;
-    bool done; /* the goal is reached */
+    bool reached;      /* the goal */
+    bool done;         /* stopped at the goal */
+    bool verified;     /* by the hash of the last archive, or of the snapshot */
+    int64_t offset_ms; /* wall clock less cluster time, at the last entry */
+    uint64_t term;     /* of that entry; 0: there was none */
 };
 
 static void commit(struct replaying *r)
@@ -38,12 +45,33 @@ static void commit(struct replaying *r)
     }
 }
 
-static bool is_reached(const struct replaying *r, const struct raftlog_entry *entry)
+static bool is_beyond_goal(const struct replaying *r, const struct raftlog_entry *entry)
 {
     const struct backup_goal *goal = &r->replay->goal;
+    const struct backup_span *span = &r->replay->span;
 
     return (goal->revision != 0 && kv_revision(r->kv) >= goal->revision) ||
-           (goal->at_ms != 0 && entry->wall_ms > goal->at_ms);
+           (goal->at_ms != 0 &&
+            ((span->last != 0 && entry->index > span->last) ||
+             (entry->index >= span->first && entry->wall_ms > goal->at_ms)));
+}
+
+/* Without timelines, the first entry after the target time is the only evidence. It is
+ * misleading if the clock jumped past that time. */
+static int check_clock(const struct replaying *r, const struct raftlog_entry *entry,
+                       struct err *err)
+{
+    int64_t expected_ms = (int64_t)entry->cluster_ms + r->offset_ms;
+
+    return r->replay->goal.at_ms == 0 || r->replay->span.first != 0 ||
+                   entry->term != r->term ||
+                   expected_ms + TIMELINE_STEP_MS >= r->replay->goal.at_ms
+               ? 0
+               : err_set(
+                     err, ERR_NOT_FOUND,
+                     "the leader's clock jumped past that time after revision %" PRId64
+                     "; specify --to-revision instead",
+                     kv_revision(r->kv));
 }
 
 static int check_order(const struct replaying *r, const struct archive_reader *reader,
@@ -65,7 +93,9 @@ static int apply(struct replaying *r, const struct archive_reader *reader,
 {
     struct kv_entry kv_entry = entry_for_state(entry);
 
-    kv_entry.revision_max = r->replay->goal.revision;
+    kv_entry.revision_max = r->replay->trial ? 0 : r->replay->goal.revision;
+    r->offset_ms = entry->wall_ms - (int64_t)entry->cluster_ms;
+    r->term = entry->term;
     if (!r->open) {
         kv_begin(r->kv);
         r->open = true;
@@ -91,9 +121,13 @@ static int step(struct replaying *r, struct archive_reader *reader, struct err *
     if (rc != 1 || entry.index <= kv_applied_index(r->kv)) {
         return rc;
     }
-    r->done = is_reached(r, &entry);
-    if (r->done) {
-        return 0;
+    if (!r->reached && is_beyond_goal(r, &entry)) {
+        r->reached = true;
+        r->done = !r->replay->trial;
+        rc = check_clock(r, &entry, err);
+        if (rc != 0 || r->done) {
+            return rc;
+        }
     }
     rc = check_order(r, reader, &entry, err);
     rc = rc == 0 ? apply(r, reader, &entry, err) : rc;
@@ -131,8 +165,13 @@ static int apply_archive(struct replaying *r, const char *path, int fd, struct e
     while (rc == 1) {
         rc = step(r, &reader, err);
     }
-    if (rc == 0 && !r->done && r->replay->goal.revision == 0) {
+    if (rc == ERR_INVALID && r->reached && r->replay->goal.allow_gap) {
+        r->done = true; /* the damage lies beyond the goal */
+        rc = 0;
+    }
+    if (rc == 0 && !r->done && (r->replay->trial || r->replay->goal.revision == 0)) {
         rc = check_state(r, &reader, err);
+        r->verified = reader.about.hash != 0;
     }
     archive_reader_close(&reader);
     return rc;
@@ -148,7 +187,7 @@ static int open_archive(struct replaying *r, const char *path, struct err *err)
     int rc = 0;
 
     if (file < 0) {
-        return err_set(err, ERR_IO, "open %s: %s", path, strerror(errno));
+        return err_set(err, ERR_INVALID, "open %s: %s", path, strerror(errno));
     }
     if (command != NULL) {
         rc = backup_pipe_open(&pipe, command, file, -1, r->replay->mask, &from, err);
@@ -166,20 +205,49 @@ static int open_archive(struct replaying *r, const char *path, struct err *err)
     return rc;
 }
 
+static int check_goal(const struct replaying *r, struct err *err)
+{
+    const struct backup_replay *replay = r->replay;
+    int64_t revision = kv_revision(r->kv);
+
+    if (replay->goal.revision > revision) {
+        return err_set(err, ERR_INVALID,
+                       "the archive ends at revision %" PRId64 ", before %" PRId64,
+                       revision, replay->goal.revision);
+    }
+    if (replay->goal.revision != 0 && replay->goal.revision < revision &&
+        !replay->trial) {
+        return err_set(err, ERR_NOT_FOUND,
+                       "revision %" PRId64 " never existed: the cluster advanced past it "
+                       "to %" PRId64,
+                       replay->goal.revision, revision);
+    }
+    if (replay->goal.at_ms != 0 && !r->reached && !replay->span.complete &&
+        kv_applied_index(r->kv) != replay->span.last &&
+        (int64_t)kv_cluster_ms(r->kv) + r->offset_ms != replay->goal.at_ms) {
+        return err_set(err, ERR_NOT_FOUND,
+                       "the archive ends at revision %" PRId64 ", before that time",
+                       revision);
+    }
+    return 0;
+}
+
 int backup_replay(const struct backup_replay *replay, struct kv *kv, struct err *err)
 {
-    struct replaying r = {.replay = replay, .kv = kv};
+    struct replaying r = {.replay = replay, .kv = kv, .verified = true};
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && !r.done && i < replay->n_archives; i++) {
+        r.reached |=
+            replay->goal.revision != 0 && kv_revision(kv) >= replay->goal.revision;
+        if (r.reached && (!replay->trial || r.verified)) {
+            break;
+        }
         rc = open_archive(&r, replay->archives[i], err);
+        if (rc != 0 && rc != ERR_NOT_FOUND && replay->failed != NULL) {
+            *replay->failed = replay->archives[i];
+        }
     }
     commit(&r);
-    if (rc == 0 && replay->goal.revision != 0 &&
-        kv_revision(kv) != replay->goal.revision) {
-        rc = err_set(err, ERR_INVALID,
-                     "the archive ends at revision %" PRId64 ", before %" PRId64,
-                     kv_revision(kv), replay->goal.revision);
-    }
-    return rc;
+    return rc == 0 ? check_goal(&r, err) : rc;
 }

@@ -15,7 +15,10 @@ struct backup_replay {
     const char *pipe; /* command that decodes .piped archives */
     const sigset_t *mask;
     struct backup_goal goal;
-    uint64_t cluster; /* expected cluster ID */
+    struct backup_span span;
+    uint64_t cluster;    /* expected cluster ID */
+    bool trial;          /* pass the goal and continue to the next recorded state hash */
+    const char **failed; /* receives the path of an unusable archive; may be NULL */
 };
 
 /* Verifies the state hash wherever the member recorded one. Returns ERR_INVALID, naming

@@ -8,6 +8,7 @@
 
 #include "base/env.h"
 #include "base/err.h"
+#include "node/backup/backup_folder.h"
 
 enum backup_proof {
     BACKUP_PROOF_NONE,
@@ -39,6 +40,7 @@ struct backup_news {
     bool late;                   /* the newest verified backup is too old */
     struct backup_record newest; /* newest verified backup */
     int64_t archived_ms;         /* entries up to then are archived; 0: none */
+    struct backup_gap gap;       /* in the archive; zero: none */
     uint64_t made;               /* since start, as failures */
     uint64_t failures;           /* of backups and archives */
     char trouble[ERR_TEXT_MAX];  /* the last error, until the next success */

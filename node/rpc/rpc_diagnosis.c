@@ -1,5 +1,6 @@
 /* The Diagnosis service: this member's diagnostic journal and condition. It also works
  * without a leader, which is when it is needed most. */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "api/bytes.h"
@@ -171,6 +172,11 @@ static void fill_backup(struct call *call, Kvd__V1__ReportResponse *reply)
         backup_status_text(news, reply->wall_ms, text);
         reply->backup = arena_text(&call->arena, text);
         reply->backup_fails = news->late || news->trouble[0] != '\0';
+    }
+    if (news->gap.first != 0) {
+        snprintf(text, sizeof(text), "%" PRId64 " to %" PRId64, news->gap.first,
+                 news->gap.last);
+        reply->backup_gap = arena_text(&call->arena, text);
     }
 }
 

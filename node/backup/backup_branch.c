@@ -1,0 +1,125 @@
+/* Directories are compared by their timelines. One without a history file, written before
+ * cluster version 6, has only its name: it shares the history of the other members of its
+ * cluster unless a suffix shows that the member's data was rolled back. */
+#include "node/backup/backup_branch.h"
+
+static const struct timelines *timelines_of(const struct backup_folder *folder)
+{
+    return &folder->history->timelines;
+}
+
+bool backup_branch_contains(const struct backup_folder *whole,
+                            const struct backup_folder *part)
+{
+    const struct timelines *all = timelines_of(whole);
+    const struct timelines *some = timelines_of(part);
+    uint64_t end = backup_folder_end(part).index;
+
+    if (whole == part || backup_history_contains(all, some, end)) {
+        return true;
+    }
+    if (some->n > 0) { /* its timelines may have been dropped from the other list */
+        return all->n == TIMELINES_MAX && all->origin == some->origin &&
+               end < all->items[0].index &&
+               timelines_last(some)->wall_ms < all->items[0].wall_ms;
+    }
+    return part->cluster == whole->cluster && !part->has_suffix &&
+           (all->n > 0 ? end < all->items[0].index : !whole->has_suffix);
+}
+
+/* The position in `list` of its last timeline that `other` has too, or list->n. */
+static size_t last_shared(const struct timelines *list, const struct timelines *other)
+{
+    for (size_t i = list->n; i-- > 0;) {
+        if (timelines_find(other, list->items[i].id) < other->n) {
+            return i;
+        }
+    }
+    return list->n;
+}
+
+/* When the history in `later` left the one in `earlier`; 0 if it does not descend from
+ * it. A cluster that was rebuilt empty has the same cluster ID but another origin. */
+static int64_t branched_ms(const struct backup_folder *later,
+                           const struct backup_folder *earlier)
+{
+    const struct timelines *list = timelines_of(later);
+    const struct timelines *old = timelines_of(earlier);
+    size_t next = last_shared(list, old) + 1;
+
+    if (list->n > 0 && old->n > 0) {
+        next = next > list->n && list->n == TIMELINES_MAX ? 0 : next;
+        return list->origin == old->origin && next < list->n ? list->items[next].wall_ms
+                                                             : 0;
+    }
+    return later->cluster == earlier->cluster && later->n_states > 0 && old->n == 0 &&
+                   (earlier->has_suffix || (list->n == 0 && later->has_suffix))
+               ? later->states[0].name.at_ms
+               : 0;
+}
+
+/* A history that continued after the branch, such as the original of a clone, was not
+ * replaced by it. */
+static bool replaces(const struct backup_folder *later,
+                     const struct backup_folder *earlier)
+{
+    return branched_ms(later, earlier) > backup_folder_end(earlier).at_ms;
+}
+
+const struct backup_folder *backup_branch_newest(const struct backup_folder *folders,
+                                                 size_t n,
+                                                 const struct backup_folder **rival,
+                                                 const struct backup_folder **other)
+{
+    size_t fewest = SIZE_MAX;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct backup_folder *conflict = NULL;
+        size_t conflicts = 0;
+
+        for (size_t k = 0; k < n; k++) {
+            if (!backup_branch_contains(&folders[i], &folders[k]) &&
+                !replaces(&folders[i], &folders[k])) {
+                conflict = &folders[k];
+                conflicts++;
+            }
+        }
+        if (conflicts == 0) {
+            return &folders[i];
+        }
+        if (conflicts < fewest) {
+            fewest = conflicts;
+            *other = &folders[i];
+            *rival = conflict;
+        }
+    }
+    return NULL;
+}
+
+/* Narrows the fork to the end of the last timeline that the list shares with the other.
+ */
+static void narrow(struct backup_fork *fork, const struct timelines *list,
+                   const struct timelines *other)
+{
+    size_t shared = last_shared(list, other);
+
+    if (shared == list->n) {
+        *fork = (struct backup_fork){0};
+    } else if (shared + 1 < list->n) {
+        int64_t revision = list->items[shared + 1].revision;
+        int64_t at_ms = timelines_end_ms(list, shared);
+
+        fork->revision = revision < fork->revision ? revision : fork->revision;
+        fork->at_ms = at_ms < fork->at_ms ? at_ms : fork->at_ms;
+    }
+}
+
+struct backup_fork backup_branch_fork(const struct backup_folder *a,
+                                      const struct backup_folder *b)
+{
+    struct backup_fork fork = {.revision = INT64_MAX, .at_ms = INT64_MAX};
+
+    narrow(&fork, timelines_of(a), timelines_of(b));
+    narrow(&fork, timelines_of(b), timelines_of(a));
+    return fork;
+}
