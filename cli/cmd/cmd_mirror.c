@@ -29,6 +29,10 @@ static const struct option_spec specs[] = {
      "undo the cutover: allow writes at the source and resume mirroring"},
     {"source-lost", 0, OPTION_FLAG, FIELD(source_lost), NULL,
      "cut over without the source, using the target's current data"},
+    {"force", 0, OPTION_FLAG, FIELD(mirror.force), NULL,
+     "with --source-lost: promote the target although the source responds"},
+    {"allow-lower-revision", 0, OPTION_FLAG, FIELD(mirror.allow_lower_revision), NULL,
+     "cut over even if new fencing tokens can be lower than the source's"},
     {"from", 0, OPTION_TEXT, FIELD(from), "LIST",
      "comma-separated endpoints of the source cluster"},
     {"from-user", 0, OPTION_TEXT, FIELD(user), "NAME",
@@ -51,7 +55,7 @@ static const struct option_spec specs[] = {
      "replace existing data at the target"},
 };
 
-#define N_CUTOVER 2 /* first */
+#define N_CUTOVER 4 /* first */
 #define N_MIRROR  3 /* last */
 #define N_SCOPE   2 /* before these */
 #define N_SPECS   ARRAY_LEN(specs)
@@ -238,8 +242,9 @@ const struct command command_mirror = {
         "A target that contains other data is rejected unless --replace is given.\n"
         "The command fails if either cluster is unreachable at startup; after\n"
         "later failures it retries. Copy users and roles with kvctl mirror users.\n\n"
-        "Warning: stop the mirror before you rebuild its source. Mirroring a\n"
-        "source that was rebuilt empty deletes the keys at the target.\n\n"
+        "If the source was rebuilt, restored or rolled back, the mirror exits with\n"
+        "code 4 and leaves the target unchanged. --replace overrides this once,\n"
+        "at startup; do not put it in a service definition.\n\n"
         "Examples:\n"
         "  kvctl mirror --from http://etcd1:2379,http://etcd2:2379\n"
         "  kvctl mirror --from https://a:2379 --from-cacert a.crt --endpoints b:2379\n"
@@ -278,10 +283,10 @@ const struct command command_mirror_cutover = {
         "prefix options. It blocks puts at the source, waits until the target has\n"
         "caught up, compares the clusters and reports when clients can switch to\n"
         "the target. An interrupted cutover can be repeated or undone.\n\n"
-        "The cutover raises the NOSPACE alarm on the whole source cluster, even\n"
-        "with --prefix. The source then rejects puts but still accepts reads and\n"
-        "deletes. Deletes made after the cutover never reach the target.\n\n"
-        "--source-lost does not check that the source is down. Verify that first.\n\n"
+        "The cutover blocks writes to the whole source cluster, even with\n"
+        "--prefix. A kvd source becomes read-only. An etcd source still accepts\n"
+        "deletes, which reach the target while the mirror runs. The target's\n"
+        "revision is advanced, so that fencing tokens keep increasing.\n\n"
         "Examples:\n"
         "  kvctl mirror cutover --from http://etcd1:2379\n"
         "  kvctl mirror cutover --from http://etcd1:2379 --undo\n",

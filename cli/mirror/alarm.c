@@ -12,15 +12,18 @@ static int ask(struct side *side, Etcdserverpb__AlarmRequest__AlarmAction action
     request.memberid = member;
     request.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
     rc = side_ask(side, &client_alarm, &request.base, SIDE_CALL_MS, &arena, &res, err);
-    *n = rc == 0 ? res->n_alarms : 0;
+    *n = 0;
+    for (size_t i = 0; rc == 0 && i < res->n_alarms; i++) {
+        *n += member == 0 || res->alarms[i]->memberid == member;
+    }
     arena_close(&arena);
     return rc;
 }
 
-int alarm_is_up(struct side *side, bool *up, struct err *err)
+int alarm_is_up(struct side *side, uint64_t member, bool *up, struct err *err)
 {
     size_t n;
-    int rc = ask(side, ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET, 0, &n, err);
+    int rc = ask(side, ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET, member, &n, err);
 
     *up = n > 0;
     return rc;

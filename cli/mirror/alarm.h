@@ -1,12 +1,13 @@
 /* Blocks puts on a cluster by raising the NOSPACE alarm. All members then refuse puts and
- * lease grants, but still accept reads, watches, deletes and keep-alives. */
+ * lease grants, but still accept reads, watches, deletes and keep-alives. With
+ * ALARM_MEMBER_READ_ONLY, kvd refuses deletes too. */
 #ifndef KVD_CLI_MIRROR_ALARM_H
 #define KVD_CLI_MIRROR_ALARM_H
 
 #include "cli/mirror/side.h"
 
-/* Reports whether the alarm is active, regardless of which client raised it. */
-int alarm_is_up(struct side *side, bool *up, struct err *err);
+/* Reports whether the alarm is active for that member ID, or with 0 for any. */
+int alarm_is_up(struct side *side, uint64_t member, bool *up, struct err *err);
 
 int alarm_raise(struct side *side, uint64_t member, struct err *err);
 int alarm_lower(struct side *side, uint64_t member, struct err *err);

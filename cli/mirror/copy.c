@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cli/mirror/apply.h"
+#include "cli/mirror/continuity.h"
 #include "cli/mirror/diff.h"
 #include "cli/mirror/lines.h"
 #include "cli/mirror/state.h"
@@ -206,6 +207,7 @@ int copy_run(struct mirror *m, struct err *err)
     struct copy copy = {.m = m};
     struct mark mark = {.state = MARK_COPYING,
                         .source = m->from.cluster,
+                        .timeline = mirror_timeline(m),
                         .prefix = mark_prefix(m->scope.from)};
     int rc;
 
@@ -216,7 +218,11 @@ int copy_run(struct mirror *m, struct err *err)
     lines_open(&copy.lines);
     arena_init(&copy.arena, LIMIT_CLIENT_ARENA);
     rc = state_save(m, &mark, err);
+    m->replaces &= rc != 0;
     rc = rc == 0 ? run(&copy, mark.revision, err) : rc;
+    if (rc == 0 && mark.timeline != 0) { /* the source may have changed during the copy */
+        rc = continuity_check(m, err);
+    }
     if (rc == 0) {
         mark.state = MARK_EXACT;
         rc = state_save(m, &mark, err);

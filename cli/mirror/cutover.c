@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "api/cluster_version.h"
 #include "cli/command.h"
 #include "cli/mirror/alarm.h"
 #include "cli/mirror/check.h"
@@ -105,22 +106,50 @@ static int raise_alarm(struct mirror *m, struct err *err)
     return rc;
 }
 
-static int freeze(struct mirror *m, struct err *err)
+/* The source may have been the target of a mirror, and may become one again. */
+static int forget_at_source(struct mirror *m, struct err *err)
+{
+    int rc = 0;
+
+    for (int key = 0; rc == 0 && key < OWN_NKEYS; key++) {
+        struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+        struct slice name = scope_own((enum own_key)key, m->scope.from, &arena);
+        struct kvd_error why;
+
+        rc = kvd_delete(m->from.kvd, key_of_slice(name), NULL, NULL, &why);
+        rc = rc != 0 ? side_fail(&m->from, rc, &why, err) : 0;
+        arena_close(&arena);
+    }
+    return rc;
+}
+
+/* A source with timelines supports the read-only alarm. An alarm that someone else
+ * raised, such as the cutover of another prefix, stays theirs. */
+static int choose_alarm(struct mirror *m, struct err *err)
 {
     bool up = false;
-    int rc = m->cutover.stage < CUTOVER_FROZEN ? alarm_is_up(&m->from, &up, err) : 0;
+    int rc = side_timelines(&m->from, &m->timelines, err);
+    uint64_t own = m->timelines.n > 0 ? ALARM_MEMBER_READ_ONLY : 0;
 
-    if (rc == 0 && m->cutover.stage < CUTOVER_FROZEN) {
-        m->cutover.alarm = up ? 0 : m->from.member; /* one of others stays theirs */
-        rc = set_stage(m, CUTOVER_FROZEN, err);
-    }
+    rc = rc == 0 ? alarm_is_up(&m->from, own, &up, err) : rc;
+    m->cutover.alarm = up ? 0 : own != 0 ? own : m->from.member;
+    return rc == 0 && !(up && own != 0) ? forget_at_source(m, err) : rc;
+}
+
+static int freeze(struct mirror *m, struct err *err)
+{
+    int rc = m->cutover.stage < CUTOVER_FROZEN ? choose_alarm(m, err) : 0;
+
+    rc = rc == 0 ? set_stage(m, CUTOVER_FROZEN, err) : rc;
     if (rc == 0 && m->cutover.alarm != 0) {
         rc = raise_alarm(m, err);
     }
     if (rc == 0) {
-        report_say(&m->report,
-                   "The source now refuses puts and new leases. It still accepts "
-                   "deletes, which do not reach the target after the cutover.");
+        report_say(&m->report, "The source now refuses puts and new leases%s",
+                   m->cutover.alarm == ALARM_MEMBER_READ_ONLY
+                       ? ", and deletes."
+                       : ". Deletes that it accepts reach the target only while the "
+                         "mirror runs.");
     }
     return rc;
 }
@@ -148,7 +177,7 @@ static int compare(struct mirror *m, struct check *check, struct err *err)
         int64_t revision;
 
         rc = mirror_meet(m, err);
-        revision = m->from.revision;
+        revision = m->cutover.compared = m->from.revision;
         rc = rc == 0 ? check_run(m, revision, 0, check, err) : rc;
         rc = rc == 0 ? mirror_meet(m, err) : rc;
         if (rc != 0 || (check->different == 0 &&
@@ -156,24 +185,6 @@ static int compare(struct mirror *m, struct check *check, struct err *err)
             return rc;
         }
         rc = mirror_wait(m, check->different > 0 ? 1000 : 0);
-    }
-    return rc;
-}
-
-/* The other way round it was the target of a mirror once, or it is asked to be one later:
- * what is known of that is over. */
-static int forget_at_source(struct mirror *m, struct err *err)
-{
-    int rc = 0;
-
-    for (int key = 0; rc == 0 && key < OWN_NKEYS; key++) {
-        struct arena arena = {.max = LIMIT_CLIENT_ARENA};
-        struct slice name = scope_own((enum own_key)key, m->scope.from, &arena);
-        struct kvd_error why;
-
-        rc = kvd_delete(m->from.kvd, key_of_slice(name), NULL, NULL, &why);
-        rc = rc != 0 ? side_fail(&m->from, rc, &why, err) : 0;
-        arena_close(&arena);
     }
     return rc;
 }
@@ -209,7 +220,6 @@ static int take_over(struct mirror *m, struct check *check, struct err *err)
     m->cutover.source_revision = m->from.revision;
     m->cutover.revision = m->to.revision;
     rc = set_stage(m, CUTOVER_DONE, err);
-    rc = rc == 0 ? forget_at_source(m, err) : rc;
     if (rc == 0) {
         say_done(m, check);
     }
@@ -256,7 +266,6 @@ enum exit_code cutover_run(struct mirror *m, struct err *err)
     int rc = mirror_meet(m, err);
 
     if (rc == 0 && m->cutover.stage == CUTOVER_DONE) {
-        rc = forget_at_source(m, err);
         report_say(&m->report, "The cutover is already complete.");
         return end(m, rc, err);
     }
@@ -264,9 +273,13 @@ enum exit_code cutover_run(struct mirror *m, struct err *err)
     if (rc == 0 && m->cutover.stage == CUTOVER_NONE) { /* a copy would begin anew */
         rc = wait_for_mirror(m, false, COPY_MS, err);
     }
+    if (rc == 0 && m->scope.from.len > 0) {
+        report_say(&m->report, "Warning: the cutover blocks writes to the whole source "
+                               "cluster, not only to --prefix.");
+    }
+    rc = rc == 0 ? level_run(m, err) : rc; /* first, because it may be impossible */
     rc = rc == 0 ? set_stage(m, CUTOVER_LEASES, err) : rc;
     rc = rc == 0 ? wait_for_mirror(m, true, SETTLE_MS, err) : rc;
-    rc = rc == 0 ? level_run(m, err) : rc; /* most of it while the source is in use */
     rc = rc == 0 ? freeze(m, err) : rc;
     rc = rc == 0 ? level_run(m, err) : rc;
     rc = rc == 0 ? let_arrive(m, err) : rc;
@@ -280,12 +293,33 @@ enum exit_code cutover_run(struct mirror *m, struct err *err)
     return end(m, rc, err);
 }
 
+/* A source that rejects the request is running too. */
+static int check_lost(struct mirror *m, struct err *err)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    const Mvccpb__KeyValue *kv;
+    int rc = side_look(&m->from, m->scope.own[OWN_STATE], &arena, &kv, err);
+
+    arena_close(&arena);
+    return rc != 0 && rc != SIDE_NEVER
+               ? 0
+               : mirror_refuse(
+                     m, err,
+                     "the source responds, so both clusters would accept writes "
+                     "and grant the same locks. Cut over without --source-lost, "
+                     "or add --force if no client can use the source");
+}
+
 enum exit_code cutover_without_source(struct mirror *m, struct err *err)
 {
     int rc = state_read(m, err);
 
     if (rc == 0 && m->mark.state == MARK_NONE) {
         rc = mirror_refuse(m, err, "the target is not a mirror");
+    }
+    if (rc == 0 && m->cutover.stage != CUTOVER_DONE) {
+        rc = m->options.force ? 0 : check_lost(m, err);
+        rc = rc == 0 ? level_without_source(m, err) : rc;
     }
     if (rc != 0) {
         return end(m, rc, err);

@@ -1,9 +1,11 @@
-/* Reads events from a watch that reconnects automatically and groups them by revision. A
- * batch is written when it is full or no more events are pending. */
+/* Reads events from a watch and groups them by revision. A batch is written when it is
+ * full or no more events are pending. A lost connection ends the attempt, because the
+ * source that answers next may have another history. */
 #include <stdlib.h>
 
 #include "cli/lib/socket.h"
 #include "cli/mirror/apply.h"
+#include "cli/mirror/continuity.h"
 #include "cli/mirror/state.h"
 
 #define IDLE_MS 250
@@ -40,7 +42,8 @@ static int flush(struct follow *f, struct err *err)
     if (f->revision <= m->mark.revision || f->batch.n == 0) {
         return 0; /* the position alone is not worth a write */
     }
-    rc = apply_revisions(m, &f->batch, f->revision, err);
+    rc = continuity_confirm(m, f->revision, err);
+    rc = rc == 0 ? apply_revisions(m, &f->batch, f->revision, err) : rc;
     if (rc == ERR_NOT_FOUND) {
         rc = drop_ended_leases(f, err);
         rc = rc == 0 ? apply_revisions(m, &f->batch, f->revision, err) : rc;
@@ -121,19 +124,20 @@ static int take_events(struct follow *f, const struct kvd_news *news, struct err
 static int take_progress(struct follow *f, int64_t revision, struct err *err)
 {
     struct mark mark = f->m->mark;
+    int rc;
 
     if (f->batch.n > 0 || revision <= mark.revision) {
         return 0;
     }
     f->revision = revision;
     mark.revision = revision;
-    return state_save(f->m, &mark, err);
+    mark.timeline = mirror_timeline(f->m);
+    rc = continuity_confirm(f->m, revision, err);
+    return rc == 0 ? state_save(f->m, &mark, err) : rc;
 }
 
 static int take_news(struct follow *f, const struct kvd_news *news, struct err *err)
 {
-    struct report *report = &f->m->report;
-
     switch (news->kind) {
     case KVD_NEWS_EVENTS:
         return take_events(f, news, err);
@@ -141,11 +145,9 @@ static int take_news(struct follow *f, const struct kvd_news *news, struct err *
         return take_progress(f, news->revision, err);
     case KVD_NEWS_DISCONNECTED:
         side_fail(&f->m->from, news->error.code, &news->error, err);
-        report_failure(report, err, "retrying");
-        return 0;
+        return err->code = ERR_NETWORK;
     case KVD_NEWS_RESUMED:
-        report_say(report, "Reconnected to the source; no changes were missed.");
-        return 0;
+        return err_set(err, ERR_STALE, "the connection to the source was reestablished");
     case KVD_NEWS_COMPACTED:
         return err_set(err, SIDE_COMPACTED,
                        "the source has compacted changes that were not yet mirrored");
@@ -155,32 +157,23 @@ static int take_news(struct follow *f, const struct kvd_news *news, struct err *
     return side_fail(&f->m->from, news->error.code, &news->error, err);
 }
 
-/* All that came is at the target, and the source would have told of more. */
-static void note_caught_up(struct follow *f, bool connected)
-{
-    if (connected) {
-        f->m->report.caught_up_ms = clock_ms();
-        f->m->report.revision = f->m->report.source_revision;
-    }
-}
-
 static int loop(struct follow *f, struct err *err)
 {
     const struct kvd_news *news;
     struct kvd_error why;
-    bool connected = true;
     int rc = 0;
 
     while (rc == 0) {
         int taken = kvd_watch_next(f->watch, f->batch.n > 0 ? 0 : IDLE_MS, &news, &why);
 
         if (taken == 0) {
-            connected = news->kind != KVD_NEWS_DISCONNECTED &&
-                        (connected || news->kind == KVD_NEWS_RESUMED);
             rc = take_news(f, news, err);
         } else if (taken == KVD_TIMEOUT) {
             rc = flush(f, err);
-            note_caught_up(f, connected && rc == 0);
+            if (rc == 0) { /* the source would have reported more */
+                f->m->report.caught_up_ms = clock_ms();
+                f->m->report.revision = f->m->report.source_revision;
+            }
         } else {
             rc = side_fail(&f->m->from, taken, &why, err);
         }
@@ -207,7 +200,11 @@ int follow_run(struct mirror *m, struct err *err)
     m->report.source_revision = m->from.revision;
     mirror_batch_open(&f.batch);
     arena_init(&f.arena, LIMIT_CLIENT_ARENA);
-    rc = loop(&f, err);
+    /* The source may have been replaced since it was checked; from now on that ends the
+     * watch. */
+    m->confirmed = 0;
+    rc = continuity_confirm(m, m->mark.revision, err);
+    rc = rc == 0 ? loop(&f, err) : rc;
     kvd_watch_close(f.watch);
     mirror_batch_close(&f.batch);
     arena_close(&f.arena);

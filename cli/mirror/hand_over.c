@@ -1,42 +1,34 @@
 /* After a cutover, clients move to the target one by one. The leases of clients that
- * still use the source are kept alive at the target until the source has none left.
+ * still use the source are kept alive at the target until the source has none left, and
+ * their deletes are applied to the target.
  *
  * This stops early if the source becomes a mirror of the target, for a reverse migration.
  * Both sides then have the same leases, and two mirrors that renew each other's leases
  * would keep the locks of dead clients forever. */
+#include "api/cluster_version.h"
 #include "cli/lib/socket.h"
+#include "cli/mirror/late_deletes.h"
 #include "cli/mirror/state.h"
 
 #define LOOK_MS        250
 #define SOURCE_GONE_MS 60000
 
-/* A mirror writes its position before anything else. A source that does not answer is
- * none of that. */
+/* A source that does not respond is not a mirror. */
 static bool has_way_back(struct mirror *m)
 {
-    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
-    struct slice state = scope_own(OWN_STATE, m->scope.from, &arena);
-    const Mvccpb__KeyValue *kv;
     struct err err;
-    bool found = side_look(&m->from, state, &arena, &kv, &err) == 0 && kv != NULL &&
-                 kv->mod_revision > m->cutover.source_revision;
+    bool is;
 
-    arena_close(&arena);
-    return found;
+    return source_mirrors_target(m, &is, &err) == 0 && is;
 }
 
-int hand_over_run(struct mirror *m, struct err *err)
+/* deletes is NULL if the source rejects them, or was declared lost. */
+static int hand_over(struct mirror *m, struct kvd_watch *deletes, struct err *err)
 {
     int64_t looked_ms = 0;
-    int rc;
+    int rc = 0;
 
-    m->report.phase = PHASE_HANDING_OVER;
-    report_say(&m->report,
-               "The target is independent since the cutover. The mirror keeps "
-               "leases alive for clients that still use the source.");
-    m->leases.next_look_ms = 0;
-    rc = mirror_leases_look(m, err);
-    while (rc == 0 && m->leases.by_id.n > 0) {
+    do {
         if (m->leases.looked_ms != looked_ms && has_way_back(m)) {
             report_say(
                 &m->report,
@@ -50,11 +42,39 @@ int hand_over_run(struct mirror *m, struct err *err)
                        "The source is no longer reachable: the migration is complete.");
             return 0;
         }
-        rc = rc == 0 ? mirror_wait(m, LOOK_MS) : rc;
-    }
+        if (rc == 0) {
+            rc = deletes != NULL ? late_deletes_apply(m, deletes, LOOK_MS, err)
+                                 : mirror_wait(m, LOOK_MS);
+        }
+    } while (rc == 0 && m->leases.by_id.n > 0);
     if (rc == 0) {
-        report_say(&m->report,
-                   "No lease is left at the source: the migration is complete.");
+        report_say(
+            &m->report, "No lease is left at the source: the migration is complete.%s",
+            deletes != NULL ? " Stop the source: it still accepts deletes, which no "
+                              "longer reach the target."
+                            : "");
+    }
+    return rc;
+}
+
+int hand_over_run(struct mirror *m, struct err *err)
+{
+    struct kvd_watch *deletes = NULL;
+    int rc;
+
+    m->report.phase = PHASE_HANDING_OVER;
+    report_say(&m->report,
+               "The target is independent since the cutover. The mirror keeps "
+               "leases alive for clients that still use the source.");
+    m->leases.next_look_ms = 0;
+    rc = mirror_leases_look(m, err);
+    if (rc == 0 && m->cutover.compared != 0 &&
+        m->cutover.alarm != ALARM_MEMBER_READ_ONLY) {
+        rc = late_deletes_open(m, &deletes, err);
+    }
+    rc = rc == 0 ? hand_over(m, deletes, err) : rc;
+    if (deletes != NULL) {
+        kvd_watch_close(deletes);
     }
     return rc;
 }

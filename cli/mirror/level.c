@@ -1,10 +1,11 @@
-/* Each write adds one revision. Many writes run concurrently, so that they share the
- * target's fsync calls. */
+/* A target without AdvanceRevision gets one write per revision. Many writes run
+ * concurrently, so that they share the target's fsync calls. */
 #include "cli/mirror/level.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#define WRITES_MAX 2000000 /* a few minutes */
 #define WRITERS    64
 #define ROUND      20000 /* writes, after which it says how far it is */
 #define SAY_BEYOND 50000
@@ -78,11 +79,60 @@ static int raise_up(struct level *level, struct err *err)
     return rc;
 }
 
+/* Returns SIDE_NEVER if the target, its cluster version or the user does not allow it. */
+static int advance(struct mirror *m, int64_t revision, bool lost, struct err *err)
+{
+    Kvd__V1__AdvanceRevisionRequest request = KVD__V1__ADVANCE_REVISION_REQUEST__INIT;
+    const Kvd__V1__AdvanceRevisionResponse *res;
+    struct arena arena = {.max = LIMIT_CALL_ARENA};
+    int rc;
+
+    request.revision = revision;
+    request.lost_history = lost;
+    request.compact =
+        lost && m->scope.to.len == 0; /* other prefixes keep their history */
+    rc = side_ask(&m->to, &client_advance_revision, &request.base, SIDE_CALL_MS, &arena,
+                  &res, err);
+    if (rc == 0 && res->header != NULL) {
+        m->to.revision = res->header->revision;
+    }
+    arena_close(&arena);
+    return rc;
+}
+
+/* err has the target's reason. */
+static int leave_behind(struct mirror *m, struct err *err)
+{
+    const struct err reason = *err;
+
+    return m->options.allow_lower_revision
+               ? 0
+               : mirror_refuse(m, err,
+                               "new fencing tokens could be lower than the source's, "
+                               "because the target's revision cannot be advanced (that "
+                               "needs kvd with cluster version 6, and the root role). "
+                               "--allow-lower-revision cuts over anyway. Reason: %.200s",
+                               reason.text);
+}
+
 int level_run(struct mirror *m, struct err *err)
 {
     struct level level = {.m = m, .key = m->scope.own[OWN_LEVEL]};
     int rc = mirror_meet(m, err);
 
-    return rc == 0 && missing(m) > 0 && missing(m) <= LEVEL_MAX ? raise_up(&level, err)
-                                                                : rc;
+    if (rc != 0 || missing(m) <= 0) {
+        return rc;
+    }
+    rc = advance(m, m->from.revision, false, err);
+    if (rc != SIDE_NEVER) {
+        return rc;
+    }
+    return missing(m) <= WRITES_MAX ? raise_up(&level, err) : leave_behind(m, err);
+}
+
+int level_without_source(struct mirror *m, struct err *err)
+{
+    int rc = advance(m, m->mark.revision, true, err);
+
+    return rc == SIDE_NEVER ? leave_behind(m, err) : rc;
 }

@@ -6,12 +6,12 @@
 
 #include "cli/mirror/mirror.h"
 
-/* A few minutes of writes at most. For a larger gap, create the target with a higher
- * revision. */
-#define LEVEL_MAX 2000000
-
-/* Writes OWN_LEVEL repeatedly until the target reaches the source's revision. A gap
- * beyond LEVEL_MAX remains. */
+/* Advances the target to the source's revision: in one step if it is kvd, otherwise by
+ * writing OWN_LEVEL repeatedly. If the gap is too large for that, fails permanently
+ * without changing the target, unless the options allow a lower revision. */
 int level_run(struct mirror *m, struct err *err);
+
+/* The same for a lost source, whose last revision is unknown. */
+int level_without_source(struct mirror *m, struct err *err);
 
 #endif

@@ -61,17 +61,19 @@ uint64_t mark_prefix(struct slice prefix)
 char *mark_write(const struct mark *mark)
 {
     return mem_printf("{\"state\":\"%s\",\"source\":\"%" PRIx64 "\",\"revision\":%" PRId64
-                      ",\"own_ttl\":%s,\"prefix\":\"%" PRIx64 "\"}",
+                      ",\"own_ttl\":%s,\"prefix\":\"%" PRIx64 "\",\"timeline\":\"%" PRIx64
+                      "\"}",
                       states[mark->state], mark->source, mark->revision,
-                      mark->own_ttl ? "true" : "false", mark->prefix);
+                      mark->own_ttl ? "true" : "false", mark->prefix, mark->timeline);
 }
 
 char *cutover_write(const struct cutover *cutover)
 {
     return mem_printf("{\"stage\":\"%s\",\"source\":\"%" PRIx64 "\",\"alarm\":\"%" PRIx64
-                      "\",\"source_revision\":%" PRId64 ",\"revision\":%" PRId64 "}",
+                      "\",\"source_revision\":%" PRId64 ",\"revision\":%" PRId64
+                      ",\"compared\":%" PRId64 "}",
                       stages[cutover->stage], cutover->source, cutover->alarm,
-                      cutover->source_revision, cutover->revision);
+                      cutover->source_revision, cutover->revision, cutover->compared);
 }
 
 static json_t *load(struct slice text, const char *what, struct err *err)
@@ -99,6 +101,7 @@ int mark_read(struct slice text, struct mark *out, struct err *err)
     *out = (struct mark){.state = (enum mark_state)state,
                          .source = id_at(object, "source"),
                          .revision = number_at(object, "revision"),
+                         .timeline = id_at(object, "timeline"),
                          .own_ttl = json_is_true(json_object_get(object, "own_ttl")),
                          .prefix = id_at(object, "prefix")};
     json_decref(object);
@@ -120,6 +123,7 @@ int cutover_read(struct slice text, struct cutover *out, struct err *err)
     *out = (struct cutover){.stage = (enum cutover_stage)stage,
                             .source = id_at(object, "source"),
                             .alarm = id_at(object, "alarm"),
+                            .compared = number_at(object, "compared"),
                             .source_revision = number_at(object, "source_revision"),
                             .revision = number_at(object, "revision")};
     json_decref(object);

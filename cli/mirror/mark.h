@@ -18,10 +18,11 @@ enum mark_state {
 
 struct mark {
     enum mark_state state;
-    uint64_t source;  /* cluster id */
-    int64_t revision; /* of the source */
-    bool own_ttl;     /* leases have their original TTL */
-    uint64_t prefix;  /* digest of the source's prefix */
+    uint64_t source;   /* cluster id */
+    int64_t revision;  /* of the source */
+    uint64_t timeline; /* of the source, at or after that revision; 0: unknown */
+    bool own_ttl;      /* leases have their original TTL */
+    uint64_t prefix;   /* digest of the source's prefix */
 };
 
 enum cutover_stage {
@@ -38,6 +39,7 @@ struct cutover {
     uint64_t alarm;          /* source member whose alarm was raised; 0: none */
     int64_t source_revision; /* at completion */
     int64_t revision;        /* of the target, at completion */
+    int64_t compared;        /* source revision that equaled the target; 0: none */
 };
 
 /* The caller frees the result. */

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cli/lib/socket.h"
+#include "cli/mirror/continuity.h"
 #include "cli/mirror/state.h"
 
 #define THREADS        8
@@ -57,7 +58,9 @@ enum exit_code mirror_open(struct mirror *m, const struct mirror_options *option
 {
     enum exit_code code;
 
-    *m = (struct mirror){.options = *options, .limits = {OPS_MAX, BYTES_MAX}};
+    *m = (struct mirror){.options = *options,
+                         .replaces = options->replace,
+                         .limits = {OPS_MAX, BYTES_MAX}};
     report_open(&m->report, options->metrics_file);
     arena_init(&m->arena, LIMIT_CLIENT_ARENA);
     scope_init(&m->scope, options->prefix, options->to_prefix, &m->arena);
@@ -122,7 +125,8 @@ int mirror_tick(struct mirror *m, struct err *err)
         rc = err_set(err, ERR_STALE, "the target was unreachable for too long");
     }
     rc = rc == 0 ? mirror_leases_renew(m, err) : rc;
-    if (rc == 0 && m->report.phase != PHASE_COPYING) {
+    if (rc == 0 && m->report.phase != PHASE_COPYING &&
+        m->report.phase != PHASE_COMPARING) {
         look_at_leases(m);
         rc = look_at_cutover(m, err);
     }
@@ -175,8 +179,10 @@ static int settle_leases(struct mirror *m, struct err *err)
     int rc = mirror_leases_look(m, err);
 
     rc = rc == 0 ? mirror_leases_regrant(m, err) : rc;
-    if (rc == 0 && m->mark.own_ttl != own_ttl) {
+    if (rc == 0 &&
+        (m->mark.own_ttl != own_ttl || m->mark.timeline != mirror_timeline(m))) {
         mark = m->mark;
+        mark.timeline = mirror_timeline(m);
         mark.own_ttl = own_ttl;
         rc = state_save(m, &mark, err);
     }
@@ -222,6 +228,10 @@ static int attempt(struct mirror *m, struct err *err)
     }
     if (m->cutover.stage == CUTOVER_DONE) {
         return hand_over_run(m, err);
+    }
+    rc = continuity_check(m, err);
+    if (rc != 0) {
+        return rc;
     }
     if (m->mark.state < MARK_AHEAD || m->must_compare || !(m->intact || m->kept) ||
         m->options.once) {

@@ -20,8 +20,10 @@ struct mirror_options {
     const char *prefix;
     const char *to_prefix;
     const char *metrics_file;
-    bool replace; /* overwrite the target's data */
-    bool once;    /* copy, then exit */
+    bool replace;              /* overwrite the target's data */
+    bool force;                /* promote the target although the source responds */
+    bool allow_lower_revision; /* cut over although the target cannot be advanced */
+    bool once;                 /* copy, then exit */
 };
 
 struct mirror {
@@ -30,6 +32,8 @@ struct mirror {
     struct scope scope;
     struct side from;
     struct side to;
+    struct timelines timelines; /* of the source */
+    int64_t confirmed;          /* source revision at which they were read */
     struct mark mark;
     int64_t mark_revision;  /* mod revision of the mark; 0: none */
     int64_t state_revision; /* of the target, when the mark was read */
@@ -43,6 +47,7 @@ struct mirror {
     struct report report;
     bool met;          /* both sides have responded once */
     bool checked;      /* plan_check has passed */
+    bool replaces;     /* --replace was given, and has not taken effect yet */
     bool refused;      /* permanent failure: do not retry */
     bool kept;         /* this process has kept the target's leases alive */
     bool must_compare; /* changes were missed, or a lost lease deleted keys */
@@ -71,6 +76,14 @@ int plan_find_newer(struct side *side, int64_t revision, char **key, struct err 
 
 /* Reads the IDs and revisions of both sides, and the mirror state. */
 int mirror_meet(struct mirror *m, struct err *err);
+
+/* The source's newest timeline, or 0. */
+static inline uint64_t mirror_timeline(const struct mirror *m)
+{
+    const struct timeline *last = timelines_last(&m->timelines);
+
+    return last != NULL ? last->id : 0;
+}
 
 /* Sleeps while keeping the progress report up to date. */
 int mirror_wait(struct mirror *m, int64_t pause_ms);

@@ -148,6 +148,7 @@ static int check_known(struct mirror *m, struct err *err)
     }
     if (m->mark.source != m->from.cluster ||
         m->mark.prefix != mark_prefix(m->scope.from)) {
+        m->report.diverged = m->mark.source != m->from.cluster;
         return mirror_refuse(m, err,
                              "the target is the mirror of another cluster (%llx) or of "
                              "another prefix; " REPLACE,

@@ -127,6 +127,9 @@ char *report_metrics(const struct report *report)
     const struct metric metrics[] = {
         {"up", "gauge", "1 while the mirror is following the source, otherwise 0.",
          report->phase == PHASE_FOLLOWING},
+        {"diverged", "gauge",
+         "1 if the mirror stopped because the source has another history, otherwise 0.",
+         report->diverged},
         {"seconds_behind", "gauge",
          "Seconds since the target was last in sync with the source.",
          (double)behind_ms(report) / 1000},
@@ -159,7 +162,7 @@ char *report_metrics(const struct report *report)
     for (size_t i = 0; out != NULL && i < ARRAY_LEN(metrics); i++) {
         fprintf(out, "# HELP kvd_mirror_%s %s\n# TYPE kvd_mirror_%s %s\n",
                 metrics[i].name, metrics[i].help, metrics[i].name, metrics[i].type);
-        fprintf(out, "kvd_mirror_%s %.15g\n", metrics[i].name, metrics[i].value);
+        fprintf(out, "kvd_mirror_%s %.16g\n", metrics[i].name, metrics[i].value);
     }
     if (out != NULL) {
         fclose(out);

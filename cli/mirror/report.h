@@ -33,6 +33,7 @@ struct report {
     uint64_t deleted;     /* keys */
     uint64_t leases;      /* active leases */
     uint64_t errors;
+    bool diverged; /* the source does not continue the mirrored history */
     struct err last_error;
     int64_t last_error_s; /* wall clock */
 

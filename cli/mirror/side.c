@@ -78,6 +78,32 @@ int side_ask(struct side *side, const struct client_method *method,
     return rc != 0 ? side_fail(side, rc, &why, err) : 0;
 }
 
+int side_timelines(struct side *side, struct timelines *out, struct err *err)
+{
+    Kvd__V1__ListTimelinesRequest request = KVD__V1__LIST_TIMELINES_REQUEST__INIT;
+    struct kvd_call call = {.method = &client_list_timelines,
+                            .message = &request.base,
+                            .timeout_ms = SIDE_CALL_MS};
+    const Kvd__V1__ListTimelinesResponse *res;
+    struct arena arena = {.max = LIMIT_CALL_ARENA};
+    struct kvd_error why;
+    int rc = kvd_ask(side->kvd, &call, &arena, &res, &why);
+
+    if (rc != 0 && why.status == GRPC_UNIMPLEMENTED) {
+        out->n = 0;
+        rc = 0;
+    } else if (rc != 0) {
+        rc = side_fail(side, rc, &why, err);
+    } else if (res->header == NULL || !timelines_decode(out, res->timelines)) {
+        rc = err_set(err, ERR_CORRUPT, "%s: an invalid list of timelines", side->role);
+    } else {
+        side->cluster = res->header->cluster_id;
+        side->revision = res->header->revision;
+    }
+    arena_close(&arena);
+    return rc;
+}
+
 int side_commit(struct side *side, struct kvd_txn *txn, int64_t *revision,
                 struct err *err)
 {

@@ -3,6 +3,7 @@
 #ifndef KVD_CLI_MIRROR_SIDE_H
 #define KVD_CLI_MIRROR_SIDE_H
 
+#include "api/timeline.h"
 #include "cli/session.h"
 
 /* Result codes in addition to those of base/err.h. */
@@ -40,6 +41,10 @@ enum exit_code side_open(struct side *side, const char *role, struct session *se
 int side_ask(struct side *side, const struct client_method *method,
              const ProtobufCMessage *message, int64_t timeout_ms, struct arena *arena,
              void *reply, struct err *err);
+
+/* Reads the side's timelines and revision. The list is empty for etcd, and for kvd before
+ * cluster version 6. */
+int side_timelines(struct side *side, struct timelines *out, struct err *err);
 
 /* Classifies a libkvd error in the same way as side_ask. */
 int side_fail(const struct side *side, int rc, const struct kvd_error *why,
