@@ -30,6 +30,7 @@ MIRROR_SECONDS = {"check": "0", "soak": "120"}  # of writes and kills on both si
 LANGUAGES = {"check": "python", "soak": "python go java"}  # of examples/; some fetch packages
 LONG = {"check": "", "soak": "1"}  # tests that take long where they add little
 KILLS = {"check": "30", "soak": "150"}
+DRILLS = {"check": "4", "soak": "50"}  # of disaster recovery
 LEADERS = {"check": "3", "soak": "50"}  # killed, stopped and moved
 FLOOD_SECONDS = {"check": "0.2", "soak": "10"}  # of each kind
 PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection each
@@ -83,8 +84,8 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
-    "cluster/archive", "cluster/floods", "cluster/hostile", "cluster/space",
-    "cluster/watch_streams", "interop/mirror", "lint",
+    "cluster/archive", "cluster/drills", "cluster/floods", "cluster/hostile", "cluster/recovery",
+    "cluster/space", "cluster/watch_streams", "interop/mirror", "lint",
 )
 
 
@@ -138,7 +139,7 @@ def clusters(effort):
     limit = 300 if effort == "check" else 1800
     variables = {"KILLS": KILLS[effort], "PEER_FRAMES": PEER_FRAMES[effort],
                  "FLOOD_SECONDS": FLOOD_SECONDS[effort], "LEADERS": LEADERS[effort],
-                 "LONG": LONG[effort]}
+                 "LONG": LONG[effort], "DRILLS": DRILLS[effort]}
     return [script(short(source), source, limit, variables=variables,
                    alone=short(source) == "cluster/floods")
             for source in sources("tests/cluster/test_*.py")]

@@ -1,6 +1,6 @@
 /* Reads events from a watch and groups them by revision. A batch is written when it is
- * full or no more events are pending. A lost connection ends the attempt, because the
- * source that answers next may have another history. */
+ * full or no more events are pending. A reconnection ends the attempt, because the
+ * source may now have another history. */
 #include <stdlib.h>
 
 #include "cli/lib/socket.h"
@@ -17,6 +17,7 @@ struct follow {
     int64_t revision;       /* up to which the batch reaches */
     struct change *changes; /* of one revision */
     size_t room;
+    bool disconnected;
     struct arena arena; /* of their names */
 };
 
@@ -138,6 +139,9 @@ static int take_progress(struct follow *f, int64_t revision, struct err *err)
 
 static int take_news(struct follow *f, const struct kvd_news *news, struct err *err)
 {
+    if (f->disconnected && news->kind != KVD_NEWS_DISCONNECTED) {
+        return err_set(err, ERR_STALE, "reconnected to the source");
+    }
     switch (news->kind) {
     case KVD_NEWS_EVENTS:
         return take_events(f, news, err);
@@ -145,9 +149,11 @@ static int take_news(struct follow *f, const struct kvd_news *news, struct err *
         return take_progress(f, news->revision, err);
     case KVD_NEWS_DISCONNECTED:
         side_fail(&f->m->from, news->error.code, &news->error, err);
-        return err->code = ERR_NETWORK;
+        report_failure(&f->m->report, err, "retrying");
+        f->disconnected = true;
+        return 0;
     case KVD_NEWS_RESUMED:
-        return err_set(err, ERR_STALE, "the connection to the source was reestablished");
+        return err_set(err, ERR_STALE, "reconnected to the source");
     case KVD_NEWS_COMPACTED:
         return err_set(err, SIDE_COMPACTED,
                        "the source has compacted changes that were not yet mirrored");
@@ -170,7 +176,7 @@ static int loop(struct follow *f, struct err *err)
             rc = take_news(f, news, err);
         } else if (taken == KVD_TIMEOUT) {
             rc = flush(f, err);
-            if (rc == 0) { /* the source would have reported more */
+            if (rc == 0 && !f->disconnected) { /* the source would have reported more */
                 f->m->report.caught_up_ms = clock_ms();
                 f->m->report.revision = f->m->report.source_revision;
             }

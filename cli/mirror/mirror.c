@@ -295,6 +295,9 @@ enum exit_code mirror_run(struct mirror *m, struct err *err)
         pause_ms = pause_after(m, rc, clock_ms() - began_ms, pause_ms);
         m->report.phase = PHASE_WAITING;
         tell(m, rc, err);
+        if (m->kept && state_is_claimed(m)) { /* also while the source is unreachable */
+            m->must_compare |= mirror_leases_renew(m, err) == ERR_NOT_FOUND;
+        }
         if (mirror_wait(m, pause_ms) != 0) {
             return EXIT_OK;
         }

@@ -98,6 +98,12 @@ groups:
         annotations:
           summary: "A backup or Raft log archiving failed on {{ $labels.instance }}"
           description: "See docs/backup.md."
+      - alert: KvdMirrorDiverged
+        expr: kvd_mirror_diverged == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The mirror on {{ $labels.instance }} stopped: its source has another history"
+          description: "The standby may hold the only copy. See docs/standby-cluster.md."
       - alert: KvdDiskStalls
         expr: increase(kvd_disk_stalls_total{job="kvd"}[10m]) > 0
         labels: {severity: warning}

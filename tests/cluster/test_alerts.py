@@ -68,8 +68,10 @@ class Prometheus:
 
 class Alerts(unittest.TestCase):
     def test_they_ask_for_metrics_that_there_are(self):
-        with open(os.path.join(ports.ROOT, "docs", "metrics.md"), encoding="utf-8") as docs:
-            known = set(re.findall(r"^\| `([a-z0-9_]+)`", docs.read(), re.MULTILINE))
+        known = set()
+        for page in ("metrics.md", "standby-cluster.md"):
+            with open(os.path.join(ports.ROOT, "docs", page), encoding="utf-8") as docs:
+                known |= set(re.findall(r"^\| `([a-z0-9_]+)`", docs.read(), re.MULTILINE))
         for name in ("alerts.yml", "dashboard.json"):
             asked = {re.sub("_bucket$", "", metric) for metric in METRIC.findall(text_of(name))}
             self.assertGreater(len(asked), 10, name)

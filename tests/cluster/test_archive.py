@@ -31,9 +31,8 @@ def schedule(cluster, interval="1h", **more):
 
 
 def folder_of(folder, member):
-    """Not one that was set aside."""
-    found = glob.glob(os.path.join(folder, member.name + "-*"))
-    return [path for path in found if ".replaced" not in path][0]
+    """The member's newest directory: a rollback starts one with a suffix."""
+    return max(glob.glob(os.path.join(folder, member.name + "-*")))
 
 
 def listed(folder):
@@ -211,7 +210,7 @@ class Archive(unittest.TestCase):
                 elif value == b"lost":
                     shutil.rmtree(member.data_dir)
                     os.rename(member.data_dir + ".old", member.data_dir)
-            eventually("the folder was set aside", lambda: glob.glob(folder + "/*.replaced*"))
+            eventually("there is a new directory", lambda: len(os.listdir(folder)) == 2)
             eventually("there is a backup of the new history", lambda: reaches(
                 folder_of(folder, member), revision))
             member.kill()

@@ -6,6 +6,7 @@ With SECONDS more than 0 the sides are also written to and killed for so long.
 
 import os
 import random
+import shutil
 import signal
 import subprocess
 import threading
@@ -308,8 +309,19 @@ class FromEtcd(unittest.TestCase):
         source.put(b"lock/77", b"", source.grant(10, 0x77))
         with Mirror(source, target) as mirror:
             mirror.wait_equal()
+            refused = mirror.run("mirror cutover", "--source-lost")
+            self.assertIn("the source responds", refused.stderr)
+            self.assertEqual(refused.returncode, 4)
+            last = source.revision()
             source.member.kill()
-            self.must(mirror, "mirror cutover", "--source-lost")
+            if self.servers[1] == ETCD:
+                refused = mirror.run("mirror cutover", "--source-lost")
+                self.assertIn("--allow-lower-revision", refused.stderr)
+                self.assertEqual(refused.returncode, 4)
+                self.must(mirror, "mirror cutover", "--source-lost", "--allow-lower-revision")
+            else:
+                self.must(mirror, "mirror cutover", "--source-lost")
+                self.assertGreater(target.revision(), last + 10 ** 9)
             target.put(b"k/1", b"life goes on")
             self.assertEqual(mirror.process.wait(60), 0)
             self.assertLessEqual(target.ttl(0x77).TTL, 10)
@@ -324,6 +336,66 @@ class FromEtcd(unittest.TestCase):
             self.assertIn('the key "k/1"', back.log())
         with Mirror(target, source, "--replace") as back:
             back.wait_equal()
+
+    def expect_divergence(self, mirror, kept):
+        self.assertEqual(mirror.process.wait(60), 4, mirror.log())
+        self.assertIn("does not continue the mirrored history", mirror.log())
+        self.assertEqual(self.sides[1].keys(), kept)
+
+    def test_a_source_with_another_history_changes_nothing(self):
+        """Each new history has passed the mirrored revision when the mirror sees it."""
+        source, target = self.sides
+        data, metrics = source.member.data_dir, os.path.join(target.cluster.folder, "metrics")
+        source.put(b"shared", b"")
+        source.member.terminate()
+        shutil.copytree(data, data + ".old")
+        source.restart()
+        with Mirror(source, target, "--metrics-file", metrics) as mirror:
+            source.put(b"abandoned", b"")
+            mirror.wait_equal()
+            source.restart()  # an ordinary restart is no new history
+            source.put(b"abandoned too", b"")
+            mirror.wait_equal()
+            kept = target.keys()
+            mirror.process.send_signal(signal.SIGSTOP)
+            source.member.kill()
+            shutil.rmtree(data)
+            os.rename(data + ".old", data)
+            source.restart()
+            for number in range(10):
+                source.put(b"new/%d" % number, b"")
+            mirror.process.send_signal(signal.SIGCONT)
+            self.expect_divergence(mirror, kept)
+        with open(metrics, encoding="ascii") as file:
+            self.assertIn("kvd_mirror_diverged 1\n", file.read())
+        source.member.kill()
+        shutil.rmtree(data)
+        source.restart()
+        for number in range(10):
+            source.put(b"rebuilt/%d" % number, b"")
+        for prepare in (source.revision, source.compact):
+            prepare()
+            with Mirror(source, target) as mirror:
+                self.expect_divergence(mirror, kept)
+        with Mirror(source, target, "--replace") as mirror:
+            mirror.wait_equal()
+
+    def test_no_delete_is_lost_after_a_cutover(self):
+        source, target = self.sides
+        source.puts([(b"job/%d" % i, b"") for i in range(3)])
+        with Mirror(source, target) as mirror, Holder(source, 2) as holder:
+            mirror.wait_equal()
+            self.must(mirror, "mirror cutover")
+            if self.servers[0] != ETCD:
+                with self.assertRaisesRegex(Failed, "read-only after a cutover"):
+                    source.delete(b"job/0")
+                return
+            target.put(b"job/1", b"written since")
+            source.delete(b"job/0", b"job/2")
+            source.delete(holder.key)
+            eventually("the deletes arrived", lambda: target.keys() == {
+                b"job/1": b"written since", b"job/2": b""})
+            self.assertIn('"job/1" was deleted at the source', mirror.log())
 
     def test_prefixes(self):
         source, target = self.sides
@@ -373,7 +445,8 @@ class FromKvd(FromEtcd):
     servers = (SERVER, ETCD)
 
     def setUp(self):
-        if not SECONDS and "copied" not in self.id():
+        if not SECONDS and not any(word in self.id()
+                                   for word in ("copied", "history", "delete", "lost_site")):
             self.skipTest("only in soak")
         super().setUp()
 

@@ -151,3 +151,20 @@ Test(alarm_of_an_earlier_version, cannot_be_raised)
     cr_expect_eq(run_put(&fx, put_new(&fx, "k", "v")), API_OK);
     fixture_close(&fx);
 }
+
+Test(alarm, a_read_only_cluster_rejects_deletes_from_version_6_on)
+{
+    void *deletes = txn_new(&fx, NULL, THEN(op_delete(&fx, "k", NULL)), NULL);
+
+    cr_assert_eq(run_grant(&fx, 1, 60), API_OK);
+    cr_assert_eq(run_alarm(ON, ALARM_MEMBER_READ_ONLY, NO_SPACE), API_OK);
+    cr_expect_eq(run_delete(&fx, delete_new(&fx, "k", NULL)), API_OK);
+    raise_to(&fx, CLUSTER_VERSION_6);
+    cr_expect_eq(run_put(&fx, put_new(&fx, "k", "v")), API_NO_SPACE);
+    cr_expect_eq(run_delete(&fx, delete_new(&fx, "k", NULL)), API_READ_ONLY);
+    cr_expect_eq(run_txn(&fx, deletes), API_READ_ONLY);
+    cr_expect_eq(run_renew_one(&fx, 1), 60);
+    cr_expect_eq(run_revoke(&fx, 1), API_OK);
+    cr_assert_eq(run_alarm(OFF, ALARM_MEMBER_READ_ONLY, NO_SPACE), API_OK);
+    cr_expect_eq(run_txn(&fx, deletes), API_OK);
+}

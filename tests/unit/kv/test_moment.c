@@ -138,3 +138,44 @@ Test(moment, is_found_behind_a_clock_that_was_far_ahead)
     cr_assert_eq(status, API_OK);
     cr_expect_eq(res->revision, MANY + 101);
 }
+
+static void minutes_pass(int n)
+{
+    fx.wall_ms += n * 60000;
+    fx.passed_ms += (uint64_t)n * 60000;
+}
+
+/* One change a minute. For a few of them, the clock is off by an amount that varies. */
+Test(moment, is_right_or_ambiguous_after_a_clock_step)
+{
+    static const int steps[] = {5, -5, 600, -600, 30, -30};
+    int64_t true_ms[100];
+    size_t ambiguous = 0;
+
+    raise_to(&fx, CLUSTER_VERSION_6);
+    for (size_t i = 0; i < 100; i++) { /* revision i + 2 */
+        int64_t error_ms = i % 16 == 8 ? steps[i / 16] * INT64_C(60000) : 0;
+
+        minutes_pass(1);
+        true_ms[i] = fx.wall_ms;
+        fx.wall_ms += error_ms;
+        put(&fx, "a", "1");
+        fx.wall_ms -= error_ms;
+    }
+    for (size_t i = 0; i < 100; i++) {
+        Kvd__V1__RevisionAtRequest req = KVD__V1__REVISION_AT_REQUEST__INIT;
+        Kvd__V1__RevisionAtResponse *res = NULL;
+        struct kv_scan *scan = NULL;
+        enum api_status status;
+
+        req.at_ms = true_ms[i] + 30000;
+        status = kv_moment(fx.kv, &req, &fx.arena, &res, &scan);
+        if (status == API_TIME_AMBIGUOUS) {
+            ambiguous++;
+        } else { /* the time of a change with a wrong timestamp is unknown */
+            cr_assert_eq(status, API_OK);
+            cr_expect_eq(res->revision, (int64_t)i + 2 - (i % 16 == 8), "minute %zu", i);
+        }
+    }
+    cr_expect_eq(ambiguous, 3, "the minutes that the clock showed twice");
+}

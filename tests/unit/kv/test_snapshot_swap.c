@@ -551,3 +551,20 @@ Test(replace, random_watches_miss_nothing)
     expect_rescan();
     close_all();
 }
+
+Test(replace, alarms_and_timelines_come_with_the_state)
+{
+    Etcdserverpb__AlarmRequest *req =
+        message_new(&s.fx, &etcdserverpb__alarm_request__descriptor);
+    const struct kv_alarm *alarms;
+
+    fork_leader();
+    raise_to(&s.fx, CLUSTER_VERSION_6);
+    req->action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
+    req->alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
+    cr_assert_eq(fixture_run(&s.fx, KVD__COMMAND__COMMAND__REQUEST_ALARM, req), API_OK);
+    join();
+    cr_expect_eq(kv_alarms(member, &alarms), 1);
+    cr_expect_eq(kv_timelines(member)->n, 1);
+    cr_expect_eq(run_put(&s.fx, put_new(&s.fx, "k", "v")), API_NO_SPACE);
+}

@@ -1,0 +1,37 @@
+#!/usr/bin/python3
+"""Random disaster recovery drills (drill.py): DRILLS seeds from SEED on, LANES at a time."""
+
+import concurrent.futures
+import os
+import traceback
+import unittest
+
+import report
+from cluster import is_kvd
+from drill import Drill
+
+SEED = int(os.environ.get("SEED", "1"))
+DRILLS = int(os.environ.get("DRILLS", "4"))
+LANES = int(os.environ.get("LANES", "4"))
+STEPS = 8
+
+
+def failure_of(seed):
+    try:
+        Drill(seed).run(STEPS)
+        return None
+    except AssertionError:
+        traceback.print_exc()
+        return seed
+
+
+@unittest.skipUnless(is_kvd(), "uses kvd's backups")
+class Drills(unittest.TestCase):
+    def test_recovery_keeps_states_real_and_tokens_increasing(self):
+        with concurrent.futures.ThreadPoolExecutor(LANES) as lanes:
+            results = lanes.map(failure_of, range(SEED, SEED + DRILLS))
+            self.assertEqual([seed for seed in results if seed is not None], [], "failed seeds")
+
+
+if __name__ == "__main__":
+    report.main()

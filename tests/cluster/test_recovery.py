@@ -1,0 +1,193 @@
+#!/usr/bin/python3
+"""A restore returns the requested state or fails, whatever happened to the backup directory."""
+
+import datetime
+import glob
+import os
+import shutil
+import time
+import unittest
+
+import kvctl
+import report
+from cluster import Cluster, eventually, is_kvd
+from test_archive import folder_of, listed, reaches, restore, schedule, shown
+
+
+def archive(cluster, folder, key):
+    """Writes a key and waits until every running member has archived it."""
+    revision = cluster.wait_writable(cluster.running()[0], key)
+    for member in cluster.running():
+        eventually("it is archived", lambda m=member: reaches(folder_of(folder, m), revision))
+    return revision
+
+
+def start_with_backups(cluster, interval="1h"):
+    folder = schedule(cluster, interval)
+    cluster.start_and_wait()
+    eventually("a backup", lambda: all("completed" in shown(one) for one in cluster.members))
+    return folder
+
+
+def stop(cluster):
+    for member in cluster.running():
+        member.terminate()
+
+
+def damage(path):
+    with open(path, "r+b") as file:
+        file.seek(os.path.getsize(path) // 2)
+        file.write(b"\xa5" * 8)
+
+
+def newest(folder, pattern):
+    return max(glob.glob(os.path.join(folder, pattern)))
+
+
+@unittest.skipUnless(is_kvd(), "uses kvd's backups")
+class Recovery(unittest.TestCase):
+    def restored(self, source, *options, says=""):
+        """The keys of a member restored from the source."""
+        with Cluster("recovery-restored", size=1) as cluster:
+            done = restore(cluster, cluster.members[0], source, *options)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertIn(says, done.stderr)
+            return {kv.key for kv in cluster.start_and_wait().wait_equal().kvs}
+
+    def refused(self, code, says, source, *options):
+        with Cluster("recovery-refused", size=1) as cluster:
+            done = restore(cluster, cluster.members[0], source, *options)
+            self.assertEqual(done.returncode, code, done.stderr)
+            self.assertIn(says, done.stderr)
+            self.assertEqual(glob.glob(cluster.members[0].data_dir + "/IDENTITY"), [])
+
+    def test_members_files_replace_each_other(self):
+        with Cluster("recovery-files") as cluster:
+            folder = start_with_backups(cluster, "10m")
+            archive(cluster, folder, b"first")
+            cluster.members[2].terminate()
+            archive(cluster, folder, b"second")
+            stop(cluster)
+            one, two, stale = (folder_of(folder, member) for member in cluster.members)
+            os.utime(newest(stale, "*.db"))
+            for path in glob.glob(one + "/*.log") + glob.glob(two + "/*.db") + \
+                    glob.glob(stale + "/*.db"):
+                damage(path)
+            self.assertEqual(self.restored(folder), {b"first", b"second"})
+            self.refused(3, "is damaged", one)
+            self.refused(3, "is damaged", two)
+
+    def test_a_gap_is_reported_repaired_and_never_hidden(self):
+        with Cluster("recovery-gap", size=1) as cluster:
+            folder = start_with_backups(cluster, "10m")
+            member = cluster.members[0]
+            archive(cluster, folder, b"lost")
+            stop(cluster)
+            lost = newest(folder, "*/*.log")
+            cluster.start_and_wait()
+            archive(cluster, folder, b"later")
+            stop(cluster)
+            os.remove(lost)
+            self.refused(4, "has a gap", folder)
+            self.assertEqual(self.restored(folder, "--allow-gap", says="are lost"), set())
+            cluster.start_and_wait()
+            archive(cluster, folder, b"last")
+            stop(cluster)
+            self.assertEqual(self.restored(folder), {b"lost", b"later", b"last"})
+            cluster.start_and_wait()
+            for path in glob.glob(folder + "/*/*.log"):
+                os.remove(path)
+            before = len(listed(folder))
+            member.client.put(b"after", b"")
+            eventually("a new backup", lambda: len(listed(folder)) > before, 90)
+            eventually("doctor reports the gap",
+                       lambda: "has a gap" in kvctl.run([member], "doctor").stdout, 90, 0.5)
+
+    def test_histories_stay_apart_after_a_rollback_or_a_rebuild(self):
+        with Cluster("recovery-rollback", size=1) as cluster:
+            folder = start_with_backups(cluster)
+            data = cluster.members[0].data_dir
+            shared = archive(cluster, folder, b"shared")
+            stop(cluster)
+            shutil.copytree(data, data + ".old")
+            cluster.start_and_wait()
+            for number in range(3):
+                abandoned = archive(cluster, folder, b"abandoned%d" % number)
+            stop(cluster)
+            shutil.rmtree(data)
+            os.rename(data + ".old", data)
+            cluster.start_and_wait()
+            eventually("a new directory", lambda: len(glob.glob(folder + "/*/*.db")) == 2)
+            both = archive(cluster, folder, b"new")
+            stop(cluster)
+            self.assertEqual(self.restored(folder, says="abandoned"), {b"shared", b"new"})
+            self.assertEqual(self.restored(folder, "--to-revision", str(shared)), {b"shared"})
+            self.refused(3, "two histories", folder, "--to-revision", str(both))
+            self.assertNotIn(b"new", self.restored(folder, "--to-revision", str(abandoned)))
+            shutil.rmtree(data)
+            cluster.start_and_wait()
+            eventually("a third", lambda: len(glob.glob(folder + "/*/*.db")) == 3)
+            self.refused(3, "several clusters", folder)
+
+    def test_the_last_member_is_restored_while_the_others_make_backups(self):
+        with Cluster("recovery-old", size=1) as old, Cluster("recovery-new") as cluster:
+            folder = start_with_backups(old)
+            archive(old, folder, b"old")
+            stop(old)
+            cluster.extra.update(old.extra)
+            for member in cluster.members[:2]:
+                self.assertEqual(restore(cluster, member, folder).returncode, 0)
+                cluster.start(member)
+            cluster.wait_writable(cluster.members[0], b"new")
+            eventually("they make backups", lambda: len(glob.glob(folder + "/*/*.db")) == 3)
+            last = cluster.members[2]
+            mistyped = restore(cluster, last, folder, "--initial-cluster-token", "other")
+            self.assertEqual(mistyped.returncode, 4, mistyped.stderr)
+            self.assertEqual(restore(cluster, last, folder).returncode, 0)
+            cluster.start(last)
+            cluster.wait_ready()
+            self.assertEqual({kv.key for kv in cluster.wait_equal().kvs}, {b"old", b"new"})
+
+    def test_a_time_is_found_after_a_clock_step(self):
+        with Cluster("recovery-clock", size=1) as cluster:
+            member, clock = cluster.members[0], os.path.join(cluster.folder, "clock")
+
+            def set_clock(seconds):
+                with open(clock + ".new", "w", encoding="ascii") as file:
+                    file.write("%+d\n" % seconds)
+                os.rename(clock + ".new", clock)
+
+            set_clock(0)
+            member.variables = {
+                "LD_PRELOAD": glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0],
+                "FAKETIME_TIMESTAMP_FILE": clock, "FAKETIME_NO_CACHE": "1",
+                "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+            folder = start_with_backups(cluster)
+            set_clock(3600)
+            member.client.put(b"ahead", b"")
+            set_clock(0)
+            member.client.put(b"wanted", b"")
+            time.sleep(1)  # the time is given in whole seconds
+            moment = datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
+            time.sleep(1)
+            archive(cluster, folder, b"mistake")
+            found = kvctl.must([member], "get", "--prefix", "", "--keys-only", "--at", moment)
+            self.assertEqual(found.split(), ["ahead", "wanted"])
+            stop(cluster)
+            self.assertEqual(self.restored(folder, "--to-time", moment), {b"ahead", b"wanted"})
+
+    def test_advancing_the_revision_ends_watches_and_needs_confirmation(self):
+        with Cluster("recovery-advance") as cluster:
+            members = cluster.start_and_wait().members
+            before = members[0].client.put(b"k", b"1")
+            self.assertNotEqual(kvctl.run(members, "revision", "advance").returncode, 0)
+            self.assertEqual(members[0].client.put(b"k", b"2"), before + 1)
+            kvctl.must(members, "revision", "advance", "--yes", "--past", str(2 ** 52))
+            self.assertGreater(members[1].client.put(b"k", b"3"), 2 ** 52)
+            self.assertEqual(cluster.wait_equal().kvs[0].value, b"3")
+            ended = kvctl.run(members, "watch", "k", "--rev", str(before + 5))
+            self.assertIn("compacted", ended.stdout + ended.stderr)
+
+
+if __name__ == "__main__":
+    report.main()
