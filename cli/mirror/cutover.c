@@ -177,9 +177,10 @@ static int compare(struct mirror *m, struct check *check, struct err *err)
         int64_t revision;
 
         rc = mirror_meet(m, err);
-        revision = m->cutover.compared = m->from.revision;
+        revision = m->from.revision;
         rc = rc == 0 ? check_run(m, revision, 0, check, err) : rc;
         rc = rc == 0 ? mirror_meet(m, err) : rc;
+        m->cutover.compared = revision;
         if (rc != 0 || (check->different == 0 &&
                         (m->from.revision == revision || i > COMPARE_MAX / 2))) {
             return rc;

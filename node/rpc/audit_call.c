@@ -26,6 +26,7 @@ static const char *const told[RPC_NMETHODS][TOLD_MAX] = {
     [RPC_KV_DeleteRange] = {"key", "range_end"},
     [RPC_KV_Txn] = {"key", "range_end"},
     [RPC_KV_Compact] = {"revision"},
+    [RPC_History_AdvanceRevision] = {"revision"},
     [RPC_Watch_Watch] = {"key", "range_end"},
     [RPC_Lease_LeaseRevoke] = {"ID"},
     [RPC_Lease_LeaseKeepAlive] = {"ID"},

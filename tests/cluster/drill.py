@@ -26,6 +26,12 @@ COUNTER = b"d/counter"
 FAST = {"--heartbeat-interval": "50", "--election-timeout": "500"}
 
 
+def wait_for_backup_processes(backups):
+    """They archive the last entries after their member has died."""
+    for lock in glob.glob(backups + "/*/LOCK"):
+        subprocess.run(["flock", "--timeout", "30", lock, "true"], check=True)
+
+
 class Drill:
     def __init__(self, seed):
         self.dice = random.Random(seed)
@@ -60,8 +66,9 @@ class Drill:
         finally:
             for cluster in self.clusters:
                 cluster.close(keep=failed)
-                if not failed:
-                    shutil.rmtree(cluster.folder)
+            for cluster in [] if failed else self.clusters:
+                wait_for_backup_processes(cluster.extra["--backup-dir"])
+                shutil.rmtree(cluster.folder)
 
     # ---- the model ----
 
@@ -98,12 +105,7 @@ class Drill:
     def stop_all(self):
         for member in self.primary.running():
             member.kill()
-        self.wait_for_backup_processes()
-
-    def wait_for_backup_processes(self):
-        """They archive the last entries after their member has died."""
-        for lock in glob.glob(self.backups + "/*/LOCK"):
-            subprocess.run(["flock", "--timeout", "30", lock, "true"], check=True)
+        wait_for_backup_processes(self.backups)
 
     # ---- daily work ----
 

@@ -22,8 +22,8 @@ def archive(cluster, folder, key):
     return revision
 
 
-def start_with_backups(cluster, interval="1h"):
-    folder = schedule(cluster, interval)
+def start_with_backups(cluster):
+    folder = schedule(cluster, "1000h")
     cluster.start_and_wait()
     eventually("a backup", lambda: all("completed" in shown(one) for one in cluster.members))
     return folder
@@ -63,7 +63,7 @@ class Recovery(unittest.TestCase):
 
     def test_members_files_replace_each_other(self):
         with Cluster("recovery-files") as cluster:
-            folder = start_with_backups(cluster, "10m")
+            folder = start_with_backups(cluster)
             archive(cluster, folder, b"first")
             cluster.members[2].terminate()
             archive(cluster, folder, b"second")
@@ -79,7 +79,7 @@ class Recovery(unittest.TestCase):
 
     def test_a_gap_is_reported_repaired_and_never_hidden(self):
         with Cluster("recovery-gap", size=1) as cluster:
-            folder = start_with_backups(cluster, "10m")
+            folder = start_with_backups(cluster)
             member = cluster.members[0]
             archive(cluster, folder, b"lost")
             stop(cluster)
@@ -95,6 +95,7 @@ class Recovery(unittest.TestCase):
             stop(cluster)
             self.assertEqual(self.restored(folder), {b"lost", b"later", b"last"})
             cluster.start_and_wait()
+            archive(cluster, folder, b"running")
             for path in glob.glob(folder + "/*/*.log"):
                 os.remove(path)
             before = len(listed(folder))

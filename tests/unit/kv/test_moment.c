@@ -172,9 +172,12 @@ Test(moment, is_right_or_ambiguous_after_a_clock_step)
         status = kv_moment(fx.kv, &req, &fx.arena, &res, &scan);
         if (status == API_TIME_AMBIGUOUS) {
             ambiguous++;
-        } else { /* the time of a change with a wrong timestamp is unknown */
+        } else {
+            bool was_ahead =
+                i % 16 == 8 && steps[i / 16] > 0; /* counts from the next one */
+
             cr_assert_eq(status, API_OK);
-            cr_expect_eq(res->revision, (int64_t)i + 2 - (i % 16 == 8), "minute %zu", i);
+            cr_expect_eq(res->revision, (int64_t)i + 2 - was_ahead, "minute %zu", i);
         }
     }
     cr_expect_eq(ambiguous, 3, "the minutes that the clock showed twice");

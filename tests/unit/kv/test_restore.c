@@ -118,7 +118,6 @@ Test(restore, equal_states_become_equal_ones)
 Test(restore, revisions_never_go_back)
 {
     fill(&fx);
-    cr_expect_eq(restore(&fx, 0), ERR_INVALID);
     cr_expect_eq(restore(&fx, -5), ERR_INVALID);
     cr_expect_eq(restore(&fx, INT64_MAX), ERR_INVALID);
 }

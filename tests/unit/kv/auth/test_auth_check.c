@@ -220,6 +220,7 @@ static const struct {
     {"member_promote", API_PERMISSION_DENIED, API_USER_EMPTY},
     {"member_replace", API_PERMISSION_DENIED, API_USER_EMPTY},
     {"alarm", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"advance_revision", API_PERMISSION_DENIED, API_USER_EMPTY},
 };
 
 Test(auth_may, every_command_of_the_log_has_its_need)
