@@ -99,13 +99,29 @@ static void note_speed(struct node *node, uint64_t now_ms)
     }
 }
 
+/* A new leader serves linearizable reads only after it has committed an entry, which
+ * takes a quorum of connected voters with free space. The current leader needs none. */
+static bool successor_can_commit(const struct node *node)
+{
+    size_t able = !(node->disk_health.lacks & DISK_FULL);
+
+    for (size_t i = 0; i < node->members.n; i++) {
+        const struct member *member = &node->members.items[i];
+
+        able += !member->learner && member->id != node->members.self &&
+                peers_up_since(node->peers, member->id) != 0 &&
+                !disk_health_is_full(node, member->id);
+    }
+    return able >= membership_quorum(&node->members);
+}
+
 static void hand_over(struct node *node, uint64_t now_ms)
 {
     struct disk_health *disk_health = &node->disk_health;
     uint64_t next;
 
     if (disk_health->lacks == 0 || node->status.role != RAFTLOG_LEADER ||
-        now_ms < disk_health->handed_ms) {
+        now_ms < disk_health->handed_ms || !successor_can_commit(node)) {
         return;
     }
     next = disk_health_successor(node, false);
