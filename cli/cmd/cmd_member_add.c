@@ -43,12 +43,73 @@ static int add(struct session *session, const struct add_options *options, bool 
     return session_call(session, &client_member_add, &request.base, res, err);
 }
 
+/* The member with these peer URLs, in any order; NULL: there is none. */
+static const Etcdserverpb__Member *find_new(struct session *session,
+                                            const Etcdserverpb__MemberListResponse *list,
+                                            const char *peer_urls)
+{
+    size_t n;
+    char **urls = member_urls(session, peer_urls, &n);
+
+    for (size_t i = 0; i < list->n_members; i++) {
+        const Etcdserverpb__Member *member = list->members[i];
+        size_t same = 0;
+
+        for (size_t k = 0; k < n; k++) {
+            for (size_t m = 0; m < member->n_peerurls; m++) {
+                same += strcmp(urls[k], member->peerurls[m]) == 0;
+            }
+        }
+        if (same > 0) {
+            return member;
+        }
+    }
+    return NULL;
+}
+
+static bool all_peers_use_tls(const Etcdserverpb__MemberListResponse *list)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < list->n_members; i++) {
+        for (size_t k = 0; k < list->members[i]->n_peerurls; k++, n++) {
+            if (strncmp(list->members[i]->peerurls[k], "https://", 8) != 0) {
+                return false;
+            }
+        }
+    }
+    return n > 0;
+}
+
+/* The server cannot check the name, which is not part of the request. */
+static int check_new(const Etcdserverpb__MemberListResponse *list, const char *name,
+                     const char *peer_urls, struct err *err)
+{
+    for (size_t i = 0; i < list->n_members; i++) {
+        if (strcmp(list->members[i]->name, name) == 0) {
+            return err_set(err, ERR_EXISTS,
+                           "another member is already named %s; choose another name, or "
+                           "remove that member first",
+                           name);
+        }
+    }
+    if (strcasestr(peer_urls, "http://") != NULL && all_peers_use_tls(list)) {
+        return err_set(
+            err, ERR_REFUSED,
+            "--peer-urls %s: all members use TLS, and they would send the data "
+            "to this one unencrypted; use https://",
+            peer_urls);
+    }
+    return 0;
+}
+
 /* ---- add ---- */
 
 static enum exit_code run_add(struct session *session, const void *values,
                               const char **args, size_t n_args, struct err *err)
 {
     const struct add_options *options = values;
+    Etcdserverpb__MemberListResponse *list;
     Etcdserverpb__MemberAddResponse *res;
     int rc;
 
@@ -56,7 +117,14 @@ static enum exit_code run_add(struct session *session, const void *values,
     if (check_urls(options, err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    rc = add(session, options, options->learner, &res, err);
+    rc = member_list(session, true, &list, err);
+    /* The server rejects URLs that are in use. */
+    if (rc == 0 && find_new(session, list, options->peer_urls) == NULL) {
+        rc = check_new(list, args[0], options->peer_urls, err);
+    }
+    if (rc == 0) {
+        rc = add(session, options, options->learner, &res, err);
+    }
     if (rc != 0) {
         return exit_code_of(rc);
     }
@@ -98,30 +166,6 @@ const struct command command_member_add = {
 };
 
 /* ---- replace ---- */
-
-/* The member with these peer URLs, in any order; NULL: there is none. */
-static const Etcdserverpb__Member *find_new(struct session *session,
-                                            const Etcdserverpb__MemberListResponse *list,
-                                            const char *peer_urls)
-{
-    size_t n;
-    char **urls = member_urls(session, peer_urls, &n);
-
-    for (size_t i = 0; i < list->n_members; i++) {
-        const Etcdserverpb__Member *member = list->members[i];
-        size_t same = 0;
-
-        for (size_t k = 0; k < n; k++) {
-            for (size_t m = 0; m < member->n_peerurls; m++) {
-                same += strcmp(urls[k], member->peerurls[m]) == 0;
-            }
-        }
-        if (same > 0) {
-            return member;
-        }
-    }
-    return NULL;
-}
 
 static void pause_a_little(void)
 {
@@ -232,11 +276,36 @@ static int remove_old(struct session *session, const Etcdserverpb__Member *old,
     return rc;
 }
 
+/* A member already has the new URLs: either an interrupted run added it, or the URLs are
+ * wrong. A voter with the right name could be both, so it is accepted only if removing
+ * the old member leaves the cluster as fault tolerant as it is now. */
+static int check_resume(const Etcdserverpb__MemberListResponse *list,
+                        const struct add_options *options,
+                        const Etcdserverpb__Member *old, const char *old_name,
+                        const Etcdserverpb__Member *new, struct err *err)
+{
+    if (new->name[0] != '\0' && strcmp(new->name, options->name) != 0) {
+        return err_set(err, ERR_REFUSED,
+                       "--peer-urls %s belongs to member %s, not to a new member %s; "
+                       "nothing was changed",
+                       options->peer_urls, new->name, options->name);
+    }
+    if (old != NULL && !old->islearner && !new->islearner &&new->name[0] != '\0' &&
+        member_count_voters(list) % 2 == 1) {
+        return err_set(
+            err, ERR_REFUSED,
+            "%s is already a voter, so this would only remove %s and reduce "
+            "the fault tolerance; nothing was changed. If you intend that, run "
+            "kvctl member remove %s",
+            options->name, old_name, old_name);
+    }
+    return 0;
+}
+
 static int replace(struct session *session, const struct add_options *options,
                    const char *old_name, struct err *err)
 {
     const Etcdserverpb__Member *old = NULL;
-    const Etcdserverpb__Member *other;
     const Etcdserverpb__Member *new;
     Etcdserverpb__MemberListResponse *list;
     int rc = member_list(session, true, &list, err);
@@ -255,9 +324,10 @@ static int replace(struct session *session, const struct add_options *options,
                        "kvd there with --rejoin",
                        old_name, options->peer_urls);
     }
-    if (new == NULL && member_find(list, options->name, &other, NULL) == 0) {
-        return err_set(err, ERR_EXISTS, "another member is already named %s",
-                       options->name);
+    rc = new == NULL ? check_new(list, options->name, options->peer_urls, err)
+                     : check_resume(list, options, old, old_name, new, err);
+    if (rc != 0) {
+        return rc;
     }
     rc = begin(session, options, &new, err);
     if (rc == 0) {
@@ -317,9 +387,6 @@ const struct command command_member_replace = {
         "start command, waits until it has caught up, promotes it and removes the\n"
         "old member. After an interruption, repeat the command to resume. If only\n"
         "the disk was lost, start kvd on the same machine with --rejoin instead.\n\n"
-        "Check --peer-urls carefully: if an existing member has one of these\n"
-        "URLs, kvctl treats it as the new member and removes OLD without adding\n"
-        "one.\n\n"
         "Example:\n"
         "  kvctl member replace m3 --name m4 --peer-urls http://10.0.0.4:2380\n",
     .specs = replace_specs,

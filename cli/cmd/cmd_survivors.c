@@ -60,34 +60,66 @@ static const char *name_of(struct session *session,
     return survivor->endpoint->text;
 }
 
-static size_t count_voters(const Etcdserverpb__MemberListResponse *list)
+/* An earlier endpoint that led to the same member, or NULL. */
+static const struct survivor *find_duplicate(const struct survivor *all, size_t at)
 {
-    size_t n = 0;
-
-    for (size_t i = 0; i < list->n_members; i++) {
-        n += !list->members[i]->islearner;
+    for (size_t i = 0; i < at; i++) {
+        if (all[i].status != NULL &&
+            all[i].status->header->member_id == all[at].status->header->member_id) {
+            return &all[i];
+        }
     }
-    return n;
+    return NULL;
+}
+
+/* Logs of different clusters cannot be compared. */
+static int ask_all(struct session *session, struct survivor *all, struct err *err)
+{
+    const struct survivor *first = NULL;
+
+    for (size_t i = 0; i < session->n_endpoints; i++) {
+        ask(session, &session->endpoints[i], &all[i]);
+        if (all[i].status == NULL) {
+            continue;
+        }
+        first = first != NULL ? first : &all[i];
+        if (all[i].status->header->cluster_id != first->status->header->cluster_id) {
+            return err_set(err, ERR_REFUSED,
+                           "%s and %s belong to different clusters; correct --endpoints",
+                           first->endpoint->text, all[i].endpoint->text);
+        }
+    }
+    return 0;
+}
+
+static void print_position(FILE *out, const char *name,
+                           const Etcdserverpb__StatusResponse *status)
+{
+    fprintf(out, "%s: last entry %" PRIu64 " of term %" PRIu64 "%s\n", name,
+            status->lastlogindex, status->lastlogterm,
+            status->islearner ? ", a learner" : "");
 }
 
 static void advise(FILE *out, const char *best,
                    const Etcdserverpb__MemberListResponse *list, size_t n_left)
 {
-    size_t voters = list != NULL ? count_voters(list) : 0;
+    size_t voters = list != NULL ? member_count_voters(list) : 0;
 
     fprintf(out, "\nThe best member to recover from is %s. ", best);
     if (voters > 0 && n_left > voters - (voters / 2 + 1)) {
         fputs("It has every acknowledged write.\n", out);
     } else {
-        fputs("Writes may be missing if they were\n"
-              "acknowledged shortly before the failure and stored only on the lost "
-              "members.\n",
-              out);
+        fputs(
+            "Writes may be missing if they were\n"
+            "stored only on members that are not listed with an entry above. If such a\n"
+            "member is running, repeat this command on its machine: the higher term is\n"
+            "better, and then the higher entry.\n",
+            out);
     }
     fprintf(
         out,
         "Only if the other members are permanently lost, on the machine of %s:\n"
-        "  1. stop kvd\n"
+        "  1. stop kvd, here and on all other survivors\n"
         "  2. run it once with its usual options and --force-new-cluster; it then exits\n"
         "  3. start it normally and add new members with kvctl member add\n",
         best);
@@ -109,12 +141,14 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    list = known_members(session);
     all = arena_alloc(&session->arena, session->n_endpoints * sizeof(*all));
+    if (ask_all(session, all, err) != 0) {
+        return EXIT_ERROR;
+    }
+    list = known_members(session);
     for (size_t i = 0; i < session->n_endpoints; i++) {
         struct survivor *survivor = &all[i];
 
-        ask(session, &session->endpoints[i], survivor);
         if (survivor->status == NULL) {
             fprintf(out, "%s: no response: %s\n", survivor->endpoint->text,
                     survivor->why);
@@ -127,10 +161,12 @@ static enum exit_code run(struct session *session, const void *values, const cha
                     name_of(session, list, survivor));
             return EXIT_OK;
         }
-        fprintf(out, "%s: last entry %" PRIu64 " of term %" PRIu64 "%s\n",
-                name_of(session, list, survivor), survivor->status->lastlogindex,
-                survivor->status->lastlogterm,
-                survivor->status->islearner ? ", a learner" : "");
+        if (find_duplicate(all, i) != NULL) {
+            fprintf(out, "%s: the same member as %s; counted once\n",
+                    survivor->endpoint->text, find_duplicate(all, i)->endpoint->text);
+            continue;
+        }
+        print_position(out, name_of(session, list, survivor), survivor->status);
         n_left += !survivor->status->islearner;
         if (best == NULL || is_better(survivor->status, best->status)) {
             best = survivor;
@@ -149,13 +185,13 @@ const struct command command_member_survivors = {
     .name = "member survivors",
     .args = "",
     .summary = "find the best member to recover from after quorum loss",
-    .details =
-        "Compares the Raft logs of the members in --endpoints. Reports the best\n"
-        "member for --force-new-cluster, the recovery steps, and whether\n"
-        "acknowledged writes may be missing. It changes nothing. List each member\n"
-        "only once: two addresses of one member are counted as two survivors.\n\n"
-        "Example:\n"
-        "  kvctl member survivors --endpoints 10.0.0.1:2379,10.0.0.2:2379\n",
+    .details = "Compares the Raft logs of the members in --endpoints. Reports the best\n"
+               "member for --force-new-cluster, the recovery steps, and whether\n"
+               "acknowledged writes may be missing. It changes nothing. Without a\n"
+               "quorum, a password works only on the member's own machine, for root or\n"
+               "the user that runs kvd; a client certificate works everywhere.\n\n"
+               "Example:\n"
+               "  kvctl member survivors --endpoints 10.0.0.1:2379,10.0.0.2:2379\n",
     .output = OUTPUT_TEXT,
     .run = run,
 };

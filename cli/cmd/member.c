@@ -35,6 +35,16 @@ bool member_print_list(struct session *session, Etcdserverpb__ResponseHeader *he
     return true;
 }
 
+size_t member_count_voters(const Etcdserverpb__MemberListResponse *list)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < list->n_members; i++) {
+        n += !list->members[i]->islearner;
+    }
+    return n;
+}
+
 const char *member_label(struct session *session, const Etcdserverpb__Member *member)
 {
     char *id;

@@ -29,6 +29,8 @@ int member_remove(struct session *session, uint64_t id,
 int member_resume_removal(struct session *session, const char *text, uint64_t *id,
                           Etcdserverpb__MemberRemoveResponse **res, struct err *err);
 
+size_t member_count_voters(const Etcdserverpb__MemberListResponse *list);
+
 /* Returns the member's name, or its ID if it has no name yet. */
 const char *member_label(struct session *session, const Etcdserverpb__Member *member);
 
