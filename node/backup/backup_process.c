@@ -79,6 +79,7 @@ struct process {
     struct outcome *outcome;
     bool archive_failed; /* and that was said */
     int n_busy;          /* steps in which an earlier process had the folder */
+    bool retained_full;  /* --backup-keep was applied because the disk is full */
     bool ends;
 };
 
@@ -437,6 +438,24 @@ static void retain(struct process *process)
     backup_folder_close(&folder);
 }
 
+/* Retention normally follows a good backup, which a full disk prevents. Only a lowered
+ * --backup-keep leaves anything to remove, so one attempt per process is enough. */
+static void retain_if_full(struct process *process)
+{
+    int64_t space;
+
+    if (process->retained_full || process->report.news.failures == 0 ||
+        process->lock == NULL || process->child != 0) {
+        return;
+    }
+    space = process->disk->ops->space(process->disk, process->folder);
+    if (process->outcome->rc == ERR_FULL ||
+        (space >= 0 && (uint64_t)space <= process->report.news.newest.bytes)) {
+        process->retained_full = true;
+        retain(process);
+    }
+}
+
 static int64_t retry_pause_ms(const struct process *process)
 {
     int64_t pause_ms = process->setup.interval_ms / 10;
@@ -488,7 +507,7 @@ static int make_room(const struct process *process, uint64_t size, struct err *e
                ? 0
                : err_set(err, ERR_FULL,
                          "%s has %" PRId64 " MB free, but a backup needs %" PRIu64
-                         " MB: free disk space or delete old backups",
+                         " MB: free disk space, or keep fewer with --backup-keep",
                          process->folder, space / 1000000, size / 1000000 + 1);
 }
 
@@ -601,7 +620,9 @@ static void take_elsewhere(struct process *process)
 
     if (process->lock != NULL && process->report.news.newest.taken_ms != 0 &&
         backup_sync_step(&process->sync, change, clock_ms(CLOCK_MONOTONIC), &err) != 0) {
-        fail(process, "cannot copy backups with --backup-sync", &err);
+        process->report.news.failures++;
+        log_warn("backup-failed", "cannot copy backups with --backup-sync",
+                 LOG_TEXT("why", err.text), LOG_TEXT("folder", process->folder));
     }
 }
 
@@ -625,8 +646,12 @@ static void hear(struct process *process, int wait_ms)
 /* Each time: what the member has not taken yet is out of date. */
 static void tell(const struct process *process)
 {
-    send(BACKUP_LINK, &process->report, sizeof(process->report),
-         MSG_DONTWAIT | MSG_NOSIGNAL);
+    struct backup_report report = process->report;
+
+    if (report.news.trouble[0] == '\0') { /* a good backup does not hide a failed copy */
+        snprintf(report.news.trouble, ERR_TEXT_MAX, "%s", process->sync.trouble.text);
+    }
+    send(BACKUP_LINK, &report, sizeof(report), MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 bool backup_process_is(int argc, char **argv)
@@ -679,6 +704,7 @@ int backup_process_run(void)
                                  setup->name, setup->cluster, setup->store);
     process->sync =
         (struct backup_sync){.command = or_null(setup->sync), .folder = process->folder};
+    process->sync.interval_ms = (int64_t)setup->interval_ms;
     process->outcome = mmap(NULL, sizeof(*process->outcome), PROT_READ | PROT_WRITE,
                             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(process->outcome != MAP_FAILED);
@@ -687,6 +713,7 @@ int backup_process_run(void)
         end_soon(process);
         step(process);
         look_for_work(process);
+        retain_if_full(process);
         take_elsewhere(process);
         tell(process);
     }

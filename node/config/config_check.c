@@ -204,11 +204,25 @@ static void warn_wildcard(const char *flag, const struct config_urls *urls)
     }
 }
 
+static void warn_deleting_sync(const char *command)
+{
+    if (command != NULL &&
+        ((strstr(command, "rclone") != NULL && strstr(command, " sync ") != NULL) ||
+         strstr(command, " --delete") != NULL)) {
+        log_warn(
+            "backup-sync-deletes",
+            "--backup-sync appears to propagate deletions, so a member with an empty "
+            "backup directory could erase the off-site backups; use a command that "
+            "only copies, such as rclone copy");
+    }
+}
+
 void config_warn(const struct config *config)
 {
     warn_wildcard("--" CLIENT_URLS, &config->advertise_client);
     warn_wildcard("--" PEER_URLS, &config->advertise_peer);
     config_tls_warn(config);
+    warn_deleting_sync(config->backup_sync);
 }
 
 static int check_peers_differ(const struct config *config, struct err *err)

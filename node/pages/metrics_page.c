@@ -264,7 +264,7 @@ static const struct row rows[] = {
     {"kvd_backups_total", "counter", "Backups created since start.", ROW_U64,
      HEALTH(backups.made)},
     {"kvd_backup_failures_total", "counter",
-     "Failed backups and failed attempts to archive the Raft log since start.", ROW_U64,
+     "Failures of backups, Raft log archiving and --backup-sync since start.", ROW_U64,
      HEALTH(backups.failures)},
     {"kvd_archive_timestamp_seconds", "gauge",
      "Unix time up to which the Raft log is archived; 0 if it is not archived.", ROW_MS,

@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "node/backup/backup_sync.h"
@@ -71,6 +72,28 @@ Test(backup_sync, it_runs_once_for_each_change_and_not_too_often)
     cr_assert_eq(backup_sync_step(&sync, 3, 70000, &err), 0);
     cr_assert_eq(finish(&sync, 3, 70001), 0);
     cr_assert_eq(runs(), 3);
+}
+
+Test(backup_sync, an_overdue_command_is_reported_until_it_succeeds)
+{
+    const int64_t hour_ms = 3600000;
+    struct backup_sync sync = {.command = "until [ -e \"$1/go\" ]; do sleep 0.01; done",
+                               .folder = folder,
+                               .interval_ms = 24 * hour_ms};
+    struct err err;
+    char path[64];
+
+    cr_assert_eq(backup_sync_step(&sync, 1, 0, &err), 0);
+    cr_expect_eq(backup_sync_step(&sync, 1, hour_ms - 1, &err), 0);
+    cr_expect_eq(backup_sync_step(&sync, 1, hour_ms, &err), ERR_TIMEOUT);
+    cr_expect_eq(backup_sync_step(&sync, 1, hour_ms + 1, &err), 0);
+    cr_expect_eq(sync.trouble.code, ERR_TIMEOUT);
+    cr_expect_eq(backup_sync_step(&sync, 1, 2 * hour_ms, &err), ERR_TIMEOUT);
+
+    snprintf(path, sizeof(path), "%s/go", folder);
+    cr_assert_eq(mkdir(path, 0700), 0);
+    cr_assert_eq(finish(&sync, 1, 2 * hour_ms), 0);
+    cr_assert_eq(sync.trouble.code, 0);
 }
 
 Test(backup_sync, one_that_failed_runs_again)
