@@ -8,6 +8,8 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "api/backup.h"
 #include "api/decode.h"
@@ -163,6 +165,7 @@ static int fetch(struct save *save, struct session *session, struct err *err)
         .method = &client_snapshot,
         .message = &message.base,
         .timeout_ms = -1,
+        .retry_ms = session->settings.command_timeout_ms,
         .patient = true,
         .take = take,
         .owner = save,
@@ -179,17 +182,56 @@ static int fetch(struct save *save, struct session *session, struct err *err)
     return rc == 0 ? check_sum(save, err) : rc;
 }
 
+static bool is_stdout(const char *path)
+{
+    return strcmp(path, "-") == 0 || strcmp(path, "/dev/stdout") == 0;
+}
+
+/* The final rename would replace a device, a named pipe or a link such as /dev/stderr. */
+static int check_target(const char *path, struct err *err)
+{
+    struct stat file;
+
+    if (is_stdout(path)) {
+        return isatty(STDOUT_FILENO) == 0
+                   ? 0
+                   : err_set(err, ERR_INVALID,
+                             "stdout is a terminal; redirect it or specify a file");
+    }
+    if ((stat(path, &file) == 0 && !S_ISREG(file.st_mode)) ||
+        strncmp(path, "/dev/std", strlen("/dev/std")) == 0) {
+        return err_set(err, ERR_INVALID,
+                       "%s is not a regular file; specify a file name, or - for stdout",
+                       path);
+    }
+    return 0;
+}
+
+static void warn_without_leader(struct session *session)
+{
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    Etcdserverpb__StatusResponse *status;
+    struct err ignored;
+
+    if (session_call(session, &client_status, &request.base, &status, &ignored) == 0 &&
+        status->leader == 0) {
+        fputs("warning: the member has no leader, so the backup may lack recent writes\n",
+              stderr);
+    }
+}
+
 static int run_save(struct save *save, struct session *session, const char *path,
                     const char *command, const sigset_t *mask, struct err *err)
 {
-    int rc = backup_write_open(&save->file, path, command, mask, err);
+    int rc = is_stdout(path) ? backup_write_open_stdout(&save->file, command, mask, err)
+                             : backup_write_open(&save->file, path, command, mask, err);
 
     save->writing = pool_open(1);
     if (rc == 0) {
         rc = fetch(save, session, err);
         rc = backup_write_end(&save->file, rc, err);
     }
-    if (rc == 0) {
+    if (rc == 0 && !is_stdout(path)) {
         rc = backup_write_keep(&save->file, err);
     }
     pool_close(save->writing);
@@ -201,7 +243,7 @@ static int run_save(struct save *save, struct session *session, const char *path
 static void say_saved(struct printer *p, const char *path,
                       const struct backup_about *about)
 {
-    if (print_json_open(p, NULL)) {
+    if (!is_stdout(path) && print_json_open(p, NULL)) {
         json_name(&p->json, "file");
         json_text(&p->json, slice_str(path));
         if (about != NULL) {
@@ -213,7 +255,9 @@ static void say_saved(struct printer *p, const char *path,
         print_json_close(p);
         return;
     }
-    fprintf(p->out, "Snapshot saved at %s\n", path);
+    if (!is_stdout(path)) {
+        fprintf(p->out, "Snapshot saved at %s\n", path);
+    }
     if (about != NULL) {
         fprintf(stderr, "as of revision %" PRId64 ", %" PRIu64 " keys\n", about->revision,
                 about->keys);
@@ -230,6 +274,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
     int rc;
 
     (void)n_args;
+    if (check_target(args[0], err) != 0) {
+        return EXIT_INPUT;
+    }
     /* Before there are other threads: a command that ends early is an error like others.
      */
     sigemptyset(&pipes);
@@ -242,6 +289,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (rc == 0) {
         say_saved(&session->printer, args[0],
                   backup_about_read(&about, save.end) ? &about : NULL);
+        warn_without_leader(session);
     }
     arena_close(&save.arena);
     EVP_MD_CTX_free(save.sha);
@@ -255,11 +303,12 @@ const struct command command_snapshot_save = {
     .details =
         "Saves a consistent snapshot of keys, history, leases, locks and users\n"
         "without blocking writes. Any member can serve it, even without a quorum.\n"
-        "With authentication enabled, it requires the root role, and logging in\n"
-        "with a password requires a quorum.\n\n"
+        "With authentication enabled, it requires the root role; without a quorum,\n"
+        "run it on the member's machine as root or as the user that runs kvd.\n\n"
         "An existing FILE is replaced only when the new backup is complete. The\n"
         "backup contains all data, so it is created with mode 0600; use --pipe to\n"
-        "encrypt it.\n\n"
+        "encrypt it. If FILE is -, the backup goes to stdout; it is complete only\n"
+        "if kvctl exits with code 0.\n\n"
         "Examples:\n"
         "  kvctl snapshot save /backup/kvd.db\n"
         "  kvctl snapshot save /backup/kvd.db.age --pipe \"age -r age1...\"\n",

@@ -25,7 +25,8 @@ struct call {
     size_t n_endpoints;
     struct slice packed;
     struct buf *reply;
-    int64_t deadline_ms; /* -1: none */
+    int64_t deadline_ms;    /* -1: none */
+    int64_t retry_until_ms; /* -1: for ever */
     int64_t pause_ms;
     struct io_task begin;
     struct io_task deadline;
@@ -175,7 +176,7 @@ static void try_again(struct call *call, int rc)
 {
     int64_t now_ms = clock_ms();
 
-    if (call->deadline_ms >= 0 && now_ms + call->pause_ms >= call->deadline_ms) {
+    if (call->retry_until_ms >= 0 && now_ms + call->pause_ms >= call->retry_until_ms) {
         finish(call, rc); /* no time left for it */
     } else if (call->request->tries % (int)call->n_endpoints == 0) {
         io_set_timer(call->io, &call->pause, now_ms + call->pause_ms);
@@ -191,7 +192,7 @@ static void try_later(struct call *call, int pause_ms)
 {
     int64_t due_ms = clock_ms() + pause_ms;
 
-    if (call->deadline_ms >= 0 && due_ms >= call->deadline_ms) {
+    if (call->retry_until_ms >= 0 && due_ms >= call->retry_until_ms) {
         finish(call, call->err.code);
     } else {
         io_set_timer(call->io, &call->pause, due_ms);
@@ -398,6 +399,9 @@ int call_run(struct client *client, struct client_request *request, struct slice
         .ended = PTHREAD_COND_INITIALIZER,
     };
 
+    call.retry_until_ms = timeout_ms < 0 && request->retry_ms > 0
+                              ? clock_after(request->retry_ms)
+                              : call.deadline_ms;
     request->tries = 0;
     request->grpc_code = 0;
     io_post(call.io, &call.begin);

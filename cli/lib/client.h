@@ -108,6 +108,7 @@ struct client_request {
     const struct client_method *method;
     const ProtobufCMessage *message;
     int64_t timeout_ms; /* 0: the client's; -1: none */
+    int64_t retry_ms;   /* with timeout -1: stop retrying after this long; 0: never */
     bool patient;       /* the answer may take long: silence is not suspicious */
     const atomic_bool
         *canceled; /* once it is set, client_cancel ends the call; or NULL */

@@ -58,6 +58,20 @@ int backup_write_open(struct backup_write *write, const char *path, const char *
                                               mask, &write->out, err);
 }
 
+int backup_write_open_stdout(struct backup_write *write, const char *command,
+                             const sigset_t *mask, struct err *err)
+{
+    *write = (struct backup_write){.part = mem_strdup("stdout"), .out = -1};
+    write->file = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    if (write->file < 0) {
+        return fail(err, "open", write->part);
+    }
+    write->out = write->file;
+    return command == NULL ? 0
+                           : backup_pipe_open(&write->pipe, command, -1, write->file,
+                                              mask, &write->out, err);
+}
+
 /* A member on the same disk would wait for a sync of all of it at the end: so the disk is
  * never more than two steps behind. */
 static void write_out(struct backup_write *write)
@@ -108,7 +122,8 @@ int backup_write_end(struct backup_write *write, int rc, struct err *err)
         }
     }
     write->out = -1;
-    if (rc == 0 && fsync(write->file) != 0) {
+    /* Stdout may be a pipe, which cannot be synced. */
+    if (rc == 0 && fsync(write->file) != 0 && (write->path != NULL || errno != EINVAL)) {
         rc = fail(err, "sync", write->part);
     }
     return rc;
@@ -150,7 +165,7 @@ void backup_write_close(struct backup_write *write)
     }
     backup_write_end(write, ERR_CANCELED, &err);
     if (write->file >= 0) {
-        if (write->part != NULL) {
+        if (write->part != NULL && write->path != NULL) {
             unlink(write->part);
         }
         close(write->file);

@@ -15,7 +15,7 @@
 #include "node/backup/backup_pipe.h"
 
 struct backup_write {
-    const char *path;
+    const char *path; /* NULL: stdout */
     char *part;
     int file; /* PATH.part; -1: closed */
     int out;  /* private: where the bytes go, the file or the command */
@@ -29,6 +29,10 @@ struct backup_write {
 int backup_write_open(struct backup_write *write, const char *path, const char *command,
                       const sigset_t *mask, struct err *err);
 int backup_write_bytes(struct backup_write *write, struct slice bytes, struct err *err);
+
+/* Instead of backup_write_open: writes to stdout. Do not call backup_write_keep. */
+int backup_write_open_stdout(struct backup_write *write, const char *command,
+                             const sigset_t *mask, struct err *err);
 
 /* Ends the data and waits for the command and the disk. rc and err carry any earlier
  * error; in that case only the command is awaited, and its failure takes precedence over
