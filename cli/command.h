@@ -44,6 +44,7 @@ extern const struct command command_watch;
 extern const struct command command_log;
 extern const struct command command_blame;
 extern const struct command command_undo;
+extern const struct command command_recover;
 extern const struct command command_lease_grant;
 extern const struct command command_lease_revoke;
 extern const struct command command_lease_timetolive;

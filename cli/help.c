@@ -38,7 +38,7 @@ static const struct {
      "    4  not found (--must-exist), a condition such as --if-rev failed, or a\n"
      "       comparison found differences\n"
      "    5  a write was sent but its outcome is unknown; it may have been applied\n"
-     "    6  watch, undo: the required revision has been compacted\n"
+     "    6  watch, undo, recover: the required revision has been compacted\n"
      "    7  --fence: the lock is no longer held with this token; nothing was written\n"
      "    8  release status, --wait, first start of reload: a host did not apply a\n"
      "       configuration release\n"

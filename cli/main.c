@@ -138,6 +138,7 @@ const struct command *const commands[] = {
     &command_log,
     &command_blame,
     &command_undo,
+    &command_recover,
     &command_lease_grant,
     &command_lease_revoke,
     &command_lease_timetolive,

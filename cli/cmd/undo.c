@@ -246,6 +246,7 @@ static int read_pairs(struct undo *undo, struct batch *batch, size_t from, size_
 static bool is_too_large(int rc, const struct err *err)
 {
     return rc == KVD_TOO_BIG ||
+           (rc == KVD_REFUSED && strstr(err->text, "message larger than max") != NULL) ||
            (rc == KVD_INVALID &&
             strstr(err->text, api_status_text(API_TOO_MANY_OPS)) != NULL);
 }

@@ -1,0 +1,30 @@
+/* Reads keys from a backup file, or from a data directory that no member is using.
+ * Blocks; do not call on an event loop. */
+#ifndef KVD_NODE_BACKUP_BACKUP_READ_H
+#define KVD_NODE_BACKUP_BACKUP_READ_H
+
+#include <stdint.h>
+
+#include "base/arena.h"
+#include "base/err.h"
+#include "rpc.pb-c.h"
+
+struct backup_read;
+
+/* Works on a verified copy in the given private directory, which the caller empties
+ * afterward; path is not changed. pipe is a shell command that decodes a backup file, or
+ * NULL. Returns ERR_INVALID or ERR_CORRUPT for unusable input, or ERR_IO. */
+int backup_read_open(struct backup_read **out, const char *path, const char *pipe,
+                     const char *directory, struct err *err);
+
+int64_t backup_read_revision(const struct backup_read *read);
+
+/* The first keys of a range, at most request->limit. If `more` is set, continue after
+ * the last one. Returns ERR_INVALID for a revision that the backup does not have. */
+int backup_read_range(struct backup_read *read, const Etcdserverpb__RangeRequest *request,
+                      struct arena *arena, Etcdserverpb__RangeResponse **out,
+                      struct err *err);
+
+void backup_read_close(struct backup_read *read);
+
+#endif
