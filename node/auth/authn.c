@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/check.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "kv/kv.h"
@@ -73,6 +74,17 @@ void authn_note(struct authn *authn, const struct kv_auth_event *event)
         authn->n_voided++;
         break;
     }
+}
+
+void authn_add_local_token(struct authn *authn, const char *text, const char *user)
+{
+    struct token_key key;
+    uint64_t index;
+    bool valid = token_key_shown(text, &key, &index);
+
+    CHECK(valid);
+    tokens_add(&authn->simple, &key, user, 0, simple_end_ms(authn),
+               env_mono_ms(authn->env));
 }
 
 uint64_t authn_n_voided(const struct authn *authn)

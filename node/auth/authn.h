@@ -46,6 +46,10 @@ void authn_set_state(struct authn *authn, const struct kv *kv);
 /* What the state tells (kv_options.auth_changed). */
 void authn_note(struct authn *authn, const struct kv_auth_event *event);
 
+/* Accepts a simple token that the Raft log could not distribute, on this member only. It
+ * expires and is invalidated like any other. */
+void authn_add_local_token(struct authn *authn, const char *text, const char *user);
+
 /* As long as this is the same, who was known is known still; signed tokens aside. */
 uint64_t authn_n_voided(const struct authn *authn);
 

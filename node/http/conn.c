@@ -659,9 +659,12 @@ const char *conn_address(const struct conn *conn)
 
 const char *conn_peer_name(const struct conn *conn)
 {
-    const struct net_ops *net = conn_net(conn);
+    return net_peer_name(conn->conns->options.env->net, conn->stream);
+}
 
-    return net->peer_name != NULL ? net->peer_name(conn->stream) : NULL;
+bool conn_peer_is_privileged(const struct conn *conn)
+{
+    return net_peer_is_privileged(conn->conns->options.env->net, conn->stream);
 }
 
 bool conn_is_up(const struct conn *conn)
@@ -671,14 +674,12 @@ bool conn_is_up(const struct conn *conn)
 
 size_t conn_count_long_reads(struct conn *conn, int more)
 {
-    conn->n_long_reads += (size_t)more;
-    return conn->n_long_reads;
+    return conn->n_long_reads += (size_t)more;
 }
 
 size_t conn_count_watchers(struct conn *conn, int more)
 {
-    conn->n_watchers += (size_t)more;
-    return conn->n_watchers;
+    return conn->n_watchers += (size_t)more;
 }
 
 /* Clients that did not answer the goodbye are not waited for: their open calls are. */

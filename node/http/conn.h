@@ -62,6 +62,9 @@ const char *conn_address(const struct conn *conn);
 /* The common name in the client's verified certificate; NULL without one. */
 const char *conn_peer_name(const struct conn *conn);
 
+/* The client runs on this machine as root or as the user of this process. */
+bool conn_peer_is_privileged(const struct conn *conn);
+
 /* False while the connection ends: calls that end then were not taken back one by one. */
 bool conn_is_up(const struct conn *conn);
 

@@ -24,6 +24,7 @@ static const struct net_ops net_uv_ops = {
     .close = stream_uv_close,
     .peer_address = stream_uv_peer_address,
     .round_trip_us = stream_uv_round_trip_us,
+    .peer_is_privileged = stream_uv_peer_is_privileged,
     .trouble = stream_uv_trouble,
 };
 

@@ -19,6 +19,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "node/os/dial_uv.h"
+#include "node/os/local_client.h"
 
 #define KEEPALIVE_SECONDS 30
 
@@ -313,6 +314,13 @@ uint32_t stream_uv_round_trip_us(struct stream *s)
                    getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0
                ? info.tcpi_rtt
                : 0;
+}
+
+bool stream_uv_peer_is_privileged(struct stream *s)
+{
+    uv_os_fd_t fd;
+
+    return uv_fileno((uv_handle_t *)&s->tcp, &fd) == 0 && local_client_is_privileged(fd);
 }
 
 const char *stream_uv_trouble(struct stream *s)

@@ -78,6 +78,7 @@ void stream_uv_pause(struct stream *s, bool paused);
 void stream_uv_close(struct stream *s, bool abort);
 const char *stream_uv_peer_address(struct stream *s);
 uint32_t stream_uv_round_trip_us(struct stream *s);
+bool stream_uv_peer_is_privileged(struct stream *s);
 const char *stream_uv_trouble(struct stream *s);
 
 /* ---- for net_uv.c ---- */

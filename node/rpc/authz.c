@@ -157,6 +157,14 @@ static bool must_catch_up(enum rpc_need needs, enum authn_verdict verdict)
     return verdict == AUTHN_AHEAD || (needs == RPC_NEEDS_ADMIN && verdict == AUTHN_KNOWN);
 }
 
+bool authz_allows_unconfirmed(const struct call *call)
+{
+    return (call->method == RPC_Auth_Authenticate ||
+            call->method == RPC_Maintenance_Snapshot) &&
+           call->node->status.leader == 0 && kv_auth_enabled(state_of(call)) &&
+           !call->from_gateway && conn_peer_is_privileged(call->conn);
+}
+
 void authz_admit(struct call *call)
 {
     enum rpc_need needs = rpc_get(call->method)->needs;

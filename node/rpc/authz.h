@@ -13,6 +13,11 @@
  * the call. */
 void authz_admit(struct call *call);
 
+/* Whether a call that found no leader to confirm its credentials may be checked against
+ * this member's own, possibly outdated users. That holds for a login or a snapshot, and
+ * only for a client that could read the data directory anyway. */
+bool authz_allows_unconfirmed(const struct call *call);
+
 /* For the rows that need READ or SELF: may the caller do this, by the state that is now
  * applied? API_OK for everybody while auth is off. */
 enum api_status authz_range(struct call *call, ProtobufCBinaryData key,

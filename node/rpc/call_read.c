@@ -5,6 +5,7 @@
 #include "base/minmax.h"
 #include "node/http/conn.h"
 #include "node/node_parts.h"
+#include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
 
 /* ---- the read index ---- */
@@ -208,6 +209,9 @@ void call_resume_read(struct call *call)
     call->limit_ms = UINT64_MAX;
     if (call->read_rc == 0) {
         call->times.ready_ms = call->node->turn_ms;
+        call_when_writable(call, call->opened);
+    } else if (authz_allows_unconfirmed(call)) {
+        call->unconfirmed = true;
         call_when_writable(call, call->opened);
     } else {
         gate_fails(call, API_NO_LEADER);

@@ -86,10 +86,11 @@ struct call {
     bool proposing;  /* the command is on its way */
     bool has_effect; /* it was applied, and the call waits for its consequences */
     struct raftlog_read read;
-    bool permitted; /* there may be an answer other than a refusal: authz.h */
-    bool caught_up; /* this member has been as far as the others since it came */
-    bool reading;   /* raftlog has the read */
-    bool whole;     /* it reads nothing while a command is under way */
+    bool permitted;   /* there may be an answer other than a refusal: authz.h */
+    bool caught_up;   /* this member has been as far as the others since it came */
+    bool unconfirmed; /* it goes on without the quorum that it waited for: authz.h */
+    bool reading;     /* raftlog has the read */
+    bool whole;       /* it reads nothing while a command is under way */
     int read_rc;
     struct kv_scan *scan;
     struct large_reply *large; /* its reply goes out in parts; or NULL */

@@ -4,6 +4,7 @@
  * compared, on the work lane first (password_queue.h), and taken out of the request; the
  * rest is what RPC_SECRET in a method's row does. What is read is read behind a read
  * gate. What can fail: what kv/auth/auth.h says; too many passwords that wait. */
+#include <inttypes.h>
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <string.h>
@@ -304,6 +305,28 @@ void rpc_user_change_password(struct call *call)
 
 static void compare_now(struct call *call);
 
+/* For a login that cannot be written to the Raft log. The password must have been checked
+ * against the current users, because only a later change invalidates the token. */
+static void issue_local(struct call *call)
+{
+    Etcdserverpb__AuthenticateResponse reply = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
+    struct node *node = call->node;
+    struct work *work = work_of(call);
+    char token[TOKEN_LETTERS + 22];
+
+    if (work->revision == kv_auth_revision(node->kv)) {
+        snprintf(token, sizeof(token), "%s.%" PRIu64, work->letters,
+                 kv_applied_index(node->kv));
+        authn_add_local_token(&node->authn, token, call->user);
+        reply.token = arena_text(&call->arena, token);
+        call_reply(call, &reply.base);
+    } else if (work->tries < REVISION_TRIES) {
+        compare_now(call);
+    } else {
+        call_fail(call, API_AUTH_OLD_REVISION);
+    }
+}
+
 /* The token is made of the letters that only we know, and the index of the entry. */
 static void authenticated(struct call *call, enum api_status status,
                           ProtobufCMessage *response)
@@ -316,6 +339,10 @@ static void authenticated(struct call *call, enum api_status status,
 
     if (status == API_AUTH_OLD_REVISION && work->tries < REVISION_TRIES) {
         compare_now(call);
+        return;
+    }
+    if (status == API_DISK_FULL) {
+        issue_local(call); /* reads continue on full disks, so logins must too */
         return;
     }
     if (status != API_OK) {
@@ -347,7 +374,11 @@ static void issue_simple(struct call *call)
     work->command.letters = hidden;
     call->user = name;
     call->auth_revision = work->revision;
-    call_propose(call, &work->command.base, authenticated);
+    if (call->unconfirmed) {
+        issue_local(call);
+    } else {
+        call_propose(call, &work->command.base, authenticated);
+    }
 }
 
 static void issue_signed(struct call *call)
@@ -368,7 +399,12 @@ static void issue_signed(struct call *call)
 
 static void compared(struct call *call)
 {
-    if (!work_of(call)->job.matches) {
+    const char *name = ((Etcdserverpb__AuthenticateRequest *)call->request)->name;
+    bool matches = work_of(call)->job.matches;
+
+    if (call->unconfirmed && !(matches && kv_auth_is_admin(call->node->kv, name))) {
+        call_fail(call, API_NO_LEADER); /* another member may know a newer password */
+    } else if (!matches) {
         call_fail(call, API_AUTH_FAILED);
     } else if (call->node->authn.signer != NULL) {
         issue_signed(call);

@@ -87,6 +87,7 @@ static const struct net_ops tls_ops = {
     .peer_address = tls_stream_peer_address,
     .peer_name = tls_stream_peer_name,
     .peer_is = tls_stream_peer_is,
+    .peer_is_privileged = tls_stream_peer_is_privileged,
     .trouble = tls_stream_trouble,
     .round_trip_us = tls_stream_round_trip_us,
 };

@@ -26,6 +26,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "node/tls/tls_cert.h"
+#include "node/tls/tls_error.h"
 #include "node/tls/tls_verify_cache.h"
 
 #define HANDSHAKE_RECORD 0x16
@@ -202,21 +203,6 @@ static void log_failure(struct stream *s, const char *msg, const char *why)
     }
 }
 
-/* Why OpenSSL gave up: its newest complaint, or what is wrong with the certificate. */
-static const char *complaint(const struct stream *s)
-{
-    unsigned long error = ERR_peek_last_error();
-    long verdict = SSL_get_verify_result(s->ssl);
-    const char *reason;
-
-    if (ERR_GET_REASON(error) == SSL_R_CERTIFICATE_VERIFY_FAILED &&
-        verdict != X509_V_OK) {
-        return X509_verify_cert_error_string(verdict);
-    }
-    reason = ERR_reason_error_string(error);
-    return reason != NULL ? reason : "no reason given";
-}
-
 /* ---- the handshake ---- */
 
 /* Who speaks HTTP to a port that speaks TLS is told so in its own language. */
@@ -342,7 +328,7 @@ static void shake(struct stream *s)
     if (rc == 1) {
         shaken(s);
     } else if (SSL_get_error(s->ssl, rc) != SSL_ERROR_WANT_READ) {
-        handshake_failed(s, complaint(s));
+        handshake_failed(s, tls_error_text(s->ssl));
     }
 }
 
@@ -359,7 +345,8 @@ static void judge_end_of_input(struct stream *s, int error)
         return;
     }
     s->usable = false;
-    log_failure(s, "closing a connection after a TLS protocol error", complaint(s));
+    log_failure(s, "closing a connection after a TLS protocol error",
+                tls_error_text(s->ssl));
     tell_end(s, true);
 }
 
@@ -688,7 +675,7 @@ static void encrypt(struct stream *s, struct slice bytes)
         flush_output(s);
         if (rc != 1) {
             log_failure(s, "closing a connection after a TLS protocol error",
-                        complaint(s));
+                        tls_error_text(s->ssl));
             stream_break(s);
         }
         bytes = slice_of(bytes.ptr + done, bytes.len - done);
@@ -785,6 +772,11 @@ bool tls_stream_peer_is(struct stream *s, const char *host)
     X509 *cert = s->ssl != NULL ? SSL_get0_peer_certificate(s->ssl) : NULL;
 
     return s->ssl == NULL || (cert != NULL && tls_cert_is_for(cert, host));
+}
+
+bool tls_stream_peer_is_privileged(struct stream *s)
+{
+    return net_peer_is_privileged(s->tls->below, s->below);
 }
 
 const char *tls_stream_trouble(struct stream *s)

@@ -59,6 +59,7 @@ uint32_t tls_stream_round_trip_us(struct stream *s);
 const char *tls_stream_peer_name(struct stream *s);
 bool tls_stream_peer_is(struct stream *s, const char *host);
 const char *tls_stream_trouble(struct stream *s);
+bool tls_stream_peer_is_privileged(struct stream *s);
 
 /* ---- for tls.c ---- */
 struct stream *tls_stream_of(struct list *due);

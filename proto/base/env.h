@@ -179,6 +179,9 @@ struct net_ops {
     /* How long the other side takes to answer, in microseconds; 0: not known. NULL: this
      * net cannot tell. */
     uint32_t (*round_trip_us)(struct stream *stream);
+    /* The other side is a process of root or of this user on this machine. NULL: this net
+     * cannot tell. */
+    bool (*peer_is_privileged)(struct stream *stream);
 };
 
 struct net {
@@ -189,6 +192,16 @@ struct net {
 static inline const char *net_trouble(struct net *net, struct stream *stream)
 {
     return net->ops->trouble != NULL ? net->ops->trouble(stream) : NULL;
+}
+
+static inline const char *net_peer_name(const struct net *net, struct stream *stream)
+{
+    return net->ops->peer_name != NULL ? net->ops->peer_name(stream) : NULL;
+}
+
+static inline bool net_peer_is_privileged(const struct net *net, struct stream *stream)
+{
+    return net->ops->peer_is_privileged != NULL && net->ops->peer_is_privileged(stream);
 }
 
 /* ---- all of it ---- */
