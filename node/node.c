@@ -11,7 +11,6 @@
 
 #include "api/cluster_version.h"
 #include "base/check.h"
-#include "base/injected.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -24,6 +23,7 @@
 #include "node/node_parts.h"
 #include "node/pages/pages.h"
 #include "node/peer/roster.h"
+#include "node/quorum_probe.h"
 #include "node/survivor.h"
 
 static const unsigned node_next[NODE_NSTATES] = {
@@ -130,15 +130,24 @@ static bool on_trusts(void *owner, uint64_t member)
     return witness_trusts(&((struct node *)owner)->witness, member);
 }
 
-static void on_outdated(void *owner, const char *why)
+static void retire(struct node *node, int code, const char *why)
 {
-    struct node *node = owner;
     struct err err;
 
     if (!node->dead) { /* another one has told it in this turn */
-        replaced_retire(node->env->disk, node->dir.path, ERR_STALE, why, &err);
+        replaced_retire(node->env->disk, node->dir.path, code, why, &err);
         on_fatal(node, err.text);
     }
+}
+
+static void on_outdated(void *owner, const char *why)
+{
+    retire(owner, ERR_STALE, why);
+}
+
+static void on_diverged(void *owner, const char *why)
+{
+    retire(owner, ERR_CORRUPT, why);
 }
 
 static bool on_knows(void *owner, const Kvd__Peer__Hello *hello)
@@ -219,6 +228,7 @@ static const struct peers_events peers_events = {
 static const struct raftlog_events log_events = {
     .send = on_send,
     .backlog = on_backlog,
+    .diverged = on_diverged,
 };
 
 /* ---- building ---- */
@@ -475,6 +485,28 @@ static void end_joining(struct node *node)
              LOG_UINT("members", node->members.n));
 }
 
+/* --force-new-cluster changes the data directory as soon as it is opened. */
+static int open_or_probe(struct node *node, struct err *err)
+{
+    const struct config *config = node->config;
+
+    if (!config->force_new_cluster || config->ignore_live_quorum ||
+        node->members.n == 1) {
+        return open_directory(node, err);
+    }
+    node->quorum_probe = quorum_probe_new(node->env, config, &node->members);
+    return 0;
+}
+
+static void end_probing(struct node *node)
+{
+    int rc = quorum_probe_result(node->quorum_probe, &node->force_err);
+
+    quorum_probe_free(node->quorum_probe);
+    node->quorum_probe = NULL;
+    node->force_err.code = rc != 0 ? rc : open_directory(node, &node->force_err);
+}
+
 int node_begin(struct node **out, const struct config *config, struct env *env,
                struct err *err)
 {
@@ -507,7 +539,7 @@ int node_begin(struct node **out, const struct config *config, struct env *env,
         err_prefix(rc != 0 ? err : NULL, rc, "--audit-log");
     }
     if (rc == 0) {
-        rc = node->joins ? begin_joining(node, err) : open_directory(node, err);
+        rc = node->joins ? begin_joining(node, err) : open_or_probe(node, err);
     }
     if (rc != 0) {
         goto fail;
@@ -523,8 +555,12 @@ fail:
 
 int node_load(struct node *node, struct err *err)
 {
-    int rc = node->joined ? open_directory(node, err) : 0;
+    int rc;
 
+    if (node->force_err.code != 0) {
+        return err_set(err, node->force_err.code, "%s", node->force_err.text);
+    }
+    rc = node->joined ? open_directory(node, err) : 0;
     return rc == 0 ? open_database(node, err) : rc;
 }
 
@@ -535,13 +571,16 @@ void node_wait(struct node *node)
     if (node->joins && join_continue(&node->join, now_ms)) {
         end_joining(node);
     }
+    if (node->quorum_probe != NULL && quorum_probe_continue(node->quorum_probe, now_ms)) {
+        end_probing(node);
+    }
     conns_tick(node->conns, now_ms);
     conns_flush(node->conns);
 }
 
 bool node_joins(const struct node *node)
 {
-    return node->joins;
+    return node->joins || node->quorum_probe != NULL;
 }
 
 int node_finish(struct node *node, struct err *err)
@@ -691,44 +730,6 @@ void node_reopen_files(struct node *node)
     node->env->ops->wake(node->env);
 }
 
-void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
-{
-    raftlog_set_plants(node->log, log_plants);
-    node->reconfigure.plants = log_plants;
-    node->witness.plants = log_plants;
-    proposals_plant(node->proposals, log_plants);
-    kv_set_plants(node->kv, kv_plants);
-    node->authn.plants = kv_plants;
-    node->renewals.planted =
-        INJECTED(kv_plants, KV_PLANT_EARLY_RENEWAL) ? node->kv : NULL;
-}
-
-void node_set_watch_ring(struct node *node, size_t bytes)
-{
-    watch_set_ring(node->kv, bytes);
-}
-
-void node_set_lock_steps(struct node *node, size_t steps)
-{
-    kv_set_lock_steps(node->kv, steps);
-}
-
-void node_set_state_chunk(struct node *node, size_t bytes)
-{
-    snapshot_send_set_chunk(&node->snapshot_install.server, bytes);
-}
-
-void node_set_pause(struct node *node, size_t steps)
-{
-    proposals_set_pause(node->proposals, steps);
-}
-
-void node_set_wal_start(struct node *node, uint64_t bytes)
-{
-    kv_set_wal_start(node->kv, bytes);
-    pressure_set_limit(&node->disk_health.pressure, 8 * (int64_t)bytes);
-}
-
 /* ---- the end ---- */
 
 bool node_stopped(const struct node *node)
@@ -782,6 +783,7 @@ int node_close_checked(struct node *node, struct err *err)
     authn_close(&node->authn);
     audit_close(&node->audit);
     join_close(&node->join);
+    quorum_probe_free(node->quorum_probe);
     peers_close(node->peers);
     membership_close(&node->members);
     members_end(&node->following);

@@ -25,7 +25,8 @@ int node_open(struct node **out, const struct config *config, struct env *env,
 /* The same in steps, for a state that takes long to read: begin, then load on any thread
  * while node_wait answers the pages on the loop, then finish. After a failure of the
  * latter two the node is to be closed. One that joins a cluster first asks who it is, as
- * long as node_joins says so: then load only when it does no more. */
+ * long as node_joins says so: then load only when it does no more. node_joins is also
+ * true while --force-new-cluster asks whether the other members are running. */
 int node_begin(struct node **out, const struct config *config, struct env *env,
                struct err *err);
 bool node_joins(const struct node *node);

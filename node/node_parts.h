@@ -65,6 +65,8 @@ struct node {
     bool joined;  /* it was told, in this start */
     _Atomic(unsigned) read_percent; /* of the state, at the start */
     struct join join;
+    struct quorum_probe *quorum_probe; /* while --force-new-cluster checks the quorum */
+    struct err force_err;              /* why it did not proceed after that check */
     struct admission admission;
     struct hello_versions versions;
     struct datadir dir;

@@ -248,18 +248,27 @@ static int step(struct raftlog *log, struct raft_event *event,
     return 0;
 }
 
+void core_diverged(struct raftlog *log, const char *why)
+{
+    if (log->events->diverged != NULL) {
+        log->events->diverged(log->owner, why);
+    } else {
+        env_fatal(log->env, why);
+    }
+}
+
 static void must_step(struct raftlog *log, struct raft_event *event,
                       const struct pending *given)
 {
     int rc = step(log, event, given);
+    char text[ERR_TEXT_MAX];
 
-    if (rc != 0) {
-        char text[ERR_TEXT_MAX];
-
+    if (rc == RAFT_SHUTDOWN && event->type == RAFT_RECEIVE) {
+        core_diverged(log, "its Raft log contradicts what the other members committed");
+    } else if (rc != 0) {
         (void)snprintf(text, sizeof(text),
-                       "member %016" PRIx64
-                       " stops: its Raft log contradicts what the other members "
-                       "committed (step %d: %s); re-seed it from the others",
+                       "member %016" PRIx64 " stops: libraft rejected step %d: %s; empty "
+                       "the data directory and start the member with --rejoin",
                        log->id, (int)event->type, raft_strerror(rc));
         env_fatal(log->env, text);
     }

@@ -103,6 +103,9 @@ struct raftlog {
 /* Loads what the store holds. */
 void core_start(struct raftlog *log);
 
+/* Stops the member, whose committed entries differ from the cluster's. */
+void core_diverged(struct raftlog *log, const char *why);
+
 /* A message without entries. */
 void core_receive(struct raftlog *log, struct raft_message *message);
 

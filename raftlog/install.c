@@ -204,13 +204,11 @@ static void contradict(struct raftlog *log)
     char text[ERR_TEXT_MAX];
 
     (void)snprintf(text, sizeof(text),
-                   "member %016" PRIx64
-                   " stops: the snapshot that it received ends with entry %" PRIu64
-                   " of term %" PRIu64 ", but term %" PRIu64
-                   " was committed there; re-seed it from the others",
-                   log->id, log->install.index, log->install.term,
+                   "the snapshot that it received ends with entry %" PRIu64
+                   " of term %" PRIu64 ", but it committed term %" PRIu64 " there",
+                   log->install.index, log->install.term,
                    store_term_of(log->store, log->install.index));
-    env_fatal(log->env, text);
+    core_diverged(log, text);
 }
 
 static bool knows_leader(const struct raftlog *log)

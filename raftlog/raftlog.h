@@ -89,6 +89,9 @@ struct raftlog_events {
     /* Bytes not yet taken by the socket of that member's link; SIZE_MAX without a link.
      */
     size_t (*backlog)(void *owner, uint64_t to);
+    /* The leader's log contradicts an entry that is committed here. Called instead of
+     * env_fatal, and must stop the member likewise. May be NULL. */
+    void (*diverged)(void *owner, const char *why);
 };
 
 struct raftlog_options {

@@ -90,6 +90,7 @@ struct config {
     bool rejoin;          /* --rejoin */
     bool strict_reconfig; /* --strict-reconfig-check */
     bool force_new_cluster;
+    bool ignore_live_quorum;
     uint32_t max_learners; /* of members that are added as such */
     uint32_t version_max; /* the highest cluster version that is known; tests know less */
     uint64_t snapshot_count;

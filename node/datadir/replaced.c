@@ -11,6 +11,7 @@
 
 #define NAME     "RETIRED"
 #define FOLDER   "replaced-"
+#define KEPT     FOLDER "diverged-" /* never removed automatically */
 #define NAME_MAX 255
 
 /* ---- why ---- */
@@ -29,6 +30,11 @@ static const struct {
      "%s belongs to a former member: %s. To add this machine again, run kvctl member add "
      "on another member, then start this one with --rejoin; otherwise remove the "
      "directory"},
+    {ERR_CORRUPT, "diverged",
+     "%s holds another history than the cluster: %s. This happens when the other members "
+     "were rolled back to an earlier state. Start this member with --rejoin (or restart "
+     "it if that is already set); it keeps the current files in " KEPT "N, because "
+     "they may hold writes that the cluster lacks"},
 };
 
 static int refuse(const char *dir, size_t reason, const char *why, struct err *err)
@@ -39,9 +45,12 @@ static int refuse(const char *dir, size_t reason, const char *why, struct err *e
 int replaced_retire(struct disk *disk, const char *dir, int code, const char *why,
                     struct err *err)
 {
-    size_t reason = code == reasons[1].code;
+    size_t reason = 0;
     char text[SMALLFILE_MAX];
 
+    for (size_t i = 0; i < ARRAY_LEN(reasons); i++) {
+        reason = reasons[i].code == code ? i : reason;
+    }
     snprintf(text, sizeof(text), "%s %s\n", reasons[reason].word, why);
     (void)atomic_file_replace(disk, dir, NAME, text, NULL);
     return refuse(dir, reason, why, err);
@@ -52,6 +61,7 @@ int replaced_judge(struct disk *disk, const char *dir, struct err *err)
     char text[SMALLFILE_MAX];
     char *why = text;
     const char *word;
+    size_t reason = 0;
     int rc = atomic_file_read(disk, dir, NAME, text, err);
 
     if (rc != 0) {
@@ -59,7 +69,10 @@ int replaced_judge(struct disk *disk, const char *dir, struct err *err)
     }
     text[strcspn(text, "\n")] = '\0';
     word = strsep(&why, " ");
-    return refuse(dir, strcmp(word, reasons[1].word) == 0, why != NULL ? why : "", err);
+    for (size_t i = 0; i < ARRAY_LEN(reasons); i++) {
+        reason = strcmp(word, reasons[i].word) == 0 ? i : reason;
+    }
+    return refuse(dir, reason, why != NULL ? why : "", err);
 }
 
 /* ---- what it holds ---- */
@@ -85,7 +98,9 @@ static bool find_number(void *owner, const char *name)
     struct search *search = owner;
     unsigned number;
 
-    if (sscanf(name, FOLDER "%u", &number) == 1 && number > search->highest) {
+    if ((sscanf(name, FOLDER "%u", &number) == 1 ||
+         sscanf(name, KEPT "%u", &number) == 1) &&
+        number > search->highest) {
         search->highest = number;
     }
     return true;
@@ -118,10 +133,12 @@ int replaced_set_aside(struct disk *disk, const char *dir, struct err *err)
 {
     struct search search = {0};
     char *note = mem_printf("%s/" NAME, dir);
+    struct err reason;
+    bool keep = replaced_judge(disk, dir, &reason) == ERR_CORRUPT;
     char *to;
     int rc = disk->ops->list(disk, dir, find_number, &search);
 
-    to = mem_printf("%s/" FOLDER "%u", dir, search.highest + 1);
+    to = mem_printf("%s/%s%u", dir, keep ? KEPT : FOLDER, search.highest + 1);
     rc = rc == 0 ? disk->ops->mkdir(disk, to) : rc;
     while (rc == 0) {
         search.name[0] = '\0';

@@ -1,6 +1,7 @@
 /* Retires a data directory that the other members have shown to be stale; its RETIRED
  * file gives the reason. With --rejoin its contents are moved to DIR/replaced-<n> and
- * kept until the replacement member has caught up. */
+ * kept until the replacement member has caught up. Those of a diverged member go to
+ * DIR/replaced-diverged-<n> and are kept until the operator deletes them. */
 #ifndef KVD_NODE_DATADIR_REPLACED_H
 #define KVD_NODE_DATADIR_REPLACED_H
 
@@ -10,8 +11,9 @@
 #include "base/err.h"
 
 /* Prevents any further start from this directory, and sets err to a message for the
- * operator. The code is ERR_STALE for an old copy or a different directory, and
- * ERR_NOT_FOUND for a member that was removed from the cluster. */
+ * operator. The code is ERR_STALE for an old copy or a different directory,
+ * ERR_NOT_FOUND for a member that was removed from the cluster, and ERR_CORRUPT for one
+ * whose committed entries differ from the cluster's. */
 int replaced_retire(struct disk *disk, const char *dir, int code, const char *why,
                     struct err *err);
 

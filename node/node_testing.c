@@ -1,0 +1,42 @@
+/* The settings of node.h that only tests use: injected bugs and small limits. */
+#include "base/injected.h"
+#include "node/node.h"
+#include "node/node_parts.h"
+
+void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
+{
+    raftlog_set_plants(node->log, log_plants);
+    node->reconfigure.plants = log_plants;
+    node->witness.plants = log_plants;
+    proposals_plant(node->proposals, log_plants);
+    kv_set_plants(node->kv, kv_plants);
+    node->authn.plants = kv_plants;
+    node->renewals.planted =
+        INJECTED(kv_plants, KV_PLANT_EARLY_RENEWAL) ? node->kv : NULL;
+}
+
+void node_set_watch_ring(struct node *node, size_t bytes)
+{
+    watch_set_ring(node->kv, bytes);
+}
+
+void node_set_lock_steps(struct node *node, size_t steps)
+{
+    kv_set_lock_steps(node->kv, steps);
+}
+
+void node_set_state_chunk(struct node *node, size_t bytes)
+{
+    snapshot_send_set_chunk(&node->snapshot_install.server, bytes);
+}
+
+void node_set_pause(struct node *node, size_t steps)
+{
+    proposals_set_pause(node->proposals, steps);
+}
+
+void node_set_wal_start(struct node *node, uint64_t bytes)
+{
+    kv_set_wal_start(node->kv, bytes);
+    pressure_set_limit(&node->disk_health.pressure, 8 * (int64_t)bytes);
+}
