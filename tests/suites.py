@@ -83,8 +83,8 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
-    "cluster/archive", "cluster/floods", "cluster/hostile", "cluster/space",
-    "cluster/watch_streams", "interop/mirror", "lint",
+    "cluster/archive", "cluster/floods", "cluster/hostile", "cluster/runbooks", "cluster/space",
+    "cluster/watch_streams", "cluster/emergencies", "interop/mirror", "lint",
 )
 
 
@@ -139,7 +139,8 @@ def clusters(effort):
     variables = {"KILLS": KILLS[effort], "PEER_FRAMES": PEER_FRAMES[effort],
                  "FLOOD_SECONDS": FLOOD_SECONDS[effort], "LEADERS": LEADERS[effort],
                  "LONG": LONG[effort]}
-    return [script(short(source), source, limit, variables=variables,
+    limits = {"cluster/runbooks": max(limit, 900)}
+    return [script(short(source), source, limits.get(short(source), limit), variables=variables,
                    alone=short(source) == "cluster/floods")
             for source in sources("tests/cluster/test_*.py")]
 

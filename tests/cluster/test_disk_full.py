@@ -14,10 +14,12 @@ import threading
 import time
 import unittest
 
+import kvctl
 import report
 import timing
 from client import Failed
 from cluster import Cluster, eventually, is_kvd
+from secure import SecureCluster
 from wire import message
 
 IMAGE_BYTES = 400 << 20
@@ -183,6 +185,42 @@ class DiskFull(unittest.TestCase):
             eventually("reads go on", lambda: cluster.leader().client.get(b"kept", timeout=1))
             self.free(*cluster.members)
             self.check(cluster)
+
+    def test_reads_and_logins_continue_when_a_follower_and_then_the_leader_are_full(self):
+        with SecureCluster("disk-full-two") as cluster:
+            self.start(cluster)
+            leader = cluster.leader()
+            follower = cluster.followers()[0]
+            leader.client.put(b"kept", b"x")
+            tls = ["--cacert", cluster.pki + "/ca.crt", "--cert", cluster.pki + "/m1.crt",
+                   "--key", cluster.pki + "/m1.key"]
+            for step in ("user add root:secret", "user grant-role root root", "auth enable"):
+                kvctl.must([leader], *tls, *step.split())
+            for member in cluster.members:
+                kvctl.must([member], *tls, "--user", "root:secret", "get", "kept")
+            self.fill(follower)
+            self.fill(leader)
+            time.sleep(1)  # longer than a full leader waits before it transfers leadership
+            self.assertNotIn("leadership-given-away", leader.log_text())
+            read = kvctl.must([leader], *tls, "--user", "root:secret", "get", "kept")
+            self.assertEqual(read, "kept\nx\n")
+            wrong = kvctl.run([leader], *tls, "--user", "root:wrong", "get", "kept")
+            self.assertIn("authentication failed", wrong.stderr)
+
+    def test_a_lower_backup_keep_frees_a_full_backup_disk(self):
+        with Cluster("disk-full-backups", size=1) as cluster:
+            member = cluster.members[0]
+            disk = self.disks[member] = Disk(os.path.join(cluster.folder, "backups"))
+            cluster.extra.update({"--backup-dir": disk.folder, "--backup-interval": "1s"})
+            cluster.start_and_wait()
+            member.client.put(b"large", os.urandom(1000000))
+            eventually("five backups", lambda: member.log_text().count("backup-made") >= 5)
+            self.assertEqual(member.terminate(), 0)
+            disk.fill_up()
+            made = member.log_text().count("backup-made")
+            cluster.extra["--backup-keep"] = "1"
+            cluster.start_and_wait()
+            eventually("a new backup", lambda: member.log_text().count("backup-made") > made)
 
     def test_a_lone_member_refuses_writes_until_there_is_room(self):
         with Cluster("disk-full-lone", size=1) as cluster:
