@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stddef.h>
 
-#define PAUSE_MS        10000 /* between two beginnings: the log is archived each second */
+#define PAUSE_MS        10000 /* between two starts: the log is archived each second */
 #define RETRY_MS        30000
 #define PATIENCE_MAX_MS 3600000
 #define REMIND_MAX_MS   300000 /* so that alerts on failures keep firing */
