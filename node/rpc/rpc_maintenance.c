@@ -63,6 +63,9 @@ void rpc_move_leader(struct call *call)
                       rc == ERR_NOT_LEADER ? API_NOT_LEADER : API_BAD_LEADER_TRANSFEREE);
             return;
         }
+        if (rc == 0) { /* leader_moved can run before the status is next refreshed */
+            node->status.transferee = req->targetid;
+        }
     }
     call_wait(call, leader_moved);
 }

@@ -95,6 +95,14 @@ class Premises(unittest.TestCase):
                                 "--peer-urls", cluster.members[3].peer_url)
             self.assertIn("The old member is removed", output)
 
+    def test_move_leader_with_authentication_waits_for_the_transfer(self):
+        # The long election timeout keeps a transfer on a loaded machine from really timing out.
+        with Cluster("move-leader", options={"--election-timeout": "5000"}) as cluster:
+            cluster.start_and_wait()
+            enable_auth(cluster.members)
+            for member in cluster.members * 5:
+                kvctl.must(cluster.members, *ROOT_LOGIN, "move-leader", member.name)
+
     def test_survivors_counts_each_member_once_and_only_of_one_cluster(self):
         with Cluster("survivors-twice") as cluster, Cluster("survivors-other", 1) as other:
             cluster.start_and_wait()
