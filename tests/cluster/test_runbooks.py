@@ -126,9 +126,9 @@ class Membership(unittest.TestCase):
 
     @covers("membership.md", "A member is ahead after all VMs were rolled back")
     def test_snapshots_taken_apart(self, site, steps):
-        m1, m2, ahead = site.members
-        site.kvctl("move-leader", m1.name)
         site.check(*site.members)
+        ahead = site.followers()[0]
+        m1, m2 = (member for member in site.members if member is not ahead)
         for member in (m1, m2):
             member.pause()
         for member in (m1, m2):
