@@ -14,12 +14,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
-#include <time.h>
 
 #include "base/buf.h"
 #include "base/check.h"
-#include "base/disk_posix.h"
 #include "base/env.h"
 #include "base/failpoint.h"
 #include "base/mem.h"
@@ -33,6 +30,7 @@
 #include "node/datadir/datadir.h"
 #include "node/datadir/discard.h"
 #include "node/datadir/identity.h"
+#include "node/os/env_blocking.h"
 #include "node/peer/membership.h"
 #include "node/peer/roster.h"
 #include "raftlog/raftlog.h"
@@ -56,47 +54,6 @@ static struct disk *disk_of(const struct restore *restore)
 {
     return restore->env.disk;
 }
-
-/* ---- the world, without a loop ---- */
-
-static uint64_t mono_ns(struct env *env)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
-
-static int64_t wall_ms(struct env *env)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
-static void draw(struct env *env, void *bytes, size_t len)
-{
-    CHECK(getentropy(bytes, len) == 0);
-}
-
-static void submit(struct env *env, enum env_lane lane, struct env_job *job)
-{
-    job->run(job);
-    job->done(job);
-}
-
-static void wake(struct env *env)
-{
-}
-
-static const struct env_ops env_ops = {
-    .mono_ns = mono_ns,
-    .wall_ms = wall_ms,
-    .random = draw,
-    .submit = submit,
-    .wake = wake,
-};
 
 /* ---- the directory ---- */
 
@@ -247,7 +204,7 @@ int restore_begin(struct restore **out, const struct restore_options *options,
     struct restore *restore = mem_zero(sizeof(*restore));
     int rc;
 
-    restore->env = (struct env){.ops = &env_ops, .disk = disk_posix()};
+    env_blocking_init(&restore->env);
     restore->bump = options->bump;
     restore->joins = options->joins;
     if ((rc = read_options(&restore->config, options, err)) != 0 ||

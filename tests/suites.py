@@ -84,8 +84,9 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
-    "cluster/archive", "cluster/drills", "cluster/floods", "cluster/hostile", "cluster/recovery",
-    "cluster/space", "cluster/watch_streams", "interop/mirror", "lint",
+    "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods", "cluster/hostile",
+    "cluster/recovery", "cluster/runbooks", "cluster/space", "cluster/watch_streams",
+    "interop/mirror", "lint",
 )
 
 
@@ -140,7 +141,9 @@ def clusters(effort):
     variables = {"KILLS": KILLS[effort], "PEER_FRAMES": PEER_FRAMES[effort],
                  "FLOOD_SECONDS": FLOOD_SECONDS[effort], "LEADERS": LEADERS[effort],
                  "LONG": LONG[effort], "DRILLS": DRILLS[effort]}
-    return [script(short(source), source, limit, variables=variables,
+    limits = {name: max(limit, 900)
+              for name in ("cluster/drills", "cluster/recovery", "cluster/runbooks")}
+    return [script(short(source), source, limits.get(short(source), limit), variables=variables,
                    alone=short(source) == "cluster/floods")
             for source in sources("tests/cluster/test_*.py")]
 
