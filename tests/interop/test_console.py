@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import subprocess
 import unittest
 
@@ -197,6 +198,162 @@ class Console(unittest.TestCase):
         self.page.sees("This member has not responded", self.member.endpoint)
         self.cluster.start(other)
         self.page.misses("This member has not responded")
+
+
+# Counts the API requests, and stops the clock so that no periodic refresh is among them.
+COUNTING = """
+    window.calls = 0;
+    const [realFetch, realTimeout, now] = [fetch, setTimeout, Date.now()];
+    window.fetch = (...all) => { window.calls++; return realFetch(...all); };
+    window.setTimeout = (work, ms) => ms >= 2000 ? 0 : realTimeout(work, ms);
+    Date.now = () => now;
+"""
+SERVICES, RELEASES, HOSTS, FILES = 100, 200, 1000, 5000
+BUDGET = 50
+BIG = "/svc/web"  # sorts last
+
+
+@fetches
+class Fleet(unittest.TestCase):
+    """At the sizes of a large installation, the console agrees with kvctl -w json."""
+
+    @classmethod
+    def setUpClass(cls):
+        browser.fetch()
+        cls.cluster = Cluster("console-fleet", size=1)
+        cls.addClassCleanup(cls.cluster.close)
+        cls.member = cls.cluster.start_and_wait().members[0]
+        for i in range(SERVICES - 1):
+            cls.publish("small", "/svc/s%02d" % i, "v1", {"a": "1"})
+        for i in range(RELEASES - 3):
+            cls.publish("small", BIG, "v%d" % i, {"a": str(i)})
+        files = {"f%04d" % i: "1" for i in range(FILES - 1)}
+        cls.publish("large", BIG, "old", dict(files, secret="first-secret"))
+        changed = {name: "2" for name in list(files)[-60:]}
+        cls.publish("large", BIG, "live", dict(changed, secret="second-secret"))
+        cls.publish("small", BIG, "staged", {"a": "staged"}, "--to", "none")
+
+    @classmethod
+    def publish(cls, directory, prefix, release, files, *more):
+        directory = os.path.join(cls.cluster.folder, directory)
+        os.makedirs(directory, exist_ok=True)
+        for name, content in files.items():
+            with open(os.path.join(directory, name), "w", encoding="ascii") as file:
+                file.write(content)
+            os.chmod(file.name, 0o600 if name == "secret" else 0o644)
+        kvctl.must([cls.member], "import", directory, "--prefix", prefix, "--release-id", release,
+                   *more)
+
+    def setUp(self):
+        self.page = Page()
+        self.addCleanup(self.page.browser.quit)
+        self.page.browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument",
+                                          {"source": COUNTING})
+
+    def report_hosts(self):
+        """The last 50 hosts fail, 10 lag and 5 have no lease. Returns the lease of the others."""
+        with Rest(self.member) as rest:
+            lease = rest.call("lease/grant", {"TTL": 7 * 86400})[1]["ID"]
+            puts = []
+            for i in range(HOSTS):
+                said = {"release": "live", "wanted": "live", "state": "runs"}
+                if i >= HOSTS - 50:
+                    said.update(release="old", state=("refused", "failed")[i % 2], why="bad port")
+                elif 500 <= i < 510:
+                    said.update(release="old", wanted="old")
+                puts.append({"request_put": {
+                    "key": b64("%s.hosts/h%04d" % (BIG, i)), "value": b64(json.dumps(said)),
+                    "lease": "0" if 700 <= i < 705 else lease}})
+            for start in range(0, HOSTS, 100):
+                self.assertEqual(rest.call("kv/txn", {"success": puts[start:start + 100]})[0], 200)
+        return lease
+
+    def renew(self, lease):
+        kvctl.must([self.member], "lease", "keep-alive", "--once", "%x" % int(lease))
+
+    def kvctl(self, *args):
+        return json.loads(kvctl.run([self.member], "release", *args, "-w", "json").stdout)
+
+    def open(self, path, *texts, budget=BUDGET):
+        self.page.open(self.member, path)
+        self.page.sees(*texts)
+        calls = self.page.browser.execute_script("return window.calls")
+        self.assertLessEqual(calls, budget)
+
+    def names(self, selector):
+        return self.page.browser.execute_script(
+            "return [...document.querySelectorAll(arguments[0])].map((one) => one.dataset.key)",
+            selector)
+
+    def click(self, label, near=""):
+        self.page.browser.execute_script("""
+            [...document.querySelectorAll("button")].find((one) => one.innerText === arguments[0]
+                && one.parentNode.innerText.includes(arguments[1])).click()""", label, near)
+
+    def show_all(self, what):
+        pattern = r"Showing [\d,]+ of [\d,]+ " + what
+        while footer := re.search(pattern, self.page.text()):
+            self.click("Show more", footer.group())
+            self.page.misses(footer.group())
+
+    def test_the_summary_has_every_service_and_the_failing_one_first(self):
+        self.report_hosts()
+        self.open("releases", "/svc/s98", "1,000 hosts", "50 did not apply", "bad port",
+                  budget=BUDGET + SERVICES)
+        names = self.names("section[data-key]")
+        self.assertEqual((len(names), names[0]), (SERVICES, BIG))
+        self.assertNotIn("may be missing", self.page.text())
+        self.member.client.put(b"/svc/s50.hosts/new", b'{"wanted":"v1","state":"failed"}')
+        eventually("it moves up", lambda: self.names("section[data-key]")[0] == "/svc/s50", SECONDS)
+
+    def test_releases_and_hosts_are_those_of_kvctl(self):
+        lease = self.report_hosts()
+        status = self.kvctl("status", BIG)
+        failing = [one["name"] for one in status["hosts"] if one["state"] in ("refused", "failed")]
+        self.renew(lease)
+        self.open("releases/" + BIG, "50 did not apply", "Showing 10 of 200 releases",
+                  "Showing 20 of 1,000 hosts", "Not checked whether 980 hosts still report")
+        self.assertEqual(self.names(".hosts tbody tr"), failing[:20])
+        self.renew(lease)
+        self.click("Check all hosts")
+        self.page.misses("Not checked")
+        states = [one["state"] for one in status["hosts"]]
+        self.page.sees("%d did not apply" % len(failing), "%d not reporting" % states.count("away"),
+                       "%d not updated" % states.count("pending"),
+                       "%d up to date" % states.count("runs"),
+                       *("%d hosts" % one["hosts"] for one in status["releases"]))
+        self.show_all("hosts")
+        self.assertEqual(sorted(self.names(".hosts tbody tr")),
+                         [one["name"] for one in status["hosts"]])
+        self.show_all("releases")
+        listed = sorted(self.kvctl("list", BIG)["releases"], key=lambda one: not one["current"])
+        eventually("all releases are listed in order",
+                   lambda: self.names(".releases tbody tr") == [one["id"] for one in listed],
+                   SECONDS)
+        self.assertEqual((len(listed), self.page.complaints()), (RELEASES, []))
+
+    def test_the_difference_is_that_of_kvctl_and_secrets_are_masked(self):
+        self.open("releases/%s/releases/live" % BIG, "61 files changed", "Showing 50 of 61 files")
+        self.show_all("files")
+        self.assertEqual(self.names("section[data-key]"),
+                         [one["path"] for one in self.kvctl("diff", BIG)["differences"]])
+        self.assertNotIn("-secret", self.page.text())
+        self.click("Reveal")
+        self.page.sees("first-secret", "second-secret")
+
+    def test_a_private_file_is_masked_in_the_key_view(self):
+        self.open("keys/%s/releases/live/secret" % BIG, "private file is hidden")
+        self.assertNotIn("second-secret", self.page.text())
+        self.click("Reveal")
+        self.page.sees("second-secret")
+
+    def test_files_that_exceed_one_response_are_compared(self):
+        self.addCleanup(kvctl.must, [self.member], "del", "--prefix", "/heavy/")
+        self.publish("heavy", "/heavy", "v1", {"f%02d" % i: "x" * 1000000 for i in range(18)})
+        self.publish("heavy", "/heavy", "v2", {"last": "added"})
+        self.open("releases//heavy/releases/v2", "1 file changed", "added")
+        kvctl.must([self.member], "del", "--prefix", "/heavy/releases/v1")
+        self.page.sees("Release v1 does not exist or was deleted")
 
 
 @fetches

@@ -119,10 +119,24 @@ export async function readable(name) {
     return joined(permissions.filter((one) => one.permType !== "WRITE").map(fromPermission));
 }
 
+// One page of a range. options are further fields of the request.
+export async function readPage(range, limit, options) {
+    const reply = await call("kv/range", {...asRequest(range), limit, ...options});
+    return {
+        kvs: (reply.kvs || []).map((kv) => ({
+            ...kv,
+            key: atob(kv.key),
+            value: atob(kv.value || ""),
+        })),
+        more: Boolean(reply.more),
+        revision: reply.header.revision,
+    };
+}
+
 // The names of keys in a range, as listFolder and finder want them.
 export async function readNames(range, limit) {
-    const reply = await call("kv/range", {...asRequest(range), limit, keys_only: true});
-    return {keys: (reply.kvs || []).map((kv) => atob(kv.key)), more: Boolean(reply.more)};
+    const {kvs, more} = await readPage(range, limit, {keys_only: true});
+    return {keys: kvs.map((kv) => kv.key), more};
 }
 
 // ---- watching ----

@@ -18,7 +18,7 @@ const byRevision = (a, b) => Number(b.kv.mod_revision) - Number(a.kv.mod_revisio
 async function readSome(ranges) {
     const ask = (range) =>
         call("kvd/history/changes", {...asRequest(range), limit: READ, keys_only: true});
-    const replies = await Promise.all(ranges.slice(0, MOST_RANGES).map(ask));
+    const replies = await Promise.all(ranges.map(ask));
     return {
         found: replies.flatMap((reply) => reply.changes || []).sort(byRevision),
         more: replies.some((reply) => reply.next),
@@ -39,6 +39,7 @@ function busiest(changes, inside) {
 // The newest first. Of a busy folder only the newest ones are there, and then those elsewhere.
 export async function readChanges(ranges, inside = "") {
     const kept = [];
+    ranges = ranges.slice(0, MOST_RANGES);
     for (let busy = 0; ; busy++) {
         const {found, more} = await readSome(ranges);
         const folder = more && busy < BUSY_FOLDERS ? busiest(found, inside) : null;
@@ -85,6 +86,15 @@ function drawRow(row) {
         h("td", {class: "who"}, row.who ? plain(row.who) : "lease expiry or revocation"),
     );
 }
+
+export const drawOmitted = (ranges) =>
+    ranges.length > MOST_RANGES &&
+    h(
+        "p",
+        {class: "warn"},
+        `Only ${MOST_RANGES} of your ${ranges.length} permitted key ranges are included. `,
+        "Open a directory to see its changes.",
+    );
 
 export function drawChanges(changes, most, inside = "") {
     const rows = grouped(changes, inside).slice(0, most);

@@ -1,7 +1,7 @@
 // A folder: what was changed in it last, and by whom.
 
 import {nameOf} from "./bytes.mjs";
-import {drawChanges, readChanges} from "./changes.mjs";
+import {drawChanges, drawOmitted, readChanges} from "./changes.mjs";
 import {h} from "./dom.mjs";
 import {keyPath} from "./parts.mjs";
 import {prefixEnd, within} from "./ranges.mjs";
@@ -21,17 +21,18 @@ export function drawPath(path) {
 
 export function folder(path, ranges) {
     let changes = null;
+    const readable = () => within(ranges(), path, prefixEnd(path));
 
     return {
         key: path,
         touches: (key) => key.startsWith(path),
         async read() {
-            const end = path === "" ? null : prefixEnd(path);
-            changes = await readChanges(within(ranges(), path, end), path);
+            changes = await readChanges(readable(), path);
         },
         draw: () => [
             h("h1", {class: "name"}, path === "" ? "All keys" : drawPath(path)),
             h("h2", {}, "Recent changes"),
+            drawOmitted(readable()),
             changes ? drawChanges(changes, SHOWN, path) : h("p", {class: "quiet"}, "Loading ..."),
         ],
     };

@@ -3,10 +3,12 @@
 import {call} from "./api.mjs";
 import {nameOf, plain, spanOf, toPath} from "./bytes.mjs";
 import {h} from "./dom.mjs";
-import {ago, badge} from "./parts.mjs";
+import {ago, badge, counted} from "./parts.mjs";
 import {prefixEnd} from "./ranges.mjs";
 
 const MOST_LINES = 10; // of locks that somebody waits for, shown without being asked
+const TIMES_CHOSEN = 10; // queue times looked up per lock, at one request each
+const TIMES_OTHER = 2;
 
 const isLockKey = ({key}) => /\/[0-9a-f]{1,16}(\.shared|\.slots-.*)?$/.test(key);
 
@@ -32,20 +34,35 @@ const modeOf = ({mode, slots, election}) =>
 export function locks(app) {
     let list = [];
     let more = false;
+    let pages = 1;
     let chosen = "";
     let query = "";
     const lines = new Map(); // by name
+
+    async function readPages(prefix) {
+        const found = {locks: [], more: true};
+        for (let page = 0; page < pages && found.more; page++) {
+            const after = found.locks.at(-1)?.name;
+            const reply = await call("kvd/lock/list", {prefix: btoa(prefix), after});
+            found.locks.push(...(reply.locks || []));
+            found.more = Boolean(reply.more);
+        }
+        return found;
+    }
+
+    function showMore() {
+        pages++;
+        return app.run(readList);
+    }
 
     // The locks of all ranges that are what begins with something: only of those there are lists.
     async function readList() {
         const prefixes = app.ranges
             .filter(([from, to]) => prefixEnd(from) === to)
             .map(([from]) => from);
-        const replies = await Promise.all(
-            prefixes.map((prefix) => call("kvd/lock/list", {prefix: btoa(prefix)})),
-        );
+        const replies = await Promise.all(prefixes.map(readPages));
         list = replies
-            .flatMap((reply) => reply.locks || [])
+            .flatMap((reply) => reply.locks)
             .map((lock) => ({
                 ...lock,
                 name: atob(lock.name),
@@ -62,8 +79,8 @@ export function locks(app) {
         // etcd's clients do not write down since when they wait; the history of the key has it.
         await Promise.all(
             line
-                .slice(0, 20)
                 .filter((hold) => !hold.since_ms)
+                .slice(0, name === chosen ? TIMES_CHOSEN : TIMES_OTHER)
                 .map(async (hold) => {
                     const {changes = []} = await call("kvd/history/changes", {
                         key: hold.key,
@@ -161,8 +178,7 @@ export function locks(app) {
                     nameOf(lock.name),
                 ),
                 modeOf(first) && badge("plain", modeOf(first)),
-                lock.waiting > 0 &&
-                    badge("warn", lock.waiting + " waiting"),
+                lock.waiting > 0 && badge("warn", lock.waiting + " waiting"),
                 !line &&
                     h(
                         "span",
@@ -216,7 +232,15 @@ export function locks(app) {
                               : "No locks that you have permission to read are held.",
                       )
                     : h("ul", {class: "card locks"}, seen.map(drawLock)),
-                more && h("p", {class: "quiet"}, "Showing the first 1000 locks."),
+                more &&
+                    h(
+                        "p",
+                        {class: "rest"},
+                        "Showing and searching only the first " +
+                            counted(list.length, "lock") +
+                            ". ",
+                        h("button", {onclick: showMore}, "Show more"),
+                    ),
             ];
         },
     };

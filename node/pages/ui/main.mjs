@@ -269,6 +269,7 @@ async function route() {
         fill(at("main"), []);
     }
     const opened = view;
+    againMs = Date.now();
     document.title = title + " - kvd";
     draw();
     await attempt("view", () => opened.read(fromPath(rest.join("/"))));

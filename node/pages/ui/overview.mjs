@@ -2,7 +2,7 @@
 
 import {call} from "./api.mjs";
 import {plain, sizeOf, spanOf} from "./bytes.mjs";
-import {drawChanges, readChanges} from "./changes.mjs";
+import {drawChanges, drawOmitted, readChanges} from "./changes.mjs";
 import {h} from "./dom.mjs";
 import {storyOf} from "./health.mjs";
 import {ago, badge, card, hostOf, link, nowMs, table} from "./parts.mjs";
@@ -183,7 +183,7 @@ export function overview(app) {
                     h(
                         "div",
                         {},
-                        card("Recent changes", drawChanges(changes, SHOWN)),
+                        card("Recent changes", drawOmitted(app.ranges), drawChanges(changes, SHOWN)),
                         storyCard(storyOf(notes, rows, told.report.name)),
                     ),
                 ),

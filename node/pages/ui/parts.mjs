@@ -24,6 +24,28 @@ export const table = (headings, rows, attributes = {}) =>
 
 export const badge = (level, text) => h("span", {class: "badge " + level}, text);
 
+// "1 host", "1,000 hosts", or the number alone.
+export const counted = (n, noun = "") =>
+    n.toLocaleString("en") + (noun && " " + noun + (n === 1 ? "" : "s"));
+
+// The footer of a list that shows only its first items.
+export const drawRest = (shown, total, what, showMore) =>
+    shown < total &&
+    h(
+        "p",
+        {class: "rest"},
+        `Showing ${counted(shown)} of ${counted(total)} ${what}. `,
+        h("button", {onclick: showMore}, "Show more"),
+    );
+
+export const drawMasked = (reveal) =>
+    h(
+        "p",
+        {class: "quiet"},
+        "The content of this private file is hidden. ",
+        h("button", {onclick: reveal}, "Reveal"),
+    );
+
 // How far this machine's clock is ahead of the member's.
 let ahead = 0;
 

@@ -1,244 +1,204 @@
-// Which release is live, which host runs which one, and which one failed.
+// The Releases view: a summary of every service, one service, or the changes of one release.
 
-import {fromText, nameOf, plain, sizeOf, textOf, toPath} from "./bytes.mjs";
+import {fromText, nameOf, plain, textOf, toPath} from "./bytes.mjs";
 import {h} from "./dom.mjs";
-import {ago, badge, card, keyPath, table} from "./parts.mjs";
+import {card, drawRest} from "./parts.mjs";
 import {releaseFiles} from "./release_files.mjs";
-import {AWAY_MS, findPrefixes, readOne} from "./releases_read.mjs";
+import {drawHosts, drawTotals, worstFirst} from "./release_hosts.mjs";
+import {
+    brokenPointers,
+    drawNotices,
+    pointerBadge,
+    releaseLink,
+    serviceView,
+} from "./release_service.mjs";
+import {
+    bytesOf,
+    isFailing,
+    readService,
+    serviceFinder,
+    serviceOf,
+    stringOf,
+} from "./releases_read.mjs";
 
-function hostState(host) {
-    const away = host.awayMs > AWAY_MS;
-    if (host.trying) {
-        return badge("warn", "trying " + host.trying);
-    }
-    if (away) {
-        return badge("bad", "not reporting");
-    }
-    return (
-        {
-            runs: () => badge("good", "running " + host.release),
-            waits: () => badge("warn", "waiting to apply " + host.wanted),
-            refused: () => badge("bad", "refused " + host.wanted),
-            failed: () => badge("bad", "failed to apply " + host.wanted),
-        }[host.state]?.() || badge("plain", "?")
-    );
-}
+const SCAN_REQUESTS = 20;
+const SERVICES = 100; // read and shown per page
+const FAILURES = 3; // hosts shown per service
 
-function drawHost(host) {
+const failing = ({hosts}) => worstFirst((hosts ?? []).filter(isFailing));
+const hasTrouble = (service) => failing(service).length + brokenPointers(service).length > 0;
+
+function drawSummary(service) {
+    const {prefix, pointers, log, hosts} = service;
+    const path = "#/releases/" + toPath(prefix);
+    const bad = failing(service);
+    const messageOf = (id) => {
+        const last = log.find(({steps}) => steps?.some?.((step) => bytesOf(step?.to) === id));
+        return last && !last.back ? plain(stringOf(last.message)) : "";
+    };
+    const drawLive = ([who, id]) =>
+        id !== "" &&
+        h("p", {}, pointerBadge(who), " ", releaseLink(prefix, id), " ", messageOf(id));
     return h(
-        "tr",
-        {"data-key": host.name},
-        h("th", {scope: "row"}, h("a", {href: keyPath(host.key)}, nameOf(host.name))),
-        h("td", {}, hostState(host)),
-        h("td", {}, plain(host.release || "none")),
-        h(
-            "td",
-            {},
-            plain(host.why || ""),
-            host.awayMs > AWAY_MS && ["last report ", ago(host.readMs - host.awayMs)],
-        ),
+        "section",
+        {class: "card", "data-key": prefix, "aria-label": nameOf(prefix)},
+        h("h2", {}, h("a", {href: path}, nameOf(prefix))),
+        drawNotices(service),
+        pointers?.size === 0 && h("p", {class: "quiet"}, "No release is live."),
+        [...(pointers ?? [])].map(drawLive),
+        drawTotals(hosts),
+        drawHosts(bad.slice(0, FAILURES)),
+        bad.length > FAILURES && h("p", {}, h("a", {href: path}, "Show all failing hosts")),
     );
 }
 
-function drawHosts(hosts) {
-    if (hosts === null) {
-        return h("p", {class: "quiet"}, "You do not have permission to read host reports.");
-    }
-    return hosts.length === 0
-        ? h("p", {class: "quiet"}, "No host follows this prefix with kvctl reload.")
-        : table(["Host", "State", "Running", "Details"], hosts.map(drawHost));
-}
+function summaryView(app) {
+    let finder = null;
+    let most = SERVICES;
+    let ready = false;
+    const services = new Map(); // by prefix
 
-const countOf = (hosts) => (hosts === 0 ? "" : hosts + (hosts === 1 ? " host" : " hosts"));
+    const wanted = () => [...finder.found].sort().slice(0, most);
 
-function drawReleases({prefix, pointers, releases, hosts}) {
-    const running = (id) => (hosts || []).filter((host) => host.release === id).length;
-    return table(
-        ["Release", "", "Hosts", "Created", "By", "Message"],
-        releases.map((release) =>
-            h(
-                "tr",
-                {"data-key": release.id},
-                h(
-                    "th",
-                    {scope: "row"},
-                    h(
-                        "a",
-                        {href: "#/releases/" + toPath(prefix + "/releases/" + release.id)},
-                        nameOf(release.id),
-                    ),
-                ),
-                h(
-                    "td",
-                    {},
-                    pointers
-                        .filter((one) => one.id === release.id)
-                        .map((one) => badge("good", one.who === "" ? "live" : nameOf(one.who))),
-                ),
-                h("td", {}, countOf(running(release.id))),
-                h("td", {class: "when"}, ago(release.atMs)),
-                h("td", {}, plain(release.who)),
-                h(
-                    "td",
-                    {},
-                    plain(release.message || ""),
-                    h(
-                        "span",
-                        {class: "quiet"},
-                        " " +
-                            (release.files || 0) +
-                            (release.files === 1 ? " file, " : " files, ") +
-                            sizeOf(Number(release.bytes) || 0),
-                    ),
-                ),
-            ),
-        ),
-        {class: "feed"},
-    );
-}
-
-function drawOne(one) {
-    const bad = (one.hosts || []).filter((host) =>
-        ["refused", "failed"].includes(host.state),
-    ).length;
-    const back = one.last.back && one.last.back.release;
-    return card(
-        nameOf(one.prefix),
-        bad > 0 &&
-            h(
-                "p",
-                {class: "bad"},
-                bad + (bad === 1 ? " host" : " hosts") + " did not apply the release",
-            ),
-        back &&
-            h(
-                "p",
-                {class: "warn"},
-                "Release " +
-                    back +
-                    " was rolled back" +
-                    (one.last.message ? ": " + plain(one.last.message) : ""),
-            ),
-        drawReleases(one),
-        h("h3", {}, "Hosts"),
-        drawHosts(one.hosts),
-    );
-}
-
-// Prefixes by what may be read: with other rights there are others.
-const known = new WeakMap();
-
-export function releases(app) {
-    let prefixes = null;
-    let shown = [];
-    let chosen = ""; // a prefix, or one of its releases; else all that were found
-    let files = null; // of that release
-
-    async function read(path = chosen) {
-        chosen = path.replace(/\/$/, "");
-        const [, prefix, id] = /^(.*)\/releases\/([^/]+)$/s.exec(chosen) || [];
-        if (id) {
-            files = releaseFiles(prefix, id, app.draw);
-            app.draw();
-            await files.read();
-            return;
-        }
-        files = null;
-        if (!known.has(app.ranges)) {
-            await findPrefixes(app.ranges, (now) => {
-                known.set(app.ranges, now);
-                return readShown();
-            });
-        } else {
-            await readShown();
-        }
-    }
-
-    async function readShown() {
-        prefixes = known.get(app.ranges);
-        const wanted = chosen ? [chosen] : prefixes.found;
-        shown = await Promise.all(wanted.map((prefix) => readOne(prefix, app.ranges)));
-        app.draw();
-    }
-
-    function drawSearch() {
-        return h(
-            "form",
-            {
-                class: "choice",
-                onsubmit: (event) => {
-                    event.preventDefault();
-                    location.hash =
-                        "#/releases/" + toPath(fromText(event.target.elements.find.value.trim()));
-                },
-            },
-            h("label", {for: "find"}, "Prefix "),
-            h("input", {
-                id: "find",
-                list: "prefixes",
-                placeholder: "all   /",
-                autocomplete: "off",
-                spellcheck: "false",
-                value: textOf(chosen) || "",
+    // Reads the services that are not known yet, and those that changed.
+    async function readServices(changed = () => false) {
+        const due = wanted().filter((prefix) => !services.has(prefix) || changed(prefix));
+        await Promise.all(
+            due.map(async (prefix) => {
+                const adjacent = finder.adjacent.has(prefix);
+                services.set(prefix, await readService(prefix, app.ranges, adjacent));
             }),
-            h(
-                "datalist",
-                {id: "prefixes"},
-                prefixes.found.map((prefix) => h("option", {value: textOf(prefix)})),
-            ),
-            h("button", {}, "Show"),
-            !prefixes.all &&
-                h(
-                    "span",
-                    {class: "quiet"},
-                    "The list may be incomplete. Enter a prefix to see its releases.",
-                ),
         );
+        ready = true;
+    }
+
+    async function read() {
+        const next = serviceFinder(app.ranges);
+        await next.more(SCAN_REQUESTS);
+        finder = next;
+        await readServices(() => true);
+    }
+
+    function showMore() {
+        most += SERVICES;
+        return app.run(readServices);
+    }
+
+    const searchFurther = () =>
+        app.run(() => finder.more(SCAN_REQUESTS).then(() => readServices()));
+
+    function draw() {
+        const shown = wanted().flatMap((prefix) => services.get(prefix) ?? []);
+        shown.sort((a, b) => hasTrouble(b) - hasTrouble(a));
+        return [
+            !finder.complete() &&
+                h(
+                    "p",
+                    {class: "warn"},
+                    "Not all keys were searched, so services may be missing. ",
+                    h("button", {onclick: searchFurther}, "Search further"),
+                ),
+            drawRest(
+                shown.length,
+                finder.found.size,
+                "services; the others may have failures",
+                showMore,
+            ),
+            finder.found.size === 0
+                ? card(
+                      "No releases",
+                      h(
+                          "p",
+                          {},
+                          "Publish a configuration directory with ",
+                          h("code", {}, "kvctl import DIR --prefix /app --release"),
+                          ".",
+                      ),
+                  )
+                : h(
+                      "p",
+                      {class: "quiet"},
+                      "Open a service to check for hosts that stopped reporting.",
+                  ),
+            h("div", {class: "stack"}, shown.map(drawSummary)),
+        ];
     }
 
     return {
-        title: "Releases",
         read,
-        again: () => (files ? undefined : read()),
-        everyMs: 15000,
+        again: () => (ready ? undefined : read()),
+        prefixes: () => [...(finder?.found ?? [])],
         async news(events) {
-            if (files) {
-                return; // of a release they do not change
+            const removesRelease = ({key, deleted}) => deleted && /\/current$/.test(key);
+            if (events === null || !finder || events.some(removesRelease)) {
+                return read();
             }
-            const isNew = ({key}) =>
-                /(^|\/)releases\/[^/]+\.json$/.test(key) &&
-                !prefixes.found.some((prefix) => key.startsWith(prefix + "/"));
-            if (events === null || !prefixes || events.some(isNew)) {
-                known.delete(app.ranges);
-            }
-            if (
-                !known.has(app.ranges) ||
-                events.some(({key}) => shown.some((one) => key.startsWith(one.prefix)))
-            ) {
-                await read();
-            }
+            const added = events.filter(({deleted}) => !deleted).map(({key}) => serviceOf(key));
+            added.filter(Boolean).forEach((prefix) => finder.found.add(prefix));
+            const under = (start) => events.some(({key}) => key.startsWith(start));
+            return readServices(
+                (prefix) => under(prefix + "/current") || under(prefix + ".hosts/"),
+            );
         },
-        draw() {
-            return files ? files.draw() : prefixes && drawAll();
-        },
+        draw: () => ready && draw(),
     };
+}
 
-    function drawAll() {
-        return [
-            h("h1", {}, "Releases"),
-            drawSearch(),
-            shown.length === 0 &&
-                card(
-                    "No releases",
-                    h(
-                        "p",
-                        {},
-                        "Publish a configuration directory with ",
-                        h("code", {}, "kvctl import DIR --prefix /app --release"),
-                        ".",
-                    ),
-                ),
-            h("div", {class: "stack"}, shown.map(drawOne)),
-        ];
+function drawSearch(chosen, prefixes) {
+    function onsubmit(event) {
+        event.preventDefault();
+        location.hash = "#/releases/" + toPath(fromText(event.target.elements.find.value.trim()));
     }
+    return h(
+        "form",
+        {class: "choice", onsubmit},
+        h("label", {for: "find"}, "Prefix "),
+        h("input", {
+            id: "find",
+            list: "prefixes",
+            placeholder: "all   /",
+            autocomplete: "off",
+            spellcheck: "false",
+            value: textOf(chosen) || "",
+        }),
+        h(
+            "datalist",
+            {id: "prefixes"},
+            prefixes.map((prefix) => h("option", {value: textOf(prefix)})),
+        ),
+        h("button", {}, "Show"),
+    );
+}
+
+export function releases(app) {
+    let chosen = "";
+    let open = null;
+    let isRelease = false;
+
+    return {
+        title: "Releases",
+        everyMs: 15000,
+        read(path) {
+            chosen = path.replace(/\/$/, "");
+            const [, prefix, id] = /^(.*)\/releases\/([^/]+)$/s.exec(chosen) || [];
+            isRelease = Boolean(id);
+            open = id
+                ? releaseFiles(prefix, id, app.draw)
+                : chosen
+                  ? serviceView(app, chosen)
+                  : summaryView(app);
+            app.draw();
+            return open.read();
+        },
+        again: () => open?.again?.(),
+        news: (events) => open?.news?.(events),
+        draw: () =>
+            isRelease
+                ? open.draw()
+                : [
+                      h("h1", {}, "Releases"),
+                      drawSearch(chosen, open?.prefixes?.() ?? []),
+                      open?.draw() || h("p", {class: "quiet"}, "Loading ..."),
+                  ],
+    };
 }

@@ -1,29 +1,17 @@
-// Reads releases and hosts. docs/configuration.md says what lies where; any client may have written
-// there, so what makes no sense counts as absent.
+// Reads services, releases and host reports; docs/configuration.md describes the keys. Any client
+// may have written them, so a malformed value counts as absent.
 
-import {call, readNames} from "./api.mjs";
-import {textOf} from "./bytes.mjs";
+import {call, readPage} from "./api.mjs";
+import {fromText, textOf} from "./bytes.mjs";
 import {nowMs} from "./parts.mjs";
-import {asRequest, covers, isFolder, listFolder, prefixEnd} from "./ranges.mjs";
+import {covers, prefixEnd, within} from "./ranges.mjs";
+import {readAll, scanner} from "./scan.mjs";
 
-// Where releases are looked for: a folder with many others in it holds data.
-const MOST_INSIDE = 50;
-const MOST_ASKED = 300; // requests
-const DEEPEST = 3;
-const MOST_RELEASES = 15;
-const MOST_HOSTS = 300;
-const MOST_HEARD = 60; // hosts whose leases are asked for, those with troubles first
-const LEASE_S = 7 * 86400;
-export const AWAY_MS = 60e3;
+const AWAY_MS = 60e3;
+const MANIFEST_VERSIONS = 5; // searched for the modes of a file whose release was deleted
 
 const prefixRange = (prefix) => [prefix, prefixEnd(prefix)];
 
-async function readRange(range, limit, more = {}) {
-    const reply = await call("kv/range", {...asRequest(range), limit, ...more});
-    return (reply.kvs || []).map((kv) => ({...kv, key: atob(kv.key), value: atob(kv.value || "")}));
-}
-
-// What any client may have written: nothing when it is no object.
 function objectOf(value) {
     try {
         const found = JSON.parse(textOf(value));
@@ -33,123 +21,188 @@ function objectOf(value) {
     }
 }
 
-// Folders with releases in them, those near the root first: told({found, all}) is called whenever
-// there are more of them. all: each folder was looked into.
-export async function findPrefixes(ranges, told) {
-    const found = [];
-    let asked = 0;
+export const stringOf = (value) => (typeof value === "string" ? value : "");
+const listOf = (value) => (Array.isArray(value) ? value : []);
 
-    const tell = () => told({found: [...found].sort(), all: asked <= MOST_ASKED});
+// IDs and paths are text in JSON and bytes in keys.
+export const bytesOf = (value) => fromText(stringOf(value));
+export const pathsOf = (value) => new Set(listOf(value).map(bytesOf));
 
-    async function read(range, limit) {
-        return ++asked > MOST_ASKED ? {keys: [], more: false} : readNames(range, limit);
-    }
+// ---- services ----
 
-    async function lookInto(folder) {
-        const {keys} = await read(prefixRange(folder + "releases/"), 1);
-        if (keys.length > 0 && covers(ranges, ...prefixRange(folder + "releases/"))) {
-            found.push(folder.slice(0, -1));
-            await tell();
-            return [];
+export const serviceOf = (key) =>
+    /^(.+?)\/(?:releases\/[^/]+(?:\/|\.json$)|current\.log\/)/s.exec(key)?.[1];
+
+// Finds the prefixes that have releases. `adjacent` holds those with no other key between their
+// host reports and their pointers, so that one request reads both.
+export function serviceFinder(ranges, read = readPage) {
+    const found = new Set();
+    const adjacent = new Set();
+    let previous = "";
+
+    function visit({key}) {
+        const owner = /^(.+)\/current(?:$|@|\.log\/)/s.exec(key)?.[1];
+        if (owner && previous < prefixEnd(owner + ".hosts/")) {
+            adjacent.add(owner);
         }
-        const {found: names} = await listFolder(read, ranges, folder, null, MOST_INSIDE);
-        return names.filter((name) => isFolder(name, folder) && !name.endsWith(".hosts/"));
+        previous = key;
+        const service = serviceOf(key);
+        if (service) {
+            found.add(service);
+        }
+        return service && key.startsWith(service + "/releases/") ? service + "/releases/" : null;
     }
 
-    for (let folders = [""], depth = 0; depth < DEEPEST && folders.length > 0; depth++) {
-        folders = (await Promise.all(folders.map(lookInto))).flat();
-    }
-    await tell();
+    return {found, adjacent, ...scanner(read, ranges, visit, true)};
 }
 
-const idOf = (value, prefix) =>
-    value.startsWith(prefix + "/releases/")
-        ? value.slice(prefix.length + "/releases/".length).replace(/\/$/, "")
-        : null;
+// ---- hosts ----
 
-async function readReleases(prefix, ranges) {
-    const folder = prefix + "/releases/";
-    const {found} = await listFolder(readNames, ranges, folder, null, 1000);
-    const notes = found.filter((path) => path.endsWith(".json"));
-    const kvs = (
-        await Promise.all(notes.slice(-60).map((key) => readRange([key, key + "\0"], 1)))
-    ).flat();
-    kvs.sort((a, b) => Number(b.create_revision) - Number(a.create_revision));
-    return Promise.all(
-        kvs.slice(0, MOST_RELEASES).map(async (kv) => {
-            const {changes = []} = await call("kvd/history/changes", {
-                key: btoa(kv.key),
-                limit: 1,
-                keys_only: true,
-                current: true,
-            });
-            const {user, address, at_ms: at} = changes[0] || {};
-            return {
-                ...objectOf(kv.value),
-                id: kv.key.slice(folder.length, -".json".length),
-                who: user || address || "?",
-                atMs: Number(at || 0),
-            };
-        }),
-    );
+// The releases that a host may be assigned. Percentages need SHA-256, which browsers offer only
+// over HTTPS, so a host counts as up to date with either the canary or the current release.
+function assigned(name, labels, pointers) {
+    const own = [name.split("/")[0], ...labels].find((who) => who && pointers.has(who));
+    return own
+        ? [pointers.get(own)]
+        : [...pointers].filter(([who]) => /^(\d+%)?$/.test(who)).map(([, id]) => id);
 }
 
-const MOST_FILES = 1000;
-
-// The files of a release by their paths, and what its note says.
-export async function readFiles(prefix, id) {
-    const start = prefix + "/releases/" + id;
-    const [kvs, notes] = await Promise.all([
-        readRange(prefixRange(start + "/"), MOST_FILES),
-        readRange([start + ".json", start + ".json\0"], 1),
-    ]);
-    return {
-        files: new Map(kvs.map((kv) => [kv.key.slice(start.length + 1), kv.value])),
-        note: notes.length > 0 ? objectOf(notes[0].value) : {},
-    };
+// The states are those of kvctl release status -w json.
+function hostOf(name, kv, pointers) {
+    const report = objectOf(kv.value);
+    const [release, wanted, trying] = [report.release, report.wanted, report.trying].map(bytesOf);
+    const ids = assigned(name, listOf(report.labels).map(bytesOf), pointers);
+    const known = ["runs", "refused", "failed", "waits"].includes(report.state);
+    const pending =
+        trying ||
+        !(ids.length > 0 ? ids : [""]).includes(wanted) ||
+        (report.state === "runs" && release !== wanted);
+    const state = pending ? "pending" : known ? report.state : "unknown";
+    const why = stringOf(report.why);
+    return {name, key: kv.key, lease: kv.lease, release, wanted, trying, why, state};
 }
 
-// Hosts renew their lease of 7 days all the time: what is missing tells when they were heard.
-async function readHosts(prefix) {
-    const start = prefix + ".hosts/";
-    const hosts = (await readRange(prefixRange(start), MOST_HOSTS)).map((kv) => ({
-        ...objectOf(kv.value),
-        name: kv.key.slice(start.length),
-        key: kv.key,
-        lease: kv.lease,
-        awayMs: 0,
-    }));
-    const rank = (host) => (host.state === "runs" && !host.trying ? 1 : 0);
-    hosts.sort((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
-    await Promise.all(
-        hosts
-            .slice(0, MOST_HEARD)
-            .filter((host) => host.lease)
-            .map(async (host) => {
-                const {TTL = 0} = await call("lease/timetolive", {ID: host.lease});
-                host.awayMs = Math.max(0, LEASE_S - Number(TTL)) * 1000;
-                host.readMs = nowMs();
-            }),
-    );
-    return hosts;
+export const isFailing = (host) => host.state !== "runs" && host.state !== "pending";
+
+// A host renews its lease every 20 seconds, so the time left shows when it last reported.
+export async function readContact(host) {
+    const {TTL = -1, grantedTTL} = host.lease
+        ? await call("lease/timetolive", {ID: host.lease})
+        : {};
+    const ageMs = Number(TTL) < 0 ? null : (Number(grantedTTL) - Number(TTL)) * 1000;
+    return {away: ageMs === null || ageMs >= AWAY_MS, atMs: ageMs === null ? 0 : nowMs() - ageMs};
 }
 
-export async function readOne(prefix, ranges) {
+// ---- one service ----
+
+// Returns pointers (canary group or "" to release ID), the switch log (newest first) and all host
+// reports. pointers and hosts are null if the user may not read them.
+export async function readService(prefix, ranges, adjacent, read = readPage) {
+    const [reports, current] = [prefix + ".hosts/", prefix + "/current"];
+    const both = [reports, prefixEnd(current)];
     const may = (start) => covers(ranges, ...prefixRange(start));
-    const pointers = may(prefix + "/current")
-        ? await readRange(prefixRange(prefix + "/current"), 200)
-        : [];
-    const isLog = (kv) => kv.key.startsWith(prefix + "/current.log/");
+    const parts =
+        adjacent && covers(ranges, ...both)
+            ? [both]
+            : [reports, current].filter(may).map(prefixRange);
+    const kvs = (await Promise.all(parts.map((part) => readAll(read, part)))).flatMap(
+        (part) => part.kvs,
+    );
+    const under = (start) => kvs.filter(({key}) => key.startsWith(start));
+    const idOf = (value) =>
+        value.startsWith(prefix + "/releases/")
+            ? (/^([^/]+?)\/*\s*$/.exec(value.slice((prefix + "/releases/").length))?.[1] ?? "")
+            : "";
+    const pointers = new Map(
+        under(current)
+            .filter(({key}) => key === current || key.startsWith(current + "@"))
+            .map(({key, value}) => [key.slice(current.length + 1), idOf(value)]),
+    );
+    const hosts = under(reports)
+        .filter(({key}) => key[reports.length] !== ".") // locks and stop markers
+        .map((kv) => hostOf(kv.key.slice(reports.length), kv, pointers));
     return {
         prefix,
-        pointers: pointers
-            .filter((kv) => !isLog(kv))
-            .map((kv) => ({
-                who: kv.key.slice((prefix + "/current").length),
-                id: idOf(kv.value, prefix),
-            })),
-        last: objectOf((pointers.filter(isLog).at(-1) || {value: ""}).value),
-        releases: await readReleases(prefix, ranges),
-        hosts: may(prefix + ".hosts/") ? await readHosts(prefix) : null,
+        pointers: may(current) ? pointers : null,
+        log: under(current + ".log/")
+            .reverse()
+            .map((kv) => ({...objectOf(kv.value), revision: Number(kv.mod_revision)})),
+        hosts: may(reports) ? hosts : null,
     };
+}
+
+// ---- releases ----
+
+// Finds the releases of a service. ids(service) lists the live ones first, then the newest first.
+export function releaseFinder(prefix, ranges, read = readPage) {
+    const start = prefix + "/releases/";
+    const created = new Map(); // revision by ID
+
+    function visit({key, create_revision: revision}) {
+        const [, id, slash] = /^([^/]+)(?:(\/)|\.json$)/s.exec(key.slice(start.length)) || [];
+        if (id && !created.has(id)) {
+            created.set(id, Number(revision));
+        }
+        return slash ? start + id + "/" : null;
+    }
+
+    const scan = scanner(read, within(ranges, ...prefixRange(start)), visit);
+
+    function ids({pointers, log}) {
+        const known = new Map(created);
+        // While the scan is incomplete, the log supplies the recent releases.
+        for (const {steps, revision} of scan.complete() ? [] : log) {
+            listOf(steps)
+                .map((step) => bytesOf(step?.to))
+                .filter((id) => !known.has(id))
+                .forEach((id) => known.set(id, revision));
+        }
+        const newest = [...known].sort((a, b) => b[1] - a[1]).map(([id]) => id);
+        return [...new Set([...(pointers?.values() ?? []), ...newest])].filter(Boolean);
+    }
+
+    return {...scan, ids};
+}
+
+// The manifest of a release, with its author and time; null if it has none.
+export async function readManifest(prefix, id) {
+    const key = btoa(prefix + "/releases/" + id + ".json");
+    const {changes = []} = await call("kvd/history/changes", {key, limit: 1, current: true});
+    if (changes.length === 0) {
+        return null;
+    }
+    const [{kv, user, address, at_ms: at}] = changes;
+    return {...objectOf(atob(kv.value || "")), who: user || address || "?", atMs: Number(at || 0)};
+}
+
+// All files of a release by path, and its manifest.
+export async function readFiles(prefix, id) {
+    const start = prefix + "/releases/" + id;
+    const {kvs, revision} = await readAll(readPage, prefixRange(start + "/"));
+    const manifest = await readAll(readPage, [start + ".json", start + ".json\0"], revision);
+    return {
+        files: new Map(kvs.map((kv) => [kv.key.slice(start.length + 1), kv.value])),
+        note: objectOf(manifest.kvs[0]?.value ?? ""),
+    };
+}
+
+// Whether a key is a private file of a release, or may be one because its manifest is unreadable.
+export async function isPrivate(key) {
+    for (const match of key.matchAll(/\/releases(?=\/([^/]+)\/(.+)$)/gs)) {
+        const manifest = btoa(key.slice(0, match.index) + "/releases/" + match[1] + ".json");
+        try {
+            const request = {key: manifest, limit: MANIFEST_VERSIONS};
+            const {changes = []} = await call("kvd/history/changes", request);
+            const lists = changes.map(({kv}) => pathsOf(objectOf(atob(kv.value || "")).private));
+            if (lists.some((paths) => paths.has(match[2]))) {
+                return true;
+            }
+        } catch (error) {
+            if (!error.denied) {
+                throw error;
+            }
+            return true;
+        }
+    }
+    return false;
 }

@@ -16,6 +16,9 @@ function drawText(text) {
     return h("pre", {class: "value", tabindex: "0"}, text);
 }
 
+const drawRestLines = (rest, showAll) =>
+    rest > 0 && h("p", {class: "rest"}, rest.toLocaleString("en") + " more lines ", showAll());
+
 // showAll: a button for the rest, or null when all lines are to be there.
 export function drawValue({bytes, lines}, showAll) {
     if (lines === null) {
@@ -26,11 +29,7 @@ export function drawValue({bytes, lines}, showAll) {
         ];
     }
     const rows = showAll ? lines.slice(0, MOST_LINES) : lines;
-    const rest = lines.length - rows.length;
-    return [
-        drawText(rows.map(cut).join("\n")),
-        rest > 0 && h("p", {class: "rest"}, rest.toLocaleString("en") + " more lines ", showAll()),
-    ];
+    return [drawText(rows.map(cut).join("\n")), drawRestLines(lines.length - rows.length, showAll)];
 }
 
 // What two lines do not have in common is marked.
@@ -89,8 +88,9 @@ export function drawDifference([left, right], names, showAll, compare) {
     if (rows.every((row) => row.same)) {
         return [h("p", {class: "quiet"}, "No differences."), right && drawValue(right, showAll)];
     }
-    const seen = showAll ? folded(rows).slice(0, MOST_LINES) : rows;
-    return h(
+    const all = showAll ? folded(rows) : rows;
+    const seen = showAll ? all.slice(0, MOST_LINES) : all;
+    const table = h(
         "table",
         {class: "diff"},
         h("colgroup", {}, [h("col", {class: "no"}), h("col"), h("col", {class: "no"}), h("col")]),
@@ -109,4 +109,5 @@ export function drawDifference([left, right], names, showAll, compare) {
             seen.map((row) => drawRow(row, showAll)),
         ),
     );
+    return [table, drawRestLines(all.length - seen.length, showAll)];
 }

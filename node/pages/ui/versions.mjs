@@ -4,7 +4,8 @@ import {call} from "./api.mjs";
 import {plain, sizeOf, spanOf} from "./bytes.mjs";
 import {h} from "./dom.mjs";
 import {drawPath} from "./folder.mjs";
-import {ago, badge} from "./parts.mjs";
+import {ago, badge, drawMasked} from "./parts.mjs";
+import {isPrivate} from "./releases_read.mjs";
 import {comparer, drawDifference, drawValue, valueOf} from "./values.mjs";
 
 const PAGE = 30;
@@ -18,6 +19,7 @@ export function keyVersions(key, changed) {
     let all = false; // every line
     let ttl = null;
     let denied = false;
+    let masked = null; // null: not known yet
     const compare = comparer();
     const values = new Map(); // by revision; null: it was deleted
 
@@ -58,6 +60,7 @@ export function keyVersions(key, changed) {
 
     async function read() {
         try {
+            masked ??= await isPrivate(key);
             await readChanges();
         } catch (error) {
             denied = Boolean(error.denied);
@@ -172,6 +175,9 @@ export function keyVersions(key, changed) {
         all ? null : () => h("button", {onclick: () => run(() => choose({all: true}))}, "Show all");
 
     function drawPair(run) {
+        if (masked) {
+            return drawMasked(() => run(() => (masked = false)));
+        }
         const {right, left} = pair();
         const now = values.get(revisionOf(right));
         if (now === undefined || (left !== null && !values.has(left))) {

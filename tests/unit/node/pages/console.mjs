@@ -13,6 +13,8 @@ const {grouped, readChanges} = await from("changes");
 const {finder} = await from("find");
 const {judge, membersOf} = await from("health");
 const {compareFiles} = await from("release_files");
+const {isFailing, readService, releaseFinder, serviceFinder} = await from("releases_read");
+const {readAll} = await from("scan");
 
 const all = () => [["", null]];
 
@@ -26,6 +28,23 @@ function store(keys) {
     read.asked = 0;
     return read;
 }
+
+// A store of [key, value] pairs that answers as readPage does. A page holds at most `most` keys.
+function pagedStore(pairs, most = Infinity) {
+    const kvs = pairs
+        .map(([key, value = ""], i) => ({key, value, create_revision: i + 1}))
+        .sort((a, b) => (a.key < b.key ? -1 : 1));
+    const read = async ([low, high], limit) => {
+        read.asked++;
+        const found = kvs.filter(({key}) => key >= low && (high === null || key < high));
+        const n = Math.min(limit, most);
+        return {kvs: found.slice(0, n), more: found.length > n, revision: "7"};
+    };
+    read.asked = 0;
+    return read;
+}
+
+const times = (n, make) => Array.from({length: n}, (_, i) => make(i));
 
 function told(change = {}) {
     const member = (ID) => ({ID, name: "m" + ID, clientURLs: ["http://10.0.0." + ID + ":2379"]});
@@ -198,6 +217,89 @@ const tests = {
                 ["old", "new"],
                 [null, "1"],
             ],
+        );
+    },
+
+    "a change of mode alone is a difference"() {
+        const files = new Map([["run", "1"]]);
+        const rows = compareFiles({files, note: {}}, {files, note: {executable: ["run"]}});
+        assert.deepEqual(rows[0].modes, ["ordinary", "executable"]);
+    },
+
+    async "a range is read completely, at one revision, in pages that fit"() {
+        const store = pagedStore(times(1200, (i) => ["/f" + i]));
+        const revisions = [];
+        const read = (range, limit, {revision}) => {
+            if (limit > 500) {
+                throw Object.assign(new Error("too large"), {code: 8});
+            }
+            revisions.push(revision);
+            return store(range, limit);
+        };
+        assert.equal((await readAll(read, ["/", null])).kvs.length, 1200);
+        assert.deepEqual(revisions, [0, "7", "7", "7", "7"]);
+    },
+
+    async "a search that claims to be complete has found every service"() {
+        for (let seed = 1; seed <= 200; seed++) {
+            let state = seed;
+            const random = (n) => (state = (state * 48271) % 2147483647) % n;
+            const path = () =>
+                times(1 + random(3), () => "/" + "ab"[random(2)] + random(3)).join("");
+            const services = [...new Set(times(random(8), path))];
+            const keys = new Set([
+                ...services.flatMap((one) =>
+                    times(1 + random(30), (i) => `${one}/releases/v/${i}`),
+                ),
+                ...times(random(200), (i) => path() + "/" + i),
+            ]);
+            const pairs = [...keys].map((key) => [key]);
+            const finder = serviceFinder(all(), pagedStore(pairs, 2 + random(9)));
+            while (!finder.complete()) {
+                await finder.more(1);
+            }
+            assert.deepEqual([...finder.found].sort(), services.sort(), "seed " + seed);
+        }
+    },
+
+    async "bulk data does not hide the services after it"() {
+        const pairs = [...times(1000, (i) => ["/data/" + i]), ["/web/releases/v1/a"]];
+        const finder = serviceFinder(all(), pagedStore(pairs, 10));
+        await finder.more(3);
+        assert.deepEqual([[...finder.found], finder.complete()], [["/web"], false]);
+    },
+
+    async "the live release comes first, also before the scan has reached it"() {
+        const pairs = times(90, (i) => [`/app/releases/v${Math.floor(i / 10)}/${i}`]);
+        const finder = releaseFinder("/app", all(), pagedStore(pairs, 5));
+        const service = {
+            pointers: new Map([["", "v7"]]),
+            log: [{steps: [{to: "v8"}], revision: 99}],
+        };
+        await finder.more(2);
+        assert.deepEqual(
+            [finder.ids(service), finder.complete()],
+            [["v7", "v8", "v1", "v0"], false],
+        );
+        await finder.more(20);
+        assert.deepEqual(finder.ids(service).join(" "), "v7 v8 v6 v5 v4 v3 v2 v1 v0");
+    },
+
+    async "every host report counts, and one request reads a service"() {
+        const report = (state, wanted = "v2") => JSON.stringify({release: "v2", wanted, state});
+        const read = pagedStore([
+            ["/app/current", "/app/releases/v2/"],
+            ["/app.hosts/.stopped", "{}"],
+            ["/app.hosts/late", report("refused", "v1")],
+            ...times(400, (i) => [
+                "/app.hosts/web-" + (100 + i),
+                report(i < 350 ? "runs" : "failed"),
+            ]),
+        ]);
+        const {hosts} = await readService("/app", all(), true, read);
+        assert.deepEqual(
+            [hosts.length, hosts.filter(isFailing).length, hosts[0].state, read.asked],
+            [401, 50, "pending", 1],
         );
     },
 
