@@ -103,6 +103,8 @@ extern const struct command command_release_show;
 extern const struct command command_release_diff;
 extern const struct command command_release_log;
 extern const struct command command_release_status;
+extern const struct command command_release_edit;
+extern const struct command command_release_promote;
 extern const struct command command_release_switch;
 extern const struct command command_release_rollback;
 extern const struct command command_mirror;

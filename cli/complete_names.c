@@ -196,6 +196,7 @@ static const struct {
     {"KEY", "", "keys", offer_keys},
     {"RANGE_END", "", "keys", offer_keys},
     {"PREFIX", "", "keys", offer_keys},
+    {"TARGET", "release ", "keys", offer_keys},
     {"MEMBER", "", "words", offer_members},
     {"OLD", "member ", "words", offer_members},
     {"NAME|ID", "alarm ", "words", offer_members},

@@ -197,6 +197,8 @@ const struct command *const commands[] = {
     &command_release_diff,
     &command_release_log,
     &command_release_status,
+    &command_release_edit,
+    &command_release_promote,
     &command_release_switch,
     &command_release_rollback,
     &command_mirror,

@@ -6,6 +6,7 @@
 
 #include "cli/command.h"
 #include "cli/doctor/checkup.h"
+#include "cli/doctor/releases.h"
 #include "cli/print/print_ops.h"
 
 #define LOOKED_AT "Checked: names and ports, TLS, authentication, leader, alarms, quota"
@@ -128,6 +129,7 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     struct printer *p = &session->printer;
     struct findings findings = {0};
     struct sources sources;
+    struct err why;
     enum exit_code code = EXIT_OK;
 
     (void)values;
@@ -138,6 +140,10 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     }
     sources_open(&sources, session, checkup_ask, NULL);
     checkup_judge(&sources, wall_clock_ms(), &findings);
+    if (releases_judge(&sources, &findings, &why) != 0 && findings.n == 0) {
+        fprintf(stderr, "not all configuration releases were checked: %s\n", why.text);
+    }
+    findings_sort(&findings);
     if (print_json_open(p, sources.members != NULL ? sources.members->header : NULL)) {
         print_json(p, &sources, &findings);
         print_json_close(p);
@@ -161,8 +167,9 @@ const struct command command_doctor = {
         "Queries the endpoints and all members that they list. Checks name\n"
         "resolution, ports and the services behind them, TLS and certificates,\n"
         "authentication, peer links, alarms, disks, stalls in the last day,\n"
-        "clocks, quota, open files and versions. Prints one line per finding,\n"
-        "most severe first, with a recommended action. It changes nothing.\n\n"
+        "clocks, quota, open files, versions and live configuration releases.\n"
+        "Prints one line per finding, most severe first, with a recommended\n"
+        "action. It changes nothing.\n\n"
         "Exits with code 0 if no problem was found, 2 if no member responded, and\n"
         "1 otherwise.\n\n"
         "Example:\n"

@@ -1,5 +1,6 @@
 /* kvctl export: writes keys to files. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
 #include "cli/cmd/at_option.h"
@@ -8,6 +9,8 @@
 #include "cli/files/copy_mark.h"
 #include "cli/filter/filter_folder.h"
 #include "cli/print/print_ops.h"
+#include "cli/print/quote.h"
+#include "cli/release/working_copy.h"
 #include "cli/requests.h"
 
 struct export_options {
@@ -86,19 +89,19 @@ static int make_plan(const struct export_options *options, struct arena *arena,
 
 /* So that import knows of which release the folder is a copy. One that was put together
  * of several, or filtered, is none. */
-static void mark_copy(const struct plan *plan, const struct layers *layers,
-                      const char *folder)
+static int mark_copy(struct client *client, const struct plan *plan,
+                     const struct layers *layers, const char *folder, bool overwrite,
+                     struct err *err)
 {
     const struct export *only = &layers->items[0];
     bool filtered = plan->filter.render || plan->filter.n_pipes > 0;
-    struct err err;
 
     if (!only->release || layers->n > 1 || filtered) {
         copy_mark_remove(folder);
-    } else if (copy_mark_write(folder, plan->choice.prefixes[0],
-                               release_id_of(&only->layout, only->base), &err) != 0) {
-        fprintf(stderr, "%s\n", err.text);
+        return 0;
     }
+    return working_copy_update(client, only, plan->choice.prefixes[0], folder, overwrite,
+                               err);
 }
 
 static void report(FILE *out, const struct layers *layers,
@@ -113,6 +116,14 @@ static void report(FILE *out, const struct layers *layers,
     for (size_t i = 0; i < layers->n; i++) {
         struct slice base = layers->items[i].base;
 
+        if (layers->items[i].modified) {
+            char *name = quote_unless_plain(base);
+
+            fprintf(stderr,
+                    "warning: the files under %s were changed after they were stored\n",
+                    name);
+            free(name);
+        }
         if (layers->items[i].n > 0) {
             fprintf(out, "%s%.*s", between, (int)base.len, (const char *)base.ptr);
             between = ", ";
@@ -147,8 +158,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
     filter = filter_open(&plan.filter, session_client(session), layers.rev);
     rc = rc == 0 ? filter_write(filter, &layers, args[0], options->yes, &written, err)
                  : rc;
+    rc = rc == 0 ? mark_copy(session_client(session), &plan, &layers, args[0],
+                             options->yes, err)
+                 : rc;
     if (rc == 0) {
-        mark_copy(&plan, &layers, args[0]);
         report(session->printer.out, &layers, &written, args[0]);
     }
     filter_close(filter);
@@ -163,7 +176,11 @@ const struct command command_export = {
     .details =
         "The reverse of kvctl import. Writes each key under PREFIX/, or in the\n"
         "release that PREFIX/current points to, to a file in DIR. All keys are\n"
-        "read at one revision. Other files in DIR are not touched.\n\n"
+        "read at one revision. If DIR is an earlier export of the same prefix,\n"
+        "--yes also removes the unmodified files that have since been deleted from\n"
+        "the release. Other files in DIR are not touched.\n\n"
+        "If the current release was modified after it went live, the command fails,\n"
+        "as hosts do; --release-id exports it with a warning.\n\n"
         "The command fails before writing anything if the release is incomplete,\n"
         "if a file exists and --yes is not given, or if a key is not a valid path\n"
         "inside DIR: it contains .. or a zero byte, or is both a file and a\n"

@@ -6,37 +6,26 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/cmd/import_run.h"
 #include "cli/command.h"
 #include "cli/lib/socket.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
-#include "cli/release/hosts.h"
-#include "cli/release/import.h"
 #include "cli/release/switching.h"
-
-#define FIELD(name) offsetof(struct import_options, name)
+#include "cli/release/validate.h"
 
 static const struct option_spec specs[] = {
-    {"prefix", 0, OPTION_TEXT, FIELD(prefix), "PREFIX",
+    {"prefix", 0, OPTION_TEXT, IMPORT_FIELD(prefix), "PREFIX",
      "store each file as PREFIX/ plus its path in DIR"},
-    {"prune", 0, OPTION_FLAG, FIELD(prune), NULL,
+    {"prune", 0, OPTION_FLAG, IMPORT_FIELD(prune), NULL,
      "delete keys under PREFIX/ that have no file in DIR"},
-    {"follow", 0, OPTION_FLAG, FIELD(follow), NULL, "follow symbolic links"},
-    {"release", 0, OPTION_FLAG, FIELD(release), NULL,
+    {"follow", 0, OPTION_FLAG, IMPORT_FIELD(follow), NULL, "follow symbolic links"},
+    {"release", 0, OPTION_FLAG, IMPORT_FIELD(release), NULL,
      "store a release even if the files fit in one transaction"},
-    {"release-id", 0, OPTION_TEXT, FIELD(release_id), "ID",
+    {"release-id", 0, OPTION_TEXT, IMPORT_FIELD(release_id), "ID",
      "ID of the release (default: derived from the time)"},
-    {"message", 0, OPTION_TEXT, FIELD(message), "TEXT",
-     "description of the release, shown by release list"},
-    {"to", 0, OPTION_TEXT, FIELD(to), "HOSTS",
-     "activate only on one host, a label or a percentage (10%); none: do not activate"},
-    {"onto", 0, OPTION_TEXT, FIELD(onto), "ID",
-     "import only if this release is still current"},
-    {"wait", 0, OPTION_DURATION, FIELD(wait_ms), "TIME", HOSTS_WAIT_HELP},
-    {"dry-run", 0, OPTION_FLAG, FIELD(dry_run), NULL,
-     "show the differences without changing anything"},
-    {"keep", 0, OPTION_NUMBER, FIELD(keep), "N",
-     "after storing a release, delete all but the N newest"},
+    IMPORT_SPECS,
+    IMPORT_REVIEW_SPECS,
 };
 
 /* A new id can be seen, whoever lists it. */
@@ -49,7 +38,7 @@ static bool is_good_id(const char *id)
     return good;
 }
 
-static enum exit_code check_options(const struct import_options *options, struct err *err)
+enum exit_code import_check_options(const struct import_options *options, struct err *err)
 {
     if (options->prefix == NULL) {
         return command_fail(err, EXIT_ARGUMENTS,
@@ -339,29 +328,30 @@ static enum exit_code prepare(struct import *import, bool *release, struct err *
                : code;
 }
 
-static enum exit_code wait_for_hosts(const struct import *import,
-                                     const struct import_result *result, struct err *err)
+int import_validate(const struct import_options *options, const struct tree *tree,
+                    const char *directory, struct err *err)
 {
-    const struct import_options *options = import->options;
-    struct release_step step = {.who = slice_str(options->to != NULL ? options->to : ""),
-                                .to = release_id_of(&import->layout, result->release)};
-    bool live = result->same || result->pointer.len > 0;
+    int rc = validate_tree(tree, options->strict, err);
 
-    if (options->dry_run || !live) {
-        return EXIT_OK;
-    }
-    if (options->to != NULL && result->pointer.len > 0) {
-        hosts_remark_nobody(import->session, options->prefix, options->to);
-    }
-    if (options->wait_ms == 0) {
-        return EXIT_OK;
-    }
-    return release_wait(import->session, options->prefix, &step,
-                        clock_after(options->wait_ms), err);
+    return rc == 0 && options->check != NULL
+               ? validate_command(tree, directory, options->check, err)
+               : rc;
 }
 
-static enum exit_code store(struct session *session, const struct import_options *options,
-                            const struct tree *tree, struct err *err)
+enum exit_code import_wait(struct session *session, const struct import_options *options,
+                           struct slice live, struct err *err)
+{
+    struct release_step step = {.who = slice_str(options->to != NULL ? options->to : ""),
+                                .to = live};
+
+    return options->wait_ms > 0 && live.len > 0
+               ? release_wait(session, options->prefix, &step,
+                              clock_after(options->wait_ms), err)
+               : EXIT_OK;
+}
+
+enum exit_code import_run(struct session *session, const struct import_options *options,
+                          const struct tree *tree, struct slice *live, struct err *err)
 {
     struct diff diff = {.printer = &session->printer};
     struct import import = {.session = session,
@@ -406,14 +396,21 @@ static enum exit_code store(struct session *session, const struct import_options
         print_text(session, &import, &result);
         print_remarks(&import, &result);
     }
-    return wait_for_hosts(&import, &result, err);
+    if (!options->dry_run && (result.same || result.pointer.len > 0)) {
+        *live = release_id_of(&import.layout, result.release);
+    }
+    if (!options->dry_run && options->to != NULL && result.pointer.len > 0) {
+        hosts_remark_nobody(session, options->prefix, options->to);
+    }
+    return EXIT_OK;
 }
 
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
     const struct import_options *options = values;
-    enum exit_code code = check_options(options, err);
+    enum exit_code code = import_check_options(options, err);
+    struct slice live = {0};
     struct tree tree;
     int rc;
 
@@ -426,9 +423,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    code = store(session, options, &tree, err);
+    rc = import_validate(options, &tree, args[0], err);
+    code = rc == 0 ? import_run(session, options, &tree, &live, err) : exit_code_of(rc);
     tree_close(&tree);
-    return code;
+    return code == EXIT_OK ? import_wait(session, options, live, err) : code;
 }
 
 const struct command command_import = {
@@ -456,6 +454,9 @@ const struct command command_import = {
         "Symbolic links (without --follow), devices and pipes are rejected; .git\n"
         "and empty directories are skipped. A file that the cluster would not\n"
         "accept is rejected before anything is written.\n\n"
+        "Malformed .json, .yaml and .yml files and editor leftovers (such as *~,\n"
+        "*.swp and *.orig) cause a warning. With --strict, or if --check fails,\n"
+        "nothing is stored and the exit code is 3.\n\n"
         "Examples:\n"
         "  kvctl import conf/ --prefix /app --prune\n"
         "  kvctl import conf/ --prefix /app --release --message \"new port\" --dry-run\n"

@@ -1,21 +1,19 @@
 /* kvctl mirror and its subcommands: continuous replication from another cluster. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
+#include "cli/cmd/source_option.h"
 #include "cli/command.h"
 #include "cli/mirror/check.h"
 #include "cli/mirror/cutover.h"
 #include "cli/mirror/mirror.h"
 #include "cli/mirror/users.h"
-#include "cli/secret.h"
+#include "cli/print/quote.h"
+#include "cli/release/search.h"
 
 struct options {
-    const char *from;
-    const char *user;
-    const char *cacert;
-    const char *cert;
-    const char *key;
-    bool skip_verify;
+    struct source_options source;
     struct mirror_options mirror;
     bool undo;
     bool source_lost;
@@ -29,17 +27,7 @@ static const struct option_spec specs[] = {
      "undo the cutover: allow writes at the source and resume mirroring"},
     {"source-lost", 0, OPTION_FLAG, FIELD(source_lost), NULL,
      "cut over without the source, using the target's current data"},
-    {"from", 0, OPTION_TEXT, FIELD(from), "LIST",
-     "comma-separated endpoints of the source cluster"},
-    {"from-user", 0, OPTION_TEXT, FIELD(user), "NAME",
-     "user at the source; the password is read from KVCTL_FROM_PASSWORD or a prompt"},
-    {"from-cacert", 0, OPTION_TEXT, FIELD(cacert), "FILE",
-     "CA certificates for verifying the source"},
-    {"from-cert", 0, OPTION_TEXT, FIELD(cert), "FILE",
-     "client certificate for the source"},
-    {"from-key", 0, OPTION_TEXT, FIELD(key), "FILE", "private key for --from-cert"},
-    {"from-insecure-skip-tls-verify", 0, OPTION_FLAG, FIELD(skip_verify), NULL,
-     "do not verify the source's certificate; for testing only"},
+    SOURCE_SPECS(struct options),
     {"prefix", 0, OPTION_TEXT, FIELD(mirror.prefix), "PREFIX",
      "mirror only keys with this prefix (default: all keys)"},
     {"to-prefix", 0, OPTION_TEXT, FIELD(mirror.to_prefix), "PREFIX",
@@ -56,43 +44,6 @@ static const struct option_spec specs[] = {
 #define N_SCOPE   2 /* before these */
 #define N_SPECS   ARRAY_LEN(specs)
 
-/* The source is a session of its own, as if kvctl had been called for it. */
-static int open_source(struct session *source, const struct session *session,
-                       const struct options *options, struct err *err)
-{
-    static const struct option_spec password[] = {{"from-password", 0, OPTION_TEXT,
-                                                   offsetof(struct settings, password),
-                                                   "TEXT", ""}};
-    static const char *const prefixes[] = {"KVCTL"};
-    struct settings *set = &source->settings;
-    struct option_group group = {password, ARRAY_LEN(password), set};
-    int rc;
-
-    session_open(source);
-    set->endpoints = options->from;
-    set->user = options->user;
-    set->cacert = options->cacert;
-    set->cert = options->cert;
-    set->key = options->key;
-    set->insecure_skip_tls_verify = options->skip_verify;
-    set->dial_timeout_ms = session->settings.dial_timeout_ms;
-    set->command_timeout_ms = session->settings.command_timeout_ms;
-    set->fixed_endpoints = session->settings.fixed_endpoints;
-    set->debug = session->settings.debug;
-    if (options->user != NULL) {
-        rc = option_read_env(&group, prefixes, ARRAY_LEN(prefixes), &source->arena, err);
-        if (rc == 0 && set->password == NULL) {
-            rc = secret_ask("Password at the source: ", &source->arena, &set->password,
-                            err);
-        }
-        if (rc != 0) {
-            return err_prefix(err, rc, "--from-user %s", options->user);
-        }
-    }
-    rc = session_configure(source, err);
-    return rc != 0 ? err_prefix(err, rc, "--from") : 0;
-}
-
 typedef enum exit_code (*work_cb)(struct mirror *m, const struct options *options,
                                   struct err *err);
 
@@ -103,11 +54,11 @@ static enum exit_code with_mirror(struct session *session, const struct options 
     struct mirror m;
     enum exit_code code = EXIT_ARGUMENTS;
 
-    if (options->from == NULL) {
+    if (options->source.from == NULL) {
         return command_fail(err, EXIT_ARGUMENTS,
                             "missing --from URL (the source); the target is --endpoints");
     }
-    if (open_source(&source, session, options, err) == 0) {
+    if (source_option_open(&source, session, &options->source, err) == 0) {
         code = mirror_open(&m, &options->mirror, &source, session, err);
         code = code == EXIT_OK ? work(&m, options, err) : code;
         mirror_close(&m);
@@ -118,10 +69,30 @@ static enum exit_code with_mirror(struct session *session, const struct options 
 
 /* ---- mirror ---- */
 
+/* Release pointers hold full key names, and a mirror does not rewrite values. */
+static int warn_of_releases(void *owner, const char *prefix, struct err *err)
+{
+    char *name = quote_unless_plain(slice_str(prefix));
+
+    (void)owner;
+    (void)err;
+    fprintf(stderr,
+            "warning: %s has configuration releases. The copy of its current key still "
+            "names the source prefix, so hosts cannot use the copy; use kvctl release "
+            "promote instead.\n",
+            name);
+    free(name);
+    return 0;
+}
+
 static enum exit_code mirror(struct mirror *m, const struct options *options,
                              struct err *err)
 {
     (void)options;
+    if (!slice_eq(m->scope.from, m->scope.to)) { /* mirror_run reports a failing source */
+        search_prefixes(m->from.client, m->scope.from, warn_of_releases, NULL,
+                        &(struct err){0});
+    }
     return mirror_run(m, err);
 }
 

@@ -1,8 +1,10 @@
 /* kvctl release diff: compares two releases, or a release and a directory. */
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/cmd/source_option.h"
 #include "cli/command.h"
 #include "cli/release/catalog.h"
 #include "cli/release/diff.h"
@@ -11,11 +13,16 @@
 
 struct diff_options {
     bool private;
+    const char *from_prefix;
+    struct source_options source;
 };
 
 static const struct option_spec specs[] = {
     {"private", 0, OPTION_FLAG, offsetof(struct diff_options, private), NULL,
      "also show the contents of files that only their owner may read"},
+    {"from-prefix", 0, OPTION_TEXT, offsetof(struct diff_options, from_prefix), "PREFIX",
+     "look up FROM under this prefix"},
+    SOURCE_SPECS(struct diff_options),
 };
 
 struct side {
@@ -53,6 +60,8 @@ static int open_folder(struct side *side, const char *name, struct err *err)
         side->folder = true;
         side->name = diff_folder_name(name);
         file_source_folder(&side->source, &side->tree);
+    } else if (*name == '/' && access(name, F_OK) != 0) {
+        err_prefix(err, rc, "to compare two prefixes, use --from-prefix");
     }
     return rc;
 }
@@ -99,6 +108,30 @@ static int open_side(struct side *side, const struct catalog *catalog, const cha
     return rc;
 }
 
+/* Opens a release of another prefix or cluster, and labels it with its origin. */
+static int open_foreign(struct side *side, struct session *session,
+                        const struct diff_options *options, const char *prefix,
+                        const char *name, struct err *err)
+{
+    const char *cluster = options->source.from;
+    struct catalog catalog;
+    int rc;
+
+    prefix = options->from_prefix != NULL ? options->from_prefix : prefix;
+    rc = catalog_read(&catalog, session_client(session), prefix, 0, &session->arena, err);
+    rc = rc == 0 ? open_side(side, &catalog, name != NULL ? name : LAYOUT_CURRENT, err)
+                 : rc;
+    if (rc == 0 && !side->folder) {
+        struct slice base = catalog.pointers.layout.base;
+        char *id = side->name;
+
+        side->name = mem_printf("%s%.*s%s", cluster != NULL ? "source:" : "",
+                                (int)base.len, (const char *)base.ptr, id);
+        free(id);
+    }
+    return rc != 0 ? err_prefix(err, rc, "source %s", prefix) : 0;
+}
+
 static void close_side(struct side *side)
 {
     file_source_close(&side->source);
@@ -141,17 +174,30 @@ static enum exit_code run(struct session *session, const void *values, const cha
     struct side from = {0}, to = {0};
     struct catalog catalog;
     const struct diff_options *options = values;
+    const char *name = n_args > 1 ? args[1] : NULL;
+    struct session source;
     size_t files = 0;
-    int rc =
-        catalog_read(&catalog, session_client(session), args[0], 0, &session->arena, err);
+    int rc;
 
-    rc = rc == 0 ? open_side(&from, &catalog, n_args > 1 ? args[1] : NULL, err) : rc;
+    if (source_option_open(&source, session, &options->source, err) != 0) {
+        session_close(&source);
+        return EXIT_ARGUMENTS;
+    }
+    rc =
+        catalog_read(&catalog, session_client(session), args[0], 0, &session->arena, err);
+    if (rc == 0 && (options->source.from != NULL || options->from_prefix != NULL)) {
+        rc = open_foreign(&from, options->source.from != NULL ? &source : session,
+                          options, args[0], name, err);
+    } else if (rc == 0) {
+        rc = open_side(&from, &catalog, name, err);
+    }
     rc = rc == 0 ? open_side(&to, &catalog, n_args > 2 ? args[2] : LAYOUT_CURRENT, err)
                  : rc;
     rc = rc == 0 ? compare(session, &catalog, &from, &to, options->private, &files, err)
                  : rc;
     close_side(&from);
     close_side(&to);
+    session_close(&source);
     return rc != 0 ? exit_code_of(rc) : files > 0 ? EXIT_CONDITION : EXIT_OK;
 }
 
@@ -163,10 +209,14 @@ const struct command command_release_diff = {
                "containing a slash. TO defaults to the current release and FROM to the\n"
                "previous one. Exits with code 4 if they differ. Requires the diff\n"
                "program (package diffutils).\n\n"
+               "With --from-prefix or --from, FROM is a release of another prefix or\n"
+               "cluster and defaults to the current release there.\n\n"
                "Examples:\n"
                "  kvctl release diff /app\n"
                "  kvctl release diff /app current ./conf\n"
-               "  kvctl release diff /app v1 v3\n",
+               "  kvctl release diff /app v1 v3\n"
+               "  kvctl release diff /staging --from-prefix /prod\n"
+               "  kvctl release diff /app --from prod:2379 --endpoints staging:2379\n",
     .output = OUTPUT_NO_TABLE,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

@@ -11,11 +11,13 @@
 #include "cli/release/files.h"
 #include "cli/release/report.h"
 #include "cli/release/switching.h"
+#include "cli/release/verify.h"
 
 /* ---- list ---- */
 
 /* Who runs it, and what is wrong with it: "current, @canary", "rolled back". */
-static char *state_text(const struct catalog *catalog, const struct release_info *info)
+static char *state_text(const struct catalog *catalog, const struct release_info *info,
+                        bool modified)
 {
     char *state = mem_strdup("");
 
@@ -23,22 +25,16 @@ static char *state_text(const struct catalog *catalog, const struct release_info
         const struct release_pointer *pointer = &catalog->pointers.items[i];
 
         if (slice_eq(pointer->name.id, info->id)) {
-            char *more =
-                mem_printf("%s%s%s%.*s", state, *state != '\0' ? ", " : "",
-                           pointer->who.len > 0 ? "@" : "current", (int)pointer->who.len,
-                           pointer->who.len > 0 ? (const char *)pointer->who.ptr : "");
-
-            free(state);
-            state = more;
+            report_append(&state, pointer->who.len > 0 ? "@" : "current", pointer->who);
         }
     }
-    if (!catalog_whole(info) ||
-        catalog_taken_back(&catalog->pointers, info->id) != NULL) {
-        char *more = mem_printf("%s%s%s", state, *state != '\0' ? ", " : "",
-                                catalog_whole(info) ? "rolled back" : "unfinished");
-
-        free(state);
-        state = more;
+    if (!catalog_whole(info)) {
+        report_append(&state, "unfinished", slice_str(""));
+    } else if (catalog_taken_back(&catalog->pointers, info->id) != NULL) {
+        report_append(&state, "rolled back", slice_str(""));
+    }
+    if (modified) {
+        report_append(&state, "modified", slice_str(""));
     }
     return state;
 }
@@ -54,7 +50,8 @@ static char *files_text(const struct release_info *info)
 }
 
 static void json_release(struct json *j, const struct catalog *catalog,
-                         const struct release_info *info, const struct whose *whose)
+                         const struct release_info *info, const struct whose *whose,
+                         bool modified)
 {
     json_open_object(j);
     report_json_id(j, "id", info->id);
@@ -70,6 +67,8 @@ static void json_release(struct json *j, const struct catalog *catalog,
     json_text(j, info->note.sum);
     json_name(j, "finished");
     json_bool(j, catalog_whole(info));
+    json_name(j, "modified");
+    json_bool(j, modified);
     json_name(j, "taken_back");
     json_bool(j, catalog_taken_back(&catalog->pointers, info->id) != NULL);
     json_name(j, "current");
@@ -112,16 +111,19 @@ static enum exit_code run_list(struct session *session, const void *values,
     for (size_t i = 0; rc == 0 && i < catalog.n; i++) {
         const struct release_info *info = &catalog.items[i];
         struct whose whose;
+        bool modified = false;
 
         rc = whose_key(&source, info->key, catalog.pointers.revision, &whose, err);
+        rc = rc == 0 ? verify_modified(&catalog, info, &session->arena, &modified, err)
+                     : rc;
         if (rc == 0 && j != NULL) {
-            json_release(j, &catalog, info, &whose);
+            json_release(j, &catalog, info, &whose, modified);
             json_close_object(j);
         } else if (rc == 0) {
             rows_add(&rows, info->id);
             report_add_whose(&rows, &whose);
             report_add(&rows, files_text(info));
-            report_add(&rows, state_text(&catalog, info));
+            report_add(&rows, state_text(&catalog, info, modified));
             rows_add(&rows, info->note.message);
         }
     }
@@ -142,7 +144,8 @@ const struct command command_release_list = {
     .details = "Prints one line per release: ID, time, user, number of files, state and\n"
                "message. Wherever a command expects a release ID, you can give a unique\n"
                "prefix of the ID, of the part after its dash, or of the release's\n"
-               "sha256.\n\n"
+               "sha256. The state modified means that files were changed after the\n"
+               "release was stored.\n\n"
                "Example:\n"
                "  kvctl release list /app\n",
     .args_min = 1,
@@ -207,7 +210,8 @@ static char *text_of(struct slice text)
 }
 
 static void show_facts(struct session *session, const struct catalog *catalog,
-                       const struct release_info *info, const struct whose *whose)
+                       const struct release_info *info, const struct whose *whose,
+                       bool modified)
 {
     static const char *const headings[] = {"FIELD", "VALUE", NULL};
     const struct release_switch *back = catalog_taken_back(&catalog->pointers, info->id);
@@ -218,7 +222,7 @@ static void show_facts(struct session *session, const struct catalog *catalog,
     whose_time(whose, time);
     rows_open(&rows, &session->printer, headings);
     add_fact(&rows, "release", text_of(info->id));
-    add_fact(&rows, "state", state_text(catalog, info));
+    add_fact(&rows, "state", state_text(catalog, info, modified));
     add_fact(&rows, "reason", text_of(back != NULL ? back->message : slice_of("", 0)));
     add_fact(&rows, "message", text_of(info->note.message));
     add_fact(&rows, "stored",
@@ -241,6 +245,7 @@ static enum exit_code run_show(struct session *session, const void *values,
     struct catalog catalog;
     struct whose whose;
     struct shown shown = {0};
+    bool modified = false;
     int rc =
         catalog_read(&catalog, session_client(session), args[0], 0, &session->arena, err);
 
@@ -251,17 +256,18 @@ static enum exit_code run_show(struct session *session, const void *values,
     rc = rc == 0
              ? whose_key(&whose_source, info->key, catalog.pointers.revision, &whose, err)
              : rc;
+    rc = rc == 0 ? verify_modified(&catalog, info, &session->arena, &modified, err) : rc;
     if (rc != 0) {
         return exit_code_of(rc);
     }
     shown.j = report_json(session, &catalog.pointers.layout);
     if (shown.j != NULL) {
         json_name(shown.j, "release");
-        json_release(shown.j, &catalog, info, &whose);
+        json_release(shown.j, &catalog, info, &whose, modified);
         json_name(shown.j, "contents");
         json_open_array(shown.j);
     } else {
-        show_facts(session, &catalog, info, &whose);
+        show_facts(session, &catalog, info, &whose, modified);
     }
     rows_open(&shown.rows, &session->printer, headings);
     release_sum_begin(&shown.sum);

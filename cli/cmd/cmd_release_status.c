@@ -7,14 +7,16 @@
 #include "cli/print/print_ops.h"
 #include "cli/release/hosts.h"
 #include "cli/release/report.h"
+#include "cli/release/switching.h"
+#include "cli/release/verify.h"
 
 /* A release that hosts run, or are to run. */
 struct used {
     struct slice id;
     size_t hosts;
-    int64_t
-        order; /* what all are to run comes first, then what some are, then the rest */
-    char *who; /* "current, @canary" */
+    char *who;     /* "current, @canary" */
+    bool verified; /* its files were checked */
+    bool damaged;
 };
 
 struct uses {
@@ -29,19 +31,8 @@ static struct used *use_of(struct uses *uses, struct slice id)
             return &uses->items[i];
         }
     }
-    uses->items[uses->n] =
-        (struct used){.id = id, .order = (int64_t)uses->n, .who = mem_strdup("")};
+    uses->items[uses->n] = (struct used){.id = id, .who = mem_strdup("")};
     return &uses->items[uses->n++];
-}
-
-static void name_pointer(struct used *used, const struct release_pointer *pointer)
-{
-    char *before = used->who;
-
-    used->who = mem_printf("%s%s%s%.*s", before, *before != '\0' ? ", " : "",
-                           pointer->who.len > 0 ? "@" : "current", (int)pointer->who.len,
-                           pointer->who.len > 0 ? (const char *)pointer->who.ptr : "");
-    free(before);
 }
 
 /* Pointers come in their order, the one for all first; then what else is run. */
@@ -54,7 +45,8 @@ static struct uses count_uses(const struct hosts *hosts)
         const struct release_pointer *pointer = &hosts->pointers.items[i];
 
         if (pointer->name.id.len > 0) {
-            name_pointer(use_of(&uses, pointer->name.id), pointer);
+            report_append(&use_of(&uses, pointer->name.id)->who,
+                          pointer->who.len > 0 ? "@" : "current", pointer->who);
         }
     }
     for (size_t i = 0; i < hosts->n; i++) {
@@ -63,6 +55,32 @@ static struct uses count_uses(const struct hosts *hosts)
         }
     }
     return uses;
+}
+
+/* Verifies the assigned releases. Returns ERR_EXISTS if one is damaged. */
+static int verify_uses(struct session *session, const struct hosts *hosts,
+                       struct uses *uses, struct err *err)
+{
+    int result = 0;
+
+    for (size_t i = 0; i < uses->n && *uses->items[i].who != '\0'; i++) {
+        struct used *used = &uses->items[i];
+        struct err why;
+        int rc = verify_id(session_client(session), &hosts->pointers, used->id,
+                           &session->arena, &why);
+
+        used->damaged = rc == ERR_EXISTS;
+        used->verified = rc == 0 || used->damaged;
+        if (used->damaged) {
+            report_append(&used->who, "damaged", slice_str(""));
+            result = err_set(err, rc, "hosts cannot apply a live release: %s", why.text);
+        } else if (switching_denied(rc, session)) {
+            fprintf(stderr, "warning: the files were not verified: %s\n", why.text);
+        } else if (rc != 0) {
+            return err_set(err, rc, "verify the files: %s", why.text);
+        }
+    }
+    return result;
 }
 
 static void free_uses(struct uses *uses)
@@ -162,6 +180,10 @@ static void print_json(struct json *j, const struct hosts *hosts, const struct u
         json_bool(j, slice_eq(uses->items[i].id,
                               release_id_of(&hosts->pointers.layout,
                                             hosts->pointers.layout.pointer)));
+        if (uses->items[i].verified) {
+            json_name(j, "damaged");
+            json_bool(j, uses->items[i].damaged);
+        }
         json_close_object(j);
     }
     json_close_array(j);
@@ -177,7 +199,7 @@ static void print_json(struct json *j, const struct hosts *hosts, const struct u
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
-    enum exit_code code = EXIT_OK;
+    enum exit_code code;
     struct hosts hosts;
     struct uses uses;
     struct json *j;
@@ -189,6 +211,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return exit_code_of(rc);
     }
     uses = count_uses(&hosts);
+    code = exit_code_of(verify_uses(session, &hosts, &uses, err));
     j = report_json(session, &hosts.pointers.layout);
     if (j != NULL) {
         print_json(j, &hosts, &uses);
@@ -215,7 +238,9 @@ const struct command command_release_status = {
                "for each host that is not running its assigned release: its check\n"
                "rejected the release, its program failed, or it has not reported for a\n"
                "minute. Hosts report their status through kvctl reload.\n\n"
-               "Exits with code 8 if a reachable host did not apply its release.\n\n"
+               "Exits with code 8 if a reachable host did not apply its release, and\n"
+               "otherwise with code 4 if files of an assigned release were changed or\n"
+               "deleted.\n\n"
                "Example:\n"
                "  kvctl release status /app\n",
     .args_min = 1,

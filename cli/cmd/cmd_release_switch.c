@@ -10,7 +10,9 @@
 #include "cli/release/catalog.h"
 #include "cli/release/hosts.h"
 #include "cli/release/report.h"
+#include "cli/release/rollback.h"
 #include "cli/release/switching.h"
+#include "cli/release/verify.h"
 
 struct switch_options {
     const char *to;
@@ -51,17 +53,6 @@ static void print(struct session *session, const struct switching *done, int64_t
     }
 }
 
-static int not_finished(const struct release_info *info, struct err *err)
-{
-    char *id = switching_id_text(info->id);
-    int rc = err_set(err, ERR_EXISTS,
-                     "%s is not finished: %zu of %" PRId64 " files are stored", id,
-                     info->files, info->note.files);
-
-    free(id);
-    return rc;
-}
-
 /* Nobody brings back by a few letters what was taken away from all. */
 static int check_meant(const struct catalog *catalog, const char *prefix,
                        const char *name, const struct release_info *info, struct err *err)
@@ -81,28 +72,6 @@ static int check_meant(const struct catalog *catalog, const char *prefix,
                  name, id, *message != '\0' ? ": " : "", message, prefix, id);
     free(id);
     free(message);
-    return rc;
-}
-
-/* Its files must all be there, and be those that were stored. */
-static int check(struct session *session, const struct catalog *catalog,
-                 const struct release_info *info, struct slice *sum, struct err *err)
-{
-    int rc;
-
-    if (!catalog_whole(info)) {
-        return not_finished(info, err);
-    }
-    rc = catalog_sum(session_client(session), &catalog->pointers, info, &session->arena,
-                     sum, err);
-    if (rc == 0 && info->note.sum.len > 0 && !slice_eq(*sum, info->note.sum)) {
-        char *id = switching_id_text(info->id);
-
-        rc = err_set(
-            err, ERR_EXISTS,
-            "the files of %s were changed after it was stored; import them again", id);
-        free(id);
-    }
     return rc;
 }
 
@@ -178,7 +147,9 @@ static enum exit_code run_switch(struct session *session, const void *values,
     if (rc == 0 && (options->to == NULL || strcmp(args[1], NOBODY) != 0)) {
         rc = catalog_find(&catalog, args[1], &info, err);
         rc = rc == 0 ? check_meant(&catalog, args[0], args[1], info, err) : rc;
-        rc = rc == 0 ? check(session, &catalog, info, &to.sum, err) : rc;
+        rc = rc == 0 ? verify_release(catalog.client, &catalog.pointers, info,
+                                      &session->arena, &to.sum, err)
+                     : rc;
         to.id = rc == 0 ? info->id : to.id;
     }
     if (rc == 0 && info == NULL &&
@@ -264,55 +235,34 @@ static const struct release_pointer *newest(const struct release_pointers *point
     return found;
 }
 
-/* Can all run it again? */
-static const struct release_info *usable(const struct catalog *catalog, struct slice id,
-                                         struct slice bad)
+/* Selects the target and verifies that it has the files that the hosts ran. */
+static int find_target(const struct catalog *catalog, const char *prefix,
+                       struct slice bad, struct arena *arena,
+                       const struct release_info **info, struct release_name *to,
+                       struct err *err)
 {
-    const struct release_info *info = id.len > 0 ? catalog_get(catalog, id) : NULL;
+    struct rollback_target target = rollback_target(catalog);
+    char *id = switching_id_text(target.info != NULL ? target.info->id : bad);
+    int rc;
 
-    return info != NULL && !slice_eq(id, bad) && catalog_whole(info) &&
-                   catalog_taken_back(&catalog->pointers, id) == NULL
-               ? info
-               : NULL;
-}
-
-/* The newest release that all ran before, and that nobody took back. Where no switch was
- * noted, those that were imported before tell it. */
-static const struct release_info *previous(const struct catalog *catalog,
-                                           struct slice bad)
-{
-    const struct release_pointers *pointers = &catalog->pointers;
-    const struct release_info *bad_info = catalog_get(catalog, bad);
-
-    for (size_t i = 0; i < pointers->n_log; i++) {
-        const struct release_switch *done = &pointers->log[i];
-
-        for (size_t j = 0; j < done->n_steps; j++) {
-            const struct release_info *info =
-                done->steps[j].who.len == 0 ? usable(catalog, done->steps[j].to, bad)
-                                            : NULL;
-
-            info = info == NULL && done->steps[j].who.len == 0
-                       ? usable(catalog, done->steps[j].from, bad)
-                       : info;
-            if (info != NULL) {
-                return info;
-            }
-        }
-    }
-    return bad_info != NULL && bad_info->note.from.len > 0
-               ? usable(catalog, bad_info->note.from, bad)
-               : NULL;
-}
-
-static int nothing_before(const char *prefix, struct slice bad, struct err *err)
-{
-    char *id = switching_id_text(bad);
-    int rc = err_set(err, ERR_NOT_FOUND,
+    *info = target.info;
+    if (target.info == NULL) {
+        rc = err_set(err, ERR_NOT_FOUND,
                      "no release that ran on all hosts before %s is available; choose "
                      "one with kvctl release switch %s ID",
                      id, prefix);
-
+    } else {
+        to->id = target.info->id;
+        rc = verify_release(catalog->client, &catalog->pointers, target.info, arena,
+                            &to->sum, err);
+    }
+    if (rc == ERR_EXISTS || (rc == 0 && !rollback_is_intact(&target, to->sum))) {
+        rc = err_set(err, ERR_EXISTS,
+                     "the files of %s were changed after it was live; nothing was "
+                     "switched. Import the original files, or choose a release with "
+                     "kvctl release switch %s ID",
+                     id, prefix);
+    }
     free(id);
     return rc;
 }
@@ -337,12 +287,8 @@ static int roll_back(struct session *session, const char *prefix, const char *me
     }
     all = release_pointers_find(&catalog.pointers, slice_of(NULL, 0));
     if (all != NULL && slice_eq(all->name.id, last->name.id)) {
-        info = previous(&catalog, last->name.id);
-        if (info == NULL) {
-            return nothing_before(prefix, last->name.id, err);
-        }
-        rc = check(session, &catalog, info, &to.sum, err);
-        to.id = info->id;
+        rc = find_target(&catalog, prefix, last->name.id, &session->arena, &info, &to,
+                         err);
     }
     if (rc != 0) {
         return rc;
@@ -383,7 +329,8 @@ const struct command command_release_rollback = {
                "that has not been rolled back. Repeat the command to go back further. A\n"
                "release that was rolled back is never reactivated automatically:\n"
                "importing the same files is rejected until they change or you run kvctl\n"
-               "release switch.\n\n"
+               "release switch. The command fails if the files of the earlier release\n"
+               "are no longer the ones that the hosts ran.\n\n"
                "Example:\n"
                "  kvctl release rollback /app --message \"fails on web-3\"\n",
     .specs = rollback_specs,

@@ -43,6 +43,9 @@ static const struct {
          "Wait if the member has just started; otherwise check its server log."},
     [FINDING_WRONG_URL] =
         {"wrong-url", "Correct the member's --advertise-client-urls and restart it."},
+    [FINDING_RELEASE] = {"release-damaged",
+                         "Hosts that start now reject it: revert the change with kvctl "
+                         "undo, or activate an intact release."},
     [FINDING_OPEN] = {"open-to-all",
                       "Enable authentication (kvctl auth enable), or require client "
                       "certificates (--trusted-ca-file)."},

@@ -152,6 +152,7 @@ int export_read(struct export *ex, export_cb each, void *owner, struct err *err)
     release_sum_begin(&reading.sum);
     rc = each_key(ex, false, read_file, &reading, err);
     release_sum_end(&reading.sum, sum);
+    ex->modified = ex->note.sum.len > 0 && !slice_eq(ex->note.sum, slice_str(sum));
     rc = rc == 0 && reading.n != ex->n ? readings_differ(ex, err) : rc;
     return rc == 0 ? check_sum(ex, sum, err) : rc;
 }
@@ -230,13 +231,22 @@ static int choose_pointer(struct export *ex, const struct export_choice *choice,
                                    &ex->arena, err);
 
     ex->layout = pointers.layout;
-    best = rc == 0 ? host_pointer(choice->host, &pointers) : NULL;
+    if (rc == ERR_REFUSED &&
+        choice->host == NULL) { /* perhaps only current is readable */
+        return layout_read(&ex->layout, choice->prefix, choice->rev, ex->client,
+                           &ex->arena, err);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    best = choice->host != NULL ? host_pointer(choice->host, &pointers)
+                                : release_pointers_find(&pointers, slice_of(NULL, 0));
     if (best != NULL) {
         ex->layout.current = release_pointer_key(&pointers.layout, best->who, &ex->arena);
         ex->layout.value = best->value;
         ex->layout.pointer = best->release;
         ex->layout.pointer_rev = best->rev;
-        ex->sum = best->name.sum;
+        ex->sum = choice->release_id == NULL ? best->name.sum : ex->sum;
     }
     return rc;
 }
@@ -245,9 +255,7 @@ static int choose_pointer(struct export *ex, const struct export_choice *choice,
 static int choose_base(struct export *ex, const struct export_choice *choice,
                        struct err *err)
 {
-    int rc = choice->host != NULL ? choose_pointer(ex, choice, err)
-                                  : layout_read(&ex->layout, choice->prefix, choice->rev,
-                                                ex->client, &ex->arena, err);
+    int rc = choose_pointer(ex, choice, err);
 
     ex->rev = ex->layout.revision;
     ex->release = choice->release_id != NULL || ex->layout.pointer.len > 0;

@@ -31,7 +31,7 @@ struct tree {
     uint64_t bytes;     /* of all files */
     size_t n_git;       /* folders and files called .git that were left out */
     int root;           /* private: descriptor of the folder */
-    const char *name;   /* private: of the folder, for messages */
+    const char *name;   /* of the folder, for messages */
     struct arena arena; /* private */
 };
 

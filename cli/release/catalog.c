@@ -331,19 +331,27 @@ int catalog_sum(struct client *client, const struct release_pointers *pointers,
                 const struct release_info *info, struct arena *arena, struct slice *sum,
                 struct err *err)
 {
-    size_t files;
-
     for (size_t i = 0; i < pointers->n; i++) {
         const struct release_pointer *pointer = &pointers->items[i];
 
         if (slice_eq(pointer->name.id, info->id) && pointer->name.sum.len > 0 &&
-            info->changed <= pointer->rev && catalog_whole(info)) {
+            info->changed <= pointer->rev && pointer->rev <= pointers->log[0].rev &&
+            catalog_whole(info)) {
             *sum = pointer->name.sum;
             return 0;
         }
     }
-    return contents_sum(client, info->prefix, pointers->revision, arena, sum, &files,
-                        err);
+    return contents_sum(client, info->prefix, pointers->revision, arena, sum, err);
+}
+
+bool catalog_is_live(const struct release_pointers *pointers, struct slice id)
+{
+    for (size_t i = 0; i < pointers->n; i++) {
+        if (slice_eq(pointers->items[i].name.id, id)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 const struct release_switch *catalog_taken_back(const struct release_pointers *pointers,

@@ -49,6 +49,9 @@ int catalog_sum(struct client *client, const struct release_pointers *pointers,
                 const struct release_info *info, struct arena *arena, struct slice *sum,
                 struct err *err);
 
+/* Does any pointer name this release? */
+bool catalog_is_live(const struct release_pointers *pointers, struct slice id);
+
 /* The switch that took this release away, if none brought it back since; else NULL. */
 const struct release_switch *catalog_taken_back(const struct release_pointers *pointers,
                                                 struct slice id);

@@ -185,19 +185,17 @@ int contents_read(const struct contents *contents, const struct tree *tree, size
 }
 
 int contents_sum(struct client *client, struct slice release, int64_t rev,
-                 struct arena *arena, struct slice *sum, size_t *files, struct err *err)
+                 struct arena *arena, struct slice *sum, struct err *err)
 {
     char text[RELEASE_SUM_TEXT];
     struct release_sum lines;
     struct file_source source;
     int rc;
 
-    *files = 0;
     release_sum_begin(&lines);
     file_source_release(&source, client, release, slice_of(NULL, 0), rev);
     while ((rc = file_source_next(&source, err)) == 0 && source.item.path.ptr != NULL) {
         release_sum_add(&lines, source.item.path, source.item.content);
-        (*files)++;
     }
     file_source_close(&source);
     release_sum_end(&lines, text);

@@ -59,8 +59,8 @@ int contents_of_folder(const struct tree *tree, struct arena *arena, struct cont
 int contents_read(const struct contents *contents, const struct tree *tree, size_t file,
                   struct arena *arena, struct slice *content, struct err *err);
 
-/* The sum of the files that a release has at rev, and how many there are. */
+/* The sum of the files that a release has at rev. */
 int contents_sum(struct client *client, struct slice release, int64_t rev,
-                 struct arena *arena, struct slice *sum, size_t *files, struct err *err);
+                 struct arena *arena, struct slice *sum, struct err *err);
 
 #endif

@@ -19,6 +19,9 @@ struct import_options {
     const char *to;         /* who gets it: NULL: all; IMPORT_TO_NONE: nobody yet */
     const char *onto;       /* the release that must be current */
     int64_t wait_ms;        /* for hosts to run it; 0: not */
+    const char *check;      /* shell command that must succeed; may be NULL */
+    bool strict;            /* warnings are errors */
+    bool staged;            /* the tree is a temporary copy, without a marker */
     bool dry_run;           /* nothing is written, differences are printed */
 };
 

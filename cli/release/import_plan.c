@@ -42,6 +42,27 @@ static int look_at_live(struct import_plan *plan, struct err *err)
                               &plan->import->session->arena, &plan->live, err);
 }
 
+/* --onto may abbreviate the live ID, but v1 does not stand for v10 if there was a v1. */
+static bool abbreviates_live(const struct import_plan *plan, struct slice onto)
+{
+    const struct release_pointers *pointers = &plan->pointers;
+    struct release_info info;
+
+    if (plan->import->options->onto == NULL || !slice_starts_with(plan->live.id, onto)) {
+        return false;
+    }
+    for (size_t i = 0; i < pointers->n_log; i++) {
+        for (size_t j = 0; j < pointers->log[i].n_steps; j++) {
+            if (slice_eq(pointers->log[i].steps[j].from, onto)) {
+                return false;
+            }
+        }
+    }
+    return catalog_look(plan->import->client, pointers, onto,
+                        &plan->import->session->arena, &info, NULL) == 0 &&
+           info.files == 0;
+}
+
 /* Who edits an old copy must not undo what others did since. A copy of what was deleted
  * may bring it back. */
 static int check_onto(const struct import_plan *plan, struct err *err)
@@ -53,7 +74,8 @@ static int check_onto(const struct import_plan *plan, struct err *err)
     int rc;
 
     if (onto.len == 0 || slice_eq(onto, slice_str(LAYOUT_CURRENT)) ||
-        (live.len > 0 ? slice_starts_with(live, onto) : options->onto == NULL)) {
+        slice_eq(live, onto) ||
+        (live.len > 0 ? abbreviates_live(plan, onto) : options->onto == NULL)) {
         return 0;
     }
     id = switching_id_text(live);
@@ -250,7 +272,9 @@ int import_plan(struct import *import, struct import_plan *plan, struct err *err
     plan->to_none = options->to != NULL && strcmp(options->to, IMPORT_TO_NONE) == 0;
     plan->who = options->to != NULL && !plan->to_none ? slice_str(options->to)
                                                       : slice_of(NULL, 0);
-    plan->copied = copy_mark_read(import->tree->name, options->prefix, arena);
+    if (!options->staged) {
+        plan->copied = copy_mark_read(import->tree->name, options->prefix, arena);
+    }
     rc = rc == 0 ? contents_of_folder(import->tree, arena, &plan->contents, err) : rc;
     rc = rc == 0 ? look_at_live(plan, err) : rc;
     rc = rc == 0 && plan->live.id.len > 0 ? has_same(plan, &plan->live, &plan->same, err)

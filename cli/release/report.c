@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/mem.h"
 #include "cli/print/quote.h"
 
 struct json *report_json(struct session *session, const struct layout *layout)
@@ -64,6 +65,16 @@ void report_add_whose(struct rows *rows, const struct whose *whose)
     whose_time(whose, time);
     rows_add(rows, slice_str(time));
     rows_add(rows, slice_str(whose_name(whose)));
+}
+
+void report_append(char **list, const char *word, struct slice suffix)
+{
+    char *longer =
+        mem_printf("%s%s%s%.*s", *list, **list != '\0' ? ", " : "", word, (int)suffix.len,
+                   suffix.len > 0 ? (const char *)suffix.ptr : "");
+
+    free(*list);
+    *list = longer;
 }
 
 void report_add(struct rows *rows, char *text)

@@ -22,6 +22,9 @@ void report_json_steps(struct json *j, const struct release_switch *done);
 /* Two cells: when and who. */
 void report_add_whose(struct rows *rows, const struct whose *whose);
 
+/* Appends word and suffix to an allocated, comma-separated list. */
+void report_append(char **list, const char *word, struct slice suffix);
+
 /* A cell, whose text is freed. */
 void report_add(struct rows *rows, char *text);
 

@@ -1,0 +1,328 @@
+/* kvctl release edit: changes one file of the live release in an editor.
+ *
+ * The release is staged, and the editor works on a draft in a separate directory, so that
+ * its swap and backup files never become part of the release. The draft is checked, shown
+ * as a diff, and imported on the condition that the same release is still live. A draft
+ * that could not be released is kept. */
+#include <ctype.h>
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/cmd/import_run.h"
+#include "cli/command.h"
+#include "cli/files/folder_swap.h"
+#include "cli/release/staging.h"
+#include "cli/release/validate.h"
+#include "cli/run/child.h"
+
+struct edit_options {
+    struct import_options import;
+    bool yes;
+};
+
+static const struct option_spec specs[] = {
+    {"release-id", 0, OPTION_TEXT, IMPORT_FIELD(release_id), "ID",
+     "ID of the new release (default: derived from the time)"},
+    IMPORT_SPECS,
+    {"yes", 0, OPTION_FLAG, offsetof(struct edit_options, yes), NULL,
+     "do not ask for confirmation on a terminal"},
+};
+
+struct edit {
+    struct session *session;
+    struct import_options import; /* onto is the release being edited */
+    struct staging staging;
+    struct file_item original;
+    const char *path; /* of the file in the release */
+    char *drafts;     /* directory of the draft */
+    char *draft;
+    struct slice edited;
+    bool changed;
+};
+
+/* ---- files ---- */
+
+static int write_file(const char *path, struct slice content, struct err *err)
+{
+    FILE *file = fopen(path, "we");
+    bool written = file != NULL &&
+                   (content.len == 0 || fwrite(content.ptr, content.len, 1, file) == 1);
+
+    return file != NULL && fclose(file) == 0 && written
+               ? 0
+               : err_set(err, ERR_IO, "write %s: %s", path, strerror(errno));
+}
+
+static int read_file(const char *path, struct arena *arena, struct slice *content,
+                     struct err *err)
+{
+    FILE *file = fopen(path, "re");
+    struct stat st;
+    uint8_t *bytes = file != NULL && fstat(fileno(file), &st) == 0
+                         ? arena_try(arena, (size_t)st.st_size + 1)
+                         : NULL;
+    int rc = 0;
+
+    if (bytes != NULL) {
+        *content = slice_of(bytes, fread(bytes, 1, (size_t)st.st_size, file));
+    }
+    if (bytes == NULL || ferror(file)) {
+        rc = err_set(err, ERR_IO, "read %s: %s", path, strerror(errno));
+    }
+    if (file != NULL) {
+        fclose(file);
+    }
+    return rc;
+}
+
+/* ---- preparation ---- */
+
+static int find_original(struct edit *edit, struct err *err)
+{
+    struct file_source files;
+    struct tree tree;
+    int rc = tree_open(&tree, edit->staging.files, 0, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    file_source_folder(&files, &tree);
+    do {
+        rc = file_source_next(&files, err);
+    } while (rc == 0 && files.item.path.ptr != NULL &&
+             !slice_eq(files.item.path, slice_str(edit->path)));
+    if (rc == 0 && files.item.path.ptr == NULL) {
+        rc = err_set(err, ERR_NOT_FOUND, "%s has no file %s; see kvctl release show %s",
+                     edit->import.onto, edit->path, edit->import.prefix);
+    }
+    edit->original = (struct file_item){
+        .path = slice_str(edit->path),
+        .content = arena_dup(&edit->session->arena, files.item.content),
+        .modes = files.item.modes};
+    file_source_close(&files);
+    tree_close(&tree);
+    return rc;
+}
+
+/* Stages the release that the hosts selected by --to run, and writes the draft. */
+static int prepare(struct edit *edit, struct err *err)
+{
+    struct arena *arena = &edit->session->arena;
+    const char *prefix = edit->import.prefix;
+    const char *slash = strrchr(edit->path, '/');
+    const struct release_pointer *own = NULL;
+    const struct release_info *info;
+    struct catalog catalog;
+    int rc = catalog_read(&catalog, session_client(edit->session), prefix, 0, arena, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (edit->import.to != NULL) {
+        own = release_pointers_find(&catalog.pointers, slice_str(edit->import.to));
+    }
+    info = own != NULL ? catalog_get(&catalog, own->name.id) : NULL;
+    rc = info == NULL ? catalog_find(&catalog, LAYOUT_CURRENT, &info, err) : 0;
+    if (rc != 0) {
+        return rc;
+    }
+    edit->import.onto = (const char *)slice_join(info->id, slice_of("", 1), arena).ptr;
+    rc = staging_open(&edit->staging, &catalog, prefix, info, arena, err);
+    rc = rc == 0 ? find_original(edit, err) : rc;
+    rc = rc == 0 ? staging_directory(&edit->drafts, err) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    edit->draft =
+        mem_printf("%s/%s", edit->drafts, slash != NULL ? slash + 1 : edit->path);
+    return write_file(edit->draft, edit->original.content, err);
+}
+
+/* ---- one round of editing ---- */
+
+static void on_interrupt(int number)
+{
+    (void)number;
+}
+
+/* Ctrl-C belongs to the editor. Unlike SIG_IGN, a handler is not inherited. */
+static int run_editor(const char *path, struct err *err)
+{
+    static const char script[] = "eval \"exec ${VISUAL:-${EDITOR:-vi}}\" '\"$1\"'";
+    struct child_spec spec = {
+        .argv = (const char *const[]){"/bin/sh", "-c", script, "sh", path, NULL},
+        .stdin_fd = -1,
+        .no_login = true};
+    struct sigaction action = {.sa_handler = on_interrupt}, before;
+    struct child child;
+    int rc;
+
+    sigaction(SIGINT, &action, &before);
+    rc = child_start(&child, &spec, err);
+    if (rc == 0) {
+        child_wait(&child);
+    }
+    sigaction(SIGINT, &before, NULL);
+    return rc == 0 && child.exit_code != 0
+               ? err_set(err, ERR_CANCELED,
+                         "the editor ($VISUAL, $EDITOR or vi) exited with code %d; "
+                         "nothing was stored",
+                         child.exit_code)
+               : rc;
+}
+
+static int show_diff(const struct edit *edit, struct err *err)
+{
+    struct diff diff = {
+        .printer = &edit->session->printer, .left = edit->import.onto, .right = "edited"};
+    struct file_item edited = edit->original;
+    int rc;
+
+    edited.content = edit->edited;
+    rc = diff_end(&diff, diff_file(&diff, &edit->original, &edited, err), err);
+    fflush(diff.printer->out);
+    return rc;
+}
+
+/* A file that was malformed before, such as JSON with comments, may stay so. */
+static int stage_draft(const struct edit *edit, struct err *err)
+{
+    char *staged;
+    int rc;
+
+    if (validate_syntax(edit->path, edit->original.content, NULL) == 0 &&
+        validate_syntax(edit->path, edit->edited, err) != 0) {
+        return err_prefix(err, ERR_INVALID, "%s", edit->path);
+    }
+    staged = mem_printf("%s/%s", edit->staging.files, edit->path);
+    rc = write_file(staged, edit->edited, err);
+    free(staged);
+    return rc;
+}
+
+/* Returns the first letter of the answer in lower case; 0 at the end of the input. */
+static int ask(const char *question)
+{
+    int first;
+
+    fputs(question, stderr);
+    first = getchar();
+    for (int c = first; c != '\n' && c != EOF;) {
+        c = getchar();
+    }
+    return first == EOF ? 0 : tolower(first);
+}
+
+/* On success with edit->changed, *tree is open and holds the checked files. */
+static int edit_once(struct edit *edit, struct tree *tree, struct err *err)
+{
+    int editor_rc = run_editor(edit->draft, err);
+    int rc = read_file(edit->draft, &edit->session->arena, &edit->edited,
+                       editor_rc == 0 ? err : NULL);
+
+    edit->changed = rc == 0 && !slice_eq(edit->edited, edit->original.content);
+    rc = editor_rc != 0 ? editor_rc : rc;
+    if (rc != 0 || !edit->changed) {
+        return rc;
+    }
+    rc = stage_draft(edit, err);
+    rc = rc == 0 ? tree_open(tree, edit->staging.files, 0, err) : rc;
+    if (rc == 0 && edit->import.check != NULL) {
+        rc = validate_command(tree, edit->staging.files, edit->import.check, err);
+    }
+    return rc == 0 ? show_diff(edit, err) : rc;
+}
+
+/* Repeats until the operator accepts the draft or gives up. */
+static int edit_file(struct edit *edit, bool interactive, struct tree *tree,
+                     struct err *err)
+{
+    for (;;) {
+        int rc = edit_once(edit, tree, err);
+        int answer;
+
+        if (!interactive || !edit->changed || (rc != 0 && rc != ERR_INVALID)) {
+            return rc;
+        }
+        if (rc != 0) {
+            fprintf(stderr, "%s\n", err->text);
+        }
+        answer = ask(rc == 0 ? "Release this change? [y]es, [e]dit again, [N]o: "
+                             : "[e]dit again, or [Q]uit: ");
+        if (rc == 0 && answer == 'y') {
+            return 0;
+        }
+        if (answer != 'e') {
+            return rc != 0 ? rc
+                           : err_set(err, ERR_CANCELED, "canceled; nothing was stored");
+        }
+        tree_close(tree);
+    }
+}
+
+/* ---- the command ---- */
+
+static enum exit_code run(struct session *session, const void *values, const char **args,
+                          size_t n_args, struct err *err)
+{
+    const struct edit_options *options = values;
+    struct edit edit = {.session = session, .import = options->import, .path = args[1]};
+    bool interactive = !options->yes && isatty(STDIN_FILENO);
+    struct tree tree = {.root = -1};
+    struct slice live = {0};
+    enum exit_code code;
+    int rc;
+
+    (void)n_args;
+    edit.import.prefix = args[0];
+    edit.import.staged = true;
+    if (import_check_options(&edit.import, err) != EXIT_OK) {
+        return EXIT_ARGUMENTS;
+    }
+    rc = prepare(&edit, err);
+    rc = rc == 0 ? edit_file(&edit, interactive, &tree, err) : rc;
+    code = exit_code_of(rc);
+    if (rc == 0 && edit.changed) {
+        code = import_run(session, &edit.import, &tree, &live, err);
+    } else if (rc == 0) {
+        fputs("the file is unchanged: nothing was stored\n", session->printer.out);
+    }
+    if (code != EXIT_OK && edit.changed) {
+        fprintf(stderr, "your version is saved in %s\n", edit.draft);
+    } else if (edit.drafts != NULL) {
+        folder_remove(edit.drafts);
+    }
+    tree_close(&tree);
+    staging_close(&edit.staging);
+    free(edit.drafts);
+    free(edit.draft);
+    return code == EXIT_OK ? import_wait(session, &edit.import, live, err) : code;
+}
+
+const struct command command_release_edit = {
+    .name = "release edit",
+    .args = "PREFIX PATH",
+    .summary = "edit one file of the live release and release the result",
+    .details =
+        "Opens a file of the current release in $VISUAL, $EDITOR or vi. Then checks\n"
+        "the result, prints the difference, asks for confirmation if stdin is a\n"
+        "terminal, and stores a new release. With --to, it edits the release that\n"
+        "those hosts run.\n\n"
+        "An edit that makes a valid JSON or YAML file invalid, or fails --check, is\n"
+        "rejected with exit code 3. If another release went live in the meantime,\n"
+        "the exit code is 4. The edited file is then kept, and its path is printed.\n\n"
+        "Example:\n"
+        "  kvctl release edit /app server.ini --message \"raise the timeout\"\n",
+    .output = OUTPUT_TEXT,
+    .specs = specs,
+    .n_specs = ARRAY_LEN(specs),
+    .options_size = sizeof(struct edit_options),
+    .args_min = 2,
+    .args_max = 2,
+    .run = run,
+};

@@ -1,0 +1,12 @@
+/* The release check of kvctl doctor. */
+#ifndef KVD_CLI_DOCTOR_RELEASES_H
+#define KVD_CLI_DOCTOR_RELEASES_H
+
+#include "cli/doctor/findings.h"
+#include "cli/doctor/sources.h"
+
+/* Adds a finding for each live release that hosts would reject. Returns an error if not
+ * all releases could be checked. */
+int releases_judge(const struct sources *sources, struct findings *out, struct err *err);
+
+#endif

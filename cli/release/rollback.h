@@ -1,0 +1,20 @@
+/* Selects the release that a rollback returns to. */
+#ifndef KVD_CLI_RELEASE_ROLLBACK_H
+#define KVD_CLI_RELEASE_ROLLBACK_H
+
+#include "cli/release/catalog.h"
+
+struct rollback_target {
+    const struct release_info *info; /* NULL: there is none */
+    struct slice sum;                /* recorded while it was live; len 0: not recorded */
+    int64_t seen;                    /* a revision since which it has not been live */
+};
+
+/* The newest complete release that ran on all hosts before the current one and has not
+ * been rolled back. */
+struct rollback_target rollback_target(const struct catalog *catalog);
+
+/* Given the sum of its files now: are they the ones that the hosts ran? */
+bool rollback_is_intact(const struct rollback_target *target, struct slice sum);
+
+#endif
