@@ -179,8 +179,6 @@ const struct command command_export = {
         "read at one revision. If DIR is an earlier export of the same prefix,\n"
         "--yes also removes the unmodified files that have since been deleted from\n"
         "the release. Other files in DIR are not touched.\n\n"
-        "If the current release was modified after it went live, the command fails,\n"
-        "as hosts do; --release-id exports it with a warning.\n\n"
         "The command fails before writing anything if the release is incomplete,\n"
         "if a file exists and --yes is not given, or if a key is not a valid path\n"
         "inside DIR: it contains .. or a zero byte, or is both a file and a\n"

@@ -231,16 +231,7 @@ static int choose_pointer(struct export *ex, const struct export_choice *choice,
                                    &ex->arena, err);
 
     ex->layout = pointers.layout;
-    if (rc == ERR_REFUSED &&
-        choice->host == NULL) { /* perhaps only current is readable */
-        return layout_read(&ex->layout, choice->prefix, choice->rev, ex->client,
-                           &ex->arena, err);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    best = choice->host != NULL ? host_pointer(choice->host, &pointers)
-                                : release_pointers_find(&pointers, slice_of(NULL, 0));
+    best = rc == 0 ? host_pointer(choice->host, &pointers) : NULL;
     if (best != NULL) {
         ex->layout.current = release_pointer_key(&pointers.layout, best->who, &ex->arena);
         ex->layout.value = best->value;
@@ -255,7 +246,9 @@ static int choose_pointer(struct export *ex, const struct export_choice *choice,
 static int choose_base(struct export *ex, const struct export_choice *choice,
                        struct err *err)
 {
-    int rc = choose_pointer(ex, choice, err);
+    int rc = choice->host != NULL ? choose_pointer(ex, choice, err)
+                                  : layout_read(&ex->layout, choice->prefix, choice->rev,
+                                                ex->client, &ex->arena, err);
 
     ex->rev = ex->layout.revision;
     ex->release = choice->release_id != NULL || ex->layout.pointer.len > 0;

@@ -117,10 +117,8 @@ class Integrity(Case):
         self.assertIn("v1  0 hosts  current, damaged\n",
                       self.kvctl("release", "status", P, code=CONDITION))
         self.assertRegex("".join(self.doctor()), "/app is damaged: the files of v1 were changed")
-        self.assertIn("differ from those that were released",
-                      self.kvctl("export", "out", "--prefix", P, code=INPUT))
         self.assertIn("were changed after they were stored",
-                      self.kvctl("export", "out", "--prefix", P, "--release-id", "v1"))
+                      self.kvctl("export", "out", "--prefix", P))
         self.bring("--release-id", "v1-again")
         self.kvctl("release", "status", P)
         self.assertEqual(self.doctor(), [])
@@ -144,6 +142,12 @@ class Integrity(Case):
         self.release("v1")
         self.out("del", P + "/releases/v1/second")
         self.assertRegex("".join(self.doctor()), "1 of 2 files")
+
+    def test_an_old_release_is_exported_for_a_named_host(self):
+        self.release("v1")
+        self.release("v2")
+        self.kvctl("export", "out", "--prefix", P, "--release-id", "v1", "--name", "web-1")
+        self.assertEqual(self.files("out"), {"server.conf": b"v1\n"})
 
     def test_v1_is_not_taken_for_v10(self):
         self.release("v1")
