@@ -89,9 +89,10 @@ static int open_side(struct side *side, const struct catalog *catalog, const cha
 
         info = id.len > 0 ? catalog_get(catalog, id) : NULL;
         if (id.len > 0 && info == NULL) {
-            return err_set(err, ERR_NOT_FOUND,
-                           "the previous release has been deleted; specify two releases: "
-                           "kvctl release diff PREFIX FROM TO");
+            err_set(err, ERR_NOT_FOUND,
+                    "the previous release has been deleted; specify two releases: "
+                    "kvctl release diff PREFIX FROM TO");
+            return ERR_NOT_FOUND;
         }
         if (info == NULL) {
             side->name = switching_id_text(id);
@@ -129,7 +130,10 @@ static int open_foreign(struct side *side, struct session *session,
                                 (int)base.len, (const char *)base.ptr, id);
         free(id);
     }
-    return rc != 0 ? err_prefix(err, rc, "source %s", prefix) : 0;
+    if (rc != 0) {
+        err_prefix(err, rc, "source %s", prefix);
+    }
+    return rc;
 }
 
 static void close_side(struct side *side)

@@ -302,7 +302,7 @@ static enum exit_code run_rollback(struct session *session, const void *values,
                                    const char **args, size_t n_args, struct err *err)
 {
     const struct switch_options *options = values;
-    struct switching plan;
+    struct switching plan = {0};
     int rc;
 
     (void)n_args;

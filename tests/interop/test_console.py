@@ -347,6 +347,20 @@ class Fleet(unittest.TestCase):
         self.click("Reveal")
         self.page.sees("second-secret")
 
+    def test_locks_are_paged(self):
+        with Rest(self.member) as rest:
+            lease = rest.call("lease/grant", {"TTL": 3600})[1]["ID"]
+            self.addCleanup(kvctl.must, [self.member], "lease", "revoke", "%x" % int(lease))
+            for start in range(0, 1100, 100):
+                puts = [{"request_put": {"key": b64("job%04d/%x" % (i, int(lease))),
+                                         "lease": lease}}
+                        for i in range(start, start + 100)]
+                self.assertEqual(rest.call("kv/txn", {"success": puts})[0], 200)
+        self.open("locks", "only the first 1,000 locks")
+        self.click("Show more")
+        self.page.sees("job1099")
+        self.assertEqual((self.page.count(".lock"), self.page.count(".rest")), (1100, 0))
+
     def test_files_that_exceed_one_response_are_compared(self):
         self.addCleanup(kvctl.must, [self.member], "del", "--prefix", "/heavy/")
         self.publish("heavy", "/heavy", "v1", {"f%02d" % i: "x" * 1000000 for i in range(18)})
