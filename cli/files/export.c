@@ -152,6 +152,7 @@ int export_read(struct export *ex, export_cb each, void *owner, struct err *err)
     release_sum_begin(&reading.sum);
     rc = each_key(ex, false, read_file, &reading, err);
     release_sum_end(&reading.sum, sum);
+    ex->modified = ex->note.sum.len > 0 && !slice_eq(ex->note.sum, slice_str(sum));
     rc = rc == 0 && reading.n != ex->n ? readings_differ(ex, err) : rc;
     return rc == 0 ? check_sum(ex, sum, err) : rc;
 }
@@ -236,7 +237,7 @@ static int choose_pointer(struct export *ex, const struct export_choice *choice,
         ex->layout.value = best->value;
         ex->layout.pointer = best->release;
         ex->layout.pointer_rev = best->rev;
-        ex->sum = best->name.sum;
+        ex->sum = choice->release_id == NULL ? best->name.sum : ex->sum;
     }
     return rc;
 }
