@@ -44,16 +44,22 @@ struct config_follow {
     bool closing;
 };
 
+static void mark_dirty(struct config_follow *follow, bool again)
+{
+    pthread_mutex_lock(&follow->mutex);
+    follow->again |= again;
+    follow->dirty = true;
+    follow->dirty_ms = clock_ms();
+    pthread_cond_broadcast(&follow->changed);
+    pthread_mutex_unlock(&follow->mutex);
+}
+
 /* On the library's thread. */
 static void on_change(void *owner)
 {
     struct config_follow *follow = owner;
 
-    pthread_mutex_lock(&follow->mutex);
-    follow->dirty = true;
-    follow->dirty_ms = clock_ms();
-    pthread_cond_broadcast(&follow->changed);
-    pthread_mutex_unlock(&follow->mutex);
+    mark_dirty(follow, false);
     follow->options.events->changed(follow->options.owner);
 }
 
@@ -156,8 +162,16 @@ static int compare_with_last(struct config_follow *follow, const struct layers *
     place = follow->place;
     pthread_mutex_unlock(&follow->mutex);
     for (size_t i = 0; i < layers->n; i++) {
+        const char *prefix = follow->options.prefixes[i];
+
         if (is_less(&place, &layers->items[i])) {
             return export_refuse(&layers->items[i], "files were deleted from", err);
+        }
+        if (layers->items[i].n == 0 && config_layer_under(&place, prefix) != NULL) {
+            return err_set(err, ERR_NOT_FOUND,
+                           "the layer %s has no files any more; restore it, or stop "
+                           "following this prefix",
+                           prefix);
         }
     }
     return 0;
@@ -195,6 +209,16 @@ static void tell_failure(struct config_follow *follow, const struct layers *laye
 
     err->code = code;
     config_version_take(&wanted, layers);
+    pthread_mutex_lock(&follow->mutex);
+    for (size_t i = layers->n; i < follow->options.n_prefixes; i++) {
+        const struct config_layer *unread =
+            config_layer_under(&follow->place, follow->options.prefixes[i]);
+
+        if (unread != NULL && wanted.n < LAYERS_MAX) { /* it is not the cause */
+            wanted.layers[wanted.n++] = *unread;
+        }
+    }
+    pthread_mutex_unlock(&follow->mutex);
     free(follow->offered);
     follow->offered = NULL;
     follow->options.events->fail(follow->options.owner, &wanted, err);
@@ -321,10 +345,7 @@ void config_follow_close(struct config_follow *follow)
 
 void config_follow_again(struct config_follow *follow)
 {
-    pthread_mutex_lock(&follow->mutex);
-    follow->again = true;
-    pthread_mutex_unlock(&follow->mutex);
-    on_change(follow);
+    mark_dirty(follow, true);
 }
 
 void config_follow_in_place(struct config_follow *follow,

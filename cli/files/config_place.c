@@ -11,6 +11,13 @@
 #include "cli/files/folder_read.h"
 #include "cli/files/layout.h"
 
+static void read_version(struct config_version *version, const char *folder,
+                         const char *mark)
+{
+    config_note_take(version, folder_swap_note(mark));
+    version->known = file_digest_of_folder(folder, &version->digest) == 0;
+}
+
 int config_place_open(struct config_place *place, const char *folder, bool adopt,
                       struct err *err)
 {
@@ -22,9 +29,9 @@ int config_place_open(struct config_place *place, const char *folder, bool adopt
     }
     rc = folder_swap_open(&place->swap, folder, adopt, err);
     if (rc == 0 && folder_swap_has_last(&place->swap)) {
-        config_note_take(&place->now, folder_swap_last_note(&place->swap));
-        place->now.known =
-            file_digest_of_folder(place->swap.folder, &place->now.digest) == 0;
+        read_version(&place->now, place->swap.folder, place->swap.mark);
+        read_version(&place->last, place->swap.last, place->swap.last_mark);
+        place->may_go_back = place->last.known;
     }
     return rc;
 }
@@ -108,6 +115,9 @@ int config_place_take(struct config_place *place, const struct config_version *n
         int rc = folder_swap_commit(&place->swap, note, err);
 
         free(note);
+        if (rc != 0 && place->may_go_back) {
+            config_place_relabel(place, &place->now, NULL);
+        }
         if (rc != 0) {
             return rc;
         }
@@ -124,6 +134,18 @@ int config_place_take(struct config_place *place, const struct config_version *n
     return 0;
 }
 
+int config_place_relabel(struct config_place *place, const struct config_version *version,
+                         struct err *err)
+{
+    char *note = config_note(version);
+    int rc =
+        place->swap.folder != NULL ? folder_swap_relabel(&place->swap, note, err) : 0;
+
+    free(note);
+    place->now = *version;
+    return rc;
+}
+
 void config_place_settle(struct config_place *place)
 {
     if (place->swap.folder != NULL) {
@@ -134,10 +156,8 @@ void config_place_settle(struct config_place *place)
 
 int config_place_back(struct config_place *place, struct err *err)
 {
-    char *note = config_note(&place->last);
-    int rc = folder_swap_back(&place->swap, note, err);
+    int rc = folder_swap_back(&place->swap, err);
 
-    free(note);
     place->now = place->last;
     place->may_go_back = false;
     return rc;

@@ -31,6 +31,10 @@ bool config_place_has_copy(const struct config_place *place, int64_t *age_ms);
 int config_place_take(struct config_place *place, const struct config_version *next,
                       bool proven, struct err *err);
 
+/* The same files are now known as this version. ERR_IO. */
+int config_place_relabel(struct config_place *place, const struct config_version *version,
+                         struct err *err);
+
 /* The new one is good, or the last one returns. */
 void config_place_settle(struct config_place *place);
 int config_place_back(struct config_place *place, struct err *err);

@@ -12,6 +12,9 @@
 
 void config_version_take(struct config_version *version, const struct layers *layers)
 {
+    struct release_sum switches;
+
+    release_sum_begin(&switches);
     version->revision = layers->rev;
     version->n = 0;
     for (size_t i = 0; i < layers->n; i++) {
@@ -23,8 +26,12 @@ void config_version_take(struct config_version *version, const struct layers *la
             snprintf(layer->base, sizeof(layer->base), "%.*s", (int)ex->base.len,
                      (const char *)ex->base.ptr);
             layer->files = ex->n;
+            release_sum_add(&switches, ex->base,
+                            slice_of(&ex->layout.pointer_rev,
+                                     ex->release ? sizeof(ex->layout.pointer_rev) : 0));
         }
     }
+    release_sum_end(&switches, version->switches);
 }
 
 char *config_switches(const struct layers *layers)
@@ -75,6 +82,12 @@ bool config_differs(const struct config_version *version,
     return false;
 }
 
+bool config_same_layers(const struct config_version *version,
+                        const struct config_version *other)
+{
+    return !config_differs(version, other) && !config_differs(other, version);
+}
+
 /* "<folder>/releases/<id>/" as its two parts; both empty: it is no release. */
 static struct slice split_release(struct slice base, struct slice *folder)
 {
@@ -92,7 +105,8 @@ static struct slice split_release(struct slice base, struct slice *folder)
     return slice_of(release.ptr + all.len + 1, release.len - all.len - 1);
 }
 
-struct slice config_release_id(const struct config_version *version, const char *prefix)
+const struct config_layer *config_layer_under(const struct config_version *version,
+                                              const char *prefix)
 {
     struct slice trimmed = slice_str(prefix);
 
@@ -100,14 +114,26 @@ struct slice config_release_id(const struct config_version *version, const char 
         trimmed.len--;
     }
     for (size_t i = 0; i < version->n; i++) {
+        struct slice base = slice_str(version->layers[i].base);
         struct slice folder;
-        struct slice id = split_release(slice_str(version->layers[i].base), &folder);
 
-        if (id.len > 0 && slice_eq(folder, trimmed)) {
-            return id;
+        if (split_release(base, &folder).len == 0) {
+            folder = slice_before_last(base, '/');
+        }
+        if (slice_eq(folder, trimmed)) {
+            return &version->layers[i];
         }
     }
-    return slice_of("", 0);
+    return NULL;
+}
+
+struct slice config_release_id(const struct config_version *version, const char *prefix)
+{
+    const struct config_layer *layer = config_layer_under(version, prefix);
+    struct slice folder;
+
+    return layer != NULL ? split_release(slice_str(layer->base), &folder)
+                         : slice_of("", 0);
 }
 
 /* Of those layers that are not in `other`; NULL: of all. */
@@ -167,6 +193,13 @@ char *config_note(const struct config_version *version)
                           note_revision, version->revision);
         free(before);
     }
+    if (version->switches[0] != '\0' && version->content[0] != '\0') {
+        char *before = note;
+
+        note = mem_printf("%s\ninputs %s %s %s", before, version->switches,
+                          version->content, version->stored);
+        free(before);
+    }
     return note;
 }
 
@@ -175,11 +208,14 @@ void config_note_take(struct config_version *version, char *note)
     char *rest = note;
     char *line;
 
-    while (version->n < LAYERS_MAX && (line = strsep(&rest, "\n")) != NULL) {
+    while ((line = strsep(&rest, "\n")) != NULL) {
         char *base = strstr(line, note_from);
         char *end = base != NULL ? strstr(base, note_revision) : NULL;
 
-        if (end != NULL) {
+        if (end == NULL) {
+            sscanf(line, "inputs %64s %64s %64s", version->switches, version->content,
+                   version->stored);
+        } else if (version->n < LAYERS_MAX) {
             struct config_layer *layer = &version->layers[version->n++];
 
             *end = '\0';

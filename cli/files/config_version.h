@@ -19,6 +19,12 @@ struct config_version {
     int64_t revision;                       /* at which they were read */
     bool known;                             /* the digest */
     struct file_digest digest;
+
+    /* Hashes; empty if unknown. The first two are all inputs of a configuration. */
+    char switches[RELEASE_SUM_TEXT]; /* of the layers and their pointers' revisions */
+    char content[RELEASE_SUM_TEXT];  /* of the files and the output of their templates */
+    char stored[RELEASE_SUM_TEXT];   /* of the files as released */
+    bool verified; /* this process has compared or written the installed files */
 };
 
 /* What was found, as far as it was; without the digest. */
@@ -35,6 +41,8 @@ const struct config_layer *config_layer_of(const struct config_version *version,
 /* Has it a layer with another base than those of `other`? */
 bool config_differs(const struct config_version *version,
                     const struct config_version *other);
+bool config_same_layers(const struct config_version *version,
+                        const struct config_version *other);
 bool config_same_files(const struct config_version *version,
                        const struct config_version *other);
 
@@ -45,6 +53,10 @@ char *config_name(const struct config_version *version,
 
 /* The ids of its releases, with blanks in between; "": there are none. To be freed. */
 char *config_ids(const struct config_version *version);
+
+/* The layer that is read from this prefix or one of its releases; NULL: none is. */
+const struct config_layer *config_layer_under(const struct config_version *version,
+                                              const char *prefix);
 
 /* The id of the release of a prefix; len 0: there is none. */
 struct slice config_release_id(const struct config_version *version, const char *prefix);

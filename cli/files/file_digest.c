@@ -1,6 +1,8 @@
 /* The modes are hashed with their paths. */
 #include "cli/files/file_digest.h"
 
+#include <stdio.h>
+
 #include "base/check.h"
 #include "base/limits.h"
 #include "cli/files/folder_read.h"
@@ -35,6 +37,14 @@ void file_digest_end(struct file_digester *digester, struct file_digest *out)
     release_sum_end(&digester->sum, out->sum);
     CHECK(EVP_DigestFinal_ex(digester->modes, out->modes, NULL) == 1);
     EVP_MD_CTX_free(digester->modes);
+}
+
+void file_digest_text(const struct file_digest *digest, char text[RELEASE_SUM_TEXT])
+{
+    memcpy(text, digest->sum, FILE_DIGEST_SUM_CHARS);
+    for (size_t at = FILE_DIGEST_SUM_CHARS; at + 1 < RELEASE_SUM_TEXT; at += 2) {
+        snprintf(text + at, 3, "%02x", digest->modes[at / 2]);
+    }
 }
 
 static int add_file(struct file_digester *digester, const struct tree *tree,

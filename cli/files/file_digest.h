@@ -28,6 +28,11 @@ void file_digest_add(struct file_digester *digester, struct slice path, mode_t m
 void file_digest_add_mode(struct file_digester *digester, struct slice path, mode_t mode);
 void file_digest_end(struct file_digester *digester, struct file_digest *out);
 
+/* The first FILE_DIGEST_SUM_CHARS characters depend on paths and bytes, the rest on
+ * modes. */
+#define FILE_DIGEST_SUM_CHARS 48
+void file_digest_text(const struct file_digest *digest, char text[RELEASE_SUM_TEXT]);
+
 /* Of all files in a folder; fails when kvctl export cannot have written it. */
 int file_digest_of_folder(const char *folder, struct file_digest *out);
 

@@ -3,9 +3,8 @@
 
 #include "cli/files/json_text.h"
 
-#define MODE_ORDINARY   0666
+#define MODE_ORDINARY   0644
 #define MODE_EXECUTABLE 0755
-#define MODE_PRIVATE    0600
 #define MODE_BOTH       0700
 
 /* mode: of those in the list; both: of those that another list has, too. */
@@ -30,9 +29,11 @@ void file_modes_open(struct file_modes *modes, struct slice note)
     json_t *parsed = json_text_load(note);
 
     modes->of = json_object();
+    modes->others = MODE_ORDINARY;
     take_list(modes->of, json_object_get(parsed, "executable"), MODE_EXECUTABLE,
               MODE_EXECUTABLE);
-    take_list(modes->of, json_object_get(parsed, "private"), MODE_PRIVATE, MODE_BOTH);
+    take_list(modes->of, json_object_get(parsed, "private"), FILE_MODE_PRIVATE,
+              MODE_BOTH);
     json_decref(parsed);
 }
 
@@ -46,5 +47,5 @@ mode_t file_modes_get(const struct file_modes *modes, struct slice path)
 {
     const json_t *mode = json_object_getn(modes->of, (const char *)path.ptr, path.len);
 
-    return mode != NULL ? (mode_t)json_integer_value(mode) : MODE_ORDINARY;
+    return mode != NULL ? (mode_t)json_integer_value(mode) : modes->others;
 }

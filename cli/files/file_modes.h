@@ -10,8 +10,11 @@
 
 #include "base/slice.h"
 
+#define FILE_MODE_PRIVATE 0600
+
 struct file_modes {
-    json_t *of; /* private: path to mode, for those that are not ordinary */
+    mode_t others; /* of the files that the note does not list */
+    json_t *of;    /* private: path to mode, for those that are not ordinary */
 };
 
 /* The modes of a note, or all of it; what makes no sense counts as absent. */

@@ -5,6 +5,9 @@
  *     .DIR.new       the next one, while it is written
  *     .DIR.old       the one before, until the present one has proven itself
  *     .DIR.kvctl     says that DIR is ours to replace, and what it holds
+ *     .DIR.old.kvctl the mark of .DIR.old
+ *
+ * A trial survives a crash or a reboot: the next run finds the way back.
  *
  * Programs that have DIR as their working directory, or open files in it, keep what they
  * have. */
@@ -21,15 +24,19 @@ void folder_remove(const char *path);
 /* ".<name><suffix>" beside the folder; to be freed. */
 char *folder_beside(const char *folder, const char *suffix);
 
+/* Replaces a file atomically and durably; only its owner may read it. ERR_IO. */
+int file_replace(const char *path, const char *text, struct err *err);
+
 struct folder_swap {
     char *folder; /* without trailing slashes */
     char *next;   /* where the next one is to be written */
     char *last;   /* where the one before is, while there is a way back */
     char *mark;
+    char *last_mark;
 };
 
 /* ERR_INVALID: the folder is there, holds files and is not marked, unless adopt.
- * Leftovers of an earlier run are removed. */
+ * Leftovers of an earlier run are removed, except for its way back. */
 int folder_swap_open(struct folder_swap *swap, const char *folder, bool adopt,
                      struct err *err);
 void folder_swap_close(struct folder_swap *swap);
@@ -37,8 +44,15 @@ void folder_swap_close(struct folder_swap *swap);
 /* Is there a folder that an earlier run completed? */
 bool folder_swap_has_last(const struct folder_swap *swap);
 
-/* The note of what it holds; NULL: there is none. To be freed. */
-char *folder_swap_last_note(const struct folder_swap *swap);
+/* The note in a mark; NULL: there is none. To be freed. */
+char *folder_swap_note(const char *path);
+
+/* Changes the note of the folder. ERR_IO. */
+int folder_swap_relabel(const struct folder_swap *swap, const char *note,
+                        struct err *err);
+
+/* Creates an empty `next` with the owner, mode and ACLs of the folder. ERR_IO. */
+int folder_swap_prepare(const struct folder_swap *swap, struct err *err);
 
 /* Puts what is in `next` in place. note: a line for people, what it is. ERR_IO. */
 int folder_swap_commit(struct folder_swap *swap, const char *note, struct err *err);
@@ -46,6 +60,6 @@ int folder_swap_commit(struct folder_swap *swap, const char *note, struct err *e
 /* After that either: the new one is good, or the one before returns. Of several commits
  * in a row all but the first one's predecessor are gone. */
 void folder_swap_settle(struct folder_swap *swap);
-int folder_swap_back(struct folder_swap *swap, const char *note, struct err *err);
+int folder_swap_back(struct folder_swap *swap, struct err *err);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <jansson.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,9 +22,10 @@ struct tree_writer {
     char *folder;
     int root;
     char **paths;
-    bool *written; /* temporary files that exist */
-    dev_t device;  /* of the folder */
-    bool mounts;   /* something else is mounted below it */
+    json_t *private; /* set of new directories that hold only private files */
+    bool *written;   /* temporary files that exist */
+    dev_t device;    /* of the folder */
+    bool mounts;     /* something else is mounted below it */
     size_t n;
     bool overwrite;
     char *open_path; /* the sub-folder that open_fd is; NULL: none */
@@ -122,13 +124,16 @@ static int check_existing(const struct tree_writer *w, struct err *err)
 
 /* ---- folders ---- */
 
-/* Opens a folder below another, makes it when it is missing. */
+/* Opens a folder below another, makes it when it is missing. path: from the root. */
 static int step_into(const struct tree_writer *w, int parent, const char *name,
-                     struct err *err)
+                     struct slice path, struct err *err)
 {
     int fd;
 
-    if (mkdirat(parent, name, 0777) != 0 && errno != EEXIST) {
+    if (mkdirat(parent, name, 0755) == 0) {
+        json_object_setn_new_nocheck(w->private, (const char *)path.ptr, path.len,
+                                     json_null());
+    } else if (errno != EEXIST) {
         return err_set(err, ERR_IO, "create directory %s in %s: %s", name, w->folder,
                        strerror(errno));
     }
@@ -180,7 +185,8 @@ static int folder_of(struct tree_writer *w, const char *path, struct err *err)
     w->open_path = mem_strdup(folder);
     fd = fcntl(w->root, F_DUPFD_CLOEXEC, 0);
     while (fd >= 0 && *folder != '\0' && (name = strsep(&rest, "/")) != NULL) {
-        int next = step_into(w, fd, name, err);
+        int next = step_into(w, fd, name,
+                             slice_of(path, (size_t)(name - folder) + strlen(name)), err);
 
         close(fd);
         fd = next;
@@ -221,6 +227,7 @@ int tree_writer_open(const char *folder, const struct slice *paths, size_t n,
     *w = (struct tree_writer){.folder = mem_strdup(folder),
                               .root = -1,
                               .paths = mem_zero(n * sizeof(char *)),
+                              .private = json_object(),
                               .written = mem_zero(n * sizeof(bool)),
                               .overwrite = overwrite,
                               .open_fd = -1};
@@ -284,6 +291,11 @@ int tree_writer_add(struct tree_writer *w, size_t i, struct slice content, mode_
     folder = folder_of(w, w->paths[i], err);
     if (folder < 0) {
         return folder;
+    }
+    for (const char *slash = strchr(w->paths[i], '/');
+         slash != NULL && (mode & (S_IRWXG | S_IRWXO)) != 0;
+         slash = strchr(slash + 1, '/')) {
+        json_object_deln(w->private, w->paths[i], (size_t)(slash - w->paths[i]));
     }
     temporary_name(i, name);
     fd = openat(folder, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
@@ -376,6 +388,22 @@ static bool same_folder(const char *a, const char *b)
     return len == (size_t)(name_of(b) - b) && memcmp(a, b, len) == 0;
 }
 
+/* Before the files get their names, which may be confidential too. */
+static int restrict_folders(const struct tree_writer *w, struct err *err)
+{
+    const char *path;
+    const json_t *unused;
+
+    json_object_foreach(w->private, path, unused)
+    {
+        if (fchmodat(w->root, path, S_IRWXU, 0) != 0) {
+            return err_set(err, ERR_IO, "chmod %s/%s: %s", w->folder, path,
+                           strerror(errno));
+        }
+    }
+    return 0;
+}
+
 int tree_writer_commit(struct tree_writer *w, struct err *err)
 {
     int rc;
@@ -383,7 +411,8 @@ int tree_writer_commit(struct tree_writer *w, struct err *err)
     for (size_t i = 0; i < w->n; i++) {
         CHECK(w->written[i]);
     }
-    rc = sync_contents(w, err);
+    rc = restrict_folders(w, err);
+    rc = rc == 0 ? sync_contents(w, err) : rc;
     for (size_t i = 0; rc == 0 && i < w->n; i++) {
         bool last = i + 1 == w->n || !same_folder(w->paths[i], w->paths[i + 1]);
 
@@ -416,6 +445,7 @@ void tree_writer_close(struct tree_writer *w)
     }
     free(w->paths);
     free(w->written);
+    json_decref(w->private);
     free(w->folder);
     if (w->root >= 0) {
         close(w->root);

@@ -23,7 +23,7 @@ int tree_writer_open(const char *folder, const struct slice *paths, size_t n,
                      bool overwrite, struct tree_writer **out, struct err *err);
 
 /* The content of paths[i], each once, in any order. mode: of the new file, less the
- * umask. */
+ * umask. A new directory that receives only private files is private too. */
 int tree_writer_add(struct tree_writer *writer, size_t i, struct slice content,
                     mode_t mode, struct err *err);
 

@@ -20,6 +20,7 @@
 #define RENEW_MS  20000
 #define RETRY_MS  5000 /* and up to twice as much, so that not all hosts come at once */
 #define REMOVE_MS 1000
+#define FLUSH_S   3
 
 const char *const host_state_names[HOST_UNKNOWN] = {
     [HOST_RUNS] = "runs",
@@ -53,6 +54,7 @@ struct hosts_report {
     struct line *lines; /* one for each layer, the lowest first */
     size_t n;
     bool fresh; /* one of them is */
+    bool writing;
     bool closing;
 };
 
@@ -231,9 +233,12 @@ static void *report_run(void *owner)
         int64_t wait_ms;
 
         report->fresh = false;
+        report->writing = true;
         pthread_mutex_unlock(&report->mutex);
         wait_ms = tell(report);
         pthread_mutex_lock(&report->mutex);
+        report->writing = false;
+        pthread_cond_broadcast(&report->changed);
         wait_for_news(report, wait_ms);
     }
     pthread_mutex_unlock(&report->mutex);
@@ -281,59 +286,55 @@ static char *value_of(const struct host *host, const struct host_news *news)
 static void set_line(struct hosts_report *report, struct line *line,
                      const struct host_news *news)
 {
-    if (news->wanted.len > 0 || (line->value != NULL && news->release.len == 0)) {
-        free(line->value);
-        line->value = value_of(&report->host, news);
-        line->fresh = true;
-        report->fresh = true;
+    char *value;
+
+    if (line->value == NULL &&
+        news->release.len + news->wanted.len + news->trying.len == 0) {
+        return;
     }
+    value = value_of(&report->host, news);
+    if (line->value == NULL || strcmp(value, line->value) != 0) {
+        line->fresh = report->fresh = true;
+        pthread_cond_broadcast(&report->changed);
+    }
+    free(line->value);
+    line->value = value;
 }
 
-/* Layers that are the same before and after are no reason for anything, unless all are.
- */
-void hosts_report_say(struct hosts_report *report, enum host_state state,
-                      const struct config_version *now,
-                      const struct config_version *wanted, const char *why)
+/* A layer that is the same before and after is not the cause, unless all are. */
+void hosts_report_set(struct hosts_report *report, const struct host_status *status)
 {
-    bool all = !config_differs(wanted, now);
+    bool all = config_same_layers(status->wanted, status->now);
 
     pthread_mutex_lock(&report->mutex);
     for (size_t i = 0; i < report->n; i++) {
         struct line *line = &report->lines[i];
-        struct host_news news = {.release = config_release_id(now, line->prefix),
-                                 .wanted = config_release_id(wanted, line->prefix),
-                                 .state = state,
-                                 .why = why};
+        struct host_news news = {.release = config_release_id(status->now, line->prefix),
+                                 .wanted =
+                                     config_release_id(status->wanted, line->prefix),
+                                 .state = status->state,
+                                 .why = status->why};
 
+        if (status->trying != NULL) {
+            news.trying = config_release_id(status->trying, line->prefix);
+            news.trying.len = slice_eq(news.trying, news.release) ? 0 : news.trying.len;
+        }
         if (!all && slice_eq(news.release, news.wanted)) {
             news.state = HOST_RUNS;
             news.why = "";
         }
         set_line(report, line, &news);
     }
-    pthread_cond_broadcast(&report->changed);
     pthread_mutex_unlock(&report->mutex);
 }
 
-void hosts_report_try(struct hosts_report *report, const struct config_version *before,
-                      const struct config_version *next)
+void hosts_report_say(struct hosts_report *report, enum host_state state,
+                      const struct config_version *now,
+                      const struct config_version *wanted, const char *why)
 {
-    pthread_mutex_lock(&report->mutex);
-    for (size_t i = 0; i < report->n; i++) {
-        struct line *line = &report->lines[i];
-        struct slice release = config_release_id(before, line->prefix);
-        struct host_news news = {.release = release,
-                                 .wanted = release,
-                                 .trying = config_release_id(next, line->prefix),
-                                 .state = HOST_RUNS,
-                                 .why = ""};
-
-        if (!slice_eq(news.trying, release)) {
-            set_line(report, line, &news);
-        }
-    }
-    pthread_cond_broadcast(&report->changed);
-    pthread_mutex_unlock(&report->mutex);
+    hosts_report_set(
+        report,
+        &(struct host_status){.state = state, .now = now, .wanted = wanted, .why = why});
 }
 
 /* ---- life ---- */
@@ -435,10 +436,17 @@ static void remove_report(struct hosts_report *report)
 
 void hosts_report_close(struct hosts_report *report, bool remove)
 {
+    struct timespec until;
+
     if (report == NULL) {
         return;
     }
+    clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_sec += FLUSH_S;
     pthread_mutex_lock(&report->mutex);
+    while (!remove && (report->fresh || report->writing) &&
+           pthread_cond_timedwait(&report->changed, &report->mutex, &until) == 0) {
+    }
     report->closing = true;
     pthread_cond_broadcast(&report->changed);
     pthread_mutex_unlock(&report->mutex);

@@ -35,19 +35,25 @@ int hosts_report_open(struct kvd_client *client, const char *const *prefixes, si
                       const struct host *host, void (*say)(void *owner, const char *text),
                       void *owner, struct hosts_report **out, struct kvd_error *err);
 
-/* now: what runs; wanted: what was to run, or runs since; why: a text for people, "" when
- * all is well. Each layer is told of by itself: whoever releases it wants to know what
- * became of it. Layers without a release are not reported. */
+struct host_status {
+    enum host_state state;
+    const struct config_version *now;    /* what runs; without layers: nothing does */
+    const struct config_version *wanted; /* what was to run */
+    const struct config_version *trying; /* what is on trial in place of `now`; or NULL */
+    const char *why;                     /* for people; "" if all is well */
+};
+
+/* Each layer has its own report, since each has its own releases; layers without releases
+ * have none. An unchanged report is not written again. */
+void hosts_report_set(struct hosts_report *report, const struct host_status *status);
+
+/* Sets a status without a trial. */
 void hosts_report_say(struct hosts_report *report, enum host_state state,
                       const struct config_version *now,
                       const struct config_version *wanted, const char *why);
 
-/* next took the place of what ran before, and has not proven itself. Who does not know of
- * `trying` reads that the host still runs the one before. */
-void hosts_report_try(struct hosts_report *report, const struct config_version *before,
-                      const struct config_version *next);
-
-/* remove: the host ends in good order, and takes its report along. */
+/* remove: the host ends in good order, and takes its report along. Otherwise the last
+ * report gets a moment to be written. */
 void hosts_report_close(struct hosts_report *report, bool remove);
 
 #endif

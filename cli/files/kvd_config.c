@@ -130,8 +130,8 @@ static void write_backup(struct kvd_config *config, const struct kvd_files *file
          strcmp(backup->now.digest.sum, config->place.digest.sum) == 0)) {
         return;
     }
-    folder_remove(backup->swap.next);
-    rc = held_files_write(files, backup->swap.next, &err);
+    rc = folder_swap_prepare(&backup->swap, &err);
+    rc = rc == 0 ? held_files_write(files, backup->swap.next, &err) : rc;
     rc = rc == 0 ? config_place_take(backup, &config->place, false, &err) : rc;
     if (rc != 0) {
         say_trouble(config, "The backup was not updated", &err);

@@ -10,7 +10,6 @@
 #include "base/mem.h"
 #include "cli/files/file_modes.h"
 #include "cli/files/folder_read.h"
-#include "cli/files/folder_swap.h"
 #include "cli/files/folder_write.h"
 #include "cli/print/progress.h"
 
@@ -51,6 +50,25 @@ static void merge(struct layers *layers)
     }
 }
 
+/* A pointer that was written manually has no sum, but the note of its release has. A note
+ * that is older than the files belongs to a deleted release of the same name. */
+static void require_sum(struct export *ex)
+{
+    if (!export_sum_known(ex) && ex->note.revision >= ex->oldest) {
+        ex->sum = ex->note.sum;
+    }
+}
+
+/* kvctl has released these files, so their note was deleted or may not be read. Any of
+ * them may have been private. */
+static void open_modes(struct file_modes *modes, const struct export *ex)
+{
+    file_modes_open(modes, ex->note.modes);
+    if (ex->release && ex->note.revision == 0 && export_sum_known(ex)) {
+        modes->others = FILE_MODE_PRIVATE;
+    }
+}
+
 int layers_open(struct layers *layers, struct client *client,
                 const struct layers_choice *choice, struct err *err)
 {
@@ -70,6 +88,9 @@ int layers_open(struct layers *layers, struct client *client,
                                     .optional = i > 0};
 
         rc = export_open(&layers->items[i], client, &one, err);
+        if (rc == 0 && choice->host != NULL) {
+            require_sum(&layers->items[i]);
+        }
         layers->rev = i == 0 ? layers->items[i].rev : layers->rev;
     }
     if (rc == 0) {
@@ -151,7 +172,7 @@ static int read_layer(struct reading *reading, size_t layer, struct err *err)
             reading->files[layers->files[i].at] = i;
         }
     }
-    file_modes_open(&reading->modes, ex->note.modes);
+    open_modes(&reading->modes, ex);
     rc = export_read(ex, take_file, reading, err);
     file_modes_close(&reading->modes);
     free(reading->files);
@@ -231,19 +252,6 @@ int layers_write(struct layers *layers, const char *folder, bool overwrite,
     return rc;
 }
 
-int layers_copy_folder(const char *from, const char *to, struct err *err)
-{
-    struct layers layers;
-    int rc = layers_open_folder(&layers, from, err);
-
-    if (rc == 0) {
-        folder_remove(to);
-        rc = layers_write(&layers, to, false, err);
-    }
-    layers_close(&layers);
-    return rc;
-}
-
 /* ---- digest ---- */
 
 /* The only layer that has files; NULL: several have. */
@@ -312,7 +320,7 @@ int layers_digest(struct layers *layers, mode_t umask, struct file_digest *diges
     if (!layers_digest_known(layers)) {
         return digest_contents(layers, umask, digest, err);
     }
-    file_modes_open(&modes, only->note.modes);
+    open_modes(&modes, only);
     file_digest_begin(&digester);
     for (size_t i = 0; i < only->n; i++) {
         file_digest_add_mode(&digester, only->paths[i],

@@ -54,9 +54,6 @@ void layers_close(struct layers *layers);
 /* The same out of a folder that layers_write has made: one layer, rev is 0. */
 int layers_open_folder(struct layers *layers, const char *folder, struct err *err);
 
-/* Such a folder once more, in place of what is there. */
-int layers_copy_folder(const char *from, const char *to, struct err *err);
-
 struct layer_content {
     size_t i; /* of layers->files */
     struct slice bytes;

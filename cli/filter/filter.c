@@ -88,22 +88,52 @@ struct slice filter_name(const struct filter *filter, struct slice path)
     return path;
 }
 
+bool filter_renders(const struct filter *filter, struct slice path)
+{
+    struct step step;
+
+    for (; next_step(filter, path, &step); path.len -= step.suffix) {
+        if (step.command == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- content ---- */
 
-static int render(struct filter *filter, const char *name, struct slice text,
+static int render(struct filter *filter, const char *name, const struct filter_file *file,
                   struct buf *out, struct err *err)
 {
+    const char *env = filter->options.env;
     struct template template;
     struct arena arena;
     int rc;
 
     arena_init(&arena, LIMIT_CLIENT_ARENA);
-    rc = template_parse(&template, name, text, &arena, err);
+    rc = template_parse(&template, name, file->content, &arena, err);
     if (rc == 0) {
+        template.is_env =
+            env != NULL &&slice_eq(filter_name(filter, file->path), slice_str(env));
         rc = template_render(&template, &filter->values, filter->options.host, out, err);
     }
     arena_close(&arena);
     return rc;
+}
+
+/* Keeps only "NAME:LINE" of an error that may quote a decrypted template. */
+static int conceal(const char *name, int rc, struct err *err)
+{
+    size_t len = strlen(name);
+    unsigned long line = strncmp(err->text, name, len) == 0 && err->text[len] == ':'
+                             ? strtoul(err->text + len + 1, NULL, 10)
+                             : 1;
+
+    return err_set(err, rc, "%s:%lu: %s (the decrypted text is not shown)", name, line,
+                   rc == ERR_NOT_FOUND ? "a required key does not exist"
+                   : rc == ERR_INVALID ? "a placeholder or its value is invalid"
+                   : rc == ERR_TOO_BIG ? "the output is too large"
+                                       : "a key cannot be read");
 }
 
 static int take_step(struct filter *filter, const struct step *step,
@@ -115,11 +145,14 @@ static int take_step(struct filter *filter, const struct step *step,
 
     buf_wipe(out);
     if (step->command == NULL) {
-        rc = render(filter, name, file->content, out, err);
+        rc = render(filter, name, file, out, err);
+        rc = rc != 0 && file->secret ? conceal(name, rc, err) : rc;
     } else {
-        rc = pipe_run(step->command, filter->options.mask, file->content, out, err);
+        rc = pipe_run(step->command, filter->options.mask, file->content, file->secret,
+                      out, err);
         rc = rc == 0 ? 0 : err_prefix(err, rc, "%s", name);
         file->mode = MODE_SECRET;
+        file->secret = true;
     }
     free(name);
     file->content = buf_slice(out);
@@ -142,6 +175,22 @@ const struct values_read *filter_reads(const struct filter *filter, size_t *n)
 {
     *n = filter->values.n;
     return filter->values.reads;
+}
+
+void filter_sum_values(const struct filter *filter, char text[RELEASE_SUM_TEXT])
+{
+    struct release_sum sum;
+
+    release_sum_begin(&sum);
+    for (size_t i = 0; i < filter->values.n; i++) {
+        const struct values_read *read = &filter->values.reads[i];
+
+        release_sum_add(&sum, read->key, slice_str(read->prefix ? "*" : "="));
+        for (size_t k = 0; k < read->n; k++) {
+            release_sum_add(&sum, read->values[k].key, read->values[k].value);
+        }
+    }
+    release_sum_end(&sum, text);
 }
 
 /* ---- life ---- */

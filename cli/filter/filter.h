@@ -21,6 +21,7 @@
 #include "base/arena.h"
 #include "base/err.h"
 #include "base/slice.h"
+#include "cli/files/release_sum.h"
 #include "cli/filter/values.h"
 #include "cli/option.h"
 
@@ -36,6 +37,7 @@ struct filter_options {
     const struct filter_pipe *pipes;
     size_t n_pipes;
     const char *host;     /* the name of this host */
+    const char *env;      /* path of a file of NAME=VALUE lines; may be NULL */
     const sigset_t *mask; /* signal mask of commands; NULL: the thread's */
 };
 
@@ -57,21 +59,29 @@ void filter_read_from(struct filter *filter, values_cb read, void *owner);
 /* Returns the path without the suffixes that the filter handles. */
 struct slice filter_name(const struct filter *filter, struct slice path);
 
+/* Is the file a template, perhaps an encrypted one? */
+bool filter_renders(const struct filter *filter, struct slice path);
+
 struct filter_file {
     struct slice path;
     struct slice content;
     mode_t mode; /* 0600 after a pipe, whose output may be a secret */
+    bool secret; /* the content has passed through a pipe */
 };
 
 /* Filters a file in place; a file without a known suffix is unchanged. The new content is
- * valid until the next call. The error text begins with the path. Returns ERR_REFUSED if
- * a command failed, ERR_NOT_FOUND for a missing key, ERR_INVALID for a malformed
- * template, ERR_TOO_BIG, or the error of a store read. */
+ * valid until the next call. The error text begins with the path and never quotes the
+ * output of a pipe. Returns ERR_REFUSED if a command failed, ERR_NOT_FOUND for a missing
+ * key, ERR_INVALID for a malformed template, ERR_TOO_BIG, or the error of a store read.
+ */
 int filter_apply(struct filter *filter, struct filter_file *file, struct err *err);
 
 /* Returns the keys and prefixes that templates have read so far, including those that
  * matched nothing: a change to any of them can change the output. Valid until the next
  * call. */
 const struct values_read *filter_reads(const struct filter *filter, size_t *n);
+
+/* Hashes those keys with their values. */
+void filter_sum_values(const struct filter *filter, char text[RELEASE_SUM_TEXT]);
 
 #endif

@@ -21,6 +21,7 @@ struct run {
     struct complaint complaint;
     int fd; /* of its stdout; -1: closed */
     struct buf *out;
+    bool secret;
     int rc; /* of taking it */
 };
 
@@ -67,6 +68,7 @@ static int start(struct run *run, const char *command, const sigset_t *mask, int
     run->fd = out[0];
     spec.stdout_fd = out[1];
     rc = complaint_open(&run->complaint, &spec.stderr_fd, err);
+    run->complaint.discard = run->secret;
     if (rc == 0) {
         rc = child_start(&run->child, &spec, err);
         close(spec.stderr_fd);
@@ -115,10 +117,10 @@ static int judge(const struct run *run, struct err *err)
                                                          run->child.exit_code, err);
 }
 
-int pipe_run(const char *command, const sigset_t *mask, struct slice bytes,
+int pipe_run(const char *command, const sigset_t *mask, struct slice bytes, bool secret,
              struct buf *out, struct err *err)
 {
-    struct run run = {.fd = -1, .complaint = {.fd = -1}, .out = out};
+    struct run run = {.fd = -1, .complaint = {.fd = -1}, .out = out, .secret = secret};
     int input = memory_file_open(bytes, false, err);
     sigset_t own;
     int rc;

@@ -4,6 +4,7 @@
 #define KVD_CLI_FILTER_PIPE_H
 
 #include <signal.h>
+#include <stdbool.h>
 
 #include "base/buf.h"
 #include "base/err.h"
@@ -13,8 +14,9 @@
 
 /* Appends the command's output to out. mask is the command's initial signal mask; NULL
  * means this thread's. Returns ERR_REFUSED with the first line of stderr if the command
- * failed, ERR_TOO_BIG if out is full, or ERR_IO. */
-int pipe_run(const char *command, const sigset_t *mask, struct slice bytes,
+ * failed, ERR_TOO_BIG if out is full, or ERR_IO. If the input is secret, stderr is
+ * discarded. */
+int pipe_run(const char *command, const sigset_t *mask, struct slice bytes, bool secret,
              struct buf *out, struct err *err);
 
 #endif

@@ -2,6 +2,7 @@
  * between each and end once per key. */
 #include "cli/filter/template.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -9,6 +10,7 @@
 
 #define PLACE_SHOWN 60 /* bytes of what cannot be understood */
 #define FORMS       "{{/KEY}}, {{/KEY|DEFAULT}}, {{each /PREFIX/}} or {{host}}"
+#define BRACES      "\"{{\""
 
 enum part_kind {
     PART_TEXT,
@@ -79,10 +81,35 @@ static bool begins_with(struct slice text, const char *word)
     return text.len >= len && memcmp(text.ptr, word, len) == 0;
 }
 
+static struct slice trim(struct slice text)
+{
+    while (text.len > 0 && isblank(text.ptr[0])) {
+        text = slice_of(text.ptr + 1, text.len - 1);
+    }
+    while (text.len > 0 && isblank(text.ptr[text.len - 1])) {
+        text.len--;
+    }
+    return text;
+}
+
+/* A key with such a character looks like another one, so its default would be used. */
+static bool has_invisible(struct slice key)
+{
+    static const char *const marks[] = {"\t",           "\r",           "\xc2\xa0",
+                                        "\xe2\x80\x8b", "\xe2\x80\xaf", "\xef\xbb\xbf"};
+
+    for (size_t i = 0; i < ARRAY_LEN(marks); i++) {
+        if (memmem(key.ptr, key.len, marks[i], strlen(marks[i])) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int take_each(struct parser *p, struct slice place, struct err *err)
 {
     static const size_t word = sizeof("each ") - 1;
-    struct slice prefix = slice_of(place.ptr + word, place.len - word);
+    struct slice prefix = trim(slice_of(place.ptr + word, place.len - word));
 
     if (prefix.len == 0 || prefix.ptr[0] != '/' || prefix.ptr[prefix.len - 1] != '/') {
         return refuse(p, place, "needs a prefix that begins and ends with a slash", err);
@@ -100,21 +127,34 @@ static int take_key(struct parser *p, struct slice place, struct err *err)
 {
     const uint8_t *bar = memchr(place.ptr, '|', place.len);
     size_t len = bar != NULL ? (size_t)(bar - place.ptr) : place.len;
+    struct slice key = trim(slice_of(place.ptr, len));
     struct template_part *part;
 
     if (memchr(place.ptr, '{', place.len) != NULL) {
         return refuse(p, place, "cannot contain a brace",
                       err); /* whose would the next be? */
     }
-    part = add_part(p, PART_KEY, slice_of(place.ptr, len));
+    if (has_invisible(key)) {
+        return refuse(p, place, "has an invisible character in its key", err);
+    }
+    part = add_part(p, PART_KEY, key);
     if (bar != NULL) {
+        struct slice written = slice_of(bar + 1, place.len - len - 1);
+
         part->optional = true;
-        part->instead = slice_of(bar + 1, place.len - len - 1);
+        part->instead = trim(written);
+        if (part->instead.len == 0 && key.len == len) {
+            part->instead = written; /* {{/separator| }} */
+        }
+    }
+    if (begins_with(part->instead, "default ") ||
+        begins_with(part->instead, "default(")) {
+        return refuse(p, place, "has no functions: write {{/KEY|DEFAULT}}", err);
     }
     return 0;
 }
 
-static int take_place(struct parser *p, struct slice place, struct err *err)
+static int take_place(struct parser *p, struct slice written, struct err *err)
 {
     static const struct {
         const char *word;
@@ -124,9 +164,14 @@ static int take_place(struct parser *p, struct slice place, struct err *err)
                  {"value", PART_VALUE, true},
                  {"name", PART_NAME, true},
                  {"end", PART_END, true}};
+    struct slice place = trim(written);
 
     if (begins_with(place, "/")) {
-        return take_key(p, place, err);
+        return take_key(p, written, err);
+    }
+    if (slice_eq(place, slice_str(BRACES))) {
+        add_part(p, PART_TEXT, slice_str("{{"));
+        return 0;
     }
     if (begins_with(place, "each ")) {
         return take_each(p, place, err);
@@ -145,7 +190,10 @@ static int take_place(struct parser *p, struct slice place, struct err *err)
         add_part(p, words[i].kind, place);
         return 0;
     }
-    return refuse(p, place, "is not a known placeholder: use " FORMS, err);
+    return refuse(p, place,
+                  "is not a known placeholder: use " FORMS ", or {{" BRACES
+                  "}} for literal braces",
+                  err);
 }
 
 /* All up to the next {{, of which the last two braces count, and what is in there. */
@@ -186,6 +234,10 @@ int template_parse(struct template *template, const char *name, struct slice tex
     int rc = 0;
 
     *template = (struct template){.name = name};
+    if (text.len > 0 && memmem(text.ptr, text.len, "{\0{", 3) != NULL) {
+        return err_set(err, ERR_INVALID, "%s:1: the file is UTF-16; save it as UTF-8",
+                       name);
+    }
     while (rc == 0 && p.rest.len > 0) {
         rc = take_part(&p, err);
     }
@@ -261,6 +313,14 @@ static int render_part(struct renderer *r, const struct template_part *part,
     case PART_EACH:
     case PART_END:
         break;
+    }
+    if (rc == 0 && r->template->is_env && part->kind != PART_TEXT && text.len > 0 &&
+        (memchr(text.ptr, '\n', text.len) != NULL ||
+         memchr(text.ptr, '\r', text.len) != NULL)) {
+        rc = err_set(err, ERR_INVALID,
+                     "%s:%zu: a value contains a line break and would set another "
+                     "variable; for such values give --env a directory",
+                     r->template->name, part->line);
     }
     if (rc == 0 && buf_append(r->out, text.ptr, text.len) != 0) {
         rc = err_set(err, ERR_TOO_BIG, "%s:%zu: the output exceeds %zu MiB",

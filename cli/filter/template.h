@@ -5,9 +5,11 @@
  *   {{each /web/}}...{{end}}   repeated for each key under /web/, in key order; inside,
  *                              {{value}} is its value and {{name}} the rest of the key
  *   {{host}}                   the name of this host
+ *   {{"{{"}}                   two opening braces
  *
- * Values are inserted without escaping. An unknown placeholder or a missing key is an
- * error, never an empty string. */
+ * Spaces inside the braces and around the bar are ignored. Values are inserted without
+ * escaping. An unknown placeholder or a missing key is an error, never an empty string.
+ */
 #ifndef KVD_CLI_FILTER_TEMPLATE_H
 #define KVD_CLI_FILTER_TEMPLATE_H
 
@@ -21,6 +23,7 @@ struct template_part;
 struct template
 {
     const char *name;            /* for messages: NAME:LINE */
+    bool is_env;                 /* reject values with line breaks; set after parsing */
     struct template_part *parts; /* private */
     size_t n;                    /* private */
 };

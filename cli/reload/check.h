@@ -20,11 +20,13 @@ struct check {
     struct complaint complaint;
     int64_t until_ms; /* it is stopped then */
     bool late;
+    char output[ERR_TEXT_MAX];
 };
 
-/* By /bin/sh -c; env beside our own. ERR_IO. */
+/* By /bin/sh -c; env beside our own. ERR_IO. If output is not NULL, stdout and stderr go
+ * only to this private file. */
 int check_start(struct check *check, const char *command, const char *const *env,
-                const sigset_t *mask, struct err *err);
+                const sigset_t *mask, const char *output, struct err *err);
 
 /* Never blocks; to be called when the descriptor, SIGCHLD or until_ms wants it. */
 enum check_state check_look(struct check *check, struct err *err);

@@ -1,61 +1,73 @@
-/* Happy path: the layers are written to the folder, and to the backup; the loop has them
- * checked and puts them in place. With --at-most there is a turn to wait for in between
- * (turn.h), which something newer ends. */
+/* Each round identifies the assigned configuration and offers it to the loop, which may
+ * ask to have it staged and then to wait for a slot. If another release is running, its
+ * templates are offered with the current key values in the same way. */
 #include "cli/reload/intake.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/files/config_follow.h"
-#include "cli/files/folder_swap.h"
-#include "cli/reload/filtered.h"
+#include "cli/lib/kvd_parts.h"
+#include "cli/reload/key_watch.h"
+#include "cli/reload/saved_values.h"
+#include "cli/reload/stored.h"
 #include "cli/reload/turn.h"
 
-#define FIRST_MS 1000 /* without an answer we start with what we have */
+#define FIRST_MS 1000 /* without a response by then, a local copy is used */
 
 struct intake {
     const struct reload_options *options;
-    const char *folder;   /* where a new configuration is written; NULL: nowhere */
-    const char *in_place; /* the one that programs see; or NULL */
+    struct kvd_client *client;
+    const struct folder_swap *swap;
     mode_t umask;
-    struct config_follow *follow;
     struct filter_options filter;
-    struct filtered *filtered; /* NULL: files are used as they are stored */
-    struct turn *turn;         /* NULL: all hosts may do it at once */
+    bool stores; /* files are kept as released (stored.h) */
+    struct config_follow *follow;
+    struct turn *turn;            /* NULL without --at-most */
+    atomic_bool follows_releases; /* as opposed to plain keys */
     int fd;
-    struct config_place backup;
-    bool has_backup; /* at the start */
+    struct config_version wanted; /* the thread's, like the watches */
+    struct key_watch wanted_keys;
+    struct key_watch running_keys;
 
     pthread_mutex_t mutex; /* of what follows */
     pthread_cond_t changed;
-    struct intake_news news;
-    enum intake_answer answer;
-    bool busy; /* the loop has not answered yet */
+    struct rollout_event event; /* ROLLOUT_TICK: none */
+    struct err why;
+    enum rollout_action answer; /* ROLLOUT_WAIT: none yet */
     bool closing;
-    struct config_version place; /* what the host has */
-    struct config_version spare; /* what is ready to become the backup */
-    bool spare_ready;
+    struct config_version now;
+    struct config_version good;
+};
+
+/* A configuration on its way to the loop. */
+struct offer {
+    struct config_version version;
+    struct layers *layers; /* NULL: it is the running release */
+    struct filter *filter; /* NULL: the files are not stored */
+    bool staged;
+    struct err unfit; /* code 0: its templates can be rendered */
 };
 
 /* ---- the thread ---- */
 
-/* Until the loop has answered. */
-static enum intake_answer ask(struct intake *intake, const struct intake_news *news)
+static enum rollout_action ask(struct intake *intake, enum rollout_event_kind kind,
+                               const struct config_version *version,
+                               const struct err *why)
 {
-    enum intake_answer answer;
-    uint64_t one = 1;
-    ssize_t n;
+    enum rollout_action answer;
 
     pthread_mutex_lock(&intake->mutex);
-    intake->news = *news;
-    intake->answer = INTAKE_DONE;
-    intake->busy = true;
-    n = write(intake->fd, &one, sizeof(one));
-    (void)n; /* a counter that is set already will do */
-    while (intake->busy && !intake->closing) {
+    intake->event = (struct rollout_event){.kind = kind, .version = version};
+    intake->why = why != NULL ? *why : (struct err){0};
+    intake->answer = ROLLOUT_WAIT;
+    eventfd_write(intake->fd, 1);
+    while (intake->answer == ROLLOUT_WAIT && !intake->closing) {
         pthread_cond_wait(&intake->changed, &intake->mutex);
     }
     answer = intake->answer;
@@ -63,231 +75,246 @@ static enum intake_answer ask(struct intake *intake, const struct intake_news *n
     return answer;
 }
 
-static void get_place(struct intake *intake, struct config_version *place,
-                      struct config_version *backup)
+/* Can the same attempt succeed later? */
+static bool is_transient(int rc)
 {
-    pthread_mutex_lock(&intake->mutex);
-    *place = intake->place;
-    *backup = intake->backup.now;
-    intake->spare_ready = false;
-    pthread_mutex_unlock(&intake->mutex);
+    return rc == ERR_NETWORK || rc == ERR_TIMEOUT || rc == ERR_CANCELED || rc == ERR_IO;
 }
 
-static void say_no_backup(const struct err *why)
+/* Renders the templates to identify the content, and watches the keys they read. */
+static int read_keys(struct intake *intake, struct offer *offer, struct key_watch *watch,
+                     struct err *err)
 {
-    fprintf(stderr, "The backup was not updated: %s\n", why->text);
-}
+    struct err why;
+    int rc = stored_identify(intake->options->into, offer->filter, &offer->version,
+                             &offer->unfit);
 
-/* The files as they are stored become the backup when they have proven themselves. That
- * it cannot be written is no reason to refuse them. */
-static void write_spare(struct intake *intake, const struct config_version *version)
-{
-    const char *stored =
-        intake->filtered != NULL ? filtered_raw(intake->filtered) : intake->folder;
-    struct config_version spare = *version;
-    struct err err;
-    int rc = file_digest_of_folder(stored, &spare.digest) == 0
-                 ? 0
-                 : err_set(&err, ERR_IO, "%s cannot be read again", stored);
-
-    rc = rc == 0 ? layers_copy_folder(stored, intake->backup.swap.next, &err) : rc;
-    if (rc != 0) {
-        say_no_backup(&err);
+    if (!is_transient(rc)) {
+        rc = key_watch_set(watch, offer->filter, offer->version.revision, &why);
+        offer->unfit = rc != 0 ? why : offer->unfit;
     }
-    pthread_mutex_lock(&intake->mutex);
-    intake->spare = spare;
-    intake->spare_ready = rc == 0;
-    pthread_mutex_unlock(&intake->mutex);
-}
-
-/* Has only a key changed, which makes no difference? */
-static bool is_only_a_key(struct intake *intake, const struct layers *layers,
-                          struct config_version *version,
-                          const struct config_version *place,
-                          const struct config_version *backup)
-{
-    const char *folder = intake->backup.swap.folder;
-    struct err err;
-
-    if (intake->filtered == NULL || !place->known || config_differs(version, place) ||
-        config_differs(place, version) ||
-        !filtered_is_same(intake->filtered, layers, intake->in_place)) {
-        return false;
-    }
-    version->digest = place->digest;
-    if (folder != NULL && !config_differs(version, backup) &&
-        filtered_save_values(intake->filtered, folder, &err) != 0) {
-        say_no_backup(&err);
-    }
-    return true;
-}
-
-/* Are these the files in place, as can be told before they are read? */
-static int compare_unread(struct intake *intake, struct layers *layers,
-                          struct config_version *version, bool *same, struct err *err)
-{
-    bool keeps = intake->backup.swap.folder != NULL;
-    struct config_version place, backup;
-    int rc;
-
-    get_place(intake, &place, &backup);
-    *same = is_only_a_key(intake, layers, version, &place, &backup);
-    if (*same || intake->filtered != NULL ||
-        (intake->folder != NULL && !layers_digest_known(layers))) {
-        return 0;
-    }
-    rc = layers_digest(layers, intake->umask, &version->digest, err);
-    *same = intake->folder == NULL || (config_same_files(version, &place) &&
-                                       (!keeps || config_same_files(version, &backup)));
-    return rc;
-}
-
-/* Reads the values, once, and only if it cannot be told without them that they are those
- * in place. */
-static int read_files(struct intake *intake, struct layers *layers,
-                      struct config_version *version, bool *unfit, struct err *err)
-{
-    const char *folder = intake->folder;
-    bool same;
-    int rc;
-
-    *unfit = false;
-    version->known = true;
-    rc = compare_unread(intake, layers, version, &same, err);
-    if (rc != 0 || same) {
+    if (is_transient(rc)) {
+        *err = offer->unfit;
         return rc;
     }
-    folder_remove(folder); /* what an earlier try left, or a release that was refused */
-    rc = intake->filtered != NULL
-             ? filtered_write(intake->filtered, layers, folder, unfit, err)
-             : layers_write(layers, folder, false, err);
-    if (rc == 0 && file_digest_of_folder(folder, &version->digest) != 0) {
-        rc = err_set(err, ERR_IO, "%s cannot be read again", folder);
+    return 0;
+}
+
+static int stage(struct intake *intake, struct offer *offer, struct err *err)
+{
+    const char *next = intake->swap->next;
+    int rc;
+
+    if (offer->unfit.code != 0) {
+        *err = offer->unfit;
+        return err->code;
     }
-    if (rc == 0 && intake->backup.swap.folder != NULL) {
-        write_spare(intake, version);
+    if (offer->staged || next == NULL) {
+        return 0;
     }
+    rc = folder_swap_prepare(intake->swap, err);
+    if (rc == 0) {
+        rc = offer->filter != NULL ? stored_render(intake->options->into, offer->filter,
+                                                   &offer->version, next, err)
+                                   : layers_write(offer->layers, next, false, err);
+    }
+    if (rc == 0 && file_digest_of_folder(next, &offer->version.digest) != 0) {
+        rc = err_set(err, ERR_IO, "%s cannot be read again", next);
+    }
+    offer->staged = offer->version.known = rc == 0;
     return rc;
 }
 
-/* What brought it, keys of templates included: so that a failure of one host stops the
- * very same on others. */
-static char *name_cause(const struct intake *intake, const struct layers *layers)
+/* Files that are used as they are need not be read if the release states their sum. */
+static int identify_plain(struct intake *intake, struct offer *offer, struct err *err)
 {
-    char *switches = config_switches(layers);
-    char *cause = switches;
+    struct config_version *version = &offer->version;
+    int rc = intake->swap->next == NULL || layers_digest_known(offer->layers)
+                 ? layers_digest(offer->layers, intake->umask, &version->digest, err)
+                 : stage(intake, offer, err);
 
-    if (switches != NULL && intake->filtered != NULL) {
-        cause = mem_printf("%svalues %s\n", switches, filtered_values(intake->filtered));
-        free(switches);
+    version->known = rc == 0;
+    file_digest_text(&version->digest, version->content);
+    return rc;
+}
+
+/* Identifies a candidate in the same way on all hosts. NULL: it cannot be halted. */
+static char *name_cause(const struct filter_options *filter, const struct offer *offer)
+{
+    char *switches = offer->layers != NULL ? config_switches(offer->layers) : NULL;
+    char values[RELEASE_SUM_TEXT];
+    char *cause;
+
+    if (switches == NULL || (!filter->render && filter->n_pipes == 0)) {
+        return switches;
     }
+    filter_sum_values(offer->filter, values);
+    cause = mem_printf("%svalues %s\n", switches, values);
+    free(switches);
     return cause;
 }
 
-static void offer_backup(struct intake *intake, const struct err *why)
+static int present(struct intake *intake, struct offer *offer, struct err *err)
 {
-    struct intake_news news = {.kind = INTAKE_COPY, .version = intake->backup.now};
-    const char *from = intake->backup.swap.folder;
-    const char *to = intake->folder;
-    int rc = ERR_NOT_FOUND;
+    const struct config_version *version = &offer->version;
+    enum rollout_action answer = ask(
+        intake, offer->layers != NULL ? ROLLOUT_FOUND : ROLLOUT_REFRESHED, version, NULL);
+    char *cause;
+    int rc = 0;
 
-    news.err = *why;
-    if (config_place_has_copy(&intake->backup, &news.age_ms)) {
-        rc = intake->filtered != NULL
-                 ? filtered_write_folder(intake->filtered, from, to, &news.err)
-                 : layers_copy_folder(from, to, &news.err);
-    }
-    news.kind = rc == 0 ? INTAKE_COPY : INTAKE_FAILED;
-    ask(intake, &news);
-}
-
-/* It waits for its turn, which ends when it has settled, or when there is something
- * newer. */
-static int take_turn(struct intake *intake, const struct layers *layers,
-                     struct intake_news *news, struct err *err)
-{
-    char *cause = name_cause(intake, layers);
-    int rc = turn_take(intake->turn, cause, &news->err);
-
-    if (rc == 0 || rc == ERR_STALE) {
-        news->kind = rc == 0 ? INTAKE_TURN : INTAKE_STOPPED;
-        if (ask(intake, news) == INTAKE_BAD) {
-            turn_stop_others(intake->turn, cause);
+    if (answer == ROLLOUT_STAGE) {
+        rc = stage(intake, offer, err);
+        if (rc != 0 && (offer->filter == NULL || is_transient(rc))) {
+            return rc;
         }
+        answer = ask(intake, rc == 0 ? ROLLOUT_STAGED : ROLLOUT_UNFIT, version, err);
+    }
+    if (intake->turn == NULL) {
+        return 0;
+    }
+    cause = name_cause(&intake->filter, offer);
+    rc = answer == ROLLOUT_QUEUE ? turn_take(intake->turn, cause, err) : 0;
+    if (answer == ROLLOUT_QUEUE && (rc == 0 || rc == ERR_STALE)) {
+        answer = ask(intake, rc == 0 ? ROLLOUT_ADMITTED : ROLLOUT_HALTED, version, err);
         rc = 0;
-    } else {
-        *err = news->err;
+    }
+    if (answer == ROLLOUT_HALT) {
+        turn_stop_others(intake->turn, cause);
     }
     turn_end(intake->turn);
     free(cause);
     return rc;
 }
 
-static int on_take(void *owner, struct layers *layers, struct err *err)
+static struct filter *open_filter(struct intake *intake, int64_t rev)
 {
-    struct intake *intake = owner;
-    struct intake_news news = {.kind = INTAKE_NEW};
-    enum intake_answer answer;
-    bool unfit;
+    return filter_open(&intake->filter, kvd_inner(intake->client), rev);
+}
+
+/* Offers the running release with the key values at rev, unless it is `covered`. */
+static void refresh_running(struct intake *intake, int64_t rev, const char *covered)
+{
+    struct offer offer = {0};
+    struct err err = {0};
     int rc;
+
+    pthread_mutex_lock(&intake->mutex);
+    offer.version = intake->now;
+    pthread_mutex_unlock(&intake->mutex);
+    if (!intake->filter.render || strcmp(offer.version.stored, covered) == 0 ||
+        !stored_exists(intake->options->into, &offer.version)) {
+        key_watch_close(&intake->running_keys);
+        return;
+    }
+    offer.version.revision = rev;
+    offer.version.known = false;
+    offer.filter = open_filter(intake, rev);
+    rc = read_keys(intake, &offer, &intake->running_keys, &err);
+    rc = rc == 0 ? present(intake, &offer, &err) : rc;
+    filter_close(offer.filter);
+    if (rc == ERR_IO) {
+        fprintf(stderr, "The templates were not updated: %s\n", err.text);
+    } else if (rc != 0) {
+        config_follow_again(intake->follow);
+    }
+}
+
+/* Also deletes the stored files that no version in use refers to. */
+static void begin_round(struct intake *intake)
+{
+    struct config_version used[3];
 
     if (intake->turn != NULL) {
         turn_begin(intake->turn);
     }
-    config_version_take(&news.version, layers);
-    rc = read_files(intake, layers, &news.version, &unfit, err);
-    if (rc != 0 && !unfit) {
-        return rc;
-    }
     pthread_mutex_lock(&intake->mutex);
-    if (unfit) {
-        news.kind = INTAKE_UNFIT;
-        news.err = *err;
-    } else if (config_same_files(&news.version, &intake->place)) {
-        news.kind = INTAKE_SAME;
-    }
+    used[0] = intake->now;
+    used[1] = intake->good;
     pthread_mutex_unlock(&intake->mutex);
-    answer = ask(intake, &news);
-    if (answer == INTAKE_WANTS_COPY) {
-        offer_backup(intake, &news.err);
-    } else if (answer == INTAKE_WANTS_TURN) {
-        return take_turn(intake, layers, &news, err);
-    } else if (answer == INTAKE_BAD && intake->turn != NULL) {
-        char *cause = name_cause(intake, layers);
-
-        turn_stop_others(intake->turn, cause);
-        free(cause);
+    used[2] = intake->wanted;
+    if (intake->swap->folder != NULL) {
+        stored_prune(intake->options->into, used, ARRAY_LEN(used));
     }
-    return 0;
+}
+
+/* Releases are immutable, so they are downloaded only after a switch. */
+static int store_files(struct intake *intake, struct offer *offer, bool switched,
+                       struct err *err)
+{
+    const char *into = intake->options->into;
+
+    if (!switched && intake->follows_releases && stored_exists(into, &intake->wanted)) {
+        memcpy(offer->version.stored, intake->wanted.stored, RELEASE_SUM_TEXT);
+        return 0;
+    }
+    return stored_add(into, offer->filter, offer->layers, intake->umask, &offer->version,
+                      err);
+}
+
+/* After a key change the running release goes first: retrying a failed release must not
+ * keep its templates out of date. */
+static int on_take(void *owner, struct layers *layers, struct err *err)
+{
+    struct intake *intake = owner;
+    struct offer offer = {.layers = layers};
+    char *switches = config_switches(layers);
+    bool switched;
+    int rc;
+
+    intake->follows_releases = switches != NULL;
+    free(switches);
+    begin_round(intake);
+    config_version_take(&offer.version, layers);
+    switched = strcmp(offer.version.switches, intake->wanted.switches) != 0;
+    if (!intake->stores) {
+        rc = identify_plain(intake, &offer, err);
+        return rc == 0 ? present(intake, &offer, err) : rc;
+    }
+    offer.filter = open_filter(intake, layers->rev);
+    rc = store_files(intake, &offer, switched, err);
+    if (rc == 0 && !switched && intake->follows_releases) {
+        refresh_running(intake, layers->rev, offer.version.stored);
+    }
+    rc = rc == 0 ? read_keys(intake, &offer, &intake->wanted_keys, err) : rc;
+    intake->wanted = offer.version;
+    rc = rc == 0 ? present(intake, &offer, err) : rc;
+    filter_close(offer.filter);
+    if (rc == 0 && (switched || !intake->follows_releases)) {
+        refresh_running(intake, layers->rev, offer.version.stored);
+    }
+    return rc;
 }
 
 static void on_fail(void *owner, const struct config_version *wanted,
                     const struct err *why)
 {
-    struct intake_news news = {.kind = INTAKE_FAILED, .version = *wanted, .err = *why};
+    bool unreachable = why->code == ERR_NETWORK || why->code == ERR_TIMEOUT;
 
-    if (ask(owner, &news) == INTAKE_WANTS_COPY) {
-        offer_backup(owner, why);
+    ask(owner, unreachable ? ROLLOUT_UNREACHABLE : ROLLOUT_UNREADABLE, wanted, why);
+    if (!unreachable && wanted->revision > 0) {
+        begin_round(owner);
+        refresh_running(owner, wanted->revision, "");
     }
 }
 
-/* On a thread of the library. */
+/* ---- threads of the library ---- */
+
+/* Only a switch ends the wait for a slot: a busy key would starve the host. */
 static void on_change(void *owner)
 {
     struct intake *intake = owner;
 
-    if (intake->turn != NULL) {
+    if (intake->turn != NULL && intake->follows_releases) {
         turn_interrupt(intake->turn);
     }
 }
 
-/* A key that templates have read. */
-static void on_value(void *owner)
+static void on_key(void *owner)
 {
     struct intake *intake = owner;
 
     pthread_mutex_lock(&intake->mutex);
-    if (!intake->closing) { /* else it may be gone */
+    if (!intake->closing) { /* else the follow may be gone */
         config_follow_again(intake->follow);
     }
     pthread_mutex_unlock(&intake->mutex);
@@ -301,148 +328,129 @@ static void on_say(void *owner, const char *text)
 
 /* ---- the loop ---- */
 
-int intake_fd(const struct intake *intake)
+struct intake *intake_open(struct kvd_client *client,
+                           const struct reload_options *options,
+                           const struct folder_swap *swap, const sigset_t *mask,
+                           mode_t umask)
 {
-    return intake->fd;
-}
+    struct intake *intake = mem_zero(sizeof(*intake));
 
-void intake_take(struct intake *intake, struct intake_news *news)
-{
-    uint64_t count;
-    ssize_t n = read(intake->fd, &count, sizeof(count));
-
-    (void)n;
-    pthread_mutex_lock(&intake->mutex);
-    *news = intake->news;
-    intake->news.kind = INTAKE_NOTHING;
-    pthread_mutex_unlock(&intake->mutex);
-}
-
-void intake_answer(struct intake *intake, enum intake_answer answer)
-{
-    pthread_mutex_lock(&intake->mutex);
-    intake->answer = answer;
-    intake->busy = false;
-    pthread_cond_broadcast(&intake->changed);
-    pthread_mutex_unlock(&intake->mutex);
-}
-
-bool intake_has_backup(const struct intake *intake)
-{
-    return intake->has_backup;
-}
-
-void intake_in_place(struct intake *intake, const struct config_version *version)
-{
-    pthread_mutex_lock(&intake->mutex);
-    intake->place = *version;
-    pthread_mutex_unlock(&intake->mutex);
-    config_follow_in_place(intake->follow, version);
-}
-
-/* While the next one is written there is nothing to keep: it will be kept instead. */
-void intake_keep(struct intake *intake)
-{
-    struct err err;
-
-    pthread_mutex_lock(&intake->mutex);
-    if (intake->spare_ready &&
-        config_place_take(&intake->backup, &intake->spare, false, &err) != 0) {
-        say_no_backup(&err);
+    intake->options = options;
+    intake->client = client;
+    intake->swap = swap;
+    intake->umask = umask;
+    intake->filter = options->filter;
+    intake->filter.host = options->host.name;
+    intake->filter.mask = mask;
+    intake->filter.env = options->env;
+    intake->stores =
+        options->filter.render || options->filter.n_pipes > 0 || options->backup != NULL;
+    intake->wanted_keys =
+        (struct key_watch){.client = client, .changed = on_key, .owner = intake};
+    intake->running_keys = intake->wanted_keys;
+    intake->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    pthread_mutex_init(&intake->mutex, NULL);
+    pthread_cond_init(&intake->changed, NULL);
+    if (options->at_most > 0) {
+        intake->turn = turn_open(client, options->prefixes[options->n_prefixes - 1],
+                                 options->host.name, (uint32_t)options->at_most);
     }
-    intake->spare_ready = false;
-    pthread_mutex_unlock(&intake->mutex);
+    return intake;
 }
 
-/* ---- life ---- */
-
-static void intake_free(struct intake *intake)
+int intake_restore(struct intake *intake, const struct config_place *backup,
+                   struct config_place *place, struct err *err)
 {
-    turn_close(intake->turn);
-    filtered_close(intake->filtered);
-    config_place_close(&intake->backup);
-    pthread_mutex_destroy(&intake->mutex);
-    pthread_cond_destroy(&intake->changed);
-    close(intake->fd);
-    free(intake);
+    const char *into = intake->options->into;
+    struct offer offer = {.version = backup->now, .filter = open_filter(intake, 0)};
+    json_t *values = saved_values_load(backup->swap.folder);
+    int rc = stored_add_backup(into, backup->swap.folder, &offer.version, err);
+
+    if (values != NULL) {
+        filter_read_from(offer.filter, saved_values_find, values);
+    }
+    rc = rc == 0 ? stored_identify(into, offer.filter, &offer.version, err) : rc;
+    rc = rc == 0 ? stage(intake, &offer, err) : rc;
+    rc = rc == 0 ? config_place_take(place, &offer.version, false, err) : rc;
+    filter_close(offer.filter);
+    json_decref(values);
+    return rc;
 }
 
-static int start(struct intake *intake, struct kvd_client *client, struct err *err)
+int intake_start(struct intake *intake, const struct config_version *now,
+                 const struct config_version *good, struct kvd_error *err)
 {
     static const struct config_events events = {
         .take = on_take, .fail = on_fail, .changed = on_change, .say = on_say};
     const struct reload_options *options = intake->options;
     struct config_follow_options follow = {
-        .client = client,
+        .client = intake->client,
         .prefixes = options->prefixes,
         .n_prefixes = options->n_prefixes,
         .host = &options->host,
         .debounce_ms = options->debounce_ms,
-        .first_ms = intake->has_backup || intake->place.known ? FIRST_MS : 0,
+        .first_ms = now->known ? FIRST_MS : 0,
         .events = &events,
         .owner = intake,
     };
-    struct kvd_error error = {0};
 
-    if (options->filter.render || options->filter.n_pipes > 0) {
-        intake->filtered =
-            filtered_open(&intake->filter, client, options->into, on_value, intake);
-    }
-    if (options->at_most > 0) {
-        intake->turn = turn_open(client, options->prefixes[options->n_prefixes - 1],
-                                 options->host.name, (uint32_t)options->at_most);
-    }
-    return config_follow_open(&follow, &intake->place, &intake->follow, &error) != 0
-               ? err_set(err, error.code, "%s", error.text)
-               : 0;
+    intake->now = *now;
+    intake->good = *good;
+    return config_follow_open(&follow, now, &intake->follow, err);
 }
 
-enum exit_code intake_open(struct session *session, const struct reload_options *options,
-                           const struct config_place *place, const sigset_t *mask,
-                           mode_t umask, struct intake **out, struct err *err)
+int intake_fd(const struct intake *intake)
 {
-    struct intake *intake = mem_zero(sizeof(*intake));
-    struct kvd_client *client;
-    enum exit_code code = session_kvd(session, &client, err);
-    int64_t age_ms;
-    int rc;
+    return intake->fd;
+}
 
-    intake->options = options;
-    intake->folder = place->swap.next;
-    intake->in_place = place->swap.folder;
-    intake->umask = umask;
-    intake->filter = options->filter;
-    intake->filter.host = options->host.name;
-    intake->filter.mask = mask;
-    intake->place = place->now;
-    intake->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    pthread_mutex_init(&intake->mutex, NULL);
-    pthread_cond_init(&intake->changed, NULL);
-    if (code == EXIT_OK) {
-        rc = config_place_open_backup(&intake->backup, options->backup, options->prefixes,
-                                      options->n_prefixes, options->yes, err);
-        intake->has_backup = config_place_has_copy(&intake->backup, &age_ms);
-        rc = rc == 0 ? start(intake, client, err) : rc;
-        code = exit_code_of(rc);
+bool intake_take(struct intake *intake, struct rollout_event *event, struct err *why)
+{
+    eventfd_t count;
+
+    eventfd_read(intake->fd, &count);
+    pthread_mutex_lock(&intake->mutex);
+    *event = intake->event;
+    *why = intake->why;
+    intake->event.kind = ROLLOUT_TICK;
+    pthread_mutex_unlock(&intake->mutex);
+    event->why = why->code != 0 ? why->text : NULL;
+    event->code =
+        (int)(event->kind == ROLLOUT_UNFIT ? EXIT_HOST : exit_code_of(why->code));
+    return event->kind != ROLLOUT_TICK;
+}
+
+void intake_answer(struct intake *intake, enum rollout_action action,
+                   const struct config_version *now, const struct config_version *good)
+{
+    config_follow_in_place(intake->follow, now);
+    pthread_mutex_lock(&intake->mutex);
+    intake->now = *now;
+    intake->good = *good;
+    if (action == ROLLOUT_REREAD) {
+        config_follow_again(intake->follow);
+    } else {
+        intake->answer = action;
+        pthread_cond_broadcast(&intake->changed);
     }
-    if (code != EXIT_OK) {
-        intake_free(intake);
-        return code;
-    }
-    *out = intake;
-    return EXIT_OK;
+    pthread_mutex_unlock(&intake->mutex);
 }
 
 void intake_close(struct intake *intake)
 {
-    if (intake == NULL) {
-        return;
-    }
     pthread_mutex_lock(&intake->mutex);
     intake->closing = true;
     pthread_cond_broadcast(&intake->changed);
     pthread_mutex_unlock(&intake->mutex);
-    on_change(intake); /* it waits no more for its turn */
+    if (intake->turn != NULL) {
+        turn_interrupt(intake->turn);
+    }
     config_follow_close(intake->follow);
-    intake_free(intake);
+    turn_close(intake->turn);
+    key_watch_close(&intake->wanted_keys);
+    key_watch_close(&intake->running_keys);
+    pthread_mutex_destroy(&intake->mutex);
+    pthread_cond_destroy(&intake->changed);
+    close(intake->fd);
+    free(intake);
 }

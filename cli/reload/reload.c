@@ -1,84 +1,131 @@
-/* One loop waits for signals, for news of the thread that follows the configuration, for
- * the check, and for the moments at which something is due. The thread waits until its
- * news was dealt with, so there is never more than one new configuration at a time.
+/* One loop waits for signals, the intake thread, the check, local edits and deadlines,
+ * and turns each into an event for the state machine (rollout.h).
  *
- * What can fail: there is no configuration at the start, nor one of an earlier run; the
- * check refuses; the program cannot be run, or ends: then so do we, with its exit code,
- * unless it is the new configuration that it could not live with. */
+ * kvctl exits when there is no configuration to start with, or when the program exits and
+ * there is nothing to roll back to. */
 #include "cli/reload/reload.h"
 
 #include <poll.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
-#include "base/minmax.h"
+#include "base/mem.h"
 #include "cli/lib/socket.h"
+#include "cli/print/quote.h"
+#include "cli/reload/failures.h"
 #include "cli/reload/reload_parts.h"
+#include "cli/run/reaper.h"
 
 #define EDITED_EVERY_MS 60000
+#define PATH_SHOWN      200
 
-/* The program has exited and left processes behind. They must not run beside the next
- * instance or outlive kvctl; only a program run with --each may leave some on purpose. */
-static bool drain(struct reload *r, enum exit_code *code, struct err *err)
-{
-    if (r->options->each && r->ended_by == 0) {
-        child_abandon(&r->child);
-        return program_ended(r, code, err);
-    }
-    if (r->kill_at_ms == 0 && r->ended_by != SIGTERM) { /* else they have had SIGTERM */
-        program_stop(r);
-    }
-    return false;
-}
+/* ---- events ---- */
 
-static bool hear_signals(struct reload *r, enum exit_code *code, struct err *err)
+static void poll_signals(struct reload *r)
 {
     int number;
 
     while ((number = signals_next(&r->signals)) != 0) {
-        bool end = signals_ends(number) && number != SIGHUP;
+        bool runs = r->child.pid != 0;
 
-        if (number == SIGCHLD) {
-            continue;
-        }
-        r->ended_by = end ? number : r->ended_by;
-        if (r->child.pid != 0) {
+        if (runs && number != SIGCHLD) {
             child_pass_on(&r->child, number);
-        } else if (signals_ends(number)) {
-            *code = (enum exit_code)(128 + number);
-            return true;
         }
-        if (end) {
-            r->fresh = false; /* whoever ends us does not want it started again */
+        if (signals_ends(number) && (number != SIGHUP || !runs)) {
+            actions_run(r,
+                        (struct rollout_event){.kind = ROLLOUT_SHUTDOWN, .code = number});
         }
     }
-    if (r->child.pid == 0) {
-        return false;
-    }
-    switch (child_check(&r->child)) {
-    case CHILD_ENDED:
-        return program_ended(r, code, err);
-    case CHILD_DRAINING:
-        return drain(r, code, err);
-    case CHILD_STOPPED:
-        child_stop_with(&r->child);
-        return false;
-    case CHILD_RUNS:
-        return false;
-    }
-    return false;
 }
 
-/* A trial does not end in success while the job of a program that has exited drains. */
-static int64_t trial_end_ms(const struct reload *r)
+static void poll_program(struct reload *r)
 {
-    return r->child.draining ? 0 : r->proof_at_ms;
+    enum child_state state = r->child.pid != 0 ? child_check(&r->child) : CHILD_RUNS;
+    char why[ERR_TEXT_MAX];
+
+    if (state == CHILD_DRAINING && r->options->each && r->state.shutdown_signal == 0) {
+        child_abandon(&r->child); /* such a command may leave processes on purpose */
+        state = CHILD_ENDED;
+    }
+    if (state == CHILD_STOPPED) {
+        child_stop_with(&r->child);
+    } else if (state == CHILD_DRAINING) {
+        actions_run(r, (struct rollout_event){.kind = ROLLOUT_DRAINING});
+    } else if (state == CHILD_ENDED) {
+        snprintf(why, sizeof(why), "%s ended with %d", r->command[0], r->child.exit_code);
+        if (r->options->each && r->child.exit_code != 0) {
+            fprintf(stderr, "%s.\n", why);
+        }
+        actions_run(r, (struct rollout_event){.kind = ROLLOUT_ENDED,
+                                              .why = why,
+                                              .code = r->child.exit_code});
+    }
+}
+
+static void poll_check(struct reload *r)
+{
+    struct err why = {0};
+    enum check_state state =
+        r->check.child.pid != 0 ? check_look(&r->check, &why) : CHECK_RUNS;
+
+    if (state != CHECK_RUNS) {
+        actions_run(r, (struct rollout_event){.kind = state == CHECK_PASSED
+                                                          ? ROLLOUT_PASSED
+                                                          : ROLLOUT_REFUSED,
+                                              .why = why.text,
+                                              .code = EXIT_HOST});
+    }
+}
+
+static void poll_intake(struct reload *r)
+{
+    struct rollout_event event;
+    struct err why = {0};
+    bool started = r->state.started;
+    bool unreadable;
+
+    if (!intake_take(r->intake, &event, &why)) {
+        return;
+    }
+    unreadable = event.kind == ROLLOUT_UNREADABLE || event.kind == ROLLOUT_UNREACHABLE;
+    actions_run(r, event);
+    if (unreadable && !r->state.started) {
+        *r->err = why;
+    } else if (unreadable) {
+        if (started && strcmp(why.text, r->trouble.text) != 0) {
+            fprintf(stderr, "Keeping the current configuration: %s\n", why.text);
+        }
+        r->trouble = why;
+    } else if (r->trouble.code != 0 && !r->state.refresh &&
+               r->state.candidate == CANDIDATE_NONE) {
+        if (r->state.wanted.state == HOST_RUNS) {
+            fputs("The configuration is readable again and is the same as before.\n",
+                  stderr);
+        }
+        r->trouble = (struct err){0};
+    }
+}
+
+static void note_edit(struct reload *r)
+{
+    char *path = edited_take(r->edited);
+    char *shown = path != NULL ? plain_text(slice_str(path), PATH_SHOWN) : NULL;
+
+    if (shown != NULL) {
+        fprintf(stderr, "%s in %s was edited locally; the next release replaces it.\n",
+                shown, r->place.swap.folder);
+        snprintf(r->remark, sizeof(r->remark), "%s was edited locally", shown);
+    }
+    free(shown);
+    free(path);
 }
 
 /* The time until something is due; -1: nothing is. */
 static int wait_ms(const struct reload *r)
 {
-    const int64_t due[] = {trial_end_ms(r), r->child.pid != 0 ? r->kill_at_ms : 0,
-                           r->checks ? r->check.until_ms : 0};
+    const int64_t due[] = {rollout_deadline_ms(&r->state),
+                           r->check.child.pid != 0 ? r->check.until_ms : 0};
     int64_t now = clock_ms();
     int64_t left = r->child.draining ? JOB_POLL_MS : -1;
 
@@ -92,65 +139,33 @@ static int wait_ms(const struct reload *r)
     return (int)left;
 }
 
-static bool is_due(int64_t at_ms)
+/* The program comes first: a trial must not succeed after it has exited. */
+static void run_loop(struct reload *r)
 {
-    return at_ms != 0 && clock_ms() >= at_ms;
-}
-
-static void do_what_is_due(struct reload *r)
-{
-    if (r->child.pid != 0 && is_due(r->kill_at_ms)) {
-        child_signal_group(&r->child, SIGKILL);
-        r->kill_at_ms = clock_ms() + r->options->grace_ms;
-    }
-    if (is_due(trial_end_ms(r))) {
-        program_end_trial(r);
-    }
-    news_end_turn(r);
-}
-
-static enum exit_code run_loop(struct reload *r, struct err *err)
-{
-    enum exit_code code = EXIT_OK;
-
-    for (;;) {
+    while (!r->exits) {
         struct pollfd wait[] = {
+            {.fd = edited_fd(r->edited), .events = POLLIN},
             {.fd = r->signals.fd, .events = POLLIN},
             {.fd = intake_fd(r->intake), .events = POLLIN},
-            {.fd = r->checks ? r->check.complaint.fd : -1, .events = POLLIN},
-            {.fd = edited_fd(r->edited), .events = POLLIN}};
+            {.fd = r->check.child.pid != 0 ? r->check.complaint.fd : -1,
+             .events = POLLIN}};
 
         poll(wait, ARRAY_LEN(wait), wait_ms(r));
-        if (hear_signals(r, &code, err)) {
-            return code;
+        poll_signals(r);
+        poll_program(r);
+        poll_check(r);
+        poll_intake(r);
+        if (wait[0].revents != 0) {
+            note_edit(r);
         }
-        if (r->checks) {
-            code = news_hear_check(r, err);
-        }
-        if (code == EXIT_OK && wait[1].revents != 0) {
-            code = news_hear(r, err);
-        }
-        if (code != EXIT_OK) {
-            return code;
-        }
-        if (wait[3].revents != 0) {
-            say_edited(r);
-        }
-        do_what_is_due(r);
+        actions_run(r, (struct rollout_event){.kind = ROLLOUT_TICK});
+    }
+    if (r->check.child.pid != 0) {
+        check_stop(&r->check);
     }
 }
 
-/* We end for a reason of our own while the program runs. */
-static void stop_programs(struct reload *r)
-{
-    if (r->checks) {
-        check_stop(&r->check);
-    }
-    if (r->child.pid != 0) {
-        child_signal_group(&r->child, SIGTERM);
-        child_wait(&r->child);
-    }
-}
+/* ---- start and exit ---- */
 
 /* Reading means setting it: before there are other threads. */
 static mode_t own_umask(void)
@@ -167,38 +182,58 @@ static void say(void *owner, const char *text)
     fprintf(stderr, "%s\n", text);
 }
 
-static enum exit_code open_report(struct session *session, struct reload *r,
-                                  struct err *err)
+/* Continues where an earlier run stopped, even in the middle of a trial. */
+static void load_state(struct reload *r)
+{
+    const struct reload_options *options = r->options;
+    struct err why;
+
+    if (!r->place.now.known && r->backup.now.known) {
+        r->restored = intake_restore(r->intake, &r->backup, &r->place, &why) == 0;
+        if (!r->restored) {
+            fprintf(stderr, "The backup in %s cannot be used: %s\n", options->backup,
+                    why.text);
+        }
+    }
+    r->state.rules = (struct rollout_rules){.each = options->each,
+                                            .signals = options->signal != 0,
+                                            .slots = options->at_most > 0,
+                                            .files = options->into != NULL,
+                                            .settle_ms = options->settle_ms,
+                                            .grace_ms = options->grace_ms};
+    r->state.now = r->place.now;
+    r->state.good = r->place.last;
+    r->state.good_proven = r->place.now.known;
+    failures_load(options, &r->state);
+}
+
+static enum exit_code run_connected(struct session *session, struct reload *r)
 {
     const struct reload_options *options = r->options;
     struct kvd_client *client = NULL;
     struct kvd_error error = {0};
-    int rc = session_begin_with(session, host_percentile(options->host.name), err);
-    enum exit_code code = rc == 0 ? session_kvd(session, &client, err) : exit_code_of(rc);
+    mode_t mask = own_umask();
+    int rc = session_begin_with(session, host_percentile(options->host.name), r->err);
+    enum exit_code code =
+        rc == 0 ? session_kvd(session, &client, r->err) : exit_code_of(rc);
 
-    if (code == EXIT_OK &&
-        hosts_report_open(client, options->prefixes, options->n_prefixes, &options->host,
-                          say, NULL, &r->report, &error) != 0) {
-        err_set(err, error.code, "%s", error.text);
+    if (code != EXIT_OK) {
+        return code;
+    }
+    r->intake = intake_open(client, options, &r->place.swap, &r->signals.old, mask);
+    load_state(r);
+    if (hosts_report_open(client, options->prefixes, options->n_prefixes, &options->host,
+                          say, NULL, &r->report, &error) != 0 ||
+        intake_start(r->intake, &r->state.now, &r->state.good, &error) != 0) {
+        err_set(r->err, error.code, "%s", error.text);
         code = EXIT_ERROR;
-    }
-    return code;
-}
-
-static enum exit_code run_followed(struct session *session, struct reload *r,
-                                   struct err *err)
-{
-    enum exit_code code = open_report(session, r, err);
-
-    code = code == EXIT_OK ? intake_open(session, r->options, &r->place, &r->signals.old,
-                                         own_umask(), &r->intake, err)
-                           : code;
-    if (code == EXIT_OK) {
+    } else {
         r->edited = edited_open(r->place.swap.folder, EDITED_EVERY_MS);
-        code = run_loop(r, err);
-        stop_programs(r);
+        edited_replaced(r->edited);
+        run_loop(r);
+        code = (enum exit_code)r->state.exit_code;
     }
-    hosts_report_close(r->report, r->in_order || r->ended_by != 0);
+    hosts_report_close(r->report, code == EXIT_OK || r->state.shutdown_signal != 0);
     intake_close(r->intake);
     edited_close(r->edited);
     return code;
@@ -207,18 +242,20 @@ static enum exit_code run_followed(struct session *session, struct reload *r,
 enum exit_code reload_run(struct session *session, const struct reload_options *options,
                           struct err *err)
 {
-    struct reload r = {.options = options, .command = session->child};
+    struct reload r = {.options = options, .command = session->child, .err = err};
     enum exit_code code;
-    int rc = config_place_open(&r.place, options->into, options->yes, err);
+    int rc = reaper_start(err);
 
-    if (rc != 0) {
-        return exit_code_of(rc);
-    }
-    rc = signals_open(&r.signals, err);
-    code = rc == 0 ? run_followed(session, &r, err) : exit_code_of(rc);
+    rc = rc == 0 ? config_place_open(&r.place, options->into, options->yes, err) : rc;
+    rc = rc == 0 ? config_place_open_backup(&r.backup, options->backup, options->prefixes,
+                                            options->n_prefixes, options->yes, err)
+                 : rc;
+    rc = rc == 0 ? signals_open(&r.signals, err) : rc;
+    code = rc == 0 ? run_connected(session, &r) : exit_code_of(rc);
     if (rc == 0) {
         signals_close(&r.signals);
     }
+    config_place_close(&r.backup);
     config_place_close(&r.place);
     return code;
 }

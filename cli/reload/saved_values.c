@@ -3,14 +3,10 @@
  * are bytes: each byte becomes the character with its number. */
 #include "cli/reload/saved_values.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/files/folder_swap.h"
 
 static json_t *text_of(struct slice bytes)
 {
@@ -60,27 +56,16 @@ static char *name_of(const struct values_read *read)
     return name;
 }
 
-/* In one step: whoever is cut off has the old ones. */
-static int write_all(const char *folder, const json_t *all, struct err *err)
+static int write_all(const char *path, const json_t *all, struct err *err)
 {
-    char *path = mem_printf("%s/" SAVED_VALUES, folder);
-    char *part = mem_printf("%s/" SAVED_VALUES ".part", folder);
-    int fd = open(part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    int rc = 0;
+    char *text = json_dumps(all, JSON_COMPACT);
+    int rc = file_replace(path, text, err);
 
-    if (fd < 0 || json_dumpfd(all, fd, JSON_COMPACT) != 0 || fsync(fd) != 0 ||
-        rename(part, path) != 0) {
-        rc = err_set(err, ERR_IO, "write %s: %s", path, strerror(errno));
-    }
-    if (fd >= 0) {
-        close(fd);
-    }
-    free(part);
-    free(path);
+    free(text);
     return rc;
 }
 
-int saved_values_write(const char *folder, const struct values_read *reads, size_t n,
+int saved_values_write(const char *path, const struct values_read *reads, size_t n,
                        struct err *err)
 {
     json_t *all = json_object();
@@ -97,16 +82,18 @@ int saved_values_write(const char *folder, const struct values_read *reads, size
         json_object_set_new(all, name, list);
         free(name);
     }
-    rc = write_all(folder, all, err);
+    rc = write_all(path, all, err);
     json_decref(all);
     return rc;
 }
 
-int saved_values_copy(const char *from, const char *to, struct err *err)
+int saved_values_copy(const char *path, const char *folder, struct err *err)
 {
-    json_t *all = saved_values_load(from);
+    json_t *all = json_load_file(path, JSON_ALLOW_NUL, NULL);
+    char *to = mem_printf("%s/" SAVED_VALUES, folder);
     int rc = all != NULL ? write_all(to, all, err) : 0;
 
+    free(to);
     json_decref(all);
     return rc;
 }

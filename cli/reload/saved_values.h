@@ -10,11 +10,11 @@
 #define SAVED_VALUES ".kvctl.values" /* in the folder with the templates */
 
 /* Only the owner may read it. ERR_IO. */
-int saved_values_write(const char *folder, const struct values_read *reads, size_t n,
+int saved_values_write(const char *path, const struct values_read *reads, size_t n,
                        struct err *err);
 
-/* From one folder to another; where there are none, none are written. */
-int saved_values_copy(const char *from, const char *to, struct err *err);
+/* Copies such a file, if it exists, into a backup directory. */
+int saved_values_copy(const char *path, const char *folder, struct err *err);
 
 /* The owner of saved_values_find; NULL: there are none. To be released. */
 json_t *saved_values_load(const char *folder);

@@ -1,7 +1,6 @@
-/* Values are taken as they are. What programs read in different ways, such as quotes in a
- * file of lines, is refused: a folder has no such questions. Empty lines and those that
- * begin with # are left out, as are a byte order mark and the \r that some editors
- * write. */
+/* Values are literal. A line that shells, systemd and Docker would read in different ways
+ * is rejected; a directory of files can express any value. The text may have been
+ * decrypted, so errors name the file and the line but never quote it. */
 #include "cli/reload/variables.h"
 
 #include <ctype.h>
@@ -12,9 +11,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/files/folder_read.h"
-#include "cli/print/quote.h"
 
-#define SHOWN     60          /* bytes of a name that is none */
 #define ONE_BYTES (100 * KIB) /* the system takes a little more ... */
 #define ALL_BYTES (1 * MIB)   /* ... of each, and of all */
 
@@ -40,11 +37,17 @@ static int add(struct variables *variables, struct slice name, struct slice valu
                const char *where, struct err *err)
 {
     if (!is_name(name)) {
-        char *shown = quote_text(name, SHOWN);
-
-        err_set(err, ERR_INVALID, "%s: %s is not a valid variable name", where, shown);
-        free(shown);
-        return ERR_INVALID;
+        return err_set(err, ERR_INVALID,
+                       "%s: a variable name consists of letters, digits and underscores, "
+                       "and does not begin with a digit or KVD_RELOAD_",
+                       where);
+    }
+    for (size_t i = 0; i < variables->n; i++) {
+        if (strncmp(variables->items[i], (const char *)name.ptr, name.len) == 0 &&
+            variables->items[i][name.len] == '=') {
+            return err_set(err, ERR_INVALID, "%s: this variable is already set above",
+                           where);
+        }
     }
     if (value.len > 0 && memchr(value.ptr, 0, value.len) != NULL) {
         return err_set(err, ERR_INVALID, "%s: a variable cannot contain a zero byte",
@@ -70,46 +73,92 @@ static struct slice without_last(struct slice text, uint8_t byte)
                     text.len - (text.len > 0 && text.ptr[text.len - 1] == byte));
 }
 
+static struct slice after(struct slice text, size_t len)
+{
+    return slice_of(text.ptr + len, text.len - len);
+}
+
+static struct slice skip_blanks(struct slice text)
+{
+    while (text.len > 0 && isblank(text.ptr[0])) {
+        text = after(text, 1);
+    }
+    return text;
+}
+
+/* Returns why a value is ambiguous, or NULL. */
+static const char *find_ambiguity(struct slice value)
+{
+    if (value.len == 0) {
+        return NULL;
+    }
+    if (value.ptr[0] == '"' || value.ptr[0] == '\'') {
+        return "write the value without quotes; it is used literally";
+    }
+    if (isblank(value.ptr[0]) || isblank(value.ptr[value.len - 1])) {
+        return "remove the spaces around the value";
+    }
+    if (memmem(value.ptr, value.len, " #", 2) != NULL ||
+        memmem(value.ptr, value.len, "\t#", 2) != NULL) {
+        return "put the comment on a line of its own";
+    }
+    return NULL;
+}
+
 static int add_line(struct variables *variables, struct slice line, const char *where,
                     struct err *err)
 {
+    static const char export[] = "export";
+    const size_t word = strlen(export);
     const uint8_t *equals;
-    struct slice value;
+    const char *why;
+    struct slice name, value;
 
-    line = without_last(line, '\r');
+    line = skip_blanks(without_last(line, '\r'));
+    if (memchr(line.ptr, '\r', line.len) != NULL ||
+        memchr(line.ptr, 0, line.len) != NULL) {
+        return err_set(err, ERR_INVALID,
+                       "%s: unexpected carriage return or zero byte; save the file as "
+                       "UTF-8 with one kind of line ending",
+                       where);
+    }
     if (line.len == 0 || line.ptr[0] == '#') {
         return 0;
+    }
+    if (line.len > word && memcmp(line.ptr, export, word) == 0 &&
+        isblank(line.ptr[word])) {
+        line = skip_blanks(after(line, word));
     }
     equals = memchr(line.ptr, '=', line.len);
     if (equals == NULL) {
         return err_set(err, ERR_INVALID, "%s: expected NAME=VALUE", where);
     }
-    value = slice_of(equals + 1, line.len - (size_t)(equals - line.ptr) - 1);
-    if (value.len > 0 && (value.ptr[0] == '"' || value.ptr[0] == '\'')) {
-        return err_set(err, ERR_INVALID,
-                       "%s: write the value without quotes; it is used literally", where);
-    }
-    return add(variables, slice_of(line.ptr, (size_t)(equals - line.ptr)), value, where,
-               err);
+    name = slice_of(line.ptr, (size_t)(equals - line.ptr));
+    value = after(line, name.len + 1);
+    why = name.len > 0 && isblank(equals[-1]) ? "remove the spaces around ="
+                                              : find_ambiguity(value);
+    return why != NULL ? err_set(err, ERR_INVALID, "%s: %s", where, why)
+                       : add(variables, name, value, where, err);
 }
 
+/* Lines end with LF or CRLF or, in a file without any LF, with CR. */
 static int add_lines(struct variables *variables, struct slice text, const char *path,
                      struct err *err)
 {
+    int ending = text.len > 0 && memchr(text.ptr, '\n', text.len) != NULL ? '\n' : '\r';
     int rc = 0;
 
     if (text.len >= 3 && memcmp(text.ptr, "\xef\xbb\xbf", 3) == 0) {
-        text = slice_of(text.ptr + 3, text.len - 3);
+        text = after(text, 3);
     }
     for (size_t number = 1; rc == 0 && text.len > 0; number++) {
-        const uint8_t *end = memchr(text.ptr, '\n', text.len);
+        const uint8_t *end = memchr(text.ptr, ending, text.len);
         size_t len = end != NULL ? (size_t)(end - text.ptr) : text.len;
         char *where = mem_printf("%s, line %zu", path, number);
 
         rc = add_line(variables, slice_of(text.ptr, len), where, err);
         free(where);
-        len += end != NULL;
-        text = slice_of(text.ptr + len, text.len - len);
+        text = after(text, len + (end != NULL));
     }
     return rc;
 }

@@ -46,8 +46,10 @@ void complaint_read(struct complaint *complaint)
         if (n < 0) {
             return; /* the pipe is empty, and poll tells when it is not */
         }
-        keep_line(complaint, bytes, (size_t)n);
-        quote_write_lines(stderr, slice_of(bytes, (size_t)n));
+        if (!complaint->discard) {
+            keep_line(complaint, bytes, (size_t)n);
+            quote_write_lines(stderr, slice_of(bytes, (size_t)n));
+        }
     }
     complaint_close(complaint);
 }

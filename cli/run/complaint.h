@@ -10,6 +10,7 @@
 
 struct complaint {
     int fd;         /* read end of the pipe; -1: closed */
+    bool discard;   /* neither forward nor keep anything; set after opening */
     char line[200]; /* private from here on */
     size_t len;
     bool whole;

@@ -18,7 +18,7 @@ Test(file_modes, programs_and_private_files_have_their_own)
     cr_assert_eq(mode_of("bin/run"), 0755);
     cr_assert_eq(mode_of("db.password"), 0600);
     cr_assert_eq(mode_of("secret"), 0700);
-    cr_assert_eq(mode_of("bin"), 0666);
+    cr_assert_eq(mode_of("bin"), 0644);
     file_modes_close(&modes);
 }
 
@@ -29,7 +29,7 @@ Test(file_modes, a_note_that_makes_no_sense_has_none)
 
     for (size_t i = 0; i < sizeof(notes) / sizeof(notes[0]); i++) {
         file_modes_open(&modes, slice_str(notes[i]));
-        cr_assert_eq(mode_of("a"), 0666, "%s", notes[i]);
+        cr_assert_eq(mode_of("a"), 0644, "%s", notes[i]);
         file_modes_close(&modes);
     }
 }

@@ -1,5 +1,7 @@
 /* Replacing a folder as a whole. */
 #include <criterion/criterion.h>
+#include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "cli/files/folder_swap.h"
@@ -16,12 +18,37 @@ static void prepare(const char *content)
     char path[600];
     FILE *out;
 
-    cr_assert_eq(mkdir(swap.next, 0777), 0);
+    cr_assert_eq(folder_swap_prepare(&swap, &err), 0, "%s", err.text);
     snprintf(path, sizeof(path), "%s/file", swap.next);
     out = fopen(path, "w");
     cr_assert_not_null(out);
     fputs(content, out);
     fclose(out);
+}
+
+static void expect_note(const char *mark, const char *first_line)
+{
+    char *note = folder_swap_note(mark);
+
+    cr_assert_not_null(note);
+    note[strcspn(note, "\n")] = '\0';
+    cr_assert_str_eq(note, first_line);
+    free(note);
+}
+
+static void commit(const char *content)
+{
+    prepare(content);
+    cr_assert_eq(folder_swap_commit(&swap, content, &err), 0, "%s", err.text);
+}
+
+static void reopen(void)
+{
+    struct folder_swap crashed = swap;
+
+    cr_assert_eq(folder_swap_open(&swap, rig_path("conf"), false, &err), 0, "%s",
+                 err.text);
+    folder_swap_close(&crashed);
 }
 
 Test(folder_swap, first_and_next_folder_take_the_place)
@@ -40,7 +67,7 @@ Test(folder_swap, first_and_next_folder_take_the_place)
     cr_assert_neq(access(swap.next, F_OK), 0, "the old one is elsewhere");
     folder_swap_settle(&swap);
     cr_assert_neq(access(swap.last, F_OK), 0, "the old one is gone");
-    cr_assert_str_eq(rig_read(".conf.kvctl"), "kvctl reload: note\n");
+    expect_note(swap.mark, "note");
     folder_swap_close(&swap);
 }
 
@@ -54,12 +81,12 @@ Test(folder_swap, the_last_good_one_returns)
         cr_assert_eq(folder_swap_commit(&swap, next, &err), 0, "%s", err.text);
     }
 
-    cr_assert_eq(folder_swap_back(&swap, "good", &err), 0, "%s", err.text);
+    cr_assert_eq(folder_swap_back(&swap, &err), 0, "%s", err.text);
 
     cr_assert_str_eq(rig_read("conf/file"), "good", "not the one that was never proven");
-    cr_assert_str_eq(rig_read(".conf.kvctl"), "kvctl reload: good\n");
+    expect_note(swap.mark, "good");
     cr_assert_neq(access(swap.last, F_OK), 0);
-    cr_assert_eq(folder_swap_back(&swap, "", &err), ERR_IO, "there is none any more");
+    cr_assert_eq(folder_swap_back(&swap, &err), ERR_IO, "there is none any more");
     folder_swap_close(&swap);
 }
 
@@ -108,9 +135,56 @@ Test(folder_swap, a_link_in_the_place_of_the_mark_is_not_followed)
     cr_assert_eq(folder_swap_open(&swap, rig_path("conf"), false, &err), 0);
     prepare("one");
 
-    cr_assert_eq(folder_swap_commit(&swap, "note", &err), ERR_IO);
+    cr_assert_eq(folder_swap_commit(&swap, "note", &err), 0);
 
     cr_assert_str_eq(rig_read("precious"), "x");
-    cr_assert_null(rig_read("conf/file"));
+    expect_note(swap.mark, "note");
+    folder_swap_close(&swap);
+}
+
+Test(folder_swap, the_way_back_survives_a_crash_at_every_step)
+{
+    cr_assert_eq(folder_swap_open(&swap, rig_path("conf"), false, &err), 0);
+    commit("good");
+
+    for (int steps = 1; steps <= 5; steps++) {
+        prepare("bad");
+        cr_assert_eq(rename(swap.mark, swap.last_mark), 0);
+        if (steps >= 2) {
+            rig_write(".conf.kvctl", "kvctl reload: bad\n", 18);
+        }
+        if (steps >= 3) {
+            renameat2(AT_FDCWD, swap.next, AT_FDCWD, swap.folder, RENAME_EXCHANGE);
+        }
+        if (steps >= 4) {
+            cr_assert_eq(rename(swap.next, swap.last), 0);
+        }
+        if (steps >= 5) { /* the first half of a rollback */
+            renameat2(AT_FDCWD, swap.last, AT_FDCWD, swap.folder, RENAME_EXCHANGE);
+        }
+
+        reopen();
+
+        if (steps == 3 || steps == 4) {
+            cr_assert_str_eq(rig_read("conf/file"), "bad");
+            expect_note(swap.mark, "bad");
+            cr_assert_eq(folder_swap_back(&swap, &err), 0, "%s", err.text);
+        }
+        cr_assert_str_eq(rig_read("conf/file"), "good", "after %d steps", steps);
+        expect_note(swap.mark, "good");
+        cr_assert_neq(access(swap.last, F_OK), 0);
+    }
+    folder_swap_close(&swap);
+}
+
+Test(folder_swap, an_emptied_folder_is_no_copy)
+{
+    cr_assert_eq(folder_swap_open(&swap, rig_path("conf"), false, &err), 0);
+    commit("good");
+    cr_assert_eq(unlink(rig_path("conf/file")), 0);
+
+    reopen();
+
+    cr_assert_not(folder_swap_has_last(&swap));
     folder_swap_close(&swap);
 }

@@ -93,3 +93,14 @@ Test(filter, a_failure_names_the_file)
     cr_assert_eq(apply("up.conf.kvt", "a\n{{hots}}"), ERR_INVALID);
     cr_assert(strstr(err.text, "up.conf.kvt:2: {{hots}}") == err.text);
 }
+
+Test(filter, an_error_does_not_quote_decrypted_text)
+{
+    open_with(true, ".rot=tr A-Z N-ZA-M", ".json=cat >&2; false");
+
+    cr_assert_eq(apply("a.kvt.rot", "\npassword={{FRPERG}}"), ERR_INVALID);
+    cr_assert_str_eq(err.text, "a.kvt:2: a placeholder or its value is invalid (the "
+                               "decrypted text is not shown)");
+    cr_assert_eq(apply("a.json.rot", "FRPERG"), ERR_REFUSED);
+    cr_assert_str_eq(err.text, "a.json: the command ended with 1");
+}

@@ -17,7 +17,7 @@ static int run(const char *command, const char *text)
     buf_close(&out);
     buf_init(&out, 1 * MIB);
     err = (struct err){0};
-    return pipe_run(command, NULL, slice_str(text), &out, &err);
+    return pipe_run(command, NULL, slice_str(text), false, &out, &err);
 }
 
 static void gives(const char *command, const char *text, const char *expected)

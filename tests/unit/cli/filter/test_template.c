@@ -85,6 +85,24 @@ Test(template, puts_values_and_defaults_in_place)
     gives("{{host}}.example", "web-1.example");
 }
 
+Test(template, ignores_spaces_inside_placeholders)
+{
+    gives("{{/db/host | localhost}}", "10.0.0.9");
+    gives("{{ /db/host }},{{\t/no | a b }},{{ host }}", "10.0.0.9,a b,web-1");
+    gives("{{ each  /web/ }}{{ name }}{{ end }}", "ab");
+    gives("[{{/no| }}][{{ /no | }}]", "[ ][]");
+    refused("{{/db/host\xc2\xa0|x}}", ERR_INVALID,
+            "a.kvt:1: {{/db/host\xc2\xa0|x}} has an invisible character in its key");
+    refused("{{/no | default 1}}", ERR_INVALID,
+            "a.kvt:1: {{/no | default 1}} has no functions: write {{/KEY|DEFAULT}}");
+}
+
+Test(template, has_literal_braces)
+{
+    gives("{{\"{{\"}} $labels.job }} on {{host}}", "{{ $labels.job }} on web-1");
+    gives("{{ \"{{\" }}host}}", "{{host}}");
+}
+
 Test(template, repeats_what_is_between_each_and_end)
 {
     gives("{{each /web/}}{{name}}={{value}} on {{host}}\n{{end}}.",
@@ -122,9 +140,9 @@ Test(template, never_leaves_a_place_empty)
 Test(template, refuses_what_it_does_not_know_with_its_line)
 {
     refused(
-        "\n{{ host }}", ERR_INVALID,
-        "a.kvt:2: {{ host }} is not a known placeholder: use {{/KEY}}, {{/KEY|DEFAULT}}, "
-        "{{each /PREFIX/}} or {{host}}");
+        "\n{{ .Host }}", ERR_INVALID,
+        "a.kvt:2: {{.Host}} is not a known placeholder: use {{/KEY}}, {{/KEY|DEFAULT}}, "
+        "{{each /PREFIX/}} or {{host}}, or {{\"{{\"}} for literal braces");
     refused("{{host\n}}", ERR_INVALID, "a.kvt:1: {{ has no matching }}");
     refused("{{", ERR_INVALID, "a.kvt:1: {{ has no matching }}");
     refused("{{value}}", ERR_INVALID,

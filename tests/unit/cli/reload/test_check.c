@@ -18,7 +18,7 @@ static enum check_state judge(const char *command)
     enum check_state state;
 
     err = (struct err){0};
-    cr_assert_eq(check_start(&check, command, env, &mask, &err), 0, "%s", err.text);
+    cr_assert_eq(check_start(&check, command, env, &mask, NULL, &err), 0, "%s", err.text);
     while ((state = check_look(&check, &err)) == CHECK_RUNS) {
         usleep(1000);
     }
@@ -55,7 +55,7 @@ Test(check, it_ends_when_its_time_is_over)
 {
     static const char *const env[] = {NULL};
 
-    cr_assert_eq(check_start(&check, "sleep 100", env, &mask, &err), 0);
+    cr_assert_eq(check_start(&check, "sleep 100", env, &mask, NULL, &err), 0);
     check.until_ms = 0;
     while (check_look(&check, &err) == CHECK_RUNS) {
         usleep(1000);

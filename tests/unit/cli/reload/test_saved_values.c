@@ -22,7 +22,7 @@ Test(saved_values, any_bytes_come_back)
     for (size_t i = 0; i < sizeof(all); i++) {
         all[i] = (uint8_t)i;
     }
-    cr_assert_eq(saved_values_write(rig_folder, saved, 3, NULL), 0);
+    cr_assert_eq(saved_values_write(rig_path(SAVED_VALUES), saved, 3, NULL), 0);
     loaded = saved_values_load(rig_folder);
     cr_assert_eq(saved_values_find(loaded, &read, &arena, NULL), 0);
     cr_assert_eq(read.n, 2);
@@ -45,7 +45,7 @@ Test(saved_values, what_was_not_saved_is_missed)
     json_t *loaded;
 
     cr_assert_null(saved_values_load(rig_folder));
-    cr_assert_eq(saved_values_write(rig_folder, &saved, 1, NULL), 0);
+    cr_assert_eq(saved_values_write(rig_path(SAVED_VALUES), &saved, 1, NULL), 0);
     loaded = saved_values_load(rig_folder);
     cr_assert_eq(saved_values_find(loaded, &read, &arena, &err), ERR_NOT_FOUND);
     cr_assert_str_eq(err.text, "/db is not in the backup");

@@ -34,15 +34,29 @@ Test(variables, each_file_of_a_folder_is_one)
 Test(variables, a_file_has_lines_as_people_save_them)
 {
     cr_assert_eq(read_text("\xef\xbb\xbf"
-                           "# who\r\nA=1\r\n\r\nB_2= x=y $A\nC="),
+                           "# who\r\nexport A=1\r\n \t\r\n  # why\n\tB_2=x=y $A#1\nC="),
                  0, "%s", err.text);
 
     cr_assert_eq(variables.n, 3);
     cr_assert_str_eq(variables.items[0], "A=1");
-    cr_assert_str_eq(variables.items[1], "B_2= x=y $A");
+    cr_assert_str_eq(variables.items[1], "B_2=x=y $A#1");
     cr_assert_str_eq(variables.items[2], "C=");
     variables_free(&variables);
 }
+
+Test(variables, lines_may_end_with_carriage_returns)
+{
+    cr_assert_eq(read_text("# settings\rA=1\rexported=2\r"), 0, "%s", err.text);
+
+    cr_assert_eq(variables.n, 2);
+    cr_assert_str_eq(variables.items[0], "A=1");
+    cr_assert_str_eq(variables.items[1], "exported=2");
+    variables_free(&variables);
+}
+
+#define BAD_NAME                                                                         \
+    "app.env, line 1: a variable name consists of letters, digits and underscores, "     \
+    "and does not begin with a digit or KVD_RELOAD_"
 
 Test(variables, what_could_mean_two_things_is_refused)
 {
@@ -51,11 +65,17 @@ Test(variables, what_could_mean_two_things_is_refused)
     } rows[] = {
         {"A=1\nB=\"x\"",
          "app.env, line 2: write the value without quotes; it is used literally"},
-        {"export A=1", "app.env, line 1: \"export A\" is not a valid variable name"},
         {"secret", "app.env, line 1: expected NAME=VALUE"},
-        {"1A=x", "app.env, line 1: \"1A\" is not a valid variable name"},
-        {"KVD_RELOAD_DIR=/",
-         "app.env, line 1: \"KVD_RELOAD_DIR\" is not a valid variable name"},
+        {"TOKEN: secret==", BAD_NAME},
+        {"1A=x", BAD_NAME},
+        {"KVD_RELOAD_DIR=/", BAD_NAME},
+        {"A=1\nAB=2\nA=3", "app.env, line 3: this variable is already set above"},
+        {"A = 1", "app.env, line 1: remove the spaces around ="},
+        {"A=1 ", "app.env, line 1: remove the spaces around the value"},
+        {"A=1 # why", "app.env, line 1: put the comment on a line of its own"},
+        {"# note\rA=1\n",
+         "app.env, line 1: unexpected carriage return or zero byte; save "
+         "the file as UTF-8 with one kind of line ending"},
     };
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {

@@ -1,0 +1,237 @@
+/* Performs the actions of the state machine and logs them. An action that has an
+ * immediate result returns it as the next event. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/lib/socket.h"
+#include "cli/print/quote.h"
+#include "cli/release/hosts.h"
+#include "cli/reload/failures.h"
+#include "cli/reload/reload_parts.h"
+#include "cli/reload/stored.h"
+
+/* ---- the log ---- */
+
+static void log_versions(const char *format, const struct config_version *new,
+                         const struct config_version *old, const char *why)
+{
+    char *new_name = config_name(new, old);
+    char *old_name = config_name(old, new);
+
+    fprintf(stderr, format, new_name, old_name, why);
+    free(new_name);
+    free(old_name);
+}
+
+static void log_configuration(const char *title, const struct config_version *version)
+{
+    size_t files = 0;
+
+    for (size_t i = 0; i < version->n; i++) {
+        files += version->layers[i].files;
+    }
+    fprintf(stderr, "%s: %zu key%s under ", title, files, files == 1 ? "" : "s");
+    for (size_t i = 0; i < version->n; i++) {
+        const struct config_layer *layer = &version->layers[i];
+        char *base = plain_text(slice_str(layer->base), sizeof(layer->base));
+
+        fprintf(stderr, "%s, ", base);
+        free(base);
+    }
+    fprintf(stderr, "revision %" PRId64 ".\n", version->revision);
+}
+
+static void log_fall_back(const struct reload *r, const struct rollout_event *cause)
+{
+    const struct config_place *copy = r->restored ? &r->backup : &r->place;
+    char age[HOSTS_AGE_MAX];
+    int64_t age_ms = 0;
+
+    config_place_has_copy(copy, &age_ms);
+    hosts_age_text(age_ms, age);
+    fprintf(stderr, "Starting with the files in %s%s, %s old: %s%s\n", copy->swap.folder,
+            r->restored ? "" : " from an earlier run", age,
+            cause->why != NULL ? "" : "the current release has failed on this host: ",
+            cause->why != NULL ? cause->why : r->state.wanted.why);
+}
+
+static void log_rejection(struct reload *r, const struct rollout_event *cause)
+{
+    const struct rollout *state = &r->state;
+
+    if (state->started) {
+        log_versions(cause->kind == ROLLOUT_HALTED ? "Skipped %s, keeping %s: %s\n"
+                                                   : "Refused %s, keeping %s: %s\n",
+                     &state->next, &state->now, cause->why);
+    } else {
+        char *name = config_name(&state->next, &state->now);
+
+        err_set(r->err, ERR_REFUSED, "refused %s: %s", name, cause->why);
+        free(name);
+    }
+}
+
+/* ---- the directories ---- */
+
+/* A failure is no reason to stop a program that runs well. */
+static void update_backup(struct reload *r)
+{
+    struct err err;
+
+    if (r->backup.swap.folder != NULL &&
+        stored_back_up(r->options->into, &r->state.now, &r->backup, &err) != 0) {
+        fprintf(stderr, "The backup was not updated: %s\n", err.text);
+    }
+}
+
+static void note_replaced(struct reload *r)
+{
+    r->remark[0] = '\0';
+    r->restored = false;
+    edited_replaced(r->edited);
+}
+
+static int install(struct reload *r, struct err *err)
+{
+    const struct rollout *state = &r->state;
+    int rc = config_place_take(&r->place, &state->next, state->now.known, err);
+
+    if (rc == 0) {
+        log_configuration(state->started ? "New configuration" : "Configuration",
+                          &state->next);
+        note_replaced(r);
+        r->trouble = (struct err){0};
+    }
+    return rc;
+}
+
+static void adopt(struct reload *r)
+{
+    struct err err;
+
+    if (config_place_relabel(&r->place, &r->state.now, &err) != 0) {
+        fprintf(stderr, "%s\n", err.text);
+    }
+    if (r->state.stale && r->state.program == PROGRAM_DOWN) {
+        log_configuration("Configuration", &r->state.now);
+    }
+    if (!r->state.trial && !r->state.broken) {
+        update_backup(r);
+    }
+}
+
+static void revert(struct reload *r, const struct rollout_event *cause)
+{
+    struct config_version failed = r->place.now;
+
+    if (config_place_back(&r->place, r->err) != 0) {
+        r->state.exit_code = EXIT_ERROR;
+        r->exits = true;
+        return;
+    }
+    log_versions("%s failed, rolled back to %s: %s\n", &failed, &r->state.now,
+                 cause->why);
+    note_replaced(r);
+    *r->err = (struct err){0}; /* if the program could not start, that is dealt with */
+}
+
+/* ---- actions ---- */
+
+static struct rollout_event failure(enum rollout_event_kind kind, const struct err *why,
+                                    int code)
+{
+    return (struct rollout_event){.kind = kind, .why = why->text, .code = code};
+}
+
+static void answer(struct reload *r, enum rollout_action action)
+{
+    intake_answer(r->intake, action, &r->state.now, &r->state.good);
+}
+
+static struct rollout_event perform(struct reload *r, enum rollout_action action,
+                                    const struct rollout_event *cause, struct err *why)
+{
+    switch (action) {
+    case ROLLOUT_REVERT:
+        revert(r, cause);
+        break;
+    case ROLLOUT_REMEMBER:
+        failures_save(r->options, &r->state);
+        break;
+    case ROLLOUT_ADOPT:
+        adopt(r);
+        break;
+    case ROLLOUT_SETTLE:
+        config_place_settle(&r->place);
+        update_backup(r);
+        break;
+    case ROLLOUT_FALL_BACK:
+        log_fall_back(r, cause);
+        break;
+    case ROLLOUT_REJECT:
+        log_rejection(r, cause);
+        break;
+    case ROLLOUT_HALT:
+    case ROLLOUT_FINISH:
+    case ROLLOUT_REREAD:
+    case ROLLOUT_STAGE:
+    case ROLLOUT_QUEUE:
+        answer(r, action);
+        break;
+    case ROLLOUT_CHECK:
+        if (program_start_check(r, why) != 0) {
+            return failure(ROLLOUT_REFUSED, why, EXIT_HOST);
+        }
+        return (struct rollout_event){.kind = r->options->check != NULL ? ROLLOUT_TICK
+                                                                        : ROLLOUT_PASSED};
+    case ROLLOUT_INSTALL:
+        return install(r, why) == 0 ? (struct rollout_event){.kind = ROLLOUT_INSTALLED}
+                                    : failure(ROLLOUT_UNFIT, why, EXIT_ERROR);
+    case ROLLOUT_STOP:
+        child_pass_on(&r->child, SIGTERM);
+        break;
+    case ROLLOUT_KILL:
+        child_signal_group(&r->child, SIGKILL);
+        break;
+    case ROLLOUT_SIGNAL:
+        child_signal(&r->child, r->options->signal);
+        break;
+    case ROLLOUT_START:
+        if (!r->backup.now.known && !r->state.good.known) {
+            update_backup(r); /* there is no better configuration to preserve */
+        }
+        if (program_start(r, r->err) != 0) {
+            return failure(ROLLOUT_UNSTARTABLE, r->err, r->child.exit_code);
+        }
+        break;
+    case ROLLOUT_EXIT:
+        r->exits = true;
+        break;
+    case ROLLOUT_WAIT:
+        break;
+    }
+    return (struct rollout_event){.kind = ROLLOUT_TICK};
+}
+
+void actions_run(struct reload *r, struct rollout_event event)
+{
+    struct rollout_event cause = event;
+    struct host_status status;
+    enum rollout_action action;
+    struct err why;
+
+    if (r->exits) {
+        return;
+    }
+    do {
+        cause = event.kind != ROLLOUT_TICK ? event : cause;
+        event.now_ms = clock_ms();
+        action = rollout_step(&r->state, &event);
+        event = perform(r, action, &cause, &why);
+    } while (action != ROLLOUT_WAIT && !r->exits);
+    if (rollout_status(&r->state, &status)) {
+        status.why = status.state == HOST_RUNS ? r->remark : status.why;
+        hosts_report_set(r->report, &status);
+    }
+}

@@ -1,0 +1,60 @@
+/* Each line has the two hashes that identify a version, and the reason. */
+#include "cli/reload/failures.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "cli/files/folder_swap.h"
+
+static char *path_of(const struct reload_options *options)
+{
+    const char *folder = options->backup != NULL ? options->backup : options->into;
+
+    return folder != NULL ? folder_beside(folder, ".failed") : NULL;
+}
+
+void failures_load(const struct reload_options *options, struct rollout *state)
+{
+    struct rollout_verdict *verdicts[] = {&state->wanted, &state->other};
+    char *path = path_of(options);
+    FILE *file = path != NULL ? fopen(path, "re") : NULL;
+
+    _Static_assert(RELEASE_SUM_TEXT == 65 && ERR_TEXT_MAX == 512, "widths of the format");
+    for (size_t i = 0; file != NULL && i < ARRAY_LEN(verdicts); i++) {
+        struct config_version *version = &verdicts[i]->version;
+
+        if (fscanf(file, "%64s %64s %511[^\n]", version->switches, version->content,
+                   verdicts[i]->why) == 3) {
+            verdicts[i]->state = HOST_FAILED;
+        }
+    }
+    if (file != NULL) {
+        fclose(file);
+    }
+    free(path);
+}
+
+static char *line_of(const struct rollout_verdict *verdict)
+{
+    return verdict->state == HOST_FAILED
+               ? mem_printf("%s %s %s\n", verdict->version.switches,
+                            verdict->version.content, verdict->why)
+               : mem_strdup("");
+}
+
+void failures_save(const struct reload_options *options, const struct rollout *state)
+{
+    char *path = path_of(options);
+    char *wanted = line_of(&state->wanted);
+    char *other = line_of(&state->other);
+    char *text = mem_printf("%s%s", wanted, other);
+    struct err err;
+
+    if (path != NULL && file_replace(path, text, &err) != 0) {
+        fprintf(stderr, "%s\n", err.text);
+    }
+    free(text);
+    free(other);
+    free(wanted);
+    free(path);
+}

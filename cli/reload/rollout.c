@@ -1,0 +1,434 @@
+/* An event updates the state and may make actions due. When none is due, the state alone
+ * determines the next one: end the trial, install the candidate, or notify the program.
+ */
+#include "cli/reload/rollout.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/check.h"
+
+#define KILLED_BY(number) (128 + (number))
+
+static const struct config_version nothing;
+
+static void request(struct rollout *r, enum rollout_action action)
+{
+    r->due |= 1u << action;
+}
+
+static void request_exit(struct rollout *r, int code)
+{
+    r->exit_code = code;
+    request(r, ROLLOUT_EXIT);
+}
+
+/* ---- verdicts ---- */
+
+static bool same_switches(const struct config_version *a, const struct config_version *b)
+{
+    return strcmp(a->switches, b->switches) == 0;
+}
+
+static bool same_inputs(const struct config_version *a, const struct config_version *b)
+{
+    return strcmp(a->content, b->content) == 0 && same_switches(a, b);
+}
+
+static bool rejects(const struct rollout_verdict *verdict,
+                    const struct config_version *version)
+{
+    return verdict->state != HOST_RUNS && same_inputs(&verdict->version, version);
+}
+
+static void set_verdict(struct rollout *r, struct rollout_verdict *verdict,
+                        const struct config_version *version, enum host_state state,
+                        const char *why)
+{
+    if (state == HOST_FAILED || verdict->state == HOST_FAILED) {
+        request(r, ROLLOUT_REMEMBER);
+    }
+    verdict->version = *version;
+    verdict->state = state;
+    snprintf(verdict->why, sizeof(verdict->why), "%s", why);
+}
+
+static void condemn(struct rollout *r, const struct config_version *version,
+                    enum host_state state, const char *why)
+{
+    set_verdict(r, same_inputs(version, &r->wanted.version) ? &r->wanted : &r->other,
+                version, state, why);
+}
+
+/* ---- trials ---- */
+
+/* The program must see `now` and keep running with it. */
+static void begin_trial(struct rollout *r, int64_t now_ms)
+{
+    r->hold_ms = r->trial ? r->hold_ms : now_ms + r->rules.settle_ms;
+    r->started = r->stale = r->trial = true;
+    r->broken = r->reverted = false;
+}
+
+static void finish(struct rollout *r, enum rollout_action answer)
+{
+    r->candidate = CANDIDATE_NONE;
+    request(r, answer);
+}
+
+static void settle(struct rollout *r)
+{
+    r->trial = false;
+    r->has_settled = r->good_proven = true;
+    r->good.known = false;
+    request(r, ROLLOUT_SETTLE);
+    if (r->candidate == CANDIDATE_ON_TRIAL) {
+        finish(r, ROLLOUT_FINISH);
+    }
+}
+
+static void revert(struct rollout *r, const struct rollout_event *event)
+{
+    condemn(r, &r->now, HOST_FAILED, event->why);
+    r->now = r->good;
+    r->good.known = false;
+    begin_trial(r, event->now_ms);
+    r->reverted = true;
+    request(r, ROLLOUT_REVERT);
+    request(r, ROLLOUT_REREAD); /* its templates may be out of date */
+}
+
+/* Nothing new can be started. Without a local copy, kvctl exits. */
+static void fall_back(struct rollout *r, const struct rollout_event *event)
+{
+    if (r->started) {
+        return;
+    }
+    if (!r->now.known) {
+        request_exit(r, event->code);
+        return;
+    }
+    request(r, ROLLOUT_FALL_BACK);
+    begin_trial(r, event->now_ms);
+}
+
+/* ---- candidates ---- */
+
+/* The candidate has the same files as `now`, so the program is not disturbed. */
+static void adopt(struct rollout *r, int64_t now_ms)
+{
+    struct file_digest digest = r->now.digest;
+
+    if (!r->started || (r->broken && !same_switches(&r->next, &r->now))) {
+        begin_trial(r, now_ms);
+    }
+    if (!r->now.verified || !same_inputs(&r->next, &r->now)) {
+        request(r, ROLLOUT_ADOPT);
+    }
+    r->now = r->next;
+    r->now.digest = digest;
+    r->now.known = r->now.verified = true;
+    finish(r, ROLLOUT_FINISH);
+}
+
+static void on_found(struct rollout *r, const struct rollout_event *event)
+{
+    const struct config_version *found = event->version;
+
+    r->next = *found;
+    r->refresh = event->kind == ROLLOUT_REFRESHED;
+    r->retry = !r->refresh && r->wanted.state != HOST_RUNS &&
+               same_switches(found, &r->wanted.version);
+    if (!r->refresh) {
+        r->heard = true;
+        r->unreadable.state = HOST_RUNS;
+        if (!r->now.known || !rejects(&r->wanted, found)) {
+            bool rejected = r->now.known && rejects(&r->other, found);
+
+            set_verdict(r, &r->wanted, found, rejected ? r->other.state : HOST_RUNS,
+                        r->other.why);
+        }
+        r->wanted.version = *found; /* a saved verdict lacks the names of the releases */
+    }
+    if (r->now.known && (rejects(&r->wanted, found) || rejects(&r->other, found))) {
+        fall_back(r, event);
+        finish(r, ROLLOUT_FINISH);
+    } else if (config_same_files(found, &r->now) ||
+               (r->now.verified && strcmp(found->content, r->now.content) == 0)) {
+        adopt(r, event->now_ms);
+    } else {
+        r->candidate = CANDIDATE_PENDING;
+        request(r, ROLLOUT_STAGE);
+    }
+}
+
+/* That the running release was deleted from the cluster is no failure of this host. */
+static void on_unreadable(struct rollout *r, const struct rollout_event *event)
+{
+    if (event->kind == ROLLOUT_UNREADABLE) {
+        r->heard = true;
+        set_verdict(r, &r->unreadable, event->version,
+                    config_same_layers(event->version, &r->now) ? HOST_RUNS
+                                                                : HOST_REFUSED,
+                    event->why);
+    }
+    fall_back(r, event);
+    finish(r, ROLLOUT_FINISH);
+}
+
+static void on_staged(struct rollout *r, const struct rollout_event *event)
+{
+    r->next = *event->version;
+    if (config_same_files(&r->next, &r->now)) {
+        adopt(r, event->now_ms);
+    } else {
+        request(r, ROLLOUT_CHECK);
+    }
+}
+
+static void on_rejected(struct rollout *r, const struct rollout_event *event)
+{
+    condemn(r, &r->next, event->kind == ROLLOUT_HALTED ? HOST_WAITS : HOST_REFUSED,
+            event->why);
+    fall_back(r, event);
+    request(r, ROLLOUT_REJECT);
+    finish(r,
+           event->kind == ROLLOUT_REFUSED && r->started ? ROLLOUT_HALT : ROLLOUT_FINISH);
+}
+
+static void on_installed(struct rollout *r, const struct rollout_event *event)
+{
+    if (!r->good.known && r->rules.files) {
+        r->good = r->now;
+    }
+    r->now = r->next;
+    r->now.verified = true;
+    begin_trial(r, event->now_ms);
+    if (r->candidate == CANDIDATE_ADMITTED) {
+        r->candidate = CANDIDATE_ON_TRIAL;
+    } else {
+        finish(r, ROLLOUT_FINISH);
+    }
+}
+
+/* A failure must be attributed to the configuration that caused it. And while a new
+ * release may always replace one on trial, key changes may do so only for a while. */
+static bool must_hold(const struct rollout *r, int64_t now_ms)
+{
+    if (r->program == PROGRAM_DRAINING) {
+        return true;
+    }
+    if (r->rules.each) {
+        return r->trial;
+    }
+    return r->trial &&
+           (r->retry || (same_switches(&r->next, &r->now) && now_ms >= r->hold_ms));
+}
+
+static void advance_candidate(struct rollout *r, int64_t now_ms)
+{
+    bool needs_slot = r->candidate == CANDIDATE_READY && r->rules.slots && r->started;
+
+    if (r->candidate != CANDIDATE_READY && r->candidate != CANDIDATE_ADMITTED) {
+        return;
+    }
+    if (r->refresh && strcmp(r->next.stored, r->now.stored) != 0) {
+        finish(r, ROLLOUT_FINISH); /* its release was reverted in the meantime */
+    } else if (!must_hold(r, now_ms)) {
+        r->candidate = needs_slot ? CANDIDATE_PENDING : r->candidate;
+        request(r, needs_slot ? ROLLOUT_QUEUE : ROLLOUT_INSTALL);
+    }
+}
+
+/* ---- the program ---- */
+
+static void stop_program(struct rollout *r, int64_t now_ms)
+{
+    r->kill_ms = now_ms + r->rules.grace_ms;
+    request(r, ROLLOUT_STOP);
+}
+
+static void on_draining(struct rollout *r, const struct rollout_event *event)
+{
+    r->program = r->program == PROGRAM_RUNS ? PROGRAM_DRAINING : r->program;
+    if (r->kill_ms == 0 && r->shutdown_signal != SIGTERM) {
+        stop_program(r, event->now_ms);
+    }
+}
+
+/* Does this exit of a program on trial speak against its configuration? Exit code 0 does
+ * for a service, whose start script may hide the real code. Being killed, as by the OOM
+ * killer, does if the alternative is known to work. Ctrl-C never does. */
+static bool is_failure(const struct rollout *r, int code)
+{
+    if (r->rules.each) {
+        return code != 0;
+    }
+    if (code == KILLED_BY(SIGKILL) || code == KILLED_BY(SIGTERM)) {
+        return r->good_proven;
+    }
+    return code == 0 ? r->has_settled : code != KILLED_BY(SIGINT);
+}
+
+static void on_ended(struct rollout *r, const struct rollout_event *event)
+{
+    bool failed = r->trial && is_failure(r, event->code);
+
+    r->program = PROGRAM_DOWN;
+    r->kill_ms = 0;
+    if (r->shutdown_signal != 0) {
+        request_exit(r, r->rules.each ? KILLED_BY(r->shutdown_signal) : event->code);
+        return;
+    }
+    if (r->stale) {
+        return;
+    }
+    if (r->rules.each && !failed) {
+        settle(r);
+        return;
+    }
+    if (failed && r->candidate == CANDIDATE_ON_TRIAL) {
+        finish(r, ROLLOUT_HALT);
+    }
+    if (failed && r->good.known) {
+        revert(r, event);
+        return;
+    }
+    if (failed && r->reverted && !r->rules.each) {
+        /* The fallback fails too, so the next start may try the new release again. */
+        r->wanted.state = r->other.state = HOST_RUNS;
+        request(r, ROLLOUT_REMEMBER);
+    }
+    r->broken = true;
+    snprintf(r->why, sizeof(r->why), "%s", event->why);
+    r->trial = false;
+    if (!r->rules.each || event->kind == ROLLOUT_UNSTARTABLE) {
+        request_exit(r, event->code);
+    }
+}
+
+static void notify_program(struct rollout *r, int64_t now_ms)
+{
+    if (r->program == PROGRAM_DOWN || (r->program == PROGRAM_RUNS && r->rules.signals)) {
+        request(r, r->program == PROGRAM_DOWN ? ROLLOUT_START : ROLLOUT_SIGNAL);
+        r->program = PROGRAM_RUNS;
+        r->stale = false;
+        r->settles_ms = now_ms + r->rules.settle_ms;
+    } else if (r->program == PROGRAM_RUNS) {
+        r->program = PROGRAM_STOPPING;
+        stop_program(r, now_ms);
+    }
+}
+
+static bool is_settling(const struct rollout *r)
+{
+    return r->trial && !r->stale && !r->rules.each && r->program == PROGRAM_RUNS &&
+           r->shutdown_signal == 0;
+}
+
+/* ---- steps ---- */
+
+static void apply(struct rollout *r, const struct rollout_event *event)
+{
+    switch (event->kind) {
+    case ROLLOUT_TICK:
+        break;
+    case ROLLOUT_FOUND:
+    case ROLLOUT_REFRESHED:
+        on_found(r, event);
+        break;
+    case ROLLOUT_UNREADABLE:
+    case ROLLOUT_UNREACHABLE:
+        on_unreadable(r, event);
+        break;
+    case ROLLOUT_STAGED:
+        on_staged(r, event);
+        break;
+    case ROLLOUT_PASSED:
+    case ROLLOUT_ADMITTED:
+        CHECK(r->candidate == CANDIDATE_PENDING);
+        r->candidate =
+            event->kind == ROLLOUT_PASSED ? CANDIDATE_READY : CANDIDATE_ADMITTED;
+        break;
+    case ROLLOUT_UNFIT:
+    case ROLLOUT_REFUSED:
+    case ROLLOUT_HALTED:
+        on_rejected(r, event);
+        break;
+    case ROLLOUT_INSTALLED:
+        on_installed(r, event);
+        break;
+    case ROLLOUT_DRAINING:
+        on_draining(r, event);
+        break;
+    case ROLLOUT_ENDED:
+    case ROLLOUT_UNSTARTABLE:
+        on_ended(r, event);
+        break;
+    case ROLLOUT_SHUTDOWN:
+        r->shutdown_signal = event->code;
+        if (r->program == PROGRAM_DOWN) {
+            request_exit(r, KILLED_BY(event->code));
+        }
+        break;
+    }
+}
+
+static void decide(struct rollout *r, int64_t now_ms)
+{
+    if (r->kill_ms != 0 && now_ms >= r->kill_ms) {
+        r->kill_ms = now_ms + r->rules.grace_ms + 1;
+        request(r, ROLLOUT_KILL);
+    } else if (is_settling(r) && now_ms >= r->settles_ms) {
+        settle(r);
+    } else if (r->shutdown_signal == 0 && r->stale) {
+        notify_program(r, now_ms);
+    }
+    if (r->due == 0 && r->shutdown_signal == 0) {
+        advance_candidate(r, now_ms);
+    }
+}
+
+enum rollout_action rollout_step(struct rollout *r, const struct rollout_event *event)
+{
+    enum rollout_action action = ROLLOUT_WAIT;
+
+    apply(r, event);
+    if (r->due == 0) {
+        decide(r, event->now_ms);
+    }
+    if (r->due != 0) {
+        action = (enum rollout_action)__builtin_ctz(r->due);
+        r->due &= ~(1u << action);
+    }
+    return action;
+}
+
+int64_t rollout_deadline_ms(const struct rollout *r)
+{
+    return is_settling(r) ? r->settles_ms : r->kill_ms;
+}
+
+bool rollout_status(const struct rollout *r, struct host_status *status)
+{
+    const struct rollout_verdict *verdict =
+        r->unreadable.state != HOST_RUNS ? &r->unreadable : &r->wanted;
+
+    *status = (struct host_status){
+        .now = r->broken ? &nothing : &r->now, .wanted = &r->now, .why = ""};
+    if (verdict->state != HOST_RUNS) {
+        status->state = verdict->state;
+        status->wanted = &verdict->version;
+        status->why = verdict->why;
+    } else if (r->broken) {
+        status->state = HOST_FAILED;
+        status->wanted = r->reverted ? &r->wanted.version : &r->now;
+        status->why = r->why;
+    } else if (r->trial && !r->reverted) {
+        status->now = r->good.known && r->good_proven ? &r->good : &nothing;
+        status->wanted = status->now;
+        status->trying = &r->now;
+    }
+    return r->heard && r->started;
+}
