@@ -83,6 +83,7 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
+    "cli/nginx",
     "cluster/archive", "cluster/floods", "cluster/hostile", "cluster/space",
     "cluster/watch_streams", "interop/mirror", "lint",
 )

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 
 #define KILLED_BY(number) (128 + (number))
 
@@ -36,10 +37,13 @@ static bool same_inputs(const struct config_version *a, const struct config_vers
     return strcmp(a->content, b->content) == 0 && same_switches(a, b);
 }
 
-static bool rejects(const struct rollout_verdict *verdict,
-                    const struct config_version *version)
+/* Does the verdict apply to the candidate? Only a switch asks for another attempt with
+ * the same content. */
+static bool rejects(const struct rollout *r, const struct rollout_verdict *verdict)
 {
-    return verdict->state != HOST_RUNS && same_inputs(&verdict->version, version);
+    return r->now.known && verdict->state != HOST_RUNS &&
+           strcmp(verdict->version.content, r->next.content) == 0 &&
+           (r->refresh || same_switches(&verdict->version, &r->next));
 }
 
 static void set_verdict(struct rollout *r, struct rollout_verdict *verdict,
@@ -54,11 +58,15 @@ static void set_verdict(struct rollout *r, struct rollout_verdict *verdict,
     snprintf(verdict->why, sizeof(verdict->why), "%s", why);
 }
 
+/* A trial that is resumed before the cluster responds counts as the wanted version. */
 static void condemn(struct rollout *r, const struct config_version *version,
                     enum host_state state, const char *why)
 {
-    set_verdict(r, same_inputs(version, &r->wanted.version) ? &r->wanted : &r->other,
-                version, state, why);
+    bool wanted = r->wanted.version.content[0] == '\0'
+                      ? state == HOST_FAILED
+                      : same_inputs(version, &r->wanted.version);
+
+    set_verdict(r, wanted ? &r->wanted : &r->other, version, state, why);
 }
 
 /* ---- trials ---- */
@@ -143,15 +151,13 @@ static void on_found(struct rollout *r, const struct rollout_event *event)
     if (!r->refresh) {
         r->heard = true;
         r->unreadable.state = HOST_RUNS;
-        if (!r->now.known || !rejects(&r->wanted, found)) {
-            bool rejected = r->now.known && rejects(&r->other, found);
-
-            set_verdict(r, &r->wanted, found, rejected ? r->other.state : HOST_RUNS,
-                        r->other.why);
+        if (!rejects(r, &r->wanted)) {
+            set_verdict(r, &r->wanted, found,
+                        rejects(r, &r->other) ? r->other.state : HOST_RUNS, r->other.why);
         }
         r->wanted.version = *found; /* a saved verdict lacks the names of the releases */
     }
-    if (r->now.known && (rejects(&r->wanted, found) || rejects(&r->other, found))) {
+    if (rejects(r, &r->wanted) || rejects(r, &r->other)) {
         fall_back(r, event);
         finish(r, ROLLOUT_FINISH);
     } else if (config_same_files(found, &r->now) ||
@@ -271,6 +277,27 @@ static bool is_failure(const struct rollout *r, int code)
     return code == 0 ? r->has_settled : code != KILLED_BY(SIGINT);
 }
 
+/* If the fallback does not stay up either, the failure may not have been the fault of the
+ * new release: the next start of kvctl tries it again. */
+static void give_up(struct rollout *r, const struct rollout_event *event)
+{
+    struct rollout_verdict *verdicts[] = {&r->wanted, &r->other};
+    bool exits = !r->rules.each || event->kind == ROLLOUT_UNSTARTABLE;
+
+    for (size_t i = 0; i < ARRAY_LEN(verdicts); i++) {
+        if (exits && r->trial && verdicts[i]->state == HOST_FAILED) {
+            verdicts[i]->state = HOST_RUNS;
+            request(r, ROLLOUT_REMEMBER);
+        }
+    }
+    r->broken = true;
+    r->trial = false;
+    snprintf(r->why, sizeof(r->why), "%s", event->why);
+    if (exits) {
+        request_exit(r, event->code);
+    }
+}
+
 static void on_ended(struct rollout *r, const struct rollout_event *event)
 {
     bool failed = r->trial && is_failure(r, event->code);
@@ -295,17 +322,7 @@ static void on_ended(struct rollout *r, const struct rollout_event *event)
         revert(r, event);
         return;
     }
-    if (failed && r->reverted && !r->rules.each) {
-        /* The fallback fails too, so the next start may try the new release again. */
-        r->wanted.state = r->other.state = HOST_RUNS;
-        request(r, ROLLOUT_REMEMBER);
-    }
-    r->broken = true;
-    snprintf(r->why, sizeof(r->why), "%s", event->why);
-    r->trial = false;
-    if (!r->rules.each || event->kind == ROLLOUT_UNSTARTABLE) {
-        request_exit(r, event->code);
-    }
+    give_up(r, event);
 }
 
 static void notify_program(struct rollout *r, int64_t now_ms)
@@ -423,7 +440,8 @@ bool rollout_status(const struct rollout *r, struct host_status *status)
         status->why = verdict->why;
     } else if (r->broken) {
         status->state = HOST_FAILED;
-        status->wanted = r->reverted ? &r->wanted.version : &r->now;
+        status->wanted =
+            !r->rules.each && r->wanted.version.n > 0 ? &r->wanted.version : &r->now;
         status->why = r->why;
     } else if (r->trial && !r->reverted) {
         status->now = r->good.known && r->good_proven ? &r->good : &nothing;

@@ -28,7 +28,7 @@ CHECK = "! grep -q 9090 \"$KVD_RELOAD_DIR/server.conf\" || " \
 server = None
 
 
-class Hosts(Case):
+class HostCase(Case):
     def setUp(self):
         super().setUp()
         self.prefix = "/hosts-" + self._testMethodName
@@ -76,6 +76,8 @@ class Hosts(Case):
     def status(self, code=OK):
         return self.expect(code, "release", "status", self.prefix).stdout.decode()
 
+
+class Hosts(HostCase):
     def test_one_host_refuses(self):
         self.release("v1", "port=8080\n")
         for name in ("web-1", "web-2"):
@@ -215,7 +217,7 @@ class Hosts(Case):
         self.runs("web-1", "v1")
         self.write("conf/env/NO-NAME", "x")
         told = self.release("v2", "port=1\n", "--wait", "20s")
-        self.assertIn('web-1 refused v2: env/NO-NAME: "NO-NAME" is not a valid variable name',
+        self.assertIn("web-1 refused v2: env/NO-NAME: a variable name consists of letters",
                       told.stderr.decode())
         self.assertEqual(host.lines, ["is info"])
 

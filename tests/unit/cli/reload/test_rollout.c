@@ -67,6 +67,7 @@ static struct {
     bool exited, may_exit, started, has_settled, reverted; /* this run of kvctl */
     struct config known_good;
     struct config offered; /* the assigned one, as last read */
+    bool has_read;         /* in this run */
     bool offered_failed;
     int64_t settled_ms;
 } w;
@@ -125,18 +126,24 @@ static bool can_run(struct config config)
     return fate_of(config) == FATE_GOOD || fate_of(config) == FATE_HALTED;
 }
 
+/* Much faster than snprintf under the sanitizers. */
+static void spell(char *to, int number)
+{
+    for (int i = 0; i < 4; i++) {
+        to[i] = (char)('a' + (number >> 4 * i & 15));
+    }
+}
+
 static void describe(struct config_version *to, struct config config, bool with_digest)
 {
     to->n = config.release != 0;
     to->known = with_digest && config.release != 0;
     to->revision = content_of(config);
-    snprintf(to->layers[0].base, sizeof(to->layers[0].base), "/a/releases/%d/",
-             config.release);
-    snprintf(to->switches, sizeof(to->switches), "%d", config.switched);
-    snprintf(to->stored, sizeof(to->stored), "%d", config.release);
-    snprintf(to->content, sizeof(to->content), "%d", content_of(config));
-    memset(&to->digest, 0, sizeof(to->digest));
-    snprintf(to->digest.sum, sizeof(to->digest.sum), "%d", content_of(config));
+    spell(to->layers[0].base, config.release);
+    spell(to->switches, config.switched);
+    spell(to->stored, config.release);
+    spell(to->content, content_of(config));
+    spell(to->digest.sum, content_of(config));
 }
 
 static bool describes(const struct config_version *found, struct config config)
@@ -283,7 +290,7 @@ static void check_report(void)
         REQUIRE(describes(status.now, w.folder));
         REQUIRE(status.state != HOST_RUNS || same(w.folder, w.known_good) || w.reverted);
     }
-    REQUIRE(!w.offered_failed || status.state != HOST_RUNS || w.exited);
+    REQUIRE(!w.offered_failed || !w.has_read || status.state != HOST_RUNS || w.exited);
 }
 
 static void check_exit(void)
@@ -293,7 +300,7 @@ static void check_exit(void)
 
     REQUIRE(!w.alive && !w.leftovers);
     REQUIRE(w.may_exit || !has_copy || (w.started && one_shot));
-    w.offered_failed &= !w.reverted;
+    w.offered_failed &= machine.shutdown_signal != 0 || w.settled_ms > w.seen_ms;
 }
 
 static void send(enum rollout_event_kind kind, int code)
@@ -343,7 +350,7 @@ static void boot(bool wipe)
     if (w.saved[1].state == HOST_FAILED) {
         machine.other = w.saved[1];
     }
-    w.alive = w.leftovers = w.has_slot = false;
+    w.alive = w.leftovers = w.has_slot = w.has_read = false;
     w.exited = w.may_exit = w.started = w.has_settled = w.reverted = false;
     w.offer.release = w.offers_left = 0;
     w.task = ROLLOUT_WAIT;
@@ -398,6 +405,7 @@ static void offer_assigned(void)
     w.offered_failed &=
         same(w.assigned, w.offered) && w.assigned.switched == w.offered.switched;
     w.offer = w.offered = w.assigned;
+    w.has_read = true;
     send(ROLLOUT_FOUND, 0);
 }
 
@@ -474,7 +482,6 @@ static void disturb(void)
         if (w.alive || w.leftovers) {
             stop(draw(GRACE_MS));
         }
-        w.reverted = false;
         send(ROLLOUT_SHUTDOWN, SIGTERM);
     }
 }

@@ -1,0 +1,338 @@
+#!/usr/bin/python3
+"""kvctl reload when things go wrong: failing programs, reboots, deleted layers, secrets in error
+messages, permissions and containers.
+
+Environment: as for test_hosts.py. The last line is "N passed, N failed".
+"""
+
+import json
+import os
+import shutil
+import signal
+import stat
+import subprocess
+import unittest
+
+import test_kvctl as kvctl
+from test_hosts import CHECK, HOST, HostCase
+from test_kvctl import OK, run
+from test_watch_lock import LIMIT, eventually
+
+SECRET = "hunter"
+ROT13 = ".rot=tr a-z n-za-m"  # turns "uhagre" into SECRET
+needs_root = unittest.skipUnless(os.geteuid() == 0, "needs root")
+needs_namespaces = unittest.skipUnless(
+    subprocess.run(["unshare", "-pf", "--mount-proc", "true"], capture_output=True).returncode == 0,
+    "needs PID and mount namespaces")
+
+
+class RolloutCase(HostCase):
+    def reports(self, name, **fields):
+        """Waits for a report with these fields, and returns it."""
+        def matching():
+            found = run(["get", self.prefix + ".hosts/" + name, "-w", "raw", "--must-exist"])
+            report = json.loads(found.stdout) if found.returncode == OK else {}
+            return report if all(report.get(key) == fields[key] for key in fields) else None
+
+        return eventually("%s reports %s" % (name, fields), matching)
+
+    def contains(self, name, text):
+        eventually("%s contains %r" % (name, text), lambda: self.read(name) == text)
+
+    def wipe(self, name):
+        """What a reboot does to a directory in memory."""
+        for entry in os.listdir(self.folder):
+            if entry == name or entry.startswith(".%s." % name):
+                path = self.path(entry)
+                (shutil.rmtree if os.path.isdir(path) else os.remove)(path)
+
+    def mode(self, name):
+        return stat.S_IMODE(os.stat(self.path(name)).st_mode)
+
+    def running_host(self, *args, **kwargs):
+        """Releases v1 and starts web-1 with it."""
+        self.release("v1", "port=1\n")
+        host = self.host("web-1", *args, **kwargs)
+        self.runs("web-1", "v1")
+        return host
+
+    def rejected(self, name, text):
+        result = self.release(name, text, "--wait", "30s")
+        self.assertEqual(result.returncode, HOST, result.stdout)
+        return result.stderr.decode()
+
+
+class Failures(RolloutCase):
+    def test_every_kind_of_failure_rolls_back(self):
+        self.write("conf/run", "#!/bin/sh\n. $KVD_RELOAD_DIR/server.conf\nexec sleep 100\n")
+        os.chmod(self.path("conf/run"), 0o755)
+        self.release("v1", "port=1\n")
+        self.hosts["web-1"] = self.start(
+            "reload", "--prefix", self.prefix, "--name", "web-1", "--into", self.path("web-1"),
+            "--debounce", "50ms", "--settle", "1s", "--", self.path("web-1/run"))
+        self.runs("web-1", "v1")
+        self.assertIn("ended with 0", self.rejected("v2", "exit 0\n"))
+        self.assertIn("ended with 137", self.rejected("v3", "kill -KILL $$\n"))
+        os.remove(self.path("conf/run"))
+        self.assertIn("there is no such command", self.rejected("v4", "port=4\n"))
+        self.reports("web-1", release="v1", wanted="v4", state="failed")
+        self.assertEqual(self.read("web-1/server.conf"), "port=1\n")
+
+    def test_a_program_that_has_exited_is_not_reported_as_running(self):
+        self.release("v1", "exit 3\n")
+        self.assertEqual(self.host("web-1", "--settle", "60s").wait(), 3)
+        self.reports("web-1", release="", wanted="v1", state="failed", why="sh ended with 3")
+        self.status(HOST)
+
+    def test_a_start_script_never_runs_beside_its_previous_server(self):
+        self.write("server", "mkdir $1 || exit 1; trap 'sleep 0.5; rmdir $1; exit' TERM\n"
+                             "echo serves; while :; do sleep 0.05; done\n")
+        host = self.running_host(
+            program="sh %s %s; exit $?" % (self.path("server"), self.path("port")))
+        host.wait_line("serves")
+        self.assertEqual(self.release("v2", "port=2\n", "--wait", "30s").returncode, OK)
+        eventually("the second server runs", lambda: host.lines == ["serves"] * 2)
+
+    def test_a_failed_each_command_is_reverted_and_halts_the_rollout(self):
+        self.release("v1", "port=1\n")
+        for name in ("web-1", "web-2"):
+            self.host(name, "--each", "--at-most", "1",
+                      program=". $KVD_RELOAD_DIR/server.conf; echo $port; [ $port != 2 ]")
+            self.runs(name, "v1")
+        self.rejected("v2", "port=2\n")
+        eventually("one fails, one waits", lambda: sorted(
+            self.report(name)["state"] for name in self.hosts) == ["failed", "waits"])
+        eventually("the command has run with the old files again", lambda: sorted(
+            host.lines for host in self.hosts.values()) == [["1"], ["1", "2", "1"]])
+        self.assertEqual(self.release("v3", "port=3\n", "--wait", "30s").returncode, OK)
+
+    def test_a_deleted_layer_is_an_error(self):
+        top = self.prefix + "-top"
+        self.write("top/server.conf", "port=2\n")
+        self.out("import", self.path("top"), "--prefix", top, "--release-id", "t1")
+        self.release("v1", "port=1\n")
+        args = ("--prefix", top, "--backup", self.path("backup"))
+        host = self.host("web-1", *args)
+        host.wait_line("listens on 2")
+        self.out("del", "--prefix", top + "/")
+        eventually("it is reported", lambda: b"has no files any more" in run(
+            ["get", top + ".hosts/web-1"]).stdout)
+        self.assertEqual(host.lines, ["listens on 2"])
+        self.stop_host("web-1")
+        self.wipe("web-1")
+        self.assertEqual(self.host("web-1", *args).wait_line("listens"), "listens on 2")
+        self.stop_host("web-1")
+        self.host("web-1").wait_line("listens on 1")
+
+
+class Reboots(RolloutCase):
+    def test_a_reboot_keeps_the_backup_and_does_not_retry_a_failed_release(self):
+        args = ("--backup", self.path("backup"), "--settle", "1s")
+        self.running_host(*args)
+        self.rejected("v2", "echo tried; exit 3\n")
+        self.stop_host("web-1")
+        self.wipe("web-1")
+        host = self.host("web-1", *args)
+        self.reports("web-1", release="v1", wanted="v2", state="failed", why="sh ended with 3")
+        host.wait_line("listens on 1")
+        self.assertEqual(host.lines, ["listens on 1"])
+        self.assertEqual(self.read("backup/server.conf"), "port=1\n")
+        self.out("release", "switch", self.prefix, "v2")
+        host.wait_line("tried")
+
+    def test_a_release_that_fails_at_boot_falls_back_to_the_backup(self):
+        args = ("--backup", self.path("backup"))
+        self.running_host(*args)
+        self.stop_host("web-1")
+        self.wipe("web-1")
+        self.release("v2", "exit 3\n")
+        self.host("web-1", *args, "--settle", "60s").wait_line("listens on 1")
+        self.reports("web-1", release="v1", wanted="v2", state="failed")
+
+    def test_a_trial_continues_after_a_crash(self):
+        self.running_host()
+        self.stop_host("web-1")
+        self.release("v2", "port=2; [ -e %s ] && exit 3; :\n" % self.path("rebooted"))
+        host = self.host("web-1", "--settle", "60s")
+        host.wait_line("listens on 2")
+        host.signal(signal.SIGKILL)
+        host.wait()
+        self.write("rebooted")
+        self.host("web-1", "--settle", "60s").wait_line("listens on 1")
+        self.reports("web-1", release="v1", wanted="v2", state="failed")
+
+    def test_a_refused_release_does_not_become_the_backup(self):
+        self.running_host("--backup", self.path("backup"), "--check", CHECK, "--settle", "1s")
+        self.release("v2", "port=2\n")
+        self.hosts["web-1"].wait_line("listens on 2")
+        self.rejected("v3", "port=9090\n")
+        self.contains("backup/server.conf", "port=2\n")
+
+
+class Templates(RolloutCase):
+    def setUp(self):
+        super().setUp()
+        self.key = self.prefix + ".db"
+        self.out("put", self.key, "one")
+        self.write("conf/db.kvt", "{{%s | none}}" % self.key)
+
+    def test_the_running_release_follows_its_keys_while_another_is_rejected(self):
+        args = ("--render", "--check", CHECK, "--backup", self.path("backup"))
+        self.running_host(*args)
+        self.assertEqual(self.read("web-1/db"), "one")
+        self.rejected("v2", "port=9090\n")
+        self.out("put", self.key, "two")
+        self.contains("web-1/db", "two")
+        self.stop_host("web-1")
+        self.wipe("web-1")
+        self.host("web-1", *args)
+        self.reports("web-1", release="v1", wanted="v2", state="refused")
+        self.out("del", self.prefix + "/current")
+        self.out("put", self.key, "three")
+        self.contains("web-1/db", "three")
+        self.assertEqual(self.read("web-1/server.conf"), "port=1\n")
+
+    def test_a_failed_release_is_not_retried_for_a_key_that_it_does_not_read(self):
+        host = self.running_host("--render", "--settle", "1s")
+        os.remove(self.path("conf/db.kvt"))
+        self.rejected("v2", "echo tried; exit 3\n")
+        for value in ("two", "three"):
+            self.out("put", self.key, value)
+            eventually(value, lambda: self.read("web-1/db") == value)
+        self.assertEqual(host.lines.count("tried"), 1)
+        self.reports("web-1", release="v1", wanted="v2", state="failed")
+
+    def test_a_busy_key_does_not_prevent_settling(self):
+        def settled():
+            self.out("put", self.key, os.urandom(8).hex())
+            return self.report("web-1")["release"] == "v2"
+
+        self.running_host("--render", "--debounce", "10ms", "--settle", "1s", "--signal", "CONT")
+        self.release("v2", "port=2\n")
+        eventually("v2 settles", settled)
+
+    def test_a_value_cannot_set_another_variable(self):
+        self.write("conf/env.kvt", "export A={{%s}}\n\nB=ours\n" % self.key)
+        host = self.running_host("--render", "--env", "env", program="echo $A $B; exec sleep 100")
+        self.out("put", self.key, "two\nC=other")
+        self.assertIn("env.kvt:1: a value contains a line break",
+                      self.reports("web-1", state="refused")["why"])
+        self.assertEqual(host.lines, ["one ours"])
+
+    def test_too_many_keys_are_refused_with_the_limit(self):
+        self.running_host("--render")
+        self.write("conf/many.kvt", "".join("{{/none/%d|}}" % i for i in range(256)))
+        self.assertIn("read 257 keys and prefixes, but the limit is 256",
+                      self.rejected("v2", "port=2\n"))
+
+
+class Integrity(RolloutCase):
+    def test_errors_never_quote_decrypted_text(self):
+        self.write("conf/env.rot", "A=1\n")
+        host = self.running_host(
+            "--render", "--pipe", ROT13, "--env", "env",
+            "--check", "cd $KVD_RELOAD_DIR; ! grep hunt env || { cat env >&2; false; }")
+        errors = []
+        for name, text in (("env.rot", "TOKEN: uhagre==\n"), ("env.rot", "A=uhagre\n"),
+                           ("db.kvt.rot", "{{uhagre}}"), ("db.kvt.rot", "{{/uhagre}}")):
+            self.write("conf/" + name, text)
+            errors.append(self.rejected("v%d" % (len(errors) + 2), "port=1\n"))
+        for error, place in zip(errors, ("env, line 1", ".web-1.check", "db.kvt:1", "db.kvt:1")):
+            self.assertIn(place, error)
+        self.stop_host("web-1")
+        self.assertNotIn(SECRET, "".join(errors + host.lines + host.errors))
+        self.assertIn(SECRET, self.read(".web-1.check"))
+        self.assertEqual(self.mode(".web-1.check"), 0o600)
+
+    def test_a_modified_release_is_refused_even_behind_a_manual_pointer(self):
+        self.running_host()
+        self.release("v2", "port=2\n", "--to", "none")
+        self.out("put", self.prefix + "/releases/v2/server.conf", "port=3\n")
+        self.out("put", self.prefix + "/current", self.prefix + "/releases/v2/")
+        self.assertIn("differ from those that were released",
+                      self.reports("web-1", release="v1", state="refused")["why"])
+
+    def test_a_modified_backup_is_not_used(self):
+        args = ("--backup", self.path("backup"), "--check", CHECK)
+        self.running_host(*args)
+        self.stop_host("web-1")
+        self.wipe("web-1")
+        self.write("backup/server.conf", "port=7\n")
+        self.release("v2", "port=9090\n")
+        host = self.host("web-1", *args)
+        self.assertEqual((host.wait(), host.lines), (HOST, []))
+        self.assertIn("its files differ from those that were released", host.errors[0])
+
+    def test_permissions_do_not_widen(self):
+        self.write("conf/keys/a")
+        os.chmod(self.path("conf/keys/a"), 0o600)
+        for name in ("web-1", "backup"):
+            os.mkdir(self.path(name))
+            os.chmod(self.path(name), 0o2750)
+        self.addCleanup(os.umask, os.umask(0))
+        self.running_host("--backup", self.path("backup"))
+        self.assertEqual(self.release("v2", "port=2\n", "--wait", "30s").returncode, OK)
+        for name in ("web-1", "backup"):
+            modes = [self.mode(name + path) for path in ("", "/keys", "/keys/a", "/server.conf")]
+            self.assertEqual(modes, [0o2750, 0o700, 0o600, 0o644], name)
+        self.assertEqual(self.mode(".web-1.raw"), 0o700)
+
+    def test_files_are_private_if_their_modes_are_lost(self):
+        self.release("v1", "port=1\n")
+        self.out("del", self.prefix + "/releases/v1.json")
+        self.host("web-1").wait_line("listens on 1")
+        self.assertEqual(self.mode("web-1/server.conf"), 0o600)
+
+    @needs_root
+    def test_a_prepared_directory_keeps_its_owner(self):
+        os.mkdir(self.path("web-1"))
+        os.chown(self.path("web-1"), 1234, 5678)
+        os.chmod(self.path("web-1"), 0o2750)
+        self.running_host()
+        folder, file = os.stat(self.path("web-1")), os.stat(self.path("web-1/server.conf"))
+        self.assertEqual((folder.st_uid, folder.st_gid, file.st_gid), (1234, 5678, 5678))
+
+
+@needs_namespaces
+class Containers(RolloutCase):
+    def unshare(self, *args):
+        process = subprocess.Popen(["unshare", *args], stdin=subprocess.PIPE, text=True,
+                                   stdout=subprocess.PIPE, env=kvctl.clean_environment())
+        self.addCleanup(process.communicate, timeout=LIMIT)
+        self.addCleanup(process.kill)
+        return process
+
+    def test_process_1_reaps_orphans_and_forwards_signals(self):
+        self.release("v1", "port=1\n")
+        container = self.unshare(
+            "-pf", "--kill-child", "--mount-proc", kvctl.KVCTL, "--endpoints", kvctl.ENDPOINTS,
+            "reload", "--prefix", self.prefix, "--", "sh", "-c",
+            "orphan=$(sh -c 'sleep 0.1 >/dev/null & echo $!');"
+            "while [ -e /proc/$orphan ]; do sleep 0.05; done;"
+            "trap 'exit 7' TERM; kill 1; while :; do sleep 0.05; done")
+        self.assertEqual(container.wait(LIMIT), 7)
+
+    def test_a_container_that_mounts_the_parent_sees_every_release(self):
+        def seen():
+            container.stdin.write("\n")
+            container.stdin.flush()
+            return container.stdout.readline()
+
+        for name in ("volume", "mount"):
+            os.mkdir(self.path(name))
+        container = self.unshare(
+            "-m", "sh", "-ec", 'mount --bind -o ro "$1" "$2"; echo mounted;'
+            'while read -r _; do cat "$2/conf/server.conf"; done',
+            "sh", self.path("volume"), self.path("mount"))
+        self.assertEqual(container.stdout.readline(), "mounted\n")
+        self.running_host("--into", self.path("volume/conf"), "--each",
+                          program=". $KVD_RELOAD_DIR/server.conf")
+        self.assertEqual(seen(), "port=1\n")
+        self.release("v2", "port=2\n", "--wait", "30s")
+        self.assertEqual(seen(), "port=2\n")
+        self.rejected("v3", "exit 3\n")
+        self.assertEqual(seen(), "port=2\n")
+
+
+if __name__ == "__main__":
+    kvctl.main_with_server(lambda server: None)
