@@ -5,17 +5,23 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/limits.h"
 #include "cli/files/copy_mark.h"
 #include "cli/files/folder_read.h"
 #include "cli/files/layout.h"
 
+/* A folder to which a program has added a link or a socket has no digest, but is usable.
+ */
 static void read_version(struct config_version *version, const char *folder,
                          const char *mark)
 {
     config_note_take(version, folder_swap_note(mark));
-    version->known = file_digest_of_folder(folder, &version->digest) == 0;
+    version->known = access(folder, F_OK) == 0;
+    if (file_digest_of_folder(folder, &version->digest) != 0) {
+        version->digest = (struct file_digest){0};
+    }
 }
 
 int config_place_open(struct config_place *place, const char *folder, bool adopt,

@@ -178,6 +178,7 @@ char *config_name(const struct config_version *version,
 
 /* ---- notes ---- */
 
+static const char note_settled[] = "settled";
 static const char note_from[] = " files from ";
 static const char note_revision[] = ", revision ";
 
@@ -196,8 +197,9 @@ char *config_note(const struct config_version *version)
     if (version->switches[0] != '\0' && version->content[0] != '\0') {
         char *before = note;
 
-        note = mem_printf("%s\ninputs %s %s %s", before, version->switches,
-                          version->content, version->stored);
+        note = mem_printf("%s\n%s\ninputs %s %s %s", before,
+                          version->settled ? note_settled : "not settled",
+                          version->switches, version->content, version->stored);
         free(before);
     }
     return note;
@@ -213,6 +215,7 @@ void config_note_take(struct config_version *version, char *note)
         char *end = base != NULL ? strstr(base, note_revision) : NULL;
 
         if (end == NULL) {
+            version->settled |= strcmp(line, note_settled) == 0;
             sscanf(line, "inputs %64s %64s %64s", version->switches, version->content,
                    version->stored);
         } else if (version->n < LAYERS_MAX) {

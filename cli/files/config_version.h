@@ -24,6 +24,7 @@ struct config_version {
     char switches[RELEASE_SUM_TEXT]; /* of the layers and their pointers' revisions */
     char content[RELEASE_SUM_TEXT];  /* of the files and the output of their templates */
     char stored[RELEASE_SUM_TEXT];   /* of the files as released */
+    bool settled;                    /* a program has completed a trial with it */
     bool verified; /* this process has compared or written the installed files */
 };
 

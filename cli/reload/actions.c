@@ -106,15 +106,13 @@ static int install(struct reload *r, struct err *err)
     return rc;
 }
 
-static void adopt(struct reload *r)
+/* Records what is known about the installed files. */
+static void relabel(struct reload *r)
 {
     struct err err;
 
     if (config_place_relabel(&r->place, &r->state.now, &err) != 0) {
         fprintf(stderr, "%s\n", err.text);
-    }
-    if (r->state.stale && r->state.program == PROGRAM_DOWN) {
-        log_configuration("Configuration", &r->state.now);
     }
     if (!r->state.trial && !r->state.broken) {
         update_backup(r);
@@ -160,11 +158,14 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
         failures_save(r->options, &r->state);
         break;
     case ROLLOUT_ADOPT:
-        adopt(r);
+        if (r->state.stale && r->state.program == PROGRAM_DOWN) {
+            log_configuration("Configuration", &r->state.now);
+        }
+        relabel(r);
         break;
     case ROLLOUT_SETTLE:
         config_place_settle(&r->place);
-        update_backup(r);
+        relabel(r);
         break;
     case ROLLOUT_FALL_BACK:
         log_fall_back(r, cause);

@@ -15,6 +15,7 @@
 #include "cli/print/quote.h"
 #include "cli/reload/failures.h"
 #include "cli/reload/reload_parts.h"
+#include "cli/reload/stored.h"
 #include "cli/run/reaper.h"
 
 #define EDITED_EVERY_MS 60000
@@ -187,13 +188,17 @@ static void load_state(struct reload *r)
 {
     const struct reload_options *options = r->options;
     struct err why;
+    int rc = stored_verify_backup(&r->backup, &why);
 
-    if (!r->place.now.known && r->backup.now.known) {
-        r->restored = intake_restore(r->intake, &r->backup, &r->place, &why) == 0;
-        if (!r->restored) {
-            fprintf(stderr, "The backup in %s cannot be used: %s\n", options->backup,
-                    why.text);
-        }
+    if (rc != 0) {
+        r->backup.now = (struct config_version){0};
+    } else if (!r->place.now.known && r->backup.now.known) {
+        rc = intake_restore(r->intake, &r->backup, &r->place, &why);
+        r->restored = rc == 0;
+    }
+    if (rc != 0) {
+        fprintf(stderr, "The backup in %s cannot be used: %s\n", options->backup,
+                why.text);
     }
     r->state.rules = (struct rollout_rules){.each = options->each,
                                             .signals = options->signal != 0,

@@ -88,7 +88,7 @@ static void finish(struct rollout *r, enum rollout_action answer)
 static void settle(struct rollout *r)
 {
     r->trial = false;
-    r->has_settled = r->good_proven = true;
+    r->now.settled = r->good_proven = true;
     r->good.known = false;
     request(r, ROLLOUT_SETTLE);
     if (r->candidate == CANDIDATE_ON_TRIAL) {
@@ -126,16 +126,15 @@ static void fall_back(struct rollout *r, const struct rollout_event *event)
 /* The candidate has the same files as `now`, so the program is not disturbed. */
 static void adopt(struct rollout *r, int64_t now_ms)
 {
-    struct file_digest digest = r->now.digest;
-
     if (!r->started || (r->broken && !same_switches(&r->next, &r->now))) {
         begin_trial(r, now_ms);
     }
     if (!r->now.verified || !same_inputs(&r->next, &r->now)) {
         request(r, ROLLOUT_ADOPT);
     }
+    r->next.digest = r->now.digest;
+    r->next.settled = r->now.settled;
     r->now = r->next;
-    r->now.digest = digest;
     r->now.known = r->now.verified = true;
     finish(r, ROLLOUT_FINISH);
 }
@@ -210,6 +209,7 @@ static void on_installed(struct rollout *r, const struct rollout_event *event)
     }
     r->now = r->next;
     r->now.verified = true;
+    r->now.settled = false;
     begin_trial(r, event->now_ms);
     if (r->candidate == CANDIDATE_ADMITTED) {
         r->candidate = CANDIDATE_ON_TRIAL;
@@ -264,8 +264,9 @@ static void on_draining(struct rollout *r, const struct rollout_event *event)
 }
 
 /* Does this exit of a program on trial speak against its configuration? Exit code 0 does
- * for a service, whose start script may hide the real code. Being killed, as by the OOM
- * killer, does if the alternative is known to work. Ctrl-C never does. */
+ * if the program stayed up with the previous one: a start script may hide the real code.
+ * Being killed, as by the OOM killer, does if the alternative is known to work. Ctrl-C
+ * never does. */
 static bool is_failure(const struct rollout *r, int code)
 {
     if (r->rules.each) {
@@ -274,7 +275,7 @@ static bool is_failure(const struct rollout *r, int code)
     if (code == KILLED_BY(SIGKILL) || code == KILLED_BY(SIGTERM)) {
         return r->good_proven;
     }
-    return code == 0 ? r->has_settled : code != KILLED_BY(SIGINT);
+    return code == 0 ? r->good.settled : code != KILLED_BY(SIGINT);
 }
 
 /* If the fallback does not stay up either, the failure may not have been the fault of the

@@ -126,7 +126,6 @@ struct rollout {
     bool stale;             /* the program has not seen `now` yet */
     bool trial;             /* `now` has not settled */
     bool reverted;          /* `now` was restored after a failure */
-    bool has_settled;       /* the program is known to be one that keeps running */
     bool broken;            /* the program failed and nothing can be restored */
     char why[ERR_TEXT_MAX]; /* how it failed */
     int64_t settles_ms;     /* end of the trial, once the program has seen `now` */

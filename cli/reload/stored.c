@@ -100,22 +100,38 @@ static bool is_released(const struct filter *filter, struct slice path)
     return !slice_eq(path, slice_str(SAVED_VALUES));
 }
 
-/* An exported backup, or one of an older kvctl, has no hash. */
+static int open_backup(struct layers *layers, const char *backup, struct err *err)
+{
+    int rc = layers_open_folder(layers, backup, err);
+
+    keep_files(layers, NULL, is_released);
+    return rc;
+}
+
 int stored_add_backup(const char *into, const char *backup,
                       struct config_version *version, struct err *err)
 {
-    char expected[RELEASE_SUM_TEXT];
     struct layers layers;
-    int rc = layers_open_folder(&layers, backup, err);
+    int rc = open_backup(&layers, backup, err);
 
-    memcpy(expected, version->stored, sizeof(expected));
-    if (rc == 0) {
-        keep_files(&layers, NULL, is_released);
-        rc = add_layers(into, &layers, version, err);
-    }
+    rc = rc == 0 ? add_layers(into, &layers, version, err) : rc;
     layers_close(&layers);
-    if (rc == 0 && expected[0] != '\0' &&
-        memcmp(expected, version->stored, FILE_DIGEST_SUM_CHARS) != 0) {
+    return rc;
+}
+
+int stored_verify_backup(const struct config_place *backup, struct err *err)
+{
+    struct file_digest digest;
+    struct layers layers;
+    int rc;
+
+    if (backup->now.stored[0] == '\0') {
+        return 0; /* it was exported, or written by an older kvctl */
+    }
+    rc = open_backup(&layers, backup->swap.folder, err);
+    rc = rc == 0 ? layers_digest(&layers, 0, &digest, err) : rc;
+    layers_close(&layers);
+    if (rc == 0 && memcmp(digest.sum, backup->now.stored, FILE_DIGEST_SUM_CHARS) != 0) {
         rc = err_set(err, ERR_CORRUPT, "its files differ from those that were released");
     }
     return rc;

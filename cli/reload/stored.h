@@ -16,10 +16,12 @@
 int stored_add(const char *into, struct filter *filter, struct layers *layers,
                mode_t umask, struct config_version *version, struct err *err);
 
-/* Stores the files of a backup. Returns ERR_CORRUPT if they differ from version->stored.
- */
+/* Stores the files of a backup and sets version->stored. */
 int stored_add_backup(const char *into, const char *backup,
                       struct config_version *version, struct err *err);
+
+/* Returns ERR_CORRUPT if the backup was modified since it was written. */
+int stored_verify_backup(const struct config_place *backup, struct err *err);
 
 bool stored_exists(const char *into, const struct config_version *version);
 

@@ -161,6 +161,13 @@ class Reboots(RolloutCase):
         self.host("web-1", "--settle", "60s").wait_line("listens on 1")
         self.reports("web-1", release="v1", wanted="v2", state="failed")
 
+    def test_a_directory_to_which_the_program_has_added_a_link_is_still_a_way_back(self):
+        self.running_host()
+        self.stop_host("web-1")
+        os.symlink("server.conf", self.path("web-1/link"))
+        self.release("v2", "exit 3\n")
+        self.host("web-1", "--settle", "60s").wait_line("listens on 1")
+
     def test_a_refused_release_does_not_become_the_backup(self):
         self.running_host("--backup", self.path("backup"), "--check", CHECK, "--settle", "1s")
         self.release("v2", "port=2\n")
@@ -262,6 +269,9 @@ class Integrity(RolloutCase):
         host = self.host("web-1", *args)
         self.assertEqual((host.wait(), host.lines), (HOST, []))
         self.assertIn("its files differ from those that were released", host.errors[0])
+        self.out("release", "rollback", self.prefix)
+        self.host("web-1", *args)
+        self.contains("backup/server.conf", "port=1\n")
 
     def test_permissions_do_not_widen(self):
         self.write("conf/keys/a")

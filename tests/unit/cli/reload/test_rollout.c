@@ -296,10 +296,9 @@ static void check_report(void)
 static void check_exit(void)
 {
     bool has_copy = w.known_good.release != 0;
-    bool one_shot = w.code == 0 && !w.has_settled;
 
     REQUIRE(!w.alive && !w.leftovers);
-    REQUIRE(w.may_exit || !has_copy || (w.started && one_shot));
+    REQUIRE(w.may_exit || !has_copy);
     w.offered_failed &= machine.shutdown_signal != 0 || w.settled_ms > w.seen_ms;
 }
 
@@ -343,6 +342,8 @@ static void boot(bool wipe)
     machine.rules = w.rules;
     describe(&machine.now, w.folder, true);
     describe(&machine.good, w.old, true);
+    machine.now.settled = same(w.folder, w.known_good);
+    machine.good.settled = same(w.old, w.known_good);
     machine.good_proven = machine.now.known;
     if (w.saved[0].state == HOST_FAILED) {
         machine.wanted = w.saved[0];
