@@ -142,6 +142,16 @@ static struct rollout_event failure(enum rollout_event_kind kind, const struct e
     return (struct rollout_event){.kind = kind, .why = why->text, .code = code};
 }
 
+static struct rollout_event start(struct reload *r)
+{
+    if (!r->backup.now.known && !r->state.good.known) {
+        update_backup(r); /* there is no better configuration to preserve */
+    }
+    return program_start(r, r->err) == 0
+               ? (struct rollout_event){.kind = ROLLOUT_TICK}
+               : failure(ROLLOUT_UNSTARTABLE, r->err, r->child.exit_code);
+}
+
 static void answer(struct reload *r, enum rollout_action action)
 {
     intake_answer(r->intake, action, &r->state.now, &r->state.good);
@@ -199,13 +209,7 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
         child_signal(&r->child, r->options->signal);
         break;
     case ROLLOUT_START:
-        if (!r->backup.now.known && !r->state.good.known) {
-            update_backup(r); /* there is no better configuration to preserve */
-        }
-        if (program_start(r, r->err) != 0) {
-            return failure(ROLLOUT_UNSTARTABLE, r->err, r->child.exit_code);
-        }
-        break;
+        return start(r);
     case ROLLOUT_EXIT:
         r->exits = true;
         break;

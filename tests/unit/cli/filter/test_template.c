@@ -92,7 +92,7 @@ Test(template, ignores_spaces_inside_placeholders)
     gives("{{ each  /web/ }}{{ name }}{{ end }}", "ab");
     gives("[{{/no| }}][{{ /no | }}]", "[ ][]");
     refused("{{/db/host\xc2\xa0|x}}", ERR_INVALID,
-            "a.kvt:1: {{/db/host\xc2\xa0|x}} has an invisible character in its key");
+            "a.kvt:1: {{/db/host\\u00a0|x}} has an invisible character in its key");
     refused("{{/no | default 1}}", ERR_INVALID,
             "a.kvt:1: {{/no | default 1}} has no functions: write {{/KEY|DEFAULT}}");
 }
