@@ -10,6 +10,7 @@ import os
 import shutil
 import signal
 import stat
+import struct
 import subprocess
 import unittest
 
@@ -301,6 +302,19 @@ class Integrity(RolloutCase):
         self.running_host()
         folder, file = os.stat(self.path("web-1")), os.stat(self.path("web-1/server.conf"))
         self.assertEqual((folder.st_uid, folder.st_gid, file.st_gid), (1234, 5678, 5678))
+
+    def test_a_prepared_directory_keeps_its_acl(self):
+        name, no_id = "system.posix_acl_access", 0xffffffff
+        # user::rwx, user:1234:r-x, group::---, mask::r-x, other::---
+        entries = ((1, 7, no_id), (2, 5, 1234), (4, 0, no_id), (16, 5, no_id), (32, 0, no_id))
+        acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
+        os.mkdir(self.path("web-1"))
+        try:
+            os.setxattr(self.path("web-1"), name, acl)
+        except OSError:
+            self.skipTest("the file system has no ACLs")
+        self.running_host()
+        self.assertEqual(os.getxattr(self.path("web-1"), name), acl)
 
 
 @needs_namespaces
