@@ -21,6 +21,7 @@ struct ancestor {
     const struct ancestor *up;
     dev_t dev;
     ino_t ino;
+    bool closed; /* other users cannot enter it, or a subdirectory above it */
 };
 
 struct walk {
@@ -58,7 +59,7 @@ static int fail_at(const struct walk *walk, const char *path, int rc, const char
 }
 
 static int add_file(struct walk *walk, const char *path, const struct stat *st,
-                    struct err *err)
+                    const struct ancestor *up, struct err *err)
 {
     struct tree *tree = walk->tree;
 
@@ -77,7 +78,7 @@ static int add_file(struct walk *walk, const char *path, const struct stat *st,
             (int64_t)st->st_mtim.tv_sec * 1000000000 + (int64_t)st->st_mtim.tv_nsec,
         .mode = st->st_mode & (S_IRWXU | S_IRWXG | S_IRWXO),
         .executable = (st->st_mode & S_IXUSR) != 0,
-        .private = (st->st_mode & (S_IRWXG | S_IRWXO)) == 0,
+        .private = (st->st_mode & S_IROTH) == 0 || up->closed,
     };
     tree->bytes += (uint64_t)st->st_size;
     return 0;
@@ -144,7 +145,7 @@ static int visit(struct walk *walk, int parent, const char *name, const char *pa
                        "is neither a regular file nor a directory and cannot be stored",
                        err);
     }
-    return add_file(walk, path, &st, err);
+    return add_file(walk, path, &st, up, err);
 }
 
 /* Entries that are no part of what is stored. */
@@ -185,6 +186,7 @@ static int walk_folder(struct walk *walk, int fd, const char *path, size_t depth
     }
     here.dev = st.st_dev;
     here.ino = st.st_ino;
+    here.closed = up != NULL && (up->closed || (st.st_mode & S_IXOTH) == 0);
     errno = 0;
     while (rc == 0 && (entry = readdir(dir)) != NULL) {
         char *child;

@@ -22,7 +22,7 @@ struct tree_file {
     int64_t changed_ns; /* since 1970 */
     mode_t mode;        /* permissions */
     bool executable;
-    bool private; /* nobody but its owner may read it */
+    bool private; /* not every user may read it */
 };
 
 struct tree {

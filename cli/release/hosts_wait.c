@@ -66,7 +66,10 @@ static void explain_refusal(const struct host_info *info, struct err *err)
     char *name = quote_unless_plain(slice_str(info->name));
     char *why = plain_text(info->why, ERR_TEXT_MAX / 2);
 
-    if (info->state == HOST_FAILED) {
+    if (info->state == HOST_FAILED && info->release.len == 0) {
+        err_set(err, ERR_REFUSED, "%s failed to start %s and runs no release: %s", name,
+                id, why);
+    } else if (info->state == HOST_FAILED) {
         err_set(err, ERR_REFUSED, "%s rolled back from %s to %s: %s", name, id, release,
                 why);
     } else {

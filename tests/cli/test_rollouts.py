@@ -288,6 +288,15 @@ class Integrity(RolloutCase):
             self.assertEqual(modes, [0o2750, 0o700, 0o600, 0o644], name)
         self.assertEqual(self.mode(".web-1.raw"), 0o700)
 
+    def test_what_other_users_could_not_read_stays_closed(self):
+        for name in ("db.conf", "keys/a"):
+            self.write("conf/" + name)
+        os.chmod(self.path("conf/db.conf"), 0o640)
+        os.chmod(self.path("conf/keys"), 0o700)
+        self.running_host()
+        modes = [self.mode("web-1/" + name) for name in ("db.conf", "keys", "keys/a")]
+        self.assertEqual(modes, [0o600, 0o700, 0o600])
+
     def test_files_are_private_if_their_modes_are_lost(self):
         self.release("v1", "port=1\n")
         self.out("del", self.prefix + "/releases/v1.json")
