@@ -299,7 +299,7 @@ static int plan_latest(const struct planning *p, const struct backup_folder *new
                        struct backup_plan *out, struct err *err)
 {
     struct backup_reach end = {0};
-    const char *holder = NULL;
+    const struct backup_folder *holder = newest;
     int rc = plan_branch(p, newest, out, err);
 
     for (size_t i = 0; rc == 0 && out->state != NULL && i < p->n; i++) {
@@ -312,7 +312,7 @@ static int plan_latest(const struct planning *p, const struct backup_folder *new
                                  folder->path, own.revision));
         } else if (own.index > end.index) {
             end = own;
-            holder = folder->path;
+            holder = folder;
         }
     }
     if (rc != 0 || out->state == NULL || out->reach.index >= end.index) {
@@ -323,8 +323,9 @@ static int plan_latest(const struct planning *p, const struct backup_folder *new
             err, ERR_NOT_FOUND,
             "the log archive has a gap: it can be restored up to revision %" PRId64
             " (Raft index %" PRIu64 "), but %s reached index %" PRIu64
-            ". Copy the missing files there, or accept the loss with --allow-gap",
-            out->reach.revision, out->reach.index, holder, end.index);
+            "%s. Copy the missing files there, or accept the loss with --allow-gap",
+            out->reach.revision, out->reach.index, holder->path, end.index,
+            holder->n_states == 0 ? " and has no full backup" : "");
     }
     note(out, mem_printf("Warning: Raft entries %" PRIu64 " to %" PRIu64
                          " are lost because of a gap in the log archive.",

@@ -5,8 +5,10 @@ The same holds for their backups and archived logs, once this version has restor
 """
 
 import os
+import re
 import subprocess
 import tempfile
+import time
 import unittest
 
 from versions import FIRST_RELEASE, RESTORES, SAMPLES, SampledCluster
@@ -15,6 +17,9 @@ import report
 from cluster import SERVER
 from kvctl import KVCTL
 from suites import released
+
+# The expected texts contain revisions that result from the default of 58644ef4.
+RELEASED_BUMP = ("--bump-revision", "100000000000")
 
 
 class Samples(unittest.TestCase):
@@ -44,8 +49,14 @@ class Samples(unittest.TestCase):
             for name, source, options in RESTORES:
                 with self.subTest(commit=commit, name=name), \
                         SampledCluster("samples-" + name, SERVER) as cluster:
-                    cluster.restore(KVCTL, os.path.join(backups, source), *options)
+                    cluster.restore(KVCTL, os.path.join(backups, source), *options, *RELEASED_BUMP)
                     self.check(cluster, os.path.join(SAMPLES, commit, name + ".txt"))
+            with self.subTest(commit=commit), SampledCluster("samples-advanced", SERVER) as cluster:
+                began = time.time()
+                cluster.restore(KVCTL, os.path.join(backups, "archive"))
+                status = content.describe(cluster.start_and_wait().members[0].endpoint)
+                revision = int(re.search(r"header revision: (\d+)", status)[1])
+                self.assertGreater(revision, began * 1e6)
 
 
 if __name__ == "__main__":
