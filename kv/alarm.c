@@ -231,10 +231,11 @@ enum api_status alarm_check(const struct kv *kv, const Kvd__Command__Command *co
         if (is_raised(kv, CORRUPT)) {
             return API_CORRUPT;
         }
-        if (is_raised(kv, NO_SPACE) && rules[i].needs_space(command)) {
-            return API_NO_SPACE;
+        if (is_read_only(kv) && rules[i].writes(command)) {
+            return API_READ_ONLY;
         }
-        return is_read_only(kv) && rules[i].writes(command) ? API_READ_ONLY : API_OK;
+        return is_raised(kv, NO_SPACE) && rules[i].needs_space(command) ? API_NO_SPACE
+                                                                        : API_OK;
     }
     return API_OK;
 }

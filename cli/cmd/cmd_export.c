@@ -97,7 +97,13 @@ static int mark_copy(struct client *client, const struct plan *plan,
     bool filtered = plan->filter.render || plan->filter.n_pipes > 0;
 
     if (!only->release || layers->n > 1 || filtered) {
+        struct err ignored; /* the parent directory need not be writable */
+
         copy_mark_remove(folder);
+        if (only->release && layers->n == 1) {
+            copy_mark_write(folder, plan->choice.prefixes[0],
+                            slice_str(COPY_MARK_FILTERED), &ignored);
+        }
         return 0;
     }
     return working_copy_update(client, only, plan->choice.prefixes[0], folder, overwrite,

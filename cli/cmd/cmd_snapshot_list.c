@@ -5,6 +5,7 @@
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
+#include "node/backup/backup_branch.h"
 #include "node/backup/backup_plan.h"
 
 struct row {
@@ -63,12 +64,13 @@ static void add_row(struct rows *rows, const struct row *row)
 
 /* rows: of a table, or NULL. */
 static void print_folder(struct printer *p, bool json, struct rows *rows,
-                         const struct backup_folder *folder)
+                         const struct backup_folder *folder, bool abandoned)
 {
     struct backup_gap gap;
 
     if (!json && rows == NULL) {
-        fprintf(p->out, "%s\n", folder->path);
+        fprintf(p->out, "%s%s\n%s", folder->path, abandoned ? " (abandoned history)" : "",
+                folder->n_states == 0 ? "  no full backup\n" : "");
     }
     if (backup_folder_gap(folder, &gap)) {
         fprintf(stderr,
@@ -100,6 +102,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
                                            "RESTORABLE TO", "REVISION", NULL};
     struct printer *p = &session->printer;
     bool table = p->format == PRINT_TABLE;
+    const struct backup_folder *newest, *rival, *other;
     struct backup_folder *folders;
     struct rows rows;
     size_t n;
@@ -119,8 +122,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (table) {
         rows_open(&rows, p, headings);
     }
+    newest = backup_branch_newest(folders, n, &rival, &other);
     for (size_t i = 0; i < n; i++) {
-        print_folder(p, json, table ? &rows : NULL, &folders[i]);
+        print_folder(p, json, table ? &rows : NULL, &folders[i],
+                     newest != NULL && !backup_branch_contains(newest, &folders[i]));
     }
     if (table) {
         rows_close(&rows);

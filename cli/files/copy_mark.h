@@ -9,6 +9,9 @@
 #include "base/err.h"
 #include "base/slice.h"
 
+/* In place of an ID: the directory holds rendered or decrypted files. */
+#define COPY_MARK_FILTERED "rendered/decrypted"
+
 /* The id; len 0: there is no such file, or it is of another prefix. */
 struct slice copy_mark_read(const char *folder, const char *prefix, struct arena *arena);
 

@@ -17,6 +17,9 @@
 #define COPY_MS     5000
 #define SETTLE_MS   60000 /* for the mirror to do its part */
 #define COMPARE_MAX 30
+#define NO_MIRROR                                                                        \
+    "no mirror is running from this source to this target: start kvctl mirror with the " \
+    "same options, and leave it running"
 
 static int write_stage(struct mirror *m, struct err *err)
 {
@@ -73,10 +76,7 @@ static int wait_for_mirror(struct mirror *m, bool own_ttl, int64_t limit_ms,
         missing_ms = runs ? 0 : missing_ms + LOOK_MS;
         if (rc == 0 && (missing_ms > START_MS || (m->mark.state != MARK_NONE &&
                                                   m->mark.source != m->from.cluster))) {
-            return mirror_refuse(
-                m, err,
-                "no mirror is running from this source to this target: start "
-                "kvctl mirror with the same options, and leave it running");
+            return mirror_refuse(m, err, NO_MIRROR);
         }
         if (rc != 0 ||
             (runs && m->mark.state == MARK_EXACT && (m->mark.own_ttl || !own_ttl))) {
@@ -264,8 +264,14 @@ static enum exit_code end(struct mirror *m, int rc, struct err *err)
 enum exit_code cutover_run(struct mirror *m, struct err *err)
 {
     struct check check = {.out = NULL};
+    bool superseded = false;
     int rc = mirror_meet(m, err);
 
+    rc = rc == 0 ? plan_is_superseded(m, &superseded, err) : rc;
+    if (rc == 0 && m->cutover.stage == CUTOVER_DONE &&
+        (superseded || m->cutover.source != m->from.cluster)) {
+        rc = mirror_refuse(m, err, NO_MIRROR);
+    }
     if (rc == 0 && m->cutover.stage == CUTOVER_DONE) {
         report_say(&m->report, "The cutover is already complete.");
         return end(m, rc, err);

@@ -70,6 +70,10 @@ enum exit_code mirror_run(struct mirror *m, struct err *err);
 /* Fails permanently unless it is safe to write to the target. */
 int plan_check(struct mirror *m, struct err *err);
 
+/* Whether the target's completed cutover is obsolete, because the source has since taken
+ * over from the target again while the target was unreachable. */
+int plan_is_superseded(struct mirror *m, bool *is, struct err *err);
+
 /* Sets *key to a key modified after revision, or to NULL if there is none. The key is
  * quoted; the caller frees it. */
 int plan_find_newer(struct side *side, int64_t revision, char **key, struct err *err);

@@ -116,6 +116,16 @@ static int read_before(struct mirror *m, struct cutover *before, struct err *err
     return rc;
 }
 
+int plan_is_superseded(struct mirror *m, bool *is, struct err *err)
+{
+    struct cutover before = {0};
+    int rc = m->cutover.stage == CUTOVER_DONE ? read_before(m, &before, err) : 0;
+
+    *is = rc == 0 && before.stage == CUTOVER_DONE &&
+          before.source_revision >= m->cutover_revision;
+    return rc;
+}
+
 /* No mirror was here yet; or the source took over from this target: then what is here is
  * what the source had at the time. */
 static int check_new(struct mirror *m, struct err *err)
@@ -139,12 +149,19 @@ static int check_new(struct mirror *m, struct err *err)
 /* What this or another mirror has left here. */
 static int check_known(struct mirror *m, struct err *err)
 {
-    if (m->cutover.stage == CUTOVER_DONE && m->cutover.source == m->from.cluster) {
-        return 0;
+    bool is_primary = m->cutover.stage == CUTOVER_DONE;
+
+    if (is_primary && m->cutover.source == m->from.cluster) {
+        return !m->options.once
+                   ? 0
+                   : mirror_refuse(
+                         m, err,
+                         "the target has taken over from this source, so nothing is "
+                         "copied; see kvctl mirror cutover --undo");
     }
     if (m->options.replace) {
         m->must_compare = true;
-        return 0;
+        return is_primary ? state_forget(m, err) : 0;
     }
     if (m->mark.source != m->from.cluster ||
         m->mark.prefix != mark_prefix(m->scope.from)) {
@@ -159,6 +176,7 @@ static int check_known(struct mirror *m, struct err *err)
 
 int plan_check(struct mirror *m, struct err *err)
 {
+    bool superseded;
     int rc;
 
     if (m->from.cluster == m->to.cluster && overlap(m->scope.from, m->scope.to)) {
@@ -167,7 +185,12 @@ int plan_check(struct mirror *m, struct err *err)
     if (m->checked) {
         return 0;
     }
-    rc = m->mark_revision > 0 ? check_known(m, err) : check_new(m, err);
+    rc = plan_is_superseded(m, &superseded, err);
+    if (rc == 0) {
+        rc =
+            m->mark_revision > 0 && !superseded ? check_known(m, err) : check_new(m, err);
+    }
+    rc = rc == 0 && superseded ? state_forget(m, err) : rc;
     m->checked = rc == 0;
     return rc;
 }

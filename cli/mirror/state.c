@@ -94,6 +94,18 @@ int state_save(struct mirror *m, const struct mark *mark, struct err *err)
     return rc;
 }
 
+int state_forget(struct mirror *m, struct err *err)
+{
+    struct kvd_txn *txn = kvd_txn_new();
+    int rc;
+
+    kvd_txn_delete(txn, KVD_THEN, key_of_slice(m->scope.own[OWN_STATE]), NULL);
+    kvd_txn_delete(txn, KVD_THEN, key_of_slice(m->scope.own[OWN_CUTOVER]), NULL);
+    rc = state_commit(m, txn, NULL, err);
+    kvd_txn_free(txn);
+    return rc == 0 ? state_read(m, err) : rc;
+}
+
 /* ---- who runs ---- */
 
 static void describe_self(char out[128])

@@ -20,6 +20,9 @@ int state_commit(struct mirror *m, struct kvd_txn *txn, const struct mark *mark,
 /* Writes only the new mark. */
 int state_save(struct mirror *m, const struct mark *mark, struct err *err);
 
+/* Deletes the mark and the cutover record. */
+int state_forget(struct mirror *m, struct err *err);
+
 /* Registers this process as the active mirror. Returns ERR_BUSY, with the name of the
  * other mirror, if one is running. */
 int state_claim(struct mirror *m, struct err *err);

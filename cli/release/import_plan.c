@@ -73,6 +73,13 @@ static int check_onto(const struct import_plan *plan, struct err *err)
     char *id, *old;
     int rc;
 
+    if (slice_eq(onto, slice_str(COPY_MARK_FILTERED))) {
+        return err_set(
+            err, ERR_EXISTS,
+            "the directory was exported with --render or --pipe, so it may hold "
+            "decrypted secrets. Export to a new directory without those options; "
+            "to import anyway, pass --onto current");
+    }
     if (onto.len == 0 || slice_eq(onto, slice_str(LAYOUT_CURRENT)) ||
         slice_eq(live, onto) ||
         (live.len > 0 ? abbreviates_live(plan, onto) : options->onto == NULL)) {

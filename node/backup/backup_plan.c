@@ -165,6 +165,7 @@ static void fill(struct backup_plan *plan, const struct backup_folder *files,
     uint64_t index = state->name.index;
     size_t from = 0;
 
+    plan->folder = mem_strdup(state->folder);
     plan->state = mem_printf("%s/%s", state->folder, state->text);
     while ((next = backup_folder_next(files, index, &from)) != NULL) {
         plan->archives =
@@ -282,7 +283,9 @@ static int out_of_reach(const struct backup_folder *folders, size_t n, const cha
     }
     if (len == 0 || is_latest(goal)) {
         return err_set(err, ERR_NOT_FOUND,
-                       "%s contains no usable full backup of its newest history", path);
+                       "%s contains no usable full backup of its newest history; kvctl "
+                       "snapshot list shows the directories of older ones",
+                       path);
     }
     if (goal->state != NULL) {
         return err_set(err, ERR_NOT_FOUND,
@@ -372,16 +375,16 @@ static int plan_target(const struct planning *p, const struct backup_folder *new
         if (plan.state != NULL && out->state == NULL) {
             *out = plan;
             chosen = branch;
-            note(out, mem_printf("The target is in %s, a history that a later restore or "
-                                 "rollback replaced.",
-                                 branch->path));
+            note(out, mem_printf("The target is in a history that a later restore or "
+                                 "rollback replaced: %s.",
+                                 out->folder));
             continue;
         }
         if (plan.state != NULL && !is_shared(chosen, branch, p->goal)) {
             rc = err_set(err, ERR_INVALID,
                          "two histories have that point, because the cluster was rolled "
                          "back: specify %s or %s",
-                         chosen->path, branch->path);
+                         out->folder, plan.folder);
         }
         backup_plan_close(&plan);
     }
@@ -486,6 +489,7 @@ void backup_plan_close(struct backup_plan *plan)
     free(plan->archives);
     free(plan->state);
     free(plan->notes);
+    free(plan->folder);
     *plan = (struct backup_plan){0};
 }
 

@@ -28,6 +28,7 @@ struct backup_span {
 /* A restore plan: load this snapshot, then replay these archives. */
 struct backup_plan {
     char *state;     /* paths */
+    char *folder;    /* of the state */
     char **archives; /* in order; each continues or overlaps the previous one */
     size_t n_archives;
     struct backup_name name; /* of the state */

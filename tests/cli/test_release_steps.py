@@ -178,6 +178,15 @@ class WorkingCopies(Case):
         self.assertEqual(self.files("copy"), {"server.conf": b"v2\n", "mine": b"new\n"})
         self.kvctl("import", "copy", "--prefix", P)
 
+    def test_decrypted_files_are_not_imported_back(self):
+        self.write("conf/password.enc", b"terces\n")
+        self.release("v3")
+        self.kvctl("export", "plain", "--prefix", P, "--pipe", ".enc=rev")
+        self.assertIn("decrypted", self.kvctl("import", "plain", "--prefix", P, code=CONDITION))
+        self.kvctl("export", "plain", "--prefix", P, "--yes")
+        self.kvctl("import", "plain", "--prefix", P, code=CONDITION)
+        self.assertEqual(self.stored("password"), b"")
+
     def expect_rejection_until_removed(self):
         self.assertIn("copy/old/access.conf", self.refresh())
         self.kvctl("import", "copy", "--prefix", P, "--follow", code=CONDITION)

@@ -123,6 +123,8 @@ class Recovery(unittest.TestCase):
             stop(cluster)
             self.assertEqual(self.restored(folder, says="abandoned"), {b"shared", b"new"})
             self.assertEqual(self.restored(folder, "--to-revision", str(shared)), {b"shared"})
+            self.assertEqual(kvctl.must(cluster.members, "snapshot", "list", folder).count(
+                "(abandoned history)"), 1)
             self.refused(3, "two histories", folder, "--to-revision", str(both))
             self.assertNotIn(b"new", self.restored(folder, "--to-revision", str(abandoned)))
             shutil.rmtree(data)

@@ -337,6 +337,28 @@ class FromEtcd(unittest.TestCase):
         with Mirror(target, source, "--replace") as back:
             back.wait_equal()
 
+    def test_failback_after_a_failover_to_the_former_source(self):
+        first, second = self.sides
+        first.put(b"k", b"1")
+        with Mirror(first, second) as mirror:
+            mirror.wait_equal()
+            self.must(mirror, "mirror cutover")
+        second.put(b"k", b"2")
+        with Mirror(second, first) as mirror:
+            mirror.wait_equal()
+            mirror.stop()
+            second.member.kill()
+            self.must(mirror, "mirror cutover", "--source-lost", "--allow-lower-revision")
+        last = first.put(b"k", b"3")
+        second.restart()
+        self.assertEqual(mirror.run("mirror", "--once").returncode, 4)
+        refused = kvctl.run([second.member], "mirror", "cutover", "--from", first.member.client_url)
+        self.assertEqual(refused.returncode, 4, refused.stderr)
+        with Mirror(first, second) as mirror:
+            mirror.wait_equal()
+            self.must(mirror, "mirror cutover")
+        self.assertGreater(second.put(b"k", b"4"), last)
+
     def expect_divergence(self, mirror, kept):
         self.assertEqual(mirror.process.wait(60), 4, mirror.log())
         self.assertIn("does not continue the mirrored history", mirror.log())
@@ -444,9 +466,16 @@ class FromEtcd(unittest.TestCase):
 class FromKvd(FromEtcd):
     servers = (SERVER, ETCD)
 
+    def test_failback_after_a_failover_to_the_former_source(self):
+        """A failover advances kvd further than writes can advance etcd, so both sides are kvd."""
+        self.sides[1] = Side("failback-kvd", SERVER)
+        self.addCleanup(self.sides[1].close)
+        self.sides[1].cluster.wait_ready()
+        super().test_failback_after_a_failover_to_the_former_source()
+
     def setUp(self):
-        if not SECONDS and not any(word in self.id()
-                                   for word in ("copied", "history", "delete", "lost_site")):
+        if not SECONDS and not any(word in self.id() for word in (
+                "copied", "history", "delete", "lost_site", "failback")):
             self.skipTest("only in soak")
         super().setUp()
 

@@ -160,7 +160,7 @@ Test(alarm, a_read_only_cluster_rejects_deletes_from_version_6_on)
     cr_assert_eq(run_alarm(ON, ALARM_MEMBER_READ_ONLY, NO_SPACE), API_OK);
     cr_expect_eq(run_delete(&fx, delete_new(&fx, "k", NULL)), API_OK);
     raise_to(&fx, CLUSTER_VERSION_6);
-    cr_expect_eq(run_put(&fx, put_new(&fx, "k", "v")), API_NO_SPACE);
+    cr_expect_eq(run_put(&fx, put_new(&fx, "k", "v")), API_READ_ONLY);
     cr_expect_eq(run_delete(&fx, delete_new(&fx, "k", NULL)), API_READ_ONLY);
     cr_expect_eq(run_txn(&fx, deletes), API_READ_ONLY);
     cr_expect_eq(run_renew_one(&fx, 1), 60);
