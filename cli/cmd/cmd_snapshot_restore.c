@@ -306,6 +306,7 @@ static int restore_plan(struct session *session, const struct options *options,
         .mask = &mask,
         .goal = *goal,
         .span = from->span,
+        .history = &from->history,
         .trial = (goal->revision != 0 || goal->at_ms != 0) && from->n_archives > 0,
         .failed = failed,
     };

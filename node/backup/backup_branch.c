@@ -8,6 +8,44 @@ static const struct timelines *timelines_of(const struct backup_folder *folder)
     return &folder->history->timelines;
 }
 
+/* Whether the file is older than the timeline that its index belongs to. Within a
+ * timeline, the clock can fall behind the first entry's time by less than a step. */
+static bool is_abandoned(const struct timelines *list, const struct backup_name *name)
+{
+    const struct timeline *line = timelines_of_index(list, name->index);
+
+    if (line == NULL) {
+        return false;
+    }
+    return name->at_ms < (name->kind == BACKUP_ARCHIVE && name->first <= line->index
+                              ? line->wall_ms
+                              : line->wall_ms - TIMELINE_STEP_MS);
+}
+
+static size_t drop_abandoned(const struct timelines *list, struct backup_file *files,
+                             size_t *n)
+{
+    size_t all = *n;
+
+    *n = 0;
+    for (size_t i = 0; i < all; i++) {
+        if (!is_abandoned(list, &files[i].name)) {
+            files[(*n)++] = files[i];
+        }
+    }
+    return all - *n;
+}
+
+/* A snapshot is named by its member's clock, not the leader's, so its time counts as
+ * evidence only after an archive has shown that there was a rollback. */
+size_t backup_branch_drop_abandoned(struct backup_folder *folder)
+{
+    const struct timelines *list = timelines_of(folder);
+    size_t n = drop_abandoned(list, folder->archives, &folder->n_archives);
+
+    return n > 0 ? n + drop_abandoned(list, folder->states, &folder->n_states) : 0;
+}
+
 bool backup_branch_contains(const struct backup_folder *whole,
                             const struct backup_folder *part)
 {

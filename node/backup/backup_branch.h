@@ -5,6 +5,10 @@
 
 #include "node/backup/backup_folder.h"
 
+/* An off-site copy keeps the files of an abandoned history if the directory itself was
+ * rolled back. Removes them from the list, and returns their number. */
+size_t backup_branch_drop_abandoned(struct backup_folder *folder);
+
 /* Whether everything in `part` belongs to the history in `whole`. */
 bool backup_branch_contains(const struct backup_folder *whole,
                             const struct backup_folder *part);

@@ -227,6 +227,7 @@ static int plan_branch(const struct planning *p, const struct backup_folder *bra
             plan_cluster(p, branch, p->folders[i].cluster, span, out);
         }
     }
+    out->history = branch->history->timelines;
     return rc;
 }
 
@@ -464,12 +465,20 @@ int backup_plan_make(struct backup_plan *out, const char *path,
                      const struct backup_goal *goal, struct err *err)
 {
     struct planning planning = {.path = path, .goal = goal};
+    size_t abandoned = 0;
     size_t n;
     int rc = backup_folders_read(&planning.folders, &n, path, err);
 
     *out = (struct backup_plan){0};
     planning.n = n;
+    for (size_t i = 0; i < n; i++) {
+        abandoned += backup_branch_drop_abandoned(&planning.folders[i]);
+    }
     rc = rc == 0 ? plan_newest(&planning, out, err) : rc;
+    if (rc == 0 && abandoned > 0) {
+        note(out, mem_printf("Not restored: a rollback abandoned %zu of the files in %s.",
+                             abandoned, path));
+    }
     backup_folders_close(planning.folders, n);
     if (rc != 0) {
         backup_plan_close(out);

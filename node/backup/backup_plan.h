@@ -33,6 +33,7 @@ struct backup_plan {
     struct backup_name name; /* of the state */
     struct backup_reach reach;
     struct backup_span span;
+    struct timelines history; /* that the files must follow; empty: unknown */
     uint64_t joins; /* ID of the running cluster that the member must join, or 0 */
     char *notes;    /* lines that tell the operator what is left out, or NULL */
 };

@@ -134,6 +134,22 @@ static int step(struct replaying *r, struct archive_reader *reader, struct err *
     return rc == 0 ? 1 : rc;
 }
 
+/* The store may be on a later timeline than the directory's history file lists. */
+static bool follows_history(const struct replaying *r)
+{
+    const struct timelines *history = r->replay->history;
+    const struct timelines *own = kv_timelines(r->kv);
+    const struct timeline *line =
+        history != NULL ? timelines_of_index(history, kv_applied_index(r->kv)) : NULL;
+    size_t at;
+
+    if (line == NULL) {
+        return true;
+    }
+    at = timelines_find(own, line->id);
+    return line == timelines_last(history) ? at < own->n : at + 1 == own->n;
+}
+
 /* The whole file was applied: is the state what it was then? */
 static int check_state(const struct replaying *r, const struct archive_reader *reader,
                        struct err *err)
@@ -141,6 +157,9 @@ static int check_state(const struct replaying *r, const struct archive_reader *r
     const struct archive_about *about = &reader->about;
     uint64_t hash = kv_state_hash(r->kv);
 
+    if (!follows_history(r)) {
+        return err_set(err, ERR_INVALID, "%s belongs to another history", reader->path);
+    }
     return about->hash == 0 || about->last != kv_applied_index(r->kv) ||
                    about->hash == hash
                ? 0
@@ -235,7 +254,11 @@ static int check_goal(const struct replaying *r, struct err *err)
 int backup_replay(const struct backup_replay *replay, struct kv *kv, struct err *err)
 {
     struct replaying r = {.replay = replay, .kv = kv, .verified = true};
-    int rc = 0;
+    int rc = follows_history(&r) ? 0
+                                 : err_set(err, ERR_CORRUPT,
+                                           "the backup of revision %" PRId64
+                                           " belongs to another history",
+                                           kv_revision(kv));
 
     for (size_t i = 0; rc == 0 && !r.done && i < replay->n_archives; i++) {
         r.reached |=

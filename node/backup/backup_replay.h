@@ -16,14 +16,16 @@ struct backup_replay {
     const sigset_t *mask;
     struct backup_goal goal;
     struct backup_span span;
-    uint64_t cluster;    /* expected cluster ID */
+    const struct timelines *history; /* that the files must follow; may be NULL */
+    uint64_t cluster;                /* expected cluster ID */
     bool trial;          /* pass the goal and continue to the next recorded state hash */
     const char **failed; /* receives the path of an unusable archive; may be NULL */
 };
 
 /* Verifies the state hash wherever the member recorded one. Returns ERR_INVALID, naming
- * the file, if an archive is damaged or belongs to another history; or ERR_IO. Errors of
- * the store go to its fatal callback. */
+ * the file, if an archive is damaged or belongs to another history; ERR_CORRUPT if the
+ * snapshot belongs to another history; or ERR_IO. Errors of the store go to its fatal
+ * callback. */
 int backup_replay(const struct backup_replay *replay, struct kv *kv, struct err *err);
 
 #endif

@@ -29,6 +29,16 @@ bool timelines_have_index(const struct timelines *list, uint64_t id, uint64_t in
     return next == list->n || (next < list->n && list->items[next].index > index);
 }
 
+const struct timeline *timelines_of_index(const struct timelines *list, uint64_t index)
+{
+    size_t n = list->n;
+
+    while (n > 0 && list->items[n - 1].index > index) {
+        n--;
+    }
+    return n > 0 ? &list->items[n - 1] : NULL;
+}
+
 /* ---- wall-clock time ---- */
 
 int64_t timelines_end_ms(const struct timelines *list, size_t i)

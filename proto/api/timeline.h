@@ -46,6 +46,9 @@ bool timelines_have_index(const struct timelines *list, uint64_t id, uint64_t in
 /* Returns the position of the timeline in the list, or list->n. */
 size_t timelines_find(const struct timelines *list, uint64_t id);
 
+/* Returns the timeline that the entry with this index belongs to, or NULL. */
+const struct timeline *timelines_of_index(const struct timelines *list, uint64_t index);
+
 /* The time at which timeline i ended, by its own clock; INT64_MAX for the newest. */
 int64_t timelines_end_ms(const struct timelines *list, size_t i);
 

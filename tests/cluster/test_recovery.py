@@ -130,6 +130,38 @@ class Recovery(unittest.TestCase):
             eventually("a third", lambda: len(glob.glob(folder + "/*/*.db")) == 3)
             self.refused(3, "several clusters", folder)
 
+    def test_an_off_site_copy_holds_both_histories_after_a_rollback_of_the_backups(self):
+        with Cluster("recovery-off-site", size=1) as cluster:
+            folder = start_with_backups(cluster)
+            disks = (cluster.members[0].data_dir, folder)
+            off_site = os.path.join(cluster.folder, "off-site")
+            archive(cluster, folder, b"shared")
+            stop(cluster)
+            for path in disks:
+                shutil.copytree(path, path + ".old")
+            cluster.start_and_wait()
+            for number in range(20):
+                cluster.members[0].client.put(b"abandoned%d" % number, b"")
+            archive(cluster, folder, b"abandoned")
+            stop(cluster)
+            shutil.copytree(folder, off_site)
+            abandoned = newest(off_site, "*/*.log")
+            for path in disks:
+                shutil.rmtree(path)
+                os.rename(path + ".old", path)
+            cluster.start_and_wait()
+            both = archive(cluster, folder, b"new")
+            stop(cluster)
+            shutil.copytree(folder, off_site, dirs_exist_ok=True)
+            self.assertEqual(self.restored(off_site, says="abandoned"), {b"shared", b"new"})
+            self.assertEqual(self.restored(off_site, "--to-revision", str(both)),
+                             {b"shared", b"new"})
+            for path in glob.glob(off_site + "/*/*.log"):  # as if the clock had been ahead
+                if path <= abandoned:
+                    os.rename(path, os.path.join(os.path.dirname(path),
+                                                 "2999" + os.path.basename(path)[4:]))
+            self.refused(3, "another history", off_site)
+
     def test_the_last_member_is_restored_while_the_others_make_backups(self):
         with Cluster("recovery-old", size=1) as old, Cluster("recovery-new") as cluster:
             folder = start_with_backups(old)
