@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "base/disk_posix.h"
@@ -35,19 +36,32 @@ static int compare_names(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* What is no folder, or cannot be read, is none of ours. */
-static void add_folder(struct backup_folder **out, size_t *n, const char *path)
+/* Skips what holds no backups. An unreadable directory with a member's name is an error,
+ * because it may hold the newest ones. */
+static int add_folder(struct backup_folder **out, size_t *n, const char *path,
+                      struct err *err)
 {
     struct backup_folder folder;
-    struct err err;
+    struct stat file;
+    struct err why;
+    int rc = backup_folder_read(&folder, path, &why);
 
-    if (backup_folder_read(&folder, path, &err) != 0 ||
-        folder.n_states + folder.n_archives == 0) {
-        backup_folder_close(&folder);
-        return;
+    if (rc == 0 && folder.n_states + folder.n_archives > 0) {
+        *out = mem_grow(*out, (*n + 1) * sizeof(**out));
+        (*out)[(*n)++] = folder;
+        return 0;
     }
-    *out = mem_grow(*out, (*n + 1) * sizeof(**out));
-    (*out)[(*n)++] = folder;
+    if (rc != 0 && folder.cluster != 0 &&
+        (stat(path, &file) != 0 || S_ISDIR(file.st_mode))) {
+        err_set(err, rc,
+                "%s. It may hold newer backups: make it readable, or specify one "
+                "member's directory",
+                why.text);
+    } else {
+        rc = 0;
+    }
+    backup_folder_close(&folder);
+    return rc;
 }
 
 int backup_folders_read(struct backup_folder **out, size_t *n, const char *path,
@@ -63,7 +77,7 @@ int backup_folders_read(struct backup_folder **out, size_t *n, const char *path,
     if (rc != 0) {
         return rc;
     }
-    add_folder(out, n, path);
+    rc = add_folder(out, n, path, err);
     if (*n == 0) {
         disk_posix()->ops->list(disk_posix(), path, add_name, &names);
         if (names.n > 0) {
@@ -73,11 +87,17 @@ int backup_folders_read(struct backup_folder **out, size_t *n, const char *path,
     for (size_t i = 0; i < names.n; i++) {
         char *inner = mem_printf("%s/%s", path, names.items[i]);
 
-        add_folder(out, n, inner);
+        rc = rc == 0 ? add_folder(out, n, inner, err) : rc;
         free(inner);
         free(names.items[i]);
     }
     free(names.items);
+    if (rc != 0) {
+        backup_folders_close(*out, *n);
+        *out = NULL;
+        *n = 0;
+        return rc;
+    }
     return *n > 0 ? 0 : err_set(err, ERR_NOT_FOUND, "%s contains no kvd backup", path);
 }
 

@@ -88,6 +88,29 @@ Test(backup_plan, members_share_a_folder_and_clusters_do_not)
     cr_assert_not_null(strstr(err.text, "several clusters"), "%s", err.text);
 }
 
+#define M1 "m1-00000000000000aa-0000000000000001"
+#define M2 "m2-00000000000000aa-0000000000000002"
+
+static void start_with_m1(void)
+{
+    folder_remove();
+    folder_make();
+    cr_assert_eq(mkdir(in_folder(M1), 0700), 0);
+    file_make(M1 "/20261223T100000.000Z-r10-i20.db", "");
+    file_make(M1 "/20261223T105959.000Z-r50-i21-80.log", "");
+}
+
+Test(backup_plan, an_unreadable_member_directory_is_an_error)
+{
+    start_with_m1();
+    file_make(M2 ".tar.gz", "");
+    cr_assert_eq(make(0, 0), 0, "%s", err.text);
+    backup_plan_close(&plan);
+    cr_assert_eq(symlink("unmounted", in_folder(M2)), 0); /* permissions let root pass */
+    cr_assert_neq(make(0, 0), 0);
+    cr_assert_not_null(strstr(err.text, M2), "%s", err.text);
+}
+
 Test(backup_plan, a_folder_without_backups_is_refused)
 {
     folder_remove();
