@@ -1,6 +1,7 @@
 /* Directories are compared by their timelines. One without a history file, written before
- * cluster version 6, has only its name: it shares the history of the other members of its
- * cluster unless a suffix shows that the member's data was rolled back. */
+ * cluster version 6, has only names: it shares the history of the other members of its
+ * cluster unless a suffix shows that the member's data was rolled back, or the times of
+ * the archives show that the cluster was rebuilt with the same ID. */
 #include "node/backup/backup_branch.h"
 
 static const struct timelines *timelines_of(const struct backup_folder *folder)
@@ -46,6 +47,38 @@ size_t backup_branch_drop_abandoned(struct backup_folder *folder)
     return n > 0 ? n + drop_abandoned(list, folder->states, &folder->n_states) : 0;
 }
 
+/* Whether `a` archived an index later than `b` archived the same or a higher one. */
+static bool lags_in_time(const struct backup_folder *a, const struct backup_folder *b)
+{
+    const struct backup_name *last;
+
+    if (a->n_archives == 0 || b->n_archives == 0) {
+        return false;
+    }
+    last = &b->archives[b->n_archives - 1].name;
+    for (size_t i = 0; i < a->n_archives && a->archives[i].name.first <= last->index;
+         i++) {
+        const struct backup_name *name = &a->archives[i].name;
+
+        if (name->index <= last->index && name->at_ms > last->at_ms + TIMELINE_STEP_MS) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* For a directory whose history file is missing or damaged: whether its archives are
+ * evidence for the timelines. A restore verifies the contents. */
+static bool fits_timelines(const struct timelines *list, const struct backup_folder *part)
+{
+    for (size_t i = 0; i < part->n_archives; i++) {
+        if (is_abandoned(list, &part->archives[i].name)) {
+            return false;
+        }
+    }
+    return part->n_archives > 0;
+}
+
 bool backup_branch_contains(const struct backup_folder *whole,
                             const struct backup_folder *part)
 {
@@ -61,8 +94,14 @@ bool backup_branch_contains(const struct backup_folder *whole,
                end < all->items[0].index &&
                timelines_last(some)->wall_ms < all->items[0].wall_ms;
     }
-    return part->cluster == whole->cluster && !part->has_suffix &&
-           (all->n > 0 ? end < all->items[0].index : !whole->has_suffix);
+    if (part->cluster != whole->cluster || part->has_suffix ||
+        lags_in_time(part, whole) || lags_in_time(whole, part)) {
+        return false;
+    }
+    if (all->n > 0 && end < all->items[0].index) {
+        return true;
+    }
+    return !whole->has_suffix && (all->n == 0 || fits_timelines(all, part));
 }
 
 /* The position in `list` of its last timeline that `other` has too, or list->n. */

@@ -74,6 +74,8 @@ class Recovery(unittest.TestCase):
                     glob.glob(stale + "/*.db"):
                 damage(path)
             self.assertEqual(self.restored(folder), {b"first", b"second"})
+            damage(two + "/history")
+            self.assertEqual(self.restored(folder), {b"first", b"second"})
             self.refused(3, "is damaged", one)
             self.refused(3, "is damaged", two)
 

@@ -111,6 +111,21 @@ Test(backup_plan, an_unreadable_member_directory_is_an_error)
     cr_assert_not_null(strstr(err.text, M2), "%s", err.text);
 }
 
+Test(backup_plan, a_rebuilt_cluster_without_timelines_is_not_a_stale_member)
+{
+    start_with_m1();
+    file_make(M1 "/20261223T110000.000Z-r50-i80.db", "");
+    cr_assert_eq(mkdir(in_folder(M2), 0700), 0);
+    file_make(M2 "/20261224T100000.000Z-r12-i24.db", "");
+    file_make(M2 "/20261223T101000.000Z-r12-i21-24.log", "");
+    cr_assert_eq(make(0, 0), 0, "%s", err.text);
+    begins_with(M1 "/20261223T110000.000Z-r50-i80.db", 0);
+    cr_assert_eq(unlink(in_folder(M2 "/20261223T101000.000Z-r12-i21-24.log")), 0);
+    file_make(M2 "/20261224T095900.000Z-r12-i21-24.log", "");
+    cr_assert_eq(make(0, 0), ERR_INVALID);
+    cr_assert_not_null(strstr(err.text, "several clusters"), "%s", err.text);
+}
+
 Test(backup_plan, a_folder_without_backups_is_refused)
 {
     folder_remove();
