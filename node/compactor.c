@@ -119,8 +119,12 @@ static void compact_for_room(struct node *node, uint64_t now_ms)
     int64_t newest = kv_revision(node->kv);
     int64_t oldest =
         kv_compact_revision(node->kv) > 0 ? kv_compact_revision(node->kv) : 1;
+    /* Each revision that was written has a version; those that an advance skipped do not.
+     */
+    int64_t written =
+        (int64_t)u64_min((uint64_t)(newest - oldest), node->upkeep.stats.versions);
     double share = excess(node);
-    int64_t revision = oldest + 1 + (int64_t)((double)(newest - oldest) * share);
+    int64_t revision = newest - written + 1 + (int64_t)((double)written * share);
 
     if (share == 0 || revision > newest) {
         return;

@@ -33,6 +33,17 @@ class Space(unittest.TestCase):
                                 for member in cluster.members))
             cluster.wait_equal()
 
+    def test_compaction_keeps_up_after_a_cutover_advanced_the_revision(self):
+        with Cluster("space-advanced", size=1, options=OPTIONS) as cluster:
+            client = cluster.start_and_wait().members[0].client
+            advance = client.channel.unary_unary("/kvd.v1.History/AdvanceRevision")
+            advance(b"\x08" + b"\x80" * 7 + b"\x02", timeout=30)  # revision: 2 ** 50
+            self.assertGreater(client.put(b"status", VALUE), 2 ** 50)
+            for _ in range(2 * QUOTA // len(VALUE)):
+                client.put(b"status", VALUE)
+            self.assertGreater(events(cluster.members[0], "history-shortened")[0]["revision"],
+                               2 ** 50)
+
     def test_what_takes_the_room_is_named_before_it_is_full(self):
         with Cluster("space-near", size=1, options=OPTIONS) as cluster:
             cluster.start_and_wait()
