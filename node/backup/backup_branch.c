@@ -1,11 +1,82 @@
 /* Directories are compared by their timelines. One without a history file, written before
- * cluster version 6, has only its name: it shares the history of the other members of its
- * cluster unless a suffix shows that the member's data was rolled back. */
+ * cluster version 6, has only names: it shares the history of the other members of its
+ * cluster unless a suffix shows that the member's data was rolled back, or the times of
+ * the archives show that the cluster was rebuilt with the same ID. */
 #include "node/backup/backup_branch.h"
 
 static const struct timelines *timelines_of(const struct backup_folder *folder)
 {
     return &folder->history->timelines;
+}
+
+/* Whether the file is older than the timeline that its index belongs to. Within a
+ * timeline, the clock can fall behind the first entry's time by less than a step. */
+static bool is_abandoned(const struct timelines *list, const struct backup_name *name)
+{
+    const struct timeline *line = timelines_of_index(list, name->index);
+
+    if (line == NULL) {
+        return false;
+    }
+    return name->at_ms < (name->kind == BACKUP_ARCHIVE && name->first <= line->index
+                              ? line->wall_ms
+                              : line->wall_ms - TIMELINE_STEP_MS);
+}
+
+static size_t drop_abandoned(const struct timelines *list, struct backup_file *files,
+                             size_t *n)
+{
+    size_t all = *n;
+
+    *n = 0;
+    for (size_t i = 0; i < all; i++) {
+        if (!is_abandoned(list, &files[i].name)) {
+            files[(*n)++] = files[i];
+        }
+    }
+    return all - *n;
+}
+
+/* A snapshot is named by its member's clock, not the leader's, so its time counts as
+ * evidence only after an archive has shown that there was a rollback. */
+size_t backup_branch_drop_abandoned(struct backup_folder *folder)
+{
+    const struct timelines *list = timelines_of(folder);
+    size_t n = drop_abandoned(list, folder->archives, &folder->n_archives);
+
+    return n > 0 ? n + drop_abandoned(list, folder->states, &folder->n_states) : 0;
+}
+
+/* Whether `a` archived an index later than `b` archived the same or a higher one. */
+static bool lags_in_time(const struct backup_folder *a, const struct backup_folder *b)
+{
+    const struct backup_name *last;
+
+    if (a->n_archives == 0 || b->n_archives == 0) {
+        return false;
+    }
+    last = &b->archives[b->n_archives - 1].name;
+    for (size_t i = 0; i < a->n_archives && a->archives[i].name.first <= last->index;
+         i++) {
+        const struct backup_name *name = &a->archives[i].name;
+
+        if (name->index <= last->index && name->at_ms > last->at_ms + TIMELINE_STEP_MS) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* For a directory whose history file is missing or damaged: whether its archives are
+ * evidence for the timelines. A restore verifies the contents. */
+static bool fits_timelines(const struct timelines *list, const struct backup_folder *part)
+{
+    for (size_t i = 0; i < part->n_archives; i++) {
+        if (is_abandoned(list, &part->archives[i].name)) {
+            return false;
+        }
+    }
+    return part->n_archives > 0;
 }
 
 bool backup_branch_contains(const struct backup_folder *whole,
@@ -23,8 +94,14 @@ bool backup_branch_contains(const struct backup_folder *whole,
                end < all->items[0].index &&
                timelines_last(some)->wall_ms < all->items[0].wall_ms;
     }
-    return part->cluster == whole->cluster && !part->has_suffix &&
-           (all->n > 0 ? end < all->items[0].index : !whole->has_suffix);
+    if (part->cluster != whole->cluster || part->has_suffix ||
+        lags_in_time(part, whole) || lags_in_time(whole, part)) {
+        return false;
+    }
+    if (all->n > 0 && end < all->items[0].index) {
+        return true;
+    }
+    return !whole->has_suffix && (all->n == 0 || fits_timelines(all, part));
 }
 
 /* The position in `list` of its last timeline that `other` has too, or list->n. */

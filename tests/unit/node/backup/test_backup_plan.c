@@ -88,6 +88,44 @@ Test(backup_plan, members_share_a_folder_and_clusters_do_not)
     cr_assert_not_null(strstr(err.text, "several clusters"), "%s", err.text);
 }
 
+#define M1 "m1-00000000000000aa-0000000000000001"
+#define M2 "m2-00000000000000aa-0000000000000002"
+
+static void start_with_m1(void)
+{
+    folder_remove();
+    folder_make();
+    cr_assert_eq(mkdir(in_folder(M1), 0700), 0);
+    file_make(M1 "/20261223T100000.000Z-r10-i20.db", "");
+    file_make(M1 "/20261223T105959.000Z-r50-i21-80.log", "");
+}
+
+Test(backup_plan, an_unreadable_member_directory_is_an_error)
+{
+    start_with_m1();
+    file_make(M2 ".tar.gz", "");
+    cr_assert_eq(make(0, 0), 0, "%s", err.text);
+    backup_plan_close(&plan);
+    cr_assert_eq(symlink("unmounted", in_folder(M2)), 0); /* permissions let root pass */
+    cr_assert_neq(make(0, 0), 0);
+    cr_assert_not_null(strstr(err.text, M2), "%s", err.text);
+}
+
+Test(backup_plan, a_rebuilt_cluster_without_timelines_is_not_a_stale_member)
+{
+    start_with_m1();
+    file_make(M1 "/20261223T110000.000Z-r50-i80.db", "");
+    cr_assert_eq(mkdir(in_folder(M2), 0700), 0);
+    file_make(M2 "/20261224T100000.000Z-r12-i24.db", "");
+    file_make(M2 "/20261223T101000.000Z-r12-i21-24.log", "");
+    cr_assert_eq(make(0, 0), 0, "%s", err.text);
+    begins_with(M1 "/20261223T110000.000Z-r50-i80.db", 0);
+    cr_assert_eq(unlink(in_folder(M2 "/20261223T101000.000Z-r12-i21-24.log")), 0);
+    file_make(M2 "/20261224T095900.000Z-r12-i21-24.log", "");
+    cr_assert_eq(make(0, 0), ERR_INVALID);
+    cr_assert_not_null(strstr(err.text, "several clusters"), "%s", err.text);
+}
+
 Test(backup_plan, a_folder_without_backups_is_refused)
 {
     folder_remove();
