@@ -7,6 +7,7 @@
 #include "cli/mirror/apply.h"
 #include "cli/mirror/continuity.h"
 #include "cli/mirror/diff.h"
+#include "cli/mirror/level.h"
 #include "cli/mirror/lines.h"
 #include "cli/mirror/state.h"
 
@@ -194,6 +195,7 @@ static int run(struct copy *copy, int64_t revision, struct err *err)
 
     rc = rc == 0 ? mirror_leases_look(m, err) : rc;
     rc = rc == 0 ? diff_run(&m->from, revision, &m->to, 0, visit, copy, err) : rc;
+    rc = rc == 0 && copy->lines.n > 0 ? level_for_locks(m, revision, err) : rc;
     if (rc == 0) {
         return write_lines(copy, err);
     }

@@ -6,6 +6,7 @@
 #include "cli/lib/socket.h"
 #include "cli/mirror/apply.h"
 #include "cli/mirror/continuity.h"
+#include "cli/mirror/level.h"
 #include "cli/mirror/state.h"
 
 #define IDLE_MS 250
@@ -35,6 +36,19 @@ static int drop_ended_leases(struct follow *f, struct err *err)
     return rc;
 }
 
+static bool creates_lock_key(const struct batch *batch)
+{
+    for (size_t i = 0; i < batch->n; i++) {
+        const struct change *change = &batch->changes[i];
+        struct slice line;
+
+        if (change->created && line_of_key(change->key, change->lease, &line)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int flush(struct follow *f, struct err *err)
 {
     struct mirror *m = f->m;
@@ -44,6 +58,9 @@ static int flush(struct follow *f, struct err *err)
         return 0; /* the position alone is not worth a write */
     }
     rc = continuity_confirm(m, f->revision, err);
+    if (rc == 0 && creates_lock_key(&f->batch)) {
+        rc = level_for_locks(m, f->revision, err);
+    }
     rc = rc == 0 ? apply_revisions(m, &f->batch, f->revision, err) : rc;
     if (rc == ERR_NOT_FOUND) {
         rc = drop_ended_leases(f, err);

@@ -5,10 +5,11 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#define WRITES_MAX 2000000 /* a few minutes */
-#define WRITERS    64
-#define ROUND      20000 /* writes, after which it says how far it is */
-#define SAY_BEYOND 50000
+#define WRITES_MAX   2000000 /* a few minutes */
+#define HEADROOM_MAX 100000
+#define WRITERS      64
+#define ROUND        20000 /* writes, after which it says how far it is */
+#define SAY_BEYOND   50000
 
 struct level {
     struct mirror *m;
@@ -128,6 +129,18 @@ int level_run(struct mirror *m, struct err *err)
         return rc;
     }
     return missing(m) <= WRITES_MAX ? raise_up(&level, err) : leave_behind(m, err);
+}
+
+/* The headroom makes this rare, and is small enough to mirror back to etcd. */
+int level_for_locks(struct mirror *m, int64_t revision, struct err *err)
+{
+    int64_t headroom = revision / 1000 < HEADROOM_MAX ? revision / 1000 : HEADROOM_MAX;
+    int rc = m->cannot_advance || m->to.revision >= revision - 1
+                 ? 0
+                 : advance(m, revision + headroom, false, err);
+
+    m->cannot_advance |= rc == SIDE_NEVER;
+    return rc == SIDE_NEVER ? 0 : rc;
 }
 
 int level_without_source(struct mirror *m, struct err *err)

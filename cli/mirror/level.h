@@ -11,7 +11,12 @@
  * without changing the target, unless the options allow a lower revision. */
 int level_run(struct mirror *m, struct err *err);
 
-/* The same for a lost source, whose last revision is unknown. */
+/* Call before creating lock keys that the source created up to this revision. A key's
+ * create revision is its fencing token, so it must not be lower at the target. Does
+ * nothing if the target cannot be advanced in one step. */
+int level_for_locks(struct mirror *m, int64_t revision, struct err *err);
+
+/* Like level_run, for a lost source, whose last revision is unknown. */
 int level_without_source(struct mirror *m, struct err *err);
 
 #endif

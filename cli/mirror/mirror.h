@@ -45,12 +45,13 @@ struct mirror {
     struct pool *pool;
     struct batch_limits limits; /* of a transaction of the target */
     struct report report;
-    bool met;          /* both sides have responded once */
-    bool checked;      /* plan_check has passed */
-    bool replaces;     /* --replace was given, and has not taken effect yet */
-    bool refused;      /* permanent failure: do not retry */
-    bool kept;         /* this process has kept the target's leases alive */
-    bool must_compare; /* changes were missed, or a lost lease deleted keys */
+    bool met;            /* both sides have responded once */
+    bool checked;        /* plan_check has passed */
+    bool replaces;       /* --replace was given, and has not taken effect yet */
+    bool cannot_advance; /* the target rejected AdvanceRevision */
+    bool refused;        /* permanent failure: do not retry */
+    bool kept;           /* this process has kept the target's leases alive */
+    bool must_compare;   /* changes were missed, or a lost lease deleted keys */
     int64_t next_tick_ms;
     int64_t next_cutover_ms;
 };

@@ -359,6 +359,22 @@ class FromEtcd(unittest.TestCase):
             self.must(mirror, "mirror cutover")
         self.assertGreater(second.put(b"k", b"4"), last)
 
+    def test_queued_locks_keep_their_tokens(self):
+        source, target = self.sides
+
+        def enqueue(lease):
+            for _ in range(50):
+                source.put(b"not mirrored", b"")
+            return source.put(b"lock/%x" % lease, b"", source.grant(600, lease))
+
+        tokens = {0x1: enqueue(0x1)}
+        with Mirror(source, target, "--prefix", "lock/"):
+            eventually("the holder is copied", lambda: target.get(b"lock/1"))
+            tokens[0x2] = enqueue(0x2)
+            eventually("the waiter follows", lambda: target.get(b"lock/2"))
+        for lease, token in tokens.items():
+            self.assertGreaterEqual(target.get(b"lock/%x" % lease).create_revision, token)
+
     def expect_divergence(self, mirror, kept):
         self.assertEqual(mirror.process.wait(60), 4, mirror.log())
         self.assertIn("does not continue the mirrored history", mirror.log())
@@ -466,12 +482,19 @@ class FromEtcd(unittest.TestCase):
 class FromKvd(FromEtcd):
     servers = (SERVER, ETCD)
 
-    def test_failback_after_a_failover_to_the_former_source(self):
-        """A failover advances kvd further than writes can advance etcd, so both sides are kvd."""
-        self.sides[1] = Side("failback-kvd", SERVER)
+    def use_kvd_as_target(self):
+        """For tests that advance the target further than writes can advance etcd."""
+        self.sides[1] = Side(self.id().split(".", 1)[1] + "-kvd", SERVER)
         self.addCleanup(self.sides[1].close)
         self.sides[1].cluster.wait_ready()
+
+    def test_failback_after_a_failover_to_the_former_source(self):
+        self.use_kvd_as_target()
         super().test_failback_after_a_failover_to_the_former_source()
+
+    def test_queued_locks_keep_their_tokens(self):
+        self.use_kvd_as_target()
+        super().test_queued_locks_keep_their_tokens()
 
     def setUp(self):
         if not SECONDS and not any(word in self.id() for word in (
