@@ -12,10 +12,12 @@
 #include "base/mem.h"
 #include "cli/print/quote.h"
 
-#define MARK_MAX 4096 /* bytes */
+#define COPY     "release"
+#define FILTERED "filtered" /* suffix of the mark COPY_MARK_FILTERED */
+#define MARK_MAX 4096       /* bytes */
 
 /* To be freed; NULL: the folder is not there, or is the root. */
-static char *path_of(const char *folder)
+static char *path_of(const char *folder, const char *suffix)
 {
     char *whole = realpath(folder, NULL);
     char *name = whole != NULL ? strrchr(whole, '/') : NULL;
@@ -23,7 +25,7 @@ static char *path_of(const char *folder)
 
     if (name != NULL && name[1] != '\0') {
         *name = '\0';
-        path = mem_printf("%s/.%s.release", whole, name + 1);
+        path = mem_printf("%s/.%s.%s", whole, name + 1, suffix);
     }
     free(whole);
     return path;
@@ -39,9 +41,10 @@ static size_t trimmed(const char *prefix)
     return len;
 }
 
-struct slice copy_mark_read(const char *folder, const char *prefix, struct arena *arena)
+static struct slice read_mark(const char *folder, const char *suffix, const char *prefix,
+                              struct arena *arena)
 {
-    char *path = path_of(folder);
+    char *path = path_of(folder, suffix);
     FILE *file = path != NULL ? fopen(path, "re") : NULL;
     char text[MARK_MAX];
     size_t len = file != NULL ? fread(text, 1, sizeof(text) - 1, file) : 0;
@@ -61,10 +64,28 @@ struct slice copy_mark_read(const char *folder, const char *prefix, struct arena
                : slice_of(NULL, 0);
 }
 
+struct slice copy_mark_read(const char *folder, const char *prefix, struct arena *arena)
+{
+    struct slice id = read_mark(folder, COPY, prefix, arena);
+
+    return id.len > 0 ? id : read_mark(folder, FILTERED, prefix, arena);
+}
+
+static void remove_mark(const char *folder, const char *suffix)
+{
+    char *path = path_of(folder, suffix);
+
+    if (path != NULL) {
+        unlink(path);
+    }
+    free(path);
+}
+
 int copy_mark_write(const char *folder, const char *prefix, struct slice id,
                     struct err *err)
 {
-    char *path = path_of(folder);
+    bool filtered = slice_eq(id, slice_str(COPY_MARK_FILTERED));
+    char *path = path_of(folder, filtered ? FILTERED : COPY);
     char *part = mem_printf("%s.part", path != NULL ? path : "");
     FILE *file = path != NULL ? fopen(part, "we") : NULL;
     bool good =
@@ -79,6 +100,9 @@ int copy_mark_write(const char *folder, const char *prefix, struct slice id,
         rc = err_set(err, ERR_IO, "write %s: %s", text, strerror(errno));
         free(text);
     }
+    if (good) {
+        remove_mark(folder, filtered ? COPY : FILTERED);
+    }
     free(part);
     free(path);
     return rc;
@@ -86,10 +110,6 @@ int copy_mark_write(const char *folder, const char *prefix, struct slice id,
 
 void copy_mark_remove(const char *folder)
 {
-    char *path = path_of(folder);
-
-    if (path != NULL) {
-        unlink(path);
-    }
-    free(path);
+    remove_mark(folder, COPY);
+    remove_mark(folder, FILTERED);
 }

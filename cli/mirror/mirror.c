@@ -221,12 +221,18 @@ static int attempt(struct mirror *m, struct err *err)
         return do_without_source(m, rc, err);
     }
     m->met = true;
+    if (m->mark_revision == 0 && m->handed_over) { /* by a cutover in reverse */
+        report_say(&m->report, "The target no longer has this mirror's state; exiting.");
+        return 0;
+    }
+    m->checked &= m->mark_revision != 0;
     rc = plan_check(m, err);
     rc = rc == 0 ? claim(m, err) : rc;
     if (rc != 0) {
         return rc;
     }
-    if (m->cutover.stage == CUTOVER_DONE) {
+    m->handed_over = m->cutover.stage == CUTOVER_DONE;
+    if (m->handed_over) {
         return hand_over_run(m, err);
     }
     rc = continuity_check(m, err);

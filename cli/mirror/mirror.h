@@ -49,6 +49,7 @@ struct mirror {
     bool checked;        /* plan_check has passed */
     bool replaces;       /* --replace was given, and has not taken effect yet */
     bool cannot_advance; /* the target rejected AdvanceRevision */
+    bool handed_over;    /* the last attempt found the cutover complete */
     bool refused;        /* permanent failure: do not retry */
     bool kept;           /* this process has kept the target's leases alive */
     bool must_compare;   /* changes were missed, or a lost lease deleted keys */

@@ -134,7 +134,7 @@ static int check_new(struct mirror *m, struct err *err)
     int rc = check_neighbours(m, err);
 
     rc = rc == 0 ? read_before(m, &before, err) : rc;
-    if (rc == 0 && !m->options.replace) {
+    if (rc == 0 && !m->replaces) {
         rc = check_unchanged(m, before.source_revision, err);
     }
     if (rc != 0 || before.alarm == 0) {
@@ -159,7 +159,7 @@ static int check_known(struct mirror *m, struct err *err)
                          "the target has taken over from this source, so nothing is "
                          "copied; see kvctl mirror cutover --undo");
     }
-    if (m->options.replace) {
+    if (m->replaces) {
         m->must_compare = true;
         return is_primary ? state_forget(m, err) : 0;
     }
