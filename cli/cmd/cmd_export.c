@@ -115,15 +115,19 @@ static void report(FILE *out, const struct layers *layers,
             written->files == 1 ? "" : "s", size);
     for (size_t i = 0; i < layers->n; i++) {
         struct slice base = layers->items[i].base;
+        char *name = quote_unless_plain(base);
 
         if (layers->items[i].modified) {
-            char *name = quote_unless_plain(base);
-
             fprintf(stderr,
                     "warning: the files under %s were changed after they were stored\n",
                     name);
-            free(name);
         }
+        if (layers->items[i].modes_lost) {
+            fprintf(stderr,
+                    "warning: %s has no readable manifest; all its files get mode 0600\n",
+                    name);
+        }
+        free(name);
         if (layers->items[i].n > 0) {
             fprintf(out, "%s%.*s", between, (int)base.len, (const char *)base.ptr);
             between = ", ";

@@ -262,6 +262,25 @@ static int choose_base(struct export *ex, const struct export_choice *choice,
     return 0;
 }
 
+/* The releases of other clients never had a note. One that kvctl has made live is taken
+ * to have lost it. */
+static int check_modes_lost(struct export *ex, const char *prefix, struct err *err)
+{
+    struct slice id = release_id_of(&ex->layout, ex->base);
+    struct release_pointers pointers;
+    int rc =
+        release_pointers_read(&pointers, ex->client, prefix, ex->rev, &ex->arena, err);
+
+    for (size_t i = 0; rc == 0 && i < pointers.n_log; i++) {
+        for (size_t j = 0; j < pointers.log[i].n_after; j++) {
+            const struct release_name *name = &pointers.log[i].after[j].name;
+
+            ex->modes_lost |= slice_eq(name->id, id) && name->sum.len > 0;
+        }
+    }
+    return rc == ERR_REFUSED ? 0 : rc; /* this user may not read the log */
+}
+
 static int check_whole(struct export *ex, bool optional, struct err *err)
 {
     char what[80];
@@ -298,7 +317,10 @@ int export_open(struct export *ex, struct client *client,
     arena_init(&ex->arena, LIMIT_CLIENT_ARENA);
     rc = choose_base(ex, choice, err);
     rc = rc == 0 ? each_key(ex, true, note_path, NULL, err) : rc;
-    return rc == 0 ? check_whole(ex, choice->optional, err) : rc;
+    rc = rc == 0 ? check_whole(ex, choice->optional, err) : rc;
+    return rc == 0 && ex->release && !ex->note.valid
+               ? check_modes_lost(ex, choice->prefix, err)
+               : rc;
 }
 
 void export_close(struct export *ex)

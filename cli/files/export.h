@@ -32,6 +32,7 @@ struct export
     bool release;             /* they are a release */
     struct release_note note; /* of a release */
     struct slice sum;     /* of all files, as noted when it went live; len 0: not known */
+    bool modes_lost;      /* any of the files may have been private */
     bool modified;        /* after export_read: the files do not match the manifest */
     bool beside_releases; /* they are plain keys; there are releases, but no pointer */
     struct slice *paths;  /* of all keys, without base */

@@ -59,12 +59,10 @@ static void require_sum(struct export *ex)
     }
 }
 
-/* kvctl has released these files, so their note was deleted or may not be read. Any of
- * them may have been private. */
 static void open_modes(struct file_modes *modes, const struct export *ex)
 {
     file_modes_open(modes, ex->note.modes);
-    if (ex->release && ex->note.revision == 0 && export_sum_known(ex)) {
+    if (ex->modes_lost) {
         modes->others = FILE_MODE_PRIVATE;
     }
 }

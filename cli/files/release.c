@@ -54,6 +54,7 @@ void release_note_take(struct release_note *note, struct slice value, struct are
 {
     json_t *all = json_text_load(value);
 
+    note->valid = json_is_object(all);
     note->files = number_in(all, "files");
     note->bytes = number_in(all, "bytes");
     note->message = json_text_in(all, "message", arena);

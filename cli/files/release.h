@@ -17,6 +17,7 @@
 struct release_note {
     struct slice key;
     int64_t revision; /* at which it was written; 0: there is no note */
+    bool valid;       /* it exists and is a JSON object */
     int64_t files;
     int64_t bytes;
     struct slice message;

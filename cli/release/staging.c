@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "cli/files/folder_swap.h"
 #include "cli/files/layers.h"
+#include "cli/release/switching.h"
 #include "cli/release/verify.h"
 
 int staging_directory(char **path, struct err *err)
@@ -42,6 +43,16 @@ int staging_open(struct staging *staging, const struct catalog *catalog,
     int rc = verify_release(catalog->client, &catalog->pointers, info, arena, &sum, err);
 
     *staging = (struct staging){0};
+    if (rc == 0 && !info->note.valid) {
+        char *id = switching_id_text(info->id);
+
+        rc =
+            err_set(err, ERR_EXISTS,
+                    "%s has no valid manifest, so its file modes are unknown; export it, "
+                    "set the modes and import it",
+                    id);
+        free(id);
+    }
     rc = rc == 0 ? staging_directory(&staging->root, err) : rc;
     if (rc != 0) {
         return rc;

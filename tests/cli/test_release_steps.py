@@ -338,6 +338,12 @@ class Promote(Staged):
         self.command("promote", P, PROD, "--from-user", "root", code=ARGUMENTS)
         self.assertEqual(self.listed(PROD), {})
 
+    def test_a_release_with_unknown_modes_is_neither_copied_nor_edited(self):
+        self.out("del", P + "/releases/v1.json")
+        for args in (("promote", P, PROD), ("edit", P, "run")):
+            self.assertIn("its file modes are unknown",
+                          self.command(*args, editor='echo 2 >"$1"', code=CONDITION))
+
     def test_between_clusters(self):
         staging = self.start_server()
         self.write("conf/server.conf", b"staging\n")

@@ -303,6 +303,21 @@ class Integrity(RolloutCase):
         self.host("web-1").wait_line("listens on 1")
         self.assertEqual(self.mode("web-1/server.conf"), 0o600)
 
+    def test_lost_modes_are_private_for_every_reader(self):
+        self.addCleanup(os.umask, os.umask(0o022))
+        self.release("v1", "port=1\n")
+        self.release("v2", "port=2\n")
+        self.out("del", self.prefix + "/releases/v1.json")
+        self.out("put", self.prefix + "/releases/v2.json", "not JSON")
+        self.out("put", self.prefix + "/releases/manual/server.conf", "port=3\n")
+        for name, mode in (("v1", 0o600), ("v2", 0o600), ("manual", 0o644)):
+            self.out("put", self.prefix + "/current", "%s/releases/%s/" % (self.prefix, name))
+            result = self.expect(OK, "export", self.path(name), "--prefix", self.prefix)
+            self.assertEqual(b"no readable manifest" in result.stderr, mode == 0o600)
+            self.assertEqual(self.host("host-" + name, program="true").wait(), OK)
+            for folder in (name, "host-" + name):
+                self.assertEqual(self.mode(folder + "/server.conf"), mode, folder)
+
     @needs_root
     def test_a_prepared_directory_keeps_its_owner(self):
         os.mkdir(self.path("web-1"))
