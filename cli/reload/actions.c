@@ -114,9 +114,6 @@ static void relabel(struct reload *r)
     if (config_place_relabel(&r->place, &r->state.now, &err) != 0) {
         fprintf(stderr, "%s\n", err.text);
     }
-    if (!r->state.trial && !r->state.broken) {
-        update_backup(r);
-    }
 }
 
 static void revert(struct reload *r, const struct rollout_event *cause)
@@ -172,10 +169,14 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
             log_configuration("Configuration", &r->state.now);
         }
         relabel(r);
+        if (!r->state.trial && !r->state.broken) {
+            update_backup(r);
+        }
         break;
     case ROLLOUT_SETTLE:
         config_place_settle(&r->place);
         relabel(r);
+        update_backup(r);
         break;
     case ROLLOUT_FALL_BACK:
         log_fall_back(r, cause);

@@ -323,6 +323,10 @@ static void on_ended(struct rollout *r, const struct rollout_event *event)
         revert(r, event);
         return;
     }
+    if (r->trial && event->code == 0 && r->good.known) {
+        r->good.known = false; /* a job that never stays up has succeeded with `now` */
+        request(r, ROLLOUT_SETTLE);
+    }
     give_up(r, event);
 }
 

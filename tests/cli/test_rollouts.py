@@ -150,6 +150,19 @@ class Reboots(RolloutCase):
         self.host("web-1", *args, "--settle", "60s").wait_line("listens on 1")
         self.reports("web-1", release="v1", wanted="v2", state="failed")
 
+    def test_a_job_that_runs_to_completion_falls_back_to_its_last_success(self):
+        def run_job(name, text):
+            self.release(name, text)
+            host = self.host("web-1", "--backup", self.path("backup"), "--settle", "60s",
+                             program=". $KVD_RELOAD_DIR/server.conf")
+            self.assertEqual(host.wait(), OK)
+            return host.lines
+
+        for name in ("v1", "v2", "v3"):
+            self.assertEqual(run_job(name, "echo %s\n" % name), [name])
+        self.assertEqual(run_job("v4", "exit 3\n"), ["v3"])
+        self.assertEqual(self.read("backup/server.conf"), "echo v3\n")
+
     def test_a_trial_continues_after_a_crash(self):
         self.running_host()
         self.stop_host("web-1")

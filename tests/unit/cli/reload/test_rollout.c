@@ -194,6 +194,11 @@ static void revert(void)
 
 static void settle(void)
 {
+    if (!w.rules.each && !w.alive) { /* it may be a job that runs to completion */
+        REQUIRE(w.code == 0 && !same(w.old, w.known_good));
+        w.old.release = 0;
+        return;
+    }
     REQUIRE(same(w.seen, w.folder) && can_run(w.folder));
     REQUIRE(w.rules.each ? !w.alive && w.code == 0
                          : w.alive && w.now_ms - w.seen_ms >= SETTLE_MS);
