@@ -330,6 +330,23 @@ static void on_ended(struct rollout *r, const struct rollout_event *event)
     give_up(r, event);
 }
 
+/* Some programs survive SIGQUIT: a JVM only prints its threads. */
+static void on_shutdown(struct rollout *r, const struct rollout_event *event)
+{
+    bool final = event->code != SIGQUIT || (r->shutdown_signal != 0 && r->resume_ms == 0);
+
+    r->shutdown_signal = event->code;
+    r->resume_ms = final ? 0 : event->now_ms + r->rules.grace_ms;
+    if (r->program == PROGRAM_DOWN) {
+        request_exit(r, KILLED_BY(event->code));
+    }
+}
+
+static bool may_resume(const struct rollout *r)
+{
+    return r->resume_ms != 0 && r->program == PROGRAM_RUNS;
+}
+
 static void notify_program(struct rollout *r, int64_t now_ms)
 {
     if (r->program == PROGRAM_DOWN || (r->program == PROGRAM_RUNS && r->rules.signals)) {
@@ -389,16 +406,16 @@ static void apply(struct rollout *r, const struct rollout_event *event)
         on_ended(r, event);
         break;
     case ROLLOUT_SHUTDOWN:
-        r->shutdown_signal = event->code;
-        if (r->program == PROGRAM_DOWN) {
-            request_exit(r, KILLED_BY(event->code));
-        }
+        on_shutdown(r, event);
         break;
     }
 }
 
 static void decide(struct rollout *r, int64_t now_ms)
 {
+    if (may_resume(r) && now_ms >= r->resume_ms) {
+        r->resume_ms = r->shutdown_signal = 0;
+    }
     if (r->kill_ms != 0 && now_ms >= r->kill_ms) {
         r->kill_ms = now_ms + r->rules.grace_ms + 1;
         request(r, ROLLOUT_KILL);
@@ -429,7 +446,7 @@ enum rollout_action rollout_step(struct rollout *r, const struct rollout_event *
 
 int64_t rollout_deadline_ms(const struct rollout *r)
 {
-    return is_settling(r) ? r->settles_ms : r->kill_ms;
+    return is_settling(r) ? r->settles_ms : may_resume(r) ? r->resume_ms : r->kill_ms;
 }
 
 bool rollout_status(const struct rollout *r, struct host_status *status)

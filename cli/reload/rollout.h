@@ -132,6 +132,7 @@ struct rollout {
     int64_t hold_ms;        /* from then on, key changes wait for the end of the trial */
     int64_t kill_ms;        /* 0: the job has not been stopped */
     int shutdown_signal;    /* 0: none */
+    int64_t resume_ms;      /* SIGQUIT is forgotten if the program still runs; 0: never */
     int exit_code;          /* for ROLLOUT_EXIT */
     unsigned due;           /* a bit for each action */
 };

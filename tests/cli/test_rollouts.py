@@ -94,6 +94,16 @@ class Failures(RolloutCase):
         self.assertEqual(self.release("v2", "port=2\n", "--wait", "30s").returncode, OK)
         eventually("the second server runs", lambda: host.lines == ["serves"] * 2)
 
+    def test_a_program_that_survives_sigquit_still_receives_releases(self):
+        host = self.running_host("--grace", "500ms", program=(
+            "exec /usr/bin/python3 -uc 'import signal, time;"
+            "signal.signal(signal.SIGQUIT, lambda *_: print(\"threads\"));"
+            "print(\"ready\"); time.sleep(100)'"))
+        host.wait_line("ready")
+        host.signal(signal.SIGQUIT)
+        host.wait_line("threads")
+        self.assertEqual(self.release("v2", "port=2\n", "--wait", "30s").returncode, OK)
+
     def test_a_failed_each_command_is_reverted_and_halts_the_rollout(self):
         self.release("v1", "port=1\n")
         for name in ("web-1", "web-2"):
