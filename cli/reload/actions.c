@@ -116,19 +116,22 @@ static void relabel(struct reload *r)
     }
 }
 
-static void revert(struct reload *r, const struct rollout_event *cause)
+static enum rollout_event_kind revert(struct reload *r, const struct rollout_event *cause)
 {
     struct config_version failed = r->place.now;
+    struct config_version found = {0};
 
     if (config_place_back(&r->place, r->err) != 0) {
         r->state.exit_code = EXIT_ERROR;
         r->exits = true;
-        return;
+        return ROLLOUT_TICK;
     }
     log_versions("%s failed, rolled back to %s: %s\n", &failed, &r->state.now,
                  cause->why);
     note_replaced(r);
     *r->err = (struct err){0}; /* if the program could not start, that is dealt with */
+    found.known = file_digest_of_folder(r->place.swap.folder, &found.digest) == 0;
+    return config_same_files(&found, &r->state.now) ? ROLLOUT_TICK : ROLLOUT_MODIFIED;
 }
 
 /* ---- actions ---- */
@@ -159,8 +162,7 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
 {
     switch (action) {
     case ROLLOUT_REVERT:
-        revert(r, cause);
-        break;
+        return (struct rollout_event){.kind = revert(r, cause)};
     case ROLLOUT_REMEMBER:
         failures_save(r->options, &r->state);
         break;

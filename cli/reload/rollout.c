@@ -398,6 +398,10 @@ static void apply(struct rollout *r, const struct rollout_event *event)
     case ROLLOUT_INSTALLED:
         on_installed(r, event);
         break;
+    case ROLLOUT_MODIFIED: /* so that no candidate counts as already installed */
+        r->now.verified = false;
+        r->now.digest = nothing.digest;
+        break;
     case ROLLOUT_DRAINING:
         on_draining(r, event);
         break;

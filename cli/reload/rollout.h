@@ -37,6 +37,7 @@ enum rollout_event_kind {
     ROLLOUT_ADMITTED,    /* this host has a slot */
     ROLLOUT_HALTED,      /* the candidate failed on another host */
     ROLLOUT_INSTALLED,   /* the candidate has replaced the directory */
+    ROLLOUT_MODIFIED,    /* the directory that was restored has local edits */
     ROLLOUT_DRAINING,    /* the program has exited, but other processes of its job run */
     ROLLOUT_ENDED,       /* all processes of the job have exited */
     ROLLOUT_UNSTARTABLE, /* the program cannot be executed */
@@ -54,7 +55,7 @@ struct rollout_event {
 /* Actions that are due at the same time are returned in this order. */
 enum rollout_action {
     ROLLOUT_WAIT,
-    ROLLOUT_REVERT,    /* restore the last known good directory */
+    ROLLOUT_REVERT, /* restore the last known good directory; result: MODIFIED if it is */
     ROLLOUT_REMEMBER,  /* save the failed verdicts for the next start of kvctl */
     ROLLOUT_ADOPT,     /* the installed files are now known as `now` */
     ROLLOUT_SETTLE,    /* discard the previous directory and update the backup */

@@ -283,6 +283,13 @@ class Integrity(RolloutCase):
         self.assertIn("differ from those that were released",
                       self.reports("web-1", release="v1", state="refused")["why"])
 
+    def test_a_rollback_replaces_local_edits_that_a_revert_has_restored(self):
+        self.running_host("--settle", "1s")
+        self.write("web-1/server.conf", "port=7\n")
+        self.rejected("v2", "exit 3\n")
+        self.out("release", "rollback", self.prefix, "--wait", "30s")
+        self.assertEqual(self.read("web-1/server.conf"), "port=1\n")
+
     def test_a_modified_backup_is_not_used(self):
         args = ("--backup", self.path("backup"), "--check", CHECK)
         self.running_host(*args)
