@@ -147,7 +147,8 @@ static int take_key(struct parser *p, struct slice place, struct err *err)
             part->instead = written; /* {{/separator| }} */
         }
     }
-    if (begins_with(part->instead, "default ") ||
+    if ((key.len < len && begins_with(part->instead, "default ")) ||
+        begins_with(part->instead, "default \"") ||
         begins_with(part->instead, "default(")) {
         return refuse(p, place, "has no functions: write {{/KEY|DEFAULT}}", err);
     }
@@ -290,6 +291,26 @@ static int render_key(struct renderer *r, const struct template_part *part,
     return 0;
 }
 
+/* A final line break is harmless where the line of the template ends anyway. */
+static bool breaks_line(const struct renderer *r, const struct template_part *part,
+                        struct slice value)
+{
+    const struct template_part *next = part + 1;
+    bool ends_line = next == r->template->parts + r->template->n ||
+                     (next->kind == PART_TEXT &&
+                      (begins_with(next->text, "\n") || begins_with(next->text, "\r\n")));
+    bool broken = false;
+
+    for (size_t i = 0; i < value.len; i++) {
+        if (value.ptr[i] == '\n' || value.ptr[i] == '\r') {
+            broken = true;
+        } else if (broken) {
+            return true;
+        }
+    }
+    return broken && !ends_line;
+}
+
 static int render_part(struct renderer *r, const struct template_part *part,
                        struct err *err)
 {
@@ -314,9 +335,8 @@ static int render_part(struct renderer *r, const struct template_part *part,
     case PART_END:
         break;
     }
-    if (rc == 0 && r->template->is_env && part->kind != PART_TEXT && text.len > 0 &&
-        (memchr(text.ptr, '\n', text.len) != NULL ||
-         memchr(text.ptr, '\r', text.len) != NULL)) {
+    if (rc == 0 && r->template->is_env && part->kind != PART_TEXT &&
+        breaks_line(r, part, text)) {
         rc = err_set(err, ERR_INVALID,
                      "%s:%zu: a value contains a line break and would set another "
                      "variable; for such values give --env a directory",

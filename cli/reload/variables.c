@@ -45,8 +45,9 @@ static int add(struct variables *variables, struct slice name, struct slice valu
     for (size_t i = 0; i < variables->n; i++) {
         if (strncmp(variables->items[i], (const char *)name.ptr, name.len) == 0 &&
             variables->items[i][name.len] == '=') {
-            return err_set(err, ERR_INVALID, "%s: this variable is already set above",
-                           where);
+            variables->bytes -= strlen(variables->items[i]) + 1;
+            free(variables->items[i]); /* the last one counts, as in a shell */
+            variables->items[i] = variables->items[--variables->n];
         }
     }
     if (value.len > 0 && memchr(value.ptr, 0, value.len) != NULL) {

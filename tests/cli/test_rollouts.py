@@ -250,6 +250,14 @@ class Templates(RolloutCase):
                       self.reports("web-1", state="refused")["why"])
         self.assertEqual(host.lines, ["one ours"])
 
+    def test_a_value_may_end_with_a_newline_at_the_end_of_a_line(self):
+        self.out("put", self.key, "one\n")
+        self.write("conf/env.kvt", "A={{%s}}\nB={{%s}}" % (self.key, self.key))
+        host = self.running_host("--render", "--env", "env", program="echo $A $B; exec sleep 100")
+        host.wait_line("one one")
+        self.write("conf/env.kvt", "A={{%s}}B=other\n" % self.key)
+        self.assertIn("a value contains a line break", self.rejected("v2", "port=2\n"))
+
     def test_too_many_keys_are_refused_with_the_limit(self):
         self.running_host("--render")
         self.write("conf/many.kvt", "".join("{{/none/%d|}}" % i for i in range(256)))

@@ -93,6 +93,9 @@ Test(template, ignores_spaces_inside_placeholders)
     gives("[{{/no| }}][{{ /no | }}]", "[ ][]");
     refused("{{/db/host\xc2\xa0|x}}", ERR_INVALID,
             "a.kvt:1: {{/db/host\\u00a0|x}} has an invisible character in its key");
+    gives("{{/no|default text}}", "default text");
+    refused("{{/no|default \"x\"}}", ERR_INVALID,
+            "a.kvt:1: {{/no|default \"x\"}} has no functions: write {{/KEY|DEFAULT}}");
     refused("{{/no | default 1}}", ERR_INVALID,
             "a.kvt:1: {{/no | default 1}} has no functions: write {{/KEY|DEFAULT}}");
 }

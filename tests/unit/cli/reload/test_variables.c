@@ -54,6 +54,16 @@ Test(variables, lines_may_end_with_carriage_returns)
     variables_free(&variables);
 }
 
+Test(variables, the_last_value_of_a_repeated_name_counts)
+{
+    cr_assert_eq(read_text("A=1\nAB=2\nA=3"), 0, "%s", err.text);
+
+    cr_assert_eq(variables.n, 2);
+    cr_assert_str_eq(variables.items[0], "AB=2");
+    cr_assert_str_eq(variables.items[1], "A=3");
+    variables_free(&variables);
+}
+
 #define BAD_NAME                                                                         \
     "app.env, line 1: a variable name consists of letters, digits and underscores, "     \
     "and does not begin with a digit or KVD_RELOAD_"
@@ -69,7 +79,6 @@ Test(variables, what_could_mean_two_things_is_refused)
         {"TOKEN: secret==", BAD_NAME},
         {"1A=x", BAD_NAME},
         {"KVD_RELOAD_DIR=/", BAD_NAME},
-        {"A=1\nAB=2\nA=3", "app.env, line 3: this variable is already set above"},
         {"A = 1", "app.env, line 1: remove the spaces around ="},
         {"A=1 ", "app.env, line 1: remove the spaces around the value"},
         {"A=1 # why", "app.env, line 1: put the comment on a line of its own"},
