@@ -102,8 +102,9 @@ void child_stop_with(struct child *child)
 static bool is_login(const char *variable)
 {
     static const char *const logins[] = {
-        "KVCTL_USER=",   "KVCTL_PASSWORD=",   "KVCTL_PASSWORD_FILE=",
-        "ETCDCTL_USER=", "ETCDCTL_PASSWORD=", "ETCDCTL_PASSWORD_FILE="};
+        "KVCTL_USER=",         "KVCTL_PASSWORD=",   "KVCTL_PASSWORD_FILE=",
+        "ETCDCTL_USER=",       "ETCDCTL_PASSWORD=", "ETCDCTL_PASSWORD_FILE=",
+        "KVCTL_FROM_PASSWORD="};
 
     for (size_t i = 0; i < ARRAY_LEN(logins); i++) {
         if (strncmp(variable, logins[i], strlen(logins[i])) == 0) {

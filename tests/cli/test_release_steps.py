@@ -91,7 +91,8 @@ class Integrity(Case):
         self.assertIn(b"the files were not verified", status.stderr)
         promote = ("release", "promote", "/s", PROD, "--from", server)
         self.fails(ERROR, "source /s", *promote)
-        self.out(*promote, "--from-user", "root", env={"KVCTL_FROM_PASSWORD": "pw"})
+        self.out(*promote, "--from-user", "root", "--check", "! printenv KVCTL_FROM_PASSWORD",
+                 env={"KVCTL_FROM_PASSWORD": "pw"})
         self.assertEqual(self.stored("server.conf", PROD), b"port=1\n")
 
     def test_keep_spares_the_rollback_target(self):

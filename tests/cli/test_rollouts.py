@@ -85,6 +85,15 @@ class Failures(RolloutCase):
         self.reports("web-1", release="", wanted="v1", state="failed", why="sh ended with 3")
         self.status(HOST)
 
+    def test_wait_names_a_host_that_runs_no_release(self):
+        self.running_host("--each", program=". $KVD_RELOAD_DIR/server.conf; [ ! -e %s ]"
+                          % self.path("down"))
+        self.write("down")
+        self.rejected("v2", "port=2\n")
+        self.reports("web-1", release="", wanted="v2", state="failed")
+        self.assertEqual(self.rejected("v2", "port=2\n"),
+                         "Error: web-1 failed to start v2 and runs no release: sh ended with 1\n")
+
     def test_a_start_script_never_runs_beside_its_previous_server(self):
         self.write("server", "mkdir $1 || exit 1; trap 'sleep 0.5; rmdir $1; exit' TERM\n"
                              "echo serves; while :; do sleep 0.05; done\n")
