@@ -14,7 +14,8 @@ export function compareFiles(left, right) {
     const sides = [left, right].map(({files, note}) => {
         const modes = ["executable", "private"].map((mode) => [mode, pathsOf(note[mode])]);
         const modeOf = (path) => modes.flatMap(([mode, paths]) => (paths.has(path) ? mode : []));
-        return {files, modeOf: (path) => modeOf(path).join(", ") || "ordinary"};
+        const known = Object.keys(note).length > 0; // without a manifest, any file may be private
+        return {files, known, modeOf: (path) => modeOf(path).join(", ") || "ordinary"};
     });
     return [...new Set([...left.files.keys(), ...right.files.keys()])].sort().flatMap((path) => {
         const [before, after] = sides.map(({files}) => files.get(path));
@@ -27,7 +28,9 @@ export function compareFiles(left, right) {
             modes,
             values: [before, after].map((bytes) => (bytes === undefined ? null : valueOf(bytes))),
             compare: comparer(),
-            hidden: modes.some((mode) => mode.includes("private")),
+            hidden: sides.some(
+                ({files, known}, i) => files.has(path) && (!known || modes[i].includes("private")),
+            ),
         };
     });
 }

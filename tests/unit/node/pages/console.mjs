@@ -220,6 +220,12 @@ const tests = {
         );
     },
 
+    "the files of a release without a manifest are masked"() {
+        const [none, files] = [{files: new Map(), note: {}}, new Map([["key", "1"]])];
+        assert.equal(compareFiles(none, {files, note: {}})[0].hidden, true);
+        assert.equal(compareFiles(none, {files, note: {files: 1}})[0].hidden, false);
+    },
+
     "a change of mode alone is a difference"() {
         const files = new Map([["run", "1"]]);
         const rows = compareFiles({files, note: {}}, {files, note: {executable: ["run"]}});
