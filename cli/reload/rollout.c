@@ -139,6 +139,23 @@ static void adopt(struct rollout *r, int64_t now_ms)
     finish(r, ROLLOUT_FINISH);
 }
 
+/* A run of --each is not interrupted. And while a new release may replace one on trial,
+ * key changes may do so only for a while. A candidate that waited here would hide newer
+ * ones, such as its rollback, so it is dropped and read again after the trial. One that
+ * has a slot keeps it. */
+static bool defer(struct rollout *r, int64_t now_ms)
+{
+    if (!r->trial ||
+        !(r->rules.each || (same_switches(&r->next, &r->now) && now_ms >= r->hold_ms))) {
+        return false;
+    }
+    if (r->candidate != CANDIDATE_ADMITTED) {
+        r->deferred = true;
+        finish(r, ROLLOUT_FINISH);
+    }
+    return true;
+}
+
 static void on_found(struct rollout *r, const struct rollout_event *event)
 {
     const struct config_version *found = event->version;
@@ -162,7 +179,7 @@ static void on_found(struct rollout *r, const struct rollout_event *event)
     } else if (config_same_files(found, &r->now) ||
                (r->now.verified && strcmp(found->content, r->now.content) == 0)) {
         adopt(r, event->now_ms);
-    } else {
+    } else if (!defer(r, event->now_ms)) {
         r->candidate = CANDIDATE_PENDING;
         request(r, ROLLOUT_STAGE);
     }
@@ -218,18 +235,10 @@ static void on_installed(struct rollout *r, const struct rollout_event *event)
     }
 }
 
-/* A failure must be attributed to the configuration that caused it. And while a new
- * release may always replace one on trial, key changes may do so only for a while. */
-static bool must_hold(const struct rollout *r, int64_t now_ms)
+/* A failure must be attributed to the configuration that caused it. */
+static bool must_hold(const struct rollout *r)
 {
-    if (r->program == PROGRAM_DRAINING) {
-        return true;
-    }
-    if (r->rules.each) {
-        return r->trial;
-    }
-    return r->trial &&
-           (r->retry || (same_switches(&r->next, &r->now) && now_ms >= r->hold_ms));
+    return r->program == PROGRAM_DRAINING || (r->trial && r->retry);
 }
 
 static void advance_candidate(struct rollout *r, int64_t now_ms)
@@ -241,7 +250,7 @@ static void advance_candidate(struct rollout *r, int64_t now_ms)
     }
     if (r->refresh && strcmp(r->next.stored, r->now.stored) != 0) {
         finish(r, ROLLOUT_FINISH); /* its release was reverted in the meantime */
-    } else if (!must_hold(r, now_ms)) {
+    } else if (!must_hold(r) && !defer(r, now_ms)) {
         r->candidate = needs_slot ? CANDIDATE_PENDING : r->candidate;
         request(r, needs_slot ? ROLLOUT_QUEUE : ROLLOUT_INSTALL);
     }
@@ -427,6 +436,9 @@ static void decide(struct rollout *r, int64_t now_ms)
         settle(r);
     } else if (r->shutdown_signal == 0 && r->stale) {
         notify_program(r, now_ms);
+    } else if (r->deferred && !r->trial) {
+        r->deferred = false;
+        request(r, ROLLOUT_REREAD);
     }
     if (r->due == 0 && r->shutdown_signal == 0) {
         advance_candidate(r, now_ms);

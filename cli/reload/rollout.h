@@ -120,6 +120,7 @@ struct rollout {
     enum rollout_candidate candidate;
     struct config_version next; /* the candidate */
     bool refresh;               /* it came from ROLLOUT_REFRESHED */
+    bool deferred;              /* one was dropped until the end of the trial */
     bool retry;                 /* its release was rejected with other key values */
 
     enum rollout_program program;

@@ -126,6 +126,22 @@ class Failures(RolloutCase):
             host.lines for host in self.hosts.values()) == [["1"], ["1", "2", "1"]])
         self.assertEqual(self.release("v3", "port=3\n", "--wait", "30s").returncode, OK)
 
+    def test_each_skips_a_release_that_is_withdrawn_while_the_command_runs(self):
+        self.write("go-1")
+        host = self.running_host(
+            "--each", program=(
+                ". $KVD_RELOAD_DIR/server.conf; echo runs $port;"
+                "until [ -e %s$port ]; do sleep 0.05; done" % self.path("go-")))
+        self.release("v2", "port=2\n")
+        host.wait_line("runs 2")
+        self.release("v3", "port=3\n", "--wait", "1s")
+        self.out("release", "rollback", self.prefix)
+        self.release("v4", "port=4\n", "--wait", "1s")
+        for port in "234":
+            self.write("go-" + port)
+        self.runs("web-1", "v4")
+        self.assertNotIn("runs 3", host.lines)
+
     def test_a_deleted_layer_is_an_error(self):
         top = self.prefix + "-top"
         self.write("top/server.conf", "port=2\n")
