@@ -6,6 +6,8 @@
 #include "cli/reload/reload_parts.h"
 #include "cli/reload/variables.h"
 
+#define CENTURY_MS (INT64_C(100) * 365 * 24 * 3600 * 1000)
+
 static int read_environment(const struct reload *r, const struct config_version *version,
                             const char *folder, struct variables *env, struct err *err)
 {
@@ -28,6 +30,20 @@ static int read_environment(const struct reload *r, const struct config_version 
     return 0;
 }
 
+/* If kvctl is killed, the kernel signals only its child, which may be a start script. The
+ * server would keep running beside the next instance. */
+static void start_watchdog(struct reload *r)
+{
+    int64_t never_ms = watchdog_now_ms() + CENTURY_MS;
+    struct watchdog_times times = {.term_at_ms = never_ms,
+                                   .kill_at_ms = never_ms + r->options->grace_ms};
+    struct err err;
+
+    if (watchdog_start(&r->watchdog, r->child.job, times, &err) != 0) {
+        fprintf(stderr, "The program runs without a watchdog: %s\n", err.text);
+    }
+}
+
 int program_start(struct reload *r, struct err *err)
 {
     struct child_spec spec = {.argv = r->command,
@@ -45,6 +61,9 @@ int program_start(struct reload *r, struct err *err)
         rc = child_start(&r->child, &spec, err);
     }
     variables_free(&env);
+    if (rc == 0 && !r->options->each) {
+        start_watchdog(r);
+    }
     if (rc != 0 && r->child.exit_code == 0) {
         r->child.exit_code = (int)exit_code_of(rc);
     }

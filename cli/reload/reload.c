@@ -54,6 +54,7 @@ static void poll_program(struct reload *r)
     } else if (state == CHILD_DRAINING) {
         actions_run(r, (struct rollout_event){.kind = ROLLOUT_DRAINING});
     } else if (state == CHILD_ENDED) {
+        watchdog_end(&r->watchdog, false);
         snprintf(why, sizeof(why), "%s ended with %d", r->command[0], r->child.exit_code);
         if (r->options->each && r->child.exit_code != 0) {
             fprintf(stderr, "%s.\n", why);

@@ -11,6 +11,7 @@
 #include "cli/reload/reload.h"
 #include "cli/reload/rollout.h"
 #include "cli/run/signals.h"
+#include "cli/run/watchdog.h"
 
 struct reload {
     const struct reload_options *options;
@@ -25,6 +26,7 @@ struct reload {
     struct edited *edited;
     char remark[ERR_TEXT_MAX]; /* about a local edit, for the report */
     struct child child;
+    struct watchdog watchdog; /* stops the program's job if kvctl is killed */
     struct check check;
     struct err trouble; /* why the cluster could not be read; logged once */
     bool exits;

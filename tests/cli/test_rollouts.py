@@ -103,6 +103,16 @@ class Failures(RolloutCase):
         self.assertEqual(self.release("v2", "port=2\n", "--wait", "30s").returncode, OK)
         eventually("the second server runs", lambda: host.lines == ["serves"] * 2)
 
+    def test_the_server_of_a_start_script_stops_when_kvctl_is_killed(self):
+        self.write("server", "trap 'echo stopped >$1; exit' TERM; echo serves\n"
+                             "for i in $(seq 1000); do sleep 0.1 & wait; done\n")
+        self.write("state")
+        host = self.running_host(
+            program="sh %s %s; exit $?" % (self.path("server"), self.path("state")))
+        host.wait_line("serves")
+        host.signal(signal.SIGKILL)
+        self.contains("state", "stopped\n")
+
     def test_a_program_that_survives_sigquit_still_receives_releases(self):
         host = self.running_host("--grace", "500ms", program=(
             "exec /usr/bin/python3 -uc 'import signal, time;"
