@@ -15,6 +15,7 @@ import test_kvctl as kvctl
 import test_release
 from test_kvctl import ARGUMENTS, CONDITION, ERROR, INPUT, OK
 from test_release import P
+from test_watch_lock import eventually
 
 PROD = kvctl.BASE + "/prod"
 
@@ -355,6 +356,29 @@ class Promote(Staged):
         self.assertEqual((self.current(), self.stored("server.conf")),
                          ("/releases/s2/", b"staging\n"))
         self.command("diff", P, "--from", staging)
+
+    def test_from_a_cluster_with_tls_and_authentication(self):
+        self.out("cert", "init", self.path("tls"), "--members", "m1", "--hosts", "127.0.0.1")
+        url, authority = "https://127.0.0.1:%d" % kvctl.ports.take(), self.path("tls/ca.crt")
+        server = subprocess.Popen(
+            [kvctl.SERVER, "--data-dir", self.path("data"), "--listen-client-urls", url,
+             "--listen-peer-urls", "http://127.0.0.1:%d" % kvctl.ports.take(),
+             "--cert-file", self.path("tls/m1.crt"), "--key-file", self.path("tls/m1.key")],
+            stderr=subprocess.DEVNULL)
+        self.addCleanup(server.wait)
+        self.addCleanup(server.terminate)
+        eventually("the source responds", lambda: kvctl.run(
+            ["get", "x", "--cacert", authority], endpoints=url).returncode == OK)
+        for line in ("import %s --prefix /s --release-id s1" % self.path("conf"), "role add root",
+                     "user add root:pw", "user grant-role root root", "auth enable"):
+            self.out(*line.split(), "--cacert", authority, endpoints=url)
+        promote = ("release", "promote", "/s", PROD, "--from", url, "--from-user", "root")
+        self.fails(kvctl.CONNECTION, "unknown CA", *promote, env={"KVCTL_FROM_PASSWORD": "pw"})
+        promote += ("--from-cacert", authority)
+        self.fails(ERROR, "authentication failed", *promote, env={"KVCTL_FROM_PASSWORD": "wp"})
+        self.assertEqual(self.listed(PROD), {})
+        self.out(*promote, env={"KVCTL_FROM_PASSWORD": "pw"})
+        self.assertEqual((list(self.listed(PROD)), self.modes(PROD)), (["s1"], self.modes(P)))
 
     def test_a_mirror_to_another_prefix_warns(self):
         result = self.expect(OK, "mirror", "--from", kvctl.ENDPOINTS, "--prefix", P + "/",
