@@ -139,6 +139,23 @@ static void adopt(struct rollout *r, int64_t now_ms)
     finish(r, ROLLOUT_FINISH);
 }
 
+/* A run of --each is not interrupted. And while a new release may replace one on trial,
+ * key changes may do so only for a while. A candidate that waited here would hide newer
+ * ones, such as its rollback, so it is dropped and read again after the trial. One that
+ * has a slot keeps it. */
+static bool defer(struct rollout *r, int64_t now_ms)
+{
+    if (!r->trial ||
+        !(r->rules.each || (same_switches(&r->next, &r->now) && now_ms >= r->hold_ms))) {
+        return false;
+    }
+    if (r->candidate != CANDIDATE_ADMITTED) {
+        r->deferred = true;
+        finish(r, ROLLOUT_FINISH);
+    }
+    return true;
+}
+
 static void on_found(struct rollout *r, const struct rollout_event *event)
 {
     const struct config_version *found = event->version;
@@ -162,7 +179,7 @@ static void on_found(struct rollout *r, const struct rollout_event *event)
     } else if (config_same_files(found, &r->now) ||
                (r->now.verified && strcmp(found->content, r->now.content) == 0)) {
         adopt(r, event->now_ms);
-    } else {
+    } else if (!defer(r, event->now_ms)) {
         r->candidate = CANDIDATE_PENDING;
         request(r, ROLLOUT_STAGE);
     }
@@ -218,18 +235,10 @@ static void on_installed(struct rollout *r, const struct rollout_event *event)
     }
 }
 
-/* A failure must be attributed to the configuration that caused it. And while a new
- * release may always replace one on trial, key changes may do so only for a while. */
-static bool must_hold(const struct rollout *r, int64_t now_ms)
+/* A failure must be attributed to the configuration that caused it. */
+static bool must_hold(const struct rollout *r)
 {
-    if (r->program == PROGRAM_DRAINING) {
-        return true;
-    }
-    if (r->rules.each) {
-        return r->trial;
-    }
-    return r->trial &&
-           (r->retry || (same_switches(&r->next, &r->now) && now_ms >= r->hold_ms));
+    return r->program == PROGRAM_DRAINING || (r->trial && r->retry);
 }
 
 static void advance_candidate(struct rollout *r, int64_t now_ms)
@@ -241,7 +250,7 @@ static void advance_candidate(struct rollout *r, int64_t now_ms)
     }
     if (r->refresh && strcmp(r->next.stored, r->now.stored) != 0) {
         finish(r, ROLLOUT_FINISH); /* its release was reverted in the meantime */
-    } else if (!must_hold(r, now_ms)) {
+    } else if (!must_hold(r) && !defer(r, now_ms)) {
         r->candidate = needs_slot ? CANDIDATE_PENDING : r->candidate;
         request(r, needs_slot ? ROLLOUT_QUEUE : ROLLOUT_INSTALL);
     }
@@ -323,7 +332,28 @@ static void on_ended(struct rollout *r, const struct rollout_event *event)
         revert(r, event);
         return;
     }
+    if (r->trial && event->code == 0 && r->good.known) {
+        r->good.known = false; /* a job that never stays up has succeeded with `now` */
+        request(r, ROLLOUT_SETTLE);
+    }
     give_up(r, event);
+}
+
+/* Some programs survive SIGQUIT: a JVM only prints its threads. */
+static void on_shutdown(struct rollout *r, const struct rollout_event *event)
+{
+    bool final = event->code != SIGQUIT || (r->shutdown_signal != 0 && r->resume_ms == 0);
+
+    r->shutdown_signal = event->code;
+    r->resume_ms = final ? 0 : event->now_ms + r->rules.grace_ms;
+    if (r->program == PROGRAM_DOWN) {
+        request_exit(r, KILLED_BY(event->code));
+    }
+}
+
+static bool may_resume(const struct rollout *r)
+{
+    return r->resume_ms != 0 && r->program == PROGRAM_RUNS;
 }
 
 static void notify_program(struct rollout *r, int64_t now_ms)
@@ -377,6 +407,10 @@ static void apply(struct rollout *r, const struct rollout_event *event)
     case ROLLOUT_INSTALLED:
         on_installed(r, event);
         break;
+    case ROLLOUT_MODIFIED: /* so that no candidate counts as already installed */
+        r->now.verified = false;
+        r->now.digest = nothing.digest;
+        break;
     case ROLLOUT_DRAINING:
         on_draining(r, event);
         break;
@@ -385,16 +419,16 @@ static void apply(struct rollout *r, const struct rollout_event *event)
         on_ended(r, event);
         break;
     case ROLLOUT_SHUTDOWN:
-        r->shutdown_signal = event->code;
-        if (r->program == PROGRAM_DOWN) {
-            request_exit(r, KILLED_BY(event->code));
-        }
+        on_shutdown(r, event);
         break;
     }
 }
 
 static void decide(struct rollout *r, int64_t now_ms)
 {
+    if (may_resume(r) && now_ms >= r->resume_ms) {
+        r->resume_ms = r->shutdown_signal = 0;
+    }
     if (r->kill_ms != 0 && now_ms >= r->kill_ms) {
         r->kill_ms = now_ms + r->rules.grace_ms + 1;
         request(r, ROLLOUT_KILL);
@@ -402,6 +436,9 @@ static void decide(struct rollout *r, int64_t now_ms)
         settle(r);
     } else if (r->shutdown_signal == 0 && r->stale) {
         notify_program(r, now_ms);
+    } else if (r->deferred && !r->trial) {
+        r->deferred = false;
+        request(r, ROLLOUT_REREAD);
     }
     if (r->due == 0 && r->shutdown_signal == 0) {
         advance_candidate(r, now_ms);
@@ -425,7 +462,7 @@ enum rollout_action rollout_step(struct rollout *r, const struct rollout_event *
 
 int64_t rollout_deadline_ms(const struct rollout *r)
 {
-    return is_settling(r) ? r->settles_ms : r->kill_ms;
+    return is_settling(r) ? r->settles_ms : may_resume(r) ? r->resume_ms : r->kill_ms;
 }
 
 bool rollout_status(const struct rollout *r, struct host_status *status)

@@ -37,6 +37,7 @@ enum rollout_event_kind {
     ROLLOUT_ADMITTED,    /* this host has a slot */
     ROLLOUT_HALTED,      /* the candidate failed on another host */
     ROLLOUT_INSTALLED,   /* the candidate has replaced the directory */
+    ROLLOUT_MODIFIED,    /* the directory that was restored has local edits */
     ROLLOUT_DRAINING,    /* the program has exited, but other processes of its job run */
     ROLLOUT_ENDED,       /* all processes of the job have exited */
     ROLLOUT_UNSTARTABLE, /* the program cannot be executed */
@@ -54,7 +55,7 @@ struct rollout_event {
 /* Actions that are due at the same time are returned in this order. */
 enum rollout_action {
     ROLLOUT_WAIT,
-    ROLLOUT_REVERT,    /* restore the last known good directory */
+    ROLLOUT_REVERT, /* restore the last known good directory; result: MODIFIED if it is */
     ROLLOUT_REMEMBER,  /* save the failed verdicts for the next start of kvctl */
     ROLLOUT_ADOPT,     /* the installed files are now known as `now` */
     ROLLOUT_SETTLE,    /* discard the previous directory and update the backup */
@@ -119,6 +120,7 @@ struct rollout {
     enum rollout_candidate candidate;
     struct config_version next; /* the candidate */
     bool refresh;               /* it came from ROLLOUT_REFRESHED */
+    bool deferred;              /* one was dropped until the end of the trial */
     bool retry;                 /* its release was rejected with other key values */
 
     enum rollout_program program;
@@ -132,6 +134,7 @@ struct rollout {
     int64_t hold_ms;        /* from then on, key changes wait for the end of the trial */
     int64_t kill_ms;        /* 0: the job has not been stopped */
     int shutdown_signal;    /* 0: none */
+    int64_t resume_ms;      /* SIGQUIT is forgotten if the program still runs; 0: never */
     int exit_code;          /* for ROLLOUT_EXIT */
     unsigned due;           /* a bit for each action */
 };

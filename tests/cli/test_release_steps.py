@@ -15,6 +15,7 @@ import test_kvctl as kvctl
 import test_release
 from test_kvctl import ARGUMENTS, CONDITION, ERROR, INPUT, OK
 from test_release import P
+from test_watch_lock import eventually
 
 PROD = kvctl.BASE + "/prod"
 
@@ -91,7 +92,8 @@ class Integrity(Case):
         self.assertIn(b"the files were not verified", status.stderr)
         promote = ("release", "promote", "/s", PROD, "--from", server)
         self.fails(ERROR, "source /s", *promote)
-        self.out(*promote, "--from-user", "root", env={"KVCTL_FROM_PASSWORD": "pw"})
+        self.out(*promote, "--from-user", "root", "--check", "! printenv KVCTL_FROM_PASSWORD",
+                 env={"KVCTL_FROM_PASSWORD": "pw"})
         self.assertEqual(self.stored("server.conf", PROD), b"port=1\n")
 
     def test_keep_spares_the_rollback_target(self):
@@ -347,6 +349,12 @@ class Promote(Staged):
         self.command("promote", P, PROD, "--from-user", "root", code=ARGUMENTS)
         self.assertEqual(self.listed(PROD), {})
 
+    def test_a_release_with_unknown_modes_is_neither_copied_nor_edited(self):
+        self.out("del", P + "/releases/v1.json")
+        for args in (("promote", P, PROD), ("edit", P, "run")):
+            self.assertIn("its file modes are unknown",
+                          self.command(*args, editor='echo 2 >"$1"', code=CONDITION))
+
     def test_between_clusters(self):
         staging = self.start_server()
         self.write("conf/server.conf", b"staging\n")
@@ -357,6 +365,29 @@ class Promote(Staged):
         self.assertEqual((self.current(), self.stored("server.conf")),
                          ("/releases/s2/", b"staging\n"))
         self.command("diff", P, "--from", staging)
+
+    def test_from_a_cluster_with_tls_and_authentication(self):
+        self.out("cert", "init", self.path("tls"), "--members", "m1", "--hosts", "127.0.0.1")
+        url, authority = "https://127.0.0.1:%d" % kvctl.ports.take(), self.path("tls/ca.crt")
+        server = subprocess.Popen(
+            [kvctl.SERVER, "--data-dir", self.path("data"), "--listen-client-urls", url,
+             "--listen-peer-urls", "http://127.0.0.1:%d" % kvctl.ports.take(),
+             "--cert-file", self.path("tls/m1.crt"), "--key-file", self.path("tls/m1.key")],
+            stderr=subprocess.DEVNULL)
+        self.addCleanup(server.wait)
+        self.addCleanup(server.terminate)
+        eventually("the source responds", lambda: kvctl.run(
+            ["get", "x", "--cacert", authority], endpoints=url).returncode == OK)
+        for line in ("import %s --prefix /s --release-id s1" % self.path("conf"), "role add root",
+                     "user add root:pw", "user grant-role root root", "auth enable"):
+            self.out(*line.split(), "--cacert", authority, endpoints=url)
+        promote = ("release", "promote", "/s", PROD, "--from", url, "--from-user", "root")
+        self.fails(kvctl.CONNECTION, "unknown CA", *promote, env={"KVCTL_FROM_PASSWORD": "pw"})
+        promote += ("--from-cacert", authority)
+        self.fails(ERROR, "authentication failed", *promote, env={"KVCTL_FROM_PASSWORD": "wp"})
+        self.assertEqual(self.listed(PROD), {})
+        self.out(*promote, env={"KVCTL_FROM_PASSWORD": "pw"})
+        self.assertEqual((list(self.listed(PROD)), self.modes(PROD)), (["s1"], self.modes(P)))
 
     def test_a_mirror_to_another_prefix_warns(self):
         result = self.expect(OK, "mirror", "--from", kvctl.ENDPOINTS, "--prefix", P + "/",

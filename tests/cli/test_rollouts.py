@@ -85,6 +85,15 @@ class Failures(RolloutCase):
         self.reports("web-1", release="", wanted="v1", state="failed", why="sh ended with 3")
         self.status(HOST)
 
+    def test_wait_names_a_host_that_runs_no_release(self):
+        self.running_host("--each", program=". $KVD_RELOAD_DIR/server.conf; [ ! -e %s ]"
+                          % self.path("down"))
+        self.write("down")
+        self.rejected("v2", "port=2\n")
+        self.reports("web-1", release="", wanted="v2", state="failed")
+        self.assertEqual(self.rejected("v2", "port=2\n"),
+                         "Error: web-1 failed to start v2 and runs no release: sh ended with 1\n")
+
     def test_a_start_script_never_runs_beside_its_previous_server(self):
         self.write("server", "mkdir $1 || exit 1; trap 'sleep 0.5; rmdir $1; exit' TERM\n"
                              "echo serves; while :; do sleep 0.05; done\n")
@@ -93,6 +102,26 @@ class Failures(RolloutCase):
         host.wait_line("serves")
         self.assertEqual(self.release("v2", "port=2\n", "--wait", "30s").returncode, OK)
         eventually("the second server runs", lambda: host.lines == ["serves"] * 2)
+
+    def test_the_server_of_a_start_script_stops_when_kvctl_is_killed(self):
+        self.write("server", "trap 'echo stopped >$1; exit' TERM; echo serves\n"
+                             "for i in $(seq 1000); do sleep 0.1 & wait; done\n")
+        self.write("state")
+        host = self.running_host(
+            program="sh %s %s; exit $?" % (self.path("server"), self.path("state")))
+        host.wait_line("serves")
+        host.signal(signal.SIGKILL)
+        self.contains("state", "stopped\n")
+
+    def test_a_program_that_survives_sigquit_still_receives_releases(self):
+        host = self.running_host("--grace", "500ms", program=(
+            "exec /usr/bin/python3 -uc 'import signal, time;"
+            "signal.signal(signal.SIGQUIT, lambda *_: print(\"threads\"));"
+            "print(\"ready\"); time.sleep(100)'"))
+        host.wait_line("ready")
+        host.signal(signal.SIGQUIT)
+        host.wait_line("threads")
+        self.assertEqual(self.release("v2", "port=2\n", "--wait", "30s").returncode, OK)
 
     def test_a_failed_each_command_is_reverted_and_halts_the_rollout(self):
         self.release("v1", "port=1\n")
@@ -106,6 +135,22 @@ class Failures(RolloutCase):
         eventually("the command has run with the old files again", lambda: sorted(
             host.lines for host in self.hosts.values()) == [["1"], ["1", "2", "1"]])
         self.assertEqual(self.release("v3", "port=3\n", "--wait", "30s").returncode, OK)
+
+    def test_each_skips_a_release_that_is_withdrawn_while_the_command_runs(self):
+        self.write("go-1")
+        host = self.running_host(
+            "--each", program=(
+                ". $KVD_RELOAD_DIR/server.conf; echo runs $port;"
+                "until [ -e %s$port ]; do sleep 0.05; done" % self.path("go-")))
+        self.release("v2", "port=2\n")
+        host.wait_line("runs 2")
+        self.release("v3", "port=3\n", "--wait", "1s")
+        self.out("release", "rollback", self.prefix)
+        self.release("v4", "port=4\n", "--wait", "1s")
+        for port in "234":
+            self.write("go-" + port)
+        self.runs("web-1", "v4")
+        self.assertNotIn("runs 3", host.lines)
 
     def test_a_deleted_layer_is_an_error(self):
         top = self.prefix + "-top"
@@ -149,6 +194,19 @@ class Reboots(RolloutCase):
         self.release("v2", "exit 3\n")
         self.host("web-1", *args, "--settle", "60s").wait_line("listens on 1")
         self.reports("web-1", release="v1", wanted="v2", state="failed")
+
+    def test_a_job_that_runs_to_completion_falls_back_to_its_last_success(self):
+        def run_job(name, text):
+            self.release(name, text)
+            host = self.host("web-1", "--backup", self.path("backup"), "--settle", "60s",
+                             program=". $KVD_RELOAD_DIR/server.conf")
+            self.assertEqual(host.wait(), OK)
+            return host.lines
+
+        for name in ("v1", "v2", "v3"):
+            self.assertEqual(run_job(name, "echo %s\n" % name), [name])
+        self.assertEqual(run_job("v4", "exit 3\n"), ["v3"])
+        self.assertEqual(self.read("backup/server.conf"), "echo v3\n")
 
     def test_a_trial_continues_after_a_crash(self):
         self.running_host()
@@ -227,6 +285,14 @@ class Templates(RolloutCase):
                       self.reports("web-1", state="refused")["why"])
         self.assertEqual(host.lines, ["one ours"])
 
+    def test_a_value_may_end_with_a_newline_at_the_end_of_a_line(self):
+        self.out("put", self.key, "one\n")
+        self.write("conf/env.kvt", "A={{%s}}\nB={{%s}}" % (self.key, self.key))
+        host = self.running_host("--render", "--env", "env", program="echo $A $B; exec sleep 100")
+        host.wait_line("one one")
+        self.write("conf/env.kvt", "A={{%s}}B=other\n" % self.key)
+        self.assertIn("a value contains a line break", self.rejected("v2", "port=2\n"))
+
     def test_too_many_keys_are_refused_with_the_limit(self):
         self.running_host("--render")
         self.write("conf/many.kvt", "".join("{{/none/%d|}}" % i for i in range(256)))
@@ -259,6 +325,13 @@ class Integrity(RolloutCase):
         self.out("put", self.prefix + "/current", self.prefix + "/releases/v2/")
         self.assertIn("differ from those that were released",
                       self.reports("web-1", release="v1", state="refused")["why"])
+
+    def test_a_rollback_replaces_local_edits_that_a_revert_has_restored(self):
+        self.running_host("--settle", "1s")
+        self.write("web-1/server.conf", "port=7\n")
+        self.rejected("v2", "exit 3\n")
+        self.out("release", "rollback", self.prefix, "--wait", "30s")
+        self.assertEqual(self.read("web-1/server.conf"), "port=1\n")
 
     def test_a_modified_backup_is_not_used(self):
         args = ("--backup", self.path("backup"), "--check", CHECK)
@@ -302,6 +375,21 @@ class Integrity(RolloutCase):
         self.out("del", self.prefix + "/releases/v1.json")
         self.host("web-1").wait_line("listens on 1")
         self.assertEqual(self.mode("web-1/server.conf"), 0o600)
+
+    def test_lost_modes_are_private_for_every_reader(self):
+        self.addCleanup(os.umask, os.umask(0o022))
+        self.release("v1", "port=1\n")
+        self.release("v2", "port=2\n")
+        self.out("del", self.prefix + "/releases/v1.json")
+        self.out("put", self.prefix + "/releases/v2.json", "not JSON")
+        self.out("put", self.prefix + "/releases/manual/server.conf", "port=3\n")
+        for name, mode in (("v1", 0o600), ("v2", 0o600), ("manual", 0o644)):
+            self.out("put", self.prefix + "/current", "%s/releases/%s/" % (self.prefix, name))
+            result = self.expect(OK, "export", self.path(name), "--prefix", self.prefix)
+            self.assertEqual(b"no readable manifest" in result.stderr, mode == 0o600)
+            self.assertEqual(self.host("host-" + name, program="true").wait(), OK)
+            for folder in (name, "host-" + name):
+                self.assertEqual(self.mode(folder + "/server.conf"), mode, folder)
 
     @needs_root
     def test_a_prepared_directory_keeps_its_owner(self):
