@@ -97,12 +97,9 @@ static int mark_copy(struct client *client, const struct plan *plan,
     bool filtered = plan->filter.render || plan->filter.n_pipes > 0;
 
     if (!only->release || layers->n > 1 || filtered) {
-        struct err ignored; /* the parent directory need not be writable */
-
         copy_mark_remove(folder);
-        if (only->release && layers->n == 1) {
-            copy_mark_write(folder, plan->choice.prefixes[0],
-                            slice_str(COPY_MARK_FILTERED), &ignored);
+        if (filtered) {
+            copy_mark_set_filtered(folder, true);
         }
         return 0;
     }

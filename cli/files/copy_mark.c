@@ -12,9 +12,7 @@
 #include "base/mem.h"
 #include "cli/print/quote.h"
 
-#define COPY     "release"
-#define FILTERED "filtered" /* suffix of the mark COPY_MARK_FILTERED */
-#define MARK_MAX 4096       /* bytes */
+#define MARK_MAX 4096 /* bytes */
 
 /* To be freed; NULL: the folder is not there, or is the root. */
 static char *path_of(const char *folder, const char *suffix)
@@ -41,10 +39,9 @@ static size_t trimmed(const char *prefix)
     return len;
 }
 
-static struct slice read_mark(const char *folder, const char *suffix, const char *prefix,
-                              struct arena *arena)
+struct slice copy_mark_read(const char *folder, const char *prefix, struct arena *arena)
 {
-    char *path = path_of(folder, suffix);
+    char *path = path_of(folder, "release");
     FILE *file = path != NULL ? fopen(path, "re") : NULL;
     char text[MARK_MAX];
     size_t len = file != NULL ? fread(text, 1, sizeof(text) - 1, file) : 0;
@@ -64,28 +61,10 @@ static struct slice read_mark(const char *folder, const char *suffix, const char
                : slice_of(NULL, 0);
 }
 
-struct slice copy_mark_read(const char *folder, const char *prefix, struct arena *arena)
-{
-    struct slice id = read_mark(folder, COPY, prefix, arena);
-
-    return id.len > 0 ? id : read_mark(folder, FILTERED, prefix, arena);
-}
-
-static void remove_mark(const char *folder, const char *suffix)
-{
-    char *path = path_of(folder, suffix);
-
-    if (path != NULL) {
-        unlink(path);
-    }
-    free(path);
-}
-
 int copy_mark_write(const char *folder, const char *prefix, struct slice id,
                     struct err *err)
 {
-    bool filtered = slice_eq(id, slice_str(COPY_MARK_FILTERED));
-    char *path = path_of(folder, filtered ? FILTERED : COPY);
+    char *path = path_of(folder, "release");
     char *part = mem_printf("%s.part", path != NULL ? path : "");
     FILE *file = path != NULL ? fopen(part, "we") : NULL;
     bool good =
@@ -100,9 +79,6 @@ int copy_mark_write(const char *folder, const char *prefix, struct slice id,
         rc = err_set(err, ERR_IO, "write %s: %s", text, strerror(errno));
         free(text);
     }
-    if (good) {
-        remove_mark(folder, filtered ? COPY : FILTERED);
-    }
     free(part);
     free(path);
     return rc;
@@ -110,6 +86,32 @@ int copy_mark_write(const char *folder, const char *prefix, struct slice id,
 
 void copy_mark_remove(const char *folder)
 {
-    remove_mark(folder, COPY);
-    remove_mark(folder, FILTERED);
+    char *path = path_of(folder, "release");
+
+    if (path != NULL) {
+        unlink(path);
+    }
+    free(path);
+}
+
+void copy_mark_set_filtered(const char *folder, bool filtered)
+{
+    char *path = path_of(folder, "filtered");
+    FILE *file = path != NULL && filtered ? fopen(path, "we") : NULL;
+
+    if (file != NULL) {
+        fclose(file);
+    } else if (path != NULL && !filtered) {
+        unlink(path);
+    }
+    free(path);
+}
+
+bool copy_mark_is_filtered(const char *folder)
+{
+    char *path = path_of(folder, "filtered");
+    bool is = path != NULL && access(path, F_OK) == 0;
+
+    free(path);
+    return is;
 }

@@ -5,12 +5,11 @@
 #ifndef KVD_CLI_FILES_COPY_MARK_H
 #define KVD_CLI_FILES_COPY_MARK_H
 
+#include <stdbool.h>
+
 #include "base/arena.h"
 #include "base/err.h"
 #include "base/slice.h"
-
-/* In place of an ID: the directory holds rendered or decrypted files. */
-#define COPY_MARK_FILTERED "rendered/decrypted"
 
 /* The id; len 0: there is no such file, or it is of another prefix. */
 struct slice copy_mark_read(const char *folder, const char *prefix, struct arena *arena);
@@ -21,5 +20,10 @@ int copy_mark_write(const char *folder, const char *prefix, struct slice id,
 
 /* The folder holds something else now. */
 void copy_mark_remove(const char *folder);
+
+/* The file .NAME.filtered marks a directory that holds rendered or decrypted files.
+ * Failing to write it is not an error, because the parent may be read-only. */
+void copy_mark_set_filtered(const char *folder, bool filtered);
+bool copy_mark_is_filtered(const char *folder);
 
 #endif

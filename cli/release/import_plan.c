@@ -73,7 +73,8 @@ static int check_onto(const struct import_plan *plan, struct err *err)
     char *id, *old;
     int rc;
 
-    if (slice_eq(onto, slice_str(COPY_MARK_FILTERED))) {
+    if (options->onto == NULL && !options->staged &&
+        copy_mark_is_filtered(plan->import->tree->name)) {
         return err_set(
             err, ERR_EXISTS,
             "the directory was exported with --render or --pipe, so it may hold "

@@ -120,10 +120,13 @@ int working_copy_update(struct client *client, const struct export *release,
         refresh.old_lost = !catalog_whole(&old);
         file_source_release(&refresh.old, client, old.prefix, old.note.modes, 0);
     }
-    if (rc == 0 && (moved || overwrite)) {
+    if (rc == 0 && (moved || overwrite || copy_mark_is_filtered(directory))) {
         if (tree_open(&refresh.tree, directory, TREE_NO_GIT | TREE_FOLLOW, &why) == 0) {
             rc = handle_extras(&refresh, release, err);
             tree_close(&refresh.tree);
+            if (rc == 0 && refresh.extras + refresh.suspects == 0) {
+                copy_mark_set_filtered(directory, false);
+            }
         } else if (moved) {
             fprintf(stderr, "warning: cannot look for deleted files: %s\n", why.text);
             refresh.suspects++;

@@ -188,6 +188,10 @@ class WorkingCopies(Case):
         self.kvctl("export", "plain", "--prefix", P, "--yes")
         self.kvctl("import", "plain", "--prefix", P, code=CONDITION)
         self.assertEqual(self.stored("password"), b"")
+        os.remove(self.path("plain/password"))
+        self.kvctl("export", "plain", "--prefix", P, "--yes")
+        self.write("plain/server.conf", b"v4\n")
+        self.kvctl("import", "plain", "--prefix", P)
 
     def expect_rejection_until_removed(self):
         self.assertIn("copy/old/access.conf", self.refresh())

@@ -200,6 +200,8 @@ class Leases(Case):
 
     @needs_etcdctl
     def test_outputs_are_etcdctls(self):
+        for left in self.out("lease", "list").splitlines()[1:]:
+            run(["lease", "revoke", left])  # of earlier tests: it could expire between two lists
         lease = self.grant("600")
         self.out("put", BASE + "/a", "1", "--lease", lease)
         for theirs, ours in (("simple", "simple"), ("fields", "fields"), ("json", "json-base64")):
