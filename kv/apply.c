@@ -27,7 +27,6 @@
 #include "kv/lock/fence.h"
 #include "kv/lock/lock_apply.h"
 #include "kv/member_apply.h"
-#include "kv/sqlite/schema.h"
 #include "kv/txn.h"
 #include "kv/write.h"
 
@@ -106,7 +105,6 @@ static enum api_status apply_raise(struct kv *kv, const Kvd__Command__Command *c
 {
     uint32_t version = cmd->raise->version;
     uint32_t before = kv->meta.version;
-    struct err err;
 
     if (version <= before) {
         return API_OK;
@@ -116,10 +114,6 @@ static enum api_status apply_raise(struct kv *kv, const Kvd__Command__Command *c
                 "entry %" PRIu64 " raises the cluster version to %" PRIu32
                 ", but this kvd supports up to %d; install the newer kvd",
                 kv->meta.applied_index, version, CLUSTER_VERSION_MAX);
-        return API_OK;
-    }
-    if (schema_raise(&kv->db, version, &err) != 0) {
-        kv_fail(kv, "%s", err.text);
         return API_OK;
     }
     kv->meta.version = version;
@@ -279,7 +273,7 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     if (type == NULL) {
         kv_fail(kv,
                 "entry %" PRIu64 " contains a command that this version of kvd does not "
-                                 "support; upgrade this member",
+                "support; upgrade this member",
                 kv->meta.applied_index);
         return;
     }

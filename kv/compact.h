@@ -9,6 +9,7 @@
 #include "api/status.h"
 
 struct kv;
+struct db_writer_task;
 
 enum compact_phase {
     COMPACT_IDLE,
@@ -25,8 +26,9 @@ struct compact {
     int64_t *heap;   /* seqs of rows to remove, the smallest first */
     size_t n;
     size_t room;
-    int64_t debt;    /* bytes to remove before others go first: compact_lags */
-    uint64_t awaits; /* rows that are being read from the disk: cold_end */
+    size_t n_removing; /* taken from the heap by the storage thread */
+    int64_t debt;      /* bytes to remove before others go first: compact_lags */
+    uint64_t awaits;   /* rows that are being read from the disk: cold_end */
 };
 
 /* At kv_open, when the meta row was read: goes on where the last run stopped. */
@@ -36,9 +38,12 @@ void compact_close(struct kv *kv);
 /* The command: from now on nobody reads below revision. */
 enum api_status compact_apply(struct kv *kv, int64_t revision);
 
-/* One slice; true when there was one to do, and not only to wait for the disk. Not inside
- * a batch. */
+/* One slice of the walk; true when there is more to do at once. Not inside a batch. */
 bool compact_step(struct kv *kv);
+
+/* Adds the next rows to remove to a task, if there are any, and takes the outcome. */
+void compact_give_removals(struct kv *kv, struct db_writer_task *task);
+void compact_take_removals(struct kv *kv, struct db_writer_task *task);
 
 /* A row was written. While there are superseded ones each costs the removal of twice its
  * bytes, so that compaction comes to its end however much is written. */

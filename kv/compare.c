@@ -5,10 +5,12 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
 #include "kv/kv_private.h"
+#include "kv/scan.h"
 #include "kv/span.h"
 #include "kv/sqlite/history.h"
 
@@ -28,27 +30,11 @@ static const struct target {
         {ETCDSERVERPB__COMPARE__TARGET_UNION_LEASE, offsetof(struct version, lease)},
 };
 
-static int order_of_value(struct kv *kv, const Etcdserverpb__Compare *compare,
-                          const struct key *key, const struct version *version)
-{
-    struct slice given = {0};
-    struct row row;
-    int rc;
-
-    if (compare->target_union_case == ETCDSERVERPB__COMPARE__TARGET_UNION_VALUE) {
-        given = api_slice(compare->value);
-    }
-    history_read(kv, key_name(key), version->seq, &row);
-    rc = slice_cmp(row.value, given);
-    history_release(kv);
-    return rc;
-}
-
-/* Stored against given; key is NULL where none lives, and its version zeros. What is
- * given for another target than the compare's counts as zero; an unknown target is equal
- * to anything. */
-static int order_of(struct kv *kv, const Etcdserverpb__Compare *compare,
-                    const struct key *key, const struct version *version)
+/* Stored against given; where no key lives, the version is zeros. What is given for
+ * another target than the compare's counts as zero; an unknown target is equal to
+ * anything. */
+static int order_of(const Etcdserverpb__Compare *compare, const struct version *version,
+                    struct slice value)
 {
     size_t which = (size_t)compare->target;
     const struct target *target;
@@ -56,7 +42,10 @@ static int order_of(struct kv *kv, const Etcdserverpb__Compare *compare,
     int64_t given = 0;
 
     if (which == ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE) {
-        return order_of_value(kv, compare, key, version);
+        bool is_given =
+            compare->target_union_case == ETCDSERVERPB__COMPARE__TARGET_UNION_VALUE;
+
+        return slice_cmp(value, is_given ? api_slice(compare->value) : (struct slice){0});
     }
     if (which >= ARRAY_LEN(targets)) {
         return 0;
@@ -85,45 +74,77 @@ static bool result_is(const Etcdserverpb__Compare *compare, int rc)
     }
 }
 
-/* As the state was before the command: one may be under way, of which a txn that only
- * reads sees nothing. The index knows the lease of the newest version only. */
-static bool lives(struct kv *kv, const struct key *key, struct version *out)
-{
-    struct row row;
+enum verdict { VERDICT_ABSENT, VERDICT_HOLDS, VERDICT_FAILS, VERDICT_DEFERRED };
 
-    if (!key_at(key, kv->meta.revision, out) || out->number == 0) {
-        return false;
+/* The index knows the lease of the newest version only. */
+static enum verdict judge(struct kv *kv, const Etcdserverpb__Compare *compare,
+                          const struct key *key, int64_t revision, struct scan_page *page)
+{
+    struct version version;
+    struct row row = {0};
+    bool reads;
+    bool holds;
+
+    page->walk--;
+    if (!key_at(key, revision, &version) || version.number == 0) {
+        return VERDICT_ABSENT;
     }
-    if (out->seq != key->seq) {
-        history_read(kv, key_name(key), out->seq, &row);
-        out->lease = row.lease;
+    reads = compare->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE ||
+            (compare->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__LEASE &&
+             version.seq != key->seq);
+    if (reads) {
+        history_read(kv, key_name(key), version.seq, &row);
+        version.lease = row.lease;
+        scan_page_take(page, row.value.len);
+    }
+    holds = result_is(compare, order_of(compare, &version, row.value));
+    if (reads) {
         history_release(kv);
     }
-    return true;
+    if (cold_met(kv)) {
+        return VERDICT_DEFERRED;
+    }
+    return holds ? VERDICT_HOLDS : VERDICT_FAILS;
 }
 
-bool compare_holds(struct kv *kv, const Etcdserverpb__Compare *compare)
+/* Returns the key to go on with in the next page, or NULL. */
+static struct key *turn_page(struct kv *kv, const struct span *span, struct key *key,
+                             struct index_place *place, struct scan_reader *reader)
+{
+    size_t len = key->len;
+    uint8_t *name = mem_dup(key->bytes, len);
+
+    key = scan_reader_yield(reader)
+              ? index_first(&kv->index, span, slice_of(name, len), place)
+              : NULL;
+    free(name);
+    return key;
+}
+
+bool compare_holds(struct kv *kv, const Etcdserverpb__Compare *compare, int64_t revision,
+                   struct scan_reader *reader)
 {
     struct span span = span_of(compare->key, compare->range_end);
-    const struct version none = {0};
-    struct version version;
-    bool found = false;
+    struct scan_page endless = {SIZE_MAX, SIZE_MAX, SIZE_MAX};
+    struct scan_page *page = reader != NULL ? &reader->page : &endless;
     struct index_place place;
+    struct key *key = index_first(&kv->index, &span, span.from, &place);
+    const struct version none = {0};
+    bool found = false;
 
-    for (struct key *key = index_first(&kv->index, &span, span.from, &place); key != NULL;
-         key = index_next(&kv->index, &span, &place)) {
+    while (key != NULL) {
+        enum verdict verdict;
+
         pause_here(kv);
-        if (!lives(kv, key, &version)) {
-            continue;
-        }
-        found = true;
-        if (!result_is(compare, order_of(kv, compare, key, &version))) {
+        verdict = scan_page_has_room(page) ? judge(kv, compare, key, revision, page)
+                                           : VERDICT_DEFERRED;
+        if (verdict == VERDICT_FAILS) {
             return false;
         }
+        found |= verdict == VERDICT_HOLDS;
+        key = verdict == VERDICT_DEFERRED ? turn_page(kv, &span, key, &place, reader)
+                                          : index_next(&kv->index, &span, &place);
     }
-    if (found) {
-        return true;
-    }
-    return compare->target != ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE &&
-           result_is(compare, order_of(kv, compare, NULL, &none));
+    return found || (compare->target != ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE &&
+                     result_is(compare, order_of(compare, &none, (struct slice){0})));
 }

@@ -7,7 +7,10 @@
 #include "rpc.pb-c.h"
 
 struct kv;
+struct scan_reader;
 
-bool compare_holds(struct kv *kv, const Etcdserverpb__Compare *compare);
+/* At that revision. reader: NULL while an entry is applied. */
+bool compare_holds(struct kv *kv, const Etcdserverpb__Compare *compare, int64_t revision,
+                   struct scan_reader *reader);
 
 #endif

@@ -1,9 +1,9 @@
-/* The state machine: open, close, a batch of entries as one SQLite transaction.
+/* The state machine: open, close, and batches of entries.
  *
  * Happy path: kv_open makes or opens the file, checks the meta row, rebuilds the index,
- * reads the leases, the members, the users and roles and opens the connection for
- * checkpoints. kv_begin and kv_commit enclose kv_apply (apply.c); the meta row goes in
- * with the commit, so data and applied index are never apart. What can fail: opening
+ * reads the leases, the members, the users and roles, and hands the connection to the
+ * storage thread. kv_begin and kv_commit enclose kv_apply (apply.c); the meta row is
+ * stored with the data, so data and applied index are never apart. What can fail: opening
  * (err). An error later ends in kv_fail. */
 #include "kv/kv.h"
 
@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/failpoint.h"
 #include "base/injected.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -29,7 +28,6 @@
 #include "kv/sqlite/history.h"
 #include "kv/sqlite/page_check.h"
 #include "kv/sqlite/schema.h"
-#include "kv/sqlite/wal_writer.h"
 
 /* ---- the end of following the log ---- */
 
@@ -158,11 +156,7 @@ static int open_once_more(struct kv *kv, struct err *err)
     struct disk *disk = kv->env->disk;
     int rc = disk->ops->open(disk, kv->path, 0, &kv->file);
 
-    if (rc < 0) {
-        return err_set(err, ERR_IO, "reopen it: %s", strerror(-rc));
-    }
-    cold_open(kv);
-    return 0;
+    return rc < 0 ? err_set(err, ERR_IO, "reopen it: %s", strerror(-rc)) : 0;
 }
 
 static int open_parts(struct kv *kv, bool is_copy, struct err *err)
@@ -175,9 +169,8 @@ static int open_parts(struct kv *kv, bool is_copy, struct err *err)
             0 ||
         (rc = open_once_more(kv, err)) != 0 ||
         (rc = meta_load(&kv->db, version, &kv->meta, err)) != 0 ||
-        (rc = load_state(kv, err)) != 0 ||
-        (rc = checkpoint_open(kv, kv->path, disk->sqlite_vfs, err)) != 0 ||
-        (rc = tree_check(kv, err)) != 0) {
+        (rc = load_state(kv, err)) != 0 || (rc = tree_check(kv, err)) != 0 ||
+        (rc = storage_open(kv, err)) != 0 || (rc = cold_open(kv, err)) != 0) {
         return rc;
     }
     /* The entry of the WAL in its directory must survive before the WAL is relied on. */
@@ -200,7 +193,6 @@ static int open_store(struct kv **out, const struct kv_options *options, bool is
     arena_init(&kv->command, LIMIT_COMMAND_ARENA);
     index_open(&kv->index);
     leases_open(&kv->leases);
-    durable_open(&kv->durable, options->path);
     rc = open_parts(kv, is_copy, err);
     if (rc != 0) {
         kv->dead = true;
@@ -214,7 +206,8 @@ static int open_store(struct kv **out, const struct kv_options *options, bool is
     kv->auth_owner = options->auth_owner;
     kv->fact = options->fact;
     kv->fact_owner = options->fact_owner;
-    kv->committed = kv->meta.applied_index;
+    kv->stored = options->stored;
+    kv->stored_owner = options->stored_owner;
     *out = kv;
     return 0;
 }
@@ -231,35 +224,21 @@ int kv_open_copy(struct kv **out, const struct kv_options *options, struct err *
 
 bool kv_idle(const struct kv *kv)
 {
-    return !kv->durable.busy && !wal_writer_is_busy(kv->checkpoint.wal) &&
-           !checkpoint_is_busy(kv) && !cold_is_busy(kv);
+    return (kv->storage == NULL || !kv->storage->busy) && !cold_is_busy(kv);
 }
 
-/* sqlite3_close would run this checkpoint too, but does not report its errors. */
-static int final_checkpoint(struct kv *kv, struct err *err)
-{
-    int rc = 0;
-
-    if (!sqlite3_get_autocommit(kv->db.conn)) {
-        rc = db_exec(&kv->db, "ROLLBACK", "end the open transaction", err);
-    }
-    return rc == 0 ? db_checkpoint(&kv->db, err) : rc;
-}
-
-/* The WAL is removed only after all of it is durable in the database file. After an error
- * the files stay as a crash would leave them, and the next start recovers. */
+/* The writer is closed last, which removes the WAL once all of it is checkpointed. */
 static int close_database(struct kv *kv, struct err *err)
 {
-    int rc = checkpoint_close(kv, err);
+    int rc;
 
+    history_unpin(kv);
     cold_close(kv);
-    if (rc == 0 && !kv->dead) {
-        rc = final_checkpoint(kv, err);
-    }
-    if ((rc != 0 || kv->dead) && kv->db.conn != NULL) {
+    if (kv->db.conn != NULL) {
         db_abandon(&kv->db);
     }
     db_close(&kv->db);
+    rc = storage_close(kv, err);
     if (kv->file != NULL) {
         kv->env->disk->ops->close(kv->file);
     }
@@ -273,11 +252,9 @@ int kv_close_checked(struct kv *kv, struct err *err)
     if (kv == NULL) {
         return 0;
     }
-    CHECK(kv_idle(kv) && (kv->copy.file == NULL || kv->copy.ended));
+    CHECK(kv_idle(kv) && (kv->storage == NULL || !kv->storage->is_copied));
     applying_close(kv);
-    copy_step(kv);
     rc = close_database(kv, err);
-    durable_close(&kv->durable);
     compact_close(kv);
     members_close(kv);
     auth_close(&kv->auth);
@@ -299,49 +276,13 @@ void kv_close(struct kv *kv)
 
 /* ---- batches ---- */
 
-void kv_db_run(struct kv *kv, enum db_stmt which, const char *what)
-{
-    sqlite3_stmt *stmt = kv->db.stmts[which];
-
-    if (!kv->dead && sqlite3_step(stmt) != SQLITE_DONE) {
-        kv_fail_db(kv, what);
-    }
-    sqlite3_reset(stmt);
-}
-
-void kv_db_begin(struct kv *kv)
-{
-    history_unpin(kv);
-    kv_db_run(kv, DB_BEGIN, "begin a transaction");
-}
-
-static void store_and_commit(struct kv *kv, const struct meta *meta)
-{
-    if (!kv->dead && !meta_store(&kv->db, meta)) {
-        kv_fail_db(kv, "write the meta row");
-    }
-    FAILPOINT(STATE_COMMIT);
-    kv_db_run(kv, DB_COMMIT, "commit");
-    FAILPOINT(STATE_COMMITTED);
-}
-
-void kv_db_commit(struct kv *kv)
-{
-    if (INJECTED(kv->plants, KV_PLANT_APPLIED_OUTSIDE_TXN)) {
-        struct meta without = kv->meta;
-
-        without.applied_index = kv->committed;
-        store_and_commit(kv, &without);
-        (void)wal_writer_sync(kv->checkpoint.wal); /* as if it took long */
-        kv_db_begin(kv);
-    }
-    store_and_commit(kv, &kv->meta);
-}
-
 void kv_begin(struct kv *kv)
 {
     CHECK(!kv->in_batch);
-    kv_db_begin(kv);
+    /* Callers that do not wait for kv_may_begin would fill the memory instead. */
+    if (kv->storage->lacks_space && !kv_may_begin(kv)) {
+        kv_fail(kv, "store changes: the disk is full; free some disk space");
+    }
     kv->in_batch = true;
 }
 
@@ -349,10 +290,10 @@ void kv_commit(struct kv *kv)
 {
     CHECK(kv->in_batch && !kv->applying.paused);
     lease_store_changes(kv);
-    kv_db_commit(kv);
-    db_lean(&kv->db, false);
+    if (!kv->dead) {
+        storage_commit(kv);
+    }
     kv->in_batch = false;
-    kv->committed = kv->meta.applied_index;
 }
 
 void kv_set_plants(struct kv *kv, unsigned plants)
@@ -369,6 +310,11 @@ void kv_set_lock_steps(struct kv *kv, size_t steps)
 void kv_set_wal_start(struct kv *kv, uint64_t bytes)
 {
     kv->wal_start = bytes;
+}
+
+void kv_set_cold_reads(struct kv *kv, uint64_t every)
+{
+    kv->cold_every = every;
 }
 
 /* ---- what is applied ---- */

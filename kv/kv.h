@@ -2,8 +2,9 @@
  * out; it never reads a clock, a random number or a socket.
  *
  * Happy path: kv_open rebuilds the in-memory key index from SQLite; kv_begin, kv_apply
- * for each committed log entry, kv_commit: one SQLite transaction that also records how
- * far the log was applied. Reads (kv_range, kv_txn_read) see what kv_apply did at once.
+ * for each committed log entry, kv_commit. Reads (kv_range, kv_txn_read) see what
+ * kv_apply did at once. kv_upkeep hands committed batches to the storage thread, which
+ * stores them together with how far the log was applied (sqlite/storage.h).
  * What can fail: a request (a status of api/status.h, the state is unchanged and the
  * index still advances); opening (err); an error of SQLite while applying stops the
  * process with a message, since the state would differ from the log.
@@ -56,6 +57,9 @@ struct kv_options {
      * be NULL. */
     void (*fact)(void *owner, const struct kv_fact *fact);
     void *fact_owner;
+    /* The storage thread committed a batch, which took so long. May be NULL. */
+    void (*stored)(void *owner, uint64_t ns);
+    void *stored_owner;
     /* How much of the database was read, in per cent, while it is opened. May be NULL. */
     _Atomic(unsigned) *read_percent;
     /* The history is left as it is, unread: for kv_restore, which needs none of it. */
@@ -67,9 +71,9 @@ struct kv_options {
  * path with -damaged) that an earlier run left when it came upon damage and stopped. */
 int kv_open(struct kv **out, const struct kv_options *options, struct err *err);
 
-/* Commits nothing. Background jobs must have ended, and no copy be under way: see
- * kv_idle. On any thread. NULL is fine. An error means that a write or sync failed: the
- * store is closed, but its database file is incomplete without the WAL beside it. */
+/* Stores what was committed. Background jobs must have ended, and no copy be under way:
+ * see kv_idle. On any thread. NULL is fine. An error means that a write or sync failed:
+ * the store is closed, but its database file is incomplete without the WAL beside it. */
 int kv_close_checked(struct kv *kv, struct err *err);
 
 /* kv_close_checked for a store that is discarded, or when an error is reported anyway. */
@@ -118,8 +122,8 @@ struct kv_waiters {
     /* The outcome: response, in the arena that find gave, when status is API_OK; NULL
      * without an arena and for a publish. Its headers carry the revision only; cluster,
      * member and term are the caller's. API_RESPONSE_TOO_LARGE: it was applied, but its
-     * response does not fit. What is told here survives a crash only after kv_commit, or
-     * through the log. */
+     * response does not fit. What is told here survives a crash through the log, until
+     * it is stored. */
     void (*applied)(void *owner, const Kvd__Command__Command *command,
                     enum api_status status, ProtobufCMessage *response);
     void *owner;
@@ -185,8 +189,9 @@ struct kv_stats {
     int64_t db_bytes_held;     /* the room that it takes on the disk */
     int64_t db_bytes_in_use;   /* file less its free pages */
     int64_t db_bytes_due;      /* that it needs more when it gets what is pending */
+    int64_t refused_bytes;     /* room for which a batch waits; 0: none does */
     int64_t wal_bytes;         /* in use */
-    int64_t wal_pending_bytes; /* of these, see kv_wal */
+    int64_t wal_pending_bytes; /* of these, not checkpointed */
     uint64_t compaction_left;  /* rows that compaction has to look at or to remove */
     uint64_t checkpoints;
 };
@@ -253,8 +258,7 @@ bool kv_scan_awaits_disk(const struct kv_scan *scan);
 /* The call went away or finished: must follow each cursor, before kv_close. */
 void kv_scan_close(struct kv_scan *scan);
 
-/* A read-only txn, on one state. *scan as above, only when it has to wait for the disk.
- */
+/* A read-only txn, at one revision. *scan as above. */
 enum api_status kv_txn_read(struct kv *kv, const Etcdserverpb__TxnRequest *req,
                             struct arena *arena, Etcdserverpb__TxnResponse **out,
                             struct kv_scan **scan);
@@ -445,34 +449,24 @@ struct kv_alarm {
 size_t kv_alarms(const struct kv *kv, const struct kv_alarm **out);
 const char *kv_alarm_name(Etcdserverpb__AlarmType type);
 
-/* ---- upkeep: once a turn, not between kv_begin and kv_commit ---- */
+/* ---- upkeep ---- */
 
-/* Ends the read transaction of the turn's reads, does one bounded slice of compaction (at
- * most LIMIT_COMPACT_SLICE rows, in its own transaction), starts and ends background
- * checkpoints. True when there is more to do soon. */
+/* Once a turn: ends the read transaction of the turn's reads, does a slice of compaction
+ * unless an entry is unfinished, and starts the storage thread's next task. True when
+ * there is more to do at once. */
 bool kv_upkeep(struct kv *kv);
+
+/* When kv_upkeep is due although nothing happens; UINT64_MAX: never. */
+uint64_t kv_deadline_ms(const struct kv *kv);
 
 /* The turn was long already: the next kv_upkeep leaves compaction to the one after it. */
 void kv_give_way(struct kv *kv);
-
-/* SQLite's write-ahead log. */
-struct kv_wal {
-    int64_t bytes;         /* in use */
-    int64_t pending_bytes; /* of these, not in the database file yet */
-    bool pinned;           /* another connection reads what was before them */
-};
-void kv_get_wal(struct kv *kv, struct kv_wal *out);
-
-/* A moment passed: what was in the way of a checkpoint may be gone. Without this it is
- * not tried again. */
-void kv_checkpoint(struct kv *kv);
 
 /* Free pages are reused, and given back to the file system when they are many; here, when
  * they are few, too. In the background. */
 void kv_defragment(struct kv *kv);
 
-/* False for the moment in which a checkpoint moves what is left in the WAL. A batch that
- * begins all the same only keeps the WAL from beginning anew. */
+/* False while too much waits for the storage thread: no batch should begin. */
 bool kv_may_begin(const struct kv *kv);
 
 /* Without room on the disk compaction rests, since it takes some before it gives any; and
@@ -480,28 +474,22 @@ bool kv_may_begin(const struct kv *kv);
 enum kv_rest { KV_REST_NOTHING, KV_REST_COMPACTION, KV_REST_ALL };
 void kv_rest(struct kv *kv, enum kv_rest rest);
 
-/* Bytes that transactions can write without room on the disk: the WAL has had its blocks
- * since the state was opened. */
-uint64_t kv_wal_left(const struct kv *kv);
-
 /* Physical removal up to the compact revision is finished. */
 bool kv_compaction_done(const struct kv *kv);
 
-/* It is under way and does not rest, and more was written meanwhile than it removed:
- * transactions should be short, since it goes on between them. */
+/* It is under way and does not rest, and more was written meanwhile than it removed. */
 bool kv_compaction_lags(const struct kv *kv);
 
-/* Background: makes everything committed so far survive a power cut (fdatasync of the
- * -wal on the work lane), then calls back on the loop with the applied index this covers.
+/* Background: makes everything committed so far survive a power cut on the storage
+ * thread, then calls back on the loop with the applied index this covers.
  * One at a time: false when one is under way. */
 bool kv_make_durable(struct kv *kv, void (*done)(void *owner, uint64_t applied),
                      void *owner);
 
 /* ---- the state to and from another member ---- */
 
-/* A consistent copy of the state as of the last commit can be read until kv_copy_end,
- * however long that takes: entries go on being applied, and checkpoints being made. What
- * they overwrite before it was read is kept in the file that the reader makes. */
+/* A consistent copy of the state can be read until kv_copy_end. Entries go on being
+ * applied and stored, but checkpoints wait, so the SQLite WAL grows meanwhile. */
 struct kv_copy {
     uint64_t index; /* applied, and its term */
     uint64_t term;
@@ -511,16 +499,13 @@ struct kv_copy {
     uint64_t keys; /* live */
 };
 
-/* Not between kv_begin and kv_commit. path: of the copy, made when missing; each byte of
- * it is either read, or where it belongs. False: the WAL is first to be moved into the
- * file, in the background, or something is in the way (another process reads, another
- * copy is there): to be tried again in a later turn. Between tries all goes on as ever,
- * so one need not try again. */
-bool kv_copy_begin(struct kv *kv, const char *path, struct kv_copy *out);
+/* Not between kv_begin and kv_commit. False: a checkpoint must come first, or another
+ * copy is under way; try again in a later turn. The copy holds the entries up to
+ * at_least, as far as they are applied. */
+bool kv_copy_begin(struct kv *kv, uint64_t at_least, struct kv_copy *out);
 
-/* Bytes [offset, offset + len) of the size, pages of 4 KiB in order, which the caller
- * then writes to the copy. On one worker thread at a time. 0, or ERR_IO or ERR_FULL with
- * err. */
+/* Bytes [offset, offset + len) of the size. On one worker thread at a time. 0, or ERR_IO
+ * with err. */
 int kv_copy_read(struct kv *kv, uint64_t offset, void *bytes, size_t len,
                  struct err *err);
 
@@ -561,7 +546,7 @@ bool kv_rescan_step(struct kv *kv);
 
 /* Planted bugs, for tests only. */
 enum kv_plant {
-    KV_PLANT_APPLIED_OUTSIDE_TXN = 1 << 0, /* applied index in a transaction of its own */
+    KV_PLANT_APPLIED_OUTSIDE_TXN = 1 << 0, /* the applied index is stored a batch late */
     KV_PLANT_LEASE_EARLY = 1 << 1,   /* due by a clock that is ahead of cluster time */
     KV_PLANT_TTL_RESTARTS = 1 << 2,  /* at a change of leader every TTL begins anew */
     KV_PLANT_EARLY_RENEWAL = 1 << 3, /* keep-alives are answered before they commit */
@@ -581,7 +566,7 @@ enum kv_plant {
     KV_PLANT_FREE_LEASE = 1 << 17,   /* a lease is used by who may not write its keys */
     KV_PLANT_OLD_TOKEN = 1 << 18,    /* a token outlives the password it was given for */
     KV_PLANT_FREE_WATCH = 1 << 19,   /* who is known may watch everything */
-    KV_PLANT_CHECKPOINT_ONCE = 1 << 21, /* one that was hindered is the last */
+    KV_PLANT_CHECKPOINT_ONCE = 1 << 21, /* a copy holds checkpoints up for ever */
     KV_PLANT_EARLY_RIGHTS = 1 << 20, /* asked for where a call comes in, and only there */
     KV_PLANT_LOSES_NEXT = 1 << 22,   /* the commands of the next entry, once */
     KV_PLANT_SEES_PARTS = 1 << 23,   /* reads see a command before it is whole */
@@ -593,5 +578,8 @@ void kv_set_lock_steps(struct kv *kv, size_t steps);
 
 /* For tests: checkpoints start with so long a WAL; 0: WAL_CHECKPOINT_BYTES. */
 void kv_set_wal_start(struct kv *kv, uint64_t bytes);
+
+/* For tests: every n-th read of a stored row is taken for slow; 0: none. */
+void kv_set_cold_reads(struct kv *kv, uint64_t every);
 
 #endif

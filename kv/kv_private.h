@@ -16,14 +16,12 @@
 #include "kv/pause.h"
 #include "kv/rescan.h"
 #include "kv/setback.h"
-#include "kv/snapshot_read.h"
-#include "kv/sqlite/checkpoint.h"
 #include "kv/sqlite/cold.h"
 #include "kv/sqlite/db.h"
 #include "kv/sqlite/history.h"
 #include "kv/sqlite/meta.h"
 #include "kv/sqlite/row_cache.h"
-#include "kv/sqlite/wal_sync.h"
+#include "kv/sqlite/storage.h"
 #include "kv/watch/watches.h"
 
 struct kv {
@@ -36,38 +34,43 @@ struct kv {
     void *auth_owner;
     void (*fact)(void *owner, const struct kv_fact *fact);
     void *fact_owner;
+    void (*stored)(void *owner, uint64_t ns);
+    void *stored_owner;
     _Atomic(unsigned) *read_percent; /* while it is opened */
     bool without_history;
     bool dead;     /* fatal was called and returned: nothing is done any more */
     bool in_batch; /* between kv_begin and kv_commit */
     enum kv_rest rests;
-    bool gives_way; /* see kv_give_way */
-    bool pinned;    /* in a read transaction: see history_unpin */
+    bool gives_way;   /* see kv_give_way */
+    bool pinned;      /* in a read transaction: see history_unpin */
+    int64_t bulk_seq; /* where history_read_bulk stands; 0: nowhere */
     unsigned plants;
     bool loses_next;                    /* an entry, by one of two plants */
     size_t lock_steps;                  /* see kv_set_lock_steps */
     uint64_t wal_start;                 /* see kv_set_wal_start */
+    uint64_t cold_every;                /* see kv_set_cold_reads */
+    uint64_t n_reads;                   /* counted for that */
     int64_t wall_ms;                    /* of the entry being applied; for people */
     int64_t revision_max;               /* of the entry being applied */
     const Kvd__Command__Client *client; /* of the command being applied; or NULL */
     struct ending ending;               /* why keys go that go now */
     struct arena command;               /* the command being applied */
     struct applying applying;
-    struct tombstones tombstones; /* of the command being applied */
-    struct row_cache rows;        /* of this state */
-    struct copy copy;
+    struct row_cache rows; /* of this state */
     struct watches watches;
 
     struct kv_ops ops;
+    uint64_t checkpoints_before; /* of states that were replaced */
 
     /* The state: kv_replace exchanges all of this, so it holds no pointers into itself
      * but those that snapshot_swap.c resets. */
     char *path;
-    struct db db;           /* the writer, of the loop thread */
+    struct db db; /* the event loop's connection, which only reads */
+    struct storage *storage;
     struct disk_file *file; /* the database once more, for what SQLite does not do */
     struct cold *cold;
     struct meta meta;
-    uint64_t committed; /* applied index of the last commit */
+    size_t value_max; /* no value in the history is longer */
     struct index index;
     struct leases leases;
     struct locks locks;
@@ -77,8 +80,6 @@ struct kv {
     struct alarms_raised alarms;
     struct auth auth;
     struct compact compact;
-    struct checkpoint checkpoint;
-    struct durable durable;
     struct rescan rescan;
 };
 
@@ -93,12 +94,5 @@ void kv_fail_damaged(struct kv *kv, const char *format, ...)
 
 /* As either of them, with SQLite's reason. */
 void kv_fail_db(struct kv *kv, const char *what);
-
-/* Runs a statement that takes and returns nothing. */
-void kv_db_run(struct kv *kv, enum db_stmt which, const char *what);
-
-/* A transaction of the writer. The meta row goes in with the commit. */
-void kv_db_begin(struct kv *kv);
-void kv_db_commit(struct kv *kv);
 
 #endif

@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "kv/kv_private.h"
 #include "kv/lease/lease_store.h"
 #include "kv/load_sort.h"
@@ -231,6 +232,7 @@ static int take_row(struct load *load, sqlite3_stmt *stmt, struct err *err)
     tell(load);
     load->sum += row.hash;
     load->leased |= row.lease != 0;
+    load->kv->value_max = u64_max(load->kv->value_max, row.value.len);
     setback_note(&load->kv->setback, row.author.at_ms);
     batch->rows[batch->n++] = (struct load_row){
         .version = {.seq = row.seq,
@@ -254,7 +256,6 @@ static int read_rows(struct load *load, struct err *err)
     int step = SQLITE_DONE;
 
     sqlite3_bind_int64(stmt, 1, 0);
-    sqlite3_bind_int64(stmt, 2, -1);
     while (rc == 0 && (step = sqlite3_step(stmt)) == SQLITE_ROW) {
         rc = take_row(load, stmt, err);
     }

@@ -184,14 +184,8 @@ void members_close(struct kv *kv)
 
 static void write_row(struct kv *kv, uint64_t id, struct slice bytes)
 {
-    sqlite3_stmt *stmt = kv->db.stmts[DB_MEMBER_STORE];
-
-    sqlite3_bind_int64(stmt, 1, (int64_t)id);
-    sqlite3_bind_blob64(stmt, 2, bytes.ptr, bytes.len, SQLITE_STATIC);
-    if (sqlite3_step(stmt) != SQLITE_DONE) {
-        kv_fail_db(kv, "store a member");
-    }
-    sqlite3_reset(stmt);
+    tail_add_statement(&kv->storage->tail,
+                       (struct tail_statement){DB_MEMBER_STORE, 1, {(int64_t)id}, bytes});
 }
 
 uint64_t members_write(struct kv *kv, uint64_t id, const ProtobufCMessage *message,
@@ -240,18 +234,15 @@ static uint64_t sum_rows(const struct members *m)
 void members_clear(struct kv *kv)
 {
     uint64_t changes = kv->members.changes;
-    char forget[96];
-    struct err err;
+    const struct tail_statement clear = {
+        .which = DB_MEMBER_CLEAR,
+        .n_numbers = 2,
+        .numbers = {(int64_t)AGES_ID, (int64_t)ALARMS_ID}};
 
-    snprintf(forget, sizeof(forget),
-             "DELETE FROM member WHERE id NOT IN (%" PRId64 ", %" PRId64 ")",
-             (int64_t)AGES_ID, (int64_t)ALARMS_ID);
     kv->meta.state_sum -= sum_rows(&kv->members);
     members_close(kv);
     kv->members.changes = changes + 1;
-    if (db_exec(&kv->db, forget, "delete the members", &err) != 0) {
-        kv_fail(kv, "%s", err.text);
-    }
+    tail_add_statement(&kv->storage->tail, clear);
 }
 
 void members_configure(struct kv *kv, uint64_t index, struct slice payload)

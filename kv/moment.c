@@ -5,6 +5,7 @@
  * Compaction leaves only some rows. If the time falls between the compaction revision,
  * which is still readable, and the next one, the row of the former may be gone; the
  * samples of ages.h then decide whether it already existed. */
+#include "base/minmax.h"
 #include "kv/kv_private.h"
 #include "kv/reply.h"
 #include "kv/scan.h"
@@ -33,9 +34,8 @@ static bool was_there(const struct kv *kv, int64_t revision, int64_t at_ms)
 /* Where clocks never went back the first rows tell. True: all is known. */
 static bool look(struct moment *moment, struct kv *kv)
 {
-    sqlite3_stmt *stmt;
-    size_t n = 0;
-    int step = SQLITE_DONE;
+    struct history_cursor cursor;
+    struct row row;
 
     if (moment->seq < 0) {
         int64_t seq = history_up_to(kv, moment->at_ms - kv->setback.most_ms);
@@ -45,23 +45,17 @@ static bool look(struct moment *moment, struct kv *kv)
         }
         moment->seq = seq;
     }
-    stmt = history_times(kv, moment->seq, SLICE);
-    while (moment->next == 0 && !kv->dead && (step = sqlite3_step(stmt)) == SQLITE_ROW) {
-        int64_t rev = sqlite3_column_int64(stmt, 1);
-
-        if (sqlite3_column_int64(stmt, 2) > moment->at_ms) {
-            moment->next = rev;
+    cursor = history_follow(kv, i64_max(moment->seq - 1, 0), false);
+    for (int n = 0; n < SLICE && moment->next == 0 && history_next(&cursor, &row); n++) {
+        if (row.author.at_ms > moment->at_ms) {
+            moment->next = row.rev;
         } else {
-            moment->last = rev;
+            moment->last = row.rev;
         }
-        moment->seq = sqlite3_column_int64(stmt, 0) + 1;
-        n++;
+        moment->seq = row.seq + 1;
     }
-    if (step != SQLITE_ROW && step != SQLITE_DONE && !cold_met(kv)) {
-        kv_fail_db(kv, "look up a revision by time");
-    }
-    sqlite3_reset(stmt);
-    return moment->next != 0 || (step == SQLITE_DONE && n < SLICE);
+    history_end(&cursor);
+    return moment->next != 0 || cursor.at_end;
 }
 
 /* Or why that cannot be told. */

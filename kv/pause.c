@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "kv/kv_private.h"
 
@@ -31,9 +32,6 @@ static bool note(struct kv *kv, bool finished)
     } else {
         keep_payload(a);
     }
-    if (!kv_is_whole(kv)) {
-        db_lean(&kv->db, true); /* until the commit */
-    }
     return finished;
 }
 
@@ -47,6 +45,7 @@ bool applying_begin(struct kv *kv, const struct kv_entry *entry,
     a->waiters = waiters != NULL ? *waiters : (struct kv_waiters){0};
     a->before = kv->meta;
     a->steps = 0;
+    a->waited_ns = 0;
     if (a->waiters.pause == NULL) {
         apply(kv);
         return true;
@@ -64,6 +63,7 @@ bool kv_resume(struct kv *kv)
 
     CHECK(a->paused);
     a->paused = false;
+    a->waited_ns = 0;
     a->runs = true;
     return note(kv, coroutine_resume(a->stack));
 }
@@ -73,8 +73,9 @@ static void ask(struct kv *kv, size_t steps)
     struct applying *a = &kv->applying;
 
     a->steps = steps;
-    if (a->runs && !kv->dead && a->waiters.pause(a->waiters.owner, steps)) {
-        history_flush(kv);
+    if (a->runs && !kv->dead &&
+        (a->waited_ns >= LIMIT_APPLY_TURN_MS * UINT64_C(1000000) ||
+         a->waiters.pause(a->waiters.owner, steps))) {
         coroutine_stop(a->stack);
     }
 }

@@ -2,8 +2,10 @@
  *
  * Happy path: WALK visits the keys of the range in the index and keeps those that live at
  * the revision and pass the filters; COUNT adds up the range when the walk ended early;
- * the matches are sorted and cut to the limit; FETCH reads their values, the only part
- * that asks SQLite (a sort by value fetches while it walks). Between pages the index may
+ * SORT orders the matches, which a sorted read keeps in a heap no larger than its limit;
+ * MEASURE adds up the sizes of their values if the reply might be too large; FETCH reads
+ * the values, many of them in the order in which they are stored (a sort by value fetches
+ * while it walks). Each phase can end with the page. Between pages the index may
  * change: the scan then holds copies of names, the place to go on from is a name, and
  * versions that are visible at the pinned revision stay until compaction passes it.
  *
@@ -18,16 +20,19 @@
 #include "base/injected.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "kv/kv_private.h"
 #include "kv/scan.h"
 #include "kv/span.h"
 #include "kv/sqlite/history.h"
 
-#define PRUNE_MIN                                                                        \
-    1024 /* matches kept before a sorted read with a limit drops the rest                \
-          */
-
-#define ASK_AHEAD 64 /* rows, when one is not in memory */
+#define ASK_AHEAD  64 /* rows, when a read is deferred */
+#define PLACE_BITS 16 /* so many matches are put in the order of their rows at a time */
+#define WINDOW     ((size_t)1 << PLACE_BITS)
+#define DIGIT_BITS 11
+#define COUNT_COST                                                                       \
+    (LIMIT_RANGE_WALK / 8) /* of a page, so that a txn pays for each count */
+#define SORT_COST 4        /* keys that can be walked while one is taken from the heap */
 #define MATCHES_FIRST                                                                    \
     8 /* room for them: less than a kilobyte, which malloc has at hand */
 
@@ -36,11 +41,19 @@ struct match {
     struct version version;
     struct slice name; /* the index's until the page ends, then a copy */
     ProtobufCBinaryData value;
-    bool copied;
+    bool copied;   /* the name, to the reply; in a sorted read name and value are on the
+                      heap */
     bool in_index; /* all that is asked of it: its newest version has its lease there */
 };
 
-enum scan_phase { SCAN_WALK, SCAN_COUNT, SCAN_FETCH, SCAN_FINISHED };
+enum scan_phase {
+    SCAN_WALK,
+    SCAN_COUNT,
+    SCAN_SORT,
+    SCAN_MEASURE,
+    SCAN_FETCH,
+    SCAN_FINISHED
+};
 
 struct range_scan {
     struct kv_scan base;
@@ -53,6 +66,7 @@ struct range_scan {
     bool sorted;        /* not by ascending key */
     bool stops;         /* the walk may end once there are more matches than the limit */
     bool part;          /* ends with the page, and nobody counts the rest */
+    bool measures;      /* see scan_reader */
     struct slice next;  /* where walk or count goes on */
     uint64_t count;     /* keys that live in the range, seen or counted */
     uint64_t n_matched; /* kept or not */
@@ -60,20 +74,14 @@ struct range_scan {
     size_t n;
     size_t room;
     size_t n_named;         /* of the matches, so many were looked at by keep_names */
+    size_t n_done;          /* of the matches, by SORT or MEASURE */
+    size_t held;            /* bytes that the matches of a sorted read own */
+    size_t measured;        /* bytes that the matches will add to the reply */
+    uint64_t *order;        /* of the window that is fetched: row, then place in it */
+    size_t n_ordered;       /* where that window ends */
     Mvccpb__KeyValue **kvs; /* of the response, made from the matches */
     size_t n_kvs;
 };
-
-/* What a page may still do. */
-struct page {
-    size_t walk;
-    size_t fetch;
-    size_t bytes;
-};
-
-static const struct page page_short = {LIMIT_RANGE_WALK, LIMIT_RANGE_FETCH,
-                                       LIMIT_RANGE_BYTES};
-static const struct page page_endless = {SIZE_MAX, SIZE_MAX, SIZE_MAX};
 
 /* ---- matches ---- */
 
@@ -116,11 +124,9 @@ static int compare_target(const struct match *a, const struct match *b, int targ
 }
 
 /* Ties by name, in ascending order always, so that every member answers the same. */
-static int compare_matches(const void *a, const void *b, void *request)
+static int compare_matches(const struct match *x, const struct match *y,
+                           const Etcdserverpb__RangeRequest *req)
 {
-    const Etcdserverpb__RangeRequest *req = request;
-    const struct match *x = a;
-    const struct match *y = b;
     bool by_key = req->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY;
     int by_name = slice_cmp(x->name, y->name);
     int rc = by_key ? by_name : compare_target(x, y, (int)req->sort_target);
@@ -129,75 +135,86 @@ static int compare_matches(const void *a, const void *b, void *request)
     return rc != 0 ? rc : by_name;
 }
 
-static void sort_and_cut(struct range_scan *scan)
-{
-    size_t limit = (size_t)scan->req->limit;
-
-    if (scan->sorted) {
-        qsort_r(scan->matches, scan->n, sizeof(scan->matches[0]), compare_matches,
-                (void *)scan->req);
-        scan->n_named = 0;
-    }
-    if (scan->req->limit > 0 && scan->n > limit) {
-        scan->n = limit;
-    }
-}
-
 static bool by_value(const struct range_scan *scan)
 {
     return scan->sorted &&
            scan->req->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE;
 }
 
-static void page_take(struct page *page, size_t bytes)
-{
-    page->fetch--;
-    page->bytes -= bytes < page->bytes ? bytes : page->bytes;
-}
+/* ---- the heap of a sorted read: the match that sorts last is on top ---- */
 
-/* False: it is not in memory. */
-static bool fetch_value(struct range_scan *scan, struct match *match, struct page *page)
+static void heap_sink(struct range_scan *scan, size_t n, struct match match)
 {
-    struct row row;
-    bool there;
+    struct match *heap = scan->matches;
+    size_t i = 0;
 
-    history_read(scan->base.kv, match->name, match->version.seq, &row);
-    there = !cold_met(scan->base.kv);
-    if (there) {
-        match->version.lease = row.lease;
-        match->value = reply_bytes(&scan->reply, row.value);
-        page_take(page, row.value.len);
+    for (size_t child = 1; child < n; child = 2 * i + 1) {
+        child += child + 1 < n &&
+                 compare_matches(&heap[child + 1], &heap[child], scan->req) > 0;
+        if (compare_matches(&heap[child], &match, scan->req) <= 0) {
+            break;
+        }
+        heap[i] = heap[child];
+        i = child;
     }
-    history_release(scan->base.kv);
-    return there;
+    heap[i] = match;
 }
 
-/* Asks for the rows of the next matches, too, so that a slow disk is waited for once. */
-static void ask_ahead(struct range_scan *scan)
+static void heap_push(struct range_scan *scan, struct match match)
 {
-    size_t end = scan->n - scan->n_kvs > ASK_AHEAD ? scan->n_kvs + ASK_AHEAD : scan->n;
+    struct match *heap = scan->matches;
+    size_t i = scan->n++;
 
-    for (size_t i = scan->n_kvs + 1; i < end; i++) {
-        struct row row;
-
-        history_read(scan->base.kv, scan->matches[i].name, scan->matches[i].version.seq,
-                     &row);
-        history_release(scan->base.kv);
+    for (; i > 0 && compare_matches(&heap[(i - 1) / 2], &match, scan->req) < 0;
+         i = (i - 1) / 2) {
+        heap[i] = heap[(i - 1) / 2];
     }
+    heap[i] = match;
 }
 
-static void keep_match(struct range_scan *scan, const struct match *match)
+static void own_match(struct range_scan *scan, struct match *match)
 {
-    bool limited = scan->sorted && !scan->stops && scan->req->limit > 0;
+    uint8_t *bytes = mem_alloc(match->name.len + match->value.len);
 
-    if (limited && scan->n >= PRUNE_MIN && scan->n / 2 >= (size_t)scan->req->limit) {
-        sort_and_cut(scan);
+    memcpy(bytes, match->name.ptr, match->name.len);
+    if (match->value.len > 0) {
+        memcpy(bytes + match->name.len, match->value.data, match->value.len);
+    }
+    match->name.ptr = bytes;
+    match->value.data = bytes + match->name.len;
+    scan->held += match->name.len + match->value.len;
+}
+
+static void free_match(struct range_scan *scan, struct match *match)
+{
+    scan->held -= match->name.len + match->value.len;
+    free((void *)match->name.ptr);
+    *match = (struct match){0};
+}
+
+static void keep_match(struct range_scan *scan, struct match match)
+{
+    bool is_full = scan->req->limit > 0 && scan->n == (size_t)scan->req->limit;
+
+    if (is_full && scan->sorted &&
+        compare_matches(&match, &scan->matches[0], scan->req) < 0) {
+        free_match(scan, &scan->matches[0]);
+        own_match(scan, &match);
+        heap_sink(scan, scan->n, match);
+    }
+    if (is_full) {
+        return;
     }
     if (scan->n == scan->room) {
         scan->room = scan->room > 0 ? 2 * scan->room : MATCHES_FIRST;
         scan->matches = mem_grow(scan->matches, scan->room * sizeof(struct match));
     }
-    scan->matches[scan->n++] = *match;
+    if (scan->sorted) {
+        own_match(scan, &match);
+        heap_push(scan, match);
+    } else {
+        scan->matches[scan->n++] = match;
+    }
 }
 
 /* ---- phases: each returns false when the page is used up ---- */
@@ -210,26 +227,20 @@ static struct slice keep_name(struct range_scan *scan, struct slice name)
 
 static void keep_names(struct range_scan *scan)
 {
-    for (; scan->n_named < scan->n; scan->n_named++) {
+    for (; !scan->sorted && scan->n_named < scan->n; scan->n_named++) {
         struct match *match = &scan->matches[scan->n_named];
 
-        if (!match->copied) {
-            match->name = keep_name(scan, match->name);
-            match->copied = true;
-        }
+        match->name = keep_name(scan, match->name);
+        match->copied = true;
     }
 }
 
-/* Whether the page may visit one more key. */
-static bool page_has_room(const struct page *page)
-{
-    return page->walk > 0 && page->fetch > 0 && page->bytes > 0;
-}
-
-/* False: its value is needed and not in memory; then nothing was done. */
-static bool visit(struct range_scan *scan, const struct key *key, struct page *page)
+/* False: its value is needed and was deferred; then nothing was done. */
+static bool visit(struct range_scan *scan, const struct key *key, struct scan_page *page)
 {
     struct match match = {.name = key_name(key)};
+    struct kv *kv = scan->base.kv;
+    struct row row;
 
     page->walk--;
     if (!key_at(key, scan->rev, &match.version) || match.version.number == 0) {
@@ -239,27 +250,32 @@ static bool visit(struct range_scan *scan, const struct key *key, struct page *p
         scan->count++;
         return true;
     }
-    if (by_value(scan) && !fetch_value(scan, &match, page)) {
-        return false;
+    if (by_value(scan)) {
+        if (!history_read_bulk(kv, match.name, match.version.seq, &row)) {
+            return false;
+        }
+        match.version.lease = row.lease;
+        match.value = (ProtobufCBinaryData){row.value.len, (uint8_t *)row.value.ptr};
+        scan_page_take(page, row.value.len);
     }
     match.in_index = by_value(scan) || (scan->req->keys_only && key->rev <= scan->rev);
     scan->count++;
     scan->n_matched++;
-    keep_match(scan, &match);
+    keep_match(scan, match);
     return true;
 }
 
-static bool walk(struct range_scan *scan, struct page *page)
+static bool walk(struct range_scan *scan, struct scan_page *page)
 {
     struct index_place place;
     struct key *key = index_first(&scan->base.kv->index, &scan->span, scan->next, &place);
 
     while (key != NULL) {
         pause_here(scan->base.kv);
-        if (scan->n > LIMIT_RESPONSE_BYTES / sizeof(struct match)) {
+        if (scan->n * sizeof(struct match) + scan->held > LIMIT_RESPONSE_BYTES) {
             scan->reply.too_large = true;
         }
-        if (!page_has_room(page) || scan->reply.too_large) {
+        if (!scan_page_has_room(page) || scan->reply.too_large) {
             scan->next = keep_name(scan, key_name(key));
             return false;
         }
@@ -279,83 +295,219 @@ static bool walk(struct range_scan *scan, struct page *page)
         }
         key = index_next(&scan->base.kv->index, &scan->span, &place);
     }
-    scan->phase = SCAN_FETCH;
+    scan->phase = SCAN_SORT;
     return true;
 }
 
-static bool count_rest(struct range_scan *scan, struct page *page)
+static bool count_rest(struct range_scan *scan, struct scan_page *page)
 {
-    const struct key *stop = index_count(&scan->base.kv->index, &scan->span, scan->next,
-                                         scan->rev, page->walk, &scan->count);
+    const struct key *stop;
 
+    if (page->walk == 0) {
+        return false;
+    }
+    stop = index_count(&scan->base.kv->index, &scan->span, scan->next, scan->rev,
+                       page->walk, &scan->count);
+    page->walk -= u64_min(page->walk, u64_min(scan->count, COUNT_COST));
     if (stop != NULL) {
         scan->next = keep_name(scan, key_name(stop));
         return false;
     }
-    scan->phase = SCAN_FETCH;
+    scan->phase = SCAN_SORT;
     return true;
 }
 
-/* The pair that the response shows, with the value if it was fetched. */
-static Mvccpb__KeyValue *pair_of(struct range_scan *scan, const struct match *match)
+static bool may_not_fit(struct range_scan *scan)
 {
-    struct slice name = match->copied ? slice_of(NULL, 0) : match->name;
-    Mvccpb__KeyValue *pair =
-        reply_kv(&scan->reply, name, &match->version, slice_of(NULL, 0));
+    struct kv *kv = scan->base.kv;
 
-    if (pair == NULL) {
-        return NULL;
-    }
-    if (match->copied) {
-        pair->key.data = (uint8_t *)match->name.ptr;
-        pair->key.len = match->name.len;
-    }
-    if (!scan->req->keys_only) {
-        pair->value = match->value;
-    }
-    return pair;
+    return !scan->part && !scan->req->keys_only &&
+           scan->n * kv->value_max > reply_room(&scan->reply) &&
+           !range_always_fit(kv, 1, &scan->reply);
 }
 
-static bool fetch(struct range_scan *scan, struct page *page)
+static bool sort(struct range_scan *scan, struct scan_page *page)
 {
-    if (scan->kvs == NULL && scan->n > 0) {
-        sort_and_cut(scan);
-        scan->kvs = reply_alloc(&scan->reply, scan->n * sizeof(scan->kvs[0]));
-    }
-    while (scan->n_kvs < scan->n && reply_wanted(&scan->reply)) {
-        struct match *match = &scan->matches[scan->n_kvs];
+    for (; scan->sorted && scan->n_done < scan->n; scan->n_done++) {
+        size_t n = scan->n - scan->n_done - 1;
+        struct match top = scan->matches[0];
 
-        if (!page_has_room(page)) {
+        if (page->walk < SORT_COST) {
             return false;
         }
         pause_here(scan->base.kv);
-        page->walk--;
-        if (!match->in_index && !fetch_value(scan, match, page)) {
-            ask_ahead(scan);
+        page->walk -= SORT_COST;
+        heap_sink(scan, n, scan->matches[n]);
+        scan->matches[n] = top;
+    }
+    scan->n_done = 0;
+    scan->phase = scan->measures || may_not_fit(scan) ? SCAN_MEASURE : SCAN_FETCH;
+    return true;
+}
+
+/* The place of the match that is fetched as the i-th. */
+static size_t place_of(const struct range_scan *scan, size_t i)
+{
+    return scan->order == NULL ? i : i - i % WINDOW + scan->order[i % WINDOW] % WINDOW;
+}
+
+/* A read was deferred: those after it are prefetched with it. */
+static void ask_ahead(struct range_scan *scan, size_t i)
+{
+    size_t end = u64_min(u64_min(scan->n, i + ASK_AHEAD), i - i % WINDOW + WINDOW);
+
+    while (++i < end) {
+        (void)cold_defers(scan->base.kv, scan->matches[place_of(scan, i)].version.seq, 1);
+    }
+}
+
+static bool measure(struct range_scan *scan, struct scan_page *page)
+{
+    struct kv *kv = scan->base.kv;
+    struct reply *reply = &scan->reply;
+
+    for (; scan->n_done < scan->n && !reply->too_large; scan->n_done++) {
+        const struct match *match = &scan->matches[scan->n_done];
+        size_t bytes = 0;
+
+        if (!scan_page_has_room(page)) {
             return false;
         }
-        scan->kvs[scan->n_kvs++] = pair_of(scan, match);
+        pause_here(kv);
+        if (!scan->req->keys_only) {
+            bytes = (size_t)history_value_bytes(kv, match->version.seq);
+            scan_page_take(page, 0);
+        }
+        if (cold_met(kv)) {
+            ask_ahead(scan, scan->n_done);
+            return false;
+        }
+        page->walk--;
+        scan->measured += bytes;
+        reply->too_large = scan->measured > reply_room(reply);
+    }
+    if (scan->measures && !reply->too_large) {
+        reply->bytes_left -= scan->measured;
+        reply->content_left -= scan->measured;
+    }
+    scan->phase = scan->measures ? SCAN_FINISHED : SCAN_FETCH;
+    return true;
+}
+
+/* Puts the next matches in the order of their rows, so that each page of the database is
+ * read once, and mostly without a search. A radix sort. */
+static void order_window(struct range_scan *scan)
+{
+    size_t n = u64_min(scan->n - scan->n_kvs, WINDOW);
+    uint64_t *spare = mem_alloc(n * sizeof(spare[0]));
+    uint64_t last = (uint64_t)scan->base.kv->meta.seq << PLACE_BITS;
+
+    scan->order = mem_grow(scan->order, n * sizeof(scan->order[0]));
+    for (size_t i = 0; i < n; i++) {
+        scan->order[i] =
+            (uint64_t)scan->matches[scan->n_kvs + i].version.seq << PLACE_BITS | i;
+    }
+    for (unsigned shift = PLACE_BITS; shift < 64 && last >> shift != 0;
+         shift += DIGIT_BITS) {
+        uint32_t starts[(1 << DIGIT_BITS) + 1] = {0};
+        uint64_t *from = scan->order;
+
+        for (size_t i = 0; i < n; i++) {
+            starts[(from[i] >> shift) % (1 << DIGIT_BITS) + 1]++;
+        }
+        for (size_t i = 1; i < ARRAY_LEN(starts); i++) {
+            starts[i] += starts[i - 1];
+        }
+        for (size_t i = 0; i < n; i++) {
+            spare[starts[(from[i] >> shift) % (1 << DIGIT_BITS)]++] = from[i];
+        }
+        scan->order = spare;
+        spare = from;
+    }
+    free(spare);
+}
+
+/* Makes the pair that the response shows. False: the read was deferred. A long list would
+ * only push other rows out of the cache. */
+static bool fetch_pair(struct range_scan *scan, size_t place, struct scan_page *page)
+{
+    struct kv *kv = scan->base.kv;
+    struct match *match = &scan->matches[place];
+    bool is_bulk = scan->n > LIMIT_RANGE_FETCH;
+    struct row row = {.value = api_slice(match->value), .lease = match->version.lease};
+    bool found = match->in_index || (is_bulk ? history_read_bulk : history_read)(
+                                        kv, match->name, match->version.seq, &row);
+
+    if (found) {
+        Mvccpb__KeyValue *pair = reply_kv(
+            &scan->reply, match->copied ? slice_of(NULL, 0) : match->name,
+            &match->version, scan->req->keys_only ? slice_of(NULL, 0) : row.value);
+
+        if (pair != NULL) {
+            pair->lease = row.lease;
+        }
+        if (pair != NULL && match->copied) {
+            pair->key =
+                (ProtobufCBinaryData){match->name.len, (uint8_t *)match->name.ptr};
+        }
+        scan->kvs[place] = pair;
+    }
+    if (found && (!match->in_index || row.value.len > 0)) {
+        scan_page_take(page, row.value.len);
+    }
+    if (!match->in_index && !is_bulk) {
+        history_release(kv);
+    }
+    if (found && scan->sorted) {
+        free_match(scan, match);
+    }
+    return found;
+}
+
+static bool fetch(struct range_scan *scan, struct scan_page *page)
+{
+    bool reorders = scan->n > LIMIT_RANGE_FETCH && !scan->part && !scan->req->keys_only;
+
+    if (scan->kvs == NULL && scan->n > 0) {
+        scan->kvs = reply_alloc(&scan->reply, scan->n * sizeof(scan->kvs[0]));
+    }
+    for (; scan->n_kvs < scan->n && reply_wanted(&scan->reply); scan->n_kvs++) {
+        if (!scan_page_has_room(page)) {
+            return false;
+        }
+        pause_here(scan->base.kv);
+        if (reorders && scan->n_kvs == scan->n_ordered) {
+            order_window(scan);
+            scan->n_ordered += WINDOW;
+        }
+        page->walk--;
+        if (!fetch_pair(scan, place_of(scan, scan->n_kvs), page)) {
+            ask_ahead(scan, scan->n_kvs);
+            return false;
+        }
     }
     scan->phase = SCAN_FINISHED;
     return true;
 }
 
 /* True when the scan came to its end, good or bad. */
-static bool run_page(struct range_scan *scan, struct page page)
+static bool run_page(struct range_scan *scan, struct scan_page *page)
 {
+    static bool (*const phases[])(struct range_scan * scan, struct scan_page * page) = {
+        [SCAN_WALK] = walk,       [SCAN_COUNT] = count_rest, [SCAN_SORT] = sort,
+        [SCAN_MEASURE] = measure, [SCAN_FETCH] = fetch,
+    };
+
     while (scan->phase != SCAN_FINISHED && !scan->reply.too_large &&
            !scan->base.kv->dead) {
-        bool goes_on = scan->phase == SCAN_WALK    ? walk(scan, &page)
-                       : scan->phase == SCAN_COUNT ? count_rest(scan, &page)
-                                                   : fetch(scan, &page);
-
-        if (!goes_on && scan->part && scan->n_kvs > 0) {
+        if (phases[scan->phase](scan, page)) {
+            continue;
+        }
+        if (scan->part && scan->n_kvs > 0) {
             return true;
         }
-        if (!goes_on) {
-            keep_names(scan);
-            return false;
-        }
+        keep_names(scan);
+        return scan->reply.too_large || scan->base.kv->dead;
     }
     return true;
 }
@@ -363,10 +515,11 @@ static bool run_page(struct range_scan *scan, struct page page)
 /* The same, without waiting for the disk. */
 static bool run_short_page(struct range_scan *scan)
 {
+    struct scan_page page = SCAN_PAGE;
     bool ends;
 
     cold_begin(scan->base.kv);
-    ends = run_page(scan, page_short);
+    ends = run_page(scan, &page);
     scan->base.awaits = cold_end(scan->base.kv);
     return ends;
 }
@@ -399,8 +552,13 @@ static struct range_scan scan_begin(struct kv *kv, const Etcdserverpb__RangeRequ
 
 static void scan_close(struct range_scan *scan)
 {
+    for (size_t i = 0; scan->held > 0 && i < scan->n; i++) {
+        free_match(scan, &scan->matches[i]);
+    }
     free(scan->matches);
+    free(scan->order);
     scan->matches = NULL;
+    scan->order = NULL;
 }
 
 static Etcdserverpb__RangeResponse *response_of(struct range_scan *scan)
@@ -446,10 +604,20 @@ enum api_status range_check_revision(struct kv *kv, int64_t revision)
     return API_OK;
 }
 
+bool range_always_fit(struct kv *kv, uint64_t n, const struct reply *reply)
+{
+    struct kv_stats stats;
+
+    kv_get_stats(kv, &stats);
+    return n * (uint64_t)stats.db_bytes_in_use <= reply_room(reply);
+}
+
 Etcdserverpb__RangeResponse *range_run(struct kv *kv,
                                        const Etcdserverpb__RangeRequest *req,
-                                       int64_t view, struct reply *reply)
+                                       int64_t view, struct reply *reply,
+                                       struct scan_reader *reader)
 {
+    struct scan_page endless = {SIZE_MAX, SIZE_MAX, SIZE_MAX};
     Etcdserverpb__RangeResponse *res = NULL;
     struct range_scan scan;
 
@@ -457,7 +625,10 @@ Etcdserverpb__RangeResponse *range_run(struct kv *kv,
         return NULL;
     }
     scan = scan_begin(kv, req, view, *reply);
-    run_page(&scan, page_endless);
+    scan.measures = reader != NULL && reader->measures;
+    while (!run_page(&scan, reader != NULL ? &reader->page : &endless) &&
+           scan_reader_yield(reader)) {
+    }
     scan_end(&scan, &res);
     *reply = scan.reply;
     return res;

@@ -9,14 +9,19 @@
 #include "rpc.pb-c.h"
 
 struct kv;
+struct scan_reader;
 
 /* Whether the revision that a range in a txn asks for can be read. */
 enum api_status range_check_revision(struct kv *kv, int64_t revision);
 
+/* The store is so small that the values of any n ranges fit into the reply. */
+bool range_always_fit(struct kv *kv, uint64_t n, const struct reply *reply);
+
 /* Reads it whole. view is the revision of a read that asks for none, and the header's.
- * NULL when no reply is wanted. */
+ * NULL when no reply is wanted. reader: NULL while an entry is applied. */
 Etcdserverpb__RangeResponse *range_run(struct kv *kv,
                                        const Etcdserverpb__RangeRequest *req,
-                                       int64_t view, struct reply *reply);
+                                       int64_t view, struct reply *reply,
+                                       struct scan_reader *reader);
 
 #endif

@@ -7,7 +7,12 @@
 
 struct reply reply_for(struct arena *arena)
 {
-    return (struct reply){.arena = arena, .bytes_left = LIMIT_RESPONSE_BYTES};
+    bool has_limit = arena != NULL && arena->reply_max != 0;
+
+    return (struct reply){.arena = arena,
+                          .bytes_left = LIMIT_RESPONSE_BYTES,
+                          .content_left =
+                              has_limit ? arena->reply_max : LIMIT_RESPONSE_BYTES};
 }
 
 void *reply_alloc(struct reply *reply, size_t size)
@@ -30,11 +35,14 @@ void *reply_alloc(struct reply *reply, size_t size)
 
 ProtobufCBinaryData reply_bytes(struct reply *reply, struct slice bytes)
 {
-    uint8_t *p = bytes.len > 0 ? reply_alloc(reply, bytes.len) : NULL;
+    uint8_t *p;
 
+    reply->too_large |= reply->arena != NULL && bytes.len > reply->content_left;
+    p = bytes.len > 0 ? reply_alloc(reply, bytes.len) : NULL;
     if (p == NULL) {
         return (ProtobufCBinaryData){0};
     }
+    reply->content_left -= bytes.len;
     memcpy(p, bytes.ptr, bytes.len);
     return (ProtobufCBinaryData){.len = bytes.len, .data = p};
 }

@@ -17,6 +17,7 @@
 struct reply {
     struct arena *arena; /* NULL: nobody waits */
     size_t bytes_left;   /* until the reply is longer than one may be */
+    size_t content_left; /* of keys and values alone, likewise */
     bool too_large;
 };
 
@@ -26,6 +27,13 @@ struct reply reply_for(struct arena *arena);
 static inline bool reply_wanted(const struct reply *reply)
 {
     return reply->arena != NULL && !reply->too_large;
+}
+
+/* Bytes of keys and values that still fit. */
+static inline size_t reply_room(const struct reply *reply)
+{
+    return reply->content_left < reply->bytes_left ? reply->content_left
+                                                   : reply->bytes_left;
 }
 
 void *reply_alloc(struct reply *reply, size_t size);

@@ -24,34 +24,26 @@ void rescan_removed(struct kv *kv, int64_t seq, uint64_t hash)
 static bool reread_history(struct kv *kv)
 {
     struct rescan *r = &kv->rescan;
-    sqlite3_stmt *stmt = kv->db.stmts[DB_FOLLOW];
+    struct history_cursor cursor = history_follow(kv, r->row, true);
     size_t bytes = 0;
     bool good = true;
-    int n = 0;
-    int step = SQLITE_ROW;
+    struct row row;
 
     cold_begin(kv);
-    sqlite3_bind_int64(stmt, 1, r->row);
-    sqlite3_bind_int64(stmt, 2, LIMIT_RESCAN_SLICE);
-    while (good && bytes < LIMIT_RESCAN_BYTES &&
-           (step = sqlite3_step(stmt)) == SQLITE_ROW) {
-        struct row row;
-
-        good = history_row(stmt, &row);
+    for (int n = 0; good && n < LIMIT_RESCAN_SLICE && bytes < LIMIT_RESCAN_BYTES &&
+                    history_next(&cursor, &row);
+         n++) {
+        good = history_is_intact(&row);
         r->row = row.seq;
         r->sum += row.hash;
         bytes += row.value.len;
-        n++;
     }
+    history_end(&cursor);
     r->awaits = cold_end(kv);
-    if (r->awaits == 0 && step != SQLITE_ROW && step != SQLITE_DONE) {
-        kv_fail_db(kv, "reread the history");
-    }
-    sqlite3_reset(stmt);
     if (!good) {
         log_error("row-damaged", "a row of the history is damaged",
                   LOG_INT("row", r->row));
-    } else if (step == SQLITE_DONE && n < LIMIT_RESCAN_SLICE) {
+    } else if (cursor.at_end) {
         r->row = 0;
         good = r->sum + members_sum(kv) == kv->meta.state_sum - kv->meta.removed_sum;
         if (!good) {
@@ -68,7 +60,8 @@ bool kv_rescan_step(struct kv *kv)
     bool good = true;
 
     CHECK(!kv->in_batch);
-    if (kv->dead || !cold_arrived(kv, r->awaits)) {
+    /* Rows that are being removed may be gone before the meta row here says so. */
+    if (kv->dead || kv->compact.n_removing > 0 || !cold_arrived(kv, r->awaits)) {
         return true;
     }
     switch (r->part) {
@@ -86,7 +79,7 @@ bool kv_rescan_step(struct kv *kv)
     }
     if (!good) {
         *r = (struct rescan){0};
-    } else if (r->row == 0) {
+    } else if (r->row == 0 && cold_arrived(kv, r->awaits)) {
         r->part = (enum rescan_part)((r->part + 1) % RESCAN_NPARTS);
         r->sum = 0;
     }

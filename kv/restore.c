@@ -13,7 +13,6 @@
 #include "kv/auth/auth_apply.h"
 #include "kv/kv_private.h"
 #include "kv/lease/lease_apply.h"
-#include "kv/sqlite/schema.h"
 
 static void put_members(struct kv *kv, const struct kv_restore *how)
 {
@@ -42,8 +41,6 @@ static void move_on(struct kv *kv, int64_t bump)
 
 int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
 {
-    int rc = 0;
-
     if (how->bump <= 0 || how->bump > KV_REVISION_MAX - kv->meta.revision) {
         return err_set(err, ERR_INVALID,
                        "cannot increase revision %" PRId64 " by %" PRId64
@@ -52,14 +49,11 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
     }
     kv_begin(kv);
     if (kv->meta.version < CLUSTER_VERSION_5) {
-        rc = schema_raise(&kv->db, CLUSTER_VERSION_5, err);
         kv->meta.version = CLUSTER_VERSION_5;
         ages_raised(kv, false);
     }
-    if (rc == 0) {
-        put_members(kv, how);
-        move_on(kv, how->bump);
-        kv_commit(kv);
-    }
-    return rc;
+    put_members(kv, how);
+    move_on(kv, how->bump);
+    kv_commit(kv);
+    return 0;
 }

@@ -19,3 +19,13 @@ void kv_scan_close(struct kv_scan *scan)
         scan->close(scan);
     }
 }
+
+bool scan_reader_yield(struct scan_reader *reader)
+{
+    reader->abandoned |= reader->stack == NULL;
+    if (!reader->abandoned) {
+        coroutine_stop(reader->stack);
+    }
+    reader->page = SCAN_PAGE;
+    return !reader->abandoned;
+}

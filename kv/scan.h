@@ -3,6 +3,8 @@
 #ifndef KVD_KV_SCAN_H
 #define KVD_KV_SCAN_H
 
+#include "base/coroutine.h"
+#include "base/limits.h"
 #include "kv/kv.h"
 
 struct kv_scan {
@@ -11,5 +13,37 @@ struct kv_scan {
     int (*step)(struct kv_scan *scan, enum api_status *status, ProtobufCMessage **out);
     void (*close)(struct kv_scan *scan);
 };
+
+/* What one step of a read may still do. */
+struct scan_page {
+    size_t walk;  /* keys */
+    size_t fetch; /* values */
+    size_t bytes; /* of values */
+};
+
+#define SCAN_PAGE                                                                        \
+    ((struct scan_page){LIMIT_RANGE_WALK, LIMIT_RANGE_FETCH, LIMIT_RANGE_BYTES})
+
+static inline bool scan_page_has_room(const struct scan_page *page)
+{
+    return page->walk > 0 && page->fetch > 0 && page->bytes > 0;
+}
+
+static inline void scan_page_take(struct scan_page *page, size_t bytes)
+{
+    page->fetch--;
+    page->bytes -= bytes < page->bytes ? bytes : page->bytes;
+}
+
+/* A read-only transaction, whose parts share their pages. */
+struct scan_reader {
+    struct scan_page page;
+    struct coroutine *stack; /* NULL: it is abandoned when its first page is used up */
+    bool abandoned;          /* all parts return at once, and their results are void */
+    bool measures;           /* ranges charge their size to the reply but fetch nothing */
+};
+
+/* Waits for the next page; keys may come and go meanwhile. False: abandoned. */
+bool scan_reader_yield(struct scan_reader *reader);
 
 #endif

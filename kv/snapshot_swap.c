@@ -18,7 +18,8 @@ static void take_state(struct kv *to, const struct kv *from)
     to->file = from->file;
     to->cold = from->cold;
     to->meta = from->meta;
-    to->committed = from->committed;
+    to->storage = from->storage;
+    to->value_max = from->value_max;
     to->index = from->index;
     to->leases = from->leases;
     to->locks = from->locks;
@@ -27,10 +28,7 @@ static void take_state(struct kv *to, const struct kv *from)
     to->setback = from->setback;
     to->auth = from->auth;
     to->compact = from->compact;
-    to->checkpoint = from->checkpoint;
-    to->durable = from->durable;
     to->rescan = from->rescan;
-    db_moved(&to->db);
 }
 
 /* Counted since the process began, whatever the state. */
@@ -39,7 +37,7 @@ static void keep_counts(struct kv *kv, const struct kv *old)
     kv->leases.n_granted += old->leases.n_granted;
     kv->leases.n_renewed += old->leases.n_renewed;
     kv->leases.n_revoked += old->leases.n_revoked;
-    kv->checkpoint.n += old->checkpoint.n;
+    kv->checkpoints_before += old->storage->state.n_checkpoints;
     kv->members.changes += old->members.changes + 1;
 }
 
@@ -47,7 +45,7 @@ static void check_exchange(const struct kv *kv, const struct kv *fresh)
 {
     CHECK(!kv->in_batch && !fresh->in_batch);
     CHECK(kv_idle(kv) && kv_idle(fresh));
-    CHECK(kv->copy.file == NULL && fresh->copy.file == NULL);
+    CHECK(!kv->storage->is_copied && !fresh->storage->is_copied);
     CHECK(!fresh->dead && fresh->watches.n == 0);
     CHECK(fresh->meta.applied_index >= kv->meta.applied_index);
     CHECK(fresh->meta.applied_term >= kv->meta.applied_term);
@@ -78,6 +76,7 @@ void kv_replace(struct kv *kv, struct kv *fresh)
     }
     auth_tell(kv, KV_AUTH_ALL_OUT, NULL, NULL);
     kv->loses_next = INJECTED(kv->plants, KV_PLANT_COPY_BEHIND);
-    /* The old database is about to be removed: close it without a checkpoint. */
+    /* The old database is about to be removed: close it without writing to it. */
+    fresh->storage->is_discarded = true;
     fresh->dead = true;
 }

@@ -72,47 +72,36 @@ static int64_t first_row(struct kv *kv, int64_t from)
 }
 
 /* False: the range ends before this row. */
-static bool count(struct kv_sums *sums, sqlite3_stmt *stmt)
+static bool count(struct kv_sums *sums, const struct row *row)
 {
-    int64_t seq = sqlite3_column_int64(stmt, 0);
-    int64_t rev = sqlite3_column_int64(stmt, 1);
-
-    if (rev > sums->to) {
+    if (row->rev > sums->to) {
         return false;
     }
-    if (rev >= sums->from &&
-        is_left(sums, seq, rev, sqlite3_column_int64(stmt, 2), db_blob(stmt, 4))) {
-        sums->parts[(rev - sums->from) / kv_sums_width(sums->from, sums->to)] +=
-            (uint64_t)sqlite3_column_int64(stmt, 3);
+    if (row->rev >= sums->from &&
+        is_left(sums, row->seq, row->rev, row->number, row->key)) {
+        sums->parts[(row->rev - sums->from) / kv_sums_width(sums->from, sums->to)] +=
+            row->hash;
     }
-    sums->seq = seq;
+    sums->seq = row->seq;
     return true;
 }
 
 /* Rows behind sums->seq; false: there are more, or pages are awaited. */
 static bool add_rows(struct kv_sums *sums)
 {
-    struct kv *kv = sums->kv;
-    sqlite3_stmt *stmt = kv->db.stmts[DB_SUMS];
+    struct history_cursor cursor = history_follow(sums->kv, sums->seq, false);
     bool more = true;
     size_t bytes = 0;
-    int n = 0;
-    int step = SQLITE_ROW;
+    struct row row;
 
-    history_pin(kv);
-    sqlite3_bind_int64(stmt, 1, sums->seq);
-    sqlite3_bind_int64(stmt, 2, LIMIT_SUM_ROWS);
-    while (more && bytes < LIMIT_RANGE_BYTES &&
-           (step = sqlite3_step(stmt)) == SQLITE_ROW) {
-        more = count(sums, stmt);
-        bytes += (size_t)sqlite3_column_bytes(stmt, 4);
-        n++;
+    for (int n = 0; more && n < LIMIT_SUM_ROWS && bytes < LIMIT_RANGE_BYTES &&
+                    history_next(&cursor, &row);
+         n++) {
+        more = count(sums, &row);
+        bytes += row.key.len;
     }
-    if (step != SQLITE_ROW && step != SQLITE_DONE && !cold_met(kv)) {
-        kv_fail_db(kv, "hash the history");
-    }
-    sqlite3_reset(stmt);
-    return !more || (step == SQLITE_DONE && n < LIMIT_SUM_ROWS);
+    history_end(&cursor);
+    return !more || cursor.at_end;
 }
 
 bool kv_sums_step(struct kv_sums *sums)

@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "kv/check.h"
 #include "kv/compare.h"
 #include "kv/kv_private.h"
@@ -19,14 +20,19 @@
 #include "kv/scan.h"
 #include "kv/write.h"
 
+#define READ_TRIES 3 /* of a read-only txn that compactions overtake */
+
 struct txn {
     struct kv *kv;
-    struct write *write; /* NULL for a txn that only reads */
+    struct write *write;        /* NULL for a txn that only reads */
+    struct scan_reader *reader; /* NULL for one that is applied */
+    int64_t revision;           /* of the state before it */
+    int64_t oldest;             /* revision that it reads */
     struct reply *reply;
     bool *path; /* which branch each txn takes, outer before inner, in order */
     size_t n;
     size_t room;
-    size_t at; /* next one to be used */
+    size_t at;         /* next one to be used */
     uint64_t n_ranges; /* done */
 };
 
@@ -39,6 +45,11 @@ static struct branch branch_of(const Etcdserverpb__TxnRequest *req, bool succeed
 {
     return succeeded ? (struct branch){req->success, req->n_success}
                      : (struct branch){req->failure, req->n_failure};
+}
+
+static bool is_abandoned(const struct txn *txn)
+{
+    return txn->reader != NULL && txn->reader->abandoned;
 }
 
 /* ---- which path ---- */
@@ -57,8 +68,8 @@ static void decide(struct txn *txn, const Etcdserverpb__TxnRequest *req)
     bool succeeded = true;
     struct branch branch;
 
-    for (size_t i = 0; i < req->n_compare && succeeded; i++) {
-        succeeded = compare_holds(txn->kv, req->compare[i]);
+    for (size_t i = 0; i < req->n_compare && succeeded && !is_abandoned(txn); i++) {
+        succeeded = compare_holds(txn->kv, req->compare[i], txn->revision, txn->reader);
     }
     path_add(txn, succeeded);
     branch = branch_of(req, succeeded);
@@ -85,9 +96,15 @@ static enum api_status check_put(struct txn *txn, const Etcdserverpb__RequestOp 
 
 static enum api_status check_range(struct txn *txn, const Etcdserverpb__RequestOp *op)
 {
-    return op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE
-               ? range_check_revision(txn->kv, op->request_range->revision)
-               : API_OK;
+    int64_t revision;
+
+    if (op->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE) {
+        return API_OK;
+    }
+    revision = op->request_range->revision;
+    txn->oldest = revision > 0 ? i64_min(txn->oldest, revision) : txn->oldest;
+    return revision > txn->revision ? API_FUTURE_REV
+                                    : range_check_revision(txn->kv, revision);
 }
 
 /* Of an op; that of a txn is checked where its path is walked. */
@@ -145,7 +162,7 @@ static enum api_status check_all(struct txn *txn, const Etcdserverpb__TxnRequest
 
 static int64_t view_of(const struct txn *txn)
 {
-    return txn->write != NULL ? write_view(txn->write) : txn->kv->meta.revision;
+    return txn->write != NULL ? write_view(txn->write) : txn->revision;
 }
 
 static Etcdserverpb__TxnResponse *run(struct txn *txn,
@@ -162,7 +179,7 @@ static void run_op(struct txn *txn, const Etcdserverpb__RequestOp *op,
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
         res->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
         res->response_range =
-            range_run(txn->kv, op->request_range, view_of(txn), txn->reply);
+            range_run(txn->kv, op->request_range, view_of(txn), txn->reply, txn->reader);
         txn->n_ranges++;
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
@@ -198,7 +215,7 @@ static Etcdserverpb__TxnResponse *run(struct txn *txn,
         res->succeeded = succeeded;
         res->responses = reply_alloc(reply, branch.n * sizeof(res->responses[0]));
     }
-    for (size_t i = 0; i < branch.n; i++) {
+    for (size_t i = 0; i < branch.n && !is_abandoned(txn); i++) {
         Etcdserverpb__ResponseOp *op =
             reply_message(reply, &etcdserverpb__response_op__descriptor);
 
@@ -211,6 +228,33 @@ static Etcdserverpb__TxnResponse *run(struct txn *txn,
     return res;
 }
 
+static enum api_status count_range(struct txn *txn, const Etcdserverpb__RequestOp *op)
+{
+    txn->n_ranges += op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
+    return API_OK;
+}
+
+/* A long read of several ranges learns its size before it fetches a value. One range does
+ * that by itself. */
+static void measure(struct txn *txn, const Etcdserverpb__TxnRequest *req)
+{
+    struct reply before = *txn->reply;
+    struct arena_mark mark = arena_mark(before.arena);
+
+    check_path(txn, req, count_range);
+    txn->at = 0;
+    if (txn->n_ranges > 1 && !range_always_fit(txn->kv, txn->n_ranges, &before)) {
+        txn->reader->measures = true;
+        run(txn, req);
+        txn->reader->measures = false;
+        arena_rewind(before.arena, mark);
+        before.too_large = txn->reply->too_large;
+        *txn->reply = before;
+    }
+    txn->at = 0;
+    txn->n_ranges = 0;
+}
+
 static enum api_status run_all(struct txn *txn, const Etcdserverpb__TxnRequest *req,
                                Etcdserverpb__TxnResponse **out)
 {
@@ -219,6 +263,9 @@ static enum api_status run_all(struct txn *txn, const Etcdserverpb__TxnRequest *
 
     decide(txn, req);
     status = check_all(txn, req);
+    if (status == API_OK && txn->reader != NULL && txn->reader->stack != NULL) {
+        measure(txn, req);
+    }
     if (status == API_OK) {
         res = run(txn, req);
     }
@@ -234,7 +281,8 @@ enum api_status txn_apply(struct kv *kv, const Etcdserverpb__TxnRequest *req,
                           struct reply *reply, Etcdserverpb__TxnResponse **out)
 {
     struct write write = write_begin(kv);
-    struct txn txn = {.kv = kv, .write = &write, .reply = reply};
+    struct txn txn = {
+        .kv = kv, .write = &write, .revision = kv->meta.revision, .reply = reply};
     enum api_status status = check_txn_fields(req, SIZE_MAX);
 
     if (status == API_OK) {
@@ -250,39 +298,93 @@ enum api_status txn_apply(struct kv *kv, const Etcdserverpb__TxnRequest *req,
 
 /* ---- one that only reads ---- */
 
-/* Begins anew when what it lacked has arrived, so that it sees one state. */
+/* Most fit into one page and need no stack of their own. Others begin again in a
+ * coroutine, at a pinned revision, and once more if compaction passes that. */
 struct txn_scan {
     struct kv_scan base;
     const Etcdserverpb__TxnRequest *req;
     struct arena *arena;
     struct arena_mark before;
+    struct scan_reader reader;
+    struct txn txn;
+    struct reply reply;
+    bool is_paused;
+    int n_tries;
+    enum api_status status;
+    Etcdserverpb__TxnResponse *res;
 };
+
+static void read_all(void *owner)
+{
+    struct txn_scan *scan = owner;
+    struct kv *kv = scan->base.kv;
+
+    arena_rewind(scan->arena, scan->before);
+    scan->reader = (struct scan_reader){.page = SCAN_PAGE, .stack = scan->reader.stack};
+    scan->reply = reply_for(scan->arena);
+    scan->res = NULL;
+    scan->txn = (struct txn){.kv = kv,
+                             .reader = &scan->reader,
+                             .revision = kv->meta.revision,
+                             .oldest = kv->meta.revision,
+                             .reply = &scan->reply};
+    scan->status = run_all(&scan->txn, scan->req, &scan->res);
+}
+
+static enum api_status outcome(struct txn_scan *scan, Etcdserverpb__TxnResponse **out)
+{
+    if (scan->base.kv->dead) {
+        return API_CORRUPT;
+    }
+    ops_count(scan->base.kv, &(struct kv_ops){.ranges = scan->txn.n_ranges});
+    *out = scan->res;
+    return scan->status == API_OK && scan->reply.too_large ? API_RESPONSE_TOO_LARGE
+                                                           : scan->status;
+}
+
+static void abandon(struct txn_scan *scan)
+{
+    if (scan->is_paused) {
+        scan->reader.abandoned = true;
+        scan->is_paused = !coroutine_resume(scan->reader.stack);
+        CHECK(!scan->is_paused);
+    }
+}
 
 static int txn_step(struct kv_scan *base, enum api_status *status, ProtobufCMessage **out)
 {
     struct txn_scan *scan = container_of(base, struct txn_scan, base);
-    struct reply reply = reply_for(scan->arena);
-    struct txn txn = {.kv = scan->base.kv, .reply = &reply};
-    Etcdserverpb__TxnResponse *res = NULL;
+    struct kv *kv = base->kv;
 
-    cold_begin(scan->base.kv);
-    *status = run_all(&txn, scan->req, &res);
-    scan->base.awaits = cold_end(scan->base.kv);
-    if (scan->base.kv->dead) {
-        *status = API_CORRUPT;
-    } else if (scan->base.awaits != 0) {
-        arena_rewind(scan->arena, scan->before);
-        return 0;
-    } else if (*status == API_OK && reply.too_large) {
-        *status = API_RESPONSE_TOO_LARGE;
+    if (scan->is_paused && scan->txn.oldest < kv->meta.compact_revision) {
+        abandon(scan);
     }
-    ops_count(scan->base.kv, &(struct kv_ops){.ranges = txn.n_ranges});
-    *out = (ProtobufCMessage *)res;
+    if (!scan->is_paused && scan->n_tries++ == READ_TRIES) {
+        *status = API_COMPACTED;
+        return 1;
+    }
+    if (scan->reader.stack == NULL) {
+        scan->reader.stack = coroutine_open();
+    }
+    cold_begin(kv);
+    scan->is_paused = scan->is_paused
+                          ? !coroutine_resume(scan->reader.stack)
+                          : !coroutine_run(scan->reader.stack, read_all, scan);
+    base->awaits = cold_end(kv);
+    if (scan->is_paused) {
+        return 0;
+    }
+    *status = outcome(scan, (Etcdserverpb__TxnResponse **)out);
     return 1;
 }
 
 static void txn_close(struct kv_scan *base)
 {
+    struct txn_scan *scan = container_of(base, struct txn_scan, base);
+
+    abandon(scan);
+    coroutine_close(scan->reader.stack);
+    scan->reader.stack = NULL;
 }
 
 enum api_status kv_txn_read(struct kv *kv, const Etcdserverpb__TxnRequest *req,
@@ -306,8 +408,12 @@ enum api_status kv_txn_read(struct kv *kv, const Etcdserverpb__TxnRequest *req,
         .arena = arena,
         .before = arena_mark(arena),
     };
-    if (txn_step(&scan->base, &status, (ProtobufCMessage **)out) == 0) {
-        *cursor = &scan->base;
+    cold_begin(kv);
+    read_all(scan);
+    scan->base.awaits = cold_end(kv);
+    if (!scan->reader.abandoned) {
+        return outcome(scan, out);
     }
-    return status;
+    *cursor = &scan->base;
+    return API_OK;
 }

@@ -1,36 +1,19 @@
-/* Upkeep between batches, and what it knows for metrics. */
+/* Upkeep once a turn, and what it knows for metrics. */
 #include "kv/kv.h"
 
-#include "base/check.h"
 #include "base/minmax.h"
 #include "kv/kv_private.h"
-#include "kv/sqlite/history.h"
-#include "kv/sqlite/wal_writer.h"
-
-#define WAL_HEADER  32
-#define FRAME_BYTES (DB_PAGE_BYTES + 24)
-
-static int64_t wal_bytes(int64_t frames)
-{
-    return frames > 0 ? WAL_HEADER + frames * FRAME_BYTES : 0;
-}
-
-static bool may_compact(struct kv *kv)
-{
-    return kv->rests == KV_REST_NOTHING && kv_may_begin(kv) &&
-           !checkpoint_is_behind(kv) && (!checkpoint_is_near(kv) || compact_lags(kv));
-}
 
 bool kv_upkeep(struct kv *kv)
 {
-    bool more;
+    bool more = false;
 
+    if (!kv->in_batch && kv->rests == KV_REST_NOTHING) {
+        more = compact_step(kv);
+    }
     history_unpin(kv);
-    checkpoint_step(kv);
-    copy_step(kv);
-    more = kv->gives_way ? !kv_compaction_done(kv) : may_compact(kv) && compact_step(kv);
+    storage_step(kv);
     kv->gives_way = false;
-    wal_writer_step(kv);
     return more;
 }
 
@@ -39,31 +22,9 @@ void kv_give_way(struct kv *kv)
     kv->gives_way = true;
 }
 
-void kv_defragment(struct kv *kv)
-{
-    checkpoint_clear(kv);
-}
-
 void kv_rest(struct kv *kv, enum kv_rest rest)
 {
     kv->rests = rest;
-}
-
-void kv_get_wal(struct kv *kv, struct kv_wal *out)
-{
-    *out = (struct kv_wal){
-        .bytes = wal_bytes(kv->db.wal_frames),
-        .pending_bytes = wal_bytes(checkpoint_pending(kv)),
-        .pinned = kv->checkpoint.pinned,
-    };
-}
-
-uint64_t kv_wal_left(const struct kv *kv)
-{
-    uint64_t reserved = wal_writer_reserved(kv->checkpoint.wal);
-    uint64_t used = (uint64_t)wal_bytes(kv->db.wal_frames);
-
-    return reserved > used ? reserved - used : 0;
 }
 
 bool kv_compaction_done(const struct kv *kv)
@@ -76,29 +37,18 @@ bool kv_compaction_lags(const struct kv *kv)
     return kv->rests == KV_REST_NOTHING && compact_lags(kv);
 }
 
-static int64_t number(struct kv *kv, enum db_stmt which)
-{
-    return kv->dead ? 0 : db_number(&kv->db, which);
-}
-
-static int64_t file_size(const struct kv *kv)
-{
-    sqlite3_file *file = NULL;
-    sqlite3_int64 size = 0;
-
-    CHECK(sqlite3_file_control(kv->db.conn, "main", SQLITE_FCNTL_FILE_POINTER, &file) ==
-          SQLITE_OK);
-    return file->pMethods->xFileSize(file, &size) == SQLITE_OK ? size : 0;
-}
-
+/* The tail counts as in use, so that the quota does not lag behind the writes. */
 void kv_get_stats(struct kv *kv, struct kv_stats *out)
 {
-    int64_t pages = number(kv, DB_PAGES);
-    int64_t holes = holes_bytes(&kv->checkpoint.holes);
-    int64_t grows = pages * DB_PAGE_BYTES - file_size(kv);
-    struct kv_wal wal;
+    const struct storage *s = kv->storage;
+    const struct db_writer_state *state = &s->state;
+    int64_t stored = state->pages * DB_PAGE_BYTES;
+    int64_t used = stored - state->free_pages * DB_PAGE_BYTES + (int64_t)s->tail.bytes;
+    int64_t wal = state->wal_frames * DB_FRAME_BYTES;
+    int64_t refused = s->lacks_space && s->tail.first != NULL
+                          ? db_writer_space_needed(s->tail.first)
+                          : 0;
 
-    kv_get_wal(kv, &wal);
     *out = (struct kv_stats){
         .keys = kv->index.n_live,
         .ops = kv->ops,
@@ -108,13 +58,14 @@ void kv_get_stats(struct kv *kv, struct kv_stats *out)
         .leases_revoked = kv->leases.n_revoked,
         .versions = kv->index.n_versions,
         .index_bytes = kv->index.bytes,
-        .db_bytes = pages * DB_PAGE_BYTES,
-        .db_bytes_in_use = (pages - number(kv, DB_PAGES_FREE)) * DB_PAGE_BYTES,
-        .db_bytes_held = pages * DB_PAGE_BYTES - holes,
-        .db_bytes_due = grows + i64_min(holes, wal.pending_bytes),
-        .wal_bytes = wal.bytes,
-        .wal_pending_bytes = wal.pending_bytes,
+        .db_bytes = i64_max(stored, used),
+        .db_bytes_in_use = used,
+        .db_bytes_held = i64_max(stored - state->hole_bytes, used),
+        .db_bytes_due = stored - state->file_bytes + i64_min(state->hole_bytes, wal),
+        .refused_bytes = refused,
+        .wal_bytes = wal,
+        .wal_pending_bytes = wal,
         .compaction_left = compact_left(kv),
-        .checkpoints = kv->checkpoint.n,
+        .checkpoints = kv->checkpoints_before + state->n_checkpoints,
     };
 }

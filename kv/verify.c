@@ -130,7 +130,6 @@ static int check_history(struct reading *reading, struct err *err)
     int step = SQLITE_DONE;
 
     sqlite3_bind_int64(stmt, 1, 0);
-    sqlite3_bind_int64(stmt, 2, -1);
     while (rc == 0 && (step = sqlite3_step(stmt)) == SQLITE_ROW) {
         struct row row;
         bool matches = history_row(stmt, &row);

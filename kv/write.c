@@ -25,7 +25,6 @@ void ops_count(struct kv *kv, const struct kv_ops *ops)
 void write_end(struct write *write)
 {
     ops_count(write->kv, &write->ops);
-    history_flush(write->kv);
     if (write->n > 0) {
         write->kv->meta.revision = write->rev;
     }
@@ -81,10 +80,12 @@ static void append(struct write *write, struct key *old, struct index_place *pla
 
     row->rev = write->rev;
     row->author = author_of(kv);
-    version.seq = history_append(kv, row);
+    history_number(kv, row);
+    version.seq = row->seq;
     setback_note(&kv->setback, row->author.at_ms);
     watches_note(kv, row);
     key = index_add(&kv->index, place, row->key, &version);
+    tail_add_row(&kv->storage->tail, key, row);
     if (row->lease != old_lease) {
         if (old_lease != 0) {
             lease_detach(kv, old_lease, key);

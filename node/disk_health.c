@@ -4,7 +4,7 @@
 #include "node/node_parts.h"
 #include "peer.pb-c.h"
 
-#define LOOK_MS 10   /* between two looks at the room: a transaction is open that long */
+#define LOOK_MS 10   /* between two looks at the room */
 #define FULL_MS 100  /* the same, while there is none */
 #define TELL_MS 1000 /* who lacks something repeats it */
 
@@ -19,7 +19,6 @@
 void disk_health_init(struct disk_health *disk_health)
 {
     *disk_health = (struct disk_health){.space = INT64_MAX};
-    pressure_init(&disk_health->pressure);
 }
 
 /* ---- this member ---- */
@@ -47,7 +46,8 @@ static void note_room(struct node *node, uint64_t now_ms)
     struct disk_health *disk_health = &node->disk_health;
     struct disk *disk = node->env->disk;
     bool full = disk_health->lacks & DISK_FULL;
-    int64_t need = DISK_RESERVE + (int64_t)node->status.segment_bytes + room_due(node);
+    int64_t need = DISK_RESERVE + (int64_t)node->status.segment_bytes + room_due(node) +
+                   node->upkeep.stats.refused_bytes;
     int64_t space;
 
     if (now_ms < disk_health->look_ms) {
@@ -155,7 +155,6 @@ void disk_health_turn(struct node *node, uint64_t now_ms)
 
     note_room(node, now_ms);
     note_speed(node, now_ms);
-    disk_health->rests = pressure_turn(&disk_health->pressure, now_ms);
     disk_health->lacks &= ~DISK_STATELESS;
     disk_health->lacks |= snapshot_install_needed(node) ? DISK_STATELESS : 0;
     if (disk_health->lacks != before ||
@@ -244,18 +243,7 @@ uint64_t disk_health_successor(const struct node *node, bool must)
     return best;
 }
 
-bool disk_health_may_apply(const struct node *node)
-{
-    return !node->disk_health.rests && kv_may_begin(node->kv) &&
-           (!(node->disk_health.lacks & DISK_FULL) ||
-            kv_wal_left(node->kv) >= DISK_TRANSACTION);
-}
-
 uint64_t disk_health_deadline_ms(const struct disk_health *disk_health)
 {
-    uint64_t rest_ms = pressure_deadline_ms(&disk_health->pressure);
-
-    return disk_health->lacks & DISK_FULL && disk_health->look_ms < rest_ms
-               ? disk_health->look_ms
-               : rest_ms;
+    return disk_health->lacks & DISK_FULL ? disk_health->look_ms : UINT64_MAX;
 }

@@ -1,11 +1,11 @@
 /* Whether the disk lets this member do its part, and what is done where it does not.
  *
  * Full: there is less room than a reserve, so the member stops before it breaks: it takes
- * no entries, which it could not store, and no writes of its own clients; it applies only
- * what it has room for already; it still votes. Stalled: a write of the log takes longer
- * than half an election timeout. In both cases it does not campaign, hands leadership
- * over to a member that is well, and tells the others. Both end by themselves. What is
- * merely slow slows writers down (pressure.h).
+ * no entries, which it could not store, and no writes of its own clients; what it
+ * applies and cannot store stays in memory; it still votes. Stalled: a write of the log
+ * takes longer than half an election timeout. In both cases it does not campaign, hands
+ * leadership over to a member that is well, and tells the others. Both end by themselves.
+ * What is merely slow slows writers down (pressure.h).
  *
  * What can fail: nothing. Where the room cannot be learnt, it counts as unchanged. */
 #ifndef KVD_NODE_DISK_HEALTH_H
@@ -15,7 +15,6 @@
 #include <stdint.h>
 
 #include "base/limits.h"
-#include "node/pressure.h"
 
 struct node;
 
@@ -27,9 +26,7 @@ enum disk_health_lack {
 };
 
 struct disk_health {
-    unsigned lacks; /* of this member */
-    struct pressure pressure;
-    bool rests;                     /* the state machine, for that */
+    unsigned lacks;                 /* of this member */
     int64_t space;                  /* bytes free on the disk, as last seen */
     uint64_t look_ms;               /* private, as all below: when to look again */
     uint64_t slow_ms;               /* a write took too long, or nearly so, then */
@@ -60,9 +57,6 @@ bool disk_health_declines(const struct node *node, uint64_t member);
 /* The member that can lead soonest: it answers, lacks nothing, and is furthest along; if
  * one must be found, any that is connected. 0: there is none. */
 uint64_t disk_health_successor(const struct node *node, bool must);
-
-/* The state machine may open a transaction. */
-bool disk_health_may_apply(const struct node *node);
 
 /* False if this member leads and no majority has disk space: nothing could commit. */
 bool disk_health_may_write(const struct node *node);

@@ -260,6 +260,11 @@ static void open_network(struct node *node)
     limits_init(&node->metrics.limits, config, conns_count_max(node->conns));
 }
 
+static void on_stored(void *owner, uint64_t ns)
+{
+    metrics_time(&((struct node *)owner)->metrics, METRIC_TIME_COMMIT, 1, ns);
+}
+
 static struct kv_options state_options(struct node *node)
 {
     return (struct kv_options){
@@ -273,6 +278,8 @@ static struct kv_options state_options(struct node *node)
         .auth_owner = node,
         .fact = on_fact,
         .fact_owner = node,
+        .stored = on_stored,
+        .stored_owner = node,
         .read_percent = &node->read_percent,
     };
 }
@@ -374,7 +381,9 @@ static int open_log(struct node *node, struct err *err)
     }
     rc = raftlog_open(&node->log, &options, err);
     buf_close(&alone);
-    return rc;
+    return rc == 0 ? commit_mark_open(&node->commit_mark, node->env, &node->dir,
+                                      node->log, err)
+                   : rc;
 }
 
 static void open_machine(struct node *node)
@@ -726,7 +735,6 @@ void node_set_pause(struct node *node, size_t steps)
 void node_set_wal_start(struct node *node, uint64_t bytes)
 {
     kv_set_wal_start(node->kv, bytes);
-    pressure_set_limit(&node->disk_health.pressure, 8 * (int64_t)bytes);
 }
 
 /* ---- the end ---- */
@@ -738,7 +746,7 @@ bool node_stopped(const struct node *node)
 
 bool node_idle(const struct node *node)
 {
-    return raftlog_idle(node->log) && kv_idle(node->kv) &&
+    return raftlog_idle(node->log) && kv_idle(node->kv) && !node->commit_mark.busy &&
            snapshot_install_idle(&node->snapshot_install) && node->n_backup_jobs == 0 &&
            backups_idle(&node->backups) && roster_idle(&node->following.roster) &&
            witness_idle(&node->witness) && passwords_idle(&node->authn.passwords) &&
@@ -777,6 +785,7 @@ int node_close_checked(struct node *node, struct err *err)
         snapshot_install_close(&node->snapshot_install);
     }
     reseed_close(&node->reseed);
+    commit_mark_close(&node->commit_mark);
     raftlog_close(node->log);
     rc = kv_close_checked(node->kv, err);
     authn_close(&node->authn);

@@ -9,6 +9,7 @@
 #include "node/auth/audit.h"
 #include "node/auth/authn.h"
 #include "node/backups.h"
+#include "node/commit_mark.h"
 #include "node/compactor.h"
 #include "node/datadir/datadir.h"
 #include "node/disk_health.h"
@@ -77,6 +78,7 @@ struct node {
     uint64_t woke_ms;             /* when it began to turn again after it was stopped */
     struct peers *peers;
     struct witness witness;
+    struct commit_mark commit_mark;
     struct proposals *proposals;
     struct state_check state_check;
     struct reseed reseed;

@@ -32,7 +32,7 @@ static bool is_held_up(const struct node *node)
 }
 
 /* The state has been served before: it holds this member's announcement, and did not have
- * to begin anew since. */
+ * to begin anew since. It has caught up with what it acknowledged then. */
 static bool is_whole(const struct node *node)
 {
     const struct kv_member *members;
@@ -41,7 +41,8 @@ static bool is_whole(const struct node *node)
     for (size_t i = 0; i < n; i++) {
         if (members[i].id == node->members.self &&
             members[i].store_id == node->dir.identity.store_id) {
-            return !snapshot_install_needed(node) && node->dir.damaged_path == NULL;
+            return !snapshot_install_needed(node) && node->dir.damaged_path == NULL &&
+                   kv_applied_index(node->kv) >= node->commit_mark.recalled;
         }
     }
     return false;

@@ -6,8 +6,8 @@
  *     While there are leases, time may ask for an entry, too.
  *  2. The log: timers, one disk write, frames for the other members, which leave at once;
  *     a look at the disk, which may be full or slow.
- *  3. Apply: what a quorum has on disk; a long command in parts, one each turn. Opens
- *     read gates. Members may come or go by it.
+ *  3. Apply: what a quorum has on disk and the commit mark names; a long command in
+ *     parts, one each turn. Opens read gates. Members may come or go by it.
  *  4. Answers: commands that were applied, locks that were passed on, gates that opened,
  *     pages of long reads. What is answered is on a quorum's disks in the log; a crash
  *     before the state machine's own transaction only means that entries are applied
@@ -16,9 +16,8 @@
  *  6. Output: one write per client connection, and to members what came up since. Whole
  *     states, to members that fetch one and from a member that gives one. Lines of the
  *     audit, and notes of what happened.
- *  7. The state machine's transaction, every few turns: it costs the same for one entry
- *     and for a thousand. Then the change to a state that was fetched, and upkeep:
- *     compaction, checkpoints, sizes, state hashes.
+ *  7. The end of the state machine's batch. Then the change to a state that was fetched,
+ *     and upkeep: the storage thread's next task, compaction, sizes, state hashes.
  *     Last, since nobody waits for it.
  *
  * Frames that upkeep gathers leave with the next turn's output. */
@@ -164,6 +163,7 @@ static void watch_leader(struct node *node, uint64_t now_ms)
 static void turn_log(struct node *node, uint64_t now_ms)
 {
     raftlog_turn(node->log);
+    commit_mark_turn(&node->commit_mark, node->log);
     raftlog_get_status(node->log, &node->status);
     node->metrics.counters[METRIC_READ_ROUNDS] = node->status.read_rounds;
     metrics_watch_log(&node->metrics, &node->status);
@@ -172,15 +172,11 @@ static void turn_log(struct node *node, uint64_t now_ms)
     watch_leader(node, now_ms);
 }
 
-/* The state machine's transaction, and what comes between two of them. */
+/* The end of the state machine's batch, and what comes between two of them. */
 static bool turn_state(struct node *node, uint64_t now_ms)
 {
-    bool now = now_ms >= upkeep_deadline_ms(&node->upkeep) ||
-               snapshot_install_waits(node) || node->disk_health.lacks & DISK_FULL ||
-               kv_compaction_lags(node->kv);
-
-    if (!proposals_commit(node->proposals, now_ms, now)) {
-        upkeep_connections(node, now_ms);
+    if (!proposals_commit(node->proposals)) {
+        upkeep_within_entry(node, now_ms);
         return false;
     }
     snapshot_install_quiet(node, now_ms);
@@ -201,8 +197,7 @@ static bool accepts_renewals(const struct node *node)
 static bool may_apply(const struct node *node)
 {
     return proposals_unfinished(node->proposals) ||
-           (!snapshot_install_repairs(node) && disk_health_may_apply(node) &&
-            !compactor_goes_first(node));
+           (!snapshot_install_repairs(node) && !compactor_goes_first(node));
 }
 
 void node_turn(struct node *node)
@@ -234,7 +229,8 @@ void node_turn(struct node *node)
     raftlog_pause_clock(node->log, !accepts_renewals(node));
 
     peers_flush(node->peers, now_ms); /* they apply while this member does */
-    more = may_apply(node) && proposals_apply(node->proposals, now_ms);
+    more = may_apply(node) &&
+           proposals_apply(node->proposals, node->commit_mark.index, now_ms);
     if (node->dead) {
         return;
     }
@@ -285,6 +281,7 @@ uint64_t node_deadline_ms(const struct node *node)
         upgrade_deadline_ms(node),
         disk_health_deadline_ms(&node->disk_health),
         upkeep_deadline_ms(&node->upkeep),
+        kv_deadline_ms(node->kv),
         snapshot_install_deadline_ms(&node->snapshot_install),
         backups_deadline_ms(node),
         audit_deadline_ms(&node->audit),

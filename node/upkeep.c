@@ -90,7 +90,7 @@ static void look_at_sizes(struct node *node, uint64_t now_ms)
     kv_get_stats(node->kv, &upkeep->stats);
 }
 
-void upkeep_connections(struct node *node, uint64_t now_ms)
+static void upkeep_connections(struct node *node, uint64_t now_ms)
 {
     if (now_ms >= node->upkeep.tick_due_ms) {
         node->upkeep.tick_due_ms = now_ms + SECOND_MS;
@@ -118,7 +118,6 @@ static void each_second(struct node *node, uint64_t now_ms)
     }
     upkeep->second_due_ms = now_ms + SECOND_MS;
     tell_hash(node);
-    kv_checkpoint(node->kv);
     upkeep_connections(node, now_ms);
     note_round_trips(node);
     if (applied == upkeep->rescan_index && !kv_rescan_step(node->kv)) {
@@ -146,25 +145,27 @@ static void spare_turn(struct node *node)
 
 bool upkeep_run(struct node *node, uint64_t now_ms)
 {
-    bool rested = !kv_may_begin(node->kv);
-    struct kv_wal wal;
     bool more;
 
     spare_turn(node);
-    more = kv_upkeep(node->kv);
-
-    /* A checkpoint has ended: what waited for that is applied in the next turn. */
-    more |= rested && kv_may_begin(node->kv);
-    kv_get_wal(node->kv, &wal);
-    pressure_observe(&node->disk_health.pressure, &wal, now_ms);
+    pressure_observe(&node->upkeep.pressure,
+                     !kv_may_begin(node->kv) && node->upkeep.stats.refused_bytes == 0,
+                     now_ms);
     make_durable(node);
     look_at_sizes(node, now_ms);
-    more |= quota_notice_turn(node);
+    more = quota_notice_turn(node);
     each_second(node, now_ms);
+    more |= kv_upkeep(node->kv); /* last: it ends the read transaction of the above */
     if (kv_applied_index(node->kv) >= node->upkeep.told_index + TELL_ENTRIES) {
         tell_hash(node);
     }
     return more;
+}
+
+void upkeep_within_entry(struct node *node, uint64_t now_ms)
+{
+    kv_upkeep(node->kv);
+    upkeep_connections(node, now_ms);
 }
 
 uint64_t upkeep_deadline_ms(const struct upkeep *upkeep)

@@ -1,5 +1,5 @@
-/* What a member does besides answering: removal of compacted rows and checkpoints in
- * slices, making the state durable so that the log can be cut, telling others the state
+/* What a member does besides answering: storing changes, removal of compacted
+ * rows, making the state durable so that the log can be cut, telling others the state
  * hash, re-reading its own rows when idle, and looking at sizes. */
 #ifndef KVD_NODE_UPKEEP_H
 #define KVD_NODE_UPKEEP_H
@@ -8,10 +8,12 @@
 #include <stdint.h>
 
 #include "kv/kv.h"
+#include "node/pressure.h"
 
 struct node;
 
 struct upkeep {
+    struct pressure pressure;
     struct kv_stats stats; /* a moment old */
     uint64_t stats_due_ms; /* private, as all below */
     uint64_t second_due_ms;
@@ -36,9 +38,8 @@ bool upkeep_idle(const struct upkeep *upkeep);
 /* Once a turn, after everything else; true when there is more to do at once. */
 bool upkeep_run(struct node *node, uint64_t now_ms);
 
-/* Instead, while an entry is applied in parts: connections are looked after all the same.
- */
-void upkeep_connections(struct node *node, uint64_t now_ms);
+/* Instead, while an entry is applied in parts: what cannot wait for its end. */
+void upkeep_within_entry(struct node *node, uint64_t now_ms);
 
 uint64_t upkeep_deadline_ms(const struct upkeep *upkeep);
 

@@ -72,16 +72,26 @@ uint64_t raftlog_committed_term(const struct raftlog *log, uint64_t index)
                                                         : 0;
 }
 
-void raftlog_learn_commit(struct raftlog *log, uint64_t index, uint64_t term)
+bool raftlog_recall_commit(struct raftlog *log, uint64_t index, uint64_t term)
 {
     if (log->role == RAFTLOG_LEADER || install_pauses(log) || term == 0 ||
         index <= log->commit || index > store_stored_index(log->store) ||
         !holds(log, index, term)) {
-        return;
+        return false;
     }
-    log_info("commit-learned", "advanced the commit index from a peer's snapshot request",
-             LOG_UINT("index", index), LOG_UINT("before", log->commit));
     core_adopt(log, index);
+    return true;
+}
+
+void raftlog_learn_commit(struct raftlog *log, uint64_t index, uint64_t term)
+{
+    uint64_t before = log->commit;
+
+    if (raftlog_recall_commit(log, index, term)) {
+        log_info("commit-learned",
+                 "advanced the commit index from a peer's snapshot request",
+                 LOG_UINT("index", index), LOG_UINT("before", before));
+    }
 }
 
 /* ---- open ---- */

@@ -293,15 +293,19 @@ uint64_t raftlog_cluster_ms(const struct raftlog *log)
     return log->role == RAFTLOG_LEADER ? propose_cluster_ms(log) : log->taken_cluster_ms;
 }
 
-bool raftlog_next(struct raftlog *log, struct raftlog_entry *out)
+uint64_t raftlog_last_applicable(const struct raftlog *log)
 {
     uint64_t stored = store_stored_index(log->store);
-    uint64_t upto = log->commit < stored ? log->commit : stored;
 
     if (INJECTED(log->plants, RAFTLOG_PLANT_APPLY_BEYOND_STORED)) {
-        upto = log->commit;
+        return log->commit;
     }
-    if (log->taken >= upto || install_pauses(log)) {
+    return log->commit < stored ? log->commit : stored;
+}
+
+bool raftlog_next(struct raftlog *log, struct raftlog_entry *out)
+{
+    if (log->taken >= raftlog_last_applicable(log) || install_pauses(log)) {
         return false;
     }
     store_get(log->store, log->taken + 1, out);

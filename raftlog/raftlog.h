@@ -162,6 +162,9 @@ uint64_t raftlog_cluster_ms(const struct raftlog *log);
 /* While paused, cluster time does not advance under this member's leadership. */
 void raftlog_pause_clock(struct raftlog *log, bool paused);
 
+/* The index of the last committed entry that is stored here. */
+uint64_t raftlog_last_applicable(const struct raftlog *log);
+
 /* The next committed entry that is stored here and not yet taken, or false: entries of
  * every type, index by index. The payload is borrowed until the next raftlog_turn. Only
  * the loop of the caller decides how many to take. */
@@ -202,6 +205,10 @@ uint64_t raftlog_committed_term(const struct raftlog *log, uint64_t index);
  * committed here, too. Without a leader a member has no other way to learn that, and one
  * that needs a state, but has the longest log, lets no other lead. */
 void raftlog_learn_commit(struct raftlog *log, uint64_t index, uint64_t term);
+
+/* The same for an entry that this member knew to be committed before it started. False:
+ * that adds nothing, or the log does not hold the entry. */
+bool raftlog_recall_commit(struct raftlog *log, uint64_t index, uint64_t term);
 
 /* Somebody fetches a state as of index: truncation spares the entries above it, up to
  * LIMIT_LOG_HOLD_STREAM bytes. 0: nobody does. */

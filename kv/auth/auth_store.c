@@ -405,14 +405,11 @@ bool auth_fits(const struct kv *kv, enum auth_kind kind, const ProtobufCMessage 
 
 static void store_row(struct kv *kv, const struct auth_item *item, struct slice record)
 {
-    sqlite3_stmt *stmt = kv->db.stmts[DB_AUTH_STORE];
+    int64_t checksum = (int64_t)checksum_of(item->row, item->kind, record);
 
-    sqlite3_bind_int64(stmt, 1, item->row);
-    sqlite3_bind_int64(stmt, 2, item->kind);
-    sqlite3_bind_int64(stmt, 3, (int64_t)checksum_of(item->row, item->kind, record));
-    sqlite3_bind_blob64(stmt, 4, record.ptr, record.len, SQLITE_STATIC);
-    kv_db_run(kv, DB_AUTH_STORE, "store a user or a role");
-    sqlite3_clear_bindings(stmt);
+    tail_add_statement(&kv->storage->tail,
+                       (struct tail_statement){
+                           DB_AUTH_STORE, 3, {item->row, item->kind, checksum}, record});
 }
 
 void auth_put(struct kv *kv, enum auth_kind kind, const ProtobufCMessage *record)
@@ -442,8 +439,8 @@ void auth_drop(struct kv *kv, struct auth_item *item)
 
     CHECK(kv->in_batch);
     CHECK(list->items[at] == item);
-    sqlite3_bind_int64(kv->db.stmts[DB_AUTH_REMOVE], 1, item->row);
-    kv_db_run(kv, DB_AUTH_REMOVE, "remove a user or a role");
+    tail_add_statement(&kv->storage->tail,
+                       (struct tail_statement){DB_AUTH_REMOVE, 1, {item->row}, {0}});
     list->n--;
     memmove(list->items + at, list->items + at + 1,
             (list->n - at) * sizeof(list->items[0]));

@@ -172,17 +172,16 @@ struct filling {
 static void append_row(struct filling *filling)
 {
     struct kv *kv = filling->kv;
-    sqlite3_stmt *stmt = kv->db.stmts[DB_LEASE_APPEND];
     struct slice records = slice_of(filling->bytes, filling->n * RECORD_BYTES);
     int64_t row = kv->leases.last_row + 1;
 
     if (filling->n == 0) {
         return;
     }
-    sqlite3_bind_int64(stmt, 1, row);
-    sqlite3_bind_int64(stmt, 2, (int64_t)hash_records(row, records));
-    sqlite3_bind_blob64(stmt, 3, records.ptr, records.len, SQLITE_STATIC);
-    kv_db_run(kv, DB_LEASE_APPEND, "store leases");
+    tail_add_statement(
+        &kv->storage->tail,
+        (struct tail_statement){
+            DB_LEASE_APPEND, 2, {row, (int64_t)hash_records(row, records)}, records});
     kv->leases.last_row = row;
     kv->leases.n_records += filling->n;
     filling->n = 0;
@@ -234,21 +233,23 @@ static size_t remove_oldest(struct kv *kv)
         }
     }
     sqlite3_reset(stmt);
-    sqlite3_bind_int64(kv->db.stmts[DB_LEASE_REMOVE], 1, row);
-    kv_db_run(kv, DB_LEASE_REMOVE, "remove old leases");
+    tail_add_statement(&kv->storage->tail,
+                       (struct tail_statement){DB_LEASE_REMOVE, 1, {row}, {0}});
     leases->first_row++;
     leases->n_records -= n;
     return n;
 }
 
 /* As the log grows by what is written, it shrinks by up to twice as much, but not by many
- * rows at once: removing one costs most, however short it is. */
+ * rows at once: removing one costs most, however short it is. Rows that are
+ * still in the tail stay. */
 static void remove_old(struct kv *kv, size_t n_written)
 {
     struct leases *leases = &kv->leases;
     size_t n = 0;
 
     for (int rows = 0; rows < LIMIT_LEASE_ROWS && n < 2 * n_written && !kv->dead &&
+                       leases->first_row <= kv->storage->state.stored.lease_row &&
                        leases->n_records > 2 * leases->n + RECORDS_SPARE;
          rows++) {
         n += remove_oldest(kv);

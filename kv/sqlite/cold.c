@@ -1,114 +1,107 @@
-/* Pages that are not in memory are read on the work lane.
+/* SQLite cannot tell whether a read would block, so reads are timed. When slow ones add
+ * up to WAIT_NS, reads are deferred until a prefetch finds all its rows in memory. The
+ * event loop thus waits for about one row at a time, however many are asked for.
  *
- * Happy path: the pages are in the system's cache, and reads are as quick as ever. One
- * that is not there is noted, and SQLite is told that the file is busy: it gives the
- * statement up, and changes nothing else. The pages noted are read in one job, side by
- * side; then all who wait try again.
- *
- * Who changes the database is told of an error instead, at which SQLite takes back all
- * that the transaction did. Pages that it needs for that are waited for.
- *
- * A page that was dropped from the cache again before its reader came back is waited for
- * on the loop, so that everybody gets on. An error of the disk is met there, too. */
+ * The prefetch has its own connection and returns no data, so it cannot affect a result.
+ * It ignores errors: the event loop meets them when it reads the row. */
 #include "kv/sqlite/cold.h"
 
-#include <errno.h>
-#include <sqlite3.h>
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "kv/kv_private.h"
-#include "kv/sqlite/wrapped_file.h"
 
-#define PAGES_AT_ONCE 64
+#define SLOW_NS  50000   /* a read that takes longer, plus 1 ns a byte, used the disk */
+#define WAIT_NS  5000000 /* of slow reads, after which reads are deferred ... */
+#define SPAN_NS  (4 * WAIT_NS) /* ... unless this much time passed without one */
+#define N_RUNS   64            /* that one job reads */
+#define N_WARMED (4 * N_RUNS)
+
+/* Consecutive rows. */
+struct run {
+    int64_t first;
+    int64_t last; /* known once it was read */
+    int n;
+};
 
 struct cold {
     struct env_job job;
     struct env *env;
-    struct disk_file *database;
-    struct wrapped_file wrapped;   /* the same, as SQLite has it open */
-    bool hurries;                  /* between begin and end */
-    bool changes;                  /* the same, of a change */
-    bool met;                      /* a page that was not there */
-    uint64_t started;              /* jobs */
-    uint64_t finished;             /* one less while one is under way */
-    uint64_t noted[PAGES_AT_ONCE]; /* offsets of pages to read next */
+    struct db db;            /* the job's, as are the three below */
+    struct run runs[N_RUNS]; /* being read */
+    size_t n_runs;
+    bool was_slow;
+    struct run noted[N_RUNS]; /* for the next job */
     size_t n_noted;
-    uint64_t read[PAGES_AT_ONCE]; /* being read, or read last */
-    size_t n_read;
+    struct run warmed[N_WARMED]; /* read lately; a ring */
+    size_t n_warmed;
+    uint64_t waited_ns; /* in slow reads on the event loop */
+    uint64_t slow_ns;   /* when the last of them ended */
+    bool defers;
+    bool may_defer; /* between begin and end */
+    bool met;
+    uint64_t started;  /* jobs */
+    uint64_t finished; /* one less while one is under way */
 };
 
-static bool is_busy(const struct cold *cold)
+static bool is_slow(uint64_t ns, size_t bytes)
 {
-    return cold->started != cold->finished;
-}
-
-static bool holds(const uint64_t *offsets, size_t n, uint64_t offset)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (offsets[i] == offset) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* The first page is read when a transaction begins, for which SQLite would wait. */
-static int read_or_note(sqlite3_file *file, void *bytes, int len, sqlite3_int64 offset)
-{
-    struct cold *cold = container_of(file->pMethods, struct cold, wrapped.ours);
-    uint64_t at = (uint64_t)offset;
-    ssize_t n;
-
-    if (!cold->hurries || at < DB_PAGE_BYTES || (cold->changes && cold->met) ||
-        (!is_busy(cold) && holds(cold->read, cold->n_read, at))) {
-        return cold->wrapped.theirs->xRead(file, bytes, len, offset);
-    }
-    n = cold->env->disk->ops->read_cached(cold->database, bytes, (size_t)len, at);
-    if (n == len) {
-        return SQLITE_OK;
-    }
-    if (n != -EAGAIN) {
-        return cold->wrapped.theirs->xRead(file, bytes, len, offset);
-    }
-    cold->met = true;
-    if (cold->n_noted < PAGES_AT_ONCE && !holds(cold->noted, cold->n_noted, at)) {
-        cold->noted[cold->n_noted++] = at;
-    }
-    return cold->changes ? SQLITE_IOERR_READ : SQLITE_BUSY;
+    return ns > SLOW_NS + bytes;
 }
 
 /* ---- the job ---- */
 
-static void run(struct env_job *job)
+static void prefetch(struct cold *cold, struct run *run)
+{
+    sqlite3_stmt *stmt = cold->db.stmts[DB_FOLLOW];
+    size_t bytes = 0;
+
+    sqlite3_bind_int64(stmt, 1, run->first - 1);
+    for (int i = 0; i < run->n && bytes < LIMIT_RANGE_BYTES; i++) {
+        uint64_t began_ns = env_mono_ns(cold->env);
+        size_t len;
+
+        if (sqlite3_step(stmt) != SQLITE_ROW) {
+            break;
+        }
+        len = (size_t)sqlite3_column_bytes(stmt, 8);
+        run->last = sqlite3_column_int64(stmt, 0);
+        cold->was_slow |= is_slow(env_mono_ns(cold->env) - began_ns, len);
+        bytes += len;
+    }
+    sqlite3_reset(stmt);
+}
+
+static void run_job(struct env_job *job)
 {
     struct cold *cold = container_of(job, struct cold, job);
-    uint8_t page[DB_PAGE_BYTES];
 
-    for (size_t i = 0; i < cold->n_read; i++) {
-        cold->env->disk->ops->expect(cold->database, cold->read[i], DB_PAGE_BYTES);
-    }
-    for (size_t i = 0; i < cold->n_read; i++) {
-        /* What fails is read once more by who needs it. */
-        (void)disk_read_all(cold->env->disk, cold->database, page, DB_PAGE_BYTES,
-                            cold->read[i]);
+    cold->was_slow = false;
+    for (size_t i = 0; i < cold->n_runs; i++) {
+        prefetch(cold, &cold->runs[i]);
     }
 }
 
 static void submit(struct cold *cold)
 {
-    memcpy(cold->read, cold->noted, cold->n_noted * sizeof(cold->noted[0]));
-    cold->n_read = cold->n_noted;
+    memcpy(cold->runs, cold->noted, cold->n_noted * sizeof(cold->noted[0]));
+    cold->n_runs = cold->n_noted;
     cold->n_noted = 0;
     cold->started++;
     env_submit(cold->env, ENV_LANE_WORK, &cold->job);
 }
 
-static void done(struct env_job *job)
+static void on_job(struct env_job *job)
 {
     struct cold *cold = container_of(job, struct cold, job);
 
+    for (size_t i = 0; i < cold->n_runs; i++) {
+        cold->warmed[cold->n_warmed++ % N_WARMED] = cold->runs[i];
+    }
+    cold->defers = cold->was_slow;
+    cold->waited_ns = 0;
     cold->finished++;
     if (cold->n_noted > 0) {
         submit(cold);
@@ -117,24 +110,19 @@ static void done(struct env_job *job)
 
 /* ---- public ---- */
 
-void cold_open(struct kv *kv)
+int cold_open(struct kv *kv, struct err *err)
 {
-    struct cold *cold = mem_zero(sizeof(*cold));
-
-    *cold = (struct cold){
-        .job = {.run = run, .done = done},
-        .env = kv->env,
-        .database = kv->file,
-    };
-    CHECK(file_wrap(&cold->wrapped, kv->db.conn, SQLITE_FCNTL_FILE_POINTER));
-    cold->wrapped.ours.xRead = read_or_note;
-    kv->cold = cold;
+    kv->cold = mem_zero(sizeof(*kv->cold));
+    kv->cold->job = (struct env_job){.run = run_job, .done = on_job};
+    kv->cold->env = kv->env;
+    return db_open_reader(&kv->cold->db, kv->path, kv->env->disk->sqlite_vfs,
+                          DB_CACHE_SMALL, err);
 }
 
 void cold_close(struct kv *kv)
 {
     if (kv->cold != NULL) {
-        file_unwrap(&kv->cold->wrapped);
+        db_close(&kv->cold->db);
         free(kv->cold);
         kv->cold = NULL;
     }
@@ -142,38 +130,66 @@ void cold_close(struct kv *kv)
 
 void cold_begin(struct kv *kv)
 {
-    CHECK(!kv->cold->hurries);
-    kv->cold->hurries = true;
-    kv->cold->changes = false;
+    CHECK(!kv->cold->may_defer);
+    kv->cold->may_defer = true;
     kv->cold->met = false;
 }
 
-void cold_begin_change(struct kv *kv)
+static bool holds(const struct run *runs, size_t n, int64_t seq)
 {
-    cold_begin(kv);
-    kv->cold->changes = true;
+    for (size_t i = 0; i < n; i++) {
+        if (runs[i].first <= seq && seq <= runs[i].last) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool cold_defers(struct kv *kv, int64_t seq, int n)
+{
+    struct cold *cold = kv->cold;
+    bool by_test = kv->cold_every != 0 && ++kv->n_reads % kv->cold_every == 0;
+
+    if (!cold->may_defer || !(cold->defers || by_test) ||
+        holds(cold->warmed, N_WARMED, seq)) {
+        return false;
+    }
+    cold->met = true;
+    if (cold->n_noted < N_RUNS && !holds(cold->noted, cold->n_noted, seq)) {
+        cold->noted[cold->n_noted++] = (struct run){seq, seq, n};
+    }
+    return true;
+}
+
+void cold_note_read(struct kv *kv, uint64_t began_ns, size_t bytes)
+{
+    struct cold *cold = kv->cold;
+    uint64_t now_ns = env_mono_ns(kv->env);
+
+    if (is_slow(now_ns - began_ns, bytes)) {
+        cold->waited_ns = began_ns < cold->slow_ns + SPAN_NS ? cold->waited_ns : 0;
+        cold->waited_ns += now_ns - began_ns;
+        cold->slow_ns = now_ns;
+        cold->defers |= cold->waited_ns >= WAIT_NS;
+        kv->applying.waited_ns += now_ns - began_ns;
+    }
 }
 
 bool cold_met(const struct kv *kv)
 {
-    return kv->cold->hurries && kv->cold->met;
-}
-
-bool cold_is_full(const struct kv *kv)
-{
-    return kv->cold->n_noted == PAGES_AT_ONCE;
+    return kv->cold->may_defer && kv->cold->met;
 }
 
 uint64_t cold_end(struct kv *kv)
 {
     struct cold *cold = kv->cold;
 
-    CHECK(cold->hurries);
-    cold->hurries = false;
+    CHECK(cold->may_defer);
+    cold->may_defer = false;
     if (!cold->met) {
         return 0;
     }
-    if (is_busy(cold)) {
+    if (cold_is_busy(kv)) {
         return cold->started + 1;
     }
     submit(cold);
@@ -187,11 +203,11 @@ bool cold_arrived(const struct kv *kv, uint64_t job)
 
 bool cold_is_busy(const struct kv *kv)
 {
-    return kv->cold != NULL && is_busy(kv->cold);
+    return kv->cold != NULL && kv->cold->started != kv->cold->finished;
 }
 
 void cold_replaced(struct kv *kv, const struct kv *old)
 {
-    CHECK(!is_busy(kv->cold) && !is_busy(old->cold));
+    CHECK(!cold_is_busy(kv) && !cold_is_busy(old));
     kv->cold->started = kv->cold->finished = old->cold->started + 1;
 }

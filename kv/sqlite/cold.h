@@ -1,39 +1,42 @@
-/* Work on the database that does not wait for the disk.
+/* Keeps the event loop from waiting for the disk again and again.
  *
- * Between cold_begin and cold_end a read fails whose page is not in memory. That page is
- * then read in the background, and whoever needed it tries again when it is there. */
+ * The loop reads rows itself, which takes microseconds while their pages are in memory.
+ * Once reads turn out to be slow, further rows between cold_begin and cold_end are
+ * deferred: a worker reads them first, which brings their pages into the system's cache,
+ * and the caller tries again. */
 #ifndef KVD_KV_SQLITE_COLD_H
 #define KVD_KV_SQLITE_COLD_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
+
+#include "base/err.h"
 
 struct kv;
 struct cold;
 
-/* While the writer's connection is open: cold_close comes before that is closed. */
-void cold_open(struct kv *kv);
+int cold_open(struct kv *kv, struct err *err);
 void cold_close(struct kv *kv);
 
-/* Another state took the place of that of old: what was awaited there has arrived. */
+/* Another state replaced that of old: whatever was awaited there has arrived. */
 void cold_replaced(struct kv *kv, const struct kv *old);
 
-/* For reads only. */
 void cold_begin(struct kv *kv);
 
-/* For changes, inside a transaction: where one needs a page that is not in memory, SQLite
- * gives the whole transaction up. */
-void cold_begin_change(struct kv *kv);
+/* Asked before the first stored row at or after seq is read. True: it must not be read
+ * now, and up to n rows from there on are prefetched. */
+bool cold_defers(struct kv *kv, int64_t seq, int n);
 
-/* A read has failed since then, for want of a page alone. Others may be tried all the
- * same, so that their pages are read together. */
+/* Told after a row of this size was read on the event loop. */
+void cold_note_read(struct kv *kv, uint64_t began_ns, size_t bytes);
+
+/* A read was deferred since cold_begin. Others may still be tried, so that they are
+ * prefetched together. */
 bool cold_met(const struct kv *kv);
 
-/* No further page is noted: as many are as are read at a time. */
-bool cold_is_full(const struct kv *kv);
-
-/* 0: none failed. Else the number of the job that brings what they lacked; the turn after
- * it begins by itself. */
+/* 0: nothing was deferred. Otherwise the number of the job that prefetches the rows; a
+ * turn follows its end. */
 uint64_t cold_end(struct kv *kv);
 bool cold_arrived(const struct kv *kv, uint64_t job);
 

@@ -10,15 +10,18 @@
 
 #define BUSY_MS 5000 /* at open, for another process to close the file */
 
-/* Commits reach the WAL file late (wal_queue.h), so a client in another process would
- * read stale frames and checkpoint them into the database. This VFS locks the file from
- * the first read until our last connection closes, and keeps the WAL index on the heap.
- * The lock is a POSIX lock: closing any descriptor of the file in this process drops it.
- */
+/* A reader in another process would hold up checkpoints, and its checkpoint would change
+ * the file under a copy. This VFS locks the file from the first read until our last
+ * connection closes, and keeps the WAL index on the heap. The lock is a POSIX lock:
+ * closing any descriptor of the file in this process drops it. */
 #define EXCLUSIVE_VFS "unix-excl"
 
-#define CACHE      "PRAGMA cache_size = -16384;"
-#define CACHE_LEAN "PRAGMA cache_size = -2048;"
+/* Debian switches secure_delete on; mapped pages would count as resident memory. */
+#define SETTINGS                                                                         \
+    "PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 0;"                        \
+    "PRAGMA secure_delete = OFF; PRAGMA cache_size = -4096; PRAGMA mmap_size = 0;"       \
+    "PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON; PRAGMA trusted_schema = "  \
+    "OFF;"
 
 /* What history_row reads. */
 #define ROW                                                                              \
@@ -42,18 +45,14 @@ static const char *const texts[DB_NSTMTS] = {
                   " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12)",
     [DB_FETCH] = "SELECT " ROW " FROM history WHERE seq = ?1",
     [DB_FETCH_OLD] = "SELECT " ROW " FROM history WHERE seq = ?1",
-    [DB_LENGTH] = "SELECT length(value) FROM history WHERE seq = ?1",
-    [DB_SEEK] = "SELECT seq, rev FROM history WHERE seq >= ?1 ORDER BY seq LIMIT 1",
-    [DB_TIMES] = "SELECT seq, rev, at_ms FROM history WHERE seq >= ?1"
-                 " ORDER BY seq LIMIT ?2",
-    [DB_FOLLOW] = "SELECT " ROW " FROM history WHERE seq > ?1 ORDER BY seq LIMIT ?2",
-    [DB_SUMS] = "SELECT seq, rev, number, checksum, key FROM history WHERE seq > ?1"
-                " ORDER BY seq LIMIT ?2",
-    [DB_WALK] = "SELECT seq, rev, prev, number, key FROM history WHERE seq > ?1"
-                " ORDER BY seq LIMIT ?2",
+    [DB_FOLLOW] = "SELECT " ROW " FROM history WHERE seq > ?1 ORDER BY seq",
+    [DB_BULK] = "SELECT " ROW " FROM history WHERE seq > ?1 ORDER BY seq",
+    [DB_HEADS] = "SELECT seq, rev, prev, created, number, lease, checksum, key, NULL,"
+                 " at_ms, NULL, NULL FROM history WHERE seq > ?1 ORDER BY seq",
     [DB_SUM] = "SELECT checksum, length(value) FROM history WHERE seq = ?1",
     [DB_REMOVE] = "DELETE FROM history WHERE seq = ?1",
     [DB_MEMBER_STORE] = "INSERT OR REPLACE INTO member (id, publish) VALUES (?1, ?2)",
+    [DB_MEMBER_CLEAR] = "DELETE FROM member WHERE id NOT IN (?1, ?2)",
     [DB_MEMBER_LOAD] = "SELECT id, publish FROM member",
     [DB_LEASE_APPEND] = "INSERT INTO lease (row, checksum, records) VALUES (?1, ?2, ?3)",
     [DB_LEASE_REMOVE] = "DELETE FROM lease WHERE row = ?1",
@@ -126,26 +125,6 @@ int64_t db_number(struct db *db, enum db_stmt which)
     return value;
 }
 
-static int note_commit(void *db, sqlite3 *conn, const char *name, int frames)
-{
-    ((struct db *)db)->wal_frames = frames;
-    return SQLITE_OK;
-}
-
-void db_lean(struct db *db, bool lean)
-{
-    if (lean != db->is_lean) {
-        db->is_lean = lean;
-        /* Else it stays as it was, which does no harm. */
-        (void)sqlite3_exec(db->conn, lean ? CACHE_LEAN : CACHE, NULL, NULL, NULL);
-    }
-}
-
-void db_moved(struct db *db)
-{
-    sqlite3_wal_hook(db->conn, note_commit, db);
-}
-
 int db_open(struct db *db, const char *path, const char *vfs, struct err *err)
 {
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
@@ -168,21 +147,14 @@ void db_abandon(struct db *db)
     sqlite3_db_config(db->conn, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
 }
 
-int db_overwrite(struct db *db, bool on)
+int db_overwrite(struct db *db, bool on, struct err *err)
 {
     return db_exec(db, on ? "PRAGMA secure_delete = ON" : "PRAGMA secure_delete = OFF",
-                   "choose whether deleted bytes are overwritten", NULL);
+                   "choose whether deleted bytes are overwritten", err);
 }
 
 int db_keep(struct db *db, struct err *err)
 {
-    /* Debian switches secure_delete on; mapped pages would count as resident memory. */
-    static const char settings[] =
-        "PRAGMA synchronous = NORMAL;"
-        "PRAGMA secure_delete = OFF;" CACHE "PRAGMA mmap_size = 0;"
-        "PRAGMA temp_store = MEMORY;"
-        "PRAGMA cell_size_check = ON;"
-        "PRAGMA trusted_schema = OFF;";
     sqlite3_stmt *stmt = NULL;
     int rc = db_exec(db, "PRAGMA page_size = 4096", "set the page size", err);
 
@@ -204,41 +176,38 @@ int db_keep(struct db *db, struct err *err)
     if (sqlite3_db_readonly(db->conn, "main") != 0) {
         return err_set(err, ERR_CORRUPT, "its header marks it read-only: it is damaged");
     }
-    db_moved(db);
-    db->wal_frames = -1; /* an earlier process may have left some */
     sqlite3_db_config(db->conn, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 0, NULL);
-    return db_exec(db, settings, "apply the settings", err);
-}
-
-/* Parameters 1 to 4 are the same for all rows: rev, at_ms, user, address. Each has four
- * of its own: seq, prev, checksum, key. */
-static void write_tombstones(char *text, size_t size)
-{
-    size_t len = (size_t)snprintf(text, size, "INSERT INTO history (" ROW ") VALUES");
-
-    for (int i = 0; i < DB_TOMBSTONES; i++) {
-        int own = 5 + 4 * i;
-
-        len += (size_t)snprintf(text + len, size - len,
-                                "%s (?%d, ?1, ?%d, 0, 0, 0, ?%d, ?%d, NULL, ?2, ?3, ?4)",
-                                i > 0 ? "," : "", own, own + 1, own + 2, own + 3);
-    }
+    return db_exec(db, SETTINGS, "apply the settings", err);
 }
 
 int db_prepare(struct db *db, struct err *err)
 {
-    char tombstones[128 + 80 * DB_TOMBSTONES];
-
-    write_tombstones(tombstones, sizeof(tombstones));
     for (int i = 0; i < DB_NSTMTS; i++) {
-        const char *text = i == DB_APPEND_TOMBSTONES ? tombstones : texts[i];
-
-        if (sqlite3_prepare_v3(db->conn, text, -1, SQLITE_PREPARE_PERSISTENT,
+        if (sqlite3_prepare_v3(db->conn, texts[i], -1, SQLITE_PREPARE_PERSISTENT,
                                &db->stmts[i], NULL) != SQLITE_OK) {
             return db_error(db, err, "prepare a statement");
         }
     }
     return 0;
+}
+
+/* Not SQLITE_OPEN_READONLY: such a connection would not share the lock of EXCLUSIVE_VFS.
+ */
+int db_open_reader(struct db *db, const char *path, const char *vfs, int cache_kib,
+                   struct err *err)
+{
+    char own[64];
+    int rc;
+
+    (void)snprintf(own, sizeof(own), "PRAGMA query_only = ON; PRAGMA cache_size = -%d",
+                   cache_kib);
+    if ((rc = db_open(db, path, vfs, err)) != 0 ||
+        (rc = db_exec(db, SETTINGS, "apply the settings", err)) != 0 ||
+        (rc = db_exec(db, own, "apply the settings", err)) != 0 ||
+        (rc = db_prepare(db, err)) != 0) {
+        db_close(db);
+    }
+    return rc;
 }
 
 int db_checkpoint(struct db *db, struct err *err)

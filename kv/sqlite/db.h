@@ -10,8 +10,12 @@
 #include "base/err.h"
 #include "base/slice.h"
 
-#define DB_PAGE_BYTES 4096
-#define DB_TOMBSTONES 16 /* that one statement appends */
+#define DB_PAGE_BYTES  4096
+#define DB_FRAME_BYTES (DB_PAGE_BYTES + 24) /* a page in the WAL */
+
+/* Page caches, in KiB. A reader's is emptied whenever the writer commits. */
+#define DB_CACHE_LARGE 16384
+#define DB_CACHE_SMALL 256
 
 enum db_stmt {
     DB_BEGIN,
@@ -20,18 +24,15 @@ enum db_stmt {
     DB_META_LOAD,
     DB_META_STORE,
     DB_APPEND,
-    DB_APPEND_TOMBSTONES, /* DB_TOMBSTONES of one revision and author */
     DB_FETCH,
     DB_FETCH_OLD, /* the same, while a row of DB_FETCH is in use */
-    DB_LENGTH,    /* bytes of a value, which is not read for that */
-    DB_SEEK,      /* the first row at or after one: seq and rev */
-    DB_TIMES,     /* rows from one on: seq, rev and at_ms */
     DB_FOLLOW,    /* rows after one, whole */
-    DB_SUMS,      /* their checksums, without values */
-    DB_WALK,      /* rows after one, as compaction needs them */
+    DB_BULK,      /* the same, for history_read_bulk */
+    DB_HEADS,     /* the same, with NULL for their values */
     DB_SUM,       /* of a row, and the bytes of its value */
     DB_REMOVE,
     DB_MEMBER_STORE,
+    DB_MEMBER_CLEAR, /* all but two */
     DB_MEMBER_LOAD,
     DB_LEASE_APPEND,
     DB_LEASE_REMOVE,
@@ -47,8 +48,6 @@ enum db_stmt {
 struct db {
     sqlite3 *conn;
     sqlite3_stmt *stmts[DB_NSTMTS];
-    int wal_frames; /* in the WAL after the last commit; -1: there was none */
-    bool is_lean;
 };
 
 /* Opens the file, made when missing, for a check by schema.c; closing leaves the file and
@@ -61,12 +60,9 @@ int db_keep(struct db *db, struct err *err);
 int db_prepare(struct db *db, struct err *err);
 void db_close(struct db *db);
 
-/* Holds little in memory, or as much as ever. What a transaction has changed and is still
- * there is written at its end, which takes the longer the more it is. */
-void db_lean(struct db *db, bool lean);
-
-/* The struct was moved, by assignment. */
-void db_moved(struct db *db);
+/* A further connection to a database that is open, for reading only. */
+int db_open_reader(struct db *db, const char *path, const char *vfs, int cache_kib,
+                   struct err *err);
 
 /* Moves the whole WAL into the database file and syncs it, on this thread and outside a
  * transaction. ERR_BUSY: another connection pins frames. The WAL survives every error. */
@@ -80,7 +76,7 @@ int db_exec(struct db *db, const char *sql, const char *what, struct err *err);
 
 /* Whether what is deleted from now on is overwritten. SQLite's FAST would do it by half:
  * it leaves pages alone that are freed whole. */
-int db_overwrite(struct db *db, bool on);
+int db_overwrite(struct db *db, bool on, struct err *err);
 int db_int(struct db *db, const char *sql, int64_t *out, struct err *err);
 
 /* The connection's last error as ours, with what was being done. */

@@ -1,14 +1,18 @@
-/* The history table: append, read by seq. An error of SQLite is fatal for the store; so
- * is a row whose checksum does not match or that belongs to another key (bit rot, a
- * misdirected write): nobody may see its value. */
+/* Reads of the history by seq. An error of SQLite is fatal for the store; so is a row
+ * whose checksum does not match or that belongs to another key (bit rot, a misdirected
+ * write): nobody may see its value. */
 #include "kv/sqlite/history.h"
 
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "kv/kv_private.h"
 
-bool history_row(sqlite3_stmt *stmt, struct row *row)
+#define ROWS_AHEAD 256 /* prefetched for a cursor */
+#define NEAR_ROWS  8   /* a bulk read this close to the last one tries a step first */
+
+static void take_columns(sqlite3_stmt *stmt, struct row *row)
 {
     *row = (struct row){
         .seq = sqlite3_column_int64(stmt, 0),
@@ -17,137 +21,137 @@ bool history_row(sqlite3_stmt *stmt, struct row *row)
         .created = sqlite3_column_int64(stmt, 3),
         .number = sqlite3_column_int64(stmt, 4),
         .lease = sqlite3_column_int64(stmt, 5),
+        .hash = (uint64_t)sqlite3_column_int64(stmt, 6),
         .key = db_blob(stmt, 7),
         .value = db_blob(stmt, 8),
         .author = {.at_ms = sqlite3_column_int64(stmt, 9),
                    .user = db_blob(stmt, 10),
                    .address = db_blob(stmt, 11)},
     };
+}
+
+bool history_row(sqlite3_stmt *stmt, struct row *row)
+{
+    uint64_t stored;
+
+    take_columns(stmt, row);
+    stored = row->hash;
     row->hash = hash_row(row);
-    return row->hash == (uint64_t)sqlite3_column_int64(stmt, 6);
+    return row->hash == stored;
 }
 
-static void bind_text(sqlite3_stmt *stmt, int column, struct slice text)
-{
-    sqlite3_bind_text(stmt, column, (const char *)text.ptr, (int)text.len, SQLITE_STATIC);
-}
-
-/* Statements are bound and run while the row is there: nothing is copied. */
-static void run(struct kv *kv, sqlite3_stmt *stmt)
-{
-    if (sqlite3_step(stmt) != SQLITE_DONE) {
-        kv_fail_db(kv, "append to the history");
-    }
-    sqlite3_reset(stmt);
-}
-
-static void insert(struct kv *kv, const struct row *row)
-{
-    sqlite3_stmt *stmt = kv->db.stmts[DB_APPEND];
-
-    sqlite3_bind_int64(stmt, 1, row->seq);
-    sqlite3_bind_int64(stmt, 2, row->rev);
-    sqlite3_bind_int64(stmt, 3, row->prev);
-    sqlite3_bind_int64(stmt, 4, row->created);
-    sqlite3_bind_int64(stmt, 5, row->number);
-    sqlite3_bind_int64(stmt, 6, row->lease);
-    sqlite3_bind_int64(stmt, 7, (int64_t)row->hash);
-    sqlite3_bind_blob64(stmt, 8, row->key.ptr, row->key.len, SQLITE_STATIC);
-    sqlite3_bind_blob64(stmt, 9, row->value.ptr, row->value.len, SQLITE_STATIC);
-    sqlite3_bind_int64(stmt, 10, row->author.at_ms);
-    bind_text(stmt, 11, row->author.user);
-    bind_text(stmt, 12, row->author.address);
-    run(kv, stmt);
-}
-
-int64_t history_append(struct kv *kv, struct row *row)
+void history_number(struct kv *kv, struct row *row)
 {
     CHECK(kv->in_batch);
     row->seq = ++kv->meta.seq;
     row->hash = hash_row(row);
     kv->meta.state_sum += row->hash;
     kv->meta.row_count++;
+    kv->value_max = u64_max(kv->value_max, row->value.len);
     compact_owe(kv, row->value.len);
-    if (row->number != 0) {
-        history_flush(kv);
-        insert(kv, row);
-        return row->seq;
-    }
-    kv->tombstones.rows[kv->tombstones.n++] = *row;
-    if (kv->tombstones.n == DB_TOMBSTONES) {
-        history_flush(kv);
-    }
-    return row->seq;
 }
 
-static void insert_all(struct kv *kv, const struct row rows[DB_TOMBSTONES])
-{
-    sqlite3_stmt *stmt = kv->db.stmts[DB_APPEND_TOMBSTONES];
-    int at = 5;
+/* ---- the connection ---- */
 
-    sqlite3_bind_int64(stmt, 1, rows->rev);
-    sqlite3_bind_int64(stmt, 2, rows->author.at_ms);
-    bind_text(stmt, 3, rows->author.user);
-    bind_text(stmt, 4, rows->author.address);
-    for (const struct row *row = rows; row < rows + DB_TOMBSTONES; row++) {
-        sqlite3_bind_int64(stmt, at++, row->seq);
-        sqlite3_bind_int64(stmt, at++, row->prev);
-        sqlite3_bind_int64(stmt, at++, (int64_t)row->hash);
-        sqlite3_bind_blob64(stmt, at++, row->key.ptr, row->key.len, SQLITE_STATIC);
+static void run(struct kv *kv, enum db_stmt which, const char *what)
+{
+    if (!kv->dead && sqlite3_step(kv->db.stmts[which]) != SQLITE_DONE) {
+        kv_fail_db(kv, what);
     }
-    run(kv, stmt);
+    sqlite3_reset(kv->db.stmts[which]);
 }
 
-void history_flush(struct kv *kv)
+static void pin(struct kv *kv)
 {
-    struct tombstones *tombstones = &kv->tombstones;
-
-    if (tombstones->n == DB_TOMBSTONES) {
-        insert_all(kv, tombstones->rows);
-    } else {
-        for (size_t i = 0; i < tombstones->n; i++) {
-            insert(kv, &tombstones->rows[i]);
-        }
-    }
-    tombstones->n = 0;
-}
-
-void history_pin(struct kv *kv)
-{
-    if (!kv->in_batch && !kv->pinned) {
+    if (!kv->pinned) {
         kv->pinned = true;
-        kv_db_run(kv, DB_PIN, "begin to read");
+        run(kv, DB_PIN, "begin to read");
     }
+}
+
+/* SQLite ends a read transaction by itself when the disk fails. */
+void history_unpin(struct kv *kv)
+{
+    if (!kv->pinned) {
+        return;
+    }
+    kv->pinned = false;
+    kv->bulk_seq = 0;
+    sqlite3_reset(kv->db.stmts[DB_BULK]);
+    if (sqlite3_get_autocommit(kv->db.conn) != 0) {
+        kv_fail(kv, "read the database: disk I/O error");
+    } else {
+        run(kv, DB_COMMIT, "end reading");
+    }
+}
+
+/* Steps a statement that returns whole rows. False: there is none, or the store failed.
+ */
+static bool step_row(struct kv *kv, sqlite3_stmt *stmt, struct row *row)
+{
+    uint64_t began_ns = env_mono_ns(kv->env);
+    int step;
+
+    pin(kv);
+    step = sqlite3_step(stmt);
+    if (step == SQLITE_ROW) {
+        take_columns(stmt, row);
+        cold_note_read(kv, began_ns, row->value.len);
+    } else if (step != SQLITE_DONE) {
+        kv_fail_db(kv, "read the history");
+    }
+    return step == SQLITE_ROW;
+}
+
+static int64_t stored_seq(const struct kv *kv)
+{
+    return kv->storage->state.stored.meta.seq;
+}
+
+/* ---- single rows ---- */
+
+static bool step_to(struct kv *kv, enum db_stmt which, int64_t seq, struct row *row)
+{
+    sqlite3_stmt *stmt = kv->db.stmts[which];
+    bool is_near =
+        kv->bulk_seq != 0 && seq > kv->bulk_seq && seq <= kv->bulk_seq + NEAR_ROWS;
+    bool found;
+
+    if (which != DB_BULK) {
+        sqlite3_bind_int64(stmt, 1, seq);
+        return step_row(kv, stmt, row);
+    }
+    found = is_near && step_row(kv, stmt, row) && row->seq == seq;
+    if (!found) {
+        sqlite3_reset(stmt);
+        sqlite3_bind_int64(stmt, 1, seq - 1);
+        found = step_row(kv, stmt, row) && row->seq == seq;
+    }
+    kv->bulk_seq = found ? seq : 0;
+    return found;
 }
 
 /* name: NULL: of whichever key. optional: a missing row is no damage. */
 static bool read_row(struct kv *kv, enum db_stmt which, const struct slice *name,
                      int64_t seq, bool optional, struct row *row)
 {
-    sqlite3_stmt *stmt = kv->db.stmts[which];
-    int step;
-
-    *row = (struct row){.seq = seq};
-    if (kv->dead) {
-        return false;
-    }
-    history_pin(kv);
-    sqlite3_bind_int64(stmt, 1, seq);
-    step = sqlite3_step(stmt);
-    if (step == SQLITE_ROW && history_row(stmt, row) &&
-        (name == NULL || slice_eq(row->key, *name))) {
+    if (!kv->dead && seq > stored_seq(kv)) {
+        tail_get(&kv->storage->tail, seq, row);
         return true;
     }
-    if (cold_met(kv) || (optional && step == SQLITE_DONE)) {
-        /* the caller tries again, or does without */
-    } else if (step == SQLITE_ROW || step == SQLITE_DONE) {
-        kv_fail_damaged(kv,
-                        "row %" PRId64
-                        " of the history is damaged or missing; re-seed this"
-                        " member",
-                        seq);
-    } else {
-        kv_fail_db(kv, "read the history");
+    if (!kv->dead && !cold_defers(kv, seq, 1)) {
+        bool found = step_to(kv, which, seq, row);
+
+        if (found && history_is_intact(row) &&
+            (name == NULL || slice_eq(row->key, *name))) {
+            return true;
+        }
+        if (found || !optional) {
+            kv_fail_damaged(kv,
+                            "row %" PRId64
+                            " of the history is damaged or missing; re-seed this member",
+                            seq);
+        }
     }
     *row = (struct row){.seq = seq};
     return false;
@@ -190,57 +194,108 @@ void history_release_old(struct kv *kv)
     sqlite3_reset(kv->db.stmts[DB_FETCH_OLD]);
 }
 
+bool history_read_bulk(struct kv *kv, struct slice name, int64_t seq, struct row *row)
+{
+    return read_row(kv, DB_BULK, &name, seq, false, row);
+}
+
 int64_t history_value_bytes(struct kv *kv, int64_t seq)
 {
-    sqlite3_stmt *stmt = kv->db.stmts[DB_LENGTH];
+    sqlite3_stmt *stmt = kv->db.stmts[DB_SUM];
+    uint64_t began_ns = env_mono_ns(kv->env);
     int64_t bytes = 0;
+    struct row row;
     int step;
 
-    if (kv->dead) {
+    if (seq > stored_seq(kv)) {
+        tail_get(&kv->storage->tail, seq, &row);
+        return (int64_t)row.value.len;
+    }
+    if (kv->dead || cold_defers(kv, seq, 1)) {
         return 0;
     }
-    history_pin(kv);
+    pin(kv);
     sqlite3_bind_int64(stmt, 1, seq);
     step = sqlite3_step(stmt);
     if (step == SQLITE_ROW) {
-        bytes = sqlite3_column_int64(stmt, 0);
+        bytes = sqlite3_column_int64(stmt, 1);
     } else if (step != SQLITE_DONE) {
         kv_fail_db(kv, "look up the size of a value");
     }
     sqlite3_reset(stmt);
+    cold_note_read(kv, began_ns, 0);
     return bytes;
 }
 
-/* The next row of a search; false: there is none. */
-static bool step_seek(struct kv *kv, sqlite3_stmt *stmt)
-{
-    int step = sqlite3_step(stmt);
+/* ---- rows in order ---- */
 
-    if (step != SQLITE_ROW && step != SQLITE_DONE && !cold_met(kv)) {
-        kv_fail_db(kv, "look up a revision");
+struct history_cursor history_follow(struct kv *kv, int64_t seq, bool values)
+{
+    sqlite3_stmt *stmt = kv->db.stmts[values ? DB_FOLLOW : DB_HEADS];
+
+    sqlite3_bind_int64(stmt, 1, seq);
+    return (struct history_cursor){.kv = kv, .stmt = stmt, .seq = seq};
+}
+
+/* The database may already hold rows that are still in the tail. They are the same. */
+bool history_next(struct history_cursor *cursor, struct row *row)
+{
+    struct kv *kv = cursor->kv;
+
+    if (!kv->dead && cursor->seq < stored_seq(kv)) {
+        if (cold_defers(kv, cursor->seq + 1, ROWS_AHEAD)) {
+            return false;
+        }
+        if (step_row(kv, cursor->stmt, row)) {
+            cursor->seq = row->seq;
+            return true;
+        }
+        cursor->seq = stored_seq(kv); /* compaction removed the rest */
     }
-    return step == SQLITE_ROW;
+    cursor->at_end = !kv->dead && cursor->seq >= kv->storage->tail.seq;
+    if (kv->dead || cursor->at_end) {
+        return false;
+    }
+    tail_get(&kv->storage->tail, ++cursor->seq, row);
+    return true;
+}
+
+void history_end(struct history_cursor *cursor)
+{
+    sqlite3_reset(cursor->stmt);
+}
+
+/* The numbers of the first row at or after seq; false: there is none. */
+static bool probe(struct kv *kv, int64_t seq, struct row *row)
+{
+    struct history_cursor cursor;
+    bool found;
+
+    if (seq <= stored_seq(kv) && cold_defers(kv, seq, 1)) {
+        return false;
+    }
+    cursor = history_follow(kv, seq - 1, false);
+    found = history_next(&cursor, row);
+    history_end(&cursor);
+    return found;
 }
 
 /* Revisions from 2 on have a row each at least, which bounds where rev begins; where they
  * have one each, nothing is looked for. */
 int64_t history_before(struct kv *kv, int64_t rev)
 {
-    sqlite3_stmt *stmt = kv->db.stmts[DB_SEEK];
     int64_t low = rev > 1 ? rev - 1 : 1;
     int64_t high = kv->meta.seq - (kv->meta.revision - rev);
 
-    history_pin(kv);
     while (low < high && !kv->dead && !cold_met(kv)) {
         int64_t middle = low + (high - low) / 2;
+        struct row row;
 
-        sqlite3_bind_int64(stmt, 1, middle);
-        if (!step_seek(kv, stmt) || sqlite3_column_int64(stmt, 1) >= rev) {
+        if (!probe(kv, middle, &row) || row.rev >= rev) {
             high = middle;
         } else {
-            low = sqlite3_column_int64(stmt, 0) + 1;
+            low = row.seq + 1;
         }
-        sqlite3_reset(stmt);
     }
     return low - 1;
 }
@@ -253,53 +308,14 @@ int64_t history_up_to(struct kv *kv, int64_t at_ms)
 
     while (low < high && !kv->dead && !cold_met(kv)) {
         int64_t middle = low + (high - low) / 2;
-        sqlite3_stmt *stmt = history_times(kv, middle, 1);
+        struct row row;
 
-        if (!step_seek(kv, stmt) || sqlite3_column_int64(stmt, 2) > at_ms) {
+        if (!probe(kv, middle, &row) || row.author.at_ms > at_ms) {
             high = middle;
         } else {
-            found = sqlite3_column_int64(stmt, 0);
+            found = row.seq;
             low = found + 1;
         }
-        sqlite3_reset(stmt);
     }
     return found;
-}
-
-sqlite3_stmt *history_times(struct kv *kv, int64_t seq, size_t limit)
-{
-    sqlite3_stmt *stmt = kv->db.stmts[DB_TIMES];
-
-    history_pin(kv);
-    sqlite3_bind_int64(stmt, 1, seq);
-    sqlite3_bind_int64(stmt, 2, (int64_t)limit);
-    return stmt;
-}
-
-sqlite3_stmt *history_follow(struct kv *kv, int64_t seq, size_t limit)
-{
-    sqlite3_stmt *stmt = kv->db.stmts[DB_FOLLOW];
-
-    if (kv->dead) {
-        return NULL;
-    }
-    history_pin(kv);
-    sqlite3_bind_int64(stmt, 1, seq);
-    sqlite3_bind_int64(stmt, 2, (int64_t)limit);
-    return stmt;
-}
-
-/* SQLite ends a transaction of reads by itself when the disk fails: not every statement
- * whose answer matters little says so. */
-void history_unpin(struct kv *kv)
-{
-    if (!kv->pinned) {
-        return;
-    }
-    kv->pinned = false;
-    if (sqlite3_get_autocommit(kv->db.conn) != 0) {
-        kv_fail(kv, "read the database: disk I/O error");
-    } else {
-        kv_db_run(kv, DB_COMMIT, "end reading");
-    }
 }

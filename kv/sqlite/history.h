@@ -1,4 +1,5 @@
-/* The table of all changes, in order. Values are only there. */
+/* The table of all changes, in order. Values are only there. A row newer than the last
+ * stored one is read from the tail, any other with the event loop's connection. */
 #ifndef KVD_KV_SQLITE_HISTORY_H
 #define KVD_KV_SQLITE_HISTORY_H
 
@@ -12,19 +13,13 @@
 
 struct kv;
 
-/* Appends a row as the next one and returns its seq. Inside a batch. Tombstones are
- * gathered, for many at once take less time: history_flush must follow before their key
- * or author goes, and before anybody else reads the history. */
-struct tombstones {
-    struct row rows[DB_TOMBSTONES];
-    size_t n;
-};
-int64_t history_append(struct kv *kv, struct row *row);
-void history_flush(struct kv *kv);
+/* Makes a row the next one: sets its seq and hash, and counts it. Inside a batch; the
+ * caller then adds it to the index and to the tail. */
+void history_number(struct kv *kv, struct row *row);
 
 /* The row of a version that the index knows; a row that is missing or damaged is fatal.
  * Borrowed until history_release, which must follow also when this returned false: the
- * store failed, or the row is not in memory (cold_met), and what we have is empty. */
+ * store failed, or the read was deferred (cold_met), and the row is empty. */
 bool history_read(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 bool history_read_any(struct kv *kv, int64_t seq, struct row *row); /* of any key */
 /* The same for a row that compaction may have removed: false if it is missing. */
@@ -35,27 +30,42 @@ void history_release(struct kv *kv);
 bool history_read_old(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 void history_release_old(struct kv *kv);
 
-/* Of its value; 0 also when it is gone, or the store has failed. */
+/* As history_read for one of many rows: bypasses the row cache, and is fastest when rows
+ * are asked for in ascending order. Borrowed until the next call; needs no release. */
+bool history_read_bulk(struct kv *kv, struct slice name, int64_t seq, struct row *row);
+
+/* Of its value; 0 also when it is gone, was deferred, or the store has failed. */
 int64_t history_value_bytes(struct kv *kv, int64_t seq);
 
+/* Rows in order. One cursor at a time, within a turn. */
+struct history_cursor {
+    struct kv *kv;
+    sqlite3_stmt *stmt;
+    int64_t seq; /* of the last row */
+    bool at_end; /* false after a read that was deferred or failed */
+};
+
+/* Begins after seq. Without values, rows have none. Checksums are not verified: hash is
+ * the stored one, see history_is_intact. */
+struct history_cursor history_follow(struct kv *kv, int64_t seq, bool values);
+bool history_next(struct history_cursor *cursor, struct row *row);
+void history_end(struct history_cursor *cursor);
+
+static inline bool history_is_intact(const struct row *row)
+{
+    return row->hash == hash_row(row);
+}
+
 /* The row after which those of revision rev or a later one follow; at most the store's
- * revision. Any row, when what it needs is not in memory (cold_met). */
+ * revision. Any row, when a read was deferred (cold_met). */
 int64_t history_before(struct kv *kv, int64_t rev);
 
 /* A row that is not later than at_ms, while one behind it is; 0: there is none. Any row,
- * when what it needs is not in memory (cold_met). */
+ * when a read was deferred (cold_met). */
 int64_t history_up_to(struct kv *kv, int64_t at_ms);
 
-/* Rows from seq on, as DB_TIMES has them: to be stepped and reset. */
-sqlite3_stmt *history_times(struct kv *kv, int64_t seq, size_t limit);
-
-/* Rows after seq in order, as DB_FOLLOW has them: NULL when the store has failed. Step
- * it, read with history_row, reset it. */
-sqlite3_stmt *history_follow(struct kv *kv, int64_t seq, size_t limit);
-
-/* Outside a batch the first read begins a read transaction, so that many reads look at
- * the WAL once. The other ends it: before a batch, and once a turn. */
-void history_pin(struct kv *kv);
+/* The first read begins a read transaction, so that many reads look at the WAL once. This
+ * ends it: once a turn, since it holds up checkpoints, and when rows leave the tail. */
 void history_unpin(struct kv *kv);
 
 /* Reads the columns of DB_FETCH and DB_FOLLOW; false: the checksum does not match. */

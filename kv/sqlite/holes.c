@@ -1,18 +1,13 @@
 /* Free pages in the database file become holes.
  *
- * Happy path: a checkpoint has moved all that was in the WAL, and much of the file is
- * free since a compaction or a large delete. The list of free pages is read from the
- * file; where many follow each other, their blocks are given back. Writes go on
- * meanwhile, into the WAL: until the next checkpoint the list in the file is right, and
- * what a page had before it was free is never read again. Pages that SQLite uses again
- * get new blocks.
+ * A complete checkpoint has left the current state in the file, synced, and no reader has
+ * an older one. The list of free pages is read from the file; where many follow each
+ * other, their blocks are given back. This is safe by SQLite's documented file format:
+ * leaf pages of the freelist hold no information (www.sqlite.org/fileformat2.html, "The
+ * Freelist"). Pages that SQLite uses again get new blocks.
  *
- * What can be in the way: a file system without holes, or a checkpoint by another
- * process, after which the list may be old: then nothing is done. A list that contradicts
- * itself is left to the checks of the database. An error of the disk is the caller's.
- *
- * Formats: www.sqlite.org/fileformat2.html, "The Freelist";
- * www.sqlite.org/walformat.html, "Locks" and "The WAL-Index File Format". */
+ * On a file system without holes nothing is done. A list that contradicts itself is left
+ * to the checks of the database. An error of the disk is the caller's. */
 #include "kv/sqlite/holes.h"
 
 #include <errno.h>
@@ -34,57 +29,40 @@
 #define TRUNK_LEAF  8
 #define TRUNK_MAX   ((DB_PAGE_BYTES - TRUNK_LEAF) / 4)
 
-#define CHECKPOINT_LOCK 1 /* WAL_CKPT_LOCK */
-#define WAL_INDEX_BYTES 32768
-#define WAL_INDEX_MOVED 96 /* offset of the number of frames that were moved */
-
 void holes_init(struct holes *holes, struct disk *disk, struct disk_file *file)
 {
     *holes = (struct holes){.disk = disk, .file = file};
 }
 
-int64_t holes_bytes(const struct holes *holes)
-{
-    int64_t missing =
-        holes->disk->ops->size(holes->file) - holes->disk->ops->blocks(holes->file);
-
-    return missing > 0 ? missing : 0;
-}
-
-bool holes_due(struct holes *holes, int64_t n_pages, int64_t n_free)
+bool holes_due(struct holes *holes, int64_t n_pages, int64_t n_free, bool asked)
 {
     int64_t least = i64_max(FREE_BYTES_MIN / DB_PAGE_BYTES, n_pages / FREE_SHARE);
 
     holes->free_least = i64_min(holes->free_least, n_free);
-    if (holes->unknown) {
-        holes->asked = false;
-        return false;
-    }
-    if (!holes->asked && n_free - holes->free_least < least) {
+    if (holes->unknown || (!asked && n_free - holes->free_least < least)) {
         return false;
     }
     holes->free_least = n_free;
-    holes->asked = false;
     return true;
 }
 
 /* ---- the list of free pages ---- */
 
-static bool read_page(sqlite3_file *file, uint32_t page, uint8_t *bytes)
+static bool read_page(struct holes *holes, uint32_t page, uint8_t *bytes)
 {
-    return file->pMethods->xRead(file, bytes, DB_PAGE_BYTES,
-                                 (int64_t)(page - 1) * DB_PAGE_BYTES) == SQLITE_OK;
+    return disk_read_all(holes->disk, holes->file, bytes, DB_PAGE_BYTES,
+                         (uint64_t)(page - 1) * DB_PAGE_BYTES) == DB_PAGE_BYTES;
 }
 
 /* Marks the free pages that hold nothing; those that hold the list do not count. False:
  * the list is not one. */
-static bool mark_free(sqlite3_file *file, uint32_t n_pages, uint8_t *is_free)
+static bool mark_free(struct holes *holes, uint32_t n_pages, uint8_t *is_free)
 {
     uint8_t page[DB_PAGE_BYTES];
     uint32_t trunk;
     uint32_t left;
 
-    if (!read_page(file, 1, page)) {
+    if (!read_page(holes, 1, page)) {
         return false;
     }
     trunk = db_get_32(page + FIRST_TRUNK);
@@ -92,7 +70,7 @@ static bool mark_free(sqlite3_file *file, uint32_t n_pages, uint8_t *is_free)
     while (trunk != 0) {
         uint32_t n;
 
-        if (trunk > n_pages || left == 0 || !read_page(file, trunk, page)) {
+        if (trunk > n_pages || left == 0 || !read_page(holes, trunk, page)) {
             return false;
         }
         n = db_get_32(page + TRUNK_N);
@@ -132,51 +110,17 @@ static int punch(struct holes *holes, const uint8_t *is_free, uint32_t n_pages)
     return rc;
 }
 
-/* ---- nobody else makes a checkpoint ---- */
-
-/* Since the last one of ours another process may have moved frames. A WAL that began anew
- * has none that were moved. */
-static bool is_as_left(sqlite3_file *file, uint32_t n_moved)
-{
-    void volatile *index = NULL;
-    uint32_t moved;
-
-    if (file->pMethods->xShmMap(file, 0, WAL_INDEX_BYTES, 0, &index) != SQLITE_OK ||
-        index == NULL) {
-        return false;
-    }
-    moved =
-        *(const volatile uint32_t *)((const volatile uint8_t *)index + WAL_INDEX_MOVED);
-    return moved == 0 || moved == n_moved;
-}
-
-static int make_of_file(struct holes *holes, sqlite3_file *file)
+int holes_make(struct holes *holes)
 {
     int64_t size = holes->disk->ops->size(holes->file);
     uint32_t n_pages = size > 0 ? (uint32_t)(size / DB_PAGE_BYTES) : 0;
     uint8_t *is_free = mem_zero((size_t)n_pages + 1);
     int rc = 0;
 
-    if (n_pages > 0 && mark_free(file, n_pages, is_free)) {
+    if (n_pages > 0 && mark_free(holes, n_pages, is_free)) {
         rc = punch(holes, is_free, n_pages);
     }
     free(is_free);
-    return rc;
-}
-
-int holes_make(struct holes *holes, sqlite3_file *file, uint32_t n_moved)
-{
-    const sqlite3_io_methods *methods = file->pMethods;
-    int rc = 0;
-
-    if (methods->xShmLock(file, CHECKPOINT_LOCK, 1,
-                          SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) != SQLITE_OK) {
-        return 0;
-    }
-    if (is_as_left(file, n_moved)) {
-        rc = make_of_file(holes, file);
-    }
-    methods->xShmLock(file, CHECKPOINT_LOCK, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
     if (rc == -EOPNOTSUPP || rc == -ENOSPC) {
         holes->unknown = rc == -EOPNOTSUPP;
         return 0;

@@ -10,7 +10,6 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "kv/kv_private.h"
-#include "kv/sqlite/checkpoint.h"
 
 #define DEPTH_MAX      20
 #define WINDOW_PAGES   64 /* are read at once: leaves mostly follow each other */

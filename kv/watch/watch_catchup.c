@@ -140,31 +140,29 @@ static bool lies_in(const struct span *span, struct slice name)
     return slice_cmp(name, span->from) >= 0 && !span_ends_before(span, name);
 }
 
-/* The row that the statement stands at; values are looked at only when they are needed.
- */
-static enum stop visit_row(struct kv *kv, const struct watch *watch, sqlite3_stmt *stmt)
+/* Checksums are verified only for rows that are sent. */
+static enum stop visit_row(struct kv *kv, const struct watch *watch,
+                           const struct row *row)
 {
     struct watch_reading *r = &kv->watches.reading;
-    int64_t seq = sqlite3_column_int64(stmt, 0);
-    struct row row;
 
-    if (batch_ends(kv, sqlite3_column_int64(stmt, 1))) {
+    if (batch_ends(kv, row->rev)) {
         return STOP_FULL;
     }
-    if (lies_in(&watch->spot->span, db_blob(stmt, 7))) {
-        if (!history_row(stmt, &row)) {
+    if (lies_in(&watch->spot->span, row->key)) {
+        if (!history_is_intact(row)) {
             kv_fail_damaged(kv, "row %lld of the history is damaged; re-seed this member",
-                            (long long)seq);
+                            (long long)row->seq);
             return STOP_FAILED;
         }
-        if (!take_row(kv, watch, &row)) {
+        if (!take_row(kv, watch, row)) {
             return STOP_TOO_LARGE;
         }
         if (cold_met(kv)) {
             return STOP_BUDGET;
         }
     }
-    r->seq = seq;
+    r->seq = row->seq;
     charge(r, 1);
     return STOP_END;
 }
@@ -173,8 +171,8 @@ static enum stop walk_rows(struct kv *kv, const struct watch *watch)
 {
     struct watch_reading *r = &kv->watches.reading;
     enum stop stop = STOP_END;
-    int step = SQLITE_ROW;
-    sqlite3_stmt *stmt;
+    struct history_cursor cursor;
+    struct row row;
 
     if (r->seq == 0) {
         int64_t before = history_before(kv, watch->next);
@@ -184,21 +182,15 @@ static enum stop walk_rows(struct kv *kv, const struct watch *watch)
         }
         r->seq = r->whole_seq = before;
     }
-    stmt = history_follow(kv, r->seq, r->rows_left);
-    if (stmt == NULL) {
+    cursor = history_follow(kv, r->seq, true);
+    while (stop == STOP_END && !is_used_up(r) && history_next(&cursor, &row)) {
+        stop = visit_row(kv, watch, &row);
+    }
+    history_end(&cursor);
+    if (kv->dead) {
         return STOP_FAILED;
     }
-    while (stop == STOP_END && (step = sqlite3_step(stmt)) == SQLITE_ROW) {
-        stop = is_used_up(r) ? STOP_BUDGET : visit_row(kv, watch, stmt);
-    }
-    if (cold_met(kv)) {
-        stop = STOP_BUDGET;
-    } else if (step != SQLITE_ROW && step != SQLITE_DONE) {
-        kv_fail_db(kv, "read the history");
-        stop = STOP_FAILED;
-    }
-    sqlite3_reset(stmt);
-    return stop == STOP_END && r->rows_left == 0 ? STOP_BUDGET : stop;
+    return stop == STOP_END && !cursor.at_end ? STOP_BUDGET : stop;
 }
 
 /* Most ranges are quiet most of the time, which the index knows. */

@@ -29,6 +29,7 @@ static const struct {
     [ENV_LANE_VOTE] = {"kvd-vote", 1, 0},
     [ENV_LANE_WORK] = {"kvd-work", LANE_THREADS_MAX, 0},
     [ENV_LANE_STATE] = {"kvd-state", 1, 0},
+    [ENV_LANE_MARK] = {"kvd-mark", 1, 0},
     [ENV_LANE_PASSWORDS] = {"kvd-passwords", 1, 10},
     [ENV_LANE_BULK] = {"kvd-bulk", 1, 10},
 };

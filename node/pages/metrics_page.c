@@ -212,9 +212,8 @@ static const struct row rows[] = {
     {"kvd_sqlite_wal_bytes", "gauge", "Size of the SQLite WAL.", ROW_I64,
      HEALTH(kv.wal_bytes)},
     {"kvd_sqlite_wal_pending_bytes", "gauge",
-     "Bytes in the SQLite WAL that are not checkpointed yet; writes are throttled above "
-     "128 MiB.",
-     ROW_I64, HEALTH(kv.wal_pending_bytes)},
+     "Bytes in the SQLite WAL that are not checkpointed yet.", ROW_I64,
+     HEALTH(kv.wal_pending_bytes)},
     {"kvd_sqlite_checkpoints_total", "counter", "SQLite checkpoints.", ROW_U64,
      HEALTH(kv.checkpoints)},
     {"kvd_compaction_rows_left", "gauge",

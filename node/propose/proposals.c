@@ -452,32 +452,28 @@ static bool is_large(const struct proposals *m)
 
 static void commit(struct proposals *m)
 {
-    uint64_t began_ns = env_mono_ns(m->options.env);
-
     kv_commit(m->options.kv);
     m->open_entries = 0;
     m->open_bytes = 0;
-    metrics_time(m->options.metrics, METRIC_TIME_COMMIT, 1,
-                 env_mono_ns(m->options.env) - began_ns);
 }
 
 /* False: there is none. */
-static bool next_entry(struct proposals *m, uint64_t now_ms)
+static bool next_entry(struct proposals *m, uint64_t last)
 {
     struct raftlog_entry entry;
 
-    if (is_large(m) || !raftlog_next(m->options.log, &entry)) {
+    if (kv_applied_index(m->options.kv) >= last || is_large(m) ||
+        !kv_may_begin(m->options.kv) || !raftlog_next(m->options.log, &entry)) {
         return false;
     }
     if (m->open_entries == 0) {
         kv_begin(m->options.kv);
-        m->open_since_ms = now_ms;
     }
     m->unfinished = !begin_entry(m, &entry);
     return true;
 }
 
-bool proposals_apply(struct proposals *m, uint64_t now_ms)
+bool proposals_apply(struct proposals *m, uint64_t last, uint64_t now_ms)
 {
     uint64_t index = 0;
     bool late = false;
@@ -490,7 +486,7 @@ bool proposals_apply(struct proposals *m, uint64_t now_ms)
         any = true;
     } else {
         m->entry_ms = now_ms;
-        any = next_entry(m, now_ms);
+        any = next_entry(m, last);
     }
     while (any && !m->unfinished) {
         if (!note_applied(m)) {
@@ -499,7 +495,7 @@ bool proposals_apply(struct proposals *m, uint64_t now_ms)
         index = m->entry_index;
         m->entry_ms = env_mono_ms(m->options.env);
         late = m->divided || m->entry_ms >= now_ms + LIMIT_APPLY_TURN_MS;
-        any = !late && next_entry(m, now_ms);
+        any = !late && next_entry(m, last);
     }
     if (index != 0) {
         raftlog_applied(m->options.log, index);
@@ -515,10 +511,9 @@ bool proposals_unfinished(const struct proposals *m)
     return m->unfinished;
 }
 
-bool proposals_commit(struct proposals *m, uint64_t now_ms, bool now)
+bool proposals_commit(struct proposals *m)
 {
-    if (m->open_entries > 0 && !m->unfinished &&
-        (now || is_large(m) || now_ms >= m->open_since_ms + LIMIT_APPLY_MS)) {
+    if (m->open_entries > 0 && !m->unfinished) {
         commit(m);
     }
     return m->open_entries == 0;
@@ -692,9 +687,6 @@ uint64_t proposals_deadline_ms(const struct proposals *m)
     }
     if (!list_empty(&m->ages)) {
         deadline = late_ms(m, container_of(m->ages.next, struct proposal, age));
-    }
-    if (m->open_entries > 0 && m->open_since_ms + LIMIT_APPLY_MS < deadline) {
-        deadline = m->open_since_ms + LIMIT_APPLY_MS;
     }
     if (m->patient && m->send_by_ms < deadline) {
         deadline = m->send_by_ms;

@@ -3,8 +3,8 @@
  * Happy path: proposals_submit takes a command; proposals_propose gathers the turn's
  * commands into one log entry, or into one frame to the leader; proposals_apply hands
  * committed entries to the state machine, which names the commands that wait here by
- * their sequence; proposals_answer calls them back; proposals_commit ends SQLite's
- * transaction. What can fail: a command is refused before it enters the log (too large,
+ * their sequence; proposals_answer calls them back; proposals_commit ends the
+ * batch. What can fail: a command is refused before it enters the log (too large,
  * too many requests), or not heard of in time: its outcome is then unknown. A command
  * waits for a leader, and is submitted again when it is lost for certain (resubmit.c).
  *
@@ -103,19 +103,15 @@ bool proposals_submitted(const struct proposals *m);
 /* The turn's commands into the log, or to the leader. */
 void proposals_propose(struct proposals *m, uint64_t now_ms);
 
-/* Applies what is committed, up to limits of entries and of time; true when there is
- * more. A long entry is left and gone on with in the next turn. The transaction stays
- * open over several turns: what is applied is durable in the log, so nobody waits for it.
- */
-bool proposals_apply(struct proposals *m, uint64_t now_ms);
+/* Applies what is committed, up to the index last and limits of entries and of time; true
+ * when there is more. A long entry is left and gone on with in the next turn. */
+bool proposals_apply(struct proposals *m, uint64_t last, uint64_t now_ms);
 
 /* An entry was left: it must be gone on with, whatever else speaks against applying. */
 bool proposals_unfinished(const struct proposals *m);
 
-/* Commits the transaction when it is LIMIT_APPLY_MS old, or large, or has to be now, but
- * no part of an entry; true when none is open: then the state machine's upkeep may run.
- */
-bool proposals_commit(struct proposals *m, uint64_t now_ms, bool now);
+/* Commits the batch unless an entry is unfinished; true when none is open. */
+bool proposals_commit(struct proposals *m);
 
 /* The state machine was replaced by one that is ahead: what became of the commands in the
  * log is not known here. Those that were not submitted stay. */

@@ -27,14 +27,13 @@ struct proposals {
     uint64_t applied_term;  /* of the last entry applied here */
     unsigned plants;        /* injected bugs: enum raftlog_plant */
     uint64_t lagging_since_ms;
-    bool lagging;           /* committed entries wait to be applied, too many */
-    bool full_here;         /* the disk of this member has no room */
-    bool full_everywhere;   /* it leads, and no majority has room */
-    size_t open_entries;    /* applied in the transaction that is open; 0: none is */
-    size_t open_bytes;      /* payload of them */
-    uint64_t open_since_ms; /* when it began */
-    uint64_t entry_ms;      /* when the last entry began to be applied */
-    uint64_t entry_index;   /* of it */
+    bool lagging;         /* committed entries wait to be applied, too many */
+    bool full_here;       /* the disk of this member has no room */
+    bool full_everywhere; /* it leads, and no majority has room */
+    size_t open_entries;  /* applied in the batch that is open; 0: none is */
+    size_t open_bytes;    /* payload of them */
+    uint64_t entry_ms;    /* when the last entry began to be applied */
+    uint64_t entry_index; /* of it */
     uint64_t entry_term;
     bool unfinished;           /* it was left, and is to be gone on with */
     uint64_t busy_ms;          /* when a long one was last under way; see late_ms */

@@ -56,6 +56,7 @@ static struct call *call_new(struct calls *calls)
     memset(call, 0, sizeof(*call));
     call->arena = arena;
     call->arena.max = LIMIT_CALL_ARENA;
+    call->arena.reply_max = 0;
     list_init(&call->place);
     list_init(&call->inbox);
     list_init(&call->talking);
@@ -258,6 +259,7 @@ static void call_half_closed(struct call *call)
     }
     call->times.came_ms = env_mono_ms(call->node->env);
     call->arena.max = LIMIT_CALL_ARENA + LIMIT_RESPONSE_BYTES;
+    call->arena.reply_max = conn_is_json(call->conn, call->stream) ? LIMIT_JSON_REPLY : 0;
     call_move(call, CALL_READY);
     call_place(call, &call->node->calls.ready);
 }
@@ -350,6 +352,9 @@ void call_fail_as(struct call *call, enum grpc_code code, enum api_status status
 
 void call_fail(struct call *call, enum api_status status)
 {
+    if (status == API_RESPONSE_TOO_LARGE && call->arena.reply_max != 0) {
+        status = API_JSON_TOO_LARGE;
+    }
     call_fail_as(call, api_status_code(status), status);
 }
 

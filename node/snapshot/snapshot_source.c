@@ -17,6 +17,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "node/datadir/atomic_file.h"
 #include "node/datadir/datadir.h"
 
@@ -169,7 +170,7 @@ static void copy_failed(struct snapshot_source *copy, uint64_t now_ms)
 
 static void begin(struct snapshot_source *copy, uint64_t now_ms)
 {
-    if (!kv_copy_begin(copy->options.kv, copy->path, &copy->of)) {
+    if (!kv_copy_begin(copy->options.kv, copy->at_least, &copy->of)) {
         copy->again_ms = now_ms + AGAIN_MS;
         return;
     }
@@ -320,7 +321,9 @@ int snapshot_source_use(struct snapshot_source *copy, uint64_t id, uint64_t at_l
     if (copy->state == COPY_NONE) {
         copy_move(copy, COPY_ASKED);
         copy->again_ms = now_ms;
+        copy->at_least = kv_applied_index(copy->options.kv);
     }
+    copy->at_least = u64_max(copy->at_least, at_least);
     copy->is_shared |= !alone;
     return 0;
 }

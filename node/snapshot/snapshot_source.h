@@ -58,6 +58,7 @@ struct snapshot_source {
     struct digest *digest;
     struct err err; /* of the job; later why there is no copy */
     int rc;
+    uint64_t at_least;  /* asked: the index that the copy must hold */
     uint64_t again_ms;  /* asked: kv is looked at again then */
     uint64_t failed_ms; /* when the last one failed; 0: it did not */
 };

@@ -13,6 +13,7 @@ struct arena {
     struct arena_block *blocks; /* private: newest first */
     size_t used;                /* bytes handed out */
     size_t max;                 /* ceiling of used */
+    size_t reply_max; /* bytes of a reply that is built here; 0: the usual limit */
 };
 
 void arena_init(struct arena *a, size_t max);

@@ -16,11 +16,9 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "base/failpoint.h"
@@ -28,14 +26,8 @@
 
 #define STAT_BLOCK_BYTES 512
 
-#define PAGE_BYTES 4096
-#define PAGES_SEEN 17                  /* at once, by is_cached */
-#define VIEW_MIN   ((uint64_t)1 << 30) /* of addresses, not of memory */
-
 struct disk_file {
     int fd;
-    void *view; /* for is_cached; nothing is read through it */
-    uint64_t view_len;
 };
 
 static int posix_open(struct disk *disk, const char *path, int flags,
@@ -72,79 +64,6 @@ static ssize_t posix_read(struct disk_file *file, void *bytes, size_t len,
         n = pread(file->fd, bytes, len, (off_t)offset);
     } while (n < 0 && errno == EINTR);
     return n < 0 ? -errno : n;
-}
-
-/* Of more than there is: the file grows. From here on single pages are read, and the
- * system shall not add others. */
-static void open_view(struct disk_file *file, uint64_t end)
-{
-    uint64_t len = 2 * end + VIEW_MIN;
-    void *view = mmap(NULL, len, PROT_NONE, MAP_SHARED | MAP_NORESERVE, file->fd, 0);
-
-    if (file->view_len > 0) {
-        munmap(file->view, file->view_len);
-    }
-    file->view = view;
-    file->view_len = view != MAP_FAILED ? len : 0;
-    (void)posix_fadvise(file->fd, 0, 0, POSIX_FADV_RANDOM);
-}
-
-static bool is_behind_end(const struct disk_file *file, uint64_t end)
-{
-    struct stat st;
-
-    return fstat(file->fd, &st) < 0 || end > (uint64_t)st.st_size;
-}
-
-/* Whether a read finds all of it in memory; true also where nobody can tell. */
-static bool is_cached(struct disk_file *file, size_t len, uint64_t offset)
-{
-    unsigned char pages[PAGES_SEEN];
-    uint64_t first = offset - offset % PAGE_BYTES;
-    uint64_t end = offset + len;
-    size_t n = (size_t)((end - first + PAGE_BYTES - 1) / PAGE_BYTES);
-
-    if (end > file->view_len) {
-        if (is_behind_end(file, end)) {
-            return true;
-        }
-        open_view(file, end);
-    }
-    if (file->view_len == 0 || n > PAGES_SEEN ||
-        mincore((uint8_t *)file->view + first, (size_t)(end - first), pages) < 0) {
-        return true;
-    }
-    for (size_t i = 0; i < n; i++) {
-        if ((pages[i] & 1) == 0) {
-            return is_behind_end(file, end);
-        }
-    }
-    return true;
-}
-
-/* RWF_NOWAIT alone has the missing pages read, and waits when the disk has too much to do
- * to take that. Some file systems do not know it: they are read as ever. */
-static ssize_t posix_read_cached(struct disk_file *file, void *bytes, size_t len,
-                                 uint64_t offset)
-{
-    const struct iovec part = {.iov_base = bytes, .iov_len = len};
-    ssize_t n;
-
-    if (!is_cached(file, len, offset)) {
-        return -EAGAIN;
-    }
-    do {
-        n = preadv2(file->fd, &part, 1, (off_t)offset, RWF_NOWAIT);
-    } while (n < 0 && errno == EINTR);
-    if (n < 0 && errno == EOPNOTSUPP) {
-        return posix_read(file, bytes, len, offset);
-    }
-    return n < 0 ? -errno : n;
-}
-
-static void posix_expect(struct disk_file *file, uint64_t offset, size_t len)
-{
-    (void)posix_fadvise(file->fd, (off_t)offset, (off_t)len, POSIX_FADV_WILLNEED);
 }
 
 static ssize_t posix_write(struct disk_file *file, const void *bytes, size_t len,
@@ -246,9 +165,6 @@ static int64_t posix_blocks(struct disk_file *file)
 static void posix_close(struct disk_file *file)
 {
     if (file != NULL) {
-        if (file->view_len > 0) {
-            munmap(file->view, file->view_len);
-        }
         close(file->fd);
         free(file);
     }
@@ -394,8 +310,6 @@ struct disk *disk_posix(void)
     static const struct disk_ops ops = {
         .open = posix_open,
         .read = posix_read,
-        .read_cached = posix_read_cached,
-        .expect = posix_expect,
         .write = posix_write,
         .sync = posix_sync,
         .write_out = posix_write_out,

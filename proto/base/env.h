@@ -22,8 +22,9 @@ struct env;
 enum env_lane {
     ENV_LANE_LOG,       /* one thread, strictly in order of submission: the log writer */
     ENV_LANE_VOTE,      /* one thread: votes, which do not wait for the log */
-    ENV_LANE_WORK,      /* a few threads, no order: checkpoints, hashing, long reads */
-    ENV_LANE_STATE,     /* one thread: what the state machine has written */
+    ENV_LANE_WORK,      /* a few threads, no order: prefetching, hashing, small files */
+    ENV_LANE_STATE,     /* one thread: the state machine's commits and checkpoints */
+    ENV_LANE_MARK,      /* one thread: the commit mark, for which applying waits */
     ENV_LANE_PASSWORDS, /* one thread of low priority: anybody may ask for such work */
     ENV_LANE_BULK,      /* one thread, in order, of low priority: whole states */
 };
@@ -52,12 +53,6 @@ enum {
 struct disk_ops {
     int (*open)(struct disk *disk, const char *path, int flags, struct disk_file **out);
     ssize_t (*read)(struct disk_file *file, void *bytes, size_t len, uint64_t offset);
-    /* The same without waiting for the disk: -EAGAIN, it is not in memory. */
-    ssize_t (*read_cached)(struct disk_file *file, void *bytes, size_t len,
-                           uint64_t offset);
-    /* Has a range brought into memory that will be read soon, and does not wait for it.
-     */
-    void (*expect)(struct disk_file *file, uint64_t offset, size_t len);
     /* May be short, as pwrite(2). */
     ssize_t (*write)(struct disk_file *file, const void *bytes, size_t len,
                      uint64_t offset);

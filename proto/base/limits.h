@@ -101,17 +101,17 @@
 #define LIMIT_ALARMS            64 /* raised by hand, as api/status.def says */
 
 /* The member. */
-#define DISK_SPACE_MIN        (256 * MIB) /* a new member starts with at least this */
-#define DISK_RESERVE          (32 * MIB)  /* with less, and a log segment, it is full */
-#define DISK_TRANSACTION      (12 * MIB)  /* what one of SQLite's takes, at most */
-#define LIMIT_QUOTA_SMALL     (8 * KIB)   /* of a request that may use the reserve ... */
-#define LIMIT_QUOTA_RESERVE   (64 * MIB)  /* ... beyond --quota-backend-bytes */
-#define LIMIT_PEER_STRANGERS  32          /* peer connections before their handshake */
-#define LIMIT_PEER_HELLO      (32 * KIB)  /* a hello frame */
-#define LIMIT_APPLY_BYTES     (4 * MIB)   /* payload in one SQLite transaction */
-#define LIMIT_SCAN_STEPS      2           /* pages of long reads in one turn */
-#define LIMIT_STREAM_UNSENT   (64 * KIB)  /* of one stream; nothing is added above it */
-#define LIMIT_HEARD           256         /* messages of one stream in one turn */
+#define DISK_SPACE_MIN (256 * MIB) /* a new member starts with at least this */
+#define DISK_RESERVE   (32 * MIB)  /* with less, and a log segment, it is full */
+
+#define LIMIT_QUOTA_SMALL     (8 * KIB)  /* of a request that may use the reserve ... */
+#define LIMIT_QUOTA_RESERVE   (64 * MIB) /* ... beyond --quota-backend-bytes */
+#define LIMIT_PEER_STRANGERS  32         /* peer connections before their handshake */
+#define LIMIT_PEER_HELLO      (32 * KIB) /* a hello frame */
+#define LIMIT_APPLY_BYTES     (4 * MIB)  /* payload applied in one turn */
+#define LIMIT_SCAN_STEPS      2          /* pages of long reads in one turn */
+#define LIMIT_STREAM_UNSENT   (64 * KIB) /* of one stream; nothing is added above it */
+#define LIMIT_HEARD           256        /* messages of one stream in one turn */
 #define LIMIT_PUT_OUT         256     /* calls that end with their user's rights, too */
 #define LIMIT_IDLE_CALLS      1024    /* ended calls kept for reuse */
 #define LIMIT_RENEW_IDS       1024    /* leases renewed by one command */
@@ -137,13 +137,11 @@
 #define STATE_SPACE_RESERVE (64 * MIB) /* free beside a copy, here and there */
 
 /* The state machine. */
-#define LIMIT_WAL_BYTES      (128 * MIB) /* not checkpointed; above, writers slow down */
-#define LIMIT_WAL_QUEUE      (16 * MIB)  /* not in its file; above, nothing is applied */
-#define WAL_CHECKPOINT_BYTES (16 * MIB)
-#define WAL_RESERVE_BYTES    (32 * MIB) /* of the disk, taken when it is opened */
-#define LIMIT_APPLY_BATCH    2048       /* log entries in one SQLite transaction */
-#define LIMIT_APPLY_MS       20         /* it is open at most so long */
-#define LIMIT_APPLY_TURN_MS  5 /* of a turn, after which no further entry is applied */
+#define LIMIT_TAIL_BYTES     (16 * MIB) /* not stored yet; above, nothing is applied */
+#define TAIL_BATCH_BYTES     (1 * MIB)  /* of that, in one SQLite transaction */
+#define WAL_CHECKPOINT_BYTES (4 * MIB)
+#define LIMIT_APPLY_BATCH    2048 /* log entries applied in one turn */
+#define LIMIT_APPLY_TURN_MS  5    /* of a turn, after which no further entry is applied */
 #define LIMIT_COMMAND_ARENA  (512 * MIB) /* memory of one decoded command of the log */
 #define LIMIT_RANGE_WALK     8192 /* keys of the index that a page of a read visits */
 #define LIMIT_RANGE_FETCH    512  /* values that a page of a read fetches */

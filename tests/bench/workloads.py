@@ -17,6 +17,7 @@ from failover import hand_over, kill, leader_changes
 from handshakes import handshakes
 from measure import Load
 from slow_disk import SLOW_DISK
+from storage import STORAGE
 
 # Time for leases to be granted before they end together.
 EXPIRE_AFTER_SECONDS = 20
@@ -307,4 +308,5 @@ WORKLOADS = (
     Workload("reseed a member", reseed, fresh=True, system="kvd"),
     Workload("back up and restore", backups, fresh=True, system="kvd"),
     Workload("full load", full_load, fresh=True, system="kvd"),
+    *(Workload("storage: " + name, run, fresh=True, system=only) for name, run, only in STORAGE),
 ) + tuple(Workload("slow disk: " + name, run, alone=True, system="kvd") for name, run in SLOW_DISK)

@@ -12,6 +12,7 @@
 #include "node/pages/health.h"
 #include "tests/sim/world/sim_vfs.h"
 
+#define COLD_READS  7   /* one in so many reads of a stored row is deferred */
 #define PROGRESS_MS 700 /* of watchers: often */
 #define BACK_AFTER  (200 * SIM_MS)
 #define NEVER       (UINT64_MAX / 2) /* calls */
@@ -168,15 +169,16 @@ static void watch_syncs(struct node_member *member, uint64_t n)
     }
 }
 
-/* Simulated work takes no time, so the member's own back-pressure builds the backlog. */
-static void stall_state_machine(struct node_member *member)
+/* Simulated work takes no time, so a backlog is built by holding the commit mark back. */
+static void take_turn(struct node_member *member)
 {
-    uint64_t now = sim_world_now(member->cluster->world);
+    struct commit_mark *mark = &member->node->commit_mark;
+    bool holds =
+        sim_world_now(member->cluster->world) < member->stalled_until && !mark->busy;
 
-    if (now < member->stalled_until) {
-        member->node->disk_health.pressure.until_ms =
-            env_mono_ms(member->node->env) + 100;
-    }
+    mark->busy |= holds;
+    node_turn(member->node);
+    mark->busy &= !holds;
 }
 
 static void program_turn(void *owner)
@@ -186,8 +188,7 @@ static void program_turn(void *owner)
 
     uint64_t syncs = sim_disk_syncs(member->disk);
 
-    stall_state_machine(member);
-    node_turn(member->node);
+    take_turn(member);
     watch_syncs(member, sim_disk_syncs(member->disk) - syncs);
     watch_version(member);
     node_get_health(member->node, &health);
@@ -397,6 +398,7 @@ static void set_plants(struct node_member *member)
     if (cluster->state_chunk > 0) {
         node_set_state_chunk(member->node, cluster->state_chunk);
     }
+    kv_set_cold_reads(member->node->kv, COLD_READS);
     if (cluster->wal_start > 0) {
         node_set_wal_start(member->node, cluster->wal_start);
     }
@@ -610,7 +612,7 @@ bool node_member_needs_snapshot(const struct node_member *member)
 
 bool node_member_is_relaxed(const struct node_member *member)
 {
-    struct kv_wal wal;
+    struct kv_stats stats;
 
     if (node_member_is_up(member) && member->node->status.role == RAFTLOG_LEADER &&
         member->node->status.clock_paused) {
@@ -619,9 +621,9 @@ bool node_member_is_relaxed(const struct node_member *member)
     if (!node_member_is_up(member) || member->cluster->wal_start == 0) {
         return true;
     }
-    kv_get_wal(member->node->kv, &wal);
-    return wal.pending_bytes <= (int64_t)member->cluster->wal_start &&
-           !member->node->disk_health.rests;
+    kv_get_stats(member->node->kv, &stats);
+    return stats.wal_pending_bytes <= (int64_t)member->cluster->wal_start &&
+           kv_may_begin(member->node->kv);
 }
 
 /* ---- the whole ---- */

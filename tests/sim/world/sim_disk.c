@@ -17,8 +17,6 @@
 #define SECTOR_SIZE 512
 #define SOON        16 /* calls */
 
-#define COLD_PER_MILLION 50000 /* reads that would have to wait for the disk */
-
 struct sim_disk {
     struct disk disk;
     struct sim_rng rng;
@@ -154,22 +152,6 @@ static ssize_t sim_read(struct disk_file *file, void *bytes, size_t len, uint64_
     return rc < 0 ? rc
                   : (ssize_t)sim_file_read(file->inode->content, bytes,
                                            maybe_short(file->sim, offset, len), offset);
-}
-
-/* Now and then something is not in memory. */
-static ssize_t sim_read_cached(struct disk_file *file, void *bytes, size_t len,
-                               uint64_t offset)
-{
-    int rc = file_gate(file);
-
-    if (rc < 0 || sim_rng_chance(&file->sim->rng, COLD_PER_MILLION)) {
-        return rc < 0 ? rc : -EAGAIN;
-    }
-    return (ssize_t)sim_file_read(file->inode->content, bytes, len, offset);
-}
-
-static void sim_expect(struct disk_file *file, uint64_t offset, size_t len)
-{
 }
 
 /* Takes room for a file that is to have this size. */
@@ -411,8 +393,6 @@ struct sim_disk *sim_disk_new(uint64_t seed)
     static const struct disk_ops ops = {
         .open = sim_open,
         .read = sim_read,
-        .read_cached = sim_read_cached,
-        .expect = sim_expect,
         .write = sim_write,
         .sync = sim_sync,
         .write_out = sim_write_out,

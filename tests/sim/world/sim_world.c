@@ -11,6 +11,7 @@
 
 #define TURN_LATENCY_LOW  (20 * SIM_US) /* more than SIM_THAW */
 #define TURN_LATENCY_HIGH (120 * SIM_US)
+#define MARK_LATENCY_HIGH (100 * SIM_US) /* a write without a sync */
 #define WORK_LATENCY_LOW  (100 * SIM_US)
 #define WORK_LATENCY_HIGH (20 * SIM_MS)
 #define VOTE_STALL        (300 * SIM_MS) /* at most */
@@ -392,6 +393,8 @@ static void env_submit_job(struct env *env, enum env_lane lane, struct env_job *
         if (host->world->votes_stall && sim_rng_chance(&host->rng, 250000)) {
             end += sim_rng_between(&host->rng, 0, VOTE_STALL);
         }
+    } else if (lane == ENV_LANE_MARK) {
+        end = begin + sim_rng_between(&host->rng, 0, MARK_LATENCY_HIGH);
     } else {
         if (lane == ENV_LANE_BULK && begin < host->bulk_lane_free) {
             begin = host->bulk_lane_free;

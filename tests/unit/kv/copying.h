@@ -21,11 +21,10 @@ static inline int copy_begin(struct fixture *fx, const char *path, struct kv_cop
     int turns = 0;
 
     fx->env.disk->ops->unlink(fx->env.disk, path);
-    while (!kv_copy_begin(fx->kv, path, out)) {
+    while (!kv_copy_begin(fx->kv, UINT64_MAX, out)) {
         cr_assert_eq(fx->n_fatal, 0, "%s", fx->fatal);
         cr_assert_lt(turns, 100);
-        fixture_work(fx);
-        kv_upkeep(fx->kv);
+        fixture_turn(fx, 100);
         turns++;
     }
     return turns;

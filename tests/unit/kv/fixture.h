@@ -17,7 +17,6 @@
 #include "base/mem.h"
 #include "kv/kv.h"
 #include "kv/kv_private.h"
-#include "kv/sqlite/wal_writer.h"
 
 struct fixture {
     struct env env; /* first: what submit gets */
@@ -37,6 +36,7 @@ struct fixture {
     _Atomic(unsigned) read_percent;
     uint64_t now_ns;
     uint64_t look_ns; /* that a look at the clock takes */
+    bool keeps_tail;  /* see fixture_run */
     int n_fatal;
     char fatal[ERR_TEXT_MAX];
     struct err err; /* of the last open */
@@ -85,9 +85,20 @@ static inline void fixture_work(struct fixture *fx)
 /* What was committed is in the files then: others read them. */
 static inline void fixture_write(struct fixture *fx)
 {
-    if (fx->kv != NULL) {
-        cr_assert_eq(wal_writer_sync(fx->kv->checkpoint.wal), 0);
+    while (fx->jobs != NULL) {
+        fixture_work(fx);
     }
+    if (fx->kv != NULL) {
+        cr_assert_eq(storage_flush(fx->kv, &fx->err), 0, "%s", fx->err.text);
+    }
+}
+
+/* A turn of the loop after some time, and the jobs that it starts. */
+static inline void fixture_turn(struct fixture *fx, uint64_t after_ms)
+{
+    fx->now_ns += after_ms * 1000000;
+    kv_upkeep(fx->kv);
+    fixture_work(fx);
 }
 
 static inline void fixture_fatal(void *owner, const char *text)
@@ -397,7 +408,8 @@ static inline void fixture_entry(struct fixture *fx, struct slice payload)
     kv_apply(fx->kv, &entry, &waiters);
 }
 
-/* One command as an entry and a batch of its own. */
+/* One command as an entry and a batch of its own. Every third is stored at once, unless
+ * keeps_tail is set, so that all tests read from both the tail and the database. */
 static inline enum api_status fixture_run(struct fixture *fx, int request_case,
                                           void *request)
 {
@@ -408,6 +420,10 @@ static inline enum api_status fixture_run(struct fixture *fx, int request_case,
     kv_begin(fx->kv);
     fixture_entry(fx, batch_of(fx, &command, 1));
     kv_commit(fx->kv);
+    if (!fx->keeps_tail && kv_applied_index(fx->kv) % 3 == 0 && kv_idle(fx->kv) &&
+        !fx->kv->dead) {
+        cr_assert_eq(storage_flush(fx->kv, &fx->err), 0, "%s", fx->err.text);
+    }
     return fx->status;
 }
 
@@ -458,7 +474,7 @@ static inline void compact_fully(struct fixture *fx, int64_t revision)
 {
     cr_assert_eq(run_compact(fx, revision), API_OK);
     while (kv_upkeep(fx->kv) || !kv_compaction_done(fx->kv)) {
-        fixture_work(fx); /* it may wait for the end of a checkpoint */
+        fixture_work(fx);
     }
 }
 

@@ -23,10 +23,16 @@ static void put_some(const char *prefix)
     }
 }
 
-/* N_PUTS entries are durable in the WAL; N_PUTS more are only queued for it. */
+static void on_durable(void *owner, uint64_t applied)
+{
+    cr_assert_eq(applied, N_PUTS);
+}
+
+/* N_PUTS entries are durable in the WAL; N_PUTS more are only in the tail. */
 static void open_with_queued_writes(uint64_t seed)
 {
     memset(&fx, 0, sizeof(fx));
+    fx.keeps_tail = true;
     sim = sim_disk_new(seed);
     fx.env.ops = &fixture_env_ops;
     fx.env.disk = sim_disk_as_disk(sim);
@@ -36,7 +42,8 @@ static void open_with_queued_writes(uint64_t seed)
     (void)snprintf(fx.path, sizeof(fx.path), "/state-1.db");
     cr_assert_eq(fixture_try_open(&fx), 0, "%s", fx.err.text);
     put_some("durable");
-    fixture_write(&fx);
+    cr_assert(kv_make_durable(fx.kv, on_durable, NULL));
+    fixture_work(&fx);
     put_some("queued");
 }
 

@@ -77,10 +77,8 @@ static _Noreturn void work(unsigned plants)
             apply_next(kv_applied_index(fx.kv) + 1);
         }
         kv_commit(fx.kv);
+        fixture_turn(&fx, 100);
         atomic_fetch_add(n_commits, 1);
-        kv_upkeep(fx.kv);
-        fixture_work(&fx);
-        fixture_write(&fx);
         arena_reset(&fx.arena);
     }
 }
@@ -137,7 +135,7 @@ Test(crash, kill_at_any_time_leaves_index_and_rows_together)
     cr_assert_geq(before, 40, "two thirds of the children were at work");
 }
 
-Test(crash, applied_index_in_a_transaction_of_its_own_is_noticed)
+Test(crash, applied_index_that_is_stored_apart_from_the_rows_is_noticed)
 {
     bool noticed = false;
 

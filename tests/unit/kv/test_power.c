@@ -64,6 +64,7 @@ static void turn(size_t value_max)
     if (draw(6) == 0) {
         kv_defragment(fx.kv);
     }
+    fx.now_ns += draw(100) * 1000000;
     kv_upkeep(fx.kv);
     if (draw(3) == 0) {
         fixture_work(&fx);

@@ -503,7 +503,8 @@ Test(rot, flipped_byte_of_a_wal_that_was_moved_leaves_no_mixture)
     compact(kv_revision(fx.kv) - 5);
     note_commit();
     write_commits(20);
-    cr_assert_eq(sqlite3_wal_checkpoint_v2(fx.kv->db.conn, NULL,
+    history_unpin(fx.kv);
+    cr_assert_eq(sqlite3_wal_checkpoint_v2(fx.kv->storage->writer.db.conn, NULL,
                                            SQLITE_CHECKPOINT_PASSIVE, NULL, NULL),
                  SQLITE_OK);
     flip_wal(stride(9001));

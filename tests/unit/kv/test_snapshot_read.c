@@ -130,9 +130,9 @@ Test(copy, is_one_at_a_time)
     struct kv_copy other;
 
     copy_begin(&fx, copy_path(&fx), &copy);
-    cr_expect_not(kv_copy_begin(fx.kv, copy_path(&fx), &other));
+    cr_expect_not(kv_copy_begin(fx.kv, UINT64_MAX, &other));
     kv_copy_end(fx.kv);
-    cr_expect(kv_copy_begin(fx.kv, copy_path(&fx), &other));
+    cr_expect(kv_copy_begin(fx.kv, UINT64_MAX, &other));
     kv_copy_end(fx.kv);
 }
 
@@ -146,43 +146,26 @@ static void put_big(int i)
     arena_reset(&fx.arena);
 }
 
-Test(copy, leaves_what_is_in_the_wal_to_the_work_lane)
-{
-    struct kv_copy copy;
-
-    for (int i = 0; i < 100; i++) {
-        put_big(i);
-    }
-    cr_expect_not(kv_copy_begin(fx.kv, copy_path(&fx), &copy));
-    kv_upkeep(fx.kv);
-    cr_assert_not_null(fx.jobs);
-    cr_expect_not(kv_copy_begin(fx.kv, copy_path(&fx), &copy), "the work lane is at it");
-    cr_expect(kv_may_begin(fx.kv));
-    fixture_work(&fx);
-    put_big(0);
-    kv_upkeep(fx.kv);
-    cr_expect_not(kv_may_begin(fx.kv), "little is left: the writer rests");
-    fixture_work(&fx);
-    cr_expect(kv_copy_begin(fx.kv, copy_path(&fx), &copy));
-    kv_upkeep(fx.kv);
-    cr_expect(kv_may_begin(fx.kv));
-    kv_copy_end(fx.kv);
-}
-
 Test(copy, comes_about_under_steady_writes)
 {
     struct kv_copy copy;
-    int turns = 0;
+    uint64_t index;
 
-    while (!kv_copy_begin(fx.kv, copy_path(&fx), &copy)) {
-        cr_assert_lt(turns++, 20);
-        for (int i = 0; i < 20; i++) { /* more than the writer moves by itself */
+    put_big(0);
+    index = kv_applied_index(fx.kv);
+    for (int turns = 0; !kv_copy_begin(fx.kv, index, &copy); turns++) {
+        cr_assert_lt(turns, 20);
+        fixture_turn(&fx, 1);
+        for (int i = 0; i < 20; i++) {
             put_big(i);
         }
-        kv_upkeep(fx.kv);
-        fixture_work(&fx);
     }
+    copy_write(&fx, &copy, copy_path(&fx), NULL);
     kv_copy_end(fx.kv);
+
+    cr_expect_geq(copy.index, index);
+    cr_expect_lt(copy.index, kv_applied_index(fx.kv), "writers did not wait for it");
+    expect_copy(&copy);
 }
 
 /* In a process of its own or not: frames that it may read are not moved. */
@@ -205,11 +188,9 @@ Test(copy, waits_for_a_reader_of_another_process)
     put_big(0);
     other = read_elsewhere();
     put_big(1);
-    for (int i = 0; i < 10; i++) {
-        cr_expect_not(kv_copy_begin(fx.kv, copy_path(&fx), &copy));
-        fixture_work(&fx);
-        kv_upkeep(fx.kv);
-        kv_checkpoint(fx.kv);
+    for (int i = 0; i < 3; i++) {
+        cr_expect_not(kv_copy_begin(fx.kv, UINT64_MAX, &copy));
+        fixture_turn(&fx, 250);
     }
     sqlite3_close(other);
     cr_expect_leq(copy_begin(&fx, copy_path(&fx), &copy), 2);
@@ -231,94 +212,34 @@ Test(copy, has_what_an_earlier_process_left_in_the_wal)
     expect_copy(&copy);
 }
 
-/* Every page of the copy is overwritten while it is being read: rows are removed, and
- * others take their place. */
+/* Rows are removed, and others take their pages. */
 static void rewrite(void)
 {
-    static int n_slices;
-    uint64_t n = stats().checkpoints;
-
-    if (n_slices++ % 16 != 0) {
-        return;
-    }
-    run_compact(&fx, kv_revision(fx.kv));
-    while (kv_upkeep(fx.kv)) {
-        fixture_work(&fx);
-    }
-    while (stats().checkpoints < n + 2) {
-        put_big((int)n);
-        kv_upkeep(fx.kv);
-        fixture_work(&fx);
-    }
+    compact_fully(&fx, kv_revision(fx.kv));
+    put_big(0);
+    put_big(1);
+    fixture_turn(&fx, 100);
 }
 
-Test(copy, does_not_mind_checkpoints)
+Test(copy, holds_checkpoints_back_until_its_end)
 {
     struct kv_copy copy;
-    int64_t longest = 0;
-    int64_t size;
-
-    for (int i = 0; i < 30; i++) {
-        put_big(i);
-    }
-    copy_begin(&fx, copy_path(&fx), &copy);
-    size = stats().db_bytes;
-    copy_write(&fx, &copy, copy_path(&fx), rewrite);
-    longest = stats().wal_bytes;
-    kv_copy_end(fx.kv);
-
-    cr_expect_lt(longest, (int64_t)WAL_CHECKPOINT_BYTES, "the WAL is not held");
-    cr_expect_gt(stats().db_bytes, size);
-    expect_copy(&copy);
-}
-
-Test(copy, that_ends_during_a_pass_leaves_nothing_behind)
-{
-    struct kv_copy copy;
-
-    for (int i = 0; i < 30; i++) {
-        put_big(i);
-    }
-    copy_begin(&fx, copy_path(&fx), &copy);
-    while (!checkpoint_is_busy(fx.kv)) {
-        if (fx.jobs != NULL) {
-            fixture_work(&fx); /* the WAL is written out */
-        }
-        put_big(0);
-        kv_upkeep(fx.kv);
-    }
-    kv_copy_end(fx.kv);
-    cr_expect_not(kv_copy_begin(fx.kv, copy_path(&fx), &copy));
-    copy_make(&fx, copy_path(&fx), &copy);
-    expect_copy(&copy);
-}
-
-/* The pages that it keeps have no room. */
-Test(copy, fails_and_not_the_checkpoint)
-{
-    char path[] = "/dev/full";
-    struct kv_copy copy;
-    uint8_t page[DB_PAGE_BYTES];
     uint64_t n;
 
     for (int i = 0; i < 30; i++) {
         put_big(i);
     }
-    while (!kv_copy_begin(fx.kv, path, &copy)) {
-        kv_upkeep(fx.kv);
-        fixture_work(&fx);
-    }
-    kv_upkeep(fx.kv); /* the checkpoint before it has ended */
+    copy_begin(&fx, copy_path(&fx), &copy);
     n = stats().checkpoints;
-    while (stats().checkpoints == n) {
-        put_big(0);
-        kv_upkeep(fx.kv);
-        fixture_work(&fx);
-    }
-    cr_expect_eq(kv_copy_read(fx.kv, 0, page, sizeof(page), &fx.err), ERR_FULL);
-    cr_expect_not_null(strstr(fx.err.text, "No space left"), "%s", fx.err.text);
+    kv_defragment(fx.kv);
+    copy_write(&fx, &copy, copy_path(&fx), rewrite);
+    cr_expect_eq(stats().checkpoints, n);
+    cr_expect_gt(stats().wal_bytes, (int64_t)WAL_CHECKPOINT_BYTES);
     kv_copy_end(fx.kv);
-    cr_expect_eq(fx.n_fatal, 0);
+    fixture_turn(&fx, 0);
+
+    cr_expect_eq(stats().wal_bytes, 0);
+    expect_copy(&copy);
 }
 
 Test(copy, goes_on_where_it_was_opened)

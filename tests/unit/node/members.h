@@ -202,12 +202,29 @@ static inline void run_ms(uint64_t ms)
     }
 }
 
-/* Runs for so long while that member applies no entries. */
+static uint64_t stalled_until[MEMBERS_MAX + 1]; /* 0: it is not stalled */
+
+static inline void end_stall(void *owner, uint64_t number)
+{
+    if (stalled_until[number] != 0 && sim_world_now(world) >= stalled_until[number]) {
+        stalled_until[number] = 0;
+        members[number].node->commit_mark.busy = false;
+        members[number].node->env->ops->wake(members[number].node->env);
+    }
+}
+
+/* Runs for so long while that member applies no entries, as if the write of its commit
+ * mark hung. */
 static inline void run_stalled_ms(uint32_t number, uint64_t ms)
 {
     struct node *node = members[number].node;
 
-    node->disk_health.pressure.until_ms = env_mono_ms(node->env) + ms + 50;
+    while (stalled_until[number] == 0 && node->commit_mark.busy) {
+        cr_assert(sim_world_step(world, UINT64_MAX));
+    }
+    node->commit_mark.busy = true;
+    stalled_until[number] = sim_world_now(world) + (ms + 50) * SIM_MS;
+    sim_world_at(world, stalled_until[number], end_stall, NULL, number);
     run_ms(ms);
 }
 

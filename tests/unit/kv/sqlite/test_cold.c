@@ -1,44 +1,14 @@
-/* Reads whose pages are not in memory wait in the background, and miss nothing. */
-#include <errno.h>
-#include <sqlite3.h>
-
+/* Reads that are deferred wait in the background, and miss nothing. */
 #include "kv/kv_private.h"
 #include "kv/watch/watch.h"
 #include "tests/unit/kv/fixture.h"
 
 #define N_KEYS      300
 #define VALUE_BYTES 1500
-#define LONG_BYTES  200000 /* the value of each 50th key */
-#define PAGES_MAX   4096
+#define LONG_BYTES  200000  /* the value of each 50th key */
+#define SLOW_NS     6000000 /* that each read seems to take */
 
 static struct fixture fx;
-
-/* The real disk, whose cache is empty. */
-static struct disk cold;
-static struct disk_ops cold_ops;
-static bool is_warm[PAGES_MAX];
-static int n_missed;
-
-static ssize_t cold_read_cached(struct disk_file *file, void *bytes, size_t len,
-                                uint64_t offset)
-{
-    size_t page = offset / DB_PAGE_BYTES;
-
-    cr_assert_lt(page, PAGES_MAX);
-    if (!is_warm[page]) {
-        n_missed++;
-        return -EAGAIN;
-    }
-    return disk_posix()->ops->read(file, bytes, len, offset);
-}
-
-static ssize_t cold_read(struct disk_file *file, void *bytes, size_t len, uint64_t offset)
-{
-    if (offset / DB_PAGE_BYTES < PAGES_MAX) {
-        is_warm[offset / DB_PAGE_BYTES] = true;
-    }
-    return disk_posix()->ops->read(file, bytes, len, offset);
-}
 
 static size_t value_bytes(int i)
 {
@@ -58,39 +28,21 @@ static void put_key(int i, char first)
     arena_reset(&fx.arena);
 }
 
-static void turn(void)
-{
-    kv_upkeep(fx.kv);
-    fixture_work(&fx);
-}
-
-/* All is in the database file, and nothing of it in memory. */
+/* All is in the database, and the next read shows that the disk is slow. */
 static void cool_down(void)
 {
-    struct kv_copy copy;
-
-    while (!kv_copy_begin(fx.kv, "/dev/null", &copy)) {
-        turn();
-    }
-    kv_copy_end(fx.kv);
-    turn();
-    sqlite3_db_release_memory(fx.kv->db.conn);
-    memset(is_warm, 0, sizeof(is_warm));
-    n_missed = 0;
+    fixture_write(&fx);
+    fx.look_ns = SLOW_NS;
+    expect_get(&fx, "first", NULL, 0, "@302 #1 first=(302,302,1)");
 }
 
 static void open_store(void)
 {
-    fixture_prepare(&fx);
-    cold_ops = *disk_posix()->ops;
-    cold_ops.read = cold_read;
-    cold_ops.read_cached = cold_read_cached;
-    cold = (struct disk){.ops = &cold_ops};
-    fx.env.disk = &cold;
-    cr_assert_eq(fixture_try_open(&fx), 0, "%s", fx.err.text);
+    fixture_open(&fx);
     for (int i = 0; i < N_KEYS; i++) {
         put_key(i, '1');
     }
+    put(&fx, "first", "");
     cool_down();
 }
 
@@ -141,8 +93,8 @@ Test(cold, range_waits_in_the_background)
     cr_assert_null(response);
     n_waits = finish(scan, (ProtobufCMessage **)&response);
     expect_all(response);
-    cr_expect_gt(n_missed, N_KEYS / 3);
-    cr_expect_lt(n_waits, N_KEYS * 2, "pages are asked for together: %d waits", n_waits);
+    cr_expect_gt(n_waits, 0);
+    cr_expect_lt(n_waits, N_KEYS / 30, "rows are asked for together: %d waits", n_waits);
 }
 
 Test(cold, range_by_value_counts_each_key_once)
@@ -169,9 +121,8 @@ Test(cold, changes_are_told_whole)
     req->key = bytes_of(&fx, "k1");
     req->range_end = bytes_of(&fx, "k2");
     cr_assert_eq(kv_changes(fx.kv, req, &fx.arena, &response, &scan), API_OK);
-    finish(scan, (ProtobufCMessage **)&response);
+    cr_expect_gt(finish(scan, (ProtobufCMessage **)&response), 0);
     cr_expect_eq(response->n_changes, 100);
-    cr_expect_gt(n_missed, 30);
 }
 
 Test(cold, moment_is_looked_for_in_the_background)
@@ -246,7 +197,7 @@ Test(cold, watch_catches_up)
         n += watch_pull(fx.kv, &watch, &batch) == WATCH_EVENTS ? batch.n : 0;
     }
     cr_expect_eq(n, N_KEYS);
-    cr_expect_gt(n_waits, 5);
+    cr_expect_gt(n_waits, 0);
     watch_remove(fx.kv, &watch);
 }
 
@@ -257,7 +208,7 @@ Test(cold, compaction_rests_while_it_waits)
     for (int i = 0; i < N_KEYS; i++) {
         put_key(i, '2');
     }
-    cool_down();
+    fixture_write(&fx);
     cr_assert_eq(run_compact(&fx, kv_revision(fx.kv)), API_OK);
     for (int i = 0; !kv_compaction_done(fx.kv); i++) {
         cr_assert_lt(i, 20 * N_KEYS);
@@ -268,8 +219,47 @@ Test(cold, compaction_rests_while_it_waits)
         }
     }
     cr_expect_gt(n_waits, 3);
-    cr_expect_gt(n_missed, 30);
     for (int i = 0; i < 100; i++) {
         cr_assert(kv_rescan_step(fx.kv));
     }
+}
+
+Test(cold, reads_are_immediate_again_once_the_disk_is_fast)
+{
+    Etcdserverpb__RangeResponse *response = NULL;
+    struct kv_scan *scan = NULL;
+
+    fx.look_ns = 0;
+    cr_assert_eq(kv_range(fx.kv, range_new(&fx, "k", "l"), &fx.arena, &response, &scan),
+                 API_OK);
+
+    cr_expect_eq(finish(scan, (ProtobufCMessage **)&response), 1);
+    expect_all(response);
+}
+
+static bool never(void *owner, size_t steps)
+{
+    return false;
+}
+
+Test(cold, an_entry_gives_the_loop_back_after_each_slow_read)
+{
+    Etcdserverpb__DeleteRangeRequest *req = delete_new(&fx, "k", "l");
+    Kvd__Command__Command *command =
+        command_new(&fx, KVD__COMMAND__COMMAND__REQUEST_DELETE_RANGE, req);
+    const struct kv_waiters waiters = {fixture_find, fixture_applied, &fx, never};
+    struct kv_entry entry = {.index = kv_applied_index(fx.kv) + 1, .term = 1};
+    int n_turns = 1;
+
+    req->prev_kv = true;
+    entry.payload = batch_of(&fx, &command, 1);
+    kv_begin(fx.kv);
+    for (bool done = kv_apply(fx.kv, &entry, &waiters); !done; n_turns++) {
+        kv_upkeep(fx.kv);
+        done = kv_resume(fx.kv);
+    }
+    kv_commit(fx.kv);
+
+    cr_expect_geq(n_turns, N_KEYS);
+    cr_expect_eq(((Etcdserverpb__DeleteRangeResponse *)fx.response)->n_prev_kvs, N_KEYS);
 }

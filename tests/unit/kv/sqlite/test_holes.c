@@ -1,8 +1,6 @@
 /* Free pages go back to the file system, and nothing else does. */
 #include "kv/sqlite/holes.h"
 
-#include <sqlite3.h>
-
 #include "kv/sqlite/db.h"
 #include "tests/unit/kv/fixture.h"
 
@@ -119,44 +117,19 @@ Test(holes, are_filled_again)
     cr_expect(kv_rescan_step(fx.kv));
 }
 
-Test(holes, are_not_made_while_another_process_makes_a_checkpoint)
-{
-    int64_t held;
-    sqlite3_file *file = NULL;
-    sqlite3 *other = NULL;
-
-    fill_and_compact();
-    held = stats().db_bytes_held;
-    cr_assert_eq(sqlite3_open(fx.path, &other), SQLITE_OK);
-    cr_assert_eq(sqlite3_exec(other, "SELECT * FROM meta", NULL, NULL, NULL), SQLITE_OK);
-    sqlite3_file_control(other, "main", SQLITE_FCNTL_FILE_POINTER, &file);
-    while (fx.jobs == NULL || stats().wal_pending_bytes > 0) {
-        kv_defragment(fx.kv);
-        fixture_work(&fx);
-        kv_upkeep(fx.kv);
-    }
-    cr_assert_eq(
-        file->pMethods->xShmLock(file, 1, 1, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE),
-        SQLITE_OK);
-    fixture_work(&fx);
-    cr_expect_geq(stats().db_bytes_held, held);
-    file->pMethods->xShmLock(file, 1, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
-    sqlite3_close(other);
-}
-
 Test(holes, are_due_when_much_is_free_since_the_last_ones)
 {
     struct holes holes = {0};
 
-    cr_expect_not(holes_due(&holes, 100000, 10000));
-    cr_expect(holes_due(&holes, 100000, 30000));
-    cr_expect_not(holes_due(&holes, 100000, 40000), "most of these are holes already");
-    cr_expect_not(holes_due(&holes, 100000, 1000), "they were used again");
-    cr_expect(holes_due(&holes, 100000, 30000));
-    holes.asked = true;
-    cr_expect(holes_due(&holes, 100000, 30000));
-    cr_expect_not(holes_due(&holes, 100000, 30000));
-    cr_expect_not(holes_due(&holes, 1000, 900), "too little to matter");
-    holes.asked = holes.unknown = true;
-    cr_expect_not(holes_due(&holes, 100000, 90000));
+    cr_expect_not(holes_due(&holes, 100000, 10000, false));
+    cr_expect(holes_due(&holes, 100000, 30000, false));
+    cr_expect_not(holes_due(&holes, 100000, 40000, false),
+                  "most of these are holes already");
+    cr_expect_not(holes_due(&holes, 100000, 1000, false), "they were used again");
+    cr_expect(holes_due(&holes, 100000, 30000, false));
+    cr_expect(holes_due(&holes, 100000, 30000, true));
+    cr_expect_not(holes_due(&holes, 100000, 30000, false));
+    cr_expect_not(holes_due(&holes, 1000, 900, false), "too little to matter");
+    holes.unknown = true;
+    cr_expect_not(holes_due(&holes, 100000, 90000, true));
 }

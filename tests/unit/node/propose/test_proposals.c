@@ -122,9 +122,9 @@ static void turn(void)
 
     proposals_propose(proposals, now_ms);
     raftlog_turn(raft);
-    proposals_apply(proposals, now_ms);
+    proposals_apply(proposals, UINT64_MAX, now_ms);
     proposals_answer(proposals, now_ms);
-    proposals_commit(proposals, now_ms, true);
+    proposals_commit(proposals);
 }
 
 static void run_ms(uint64_t ms)
@@ -601,11 +601,11 @@ Test(proposals, turn_that_takes_long_applies_no_further_entry)
     commit_entries(3);
     now_ms = env_mono_ms(&small.env);
 
-    cr_expect(proposals_apply(proposals, now_ms - LIMIT_APPLY_TURN_MS));
+    cr_expect(proposals_apply(proposals, UINT64_MAX, now_ms - LIMIT_APPLY_TURN_MS));
     cr_expect_eq(kv_applied_index(kv), before + 1);
-    proposals_apply(proposals, now_ms);
+    proposals_apply(proposals, UINT64_MAX, now_ms);
     cr_expect_eq(kv_applied_index(kv), before + 3);
-    proposals_commit(proposals, now_ms, true);
+    proposals_commit(proposals);
 }
 
 /* Its answer begins with a header, as that of a put. */
