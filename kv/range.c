@@ -29,6 +29,7 @@
 #define ASK_AHEAD  64 /* rows, when a read is deferred */
 #define PLACE_BITS 16 /* so many matches are put in the order of their rows at a time */
 #define WINDOW     ((size_t)1 << PLACE_BITS)
+#define LOOK_AHEAD ((size_t)2) /* matches, for the processor's cache */
 #define DIGIT_BITS 11
 #define COUNT_COST                                                                       \
     (LIMIT_RANGE_WALK / 8) /* of a page, so that a txn pays for each count */
@@ -73,13 +74,14 @@ struct range_scan {
     struct match *matches;
     size_t n;
     size_t room;
-    size_t n_named;         /* of the matches, so many were looked at by keep_names */
-    size_t n_done;          /* of the matches, by SORT or MEASURE */
-    size_t held;            /* bytes that the matches of a sorted read own */
-    size_t measured;        /* bytes that the matches will add to the reply */
-    uint64_t *order;        /* of the window that is fetched: row, then place in it */
-    size_t n_ordered;       /* where that window ends */
-    Mvccpb__KeyValue **kvs; /* of the response, made from the matches */
+    size_t n_named;          /* of the matches, so many were looked at by keep_names */
+    size_t n_done;           /* of the matches, by SORT or MEASURE */
+    size_t held;             /* bytes that the matches of a sorted read own */
+    size_t measured;         /* bytes that the matches will add to the reply */
+    uint64_t *order;         /* of the window that is fetched: row, then place in it */
+    size_t n_ordered;        /* where that window ends */
+    Mvccpb__KeyValue **kvs;  /* of the response, made from the matches */
+    Mvccpb__KeyValue *pairs; /* to which kvs point */
     size_t n_kvs;
 };
 
@@ -427,6 +429,39 @@ static void order_window(struct range_scan *scan)
     free(spare);
 }
 
+/* The pairs lie in the order of the response, in which they are encoded. */
+static void fill_pair(struct range_scan *scan, size_t place, const struct row *row)
+{
+    const struct match *match = &scan->matches[place];
+    Mvccpb__KeyValue *pair = &scan->pairs[place];
+
+    *pair = (Mvccpb__KeyValue)MVCCPB__KEY_VALUE__INIT;
+    pair->key = match->copied
+                    ? (ProtobufCBinaryData){match->name.len, (uint8_t *)match->name.ptr}
+                    : reply_bytes(&scan->reply, match->name);
+    if (!scan->req->keys_only) {
+        pair->value = reply_bytes(&scan->reply, row->value);
+    }
+    pair->create_revision = match->version.created;
+    pair->mod_revision = match->version.rev;
+    pair->version = match->version.number;
+    pair->lease = row->lease;
+    scan->kvs[place] = pair;
+}
+
+/* In the order of rows, matches lie scattered in memory. */
+static void prefetch_matches(const struct range_scan *scan)
+{
+    size_t i = scan->n_kvs;
+
+    if (i + 2 * LOOK_AHEAD < u64_min(scan->n, scan->n_ordered)) {
+        __builtin_prefetch(&scan->matches[place_of(scan, i + 2 * LOOK_AHEAD)].name);
+        __builtin_prefetch(scan->matches[place_of(scan, i + LOOK_AHEAD)].name.ptr);
+        __builtin_prefetch(&scan->matches[place_of(scan, i + LOOK_AHEAD)]);
+        __builtin_prefetch(&scan->pairs[place_of(scan, i + LOOK_AHEAD)], 1);
+    }
+}
+
 /* Makes the pair that the response shows. False: the read was deferred. A long list would
  * only push other rows out of the cache. */
 static bool fetch_pair(struct range_scan *scan, size_t place, struct scan_page *page)
@@ -439,18 +474,7 @@ static bool fetch_pair(struct range_scan *scan, size_t place, struct scan_page *
                                         kv, match->name, match->version.seq, &row);
 
     if (found) {
-        Mvccpb__KeyValue *pair = reply_kv(
-            &scan->reply, match->copied ? slice_of(NULL, 0) : match->name,
-            &match->version, scan->req->keys_only ? slice_of(NULL, 0) : row.value);
-
-        if (pair != NULL) {
-            pair->lease = row.lease;
-        }
-        if (pair != NULL && match->copied) {
-            pair->key =
-                (ProtobufCBinaryData){match->name.len, (uint8_t *)match->name.ptr};
-        }
-        scan->kvs[place] = pair;
+        fill_pair(scan, place, &row);
     }
     if (found && (!match->in_index || row.value.len > 0)) {
         scan_page_take(page, row.value.len);
@@ -470,6 +494,7 @@ static bool fetch(struct range_scan *scan, struct scan_page *page)
 
     if (scan->kvs == NULL && scan->n > 0) {
         scan->kvs = reply_alloc(&scan->reply, scan->n * sizeof(scan->kvs[0]));
+        scan->pairs = reply_alloc(&scan->reply, scan->n * sizeof(scan->pairs[0]));
     }
     for (; scan->n_kvs < scan->n && reply_wanted(&scan->reply); scan->n_kvs++) {
         if (!scan_page_has_room(page)) {
@@ -480,6 +505,7 @@ static bool fetch(struct range_scan *scan, struct scan_page *page)
             order_window(scan);
             scan->n_ordered += WINDOW;
         }
+        prefetch_matches(scan);
         page->walk--;
         if (!fetch_pair(scan, place_of(scan, scan->n_kvs), page)) {
             ask_ahead(scan, scan->n_kvs);

@@ -225,9 +225,9 @@ static int sync_wal(struct db_writer *writer, struct err *err)
     if (rc == SQLITE_OK) {
         rc = wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
     }
-    return rc == SQLITE_OK ? 0
-                           : err_set(err, ERR_IO, "sync %s-wal: %s", writer->path,
-                                     sqlite3_errstr(rc));
+    return rc == SQLITE_OK
+               ? 0
+               : err_set(err, ERR_IO, "sync its -wal: %s", sqlite3_errstr(rc));
 }
 
 static int release_pages(struct db_writer *writer, struct db_writer_task *task)
@@ -239,8 +239,7 @@ static int release_pages(struct db_writer *writer, struct db_writer_task *task)
         rc = holes_make(&writer->holes);
     }
     return rc == 0 ? 0
-                   : err_set(&task->err, ERR_IO, "release free pages of %s: %s",
-                             writer->path, strerror(-rc));
+                   : err_set(&task->err, ERR_IO, "release free pages: %s", strerror(-rc));
 }
 
 static int checkpoint(struct db_writer *writer, struct db_writer_task *task,

@@ -136,7 +136,7 @@ static void on_task(struct env_job *job)
     if (task->err.code == ERR_CORRUPT) {
         kv_fail_damaged(kv, "%s", task->err.text);
     } else if (s->is_discarded) {
-        kv_fail(kv, "%s", task->err.text);
+        kv_fail(kv, "%s: %s", kv->path, task->err.text);
     } else if (s->lacks_space) {
         s->retry_ms = now_ms + RETRY_MS;
     } else if (kv->stored != NULL && task->batch != NULL) {

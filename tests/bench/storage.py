@@ -2,6 +2,8 @@
 
 import os
 import random
+import struct
+import subprocess
 import time
 
 from etcd3 import etcdrpc
@@ -54,23 +56,34 @@ def fill_shuffled(member, keys, size):
 
 
 def listing(keys, size, streamed=False):
-    """The reply is not decoded: that would measure Python."""
+    """curl receives and discards the reply: Python's gRPC would take far longer than the server."""
     def run(_, members, arguments):
-        client = members[0].client
         fill_shuffled(members[0], keys, size)
         request = etcdrpc.RangeRequest(key=b"list/", range_end=prefix_end(b"list/"))
         payload = request.SerializeToString()
-        stream = client.channel.unary_stream("/etcdserverpb.KV/RangeStream")
+        message = struct.pack(">BI", 0, len(payload)) + payload
+        command = ["curl", "--silent", "--http2-prior-knowledge", "--data-binary", "@-",
+                   "--header", "content-type: application/grpc", "--header", "te: trailers",
+                   "--output", os.devnull, "--write-out", "%{size_download}",
+                   "%s/etcdserverpb.KV/%s" % (members[0].client_url,
+                                              "RangeStream" if streamed else "Range")]
 
         def call():
-            parts = stream(payload, timeout=LIMIT_SECONDS) if streamed else \
-                [client.raw("KV/Range", payload, LIMIT_SECONDS)]
-            return sum(map(len, parts)) > keys * size
+            done = subprocess.run(command, input=message, capture_output=True, check=False,
+                                  timeout=LIMIT_SECONDS)
+            return done.returncode == 0 and int(done.stdout) > keys * size
 
         time.sleep(arguments.warm_up)
         call()
         return repeat(members, arguments.seconds, call)
     return run
+
+
+def large_gets(_, members, arguments):
+    options = ["--keys", "16", "--value-size", str(1 << 20), "--connections", "4"]
+    Load(members, "fill", options).result()
+    return Load(members, "range", options + ["--seconds", str(arguments.seconds),
+                                             "--warm-up", str(arguments.warm_up)]).result()
 
 
 def puts(size, connections, streams=1):
@@ -128,7 +141,7 @@ STORAGE = (
     ("list 20,000 x 4 KiB", listing(20000, 4096), None),
     ("stream 20,000 x 4 KiB", listing(20000, 4096, streamed=True), "kvd"),
     ("list 50,000 x 256 B", listing(50000, 256), None),
-    ("get 1 MiB", listing(1, 1 << 20), None),
+    ("get 1 MiB, 4", large_gets, None),
     ("put 100 KiB, 16", puts(100 << 10, 16), None),
     ("put 4 KiB, 64", puts(4096, 64), None),
     ("put 256 B, 64 x 16", puts(256, 64, 16), None),

@@ -422,7 +422,9 @@ static inline enum api_status fixture_run(struct fixture *fx, int request_case,
     kv_commit(fx->kv);
     if (!fx->keeps_tail && kv_applied_index(fx->kv) % 3 == 0 && kv_idle(fx->kv) &&
         !fx->kv->dead) {
-        cr_assert_eq(storage_flush(fx->kv, &fx->err), 0, "%s", fx->err.text);
+        fx->kv->storage->tail.last->sealed = true;
+        storage_step(fx->kv);
+        fixture_work(fx);
     }
     return fx->status;
 }

@@ -155,6 +155,13 @@ static void put_rounds(int n_keys, int n_rounds)
     kv_commit(fx.kv);
 }
 
+/* A slice on the event loop or on the storage thread; false when none is left. */
+static bool step(void)
+{
+    fixture_turn(&fx, 0);
+    return !kv_compaction_done(fx.kv);
+}
+
 Test(compact, goes_on_after_restarts_between_slices)
 {
     enum { KEYS = 3000, ROUNDS = 3 };
@@ -168,13 +175,13 @@ Test(compact, goes_on_after_restarts_between_slices)
         int n_steps = KEYS * ROUNDS / LIMIT_COMPACT_WALK + 2 + n_restarts % 3;
 
         for (int i = 0; i < n_steps && more; i++) {
-            more = kv_upkeep(fx.kv);
+            more = step();
         }
         fixture_reopen(&fx);
         cr_assert_lt(n_restarts++, 100);
     }
     cr_expect_gt(n_restarts, 3);
-    while (kv_upkeep(fx.kv)) {
+    while (step()) {
     }
     cr_expect_eq(stats().versions, KEYS);
     cr_expect_eq(stats().compaction_left, 0);
@@ -191,7 +198,7 @@ Test(compact, a_slice_ends_when_it_took_long)
     put_rounds(KEYS, ROUNDS);
     run_compact(&fx, KEYS * ROUNDS + 1);
     fx.look_ns = 100000;
-    while (kv_upkeep(fx.kv)) {
+    while (step()) {
         n_slices++;
     }
 
@@ -210,10 +217,10 @@ Test(compact, next_one_may_come_before_the_last_is_done)
     put_rounds(KEYS, ROUNDS);
     for (int round = 1; round <= ROUNDS; round++) {
         run_compact(&fx, round * KEYS + 1);
-        kv_upkeep(fx.kv);
+        step();
         put(&fx, "x", "1");
-        kv_upkeep(fx.kv);
-        kv_upkeep(fx.kv);
+        step();
+        step();
     }
     remove_keys(&fx, "x", NULL);
     compact_fully(&fx, kv_revision(fx.kv));
@@ -233,12 +240,13 @@ Test(compact, slice_is_bounded)
 
     put_rounds(KEYS, 2);
     run_compact(&fx, 2 * KEYS + 1);
+    fixture_write(&fx);
     for (int seen = 0; seen <= 2 * KEYS; seen += LIMIT_COMPACT_WALK) {
         cr_assert(kv_upkeep(fx.kv));
     }
     for (left = KEYS; left > 0; left -= LIMIT_COMPACT_SLICE) {
         cr_assert_eq(stats().compaction_left, left);
-        kv_upkeep(fx.kv);
+        step();
     }
     cr_expect(kv_compaction_done(fx.kv));
 }
@@ -250,6 +258,7 @@ Test(compact, gives_way_for_a_turn)
 
     put_rounds(KEYS, 2);
     run_compact(&fx, 2 * KEYS + 1);
+    fixture_write(&fx);
     left = stats().compaction_left;
     kv_give_way(fx.kv);
     cr_expect(kv_upkeep(fx.kv), "there is more to do");
@@ -287,13 +296,12 @@ Test(compact, large_values_go_a_few_at_a_time)
     }
     free(value);
     cr_assert_eq(run_compact(&fx, kv_revision(fx.kv)), API_OK);
-    while (stats().compaction_left != N) {
-        cr_assert(kv_upkeep(fx.kv));
-    }
-    while (kv_upkeep(fx.kv) || !kv_compaction_done(fx.kv)) {
+    fixture_write(&fx);
+    while (left > 0) {
+        step();
         cr_expect_leq(left - stats().compaction_left, 2);
+        cr_assert_lt(stats().compaction_left, left);
         left = stats().compaction_left;
-        fixture_work(&fx);
     }
-    cr_expect_eq(left, 0);
+    cr_expect(kv_compaction_done(fx.kv));
 }

@@ -193,7 +193,8 @@ Test(copy, waits_for_a_reader_of_another_process)
         fixture_turn(&fx, 250);
     }
     sqlite3_close(other);
-    cr_expect_leq(copy_begin(&fx, copy_path(&fx), &copy), 2);
+    fixture_turn(&fx, 250);
+    cr_expect(kv_copy_begin(fx.kv, UINT64_MAX, &copy));
     kv_copy_end(fx.kv);
 }
 

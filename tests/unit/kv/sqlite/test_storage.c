@@ -194,7 +194,7 @@ Test(storage, a_failed_sync_is_fatal_and_nothing_is_called_durable)
     fixture_work(&fx);
 
     cr_expect_eq(fx.n_fatal, 1);
-    cr_expect_not_null(strstr(fx.fatal, "sync /state-1.db-wal"), "%s", fx.fatal);
+    cr_expect_not_null(strstr(fx.fatal, "/state-1.db: sync its -wal"), "%s", fx.fatal);
     cr_expect_eq(covered, 0);
 }
 
