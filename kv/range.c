@@ -232,8 +232,10 @@ static void keep_names(struct range_scan *scan)
     for (; !scan->sorted && scan->n_named < scan->n; scan->n_named++) {
         struct match *match = &scan->matches[scan->n_named];
 
-        match->name = keep_name(scan, match->name);
-        match->copied = true;
+        if (!match->copied) {
+            match->name = keep_name(scan, match->name);
+            match->copied = true;
+        }
     }
 }
 
@@ -432,13 +434,14 @@ static void order_window(struct range_scan *scan)
 /* The pairs lie in the order of the response, in which they are encoded. */
 static void fill_pair(struct range_scan *scan, size_t place, const struct row *row)
 {
-    const struct match *match = &scan->matches[place];
+    struct match *match = &scan->matches[place];
     Mvccpb__KeyValue *pair = &scan->pairs[place];
 
     *pair = (Mvccpb__KeyValue)MVCCPB__KEY_VALUE__INIT;
     pair->key = match->copied
                     ? (ProtobufCBinaryData){match->name.len, (uint8_t *)match->name.ptr}
                     : reply_bytes(&scan->reply, match->name);
+    match->copied = true; /* keep_names has nothing left to do */
     if (!scan->req->keys_only) {
         pair->value = reply_bytes(&scan->reply, row->value);
     }
