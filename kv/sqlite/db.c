@@ -20,8 +20,8 @@
 #define SETTINGS                                                                         \
     "PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 0;"                        \
     "PRAGMA secure_delete = OFF; PRAGMA cache_size = -4096; PRAGMA mmap_size = 0;"       \
-    "PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON; PRAGMA trusted_schema = "  \
-    "OFF;"
+    "PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON;"                           \
+    "PRAGMA trusted_schema = OFF;"
 
 /* What history_row reads. */
 #define ROW                                                                              \

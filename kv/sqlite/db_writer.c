@@ -8,8 +8,10 @@
  * WAL-reset bug of SQLite before 3.51.3 (sqlite.org/wal.html). */
 #include "kv/sqlite/db_writer.h"
 
+#include <errno.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/failpoint.h"
 #include "base/injected.h"
 #include "base/limits.h"
@@ -217,17 +219,16 @@ static int transact(struct db_writer *writer, struct db_writer_task *task)
 static int sync_wal(struct db_writer *writer, struct err *err)
 {
     sqlite3_file *wal = NULL;
-    int rc = FAILPOINT_RC(STATE_SYNC) < 0
-                 ? SQLITE_IOERR_FSYNC
-                 : sqlite3_file_control(writer->db.conn, "main",
-                                        SQLITE_FCNTL_JOURNAL_POINTER, &wal);
+    int error = -FAILPOINT_RC(STATE_SYNC);
 
-    if (rc == SQLITE_OK) {
-        rc = wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
+    CHECK(sqlite3_file_control(writer->db.conn, "main", SQLITE_FCNTL_JOURNAL_POINTER,
+                               &wal) == SQLITE_OK);
+    if (error == 0 && wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL |
+                                                    SQLITE_SYNC_DATAONLY) != SQLITE_OK) {
+        (void)wal->pMethods->xFileControl(wal, SQLITE_FCNTL_LAST_ERRNO, &error);
+        error = error != 0 ? error : EIO;
     }
-    return rc == SQLITE_OK
-               ? 0
-               : err_set(err, ERR_IO, "sync its -wal: %s", sqlite3_errstr(rc));
+    return error == 0 ? 0 : err_set(err, ERR_IO, "sync its -wal: %s", strerror(error));
 }
 
 static int release_pages(struct db_writer *writer, struct db_writer_task *task)

@@ -78,6 +78,19 @@ class JsonGateway(unittest.TestCase):
         self.assertIn("with limit", reply["message"])
         self.assertEqual(self.rest.call("kv/range", dict(wanted, limit=5))[0], 200)
 
+    def test_a_reply_that_is_too_large_is_not_built(self):
+        def peak_bytes():
+            with open("/proc/%d/status" % self.member.process.pid, encoding="ascii") as status:
+                return int(re.search(r"VmHWM:\s*(\d+)", status.read()).group(1)) * 1024
+
+        self.assertEqual(self.put(MIB, "often")[0], 200)
+        before = peak_bytes()
+        status, reply = self.rest.call(
+            "kv/txn", {"success": [{"request_range": {"key": b64("often")}}] * 128})
+        self.assertEqual((status, reply["code"]), (429, 8))
+        self.assertIn("too large for JSON", reply["message"])
+        self.assertLess(peak_bytes() - before, 16 * MIB)
+
     def test_what_a_client_that_left_waited_for_is_given_up(self):
         with Rest(self.member) as first, Rest(self.member) as gone:
             held = first.call("lock/lock", {"name": b64("l")})[1]["key"]
