@@ -10,9 +10,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <xxhash.h>
 
 #include "base/check.h"
+#include "base/crc.h"
 #include "base/mem.h"
 
 #define FILE_NAME "COMMITTED"
@@ -30,7 +30,7 @@ static struct record record_of(const struct commit_mark *mark, uint64_t index,
     const uint64_t all[] = {htole64(index), htole64(term), htole64(identity->cluster_id),
                             htole64(identity->store_id)};
 
-    return (struct record){all[0], all[1], htole64(XXH3_64bits(all, sizeof(all)))};
+    return (struct record){all[0], all[1], htole64(crc32c(0, all, sizeof(all)))};
 }
 
 static bool is_full(int rc)

@@ -260,11 +260,6 @@ static void open_network(struct node *node)
     limits_init(&node->metrics.limits, config, conns_count_max(node->conns));
 }
 
-static void on_stored(void *owner, uint64_t ns)
-{
-    metrics_time(&((struct node *)owner)->metrics, METRIC_TIME_COMMIT, 1, ns);
-}
-
 static struct kv_options state_options(struct node *node)
 {
     return (struct kv_options){
@@ -278,7 +273,7 @@ static struct kv_options state_options(struct node *node)
         .auth_owner = node,
         .fact = on_fact,
         .fact_owner = node,
-        .stored = on_stored,
+        .stored = upkeep_stored,
         .stored_owner = node,
         .read_percent = &node->read_percent,
     };
@@ -730,11 +725,6 @@ void node_set_state_chunk(struct node *node, size_t bytes)
 void node_set_pause(struct node *node, size_t steps)
 {
     proposals_set_pause(node->proposals, steps);
-}
-
-void node_set_wal_start(struct node *node, uint64_t bytes)
-{
-    kv_set_wal_start(node->kv, bytes);
 }
 
 /* ---- the end ---- */

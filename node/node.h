@@ -77,8 +77,4 @@ void node_set_lock_steps(struct node *node, size_t steps);
 void node_set_state_chunk(struct node *node, size_t bytes);
 void node_set_pause(struct node *node, size_t steps);
 
-/* For tests only: a write-ahead log of SQLite is long from so many bytes on, and one of
- * eight times as many slows writers down. */
-void node_set_wal_start(struct node *node, uint64_t bytes);
-
 #endif

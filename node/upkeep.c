@@ -31,6 +31,11 @@ void upkeep_replaced(struct upkeep *upkeep, struct node *node)
     upkeep->durable_log_bytes = node->status.log_bytes;
 }
 
+void upkeep_stored(void *owner, uint64_t ns)
+{
+    metrics_time(&((struct node *)owner)->metrics, METRIC_TIME_COMMIT, 1, ns);
+}
+
 bool upkeep_idle(const struct upkeep *upkeep)
 {
     return !upkeep->making_durable;

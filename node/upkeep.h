@@ -32,6 +32,9 @@ void upkeep_init(struct upkeep *upkeep, struct node *node);
 /* The state was replaced by one that is on disk. */
 void upkeep_replaced(struct upkeep *upkeep, struct node *node);
 
+/* For kv_options.stored; the owner is the node. */
+void upkeep_stored(void *owner, uint64_t ns);
+
 /* No job that the state machine does for it is under way. */
 bool upkeep_idle(const struct upkeep *upkeep);
 

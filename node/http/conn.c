@@ -657,11 +657,6 @@ const char *conn_address(const struct conn *conn)
     return conn_net(conn)->peer_address(conn->stream);
 }
 
-bool conn_is_json(const struct conn *conn, struct wire_call *call)
-{
-    return wire_of(call) != conn->wire;
-}
-
 const char *conn_peer_name(const struct conn *conn)
 {
     const struct net_ops *net = conn_net(conn);

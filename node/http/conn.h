@@ -62,9 +62,6 @@ const char *conn_address(const struct conn *conn);
 /* The common name in the client's verified certificate; NULL without one. */
 const char *conn_peer_name(const struct conn *conn);
 
-/* The call came through the JSON gateway. */
-bool conn_is_json(const struct conn *conn, struct wire_call *call);
-
 /* False while the connection ends: calls that end then were not taken back one by one. */
 bool conn_is_up(const struct conn *conn);
 

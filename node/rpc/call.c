@@ -259,7 +259,8 @@ static void call_half_closed(struct call *call)
     }
     call->times.came_ms = env_mono_ms(call->node->env);
     call->arena.max = LIMIT_CALL_ARENA + LIMIT_RESPONSE_BYTES;
-    call->arena.reply_max = conn_is_json(call->conn, call->stream) ? LIMIT_JSON_REPLY : 0;
+    /* Only the JSON gateway makes calls from inside. */
+    call->arena.reply_max = wire_is_inside(wire_of(call->stream)) ? LIMIT_JSON_REPLY : 0;
     call_move(call, CALL_READY);
     call_place(call, &call->node->calls.ready);
 }

@@ -15,6 +15,11 @@ struct wire *wire_open_inside(const struct wire_limits *limits,
     return wire_new(WIRE_SERVER, limits, events, owner);
 }
 
+bool wire_is_inside(const struct wire *wire)
+{
+    return wire->ng == NULL;
+}
+
 static void add(struct wire_call *call, const char *name, const char *value)
 {
     request_add(&call->request, slice_str(name), slice_str(value));

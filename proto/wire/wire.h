@@ -185,6 +185,9 @@ void wire_go_away_now(struct wire *wire);
 struct wire *wire_open_inside(const struct wire_limits *limits,
                               const struct wire_events *events, void *owner);
 
+/* It was opened by wire_open_inside. */
+bool wire_is_inside(const struct wire *wire);
+
 /* Begins a call, which called announces, unless its metadata (as for wire_call) is
  * refused. It lasts until wire_forget. */
 struct wire_call *wire_accept(struct wire *wire, const char *path,

@@ -400,7 +400,7 @@ static void set_plants(struct node_member *member)
     }
     kv_set_cold_reads(member->node->kv, COLD_READS);
     if (cluster->wal_start > 0) {
-        node_set_wal_start(member->node, cluster->wal_start);
+        kv_set_wal_start(member->node->kv, cluster->wal_start);
     }
 }
 

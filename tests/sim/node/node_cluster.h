@@ -54,7 +54,7 @@ struct node_cluster {
     size_t lock_steps;      /* see kv_set_lock_steps */
     size_t pause;           /* steps; see proposals_set_pause */
     size_t state_chunk;     /* bytes; see snapshot_send_set_chunk; 0: as it is */
-    uint64_t wal_start;     /* bytes; see node_set_wal_start; 0: as it is */
+    uint64_t wal_start;     /* bytes; see kv_set_wal_start; 0: as it is */
     bool forgets_sync;      /* a planted bug: see sim_disk_forget_sync */
     uint64_t drift_ppm;     /* no member's clock gains or loses more */
     bool changes;           /* members come and go */
