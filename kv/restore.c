@@ -13,7 +13,6 @@
 #include "kv/auth/auth_apply.h"
 #include "kv/kv_private.h"
 #include "kv/lease/lease_apply.h"
-#include "kv/sqlite/schema.h"
 
 static void put_members(struct kv *kv, const struct kv_restore *how)
 {
@@ -43,9 +42,6 @@ static void move_on(struct kv *kv, int64_t bump)
 
 int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
 {
-    uint32_t version = kv->meta.version;
-    int rc = 0;
-
     if (how->bump < 0 || how->bump > KV_REVISION_MAX - kv->meta.revision) {
         return err_set(err, ERR_INVALID,
                        "cannot increase revision %" PRId64 " by %" PRId64
@@ -53,17 +49,12 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
                        kv->meta.revision, how->bump, KV_REVISION_MAX - kv->meta.revision);
     }
     kv_begin(kv);
-    if (version < CLUSTER_VERSION_6) {
-        rc = schema_raise(&kv->db, CLUSTER_VERSION_6, err);
-        kv->meta.version = CLUSTER_VERSION_6;
-    }
-    if (version < CLUSTER_VERSION_5) {
+    if (kv->meta.version < CLUSTER_VERSION_5) {
         ages_raised(kv, false);
     }
-    if (rc == 0) {
-        put_members(kv, how);
-        move_on(kv, how->bump);
-        kv_commit(kv);
-    }
-    return rc;
+    kv->meta.version = CLUSTER_VERSION_MAX;
+    put_members(kv, how);
+    move_on(kv, how->bump);
+    kv_commit(kv);
+    return 0;
 }

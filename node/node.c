@@ -283,6 +283,8 @@ static struct kv_options state_options(struct node *node)
         .auth_owner = node,
         .fact = on_fact,
         .fact_owner = node,
+        .stored = upkeep_stored,
+        .stored_owner = node,
         .read_percent = &node->read_percent,
     };
 }
@@ -384,7 +386,9 @@ static int open_log(struct node *node, struct err *err)
     }
     rc = raftlog_open(&node->log, &options, err);
     buf_close(&alone);
-    return rc;
+    return rc == 0 ? commit_mark_open(&node->commit_mark, node->env, &node->dir,
+                                      node->log, err)
+                   : rc;
 }
 
 static void open_machine(struct node *node)
@@ -739,7 +743,7 @@ bool node_stopped(const struct node *node)
 
 bool node_idle(const struct node *node)
 {
-    return raftlog_idle(node->log) && kv_idle(node->kv) &&
+    return raftlog_idle(node->log) && kv_idle(node->kv) && !node->commit_mark.busy &&
            snapshot_install_idle(&node->snapshot_install) && node->n_backup_jobs == 0 &&
            backups_idle(&node->backups) && roster_idle(&node->following.roster) &&
            witness_idle(&node->witness) && passwords_idle(&node->authn.passwords) &&
@@ -778,6 +782,7 @@ int node_close_checked(struct node *node, struct err *err)
         snapshot_install_close(&node->snapshot_install);
     }
     reseed_close(&node->reseed);
+    commit_mark_close(&node->commit_mark);
     raftlog_close(node->log);
     rc = kv_close_checked(node->kv, err);
     authn_close(&node->authn);

@@ -34,9 +34,3 @@ void node_set_pause(struct node *node, size_t steps)
 {
     proposals_set_pause(node->proposals, steps);
 }
-
-void node_set_wal_start(struct node *node, uint64_t bytes)
-{
-    kv_set_wal_start(node->kv, bytes);
-    pressure_set_limit(&node->disk_health.pressure, 8 * (int64_t)bytes);
-}
