@@ -9,7 +9,9 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "kv/kv_private.h"
 #include "lock.pb-c.h"
+#include "node/node_parts.h"
 #include "rpc.pb-c.h"
 #include "tests/sim/node/node_cluster.h"
 #include "tests/sim/world/sim_rpc.h"
@@ -268,6 +270,19 @@ static bool is_done(const struct run *run)
     return true;
 }
 
+/* An operation also costs what the storage thread does for it later. */
+static void store_all(struct run *run)
+{
+    for (size_t i = 0; i < MEMBERS; i++) {
+        struct kv *kv = run->cluster.members[i].node->kv;
+
+        while (!kv_idle(kv)) {
+            CHECK(sim_world_step(run->world, LIMIT));
+        }
+        CHECK(storage_flush(kv, NULL) == 0);
+    }
+}
+
 static void work(struct run *run, void (*ask)(struct client *client), uint32_t n_each)
 {
     for (size_t i = 0; i < CLIENTS; i++) {
@@ -279,6 +294,7 @@ static void work(struct run *run, void (*ask)(struct client *client), uint32_t n
         CHECK(sim_world_step(run->world, LIMIT));
         CHECK(run->cluster.failure[0] == '\0');
     }
+    store_all(run);
 }
 
 static void open_client(struct run *run, size_t i)
@@ -301,6 +317,7 @@ static void open_run(struct run *run, uint64_t seed)
     node_cluster_open(&run->cluster, run->world, MEMBERS);
     for (size_t i = 0; i < MEMBERS; i++) {
         node_member_start(&run->cluster.members[i]);
+        kv_set_cold_reads(run->cluster.members[i].node->kv, 0);
     }
     while (sim_world_step(run->world, SETTLE)) {
     }
