@@ -1,5 +1,5 @@
 /* SQLite cannot tell whether a read would block, so reads are timed. When slow ones add
- * up to WAIT_NS, reads are deferred until a prefetch finds all its rows in memory. The
+ * up to WAIT_NS, reads are deferred until a prefetch finds its rows in memory. The
  * event loop thus waits for about one row at a time, however many are asked for.
  *
  * The prefetch has its own connection and returns no data, so it cannot affect a result.
@@ -13,11 +13,12 @@
 #include "base/mem.h"
 #include "kv/kv_private.h"
 
-#define SLOW_NS  50000   /* a read that takes longer, plus 1 ns a byte, used the disk */
-#define WAIT_NS  5000000 /* of slow reads, after which reads are deferred ... */
-#define SPAN_NS  (4 * WAIT_NS) /* ... unless this much time passed without one */
-#define N_RUNS   64            /* that one job reads */
-#define N_WARMED (4 * N_RUNS)
+#define SLOW_NS    50000   /* a read that takes longer, plus 1 ns a byte, used the disk */
+#define WAIT_NS    5000000 /* of slow reads, after which reads are deferred ... */
+#define SPAN_NS    (4 * WAIT_NS) /* ... unless this much time passed without one */
+#define SLOW_SHARE 8  /* fewer slow reads in a prefetch may be due to the scheduler */
+#define N_RUNS     64 /* that one job reads */
+#define N_WARMED   (4 * N_RUNS)
 
 /* Consecutive rows. */
 struct run {
@@ -29,10 +30,11 @@ struct run {
 struct cold {
     struct env_job job;
     struct env *env;
-    struct db db;            /* the job's, as are the three below */
+    struct db db;            /* the job's, as are the four below */
     struct run runs[N_RUNS]; /* being read */
     size_t n_runs;
-    bool was_slow;
+    size_t n_read;
+    size_t n_slow;            /* of them */
     struct run noted[N_RUNS]; /* for the next job */
     size_t n_noted;
     struct run warmed[N_WARMED]; /* read lately; a ring */
@@ -68,7 +70,8 @@ static void prefetch(struct cold *cold, struct run *run)
         }
         len = (size_t)sqlite3_column_bytes(stmt, 8);
         run->last = sqlite3_column_int64(stmt, 0);
-        cold->was_slow |= is_slow(env_mono_ns(cold->env) - began_ns, len);
+        cold->n_read++;
+        cold->n_slow += is_slow(env_mono_ns(cold->env) - began_ns, len);
         bytes += len;
     }
     sqlite3_reset(stmt);
@@ -78,7 +81,7 @@ static void run_job(struct env_job *job)
 {
     struct cold *cold = container_of(job, struct cold, job);
 
-    cold->was_slow = false;
+    cold->n_read = cold->n_slow = 0;
     for (size_t i = 0; i < cold->n_runs; i++) {
         prefetch(cold, &cold->runs[i]);
     }
@@ -100,7 +103,7 @@ static void on_job(struct env_job *job)
     for (size_t i = 0; i < cold->n_runs; i++) {
         cold->warmed[cold->n_warmed++ % N_WARMED] = cold->runs[i];
     }
-    cold->defers = cold->was_slow;
+    cold->defers = cold->n_slow * SLOW_SHARE > cold->n_read;
     cold->waited_ns = 0;
     cold->finished++;
     if (cold->n_noted > 0) {
