@@ -9,8 +9,8 @@
 struct kv;
 struct scan_reader;
 
-/* At that revision. reader: NULL while an entry is applied. */
-bool compare_holds(struct kv *kv, const Etcdserverpb__Compare *compare, int64_t revision,
+/* All of them, at that revision. reader: NULL while an entry is applied. */
+bool compares_hold(struct kv *kv, const Etcdserverpb__TxnRequest *req, int64_t revision,
                    struct scan_reader *reader);
 
 #endif

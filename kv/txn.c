@@ -65,14 +65,10 @@ static void path_add(struct txn *txn, bool succeeded)
 
 static void decide(struct txn *txn, const Etcdserverpb__TxnRequest *req)
 {
-    bool succeeded = true;
-    struct branch branch;
+    bool succeeded = compares_hold(txn->kv, req, txn->revision, txn->reader);
+    struct branch branch = branch_of(req, succeeded);
 
-    for (size_t i = 0; i < req->n_compare && succeeded && !is_abandoned(txn); i++) {
-        succeeded = compare_holds(txn->kv, req->compare[i], txn->revision, txn->reader);
-    }
     path_add(txn, succeeded);
-    branch = branch_of(req, succeeded);
     for (size_t i = 0; i < branch.n; i++) {
         if (branch.ops[i]->request_case ==
             ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN) {

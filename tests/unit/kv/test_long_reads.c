@@ -220,3 +220,71 @@ Test(long_reads, a_txn_over_the_limit_is_rejected_although_each_range_fits)
     cr_assert_eq(read_txn(ranges_of_all(), &res, NULL), API_OK);
     expect_all(res->responses[N_RANGES - 1]->response_range);
 }
+
+/* ---- compares of the values in a range ---- */
+
+#define N_COMPARES 64
+
+static Etcdserverpb__Compare *values_above(int from, int to, int value)
+{
+    Etcdserverpb__Compare *compare;
+    char key[16];
+    char text[128];
+
+    (void)snprintf(key, sizeof(key), "k%05d", from);
+    (void)snprintf(text, sizeof(text), "%0100d", value);
+    compare = compare_value(&fx, key, GREATER, text);
+    (void)snprintf(key, sizeof(key), "k%05d", to);
+    compare->range_end = bytes_of(&fx, key);
+    return compare;
+}
+
+static bool all_hold(Etcdserverpb__Compare **compares, size_t n)
+{
+    Etcdserverpb__TxnRequest *req = txn_new(&fx, NULL, NULL, NULL);
+    Etcdserverpb__TxnResponse *res = NULL;
+    struct kv_scan *scan = NULL;
+
+    req->compare = compares;
+    req->n_compare = n;
+    cr_assert_eq(kv_txn_read(fx.kv, req, &arena, &res, &scan), API_OK);
+    cr_assert(scan == NULL || finish(scan, &res, NULL) == API_OK);
+    return res->succeeded;
+}
+
+Test(long_reads, overlapping_compares_read_each_value_once)
+{
+    Etcdserverpb__Compare *compares[N_COMPARES];
+
+    for (int i = 0; i < N_COMPARES; i++) {
+        compares[i] = values_above(N_COMPARES - i, N_KEYS - N_COMPARES + i, 0);
+    }
+
+    cr_assert(all_hold(compares, N_COMPARES));
+
+    cr_expect_leq(n_steps, 2 * N_KEYS / LIMIT_RANGE_FETCH);
+}
+
+Test(long_reads, overlapping_compares_hold_if_each_of_them_does)
+{
+    int n_held = 0;
+
+    kv_set_cold_reads(fx.kv, 50);
+    for (int round = 0; round < 200; round++) {
+        Etcdserverpb__Compare *compares[6];
+        bool expected = true;
+
+        for (size_t i = 0; i < ARRAY_LEN(compares); i++) {
+            int from = N_KEYS - 30 + (int)draw(31);
+            int to = from + 1 + (int)draw(12);
+            int least = N_KEYS + 1 - (to < N_KEYS ? to : N_KEYS);
+            bool fails = draw(12) == 0;
+
+            compares[i] = values_above(from, to, fails ? least : least - 1);
+            expected &= !fails && from < N_KEYS;
+        }
+        cr_assert_eq(all_hold(compares, ARRAY_LEN(compares)), expected, "%d", round);
+        n_held += expected;
+    }
+    cr_assert(n_held > 20 && n_held < 180);
+}
