@@ -7,7 +7,10 @@
 #include "rpc.pb-c.h"
 
 struct kv;
+struct scan_reader;
 
-bool compare_holds(struct kv *kv, const Etcdserverpb__Compare *compare);
+/* All of them, at that revision. reader: NULL while an entry is applied. */
+bool compares_hold(struct kv *kv, const Etcdserverpb__TxnRequest *req, int64_t revision,
+                   struct scan_reader *reader);
 
 #endif
