@@ -106,9 +106,11 @@ Test(holes, are_filled_again)
     kv_defragment(fx.kv);
     turns();
     length = stats().db_bytes;
+    fx.keeps_tail = true;
     for (int i = 0; i < N_KEYS; i++) {
         put_big(i);
     }
+    fixture_write(&fx); /* to the WAL only */
     cr_expect_gt(stats().db_bytes_due, 3000000, "a checkpoint needs room for them");
     kv_defragment(fx.kv);
     turns();
