@@ -81,7 +81,7 @@ struct range_scan {
     uint64_t *order;         /* of the window that is fetched: row, then place in it */
     size_t n_ordered;        /* where that window ends */
     Mvccpb__KeyValue **kvs;  /* of the response, made from the matches */
-    Mvccpb__KeyValue *pairs; /* to which kvs point */
+    Mvccpb__KeyValue *pairs; /* to which kvs point, if fetched out of order */
     size_t n_kvs;
 };
 
@@ -435,8 +435,13 @@ static void order_window(struct range_scan *scan)
 static void fill_pair(struct range_scan *scan, size_t place, const struct row *row)
 {
     struct match *match = &scan->matches[place];
-    Mvccpb__KeyValue *pair = &scan->pairs[place];
+    Mvccpb__KeyValue *pair = scan->pairs != NULL
+                                 ? &scan->pairs[place]
+                                 : reply_alloc(&scan->reply, sizeof(*pair));
 
+    if (pair == NULL) {
+        return;
+    }
     *pair = (Mvccpb__KeyValue)MVCCPB__KEY_VALUE__INIT;
     pair->key = match->copied
                     ? (ProtobufCBinaryData){match->name.len, (uint8_t *)match->name.ptr}
@@ -497,7 +502,8 @@ static bool fetch(struct range_scan *scan, struct scan_page *page)
 
     if (scan->kvs == NULL && scan->n > 0) {
         scan->kvs = reply_alloc(&scan->reply, scan->n * sizeof(scan->kvs[0]));
-        scan->pairs = reply_alloc(&scan->reply, scan->n * sizeof(scan->pairs[0]));
+        scan->pairs =
+            reorders ? reply_alloc(&scan->reply, scan->n * sizeof(scan->pairs[0])) : NULL;
     }
     for (; scan->n_kvs < scan->n && reply_wanted(&scan->reply); scan->n_kvs++) {
         if (!scan_page_has_room(page)) {
