@@ -23,10 +23,9 @@ struct record {
     uint64_t checksum;
 };
 
-static struct record record_of(const struct commit_mark *mark, uint64_t index,
+static struct record record_of(const struct identity *identity, uint64_t index,
                                uint64_t term)
 {
-    const struct identity *identity = &mark->dir->identity;
     const uint64_t all[] = {htole64(index), htole64(term), htole64(identity->cluster_id),
                             htole64(identity->store_id)};
 
@@ -41,7 +40,8 @@ static bool is_full(int rc)
 static void run_write(struct env_job *job)
 {
     struct commit_mark *mark = container_of(job, struct commit_mark, job);
-    struct record record = record_of(mark, mark->next_index, mark->next_term);
+    struct record record =
+        record_of(&mark->dir->identity, mark->next_index, mark->next_term);
 
     mark->rc = disk_write_all(mark->env->disk, mark->file, &record, sizeof(record), 0);
 }
@@ -61,19 +61,43 @@ static void on_written(struct env_job *job)
     env_fatal(mark->env, err.text);
 }
 
-static void recall(struct commit_mark *mark, struct raftlog *log)
+static bool load(struct disk *disk, struct disk_file *file,
+                 const struct identity *identity, uint64_t *index, uint64_t *term)
 {
     struct record found = {0};
+
+    (void)disk_read_all(disk, file, &found, sizeof(found), 0);
+    *index = le64toh(found.index);
+    *term = le64toh(found.term);
+    return found.checksum == record_of(identity, *index, *term).checksum;
+}
+
+static void recall(struct commit_mark *mark, struct raftlog *log)
+{
     uint64_t index;
     uint64_t term;
 
-    (void)disk_read_all(mark->env->disk, mark->file, &found, sizeof(found), 0);
-    index = le64toh(found.index);
-    term = le64toh(found.term);
-    if (found.checksum == record_of(mark, index, term).checksum &&
+    if (load(mark->env->disk, mark->file, &mark->dir->identity, &index, &term) &&
         raftlog_recall_commit(log, index, term)) {
         mark->index = mark->recalled = index;
     }
+}
+
+bool commit_mark_read(struct disk *disk, const char *dir, uint64_t *index, uint64_t *term)
+{
+    char *path = mem_printf("%s/" FILE_NAME, dir);
+    struct identity identity;
+    struct disk_file *file;
+    struct err ignored;
+    bool found = identity_load(&identity, disk, dir, &ignored) == 0 &&
+                 disk->ops->open(disk, path, DISK_READ_ONLY, &file) == 0;
+
+    if (found) {
+        found = load(disk, file, &identity, index, term) && *term != 0;
+        disk->ops->close(file);
+    }
+    free(path);
+    return found;
 }
 
 int commit_mark_open(struct commit_mark *mark, struct env *env, const struct datadir *dir,

@@ -37,6 +37,10 @@ struct commit_mark {
 int commit_mark_open(struct commit_mark *mark, struct env *env, const struct datadir *dir,
                      struct raftlog *log, struct err *err);
 
+/* The mark of a member that does not run. False: there is none that can be used. */
+bool commit_mark_read(struct disk *disk, const char *dir, uint64_t *index,
+                      uint64_t *term);
+
 /* Once a turn, after the log's: writes the file if more entries could be applied. */
 void commit_mark_turn(struct commit_mark *mark, const struct raftlog *log);
 

@@ -353,6 +353,20 @@ struct raftlog_contents {
 int raftlog_verify(struct env *env, const char *dir, uint64_t asked,
                    struct raftlog_contents *out, struct err *err);
 
+/* Entries of a member that does not run. */
+struct raftlog_replay {
+    uint64_t first;
+    uint64_t last;
+    uint64_t last_term;
+    int (*visit)(void *owner, const struct raftlog_entry *entry, struct err *err);
+    void *owner;
+};
+
+/* Visits them in order until a visit fails, and changes nothing. ERR_NOT_FOUND: the log
+ * does not hold all of them. */
+int raftlog_replay(struct env *env, const char *dir, const struct raftlog_replay *replay,
+                   struct err *err);
+
 /* Planted bugs and switched-off guards, for tests only: a bit set of enum raftlog_plant.
  * Proves that the simulation finds them. */
 enum raftlog_plant {

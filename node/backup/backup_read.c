@@ -15,7 +15,9 @@
 #include "node/backup/backup_check.h"
 #include "node/backup/backup_pipe.h"
 #include "node/backup/backup_write.h"
+#include "node/commit_mark.h"
 #include "node/datadir/current.h"
+#include "node/datadir/entry.h"
 #include "node/os/env_blocking.h"
 
 struct backup_read {
@@ -120,10 +122,56 @@ static int copy_database(struct disk *disk, const char *dir, const char *target,
     return rc;
 }
 
-/* Files that --rejoin has set aside come without a lock file. */
-static int copy_data_directory(struct disk *disk, const char *dir, const char *target,
-                               struct err *err)
+static void on_fatal(void *owner, const char *text)
 {
+    err_set(&((struct backup_read *)owner)->fatal, ERR_IO, "%s", text);
+}
+
+static int open_copy(struct backup_read *read, struct err *err)
+{
+    const struct kv_options options = {
+        .env = &read->env, .path = read->copy, .fatal = on_fatal, .fatal_owner = read};
+
+    return kv_open(&read->kv, &options, err);
+}
+
+static int apply(void *owner, const struct raftlog_entry *entry, struct err *err)
+{
+    struct backup_read *read = owner;
+    const struct kv_entry kv_entry = entry_for_state(entry);
+
+    kv_begin(read->kv);
+    kv_apply(read->kv, &kv_entry, NULL);
+    kv_commit(read->kv);
+    kv_upkeep(read->kv);
+    return read->fatal.code == 0 ? 0
+                                 : err_set(err, read->fatal.code, "%s", read->fatal.text);
+}
+
+/* The last writes that a killed member acknowledged are only in its Raft log. */
+static int apply_log(struct backup_read *read, const char *dir, struct err *err)
+{
+    struct raftlog_replay replay = {
+        .first = kv_applied_index(read->kv) + 1, .visit = apply, .owner = read};
+    int rc;
+
+    if (!commit_mark_read(read->env.disk, dir, &replay.last, &replay.last_term) ||
+        replay.last < replay.first) {
+        return 0;
+    }
+    rc = raftlog_replay(&read->env, dir, &replay, err);
+    return rc == 0 || read->fatal.code != 0
+               ? rc
+               : err_prefix(err, ERR_INVALID,
+                            "the database lacks acknowledged writes, and the Raft log "
+                            "cannot supply them (to read without them, delete COMMITTED "
+                            "in a copy of the directory)");
+}
+
+/* Files that --rejoin has set aside come without a lock file. */
+static int open_data_directory(struct backup_read *read, const char *dir, struct err *err)
+{
+    struct disk *disk = read->env.disk;
     char *path = mem_printf("%s/LOCK", dir);
     struct disk_file *lock = NULL;
     int rc = access(path, F_OK) == 0 ? disk->ops->lock(disk, path, &lock) : 0;
@@ -134,7 +182,9 @@ static int copy_data_directory(struct disk *disk, const char *dir, const char *t
     } else if (rc < 0) {
         rc = err_set(err, ERR_IO, "lock %s: %s", path, strerror(-rc));
     } else {
-        rc = copy_database(disk, dir, target, err);
+        rc = copy_database(disk, dir, read->copy, err);
+        rc = rc == 0 ? open_copy(read, err) : rc;
+        rc = rc == 0 ? apply_log(read, dir, err) : rc;
     }
     if (lock != NULL) {
         disk->ops->close(lock);
@@ -143,28 +193,20 @@ static int copy_data_directory(struct disk *disk, const char *dir, const char *t
     return rc;
 }
 
-static void on_fatal(void *owner, const char *text)
-{
-    err_set(&((struct backup_read *)owner)->fatal, ERR_IO, "%s", text);
-}
-
 int backup_read_open(struct backup_read **out, const char *path, const char *pipe,
                      const char *directory, struct err *err)
 {
     struct backup_read *read = mem_zero(sizeof(*read));
-    struct kv_options options = {
-        .env = &read->env, .fatal = on_fatal, .fatal_owner = read};
     struct stat file;
     int rc;
 
     env_blocking_init(&read->env);
     read->copy = mem_printf("%s/state.db", directory);
-    options.path = read->copy;
-    rc = stat(path, &file) == 0 && S_ISDIR(file.st_mode)
-             ? copy_data_directory(read->env.disk, path, read->copy, err)
-             : copy_backup(path, pipe, read->copy, err);
-    if (rc == 0) {
-        rc = kv_open(&read->kv, &options, err);
+    if (stat(path, &file) == 0 && S_ISDIR(file.st_mode)) {
+        rc = open_data_directory(read, path, err);
+    } else {
+        rc = copy_backup(path, pipe, read->copy, err);
+        rc = rc == 0 ? open_copy(read, err) : rc;
     }
     if (rc != 0) {
         backup_read_close(read);

@@ -4,6 +4,7 @@
 import json
 import os
 import random
+import shutil
 import subprocess
 import unittest
 
@@ -107,6 +108,31 @@ class Recover(unittest.TestCase):
         self.client.delete(b"/a/0", b"/a/:")
         kvctl.must([self.member], "undo", str(self.client.status().header.revision))
         self.assertEqual(self.state(), earlier)
+
+    def test_the_directory_of_a_killed_member_has_all_that_it_acknowledged(self):
+        self.start()
+        self.member.terminate()
+        database = os.path.join(self.member.data_dir, "state-1.db")
+        shutil.copy(database, self.backup)
+        self.cluster.start_and_wait()
+        for i in range(50):
+            self.client.put(b"/a/%d" % i, b"%d" % i * 20000)
+        wanted = self.state()
+        self.member.kill()
+        source = os.path.join(self.cluster.folder, "killed")
+        os.rename(self.member.data_dir, source)
+        # However much the storage thread had written, make it none of these keys.
+        shutil.copy(self.backup, os.path.join(source, "state-1.db"))
+        os.remove(os.path.join(source, "state-1.db-wal"))
+        self.cluster.start_and_wait()
+
+        self.assertEqual(self.counts("/a/", "--from", source)["created"], 50)
+        self.assertEqual(self.state(), wanted)
+
+        shutil.rmtree(os.path.join(source, "log"))
+        done = self.recover("/a/", "--from", source)
+        self.assertEqual((done.returncode, done.stdout), (3, ""), done.stderr)
+        self.assertIn("database lacks acknowledged writes", done.stderr)
 
     def test_an_unusable_source_is_an_error_and_changes_nothing(self):
         self.start()
