@@ -15,7 +15,7 @@
 #include "node/backup/backup_check.h"
 #include "node/backup/backup_pipe.h"
 #include "node/backup/backup_write.h"
-#include "node/commit_mark.h"
+#include "node/datadir/commit_mark.h"
 #include "node/datadir/current.h"
 #include "node/datadir/entry.h"
 #include "node/os/env_blocking.h"

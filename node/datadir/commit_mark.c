@@ -4,7 +4,7 @@
  *
  * A full disk does not stop the member, which then goes without the file. Any other write
  * error does. */
-#include "node/commit_mark.h"
+#include "node/datadir/commit_mark.h"
 
 #include <endian.h>
 #include <errno.h>
