@@ -320,3 +320,15 @@ uint64_t members_new_id(const struct node *node, const struct config_urls *urls)
     } while (kv_member(node->kv, id) != NULL || kv_member_was_removed(node->kv, id));
     return id;
 }
+
+size_t members_founders(const struct membership *members,
+                        struct raftlog_voter out[LIMIT_MEMBERS])
+{
+    uint64_t ids[LIMIT_MEMBERS];
+
+    for (size_t i = 0; i < members->n; i++) {
+        ids[i] = members->items[i].id;
+        out[i].id = ids[i];
+    }
+    return identity_cluster_id(ids, members->n) == members->cluster_id ? members->n : 0;
+}

@@ -12,6 +12,7 @@
 
 #include "node/peer/roster.h"
 #include "peer.pb-c.h"
+#include "raftlog/raftlog.h"
 
 struct node;
 
@@ -53,5 +54,10 @@ void members_leave(struct node *node);
  * Previously used IDs are skipped, so a retry fails on the duplicate URLs and a removed
  * member can be added again. */
 uint64_t members_new_id(const struct node *node, const struct config_urls *urls);
+
+/* Returns the voters with which a new Raft log begins, or 0 if the members are no longer
+ * those that founded the cluster. */
+size_t members_founders(const struct membership *members,
+                        struct raftlog_voter out[LIMIT_MEMBERS]);
 
 #endif

@@ -338,20 +338,6 @@ static int open_directory(struct node *node, struct err *err)
                    : rc;
 }
 
-/* Those with whom a new cluster begins, whose ids make up its own; 0: others came or went
- * since, and the log, the state or another member tells who takes part. */
-static size_t founders(const struct membership *members,
-                       struct raftlog_voter out[LIMIT_MEMBERS])
-{
-    uint64_t ids[LIMIT_MEMBERS];
-
-    for (size_t i = 0; i < members->n; i++) {
-        ids[i] = members->items[i].id;
-        out[i].id = ids[i];
-    }
-    return identity_cluster_id(ids, members->n) == members->cluster_id ? members->n : 0;
-}
-
 static int open_log(struct node *node, struct err *err)
 {
     struct raftlog_voter voters[LIMIT_MEMBERS];
@@ -360,7 +346,7 @@ static int open_log(struct node *node, struct err *err)
         .dir = node->dir.path,
         .id = node->members.self,
         .voters = voters,
-        .n_voters = founders(&node->members, voters),
+        .n_voters = members_founders(&node->members, voters),
         .applied = kv_applied_index(node->kv),
         .applied_term = kv_applied_term(node->kv),
         .applied_cluster_ms = kv_cluster_ms(node->kv),

@@ -62,21 +62,27 @@ static int64_t current_until_ms(const struct timelines *list, size_t i)
                : end_ms;
 }
 
-/* For a time that the clock skipped: the timeline before the shortest such step. */
+/* For a time that the clock skipped: the timeline before that step. Several steps can
+ * span the time. One side of each had the right time, so the nearest side decides. */
 static int find_skipped(const struct timelines *list, int64_t at_ms, size_t *found)
 {
-    int64_t shortest_ms = INT64_MAX;
+    int64_t nearest_ms = INT64_MAX;
 
     for (size_t i = 0; i + 1 < list->n; i++) {
         int64_t from_ms = timelines_end_ms(list, i);
         int64_t to_ms = list->items[i + 1].wall_ms;
 
-        if (from_ms <= at_ms && at_ms < to_ms && to_ms - from_ms < shortest_ms) {
-            shortest_ms = to_ms - from_ms;
-            *found = i;
+        if (from_ms <= at_ms && at_ms < to_ms) {
+            int64_t distance_ms =
+                at_ms - from_ms < to_ms - at_ms ? at_ms - from_ms : to_ms - at_ms;
+
+            if (distance_ms < nearest_ms) {
+                nearest_ms = distance_ms;
+                *found = i;
+            }
         }
     }
-    return shortest_ms != INT64_MAX;
+    return nearest_ms != INT64_MAX;
 }
 
 int timelines_at(const struct timelines *list, int64_t at_ms, size_t found[2])

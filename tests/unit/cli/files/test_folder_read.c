@@ -142,12 +142,15 @@ Test(tree, modes_are_noted)
     rig_write("text", "", 0);
     chmod(rig_path("run"), 0755);
     chmod(rig_path("secret"), 0600);
-    chmod(rig_path("text"), 0640);
+    rig_write("together", "", 0);
+    chmod(rig_path("text"), 0644);
+    chmod(rig_path("together"), 0640);
     cr_assert_eq(list(0), 0);
 
     cr_assert(tree.files[0].executable && !tree.files[0].private);
     cr_assert(!tree.files[1].executable && tree.files[1].private);
     cr_assert(!tree.files[2].executable && !tree.files[2].private);
+    cr_assert(tree.files[3].private, "other users cannot read it");
     tree_close(&tree);
 }
 
