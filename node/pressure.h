@@ -16,6 +16,7 @@ struct pressure {
 };
 
 /* Call once per loop iteration. */
-void pressure_observe(struct pressure *pressure, bool held_back, uint64_t now_ms);
+void pressure_observe(struct pressure *pressure, bool held_back,
+                      int64_t wal_pending_bytes, uint64_t now_ms);
 
 #endif

@@ -155,7 +155,7 @@ bool upkeep_run(struct node *node, uint64_t now_ms)
     spare_turn(node);
     pressure_observe(&node->upkeep.pressure,
                      !kv_may_begin(node->kv) && node->upkeep.stats.refused_bytes == 0,
-                     now_ms);
+                     node->upkeep.stats.wal_pending_bytes, now_ms);
     make_durable(node);
     look_at_sizes(node, now_ms);
     more = quota_notice_turn(node);

@@ -30,7 +30,7 @@ static void run(int seconds, int every)
 {
     for (int i = 0; i < 10 * seconds; i++) {
         now_ms += 100;
-        pressure_observe(&pressure, every != 0 && i % every == 0, now_ms);
+        pressure_observe(&pressure, every != 0 && i % every == 0, 0, now_ms);
     }
 }
 
