@@ -197,7 +197,7 @@ Test(cold, watch_catches_up)
         n += watch_pull(fx.kv, &watch, &batch) == WATCH_EVENTS ? batch.n : 0;
     }
     cr_expect_eq(n, N_KEYS);
-    cr_expect_gt(n_waits, 0);
+    cr_expect_gt(n_waits, 5);
     watch_remove(fx.kv, &watch);
 }
 

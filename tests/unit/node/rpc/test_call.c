@@ -98,8 +98,7 @@ Test(call, a_physical_compaction_is_answered_when_the_rows_are_gone)
                      &etcdserverpb__compaction_response__descriptor),
                  GRPC_OK, "%s", answer_text);
 
-    /* Up to three tasks of the storage thread, of at most 20 ms each. */
-    cr_assert_leq(sim_world_now(world) - began, 70 * SIM_MS, "no timer");
+    cr_assert_leq(sim_world_now(world) - began, 40 * SIM_MS, "no timer");
     cr_assert(kv_compaction_done(members[1].node->kv));
     cr_assert_eq(
         ((const Etcdserverpb__CompactionResponse *)answer_reply)->header->revision, 51);
