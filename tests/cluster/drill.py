@@ -12,6 +12,7 @@ import collections
 import glob
 import os
 import random
+import select
 import shutil
 import subprocess
 import time
@@ -30,6 +31,21 @@ def wait_for_backup_processes(backups):
     """They archive the last entries after their member has died."""
     for lock in glob.glob(backups + "/*/LOCK"):
         subprocess.run(["flock", "--timeout", "30", lock, "true"], check=True)
+
+
+def kill_with_backup_process(member):
+    """Waits for the process too, which may not have locked a backup directory yet."""
+    member.pause()
+    children = []
+    for path in glob.glob("/proc/%d/task/*/children" % member.process.pid):
+        with open(path, encoding="ascii") as file:
+            children += [os.pidfd_open(int(pid)) for pid in file.read().split()]
+    member.kill()
+    for child in children:
+        exited = select.poll()
+        exited.register(child, select.POLLIN)
+        assert exited.poll(30000), "the backup process is still running"
+        os.close(child)
 
 
 class Drill:
@@ -104,7 +120,7 @@ class Drill:
 
     def stop_all(self):
         for member in self.primary.running():
-            member.kill()
+            kill_with_backup_process(member)
         wait_for_backup_processes(self.backups)
 
     # ---- daily work ----
