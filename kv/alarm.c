@@ -185,9 +185,8 @@ static bool txn_changes(const Kvd__Command__Command *command)
     return !kv_txn_is_read_only(command->txn);
 }
 
-/* As etcd does it, and for what it does not have in the same sense. What a member does
- * by itself to clean up goes on. A read-only cluster still lets leases end, because a
- * mirror follows those. */
+/* The rules match etcd's and extend to kvd's locks. Automatic cleanup continues. A
+ * read-only cluster still lets leases end, because a mirror follows those. */
 static const struct rule {
     int request_case;
     bool (*needs_space)(const Kvd__Command__Command *command);

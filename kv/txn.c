@@ -230,8 +230,8 @@ static enum api_status count_range(struct txn *txn, const Etcdserverpb__RequestO
     return API_OK;
 }
 
-/* A long read of several ranges learns its size before it fetches a value. One range does
- * that by itself. */
+/* A long read of several ranges learns its size before it fetches a value. A single range
+ * checks its own size. */
 static void measure(struct txn *txn, const Etcdserverpb__TxnRequest *req)
 {
     struct reply before = *txn->reply;

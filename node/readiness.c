@@ -31,8 +31,9 @@ static bool is_held_up(const struct node *node)
            kv_applied_index(node->kv) >= node->status.commit_index;
 }
 
-/* The state has been served before: it holds this member's announcement, and did not have
- * to begin anew since. It has caught up with what it acknowledged then. */
+/* Whether this member has served from this state before: the state holds its
+ * announcement, has not been reset since, and includes everything that the member
+ * acknowledged. */
 static bool is_whole(const struct node *node)
 {
     const struct kv_member *members;

@@ -69,7 +69,7 @@ static void pin(struct kv *kv)
     }
 }
 
-/* SQLite ends a read transaction by itself when the disk fails. */
+/* SQLite ends a read transaction automatically when the disk fails. */
 void history_unpin(struct kv *kv)
 {
     if (!kv->pinned) {

@@ -1,9 +1,9 @@
 /* Schedules the storage thread.
  *
- * A batch is written when it is full, when somebody waits for it, or some time after the
+ * A batch is written when it is full, when a caller waits for it, or some time after the
  * batch before it. Its rows leave the tail only once the event loop's connection can see
  * them. If the disk is full the batch stays in the tail and is tried again; the member
- * goes on serving. A tail that is too long stops new entries (kv_may_begin).
+ * continues to serve. A tail that is too long stops new entries (kv_may_begin).
  *
  * A copy for another member is the database file itself, read while no checkpoint runs:
  * in WAL mode nothing else changes that file. */

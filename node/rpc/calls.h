@@ -88,7 +88,7 @@ struct call {
     struct raftlog_read read;
     bool permitted;   /* there may be an answer other than a refusal: authz.h */
     bool caught_up;   /* this member has been as far as the others since it came */
-    bool unconfirmed; /* it goes on without the quorum that it waited for: authz.h */
+    bool unconfirmed; /* continues although no quorum responded: authz.h */
     bool reading;     /* raftlog has the read */
     bool whole;       /* it reads nothing while a command is under way */
     int read_rc;
