@@ -250,14 +250,6 @@ static void try_replace(struct node *node)
     replace(node, &of);
 }
 
-bool snapshot_install_waits(const struct node *node)
-{
-    struct fetch_begin of;
-
-    return snapshot_source_waits(&node->snapshot_install.copy) ||
-           snapshot_receive_ready(&node->snapshot_install.fetch, &of) != NULL;
-}
-
 void snapshot_install_quiet(struct node *node, uint64_t now_ms)
 {
     snapshot_source_continue(&node->snapshot_install.copy, now_ms);

@@ -41,9 +41,6 @@ bool snapshot_install_repairs(const struct node *node);
 /* Advances the transfers. Call once per loop iteration. */
 void snapshot_install_continue(struct node *node, uint64_t now_ms);
 
-/* Whether work is waiting for the state machine to have no open batch. */
-bool snapshot_install_waits(const struct node *node);
-
 /* Call with no open batch. Starts a snapshot for other members, or switches to a received
  * one. */
 void snapshot_install_quiet(struct node *node, uint64_t now_ms);

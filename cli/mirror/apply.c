@@ -63,7 +63,6 @@ int apply_revisions(struct mirror *m, struct batch *batch, int64_t revision,
     int rc;
 
     mark.revision = revision;
-    mark.timeline = mirror_timeline(m);
     rc = commit(m, batch->changes, batch->n, &mark, err);
     if (rc != SIDE_TOO_BIG) {
         return rc;
@@ -74,6 +73,5 @@ int apply_revisions(struct mirror *m, struct batch *batch, int64_t revision,
     rc = rc == 0 ? apply_changes(m, batch->changes, batch->n, err) : rc;
     mark.state = MARK_EXACT;
     mark.revision = revision;
-    mark.timeline = mirror_timeline(m);
     return rc == 0 ? state_save(m, &mark, err) : rc;
 }

@@ -40,27 +40,13 @@ static void differ(struct check *check, const char *what, struct slice key)
     free(text);
 }
 
-/* *lives: it is there. */
-static int find_lease(struct side *side, int64_t id, bool *lives, struct err *err)
-{
-    struct kvd_lease_state *state;
-    struct kvd_error why;
-    int rc = kvd_lease_get(side->kvd, id, false, &state, &why);
-
-    if (rc != 0) {
-        return side_fail(side, rc, &why, err);
-    }
-    *lives = state->ttl_s >= 0;
-    kvd_lease_state_free(state);
-    return 0;
-}
-
 /* A key whose lease has ended since then comes without it, and its deletion behind it. */
 static int compare_lease(struct compare *compare, const Mvccpb__KeyValue *from,
                          const Mvccpb__KeyValue *to, struct err *err)
 {
     bool lives = true;
-    int rc = to->lease == 0 ? find_lease(&compare->m->from, from->lease, &lives, err) : 0;
+    int rc =
+        to->lease == 0 ? side_has_lease(&compare->m->from, from->lease, &lives, err) : 0;
 
     if (rc == 0 && lives) {
         differ(compare->check, "different lease", slice_of_data(from->key));
@@ -120,8 +106,8 @@ static int check_lease(struct mirror *m, int64_t id, struct check *check, struct
     for (int waited_ms = 0; rc == 0 && here && !there && waited_ms < GRACE_MS;
          waited_ms += 500) {
         rc = mirror_wait(m, 500);
-        rc = rc == 0 ? find_lease(&m->from, id, &here, err) : rc;
-        rc = rc == 0 ? find_lease(&m->to, id, &there, err) : rc;
+        rc = rc == 0 ? side_has_lease(&m->from, id, &here, err) : rc;
+        rc = rc == 0 ? side_has_lease(&m->to, id, &there, err) : rc;
     }
     if (rc == 0 && here && !there) {
         char text[32];

@@ -149,7 +149,6 @@ static int take_progress(struct follow *f, int64_t revision, struct err *err)
     }
     f->revision = revision;
     mark.revision = revision;
-    mark.timeline = mirror_timeline(f->m);
     rc = continuity_confirm(f->m, revision, err);
     return rc == 0 ? state_save(f->m, &mark, err) : rc;
 }

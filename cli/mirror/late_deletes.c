@@ -33,20 +33,6 @@ int source_mirrors_target(struct mirror *m, bool *is, struct err *err)
     return rc;
 }
 
-static int has_lease(struct side *side, int64_t id, bool *has, struct err *err)
-{
-    struct kvd_lease_state *state;
-    struct kvd_error why;
-    int rc = kvd_lease_get(side->kvd, id, false, &state, &why);
-
-    if (rc != 0) {
-        return side_fail(side, rc, &why, err);
-    }
-    *has = state->ttl_s >= 0;
-    kvd_lease_state_free(state);
-    return 0;
-}
-
 static int delete_unchanged(struct mirror *m, const Mvccpb__KeyValue *kv, struct err *err)
 {
     struct kvd_keys key = key_of_slice(slice_of_data(kv->key));
@@ -69,7 +55,7 @@ static int apply_delete(struct mirror *m, struct slice key, struct err *err)
     bool applies = rc == 0 && kv != NULL;
 
     if (applies && kv->lease != 0) {
-        rc = has_lease(&m->from, kv->lease, &applies, err);
+        rc = side_has_lease(&m->from, kv->lease, &applies, err);
     }
     if (rc == 0 && applies && kv->mod_revision <= m->cutover.revision) {
         rc = delete_unchanged(m, kv, err);

@@ -49,13 +49,7 @@ static int64_t number_at(const json_t *object, const char *member)
 
 uint64_t mark_prefix(struct slice prefix)
 {
-    struct digest *digest = digest_new();
-    uint64_t value;
-
-    digest_add(digest, prefix.ptr, prefix.len);
-    value = digest_value(digest);
-    digest_free(digest);
-    return value;
+    return digest_of(prefix.ptr, prefix.len);
 }
 
 char *mark_write(const struct mark *mark)

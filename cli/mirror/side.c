@@ -148,6 +148,20 @@ int side_look(struct side *side, struct slice key, struct arena *arena,
     return 0;
 }
 
+int side_has_lease(struct side *side, int64_t id, bool *has, struct err *err)
+{
+    struct kvd_lease_state *state;
+    struct kvd_error why;
+    int rc = kvd_lease_get(side->kvd, id, false, &state, &why);
+
+    if (rc != 0) {
+        return side_fail(side, rc, &why, err);
+    }
+    *has = state->ttl_s >= 0;
+    kvd_lease_state_free(state);
+    return 0;
+}
+
 int side_page_code(int rc, const struct err *err)
 {
     return rc == ERR_REFUSED && says(err->text, API_COMPACTED) ? (int)SIDE_COMPACTED : rc;

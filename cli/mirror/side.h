@@ -56,6 +56,8 @@ int side_commit(struct side *side, struct kvd_txn *txn, int64_t *revision,
 int side_look(struct side *side, struct slice key, struct arena *arena,
               const Mvccpb__KeyValue **kv, struct err *err);
 
+int side_has_lease(struct side *side, int64_t id, bool *has, struct err *err);
+
 /* Classifies an error from cli/pages.h. */
 int side_page_code(int rc, const struct err *err);
 

@@ -23,13 +23,7 @@
 
 uint64_t backup_history_name(const char *member_name)
 {
-    struct digest *digest = digest_new();
-    uint64_t value;
-
-    digest_add(digest, member_name, strlen(member_name));
-    value = digest_value(digest);
-    digest_free(digest);
-    return value;
+    return digest_of(member_name, strlen(member_name));
 }
 
 /* The caller frees the result. */
@@ -127,14 +121,10 @@ void backup_history_read(struct backup_history *out, const char *folder)
 int backup_history_write(const struct backup_history *history, const char *folder,
                          struct err *err)
 {
-    char *found = read_text(folder);
     char *text = render(history);
-    int rc = strcmp(found, text) == 0
-                 ? 0
-                 : atomic_file_replace(disk_posix(), folder, BACKUP_HISTORY, text, err);
+    int rc = atomic_file_replace(disk_posix(), folder, BACKUP_HISTORY, text, err);
 
     free(text);
-    free(found);
     return rc;
 }
 

@@ -23,7 +23,7 @@ uint64_t backup_history_name(const char *member_name);
 /* A missing or damaged file yields an empty history. */
 void backup_history_read(struct backup_history *out, const char *folder);
 
-/* Writes the file durably, unless it already has this content. */
+/* Replaces the file durably. */
 int backup_history_write(const struct backup_history *history, const char *folder,
                          struct err *err);
 

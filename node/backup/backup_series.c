@@ -4,6 +4,7 @@
 #include "node/backup/backup_series.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/disk_posix.h"
 #include "base/mem.h"
@@ -52,6 +53,7 @@ int backup_series_record(const char *folder, const struct backup_order *order,
     const struct timeline *last = timelines_last(&order->history.timelines);
     struct backup_history *stored;
     bool is_behind;
+    bool is_same;
 
     if (last == NULL) {
         return 0;
@@ -59,6 +61,7 @@ int backup_series_record(const char *folder, const struct backup_order *order,
     stored = mem_alloc(sizeof(*stored));
     backup_history_read(stored, folder);
     is_behind = timelines_find(&stored->timelines, last->id) + 1 < stored->timelines.n;
+    is_same = memcmp(stored, &order->history, sizeof(*stored)) == 0;
     free(stored);
-    return is_behind ? 0 : backup_history_write(&order->history, folder, err);
+    return is_behind || is_same ? 0 : backup_history_write(&order->history, folder, err);
 }

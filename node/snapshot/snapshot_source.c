@@ -247,12 +247,6 @@ void snapshot_source_continue(struct snapshot_source *copy, uint64_t now_ms)
     }
 }
 
-bool snapshot_source_waits(const struct snapshot_source *copy)
-{
-    return !copy->working && (copy->state == COPY_ASKED ||
-                              (copy->state == COPY_FILLING && !copy->in_memory));
-}
-
 uint64_t snapshot_source_deadline_ms(const struct snapshot_source *copy)
 {
     if (copy->state == COPY_ASKED) {

@@ -84,9 +84,6 @@ void snapshot_source_leave(struct snapshot_source *copy, uint64_t id, uint64_t n
 struct backup_about snapshot_source_about(const struct snapshot_source *copy,
                                           uint64_t cluster, uint64_t member);
 
-/* It waits for a turn without a batch of the state machine that is open. */
-bool snapshot_source_waits(const struct snapshot_source *copy);
-
 /* Once a turn, while no batch is open: begins, fills, ends. */
 void snapshot_source_continue(struct snapshot_source *copy, uint64_t now_ms);
 uint64_t snapshot_source_deadline_ms(const struct snapshot_source *copy);

@@ -39,3 +39,8 @@ uint64_t digest_value(const struct digest *digest)
 {
     return XXH3_64bits_digest(state_of(digest));
 }
+
+uint64_t digest_of(const void *bytes, size_t len)
+{
+    return XXH3_64bits(bytes, len);
+}

@@ -15,4 +15,7 @@ void digest_add(struct digest *digest, const void *bytes, size_t len);
 /* Of what was added since the start. */
 uint64_t digest_value(const struct digest *digest);
 
+/* The digest of one piece. */
+uint64_t digest_of(const void *bytes, size_t len);
+
 #endif
