@@ -79,9 +79,9 @@ static void unqueue(struct watch *watch, struct watch_news *news)
     watch->queued -= news->bytes;
 }
 
-/* What a reader that lags behind need not be told: a loss that is over, all but the last
- * progress. So only events can fill the queue. True: the new one need not be told either.
- */
+/* Bounds what a lagging reader is told between two events: the last progress, and one
+ * loss of the connection. The loss is never dropped, because the events after it may come
+ * from a server with another history. Returns true if the new news is redundant too. */
 static bool supersede(struct watch *watch, enum watch_kind kind)
 {
     struct watch_news *last = last_news(watch);
@@ -90,8 +90,7 @@ static bool supersede(struct watch *watch, enum watch_kind kind)
     if (last == NULL) {
         return false;
     }
-    drop_new = (kind == WATCH_RESUMED && last->kind == WATCH_LOST) ||
-               (kind == WATCH_LOST && last->kind == WATCH_RESUMED);
+    drop_new = kind == WATCH_LOST && last->kind == WATCH_RESUMED;
     if (drop_new || (kind == WATCH_PROGRESS && last->kind == WATCH_PROGRESS)) {
         unqueue(watch, last);
         watch_news_free(last);

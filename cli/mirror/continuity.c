@@ -36,6 +36,36 @@ static int diverged(struct mirror *m, char *evidence, struct err *err)
     return rc;
 }
 
+/* ---- by the connection ---- */
+
+/* A source without timelines is known to be the same only while the connection to it
+ * lasts. A watch without events reports when the connection is lost. */
+static int watch_connection(struct mirror *m, struct err *err)
+{
+    struct kvd_keys keys = {.span = KVD_PREFIX, .key = bytes_of_slice(m->scope.from)};
+    struct kvd_watch_options options = {
+        .timeout_ms = SIDE_CALL_MS, .no_puts = true, .no_deletes = true};
+    struct kvd_error why;
+    int rc = kvd_watch_open(m->from.kvd, keys, &options, &m->connection, &why);
+
+    return rc == 0 ? 0 : side_fail(&m->from, rc, &why, err);
+}
+
+static bool has_reconnected(struct mirror *m)
+{
+    const struct kvd_news *news;
+    struct kvd_error why;
+
+    return m->connection != NULL &&
+           kvd_watch_next(m->connection, 0, &news, &why) != KVD_TIMEOUT;
+}
+
+void continuity_close(struct mirror *m)
+{
+    kvd_watch_close(m->connection);
+    m->connection = NULL;
+}
+
 /* ---- by the data ---- */
 
 struct evidence {
@@ -97,6 +127,10 @@ int continuity_check(struct mirror *m, struct err *err)
     const struct mark *mark = &m->mark;
     int rc = continuity_read(m, err);
 
+    continuity_close(m);
+    if (rc == 0 && mirror_timeline(m) == 0) {
+        rc = watch_connection(m, err);
+    }
     if (rc != 0 || mark->state == MARK_NONE || m->replaces) {
         return rc;
     }
@@ -130,6 +164,9 @@ int continuity_confirm(struct mirror *m, int64_t revision, struct err *err)
     uint64_t timeline = mirror_timeline(m);
     int rc = timeline != 0 && revision > m->confirmed ? continuity_read(m, err) : 0;
 
+    if (rc == 0 && has_reconnected(m)) {
+        return err_set(err, ERR_STALE, "reconnected to the source");
+    }
     return rc == 0 && mirror_timeline(m) != timeline
                ? err_set(err, ERR_STALE, "the source has begun a new timeline")
                : rc;

@@ -11,7 +11,10 @@
 int continuity_check(struct mirror *m, struct err *err);
 
 /* Call before storing a position that the source's watch reported. Returns ERR_STALE if
- * the source has begun another timeline since continuity_check. */
+ * the source has begun another timeline since continuity_check, or has none and was
+ * disconnected. */
 int continuity_confirm(struct mirror *m, int64_t revision, struct err *err);
+
+void continuity_close(struct mirror *m);
 
 #endif

@@ -128,6 +128,7 @@ static int visit(void *owner, const Mvccpb__KeyValue *from, const Mvccpb__KeyVal
     m->report.compared += from != NULL;
     if (m->report.compared % KEYS_PER_TICK == 0) {
         rc = pool_failed(m->pool) != 0 ? pool_wait(m->pool, err) : mirror_tick(m, err);
+        rc = rc == 0 ? continuity_confirm(m, 0, err) : rc;
     }
     return rc == 0 ? compare(copy, from, to, err) : rc;
 }
@@ -222,8 +223,9 @@ int copy_run(struct mirror *m, struct err *err)
     rc = state_save(m, &mark, err);
     m->replaces &= rc != 0;
     rc = rc == 0 ? run(&copy, mark.revision, err) : rc;
-    if (rc == 0 && mark.timeline != 0) { /* the source may have changed during the copy */
-        rc = continuity_check(m, err);
+    if (rc == 0) { /* the source may have changed during the copy */
+        rc = mark.timeline != 0 ? continuity_check(m, err)
+                                : continuity_confirm(m, mark.revision, err);
     }
     if (rc == 0) {
         mark.state = MARK_EXACT;

@@ -295,6 +295,7 @@ enum exit_code mirror_run(struct mirror *m, struct err *err)
         int64_t began_ms = clock_ms();
         int rc = attempt(m, err);
 
+        continuity_close(m);
         if (is_over(m, rc)) {
             return rc == ERR_CANCELED ? EXIT_OK : exit_code_of(rc);
         }

@@ -32,8 +32,9 @@ struct mirror {
     struct scope scope;
     struct side from;
     struct side to;
-    struct timelines timelines; /* of the source */
-    int64_t confirmed;          /* source revision at which they were read */
+    struct timelines timelines;   /* of the source */
+    int64_t confirmed;            /* source revision at which they were read */
+    struct kvd_watch *connection; /* to a source without timelines; else NULL */
     struct mark mark;
     int64_t mark_revision;  /* mod revision of the mark; 0: none */
     int64_t state_revision; /* of the target, when the mark was read */

@@ -51,17 +51,7 @@ static void close_client(struct kvd_watch *watch)
 
 /* ---- the server's side ---- */
 
-static int n_starts;
-static atomic_int n_losses; /* that were read */
-
-/* A loss that is over before it was read is never told. */
-static void wait_until_losses_are_read(void)
-{
-    for (int i = 0; i < 5000 && atomic_load(&n_losses) < n_starts; i++) {
-        usleep(1000);
-    }
-    n_starts++;
-}
+static atomic_int n_starts;
 
 static void note_start(struct slice message)
 {
@@ -74,7 +64,7 @@ static void note_start(struct slice message)
                  ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST);
     starts[server.n_connections - 1] = request->create_request->start_revision;
     arena_close(&arena);
-    wait_until_losses_are_read();
+    n_starts++;
 }
 
 static void respond(struct wire_call *call, Etcdserverpb__WatchResponse *res,
@@ -128,7 +118,6 @@ static const struct kvd_news *next(struct kvd_watch *watch, enum kvd_news_kind k
 
     cr_assert_eq(kvd_watch_next(watch, 5000, &news, &err), 0, "%s", err.text);
     cr_assert_eq(news->kind, kind, "kind %d: %s", news->kind, news->error.text);
-    atomic_fetch_add(&n_losses, kind == KVD_NEWS_DISCONNECTED);
     return news;
 }
 
@@ -160,6 +149,27 @@ static void lose_after_two(struct script_server *s, struct wire_call *call,
         say_created(call, 14);
         say_events(call, 12, 15, false); /* 12 is one too many */
     }
+}
+
+Test(kvd_watch, a_reader_that_lags_still_sees_the_reconnection, .timeout = 60)
+{
+    struct kvd_watch *watch;
+    struct kvd_watch *later;
+
+    open_client(lose_after_two);
+    cr_assert_eq(kvd_watch_open(client, kvd_prefix("k"), NULL, &watch, &err), 0);
+    while (n_starts < 2) {
+        usleep(1000);
+    }
+    /* Its confirmation follows the resumed watch's events on the same connection. */
+    cr_assert_eq(kvd_watch_open(client, kvd_prefix("k"), NULL, &later, &err), 0);
+    kvd_watch_close(later);
+
+    expect_events(watch, 11, 12);
+    next(watch, KVD_NEWS_DISCONNECTED);
+    next(watch, KVD_NEWS_RESUMED);
+    expect_events(watch, 13, 15);
+    close_client(watch);
 }
 
 Test(kvd_watch, resumes_behind_the_last_event_without_repeating_any)
@@ -492,7 +502,6 @@ Test(kvd_watch, callbacks_get_the_same_and_may_close_the_watch)
     struct kvd_watch *watch;
     struct kvd_watch *second;
 
-    atomic_store(&n_losses, 100); /* whether they are told does not matter here */
     open_client(lose_after_two);
     cr_assert_eq(kvd_watch_open(client, kvd_prefix("k"), &options, &watch, &err), 0);
     for (int i = 0; i < 500 && last_told(&told) < 15; i++) {
