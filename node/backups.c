@@ -261,6 +261,21 @@ static void describe_history(const struct kv *kv, struct backup_history *out)
     }
 }
 
+/* Changes when a restored cluster begins its history and when a member starts for the
+ * first time. A restore of the remaining members depends on both, so the process is told
+ * at once. */
+static size_t count_unstarted(const struct kv *kv)
+{
+    const struct kv_member *members;
+    size_t n = kv_members(kv, &members);
+    size_t count = kv_is_just_restored(kv);
+
+    for (size_t i = 0; i < n; i++) {
+        count += members[i].store_id == 0;
+    }
+    return count;
+}
+
 static void tell(struct node *node, uint64_t now_ms, bool last)
 {
     const struct snapshot_source *copy = &node->snapshot_install.copy;
@@ -285,6 +300,7 @@ static void tell(struct node *node, uint64_t now_ms, bool last)
         order.about.taken_ms = taken_ms(backups, copy);
     }
     backups->told_index = order.mark.index;
+    backups->told_unstarted = count_unstarted(node->kv);
     if (kv_is_just_restored(node->kv)) {
         order.mark.index = 0; /* the new history has not begun: nothing to back up yet */
     }
@@ -298,7 +314,12 @@ void backups_turn(struct node *node, uint64_t now_ms)
     struct backups *backups = &node->backups;
 
     if (node->config->backup_dir == NULL || backups->starting ||
-        now_ms < backups->due_ms || node->state == NODE_STOPPING) {
+        node->state == NODE_STOPPING) {
+        return;
+    }
+    if (now_ms < backups->due_ms &&
+        (backups->link == NO_LINK || backups->told_unstarted == 0 ||
+         backups->told_unstarted == count_unstarted(node->kv))) {
         return;
     }
     backups->news.on = true;

@@ -25,6 +25,7 @@ struct backups {
     uint64_t due_ms; /* next message or next start attempt */
     uint64_t heard_ms;
     uint64_t told_index;
+    size_t told_unstarted;
     int64_t complete_ms; /* Unix time: see backup_order */
     int64_t began_ms;    /* Unix time at which the member started */
     uint32_t wants;      /* the snapshot request being served */

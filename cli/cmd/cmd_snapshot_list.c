@@ -6,6 +6,7 @@
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
 #include "node/backup/backup_branch.h"
+#include "node/backup/backup_folders.h"
 #include "node/backup/backup_plan.h"
 
 struct row {

@@ -8,106 +8,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
 
-#include "base/disk_posix.h"
 #include "base/mem.h"
 #include "node/backup/backup_branch.h"
-
-/* ---- folders ---- */
-
-struct names {
-    char **items;
-    size_t n;
-};
-
-static bool add_name(void *owner, const char *name)
-{
-    struct names *names = owner;
-
-    names->items = mem_grow(names->items, (names->n + 1) * sizeof(*names->items));
-    names->items[names->n++] = mem_strdup(name);
-    return true;
-}
-
-static int compare_names(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
-/* Skips what holds no backups. An unreadable directory with a member's name is an error,
- * because it may hold the newest ones. */
-static int add_folder(struct backup_folder **out, size_t *n, const char *path,
-                      struct err *err)
-{
-    struct backup_folder folder;
-    struct stat file;
-    struct err why;
-    int rc = backup_folder_read(&folder, path, &why);
-
-    if (rc == 0 && folder.n_states + folder.n_archives > 0) {
-        *out = mem_grow(*out, (*n + 1) * sizeof(**out));
-        (*out)[(*n)++] = folder;
-        return 0;
-    }
-    if (rc != 0 && folder.cluster != 0 &&
-        (stat(path, &file) != 0 || S_ISDIR(file.st_mode))) {
-        err_set(err, rc,
-                "%s. It may hold newer backups: make it readable, or specify one "
-                "member's directory",
-                why.text);
-    } else {
-        rc = 0;
-    }
-    backup_folder_close(&folder);
-    return rc;
-}
-
-int backup_folders_read(struct backup_folder **out, size_t *n, const char *path,
-                        struct err *err)
-{
-    struct names names = {0};
-    struct backup_folder folder;
-    int rc = backup_folder_read(&folder, path, err);
-
-    *out = NULL;
-    *n = 0;
-    backup_folder_close(&folder);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = add_folder(out, n, path, err);
-    if (*n == 0) {
-        disk_posix()->ops->list(disk_posix(), path, add_name, &names);
-        if (names.n > 0) {
-            qsort(names.items, names.n, sizeof(*names.items), compare_names);
-        }
-    }
-    for (size_t i = 0; i < names.n; i++) {
-        char *inner = mem_printf("%s/%s", path, names.items[i]);
-
-        rc = rc == 0 ? add_folder(out, n, inner, err) : rc;
-        free(inner);
-        free(names.items[i]);
-    }
-    free(names.items);
-    if (rc != 0) {
-        backup_folders_close(*out, *n);
-        *out = NULL;
-        *n = 0;
-        return rc;
-    }
-    return *n > 0 ? 0 : err_set(err, ERR_NOT_FOUND, "%s contains no kvd backup", path);
-}
-
-void backup_folders_close(struct backup_folder *folders, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        backup_folder_close(&folders[i]);
-    }
-    free(folders);
-}
+#include "node/backup/backup_folders.h"
 
 /* ---- the choice within one history ---- */
 
@@ -412,37 +317,18 @@ static int plan_target(const struct planning *p, const struct backup_folder *new
     return rc;
 }
 
-static bool is_unstarted(const struct backup_folder *folder, const char *member)
-{
-    for (size_t i = 0; i < folder->history->n_unstarted; i++) {
-        if (folder->history->unstarted[i] == backup_history_name(member)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* The first members of a restored cluster can be running and making backups before the
  * last is restored. That one needs the state that they started from, so their directories
  * are moved out of view. Returns the ID of their cluster, or 0. */
 static uint64_t hide_running_cluster(struct planning *p)
 {
-    const struct backup_folder *latest = NULL;
-    uint64_t cluster;
+    uint64_t cluster =
+        p->goal->member != NULL ? backup_folders_waiting(p->path, p->goal->member) : 0;
     size_t others = 0;
 
-    for (size_t i = 0; p->goal->member != NULL && i < p->n; i++) {
-        const struct backup_folder *folder = &p->folders[i];
-
-        if (latest == NULL ||
-            backup_folder_end(folder).at_ms > backup_folder_end(latest).at_ms) {
-            latest = folder;
-        }
-    }
-    if (latest == NULL || !is_unstarted(latest, p->goal->member)) {
+    if (cluster == 0) {
         return 0;
     }
-    cluster = latest->cluster;
     for (size_t i = 0; i < p->n; i++) {
         if (p->folders[i].cluster != cluster) {
             struct backup_folder moved = p->folders[i];
@@ -520,45 +406,4 @@ void backup_plan_close(struct backup_plan *plan)
     free(plan->notes);
     free(plan->folder);
     *plan = (struct backup_plan){0};
-}
-
-/* ---- what stays, what is due ---- */
-
-void backup_keep(const struct backup_folder *folder, size_t keep, int64_t interval_ms,
-                 bool *stays)
-{
-    int64_t last_ms = INT64_MAX;
-    size_t regular = 0;
-    size_t more = 0;
-
-    for (size_t i = folder->n_states; i-- > 0;) {
-        int64_t at_ms = folder->states[i].name.at_ms;
-
-        stays[i] = false;
-        if (regular < keep && (regular == 0 || at_ms <= last_ms - interval_ms / 2)) {
-            stays[i] = true;
-            regular++;
-            last_ms = at_ms;
-        } else if (regular < keep && more < keep) {
-            stays[i] = true;
-            more++;
-        }
-    }
-}
-
-static int64_t slot(int64_t at_ms, uint64_t id, int64_t interval_ms)
-{
-    return (at_ms + (int64_t)(id % (uint64_t)interval_ms)) / interval_ms;
-}
-
-bool backup_is_due(const struct backup_folder *folder, uint64_t id, int64_t interval_ms,
-                   int64_t now_ms)
-{
-    for (size_t i = 0; i < folder->n_states; i++) {
-        if (slot(folder->states[i].name.at_ms, id, interval_ms) ==
-            slot(now_ms, id, interval_ms)) {
-            return false;
-        }
-    }
-    return true;
 }

@@ -1,4 +1,4 @@
-/* Selects the files that a restore needs and the files that can be deleted. */
+/* Selects the files that a restore needs. */
 #ifndef KVD_NODE_BACKUP_BACKUP_PLAN_H
 #define KVD_NODE_BACKUP_BACKUP_PLAN_H
 
@@ -46,24 +46,8 @@ int backup_plan_make(struct backup_plan *out, const char *path,
                      const struct backup_goal *goal, struct err *err);
 void backup_plan_close(struct backup_plan *plan);
 
-/* Lists the directories that contain backups: path itself or its subdirectories. The
- * caller closes each and frees the list. Returns ERR_NOT_FOUND if there are none. */
-int backup_folders_read(struct backup_folder **out, size_t *n, const char *path,
-                        struct err *err);
-void backup_folders_close(struct backup_folder *folders, size_t n);
-
 /* Formats a time in the local time zone, as --to-time accepts it. */
 #define BACKUP_MOMENT_MAX 32
 void backup_moment(int64_t at_ms, char out[BACKUP_MOMENT_MAX]);
-
-/* Marks the snapshots to retain: `keep` of them about interval_ms apart, plus up to as
- * many of the newest ones in between, which were taken to close archive gaps. The newest
- * snapshot is always retained. */
-void backup_keep(const struct backup_folder *folder, size_t keep, int64_t interval_ms,
-                 bool *stays);
-
-/* The member ID staggers backup times across the interval. */
-bool backup_is_due(const struct backup_folder *folder, uint64_t id, int64_t interval_ms,
-                   int64_t now_ms);
 
 #endif

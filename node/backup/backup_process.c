@@ -34,7 +34,7 @@
 #include "node/backup/backup_archiver.h"
 #include "node/backup/backup_link.h"
 #include "node/backup/backup_make.h"
-#include "node/backup/backup_plan.h"
+#include "node/backup/backup_schedule.h"
 #include "node/backup/backup_series.h"
 #include "node/backup/backup_sync.h"
 #include "node/datadir/atomic_file.h"

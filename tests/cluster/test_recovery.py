@@ -11,6 +11,7 @@ import unittest
 import kvctl
 import report
 from cluster import Cluster, eventually, is_kvd
+from drill import wait_for_backup_processes
 from test_archive import folder_of, listed, reaches, restore, schedule, shown
 
 
@@ -32,6 +33,7 @@ def start_with_backups(cluster):
 def stop(cluster):
     for member in cluster.running():
         member.terminate()
+    wait_for_backup_processes(cluster.extra["--backup-dir"])
 
 
 def damage(path):
@@ -184,6 +186,31 @@ class Recovery(unittest.TestCase):
             cluster.start(last)
             cluster.wait_ready()
             self.assertEqual({kv.key for kv in cluster.wait_equal().kvs}, {b"old", b"new"})
+
+    def test_a_member_that_never_ran_joins_the_newest_of_two_restored_clusters(self):
+        with Cluster("recovery-first", size=1) as first, Cluster("recovery-second") as second, \
+                Cluster("recovery-third") as third:
+            folder = start_with_backups(first)
+            archive(first, folder, b"first")
+            stop(first)
+            for cluster in (second, third):
+                known = set(glob.glob(folder + "/*"))
+                cluster.extra.update(first.extra)
+                for member in cluster.members[:2]:
+                    self.assertEqual(restore(cluster, member, folder).returncode, 0)
+                    cluster.start(member)
+                cluster.wait_ready(*cluster.running())
+                eventually("both make backups", lambda: len(
+                    {os.path.dirname(path) for path in glob.glob(folder + "/*/*.db")} - known) == 2)
+                stop(cluster)
+            # The directories of the third cluster as they are before its first backup.
+            for directory in set(glob.glob(folder + "/*")) - known:
+                for path in glob.glob(directory + "/2*"):
+                    os.remove(path)
+            done = restore(third, third.members[2], folder)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            third.start_and_wait()
+            self.assertEqual([kv.key for kv in third.wait_equal().kvs], [b"first"])
 
     def test_a_time_is_found_after_a_clock_step(self):
         with Cluster("recovery-clock", size=1) as cluster:

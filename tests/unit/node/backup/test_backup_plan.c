@@ -2,6 +2,7 @@
 
 #include <time.h>
 
+#include "node/backup/backup_schedule.h"
 #include "tests/unit/node/backup/folders.h"
 
 #define HOUR 3600000

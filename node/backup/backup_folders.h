@@ -1,0 +1,20 @@
+/* Lists the backup directories of all members under one path. */
+#ifndef KVD_NODE_BACKUP_BACKUP_FOLDERS_H
+#define KVD_NODE_BACKUP_BACKUP_FOLDERS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "node/backup/backup_folder.h"
+
+/* Lists the directories that contain backups: path itself or its subdirectories. The
+ * caller closes each and frees the list. Returns ERR_NOT_FOUND if there are none. */
+int backup_folders_read(struct backup_folder **out, size_t *n, const char *path,
+                        struct err *err);
+void backup_folders_close(struct backup_folder *folders, size_t n);
+
+/* Returns the ID of the cluster that was active last if the member has never run in it,
+ * or else 0. Directories that have no backup yet count too. */
+uint64_t backup_folders_waiting(const char *path, const char *member);
+
+#endif
