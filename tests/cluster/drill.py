@@ -174,6 +174,7 @@ class Drill:
         """Deletes or damages one file. Nothing can detect the loss of all evidence."""
         if self.lost_file:
             return
+        eventually("a backup", lambda: glob.glob(self.backups + "/*/*.db"))
         self.stop_all()
         path = self.dice.choice(sorted(
             path for path in glob.glob(self.backups + "/*/*")

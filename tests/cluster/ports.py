@@ -1,29 +1,27 @@
 """Free ports on loopback, below the range from which the kernel gives ports to clients.
 
-A file lock for each port taken keeps test programs that run side by side apart.
+Each port is reserved by binding an abstract Unix socket that is named after it. This separates all
+test programs on the machine, also those of different checkouts.
 """
 
-import fcntl
 import os
 import random
 import socket
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-LOCKS = os.path.join(ROOT, "build", "ports")
 LOWEST, HIGHEST = 20000, 29999
 TRIES = 1000
 
-held = []  # open lock files: released when this process ends
+held = []  # reservations: released when this process ends
 
 
 def take():
     """Returns a port that nobody listens on and no other test program will take."""
-    os.makedirs(LOCKS, exist_ok=True)
     for _ in range(TRIES):
         port = random.randint(LOWEST, HIGHEST)
-        lock = open(os.path.join(LOCKS, str(port)), "w", encoding="ascii")
+        lock = socket.socket(socket.AF_UNIX)
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock.bind("\0kvd-test-port-%d" % port)
             with socket.socket() as probe:
                 probe.bind(("127.0.0.1", port))
         except OSError:
