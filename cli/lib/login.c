@@ -142,7 +142,9 @@ int login_read_token(const char *path, struct buf *out, struct err *err)
     if (rc != 0) {
         return rc;
     }
-    buf_append(out, "", 1);
+    if (buf_append(out, "", 1) != 0) {
+        return err_set(err, ERR_TOO_BIG, "%s is too large for an auth token", path);
+    }
     text = (char *)buf_slice(out).ptr;
     buf_consume(out, strspn(text, blanks));
     text = (char *)buf_slice(out).ptr;

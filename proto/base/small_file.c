@@ -40,22 +40,20 @@ static int cannot_read(const char *path, struct err *err)
 
 static int read_all(int fd, const char *path, struct buf *out, struct err *err)
 {
+    uint8_t piece[PIECE];
     ssize_t n;
+    int rc = 0;
 
-    do {
-        uint8_t *room = buf_reserve(out, PIECE);
-
-        if (room == NULL) {
-            return err_set(err, ERR_TOO_BIG, "%s is larger than %zu KiB", path,
-                           out->max / 1024);
-        }
-        n = read(fd, room, PIECE);
+    while (rc == 0 && (n = read(fd, piece, sizeof(piece))) != 0) {
         if (n < 0) {
-            return cannot_read(path, err);
+            rc = cannot_read(path, err);
+        } else if (buf_append(out, piece, (size_t)n) != 0) {
+            rc = err_set(err, ERR_TOO_BIG, "%s is larger than %zu KiB", path,
+                         out->max / 1024);
         }
-        buf_commit(out, (size_t)n);
-    } while (n > 0);
-    return 0;
+    }
+    explicit_bzero(piece, sizeof(piece));
+    return rc;
 }
 
 int small_file_read(const char *path, struct buf *out, struct err *err)

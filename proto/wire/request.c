@@ -12,6 +12,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/mem.h"
 #include "base/utf8.h"
@@ -150,12 +151,17 @@ static void keep(struct request *request, struct buf *buf, struct slice value,
     *out = (const char *)room;
 }
 
+/* The scheme is case-insensitive, and one or more spaces follow it (RFC 9110, 11.1). */
 static void keep_token(struct request *request, struct slice value)
 {
     static const char bearer[] = "Bearer ";
+    size_t skip = sizeof(bearer) - 1;
 
-    if (starts_with(value, bearer)) {
-        value = slice_of(value.ptr + sizeof(bearer) - 1, value.len - sizeof(bearer) + 1);
+    if (value.len >= skip && strncasecmp((const char *)value.ptr, bearer, skip) == 0) {
+        while (skip < value.len && value.ptr[skip] == ' ') {
+            skip++;
+        }
+        value = slice_of(value.ptr + skip, value.len - skip);
     }
     keep(request, &request->token, value, &request->md.token);
 }

@@ -102,3 +102,19 @@ Test(small_file, a_byte_order_mark_is_no_part_of_the_text)
     cr_assert(slice_eq(buf_slice(&bytes), slice_str("text")));
     buf_close(&bytes);
 }
+
+Test(small_file, the_limit_of_the_buffer_is_the_limit_of_the_file)
+{
+    const size_t size = 1000 * sizeof(masked);
+    struct buf fits = BUF_INIT(size);
+    struct buf too_small = BUF_INIT(size - 1);
+
+    write_secrets(1000);
+
+    cr_expect_eq(small_file_read(path, &fits, NULL), 0);
+    cr_expect_eq(buf_len(&fits), size);
+    cr_expect_eq(small_file_read(path, &too_small, NULL), ERR_TOO_BIG);
+    unlink(path);
+    buf_close(&fits);
+    buf_close(&too_small);
+}

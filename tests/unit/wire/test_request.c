@@ -53,6 +53,12 @@ Test(request, token_outranks_authorization_in_any_order, .init = start, .fini = 
     cr_assert_str_eq(request.md.token, "second", "of two the first counts");
 }
 
+Test(request, bearer_has_any_case_and_any_number_of_spaces, .init = start, .fini = stop)
+{
+    add("authorization", "bEARER   Token");
+    cr_assert_str_eq(request.md.token, "Token");
+}
+
 Test(request, authorization_needs_no_bearer, .init = start, .fini = stop)
 {
     add("authorization", "plain.7");
