@@ -364,6 +364,7 @@ static int check_files(const struct config *config, struct err *err)
     }
     if (rc == 0 && config->token_issuers != NULL) {
         rc = issuers_read(&issuers, config->token_issuers, err);
+        rc = rc == 0 ? issuers_load_keys(issuers, err) : rc;
     }
     signer_close(signer);
     issuers_close(issuers);

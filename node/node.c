@@ -703,6 +703,8 @@ void node_get_health(struct node *node, struct health *out)
         .cluster_version = kv_cluster_version(node->kv),
         .member_id = node->members.self,
         .name = node->config->name,
+        .n_issuers_failing = node->authn.issuers.n_failing,
+        .n_key_commands = node->authn.issuers.n_runs,
         .backups = node->backups.news,
         .wall_ms = env_wall_ms(node->env),
     };

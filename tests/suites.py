@@ -80,13 +80,15 @@ SANITIZED["soak"] = SANITIZED["check"] + (
 # Suites that also run against the ThreadSanitizer build, and the faults of its short chaos run.
 TSAN = {"check": ("cluster/database_file",)}
 TSAN["soak"] = TSAN["check"] + (
-    "cluster/archive", "cluster/audit", "cluster/issuers", "cluster/state_streaming", "cluster/tls")
+    "cluster/archive", "cluster/audit", "cluster/issuers", "cluster/key_rotation",
+    "cluster/state_streaming", "cluster/tls")
 CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
-    "cluster/hostile", "cluster/recovery", "cluster/runbooks", "cluster/space",
+    "cluster/hostile", "cluster/key_rotation", "cluster/recovery", "cluster/runbooks",
+    "cluster/space",
     "cluster/watch_streams", "interop/mirror", "lint",
 )
 

@@ -52,6 +52,9 @@ static const struct {
     [FINDING_CERTIFICATE] =
         {"certificate-expires",
          "Renew the certificate. kvd reloads the files without a restart."},
+    [FINDING_ISSUER] = {"issuer-fails",
+                        "Fix the file or keys_command: until then the member may accept "
+                        "removed OIDC keys and reject new ones."},
     [FINDING_DISK_SLOW] = {"disk-slow",
                            "Every write waits for the disk: check for competing I/O, or "
                            "move the member to a faster disk."},

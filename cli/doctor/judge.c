@@ -266,6 +266,11 @@ static void judge_limits(const struct judging *judging, const struct source *sou
                                 (left_ms < 0 ? -left_ms : left_ms) / DAY_MS,
                                 left_ms < 0 ? " ago" : ""));
     }
+    for (size_t i = 0; i < report->n_issuer_failures; i++) {
+        findings_add(
+            judging->out, FINDING_ISSUER,
+            mem_printf("%s cannot load %s", source->name, report->issuer_failures[i]));
+    }
     if (report->listens_beyond && !report->auth_enabled && !report->demands_certs) {
         findings_add(
             judging->out, FINDING_OPEN,

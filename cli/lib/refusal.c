@@ -14,6 +14,7 @@ static const struct {
     {API_NOT_FOR_LEARNER, {true, NULL}},
     {API_NO_STATE, {true, NULL}},
     {API_DISK_FULL, {true, NULL}},
+    {API_TOKEN_KEYS_UNAVAILABLE, {true, "see token-issuers-failed in the server log"}},
     {API_UNHEALTHY,
      {true, "nothing was changed: members must have been connected for 5 seconds"}},
     {API_USER_EMPTY,

@@ -13,7 +13,7 @@ RUN make deb
 FROM debian:trixie-slim
 COPY --from=build /kvd/build/deb/kvd_*.deb /kvd/build/deb/kvctl_*.deb /packages/
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends adduser ca-certificates \
+    && apt-get install -y --no-install-recommends adduser ca-certificates curl \
     && adduser --system --group --uid 379 --home /var/lib/kvd --no-create-home kvd \
     && apt-get install -y --no-install-recommends /packages/*.deb \
     && rm -rf /packages /var/lib/apt/lists/*

@@ -92,6 +92,13 @@ groups:
           summary: >-
             {{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: "Renew it. See docs/tls.md."
+      - alert: KvdTokenIssuerFails
+        expr: kvd_token_issuers_failing{job="kvd"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load an OIDC issuer or its keys"
+          description: "kvctl doctor names the issuer and the error. See docs/oidc.md."
       - alert: KvdBackupFails
         expr: increase(kvd_backup_failures_total{job="kvd"}[1h]) > 0
         labels: {severity: warning}

@@ -16,29 +16,90 @@
 
 #define CLOCKS_DIFFER_S 60 /* a token may be as new as this before its time */
 
-/* ---- the files ---- */
+/* ---- sources of keys ---- */
 
-const char *issuers_watch(struct issuers *issuers, const char *path)
+static bool is_source(const struct key_source *source, const char *issuer,
+                      const char *text, const char *directory)
 {
-    struct issuers_file *file;
-
-    issuers->files =
-        mem_grow(issuers->files, (issuers->n_files + 1) * sizeof(*issuers->files));
-    file = &issuers->files[issuers->n_files++];
-    *file = (struct issuers_file){mem_strdup(path), file_mark_at(path)};
-    return file->path;
+    return strcmp(source->issuer, issuer) == 0 && strcmp(source->text, text) == 0 &&
+           (source->directory == NULL) == (directory == NULL);
 }
+
+/* Returns n_sources if there is none. */
+static size_t find_source(const struct issuers *issuers, const char *issuer,
+                          const char *text, const char *directory)
+{
+    size_t i = 0;
+
+    while (i < issuers->n_sources &&
+           !is_source(issuers->sources[i], issuer, text, directory)) {
+        i++;
+    }
+    return i;
+}
+
+void issuers_add_source(struct issuers *issuers, struct issuer *issuer, const char *text,
+                        const char *directory)
+{
+    size_t i = find_source(issuers, issuer->name, text, directory);
+
+    if (i == issuers->n_sources) {
+        issuers->sources =
+            mem_grow(issuers->sources, (i + 1) * sizeof(issuers->sources[0]));
+        issuers->sources[issuers->n_sources++] =
+            key_source_new(issuer->name, text, directory);
+    }
+    issuer->sources[issuer->n_sources++] = i;
+}
+
+/* A new source that has not loaded yet, perhaps because of a typo, starts with the keys
+ * of a source that it replaces. */
+static void inherit_keys(struct key_source *source, const struct issuers *issuers,
+                         struct issuers *old)
+{
+    for (size_t i = 0; i < old->n_sources && source->keys.n == 0; i++) {
+        struct key_source *replaced = old->sources[i];
+
+        if (strcmp(replaced->issuer, source->issuer) == 0 &&
+            find_source(issuers, replaced->issuer, replaced->text, replaced->directory) ==
+                issuers->n_sources) {
+            trusted_keys_move(&source->keys, &replaced->keys);
+        }
+    }
+}
+
+void issuers_inherit(struct issuers *issuers, struct issuers *old)
+{
+    for (size_t i = 0; i < issuers->n_sources; i++) {
+        struct key_source *source = issuers->sources[i];
+        size_t same = find_source(old, source->issuer, source->text, source->directory);
+
+        if (same < old->n_sources) {
+            issuers->sources[i] = old->sources[same];
+            old->sources[same] = source;
+        } else if (source->n_loads == 0 || key_source_is_stale(source)) {
+            inherit_keys(source, issuers, old);
+        }
+    }
+}
+
+int issuers_load_keys(struct issuers *issuers, struct err *err)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < issuers->n_sources; i++) {
+        rc = key_source_load(issuers->sources[i], err);
+    }
+    return rc;
+}
+
+/* ---- the file ---- */
 
 bool issuers_are_old(const struct issuers *issuers)
 {
-    for (size_t i = 0; i < issuers->n_files; i++) {
-        struct file_mark mark = file_mark_at(issuers->files[i].path);
+    struct file_mark mark = file_mark_at(issuers->path);
 
-        if (!file_mark_same(&mark, &issuers->files[i].mark)) {
-            return true;
-        }
-    }
-    return false;
+    return !file_mark_same(&mark, &issuers->mark);
 }
 
 static void free_texts(struct texts *texts)
@@ -55,7 +116,7 @@ static void free_issuer(struct issuer *issuer)
     free(issuer->prefix);
     free_texts(&issuer->audience);
     free_texts(&issuer->key_files);
-    trusted_keys_close(&issuer->keys);
+    free(issuer->key_command);
     for (size_t i = 0; i < issuer->n_rules; i++) {
         free(issuer->rules[i].claim);
         free(issuer->rules[i].value);
@@ -72,10 +133,11 @@ void issuers_close(struct issuers *issuers)
     for (size_t i = 0; i < ISSUERS_MAX; i++) {
         free_issuer(&issuers->items[i]);
     }
-    for (size_t i = 0; i < issuers->n_files; i++) {
-        free(issuers->files[i].path);
+    for (size_t i = 0; i < issuers->n_sources; i++) {
+        key_source_free(issuers->sources[i]);
     }
-    free(issuers->files);
+    free(issuers->sources);
+    free(issuers->path);
     free(issuers);
 }
 
@@ -207,25 +269,40 @@ static enum api_status check_claims(const struct issuer *issuer, const json_t *c
     return find_user(issuer, claims, out);
 }
 
-static enum api_status check_signature(const struct issuer *issuer, const json_t *header,
-                                       struct slice token)
+/* NULL: the algorithm is not supported. No key of an issuer is a shared secret. */
+static const struct jws_method *find_method(const json_t *header)
 {
     const char *alg = json_string_value(json_object_get(header, "alg"));
-    const char *id = json_string_value(json_object_get(header, "kid"));
     const struct jws_method *method = alg != NULL ? jws_find(alg) : NULL;
 
-    if (method == NULL) {
-        return API_TOKEN_KEY;
+    return method != NULL && method->key != EVP_PKEY_HMAC ? method : NULL;
+}
+
+/* While a source fails, this member cannot tell whether an unknown key is the issuer's.
+ */
+static enum api_status check_signature(const struct issuers *issuers,
+                                       const struct issuer *issuer, const json_t *header,
+                                       struct slice token)
+{
+    const char *id = json_string_value(json_object_get(header, "kid"));
+    const struct jws_method *method = find_method(header);
+    enum api_status status = API_TOKEN_KEY;
+
+    for (size_t i = 0; method != NULL && i < issuer->n_sources; i++) {
+        const struct key_source *source = issuers->sources[issuer->sources[i]];
+        enum trusted_verdict verdict =
+            trusted_keys_check(&source->keys, method, id, token);
+
+        if (verdict == TRUSTED_YES) {
+            return API_OK;
+        }
+        if (verdict == TRUSTED_FORGED) {
+            status = API_TOKEN_SIGNATURE;
+        } else if (status == API_TOKEN_KEY && key_source_is_stale(source)) {
+            status = API_TOKEN_KEYS_UNAVAILABLE;
+        }
     }
-    switch (trusted_keys_check(&issuer->keys, method, id, token)) {
-    case TRUSTED_YES:
-        return API_OK;
-    case TRUSTED_UNKNOWN:
-        return API_TOKEN_KEY;
-    case TRUSTED_FORGED:
-        return API_TOKEN_SIGNATURE;
-    }
-    return API_TOKEN_SIGNATURE;
+    return status;
 }
 
 /* Several entries may have the same name, with other audiences: the first that takes the
@@ -241,7 +318,7 @@ static enum api_status check(const struct issuers *issuers, const char *name,
         const struct issuer *issuer = &issuers->items[i];
 
         if (strcmp(issuer->name, name) == 0) {
-            status = check_signature(issuer, header, token);
+            status = check_signature(issuers, issuer, header, token);
             status = status == API_OK ? check_claims(issuer, claims, now_s, out) : status;
         }
     }
@@ -270,4 +347,37 @@ enum api_status issuers_check(const struct issuers *issuers, const char *token,
         *out = claims;
     }
     return status;
+}
+
+static bool request_keys(struct issuers *issuers, const struct issuer *issuer,
+                         const json_t *header, struct slice token, uint64_t since_ms)
+{
+    enum api_status status = check_signature(issuers, issuer, header, token);
+    struct key_source *command = issuers->sources[issuer->sources[issuer->n_sources - 1]];
+
+    return (status == API_TOKEN_KEY || status == API_TOKEN_KEYS_UNAVAILABLE) &&
+           key_source_request(command, since_ms) && !key_source_is_stale(command);
+}
+
+bool issuers_request_keys(struct issuers *issuers, const char *token, uint64_t since_ms)
+{
+    struct slice text = slice_str(token);
+    json_t *header = NULL;
+    json_t *claims = NULL;
+    const char *name = NULL;
+    bool waits = false;
+
+    if (jws_read(text, &header, &claims) && find_method(header) != NULL) {
+        name = json_string_value(json_object_get(claims, "iss"));
+    }
+    for (size_t i = 0; name != NULL && i < issuers->n; i++) {
+        const struct issuer *issuer = &issuers->items[i];
+
+        if (issuer->key_command != NULL && strcmp(issuer->name, name) == 0) {
+            waits |= request_keys(issuers, issuer, header, text, since_ms);
+        }
+    }
+    json_decref(header);
+    json_decref(claims);
+    return waits;
 }

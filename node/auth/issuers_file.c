@@ -1,7 +1,7 @@
 /* Parses the --token-issuers file, a YAML list of issuers. Fields are defined in a table;
- * unknown or invalid ones are reported with their line number. Keys are in separate
- * files, in the form that the issuer publishes. Relative paths are resolved against this
- * file's directory. */
+ * unknown or invalid ones are reported with their line number. Keys come from separate
+ * files or a command, in the form that the issuer publishes. Relative paths are resolved
+ * against this file's directory. */
 #include <stdlib.h>
 #include <string.h>
 #include <yaml.h>
@@ -190,22 +190,24 @@ static int take_rules(struct reader *reader, const char *name, const yaml_node_t
 
 /* ---- issuers ---- */
 
-static int read_keys(struct reader *reader, struct issuer *issuer)
+static void add_sources(struct reader *reader, struct issuer *issuer)
 {
     const char *slash = strrchr(reader->path, '/');
-    int folder = slash != NULL ? (int)(slash + 1 - reader->path) : 0;
-    int rc = 0;
+    int len = slash != NULL ? (int)(slash + 1 - reader->path) : 0;
+    char *directory = mem_printf("%.*s", len, reader->path);
 
-    for (size_t i = 0; rc == 0 && i < issuer->key_files.n; i++) {
+    for (size_t i = 0; i < issuer->key_files.n; i++) {
         const char *file = issuer->key_files.items[i];
-        char *path = file[0] == '/' ? mem_strdup(file)
-                                    : mem_printf("%.*s%s", folder, reader->path, file);
+        char *path = mem_printf("%s%s", file[0] == '/' ? "" : directory, file);
 
-        rc = trusted_keys_read(&issuer->keys, issuers_watch(reader->issuers, path),
-                               reader->err);
+        issuers_add_source(reader->issuers, issuer, path, NULL);
         free(path);
     }
-    return rc;
+    if (issuer->key_command != NULL) {
+        issuers_add_source(reader->issuers, issuer, issuer->key_command,
+                           len > 0 ? directory : ".");
+    }
+    free(directory);
 }
 
 static int take_issuer(struct reader *reader, const yaml_node_t *node,
@@ -215,12 +217,14 @@ static int take_issuer(struct reader *reader, const yaml_node_t *node,
         FIELD(struct issuer, "issuer", FIELD_TEXT, name),
         FIELD(struct issuer, "audience", FIELD_TEXTS, audience),
         FIELD(struct issuer, "keys", FIELD_TEXTS, key_files),
+        FIELD(struct issuer, "keys_command", FIELD_TEXT, key_command),
         FIELD(struct issuer, "user", FIELD_TEXT, user),
         FIELD(struct issuer, "prefix", FIELD_TEXT, prefix),
         FIELD(struct issuer, "users", FIELD_RULES, rules),
     };
     static const struct fields fields = {
-        "is not a valid field: expected issuer, audience, keys, user, prefix or users",
+        "is not a valid field: expected issuer, audience, keys, keys_command, user, "
+        "prefix or users",
         items, ARRAY_LEN(items)};
     int rc = take_mapping(reader, &fields, node, issuer);
 
@@ -236,16 +240,18 @@ static int take_issuer(struct reader *reader, const yaml_node_t *node,
                      "is missing: specify the expected aud claim, so that tokens for "
                      "other services are rejected");
     }
-    if (issuer->key_files.n == 0) {
+    if (issuer->key_files.n == 0 && issuer->key_command == NULL) {
         return fault(reader, node, "keys",
-                     "is missing: specify a JWKS file or a PEM file of public keys");
+                     "is missing: specify a JWKS file or a PEM file of public keys, or "
+                     "specify keys_command");
     }
     if (issuer->user == NULL && issuer->n_rules == 0) {
         return fault(reader, node, "user",
                      "is missing: specify the claim that contains the user name, or "
                      "specify users");
     }
-    return read_keys(reader, issuer);
+    add_sources(reader, issuer);
+    return 0;
 }
 
 static int take_issuers(struct reader *reader, const yaml_node_t *root)
@@ -297,7 +303,9 @@ int issuers_read(struct issuers **out, const char *path, struct err *err)
     struct reader reader = {.issuers = mem_zero(sizeof(struct issuers)), .err = err};
     int rc;
 
-    reader.path = issuers_watch(reader.issuers, path);
+    reader.path = path;
+    reader.issuers->path = mem_strdup(path);
+    reader.issuers->mark = file_mark_at(path);
     rc = small_file_read(reader.path, &bytes, err);
     if (rc == 0) {
         rc = read_text(&reader, buf_slice(&bytes));

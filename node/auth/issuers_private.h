@@ -1,10 +1,10 @@
-/* The parsed --token-issuers file, shared by the parser and the token validator. */
+/* The parsed --token-issuers file, shared by its parser, validator and reloader. */
 #ifndef KVD_NODE_AUTH_ISSUERS_PRIVATE_H
 #define KVD_NODE_AUTH_ISSUERS_PRIVATE_H
 
 #include "base/small_file.h"
 #include "node/auth/issuers.h"
-#include "node/auth/trusted_keys.h"
+#include "node/auth/key_source.h"
 
 #define ISSUERS_MAX       32
 #define ISSUERS_TEXTS_MAX 64   /* entries per list */
@@ -25,27 +25,31 @@ struct issuer_rule {
 struct issuer {
     char *name; /* the iss claim */
     struct texts audience;
-    struct texts key_files; /* as paths */
-    struct trusted_keys keys;
+    struct texts key_files;
+    char *key_command;                     /* or NULL */
+    size_t sources[ISSUERS_TEXTS_MAX + 1]; /* in issuers.sources; the command is last */
+    size_t n_sources;
     char *user;   /* claim with the user name; NULL: rules only */
     char *prefix; /* prepended to that name, or NULL */
     struct issuer_rule *rules;
     size_t n_rules;
 };
 
-struct issuers_file {
-    char *path;
-    struct file_mark mark; /* before it was read */
-};
-
 struct issuers {
     struct issuer items[ISSUERS_MAX];
     size_t n;
-    struct issuers_file *files; /* the first is the issuers file */
-    size_t n_files;
+    char *path;
+    struct file_mark mark;       /* before it was read */
+    struct key_source **sources; /* entries with the same name share equal ones */
+    size_t n_sources;
 };
 
-/* Reads a file and watches it for changes from now on. */
-const char *issuers_watch(struct issuers *issuers, const char *path);
+/* Adds a source of keys to an entry; the arguments are those of key_source_new. */
+void issuers_add_source(struct issuers *issuers, struct issuer *issuer, const char *text,
+                        const char *directory);
+
+/* Carries keys and running commands over to a newer version of the file. Afterwards old
+ * can only be closed. */
+void issuers_inherit(struct issuers *issuers, struct issuers *old);
 
 #endif

@@ -5,87 +5,206 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/mem.h"
-
-#define LOOK_MS 1000
+#include "base/minmax.h"
+#include "node/auth/issuers_private.h"
 
 /* On a worker: a disk may take its time. */
-static void read_again(struct env_job *job)
+static void work(struct env_job *job)
 {
     struct issuers_reload *reload = container_of(job, struct issuers_reload, job);
 
-    reload->rc = 0;
-    if (reload->reads_all || issuers_are_old(reload->now)) {
-        reload->rc = issuers_read(&reload->fresh, reload->path, &reload->err);
+    issuers_close(reload->retired);
+    reload->retired = NULL;
+    if (reload->checks_file &&
+        (reload->reads_all || reload->err.code != 0 || issuers_are_old(reload->now))) {
+        reload->err.code = issuers_read(&reload->fresh, reload->path, &reload->err);
+    }
+    for (size_t i = 0; i < reload->now->n_sources; i++) {
+        key_source_work(reload->now->sources[i], reload->job_ms);
     }
 }
 
-static void say_trouble(struct issuers_reload *reload)
+/* Whether this error has yet to be logged; it counts as logged afterwards. */
+static bool is_news(char logged[ERR_TEXT_MAX], const struct err *err)
 {
-    if (strcmp(reload->said, reload->err.text) != 0) {
-        memcpy(reload->said, reload->err.text, sizeof(reload->said));
+    bool differs = strcmp(logged, err->text) != 0;
+
+    memcpy(logged, err->text, ERR_TEXT_MAX);
+    return differs;
+}
+
+static void commit_source(struct issuers_reload *reload, struct key_source *source)
+{
+    uint64_t n_loads = source->n_loads;
+    bool changed = key_source_commit(source);
+    bool recovered = source->err.code == 0 && source->logged[0] != '\0';
+
+    reload->n_read += changed;
+    reload->n_runs += source->directory != NULL ? source->n_loads - n_loads : 0;
+    if (recovered) {
+        source->logged[0] = '\0';
+    }
+    if (changed || recovered) {
+        log_info(
+            "token-issuers-read", "loaded the signing keys of a token issuer",
+            LOG_TEXT("issuer", source->issuer),
+            LOG_TEXT("file", source->directory == NULL ? source->text : reload->path),
+            LOG_UINT("keys", source->keys.n));
+    }
+}
+
+static void commit_file(struct issuers_reload *reload)
+{
+    bool is_certain = reload->reads_all || reload->failure.code != 0;
+
+    reload->failure = reload->err;
+    if (reload->failure.code == 0) {
+        reload->logged[0] = '\0';
+    } else if (is_certain && is_news(reload->logged, &reload->failure)) {
         log_error("token-issuers-failed",
                   "cannot reload --token-issuers; the previous issuers remain in use",
-                  LOG_TEXT("error", reload->err.text));
+                  LOG_TEXT("error", reload->failure.text));
+    }
+    if (reload->fresh != NULL) {
+        issuers_inherit(reload->fresh, reload->now);
+        reload->retired = reload->now;
+        reload->now = reload->fresh;
+        reload->fresh = NULL;
+        reload->n_read++;
+        log_info("token-issuers-read", "reloaded the token issuers",
+                 LOG_TEXT("file", reload->path));
     }
 }
 
-static void on_read(struct env_job *job)
+static void report_failures(struct issuers_reload *reload, bool at_once)
+{
+    reload->n_failing = reload->failure.code != 0;
+    for (size_t i = 0; i < reload->now->n_sources; i++) {
+        struct key_source *source = reload->now->sources[i];
+        bool is_certain = at_once || source->directory != NULL || source->n_failures > 1;
+
+        if (source->err.code == 0) {
+            continue;
+        }
+        reload->n_failing++;
+        if (at_once) {
+            source->logged[0] = '\0';
+        }
+        if (is_certain && is_news(source->logged, &source->err)) {
+            log_error(
+                "token-issuers-failed", "cannot load the signing keys of a token issuer",
+                LOG_TEXT("issuer", source->issuer), LOG_TEXT("error", source->err.text),
+                LOG_UINT("keys_kept", source->keys.n));
+        }
+    }
+}
+
+static void schedule(struct issuers_reload *reload)
+{
+    reload->due_ms = reload->forced || reload->retired != NULL ? 0 : reload->check_ms;
+    for (size_t i = 0; i < reload->now->n_sources; i++) {
+        reload->due_ms =
+            u64_min(reload->due_ms, key_source_due_ms(reload->now->sources[i]));
+    }
+}
+
+static void on_worked(struct env_job *job)
 {
     struct issuers_reload *reload = container_of(job, struct issuers_reload, job);
 
     reload->working = false;
-    if (reload->rc != 0) {
-        if (reload->reads_all || reload->doubted) {
-            say_trouble(reload);
-        }
-        reload->doubted = true;
-        return;
+    for (size_t i = 0; i < reload->now->n_sources; i++) {
+        commit_source(reload, reload->now->sources[i]);
     }
-    reload->doubted = false;
-    reload->said[0] = '\0';
-    if (reload->fresh != NULL) {
-        issuers_close(reload->now);
-        reload->now = reload->fresh;
-        reload->fresh = NULL;
-        reload->n_read++;
-        log_info("token-issuers-read", "reloaded token issuers and their keys",
-                 LOG_TEXT("file", reload->path));
+    if (reload->checks_file) {
+        commit_file(reload);
     }
+    report_failures(reload, reload->reads_all);
+    schedule(reload);
 }
 
 int issuers_reload_open(struct issuers_reload *reload, const char *path, struct env *env,
                         struct err *err)
 {
+    int rc;
+
     *reload = (struct issuers_reload){
         .env = env,
         .path = path,
-        .job = {.run = read_again, .done = on_read},
-        .look_ms = env_mono_ms(env) + LOOK_MS,
+        .job = {.run = work, .done = on_worked},
     };
-    return path != NULL ? issuers_read(&reload->now, path, err) : 0;
+    if (path == NULL) {
+        return 0;
+    }
+    rc = issuers_read(&reload->now, path, err);
+    if (rc == 0) {
+        report_failures(reload, true);
+    }
+    return rc;
 }
 
 void issuers_reload_tick(struct issuers_reload *reload, uint64_t now_ms)
 {
-    if (reload->now != NULL && !reload->working && now_ms >= reload->look_ms) {
-        reload->look_ms = now_ms + LOOK_MS;
-        reload->working = true;
-        reload->reads_all = reload->forced;
-        reload->forced = false;
-        env_submit(reload->env, ENV_LANE_WORK, &reload->job);
+    if (now_ms < issuers_reload_deadline_ms(reload)) {
+        return;
     }
+    reload->working = true;
+    reload->job_ms = now_ms;
+    reload->reads_all = reload->forced;
+    reload->forced = false;
+    reload->checks_file = reload->reads_all || now_ms >= reload->check_ms;
+    if (reload->checks_file) {
+        reload->check_ms = now_ms + KEY_SOURCE_CHECK_MS;
+    }
+    for (size_t i = 0; i < reload->now->n_sources; i++) {
+        key_source_plan(reload->now->sources[i], now_ms, reload->reads_all);
+    }
+    env_submit(reload->env, ENV_LANE_WORK, &reload->job);
 }
 
 uint64_t issuers_reload_deadline_ms(const struct issuers_reload *reload)
 {
-    return reload->now != NULL && !reload->working ? reload->look_ms : UINT64_MAX;
+    return reload->now != NULL && !reload->working ? reload->due_ms : UINT64_MAX;
 }
 
 void issuers_reload_now(struct issuers_reload *reload)
 {
     reload->forced = true;
-    reload->said[0] = '\0';
-    reload->look_ms = 0;
+    reload->logged[0] = '\0';
+    reload->due_ms = 0;
+}
+
+bool issuers_reload_request(struct issuers_reload *reload, const char *token,
+                            uint64_t since_ms)
+{
+    bool waits = issuers_request_keys(reload->now, token, since_ms);
+
+    if (!reload->working) {
+        schedule(reload);
+    }
+    return waits;
+}
+
+uint64_t issuers_reload_progress(const struct issuers_reload *reload)
+{
+    return reload->n_read + reload->n_runs;
+}
+
+const char *issuers_reload_get_failure(const struct issuers_reload *reload, size_t i,
+                                       const char **issuer)
+{
+    for (size_t at = 0; at < reload->now->n_sources; at++) {
+        const struct key_source *source = reload->now->sources[at];
+
+        if (source->err.code != 0 && i-- == 0) {
+            *issuer = source->issuer;
+            return source->err.text;
+        }
+    }
+    CHECK(i == 0);
+    CHECK(reload->failure.code != 0);
+    *issuer = NULL;
+    return reload->failure.text;
 }
 
 bool issuers_reload_idle(const struct issuers_reload *reload)
@@ -96,6 +215,8 @@ bool issuers_reload_idle(const struct issuers_reload *reload)
 void issuers_reload_close(struct issuers_reload *reload)
 {
     CHECK(!reload->working);
+    issuers_close(reload->retired);
     issuers_close(reload->now);
+    reload->retired = NULL;
     reload->now = NULL;
 }

@@ -1,9 +1,10 @@
-/* Reloads --token-issuers when its files change.
+/* Keeps --token-issuers and the issuers' keys current.
  *
- * issuers_reload_open reads them at startup, where any error is fatal. A worker then
- * checks once per second for changes and rereads all files. If a reload fails, the
- * previous issuers stay in use and the error is logged once. Related files cannot be
- * replaced atomically, so a failed reload is retried once before it is logged. */
+ * issuers_reload_open reads the issuers file at startup, where an error in it is fatal.
+ * From then on one job on a worker checks that file and advances each key source
+ * (key_source.h). Whatever fails keeps its previous content and affects nothing else. A
+ * failure is logged once; for a file, which may be half written, at the second attempt.
+ */
 #ifndef KVD_NODE_AUTH_ISSUERS_RELOAD_H
 #define KVD_NODE_AUTH_ISSUERS_RELOAD_H
 
@@ -13,17 +14,22 @@
 struct issuers_reload {
     struct issuers *now; /* NULL: the option is not set */
     uint64_t n_read;     /* changes when cached token results are invalid */
+    uint64_t n_runs;     /* completed runs of key commands */
+    uint64_t n_failing;  /* files and commands whose last load failed */
     struct env *env;     /* private from here on */
     const char *path;
-    uint64_t look_ms;
-    bool forced;             /* by SIGHUP */
-    bool doubted;            /* the last reload failed */
-    char said[ERR_TEXT_MAX]; /* the last error logged */
+    uint64_t due_ms;           /* of the next job */
+    uint64_t check_ms;         /* of the next check of the issuers file */
+    bool forced;               /* by SIGHUP */
+    struct err failure;        /* of the issuers file; code 0: none */
+    char logged[ERR_TEXT_MAX]; /* the last one logged */
     bool working;
     struct env_job job;
-    struct issuers *fresh; /* job result from here on; NULL: no change */
+    uint64_t job_ms; /* the job's from here on */
+    bool checks_file;
     bool reads_all;
-    int rc;
+    struct issuers *retired; /* to be closed, which may wait for a command to die */
+    struct issuers *fresh;   /* NULL: no change */
     struct err err;
 };
 
@@ -33,8 +39,20 @@ int issuers_reload_open(struct issuers_reload *reload, const char *path, struct 
 void issuers_reload_tick(struct issuers_reload *reload, uint64_t now_ms);
 uint64_t issuers_reload_deadline_ms(const struct issuers_reload *reload);
 
-/* Reads all files again, changed or not. */
+/* Reads all files again, changed or not, and runs all key commands. */
 void issuers_reload_now(struct issuers_reload *reload);
+
+/* As issuers_request_keys, and schedules the run. */
+bool issuers_reload_request(struct issuers_reload *reload, const char *token,
+                            uint64_t since_ms);
+
+/* A number that changes whenever waiting for keys may have become unnecessary. */
+uint64_t issuers_reload_progress(const struct issuers_reload *reload);
+
+/* Describes failure i of n_failing. *issuer is NULL for the issuers file itself. Both
+ * texts are borrowed until the loop continues. */
+const char *issuers_reload_get_failure(const struct issuers_reload *reload, size_t i,
+                                       const char **issuer);
 
 /* True if no worker is reading; required before closing. */
 bool issuers_reload_idle(const struct issuers_reload *reload);

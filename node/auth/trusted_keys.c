@@ -30,6 +30,34 @@ void trusted_keys_close(struct trusted_keys *keys)
     keys->n = 0;
 }
 
+void trusted_keys_move(struct trusted_keys *to, struct trusted_keys *from)
+{
+    trusted_keys_close(to);
+    *to = *from;
+    from->n = 0;
+}
+
+static bool is_same(const struct trusted_key *a, const struct trusted_key *b)
+{
+    bool same_id =
+        a->id != NULL && b->id != NULL ? strcmp(a->id, b->id) == 0 : a->id == b->id;
+
+    return same_id && a->method == b->method &&
+           EVP_PKEY_get_base_id(a->key) == EVP_PKEY_get_base_id(b->key) &&
+           EVP_PKEY_eq(a->key, b->key) == 1;
+}
+
+bool trusted_keys_equal(const struct trusted_keys *a, const struct trusted_keys *b)
+{
+    bool equal = a->n == b->n;
+
+    for (size_t i = 0; equal && i < a->n; i++) {
+        equal = is_same(&a->items[i], &b->items[i]);
+    }
+    ERR_clear_error();
+    return equal;
+}
+
 /* The key is the list's, or gone. */
 static int add(struct trusted_keys *keys, EVP_PKEY *key, const char *id,
                const struct jws_method *method, const char *path, struct err *err)
@@ -37,7 +65,7 @@ static int add(struct trusted_keys *keys, EVP_PKEY *key, const char *id,
     int rc = 0;
 
     if (keys->n == TRUSTED_KEYS_MAX) {
-        rc = err_set(err, ERR_TOO_BIG, "%s: an issuer may have at most %d keys", path,
+        rc = err_set(err, ERR_TOO_BIG, "%s: a key set may have at most %d keys", path,
                      TRUSTED_KEYS_MAX);
     } else if (EVP_PKEY_get_base_id(key) == EVP_PKEY_RSA &&
                EVP_PKEY_get_bits(key) < RSA_BITS_MIN) {
@@ -149,19 +177,29 @@ static EVP_PKEY *key_of(const json_t *jwk)
     return key;
 }
 
+static bool is_known_kind(const char *kind, const char *curve)
+{
+    if (strcmp(kind, "EC") == 0) {
+        return strcmp(curve, "P-256") == 0 || strcmp(curve, "P-384") == 0 ||
+               strcmp(curve, "P-521") == 0;
+    }
+    return strcmp(kind, "RSA") == 0 ||
+           (strcmp(kind, "OKP") == 0 && strcmp(curve, "Ed25519") == 0);
+}
+
 /* Providers publish keys for other things beside those for signatures, and may have kinds
- * that are not known here. */
+ * that are not known here (RFC 7517, section 5). A key without a kind is malformed. */
 static bool is_for_others(const json_t *jwk)
 {
     const char *use = text_of(jwk, "use");
     const char *alg = text_of(jwk, "alg");
     const char *curve = text_of(jwk, "crv");
     const char *kind = text_of(jwk, "kty");
+    bool has_kind = kind[0] != '\0' && (curve[0] != '\0' || strcmp(kind, "EC") != 0);
 
     return (use[0] != '\0' && strcmp(use, "sig") != 0) ||
-           (alg[0] != '\0' && jws_find(alg) == NULL) || strcmp(kind, "oct") == 0 ||
-           (strcmp(kind, "OKP") == 0 && strcmp(curve, "Ed25519") != 0) ||
-           strcmp(curve, "secp256k1") == 0;
+           (alg[0] != '\0' && jws_find(alg) == NULL) ||
+           (has_kind && !is_known_kind(kind, curve));
 }
 
 static int add_jwk(struct trusted_keys *keys, const json_t *jwk, const char *path,
@@ -266,30 +304,44 @@ static int read_pem(struct trusted_keys *keys, struct slice text, const char *pa
 
 /* ---- the whole ---- */
 
-int trusted_keys_read(struct trusted_keys *keys, const char *path, struct err *err)
+int trusted_keys_parse(struct trusted_keys *keys, struct slice text, const char *name,
+                       struct err *err)
 {
-    struct buf bytes = BUF_SECRET(LIMIT_JWKS_FILE);
     size_t before = keys->n;
     size_t blanks = 0;
-    struct slice text;
-    int rc = small_file_read(path, &bytes, err);
+    bool is_jwks;
+    int rc = 0;
 
-    text = buf_slice(&bytes);
+    if (text.len >= 3 && memcmp(text.ptr, "\xef\xbb\xbf", 3) == 0) { /* byte order mark */
+        text = slice_of(text.ptr + 3, text.len - 3);
+    }
     while (blanks < text.len && isspace(text.ptr[blanks])) {
         blanks++;
     }
-    if (rc == 0 && blanks < text.len && text.ptr[blanks] == '{') {
-        rc = read_jwks(keys, text, path, err);
-    } else if (rc == 0 && text.len > 0) {
-        rc = read_pem(keys, text, path, err);
+    is_jwks = blanks < text.len && text.ptr[blanks] == '{';
+    if (is_jwks) {
+        rc = read_jwks(keys, text, name, err);
+    } else if (text.len > 0) {
+        rc = read_pem(keys, text, name, err);
     }
-    buf_close(&bytes);
     if (rc == 0 && keys->n == before) {
-        rc = err_set(err, ERR_INVALID,
+        rc = err_set(err, is_jwks ? ERR_NOT_FOUND : ERR_INVALID,
                      "%s contains no signing key: expected a JWKS file or public keys in "
                      "PEM format",
-                     path);
+                     name);
     }
+    return rc;
+}
+
+int trusted_keys_read(struct trusted_keys *keys, const char *path, struct err *err)
+{
+    struct buf bytes = BUF_SECRET(LIMIT_JWKS_FILE);
+    int rc = small_file_read(path, &bytes, err);
+
+    if (rc == 0) {
+        rc = trusted_keys_parse(keys, buf_slice(&bytes), path, err);
+    }
+    buf_close(&bytes);
     return rc;
 }
 

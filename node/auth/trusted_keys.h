@@ -26,8 +26,16 @@ struct trusted_keys {
 };
 
 /* Adds the signing keys in a file and skips other keys. err names the file, the problem
- * and the expected content. */
+ * and the expected content. ERR_NOT_FOUND means a valid JWKS without a signing key. */
 int trusted_keys_read(struct trusted_keys *keys, const char *path, struct err *err);
+
+/* As trusted_keys_read, for a text that err calls name. */
+int trusted_keys_parse(struct trusted_keys *keys, struct slice text, const char *name,
+                       struct err *err);
+
+/* Replaces the keys of `to` and leaves `from` empty. */
+void trusted_keys_move(struct trusted_keys *to, struct trusted_keys *from);
+bool trusted_keys_equal(const struct trusted_keys *a, const struct trusted_keys *b);
 void trusted_keys_close(struct trusted_keys *keys);
 
 enum trusted_verdict {

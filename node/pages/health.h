@@ -45,6 +45,8 @@ struct health {
     uint64_t cluster_version; /* see api/cluster_version.h */
     uint64_t member_id;
     const char *name;
+    uint64_t n_issuers_failing; /* see issuers_reload.h */
+    uint64_t n_key_commands;
     struct backup_news backups;
     int64_t wall_ms; /* since 1970: now */
 };

@@ -6,6 +6,8 @@
 #include "node/node_parts.h"
 #include "node/rpc/dispatch.h"
 
+#define KEYS_POLL_MS 25 /* between checks of a call that waits for an issuer's keys */
+
 static const struct kv *state_of(const struct call *call)
 {
     return call->node->kv;
@@ -165,6 +167,30 @@ bool authz_allows_unconfirmed(const struct call *call)
            !call->from_gateway && conn_peer_is_privileged(call->conn);
 }
 
+static void poll_keys(struct call *call)
+{
+    if (call->keys_progress == issuers_reload_progress(&call->node->authn.issuers)) {
+        call_pause(call, KEYS_POLL_MS, poll_keys);
+        return;
+    }
+    call_arm(call); /* the pause used the timer of the client's deadline */
+    authz_admit(call);
+}
+
+/* A token with an unknown key is rejected only by keys that were fetched after its call
+ * arrived. The rate limit therefore delays a valid token, but never rejects it. */
+static bool waits_for_keys(struct call *call)
+{
+    struct issuers_reload *issuers = &call->node->authn.issuers;
+
+    if (!issuers_reload_request(issuers, call->token, call->times.started_ms)) {
+        return false;
+    }
+    call->keys_progress = issuers_reload_progress(issuers);
+    call_pause(call, KEYS_POLL_MS, poll_keys);
+    return true;
+}
+
 void authz_admit(struct call *call)
 {
     enum rpc_need needs = rpc_get(call->method)->needs;
@@ -178,6 +204,13 @@ void authz_admit(struct call *call)
         return;
     }
     verdict = find(call, &who);
+    if (verdict == AUTHN_REFUSED && waits_for_keys(call)) {
+        return;
+    }
+    if (verdict == AUTHN_REFUSED && who.why == API_TOKEN_KEYS_UNAVAILABLE) {
+        call_fail(call, who.why); /* a stream too, so that it moves to another member */
+        return;
+    }
     if (must_catch_up(needs, verdict) && !call->caught_up) {
         call->caught_up = true;
         call_read_index(call, authz_admit);
@@ -281,6 +314,10 @@ enum api_status authz_message(struct call *call, const char **user)
     if (outlives_token(call, verdict, &who)) {
         who.user = guest_user(&call->guest);
         verdict = AUTHN_KNOWN;
+    } else if (verdict == AUTHN_REFUSED && guest_user(&call->guest) != NULL) {
+        /* The token was valid when the stream opened, and the client may have a newer one
+         * by now. Clients answer this error by reopening the stream with that. */
+        verdict = AUTHN_INVALID;
     }
     status = status_of(call, verdict, &who);
     if (status == API_OK && who.revision != 0 &&

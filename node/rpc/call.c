@@ -321,7 +321,8 @@ static bool is_about_users(enum api_status status)
 {
     return api_status_code(status) == GRPC_UNAUTHENTICATED || status == API_USER_EMPTY ||
            status == API_PERMISSION_DENIED || status == API_TOKEN_NO_USER ||
-           status == API_AUTH_FAILED || status == API_NO_PASSWORD_USER;
+           status == API_AUTH_FAILED || status == API_NO_PASSWORD_USER ||
+           status == API_TOKEN_KEYS_UNAVAILABLE;
 }
 
 /* Limits that are no matter of one file alone. */

@@ -1,5 +1,6 @@
 /* The Diagnosis service: this member's diagnostic journal and condition. It also works
  * without a leader, which is when it is needed most. */
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -180,6 +181,30 @@ static void fill_backup(struct call *call, Kvd__V1__ReportResponse *reply)
     }
 }
 
+/* Only administrators see the errors, which name files and quote a command's output. */
+static void fill_issuers(struct call *call, Kvd__V1__ReportResponse *reply)
+{
+    const struct issuers_reload *issuers = &call->node->authn.issuers;
+    bool is_admin = authz_root(call) == API_OK;
+
+    reply->issuer_failures =
+        arena_alloc(&call->arena, issuers->n_failing * sizeof(char *));
+    for (size_t i = 0; i < issuers->n_failing; i++) {
+        const char *issuer;
+        const char *why = issuers_reload_get_failure(issuers, i, &issuer);
+        char *text = mem_printf("%s%s%s%s", issuer != NULL ? "the keys of " : "",
+                                issuer != NULL ? issuer : "--token-issuers",
+                                is_admin ? ": " : "", is_admin ? why : "");
+
+        for (char *at = text; *at != '\0'; at++) { /* a protobuf string must be UTF-8 */
+            *at = isprint((unsigned char)*at) ? *at : '?';
+        }
+        reply->issuer_failures[reply->n_issuer_failures++] =
+            arena_text(&call->arena, text);
+        free(text);
+    }
+}
+
 void rpc_report(struct call *call)
 {
     const struct node *node = call->node;
@@ -202,6 +227,7 @@ void rpc_report(struct call *call)
     fill_writes(node, &reply);
     fill_expiry(&node->metrics, &reply);
     fill_peers(call, &reply);
+    fill_issuers(call, &reply);
     fill_backup(call, &reply);
     call_reply(call, &reply.base);
 }

@@ -213,6 +213,10 @@
 #define LIMIT_KEY_FILE          (16 * KIB)
 #define LIMIT_ISSUERS_FILE      (256 * KIB) /* of --token-issuers */
 #define LIMIT_JWKS_FILE         (1 * MIB)   /* the keys of one */
+#define LIMIT_KEYS_GAP_MS       2000   /* at least, between starts of a keys_command */
+#define LIMIT_KEYS_COMMAND_MS   10000  /* until it is killed */
+#define LIMIT_KEYS_RETRY_MS     10000  /* until it runs again after a failure */
+#define LIMIT_KEYS_AGE_MS       300000 /* until it runs again after a success */
 
 /* Lines of the log. */
 #define LIMIT_STDERR_BYTES (256 * KIB) /* that wait to be written */

@@ -104,6 +104,7 @@ function judgeSelf(report) {
                     report.cert_option +
                     (expires > 0 ? " expires in " + spanOf(expires) : " has expired"),
             ],
+        ...(report.issuer_failures || []).map((what) => ["warn", "Cannot load " + what]),
         report.backup_fails && ["warn", "Backups: " + report.backup],
         Number(report.writes || 0) > SOME_WRITES &&
             Number(report.write_p99_ms || 0) > SLOW_WRITE_MS && [

@@ -106,6 +106,10 @@ Test(judge, what_a_member_reports)
     reports[1].cert_expires_ms = NOW - 2 * DAY;
     check(FINDING_CERTIFICATE, "--cert-file of m2 expired 2 days ago");
     setup();
+    reports[1].issuer_failures = (char *[]){(char *)"the keys of https://sso"};
+    reports[1].n_issuer_failures = 1;
+    check(FINDING_ISSUER, "m2 cannot load the keys of https://sso");
+    setup();
     reports[2].version = (char *)"0.3.0";
     check(FINDING_VERSIONS, "m1 runs kvd 0.2.0, m3 runs kvd 0.3.0");
 }

@@ -184,6 +184,6 @@ Test(issuers, a_changed_file_is_noticed)
 {
     read_with("  user: name\n");
     cr_assert(!issuers_are_old(issuers));
-    unlink(key_path);
+    unlink(file_path);
     cr_assert(issuers_are_old(issuers));
 }

@@ -42,6 +42,8 @@ Test(trusted_keys, those_for_signatures_are_taken)
         {"\xef\xbb\xbf \r\n{" ED25519 "}", 1},
         {"{\"keys\":[{" ED25519 "},{\"use\":\"enc\"," P256 "}]}", 1},
         {"{\"keys\":[{" ED25519 "},{\"alg\":\"RSA-OAEP\",\"kty\":\"RSA\"}]}", 1},
+        {"{\"keys\":[{" ED25519 "},{\"kty\":\"NEW\",\"kid\":\"n\"}]}", 1},
+        {"{\"keys\":[{" ED25519 "},{\"kty\":\"EC\",\"crv\":\"BP-256\"}]}", 1},
         {"{\"keys\":[{" ED25519 "},{\"kty\":\"oct\",\"k\":\"AAAA\"}]}", 1},
         {"{\"keys\":[{" ED25519 "},{\"kty\":\"OKP\",\"crv\":\"X25519\",\"x\":\"AA\"}]}",
          1},
