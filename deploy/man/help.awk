@@ -40,7 +40,9 @@ function begin(text,    name) {
     of_command = name ~ / /
     gsub(/ /, "-", name)
     sub(/\.$/, "", text)
-    printf ".TH %s %d \"\" \"kvd %s\"\n.nh\n.ad l\n", roff(toupper(name)), section, version
+    printf ".TH %s %d \"\" \"kvd %s\"\n", roff(toupper(name)), section, version
+    # No hyphenation or justification. groff 1.23 restores both from HY and AD after a tag.
+    print ".nr HY 0\n.ds AD l\n.nh\n.ad l"
     printf ".SH NAME\n%s \\- %s\n", roff(name), roff(text)
 }
 
