@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Alarms that somebody raises by hand, and what they forbid, against kvd and Debian's etcd."""
 
-import unittest
+import json
 
 import etcdctl
 import report
@@ -68,16 +68,20 @@ class Alarms(PairTest):
     def test_corrupt(self):
         self.check_kind("CORRUPT")
 
-    @unittest.skipIf(etcdctl.NEWEST, "it does not keep that kind any more")
     def test_the_kind_none_forbids_nothing(self):
-        def scenario(side):
+        """kvd records such an alarm, as etcd 3.4 does. etcd 3.5 and later ignore it."""
+        for side in self.sides:
+            version = json.loads(side.member.page("/version"))["etcdserver"]
+            recorded = [[5, 0]] if side.ours or version.startswith("3.4.") else []
             alarm(side, "ACTIVATE", 5)
             alarm(side, "GET")
+            side.put(b"k")
             alarm(side, "DEACTIVATE", 5)
             alarm(side, "GET")
-            side.call(KV + "Put", key=b"k")
-
-        self.same(scenario)
+            side.put(b"k")
+            self.assertEqual(side.noted, [("ACTIVATE", recorded), ("GET", recorded),
+                                          ("DEACTIVATE", recorded), ("GET", [])],
+                             "kvd" if side.ours else "etcd " + version)
 
     def test_one_of_two_is_ended(self):
         def scenario(side):

@@ -3,7 +3,7 @@
 
 import json
 
-import etcdctl
+import etcdctl  # noqa: F401  (makes the cluster library importable)
 import report
 from pair import PairTest
 from rest import Rest, b64
@@ -11,8 +11,6 @@ from rest import Rest, b64
 # As its newer versions, kvd says 400 where etcd 3.4 says 412.
 STATUS = {412: 400}
 OWN = ("cluster_id", "member_id", "raft_term")
-# The newest one says it once, as the message.
-OWN += ("error",) if etcdctl.NEWEST else ()
 KEY, OTHER = b64("foo"), b64("fop")
 PUT = {"key": KEY, "value": b64("bar")}
 GET = {"key": KEY}
@@ -80,12 +78,20 @@ def plain(value):
     return [plain(one) for one in value] if isinstance(value, list) else value
 
 
+def with_error_field(reply):
+    """grpc-gateway 1 repeats an error's message in the field "error"; version 2 omits it. Upstream
+    etcd uses version 2 from 3.6 on, and Debian 13 builds its 3.5.16 with it. kvd must always
+    send both fields, so only etcd's replies are completed."""
+    return {"error": reply["message"], **reply} if "message" in reply else reply
+
+
 class JsonGateway(PairTest):
     def test_each_call_gets_the_answer_of_etcd(self):
         def scenario(side):
             with Rest(side.member) as rest:
                 for path, body in CALLS:
                     status, reply = rest.call(path, body)
+                    reply = reply if side.ours else with_error_field(reply)
                     side.note(path, json.dumps(body), STATUS.get(status, status), plain(reply))
 
         self.same(scenario)
@@ -95,8 +101,8 @@ class JsonGateway(PairTest):
             with Rest(side.member) as rest:
                 for body in WRONG:
                     status, reply = rest.call("kv/range", body)
-                    side.note(body, status, reply["code"],
-                              reply.get("error", reply["message"]) == reply["message"])
+                    reply = reply if side.ours else with_error_field(reply)
+                    side.note(body, status, reply["code"], reply["error"] == reply["message"])
 
         self.same(scenario)
 
