@@ -177,6 +177,7 @@ void config_close(struct config *config)
     free(config->discovery_srv_name);
     free(config->cluster_token);
     config_token_close(&config->token);
+    free(config->token_issuers);
     config_urls_close(&config->listen_client);
     config_urls_close(&config->listen_client_http);
     config_urls_close(&config->listen_metrics);
