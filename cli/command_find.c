@@ -198,6 +198,7 @@ static const char *elsewhere(const char *word, char *out, size_t room)
         {"locks", "lock list"},
         {"leases", "lease list"},
         {"alarms", "alarm list"},
+        {"quotas", "quota list"},
         {"releases", "release list"},
     };
     size_t used = 0;

@@ -27,6 +27,7 @@
 #include "kv/lock/fence.h"
 #include "kv/lock/lock_apply.h"
 #include "kv/member_apply.h"
+#include "kv/quota/quota_check.h"
 #include "kv/txn.h"
 #include "kv/write.h"
 
@@ -48,6 +49,9 @@ static enum api_status apply_put(struct kv *kv, const Kvd__Command__Command *cmd
     }
     if (status == API_OK) {
         status = write_check_key(kv, cmd->put);
+    }
+    if (status == API_OK) {
+        status = quota_check_put(kv, cmd->put);
     }
     if (status == API_OK) {
         *out = (ProtobufCMessage *)write_put(&write, cmd->put, reply);
@@ -247,6 +251,9 @@ static const struct command_type {
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_UPDATE, member_apply},
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_PROMOTE, member_apply},
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_REPLACE, member_apply},
+    {KVD__COMMAND__COMMAND__REQUEST_SET_QUOTA, quotas_set},
+    {KVD__COMMAND__COMMAND__REQUEST_DELETE_QUOTA, quotas_delete},
+    {KVD__COMMAND__COMMAND__REQUEST_SET_LEASE_OWNERSHIP, lease_ownership_apply},
     {KVD__COMMAND__COMMAND__REQUEST_ALARM, alarm_apply},
     {KVD__COMMAND__COMMAND__REQUEST_ADVANCE_REVISION, lineage_advance},
 };
@@ -284,6 +291,7 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     }
     reply = reply_for(arena);
     kv->client = cmd->client;
+    kv->quotas.space = cmd->quota_space;
     status = auth_may_command(kv, cmd, &kv->auth.acting);
     if (status == API_OK) {
         status = alarm_check(kv, cmd);
@@ -296,8 +304,11 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     if (status == API_OK && reply.too_large) {
         status = API_RESPONSE_TOO_LARGE;
     }
+    if (status != API_OK) {
+        res = quota_check_take_refusal(kv, &reply);
+    }
     if (waiters->applied != NULL && !kv->dead) {
-        waiters->applied(waiters->owner, cmd, status, status == API_OK ? res : NULL);
+        waiters->applied(waiters->owner, cmd, status, res);
     }
 }
 
@@ -383,6 +394,7 @@ static void apply_entry(void *arg)
         return;
     }
     apply_payload(kv, &entry->payload);
+    quotas_store(kv);
 }
 
 bool kv_apply(struct kv *kv, const struct kv_entry *entry,

@@ -207,6 +207,7 @@ enum api_status compact_apply(struct kv *kv, int64_t revision)
         return API_FUTURE_REV;
     }
     kv->meta.compact_revision = revision;
+    quotas_compacted(kv);
     FAILPOINT(COMPACT);
     c->walked = false;
     c->seq = c->settled;

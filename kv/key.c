@@ -36,6 +36,7 @@ static void set_newest(struct key *key, const struct version *version)
     key->created = version->created;
     key->number = version->number;
     key->lease = version->lease;
+    key->value_len = version->value_len;
 }
 
 /* Moves the older versions to a block with room for that many; 0 frees it. */
@@ -142,7 +143,8 @@ struct version key_newest(const struct key *key)
                             .rev = key->rev,
                             .created = key->created,
                             .number = key->number,
-                            .lease = key->lease};
+                            .lease = key->lease,
+                            .value_len = key->value_len};
 }
 
 bool key_accepts(const struct key *key, const struct version *version)

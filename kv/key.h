@@ -1,4 +1,4 @@
-/* One key and its versions, as the index keeps them in memory: 56 bytes and the name for
+/* One key and its versions, as the index keeps them in memory: 60 bytes and the name for
  * a key with one version, 16 bytes for each older one. Values live in SQLite.
  *
  * The newest version stands in the key itself. Older ones are (row, rev) pairs in order;
@@ -16,11 +16,12 @@
 
 /* A version of a key: a put, or a tombstone (number 0). */
 struct version {
-    int64_t seq;     /* row of history that holds it */
-    int64_t rev;     /* mod revision */
-    int64_t created; /* revision of the put that began this life; tombstone: 0 */
-    int64_t number;  /* 1 for the put that began this life; tombstone: 0 */
-    int64_t lease;   /* known for the newest version, else 0 */
+    int64_t seq;        /* row of history that holds it */
+    int64_t rev;        /* mod revision */
+    int64_t created;    /* revision of the put that began this life; tombstone: 0 */
+    int64_t number;     /* 1 for the put that began this life; tombstone: 0 */
+    int64_t lease;      /* known for the newest version, else 0 */
+    uint32_t value_len; /* known for the newest version, else 0 */
 };
 
 struct key_past;
@@ -33,7 +34,8 @@ struct key {
     int64_t lease;
     struct key_past *past; /* private: older versions, NULL when there is none */
     uint32_t len;
-    uint32_t attached; /* lease.c's: place among the keys of its lease */
+    uint32_t value_len; /* of the newest version */
+    uint32_t attached;  /* lease.c's: place among the keys of its lease */
     uint8_t bytes[];
 };
 

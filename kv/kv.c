@@ -256,6 +256,7 @@ int kv_close_checked(struct kv *kv, struct err *err)
     rc = close_database(kv, err);
     compact_close(kv);
     members_close(kv);
+    quotas_close(&kv->quotas);
     auth_close(&kv->auth);
     locks_close(&kv->locks);
     leases_close(&kv->leases);
@@ -351,6 +352,13 @@ int64_t kv_revision(const struct kv *kv)
 int64_t kv_compact_revision(const struct kv *kv)
 {
     return kv->meta.compact_revision;
+}
+
+size_t kv_value_len(const struct kv *kv, struct slice name)
+{
+    const struct key *key = index_find(&kv->index, name);
+
+    return key != NULL ? key->value_len : 0;
 }
 
 uint64_t kv_state_hash(const struct kv *kv)

@@ -25,6 +25,7 @@
 #include "base/arena.h"
 #include "base/env.h"
 #include "base/err.h"
+#include "base/limits.h"
 #include "base/slice.h"
 #include "command.pb-c.h"
 #include "history.pb-c.h"
@@ -119,7 +120,8 @@ struct kv_waiters {
      * waits for it and none need be built. */
     struct arena *(*find)(void *owner, const Kvd__Command__Command *command);
     /* The outcome: response, in the arena that find gave, when status is API_OK; NULL
-     * without an arena and for a publish. Its headers carry the revision only; cluster,
+     * without an arena and for a publish. With another status it is NULL or a
+     * kvd.command.Refusal. Its headers carry the revision only; cluster,
      * member and term are the caller's. API_RESPONSE_TOO_LARGE: it was applied, but its
      * response does not fit. What is told here survives a crash through the log, until
      * it is stored. */
@@ -300,6 +302,9 @@ uint64_t kv_lease_deadline_ms(const struct kv *kv);
 
 #define KV_LEASE_TTL_MAX 9000000000 /* seconds, as in etcd */
 
+/* Whether new leases belong to the user who is granted them. */
+bool kv_lease_ownership(const struct kv *kv);
+
 /* A lease of that id exists here, due or not. */
 bool kv_lease_exists(const struct kv *kv, int64_t id);
 
@@ -447,6 +452,31 @@ struct kv_alarm {
 /* Sorted by member; borrowed until the next kv_apply. */
 size_t kv_alarms(const struct kv *kv, const struct kv_alarm **out);
 const char *kv_alarm_name(Etcdserverpb__AlarmType type);
+
+/* ---- prefix quotas ---- */
+
+struct kv_quota {
+    struct slice prefix;
+    uint64_t max_bytes; /* 0: unlimited, as max_keys */
+    uint64_t max_keys;
+    uint64_t bytes; /* of live keys and their values */
+    uint64_t keys;
+    uint64_t history_bytes;
+    uint64_t n_rejected; /* commands, since this state was opened; as n_throttled */
+    uint64_t n_throttled;
+};
+/* Sorted by prefix; borrowed until the next kv_apply. See kv_is_whole. */
+size_t kv_quotas(const struct kv *kv, const struct kv_quota *const **out);
+
+/* The message borrows the prefix. */
+void kv_quota_encode(const struct kv_quota *quota, Kvd__V1__Quota *out);
+
+/* The prefix as printable ASCII. Other bytes, quotes, backslashes and % become %XX. */
+#define KV_QUOTA_TEXT_MAX (3 * LIMIT_QUOTA_PREFIX + 1)
+void kv_quota_text(const struct kv_quota *quota, char out[KV_QUOTA_TEXT_MAX]);
+
+/* The length of a key's current value; 0 if the key does not exist. */
+size_t kv_value_len(const struct kv *kv, struct slice name);
 
 /* ---- upkeep ---- */
 

@@ -11,10 +11,12 @@
 #include "kv/index.h"
 #include "kv/kv.h"
 #include "kv/lease/lease.h"
+#include "kv/lease/lease_owner.h"
 #include "kv/lineage.h"
 #include "kv/lock/lock.h"
 #include "kv/member.h"
 #include "kv/pause.h"
+#include "kv/quota/quotas.h"
 #include "kv/rescan.h"
 #include "kv/setback.h"
 #include "kv/sqlite/cold.h"
@@ -73,6 +75,8 @@ struct kv {
     size_t value_max; /* no value in the history is longer */
     struct index index;
     struct leases leases;
+    struct lease_ownership ownership;
+    struct quotas quotas;
     struct locks locks;
     struct members members;
     struct ages ages;

@@ -239,7 +239,8 @@ static int take_row(struct load *load, sqlite3_stmt *stmt, struct err *err)
                     .rev = row.rev,
                     .created = row.created,
                     .number = row.number,
-                    .lease = row.lease},
+                    .lease = row.lease,
+                    .value_len = (uint32_t)row.value.len},
         .prev = row.prev,
         .key = arena_dup(&batch->keys, row.key),
     };

@@ -1,7 +1,7 @@
 /* A table of encoded messages, and in memory the same with the list that kv_members
  * shows. Some rows have ids that no member has: 0 is the configuration of consensus,
- * the others belong to ages.c, alarm.c and lineage.c. What can fail: reading the table at
- * open. */
+ * the others belong to ages.c, alarm.c, lineage.c, lease_owner.c and quotas.c. What can
+ * fail: reading the table at open. */
 #include "kv/member.h"
 
 #include <inttypes.h>
@@ -143,8 +143,11 @@ static bool load_row(struct kv *kv, uint64_t id, struct slice bytes)
         return alarm_load(kv, bytes);
     case LINEAGE_ID:
         return lineage_load(kv, bytes);
+    case LEASE_OWNERSHIP_ID:
+        return lease_ownership_load(kv, bytes);
     default:
-        return keep(&kv->members, id, bytes, &old);
+        return quotas_own_row(id) ? quotas_load(kv, id, bytes)
+                                  : keep(&kv->members, id, bytes, &old);
     }
 }
 
@@ -259,7 +262,8 @@ void members_configure(struct kv *kv, uint64_t index, struct slice payload)
 
 uint64_t members_sum(const struct kv *kv)
 {
-    return sum_rows(&kv->members) + kv->ages.hash + kv->alarms.hash + kv->lineage.hash;
+    return sum_rows(&kv->members) + kv->ages.hash + kv->alarms.hash + kv->lineage.hash +
+           kv->ownership.hash + quotas_sum(&kv->quotas);
 }
 
 /* ---- shown ---- */

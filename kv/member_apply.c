@@ -66,7 +66,9 @@ static enum api_status check_new(const struct kv *kv, const Kvd__Command__Member
     const Kvd__Command__Member *row;
 
     if (member == NULL || member->id == 0 || member->id == AGES_ID ||
-        member->id == ALARMS_ID || member->id == LINEAGE_ID || member->n_peer_urls == 0) {
+        member->id == ALARMS_ID || member->id == LINEAGE_ID ||
+        member->id == LEASE_OWNERSHIP_ID || quotas_own_row(member->id) ||
+        member->n_peer_urls == 0) {
         return API_MEMBER_BAD_URLS;
     }
     row = members_row(kv, member->id);

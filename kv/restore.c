@@ -55,6 +55,8 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
     kv->meta.version = CLUSTER_VERSION_MAX;
     put_members(kv, how);
     move_on(kv, how->bump);
+    quotas_rewrite(kv);
+    lease_ownership_rewrite(kv);
     kv_commit(kv);
     return 0;
 }

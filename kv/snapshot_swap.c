@@ -22,6 +22,8 @@ static void take_state(struct kv *to, const struct kv *from)
     to->value_max = from->value_max;
     to->index = from->index;
     to->leases = from->leases;
+    to->ownership = from->ownership;
+    to->quotas = from->quotas;
     to->locks = from->locks;
     to->members = from->members;
     to->ages = from->ages;

@@ -16,6 +16,7 @@
 #include "kv/compare.h"
 #include "kv/kv_private.h"
 #include "kv/lock/fence.h"
+#include "kv/quota/quota_check.h"
 #include "kv/range.h"
 #include "kv/scan.h"
 #include "kv/write.h"
@@ -32,8 +33,10 @@ struct txn {
     bool *path; /* which branch each txn takes, outer before inner, in order */
     size_t n;
     size_t room;
-    size_t at;         /* next one to be used */
-    uint64_t n_ranges; /* done */
+    size_t at;                           /* next one to be used */
+    uint64_t n_ranges;                   /* done */
+    const Etcdserverpb__RequestOp **ops; /* on the path, for check_quotas */
+    size_t n_ops;
 };
 
 struct branch {
@@ -154,6 +157,30 @@ static enum api_status check_all(struct txn *txn, const Etcdserverpb__TxnRequest
     return status;
 }
 
+static enum api_status list_op(struct txn *txn, const Etcdserverpb__RequestOp *op)
+{
+    if (txn->ops != NULL) {
+        txn->ops[txn->n_ops] = op;
+    }
+    txn->n_ops++;
+    return API_OK;
+}
+
+/* Must be the last check, because the writes that it admits have to be made. */
+static enum api_status check_quotas(struct txn *txn, const Etcdserverpb__TxnRequest *req)
+{
+    enum api_status status;
+
+    check_path(txn, req, list_op);
+    txn->ops = mem_alloc((txn->n_ops + 1) * sizeof(txn->ops[0]));
+    txn->at = txn->n_ops = 0;
+    check_path(txn, req, list_op);
+    txn->at = 0;
+    status = quota_check_ops(txn->kv, txn->ops, txn->n_ops);
+    free(txn->ops);
+    return status;
+}
+
 /* ---- do it ---- */
 
 static int64_t view_of(const struct txn *txn)
@@ -261,6 +288,9 @@ static enum api_status run_all(struct txn *txn, const Etcdserverpb__TxnRequest *
     status = check_all(txn, req);
     if (status == API_OK && txn->reader != NULL && txn->reader->stack != NULL) {
         measure(txn, req);
+    }
+    if (status == API_OK && txn->write != NULL && txn->kv->quotas.n > 0) {
+        status = check_quotas(txn, req);
     }
     if (status == API_OK) {
         res = run(txn, req);

@@ -190,6 +190,7 @@ int kv_verify(const struct kv_verify *how, struct kv_contents *out, struct err *
     db_close(&kv->db);
     still_close(&reading.still);
     members_close(kv);
+    quotas_close(&kv->quotas);
     auth_close(&kv->auth);
     leases_close(&kv->leases);
     index_close(&kv->index);

@@ -76,7 +76,8 @@ static void append(struct write *write, struct key *old, struct index_place *pla
     struct version version = {.rev = write->rev,
                               .created = row->created,
                               .number = row->number,
-                              .lease = row->lease};
+                              .lease = row->lease,
+                              .value_len = (uint32_t)row->value.len};
 
     row->rev = write->rev;
     row->author = author_of(kv);
@@ -84,6 +85,9 @@ static void append(struct write *write, struct key *old, struct index_place *pla
     version.seq = row->seq;
     setback_note(&kv->setback, row->author.at_ms);
     watches_note(kv, row);
+    if (kv->quotas.n > 0) {
+        quotas_charge(kv, old, row);
+    }
     key = index_add(&kv->index, place, row->key, &version);
     tail_add_row(&kv->storage->tail, key, row);
     if (row->lease != old_lease) {

@@ -706,6 +706,7 @@ void node_get_health(struct node *node, struct health *out)
         .backups = node->backups.news,
         .wall_ms = env_wall_ms(node->env),
     };
+    out->n_quotas = kv_quotas(node->kv, &out->quotas);
     out->needs_state = snapshot_install_needed(node);
     if (!readiness_describe(node, out->waits_for, sizeof(out->waits_for))) {
         out->waits_for[0] = '\0';

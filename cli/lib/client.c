@@ -15,6 +15,7 @@
 #include "history.pb-c.h"
 #include "lock.pb-c.h"
 #include "rpc.pb-c.h"
+#include "sharing.pb-c.h"
 #include "upgrade.pb-c.h"
 #include "v3election.pb-c.h"
 
@@ -126,6 +127,16 @@ const struct client_method client_notes =
     METHOD("kvd.v1", "Diagnosis", "Notes", kvd__v1__notes_response, true);
 const struct client_method client_report =
     METHOD("kvd.v1", "Diagnosis", "Report", kvd__v1__report_response, true);
+const struct client_method client_set_quota =
+    METHOD("kvd.v1", "Sharing", "SetQuota", kvd__v1__set_quota_response, true);
+const struct client_method client_delete_quota =
+    METHOD("kvd.v1", "Sharing", "DeleteQuota", kvd__v1__delete_quota_response, false);
+const struct client_method client_list_quotas =
+    METHOD("kvd.v1", "Sharing", "ListQuotas", kvd__v1__list_quotas_response, true);
+const struct client_method client_set_lease_ownership = METHOD(
+    "kvd.v1", "Sharing", "SetLeaseOwnership", kvd__v1__lease_ownership_response, true);
+const struct client_method client_get_lease_ownership = METHOD(
+    "kvd.v1", "Sharing", "GetLeaseOwnership", kvd__v1__lease_ownership_response, true);
 const struct client_method client_upgrade_status =
     METHOD("kvd.v1", "Upgrade", "Status", kvd__v1__upgrade_status_response, true);
 const struct client_method client_upgrade_finish =

@@ -77,6 +77,11 @@ extern const struct client_method client_list_timelines;
 extern const struct client_method client_advance_revision;
 extern const struct client_method client_notes; /* kvd.v1.Diagnosis */
 extern const struct client_method client_report;
+extern const struct client_method client_set_quota; /* kvd.v1.Sharing */
+extern const struct client_method client_delete_quota;
+extern const struct client_method client_list_quotas;
+extern const struct client_method client_set_lease_ownership;
+extern const struct client_method client_get_lease_ownership;
 extern const struct client_method client_upgrade_status; /* kvd.v1.Upgrade */
 extern const struct client_method client_upgrade_finish;
 extern const struct client_method client_campaign;

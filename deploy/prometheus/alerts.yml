@@ -41,6 +41,25 @@ groups:
             {{ $labels.instance }} uses {{ $value | humanize1024 }}B, over 80% of its quota
           description: >-
             The quota-near log event lists the largest prefixes. See docs/compaction.md.
+      - alert: KvdPrefixQuotaNearlyFull
+        expr: >-
+          max by (prefix) (kvd_prefix_quota_used_bytes{job="kvd"}
+          / (kvd_prefix_quota_limit_bytes{job="kvd"} > 0)) > 0.8
+          or max by (prefix) (kvd_prefix_quota_used_keys{job="kvd"}
+          / (kvd_prefix_quota_limit_keys{job="kvd"} > 0)) > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.prefix }} uses {{ $value | humanizePercentage }} of its quota"
+          description: "Delete keys or raise the quota. See docs/sharing.md."
+      - alert: KvdPrefixWritesRejected
+        expr: >-
+          max by (prefix) (increase(kvd_prefix_quota_rejected_total{job="kvd"}[5m])
+          + increase(kvd_prefix_quota_throttled_total{job="kvd"}[5m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes to {{ $labels.prefix }} exceed its quota or are throttled"
+          description: "Run kvctl quota list. See docs/sharing.md."
       - alert: KvdStatesDiffer
         expr: kvd_diverged{job="kvd"} == 1
         labels: {severity: critical}

@@ -103,6 +103,9 @@ bool auth_may_lease(struct kv *kv, struct auth_item *user, enum kv_auth_access a
     if (user->is_root || lease == NULL) {
         return true;
     }
+    if (access == KV_AUTH_WRITE && !lease_owner_allows(kv, lease, user)) {
+        return false;
+    }
     if (access == KV_AUTH_WRITE && memo->lease == id && memo->user == user &&
         memo->changes == fresh.changes) {
         return true;
@@ -311,6 +314,9 @@ static const struct rule {
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_UPDATE, 0, only_root},
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_PROMOTE, 0, only_root},
     {KVD__COMMAND__COMMAND__REQUEST_MEMBER_REPLACE, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_SET_QUOTA, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_DELETE_QUOTA, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_SET_LEASE_OWNERSHIP, 0, only_root},
     {KVD__COMMAND__COMMAND__REQUEST_ALARM, 0, only_root},
     {KVD__COMMAND__COMMAND__REQUEST_ADVANCE_REVISION, 0, only_root},
 };

@@ -246,6 +246,16 @@ void lease_set_deadline(struct kv *kv, struct lease *lease, uint64_t deadline_ms
     lease_changed(kv, lease);
 }
 
+void lease_set_owner(struct kv *kv, struct lease *lease, uint64_t owner)
+{
+    CHECK(owner != 0);
+    kv->leases.n_owned += lease->owner == 0;
+    kv->meta.lease_sum -= hash_lease(lease);
+    lease->owner = owner;
+    kv->meta.lease_sum += hash_lease(lease);
+    lease_changed(kv, lease);
+}
+
 void lease_remove(struct kv *kv, struct lease *lease)
 {
     struct leases *leases = &kv->leases;
@@ -262,6 +272,7 @@ void lease_remove(struct kv *kv, struct lease *lease)
         heap_settle(leases, lease->place, last);
     }
     kv->meta.lease_sum -= hash_lease(lease);
+    leases->n_owned -= lease->owner != 0;
     forget_change(leases, lease);
     if (lease->row != 0) {
         leases->removed = grow(leases->removed, &leases->removed_room, leases->n_removed,

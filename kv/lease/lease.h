@@ -3,7 +3,7 @@
  * A lease is due from the entry on whose cluster_ms reaches its deadline; from then on
  * it counts as gone, although its keys may still be there for some entries more: each
  * entry removes a bounded number of due leases (lease_apply.c). What a batch has changed
- * is written to SQLite at its end (lease_store.c). About 110 bytes a lease, and 32 for
+ * is written to SQLite at its end (lease_store.c). About 125 bytes a lease, and 32 for
  * the list of its keys. */
 #ifndef KVD_KV_LEASE_LEASE_H
 #define KVD_KV_LEASE_LEASE_H
@@ -20,6 +20,7 @@ struct lease {
     int64_t id;  /* never 0 */
     int64_t ttl; /* granted, in seconds */
     uint64_t deadline_ms;
+    uint64_t owner;    /* see lease_owner.h; 0: none */
     struct key **keys; /* attached, in no order; changed by lease_attach, lease_detach */
     uint32_t n_keys;
     uint32_t room;      /* private, as all below */
@@ -42,6 +43,7 @@ struct leases {
     struct lease_slot *heap; /* by (deadline, id), the first one next */
     size_t heap_room;
     size_t n;
+    size_t n_owned;         /* of these, with an owner */
     struct lease **changed; /* to be written with the batch */
     size_t n_changed;
     size_t changed_room;
@@ -80,6 +82,7 @@ uint64_t lease_deadline(const struct kv *kv, int64_t ttl);
 /* A new id, not yet known. */
 struct lease *lease_add(struct kv *kv, int64_t id, int64_t ttl, uint64_t deadline_ms);
 void lease_set_deadline(struct kv *kv, struct lease *lease, uint64_t deadline_ms);
+void lease_set_owner(struct kv *kv, struct lease *lease, uint64_t owner);
 
 /* To be written with the batch; all of these do so themselves. */
 void lease_changed(struct kv *kv, struct lease *lease);

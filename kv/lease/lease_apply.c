@@ -131,7 +131,8 @@ enum api_status lease_grant(struct kv *kv, const Etcdserverpb__LeaseGrantRequest
     if (old != NULL) {
         end(kv, old, KV_CAUSE_EXPIRED);
     }
-    lease_add(kv, req->id, req->ttl, lease_deadline(kv, req->ttl));
+    lease_owner_assign(kv,
+                       lease_add(kv, req->id, req->ttl, lease_deadline(kv, req->ttl)));
     kv->leases.n_granted++;
     res = reply_message(reply, &etcdserverpb__lease_grant_response__descriptor);
     if (res != NULL) {

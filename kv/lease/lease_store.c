@@ -6,7 +6,8 @@
  * read the rows in order is to know the leases. A lease knows the row of its newest
  * record; with each batch the oldest rows are removed, and what is still the newest there
  * is appended again, until there are about two records for each lease. What says that a
- * lease is gone goes with its row: then nothing older is left.
+ * lease is gone goes with its row: then nothing older is left. The record of a lease with
+ * an owner is followed, in the same row, by one that names the owner.
  *
  * What can fail, at open: SQLite; a row whose checksum does not match or that makes no
  * sense; records that do not add up to what the meta row says; a key without its lease.
@@ -25,6 +26,7 @@
 #include "kv/sqlite/hash.h"
 
 #define RECORD_BYTES  24   /* id, ttl (0: gone), deadline; little endian */
+#define OWNER_RECORD  (-1) /* in place of the ttl; the owner replaces the deadline */
 #define RECORDS_SPARE 4096 /* more than two a lease, before rows are removed */
 
 /* ---- records and rows ---- */
@@ -77,6 +79,10 @@ static bool load_record(struct kv *kv, int64_t row, const struct lease *record)
 {
     struct lease *lease = lease_find(kv, record->id);
 
+    if (record->ttl == OWNER_RECORD && lease != NULL && record->deadline_ms != 0) {
+        lease_set_owner(kv, lease, record->deadline_ms);
+        return true;
+    }
     if (record->id == 0 || record->ttl < 0 || record->ttl > KV_LEASE_TTL_MAX) {
         return false;
     }
@@ -203,6 +209,17 @@ static int64_t append(struct filling *filling, int64_t id, int64_t ttl,
     return row;
 }
 
+static void append_lease(struct filling *filling, struct lease *lease)
+{
+    if (lease->owner != 0 && filling->n + 2 > LIMIT_LEASE_RECORDS) {
+        append_row(filling);
+    }
+    lease->row = append(filling, lease->id, lease->ttl, lease->deadline_ms);
+    if (lease->owner != 0) {
+        append(filling, lease->id, OWNER_RECORD, lease->owner);
+    }
+}
+
 /* Removes the oldest row; what is the newest of its lease is to be appended again.
  * Returns how many records it had; 0: the store has failed. */
 static size_t remove_oldest(struct kv *kv)
@@ -248,9 +265,10 @@ static void remove_old(struct kv *kv, size_t n_written)
     struct leases *leases = &kv->leases;
     size_t n = 0;
 
-    for (int rows = 0; rows < LIMIT_LEASE_ROWS && n < 2 * n_written && !kv->dead &&
-                       leases->first_row <= kv->storage->state.stored.lease_row &&
-                       leases->n_records > 2 * leases->n + RECORDS_SPARE;
+    for (int rows = 0;
+         rows < LIMIT_LEASE_ROWS && n < 2 * n_written && !kv->dead &&
+         leases->first_row <= kv->storage->state.stored.lease_row &&
+         leases->n_records > 2 * (leases->n + leases->n_owned) + RECORDS_SPARE;
          rows++) {
         n += remove_oldest(kv);
     }
@@ -268,14 +286,12 @@ void lease_store_changes(struct kv *kv)
     }
     filling.kv = kv;
     filling.n = 0;
-    remove_old(kv, n);
+    remove_old(kv, leases->n_owned > 0 ? 2 * n : n);
     for (size_t i = 0; i < leases->n_removed && !kv->dead; i++) {
         append(&filling, leases->removed[i], 0, 0);
     }
     for (size_t i = 0; i < leases->n_changed && !kv->dead; i++) {
-        struct lease *lease = leases->changed[i];
-
-        lease->row = append(&filling, lease->id, lease->ttl, lease->deadline_ms);
+        append_lease(&filling, leases->changed[i]);
     }
     append_row(&filling);
     leases_unchanged(leases);

@@ -24,6 +24,8 @@
 #include "kv/key.h"
 #include "lock.pb-c.h"
 
+#define LOCK_FORCED_PREFIX "_kvd/lock-released/" /* and the name: a forced release */
+
 struct kv;
 struct lock_line;
 

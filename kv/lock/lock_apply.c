@@ -18,6 +18,7 @@
 #include "kv/lock/lock.h"
 #include "kv/lock/lock_cycle.h"
 #include "kv/lock/lock_record.h"
+#include "kv/quota/quota_check.h"
 #include "kv/span.h"
 #include "kv/write.h"
 
@@ -206,18 +207,37 @@ void lock_hide_holder(struct kv *kv, const char *user, struct slice name,
 
 /* ---- acquire ---- */
 
-static void put_record(struct kv *kv, struct slice key, int64_t lease,
-                       Kvd__V1__LockRecord *record)
+static Etcdserverpb__PutRequest record_put(struct kv *kv, struct slice key, int64_t lease,
+                                           Kvd__V1__LockRecord *record)
 {
-    struct write write = write_begin(kv);
-    struct reply none = reply_for(NULL);
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
 
     put.key = (ProtobufCBinaryData){.len = key.len, .data = (uint8_t *)key.ptr};
     put.value = lock_record_encode(record, &kv->command);
     put.lease = lease;
-    write_put(&write, &put, &none);
+    return put;
+}
+
+static void write_record(struct kv *kv, const Etcdserverpb__PutRequest *put)
+{
+    struct write write = write_begin(kv);
+    struct reply none = reply_for(NULL);
+
+    write_put(&write, put, &none);
     write_end(&write);
+}
+
+/* Writes a record with a new hold, if the prefix quotas admit it. */
+static enum api_status put_record(struct kv *kv, struct slice key, int64_t lease,
+                                  Kvd__V1__LockRecord *record)
+{
+    const Etcdserverpb__PutRequest put = record_put(kv, key, lease, record);
+    enum api_status status = quota_check_put(kv, &put);
+
+    if (status == API_OK) {
+        write_record(kv, &put);
+    }
+    return status;
 }
 
 /* One more under a key that the lease has: the mode asked for is granted with it. */
@@ -234,6 +254,7 @@ static enum api_status join(struct kv *kv, const Kvd__V1__AcquireRequest *req,
         (req->wait_ms != 0 || lock_holds(kv, hold))) {
         char **holds =
             arena_alloc(&kv->command, (record->n_holds + 1) * sizeof(holds[0]));
+        enum api_status status;
 
         if (record->n_holds >= LIMIT_LOCK_HOLDS) {
             return API_LOCK_HOLDS;
@@ -243,7 +264,10 @@ static enum api_status join(struct kv *kv, const Kvd__V1__AcquireRequest *req,
         }
         holds[record->n_holds++] = req->hold;
         record->holds = holds;
-        put_record(kv, key_name(hold->key), req->lease, record);
+        status = put_record(kv, key_name(hold->key), req->lease, record);
+        if (status != API_OK) {
+            return status;
+        }
     }
     *out = outcome(reply, answer_hold(kv, hold, record->n_holds, reply), hold->token);
     return API_OK;
@@ -281,6 +305,7 @@ static enum api_status enter(struct kv *kv, const Kvd__V1__AcquireRequest *req,
     struct slice name = slice_of(bytes, lock_write_key(&place, req->lease, bytes));
     Kvd__V1__LockRecord record = KVD__V1__LOCK_RECORD__INIT;
     const struct key *key = index_find(&kv->index, name);
+    enum api_status status;
 
     if (key != NULL && key_is_live(key)) {
         return API_LOCK_KEY_TAKEN;
@@ -291,14 +316,14 @@ static enum api_status enter(struct kv *kv, const Kvd__V1__AcquireRequest *req,
     record.holds = (char **)&req->hold;
     record.owner = req->owner;
     record.since_ms = kv->wall_ms;
-    put_record(kv, name, req->lease, &record);
-    if (!kv->dead) {
+    status = put_record(kv, name, req->lease, &record);
+    if (status == API_OK && !kv->dead) {
         struct lock_hold *hold = hold_at(kv, &place, req->lease);
 
         CHECK(hold != NULL);
         *out = outcome(reply, answer_hold(kv, hold, 1, reply), hold->token);
     }
-    return API_OK;
+    return status;
 }
 
 static enum api_status acquire_new(struct kv *kv, const Kvd__V1__AcquireRequest *req,
@@ -381,8 +406,11 @@ static size_t drop(struct kv *kv, struct lock_hold *hold, Kvd__V1__LockRecord *r
         }
     }
     if (n > 0) {
+        Etcdserverpb__PutRequest put;
+
         record->n_holds = n;
-        put_record(kv, key_name(hold->key), hold->key->lease, record);
+        put = record_put(kv, key_name(hold->key), hold->key->lease, record);
+        write_record(kv, &put);
     } else {
         struct write write = write_begin(kv);
 

@@ -6,7 +6,7 @@
 #include "kv/span.h"
 
 static const char own_prefix[] = "_kvd/";
-static const char forced_prefix[] = "_kvd/lock-released/";
+static const char forced_prefix[] = LOCK_FORCED_PREFIX;
 
 static bool is_id_byte(uint8_t c)
 {

@@ -43,7 +43,8 @@ uint64_t hash_lease(const struct lease *lease)
     const uint64_t all[] = {(uint64_t)lease->id, (uint64_t)lease->ttl,
                             lease->deadline_ms};
 
-    return XXH3_64bits(all, sizeof(all));
+    /* Seed 0 gives the unseeded hash, which leases without an owner always had. */
+    return XXH3_64bits_withSeed(all, sizeof(all), lease->owner);
 }
 
 uint64_t hash_auth(int kind, struct slice record)

@@ -111,7 +111,7 @@ static void enter(struct etcd_lock *etcd_lock)
                                    ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL, 0),
                     txn_put(arena, etcd_lock->key, etcd_lock->value, etcd_lock->lease),
                     txn_get(arena, etcd_lock->key));
-    status = quota_ask(&node->quota, &node->upkeep.stats, quota_need_txn(txn));
+    status = quota_ask(&node->quota, &node->upkeep.stats, quota_need_txn(node->kv, txn));
     if (status != API_OK) {
         etcd_lock_fail(call, status);
         return;

@@ -29,6 +29,10 @@ static void propose_if_created(struct call *call, struct slice key, int64_t revi
                   op, NULL);
     enum api_status status = kv_check_txn(txn, node->config->max_txn_ops);
 
+    if (status == API_OK) {
+        status =
+            quota_ask(&node->quota, &node->upkeep.stats, quota_need_txn(node->kv, txn));
+    }
     if (status != API_OK) {
         etcd_lock_fail(call, status);
         return;

@@ -31,9 +31,11 @@ struct health {
     bool stopping;
     int64_t quota_bytes;
     bool quota_exceeded; /* writes were refused, and there is little room still */
-    bool disk_full;      /* less room than the reserve */
-    bool disk_stalled;   /* a write of the log takes too long */
-    bool learner;        /* it has no vote */
+    const struct kv_quota *const *quotas; /* on prefixes; borrowed from the store */
+    size_t n_quotas;
+    bool disk_full;    /* less room than the reserve */
+    bool disk_stalled; /* a write of the log takes too long */
+    bool learner;      /* it has no vote */
     int64_t disk_space;
     uint64_t pending_calls;
     uint64_t n_connections;

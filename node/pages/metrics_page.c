@@ -540,6 +540,48 @@ static void add_limits(struct buf *out, const struct facts *facts)
     }
 }
 
+/* ---- prefix quotas ---- */
+
+#define QUOTA(field) ROW_U64, offsetof(struct kv_quota, field)
+
+static const struct row quota_rows[] = {
+    {"kvd_prefix_quota_used_bytes", "gauge",
+     "Size of the live keys and values under a quota (label prefix).", QUOTA(bytes)},
+    {"kvd_prefix_quota_limit_bytes", "gauge",
+     "Byte limit of a quota (label prefix); 0 if unlimited.", QUOTA(max_bytes)},
+    {"kvd_prefix_quota_used_keys", "gauge", "Live keys under a quota (label prefix).",
+     QUOTA(keys)},
+    {"kvd_prefix_quota_limit_keys", "gauge",
+     "Key limit of a quota (label prefix); 0 if unlimited.", QUOTA(max_keys)},
+    {"kvd_prefix_quota_history_bytes", "gauge",
+     "Estimated size of the old versions charged to a quota (label prefix).",
+     QUOTA(history_bytes)},
+    {"kvd_prefix_quota_rejected_total", "counter",
+     "Writes that exceeded a quota (label prefix), whichever member received them.",
+     QUOTA(n_rejected)},
+    {"kvd_prefix_quota_throttled_total", "counter",
+     "Writes rejected to protect the free space (label prefix), whichever member "
+     "received them.",
+     QUOTA(n_throttled)},
+};
+
+static void add_quotas(struct buf *out, const struct health *health)
+{
+    for (size_t i = 0; i < ARRAY_LEN(quota_rows) && health->n_quotas > 0; i++) {
+        const struct row *row = &quota_rows[i];
+
+        add_head(out, row->name, row->type, row->help);
+        for (size_t k = 0; k < health->n_quotas; k++) {
+            const void *value = (const char *)health->quotas[k] + row->place;
+            char prefix[KV_QUOTA_TEXT_MAX];
+
+            kv_quota_text(health->quotas[k], prefix);
+            buf_printf(out, "%s{prefix=\"%s\"} %" PRIu64 "\n", row->name, prefix,
+                       *(const uint64_t *)value);
+        }
+    }
+}
+
 /* ---- what runs out ---- */
 
 static void add_expiries(struct buf *out, const struct metrics *m)
@@ -583,6 +625,7 @@ void metrics_page_render(const struct metrics *m, const struct health *health,
         add_histogram(out, (enum metric_time)i, &m->times[i]);
     }
     add_limits(out, &facts);
+    add_quotas(out, health);
     add_calls(out, m);
     add_handling(out, m);
     add_round_trips(out, m);

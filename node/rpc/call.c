@@ -347,8 +347,11 @@ static void note_limit(struct limits *limits, enum api_status status)
 
 void call_fail_as(struct call *call, enum grpc_code code, enum api_status status)
 {
+    bool explained = call->refusal != NULL && status == call->op.status;
+
     note_limit(&call->node->metrics.limits, status);
-    call_end(call, code, api_status_text(status), is_about_users(status));
+    call_end(call, code, explained ? call->refusal : api_status_text(status),
+             is_about_users(status));
 }
 
 void call_fail(struct call *call, enum api_status status)
@@ -396,6 +399,10 @@ static void on_applied(struct proposal *op, enum api_status status,
 
     call->proposing = false;
     call->times.ready_ms = op->applying_ms;
+    call->refusal = NULL;
+    if (response != NULL && response->descriptor == &kvd__command__refusal__descriptor) {
+        call->refusal = ((Kvd__Command__Refusal *)response)->text;
+    }
     if (call->state != CALL_ENDED) {
         call->permitted |= status == API_OK;
         call->applied(call, status, response);
@@ -418,6 +425,8 @@ void call_propose_delayed(struct call *call, ProtobufCMessage *request,
     command_set_request(&call->command, request);
     authz_fill(call, &call->arena, &call->client);
     call->command.client = &call->client;
+    call->command.quota_space = quota_space(&call->node->quota, call->node->kv,
+                                            &call->node->upkeep.stats, &call->arena);
     if (INJECTED(call->node->authn.plants, KV_PLANT_EARLY_RIGHTS) &&
         kv_auth_may_command(call->node->kv, &call->command) == API_OK) {
         call->command.internal = true;

@@ -83,8 +83,9 @@ struct call {
     Kvd__Command__Command command;
     Kvd__Command__Client client;
     struct proposal op;
-    bool proposing;  /* the command is on its way */
-    bool has_effect; /* it was applied, and the call waits for its consequences */
+    const char *refusal; /* replaces the text of the status in op; or NULL */
+    bool proposing;      /* the command is on its way */
+    bool has_effect;     /* it was applied, and the call waits for its consequences */
     struct raftlog_read read;
     bool permitted;   /* there may be an answer other than a refusal: authz.h */
     bool caught_up;   /* this member has been as far as the others since it came */

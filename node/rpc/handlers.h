@@ -86,6 +86,11 @@ void rpc_revision_at(struct call *call);
 void rpc_list_timelines(struct call *call);
 void rpc_advance_revision(struct call *call);
 
+/* rpc_sharing.c */
+void rpc_change_sharing(struct call *call);
+void rpc_list_quotas(struct call *call);
+void rpc_get_lease_ownership(struct call *call);
+
 /* rpc_upgrade.c */
 void rpc_upgrade_status(struct call *call);
 void rpc_upgrade_finish(struct call *call);

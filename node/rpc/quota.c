@@ -1,6 +1,8 @@
 #include "node/rpc/quota.h"
 
+#include "api/bytes.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 
 #define PUT_OVERHEAD   256 /* beside key and value, as etcd counts */
 #define LEASE_OVERHEAD 64
@@ -13,6 +15,14 @@
  * shall not keep the alarm for ever. */
 #define WANTED_SHARE 2
 
+/* A prefix with a quota may keep this part of the free space as history. One prefix thus
+ * stops at a third of what was free, before the compactor shortens everyone's history. */
+#define HISTORY_SHARE 2
+
+/* A throttled prefix may still write this part of the limit, or of the reserve if that is
+ * less, in small puts with a lease. */
+#define GRACE_SHARE 16
+
 /* ---- what requests need ---- */
 
 static struct quota_need judge(size_t bytes, bool leased)
@@ -20,14 +30,16 @@ static struct quota_need judge(size_t bytes, bool leased)
     return (struct quota_need){bytes, leased && bytes <= LIMIT_QUOTA_SMALL};
 }
 
-static size_t cost_put(const Etcdserverpb__PutRequest *req)
+/* With ignore_value the current value is stored again. */
+static size_t cost_put(const struct kv *kv, const Etcdserverpb__PutRequest *req)
 {
-    return PUT_OVERHEAD + req->key.len + req->value.len;
+    return PUT_OVERHEAD + req->key.len +
+           (req->ignore_value ? kv_value_len(kv, api_slice(req->key)) : req->value.len);
 }
 
-struct quota_need quota_need_put(const Etcdserverpb__PutRequest *req)
+struct quota_need quota_need_put(const struct kv *kv, const Etcdserverpb__PutRequest *req)
 {
-    return judge(cost_put(req), req->lease != 0);
+    return judge(cost_put(kv, req), req->lease != 0);
 }
 
 struct quota_need quota_need_lease(size_t bytes)
@@ -36,37 +48,40 @@ struct quota_need quota_need_lease(size_t bytes)
 }
 
 /* Nested as deep as LIMIT_MESSAGE_DEPTH lets a message be. */
-static size_t cost_txn(const Etcdserverpb__TxnRequest *req, bool *leased);
+static size_t cost_txn(const struct kv *kv, const Etcdserverpb__TxnRequest *req,
+                       bool *leased);
 
-static size_t cost_ops(Etcdserverpb__RequestOp *const *ops, size_t n, bool *leased)
+static size_t cost_ops(const struct kv *kv, Etcdserverpb__RequestOp *const *ops, size_t n,
+                       bool *leased)
 {
     size_t cost = 0;
 
     for (size_t i = 0; i < n; i++) {
         if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT) {
-            cost += cost_put(ops[i]->request_put);
+            cost += cost_put(kv, ops[i]->request_put);
             *leased = *leased && ops[i]->request_put->lease != 0;
         } else if (ops[i]->request_case ==
                    ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN) {
-            cost += cost_txn(ops[i]->request_txn, leased);
+            cost += cost_txn(kv, ops[i]->request_txn, leased);
         }
     }
     return cost;
 }
 
 /* That of the dearer branch. */
-static size_t cost_txn(const Etcdserverpb__TxnRequest *req, bool *leased)
+static size_t cost_txn(const struct kv *kv, const Etcdserverpb__TxnRequest *req,
+                       bool *leased)
 {
-    size_t success = cost_ops(req->success, req->n_success, leased);
-    size_t failure = cost_ops(req->failure, req->n_failure, leased);
+    size_t success = cost_ops(kv, req->success, req->n_success, leased);
+    size_t failure = cost_ops(kv, req->failure, req->n_failure, leased);
 
     return success > failure ? success : failure;
 }
 
-struct quota_need quota_need_txn(const Etcdserverpb__TxnRequest *req)
+struct quota_need quota_need_txn(const struct kv *kv, const Etcdserverpb__TxnRequest *req)
 {
     bool leased = true;
-    size_t cost = cost_txn(req, &leased);
+    size_t cost = cost_txn(kv, req, &leased);
 
     return judge(cost, leased);
 }
@@ -93,6 +108,27 @@ enum api_status quota_ask(struct quota *quota, const struct kv_stats *stats,
     quota->wanted = quota->wanted < wanted_max ? quota->wanted : wanted_max;
     quota->exceeded = true;
     return API_NO_SPACE;
+}
+
+Kvd__Command__QuotaSpace *quota_space(const struct quota *quota, const struct kv *kv,
+                                      const struct kv_stats *stats, struct arena *arena)
+{
+    const int64_t reserve = (int64_t)LIMIT_QUOTA_RESERVE;
+    int64_t max = quota->config->quota_bytes;
+    int64_t room = max - stats->db_bytes_in_use;
+    const struct kv_quota *const *quotas;
+    Kvd__Command__QuotaSpace *space;
+
+    if (max == 0 || kv_quotas(kv, &quotas) == 0) {
+        return NULL;
+    }
+    space = arena_alloc(arena, sizeof(*space));
+    kvd__command__quota_space__init(space);
+    space->history_bytes = (uint64_t)i64_max(room, 0) / HISTORY_SHARE;
+    if (room > -reserve / 2) {
+        space->grace_bytes = (uint64_t)i64_min(max, reserve) / GRACE_SHARE;
+    }
+    return space;
 }
 
 void quota_look(struct quota *quota, const struct kv_stats *stats)

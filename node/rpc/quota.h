@@ -23,8 +23,10 @@ struct quota_need {
     bool passing; /* small and bound to a lease; may use the reserve */
 };
 
-struct quota_need quota_need_put(const Etcdserverpb__PutRequest *req);
-struct quota_need quota_need_txn(const Etcdserverpb__TxnRequest *req);
+struct quota_need quota_need_put(const struct kv *kv,
+                                 const Etcdserverpb__PutRequest *req);
+struct quota_need quota_need_txn(const struct kv *kv,
+                                 const Etcdserverpb__TxnRequest *req);
 
 /* The space needed by a lease, or by a lock hold whose names have this many bytes. */
 struct quota_need quota_need_lease(size_t bytes);
@@ -40,6 +42,11 @@ void quota_init(struct quota *quota, const struct config *config);
 /* API_OK or API_NO_SPACE. */
 enum api_status quota_ask(struct quota *quota, const struct kv_stats *stats,
                           struct quota_need need);
+
+/* The part of this member's free space that a prefix with a quota may use, in the arena.
+ * NULL if no prefix has a quota or the database size is unlimited. */
+Kvd__Command__QuotaSpace *quota_space(const struct quota *quota, const struct kv *kv,
+                                      const struct kv_stats *stats, struct arena *arena);
 
 /* Raises or clears the alarm. Call once per loop iteration. */
 void quota_look(struct quota *quota, const struct kv_stats *stats);

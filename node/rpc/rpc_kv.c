@@ -71,7 +71,7 @@ void rpc_put(struct call *call)
     Etcdserverpb__PutRequest *req = (Etcdserverpb__PutRequest *)call->request;
     struct node *node = call->node;
     enum api_status status =
-        quota_ask(&node->quota, &node->upkeep.stats, quota_need_put(req));
+        quota_ask(&node->quota, &node->upkeep.stats, quota_need_put(node->kv, req));
 
     if (status == API_OK) {
         status = take_fence(call, &req->fence);
@@ -107,7 +107,7 @@ void rpc_txn(struct call *call)
     Etcdserverpb__TxnRequest *req = (Etcdserverpb__TxnRequest *)call->request;
     struct node *node = call->node;
     enum api_status status =
-        quota_ask(&node->quota, &node->upkeep.stats, quota_need_txn(req));
+        quota_ask(&node->quota, &node->upkeep.stats, quota_need_txn(node->kv, req));
 
     if (status == API_OK) {
         status = take_fence(call, &req->fence);

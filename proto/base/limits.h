@@ -98,7 +98,9 @@
 #define LIMIT_PEER_FRAME        (8 * MIB)
 #define LIMIT_PEER_BACKLOG      (16 * MIB) /* unsent bytes to one member */
 #define LIMIT_MEMBERS           9
-#define LIMIT_ALARMS            64 /* raised by hand, as api/status.def says */
+#define LIMIT_QUOTAS            200 /* on prefixes, as api/status.def says */
+#define LIMIT_QUOTA_PREFIX      128 /* bytes, as api/status.def says */
+#define LIMIT_ALARMS            64  /* raised by hand, as api/status.def says */
 
 /* The member. */
 #define DISK_SPACE_MIN (256 * MIB) /* a new member starts with at least this */

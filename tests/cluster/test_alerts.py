@@ -10,6 +10,7 @@ import tempfile
 import unittest
 import urllib.request
 
+import kvctl
 import ports
 import report
 from cluster import WRAPPER, Cluster, eventually, is_kvd
@@ -85,6 +86,11 @@ class Alerts(unittest.TestCase):
             prometheus = Prometheus(cluster.members)
             self.addCleanup(prometheus.close)
             eventually("no alert", lambda: prometheus.firing() == set(), 30)
+            kvctl.must(cluster.members, "put", "/a/1", "x")
+            kvctl.must(cluster.members, "quota", "set", "/a/", "--keys", "1")
+            self.wait(prometheus, {"KvdPrefixQuotaNearlyFull"})
+            kvctl.run(cluster.members, "put", "/a/2", "x")
+            self.wait(prometheus, {"KvdPrefixWritesRejected"})
             for number in range(2 * QUOTA // 50000):
                 try:
                     cluster.members[0].client.put(b"k%d" % number, b"v" * 50000)

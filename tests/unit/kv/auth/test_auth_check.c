@@ -221,6 +221,9 @@ static const struct {
     {"member_replace", API_PERMISSION_DENIED, API_USER_EMPTY},
     {"alarm", API_PERMISSION_DENIED, API_USER_EMPTY},
     {"advance_revision", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"set_quota", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"delete_quota", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"set_lease_ownership", API_PERMISSION_DENIED, API_USER_EMPTY},
 };
 
 Test(auth_may, every_command_of_the_log_has_its_need)

@@ -132,7 +132,7 @@ Test(quota_need, a_txn_needs_what_its_dearer_branch_does_nested_puts_included)
     Etcdserverpb__RequestOp txn_op = ETCDSERVERPB__REQUEST_OP__INIT;
     Etcdserverpb__RequestOp *txns[] = {&txn_op};
     Etcdserverpb__TxnRequest outer = ETCDSERVERPB__TXN_REQUEST__INIT;
-    size_t one = quota_need_put(&put).bytes;
+    size_t one = quota_need_put(NULL, &put).bytes;
 
     inner.n_success = 2;
     inner.success = two_puts;
@@ -144,26 +144,26 @@ Test(quota_need, a_txn_needs_what_its_dearer_branch_does_nested_puts_included)
     outer.failure = txns;
 
     cr_assert_gt(one, 100);
-    cr_assert_eq(quota_need_txn(&outer).bytes, 2 * one);
-    cr_assert_not(quota_need_txn(&outer).passing);
+    cr_assert_eq(quota_need_txn(NULL, &outer).bytes, 2 * one);
+    cr_assert_not(quota_need_txn(NULL, &outer).passing);
     put.lease = 7;
-    cr_assert(quota_need_txn(&outer).passing);
+    cr_assert(quota_need_txn(NULL, &outer).passing);
 }
 
 Test(quota_need, a_txn_without_puts_needs_nothing)
 {
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
 
-    cr_assert_eq(quota_need_txn(&txn).bytes, 0);
+    cr_assert_eq(quota_need_txn(NULL, &txn).bytes, 0);
 }
 
 Test(quota_need, small_keys_with_a_lease_pass_and_nothing_else)
 {
-    cr_assert_not(quota_need_put(&put).passing);
+    cr_assert_not(quota_need_put(NULL, &put).passing);
     put.lease = 7;
-    cr_assert(quota_need_put(&put).passing);
+    cr_assert(quota_need_put(NULL, &put).passing);
     put.value.len = LIMIT_QUOTA_SMALL;
-    cr_assert_not(quota_need_put(&put).passing);
+    cr_assert_not(quota_need_put(NULL, &put).passing);
     cr_assert(quota_need_lease(100).passing);
 }
 
@@ -179,5 +179,5 @@ Test(quota_need, one_key_that_stays_makes_all_of_a_txn_stay)
     txn.n_success = 2;
     txn.success = both;
 
-    cr_assert_not(quota_need_txn(&txn).passing);
+    cr_assert_not(quota_need_txn(NULL, &txn).passing);
 }

@@ -8,6 +8,7 @@
 #include "lock.pb-c.h"
 #include "node/rpc/rpc.h"
 #include "rpc.pb-c.h"
+#include "sharing.pb-c.h"
 #include "upgrade.pb-c.h"
 #include "v3election.pb-c.h"
 #include "v3lock.pb-c.h"
@@ -23,6 +24,7 @@ static const ProtobufCServiceDescriptor *const services[] = {
     &v3electionpb__election__descriptor,
     &kvd__v1__lock__descriptor,
     &kvd__v1__history__descriptor,
+    &kvd__v1__sharing__descriptor,
     &kvd__v1__upgrade__descriptor,
     &kvd__v1__diagnosis__descriptor,
     &grpc__health__v1__health__descriptor,

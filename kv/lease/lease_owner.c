@@ -1,0 +1,87 @@
+/* The setting is one row of the member table; owners are in the lease records. Loading
+ * the row can fail, and so can the command before cluster version 6. */
+#include "kv/lease/lease_owner.h"
+
+#include <xxhash.h>
+
+#include "kv/kv_private.h"
+#include "kv/sqlite/hash.h"
+
+/* ---- the setting ---- */
+
+bool lease_ownership_load(struct kv *kv, struct slice bytes)
+{
+    Kvd__Command__LeaseOwnership *row =
+        kvd__command__lease_ownership__unpack(NULL, bytes.len, bytes.ptr);
+
+    if (row == NULL) {
+        return false;
+    }
+    kv->ownership.enabled = row->enabled;
+    kv->ownership.hash = hash_member(LEASE_OWNERSHIP_ID, bytes);
+    kvd__command__lease_ownership__free_unpacked(row, NULL);
+    return true;
+}
+
+static void store(struct kv *kv)
+{
+    Kvd__Command__LeaseOwnership row = KVD__COMMAND__LEASE_OWNERSHIP__INIT;
+
+    row.setting_case = KVD__COMMAND__LEASE_OWNERSHIP__SETTING_ENABLED;
+    row.enabled = kv->ownership.enabled;
+    kv->ownership.hash =
+        members_write(kv, LEASE_OWNERSHIP_ID, &row.base, kv->ownership.hash);
+}
+
+void lease_ownership_rewrite(struct kv *kv)
+{
+    if (kv->ownership.hash != 0) {
+        store(kv);
+    }
+}
+
+enum api_status lease_ownership_apply(struct kv *kv, const Kvd__Command__Command *command,
+                                      struct reply *reply, ProtobufCMessage **out)
+{
+    Kvd__V1__LeaseOwnershipResponse *res;
+
+    if (kv->meta.version < CLUSTER_VERSION_6) {
+        return API_NEEDS_VERSION_6;
+    }
+    kv->ownership.enabled = command->set_lease_ownership->enabled;
+    store(kv);
+    res = reply_message(reply, &kvd__v1__lease_ownership_response__descriptor);
+    if (res != NULL) {
+        res->header = reply_header(reply, kv->meta.revision);
+        res->enabled = kv->ownership.enabled;
+        res->auth_enabled = kv->meta.auth_enabled;
+    }
+    *out = (ProtobufCMessage *)res;
+    return API_OK;
+}
+
+bool kv_lease_ownership(const struct kv *kv)
+{
+    return kv->ownership.enabled;
+}
+
+/* ---- owners ---- */
+
+/* Never 0. */
+static uint64_t owner_of(const struct auth_item *user)
+{
+    return XXH3_64bits(user->name.ptr, user->name.len) | 1;
+}
+
+void lease_owner_assign(struct kv *kv, struct lease *lease)
+{
+    if (kv->ownership.enabled && kv->auth.acting != NULL) {
+        lease_set_owner(kv, lease, owner_of(kv->auth.acting));
+    }
+}
+
+bool lease_owner_allows(const struct kv *kv, const struct lease *lease,
+                        const struct auth_item *user)
+{
+    return lease->owner == 0 || !kv->ownership.enabled || lease->owner == owner_of(user);
+}

@@ -1,0 +1,301 @@
+/* A check adds each put to the demand on the quotas that cover its key, and then judges
+ * those quotas. A transaction's deletes are examined only if its puts alone do not fit,
+ * and only until they do. A key that is both put and deleted counts as put, which is
+ * never too little. */
+#include "kv/quota/quota_check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "api/bytes.h"
+#include "base/mem.h"
+#include "kv/kv_private.h"
+
+#define PUT    ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT
+#define DELETE ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE
+
+#define REFUSAL_MAX (KV_QUOTA_TEXT_MAX + 320)
+
+/* The operations of a transaction. */
+struct ops {
+    const Etcdserverpb__RequestOp **list;
+    size_t n;
+    bool sorted; /* by compare_ops */
+};
+
+/* ---- what the puts demand ---- */
+
+static struct quota_demand *demand_on(struct quotas *quotas, struct prefix_quota *quota)
+{
+    if (!quota->demand.listed) {
+        quota->demand.listed = true;
+        quotas->asked[quotas->n_asked++] = quota;
+    }
+    return &quota->demand;
+}
+
+static void ask(struct kv *kv, const Etcdserverpb__PutRequest *req)
+{
+    struct prefix_quota *quota = quotas_find(&kv->quotas, api_slice(req->key));
+    const struct key *key;
+    struct quota_demand *demand;
+    uint64_t before;
+    uint64_t after;
+
+    if (quota == NULL) {
+        return;
+    }
+    key = index_find(&kv->index, api_slice(req->key));
+    before = quotas_live_bytes(key);
+    after = req->ignore_value ? before : req->key.len + req->value.len;
+    demand = demand_on(&kv->quotas, quota);
+    demand->written += QUOTA_ROW_BYTES + after;
+    demand->unleased |= (req->ignore_lease && before > 0 ? key->lease : req->lease) == 0;
+    for (; quota != NULL; quota = quota->parent) {
+        demand = demand_on(&kv->quotas, quota);
+        demand->bytes += (int64_t)after - (int64_t)before;
+        demand->keys += before == 0;
+    }
+}
+
+static bool exceeds(uint64_t used, int64_t added, uint64_t max)
+{
+    return max != 0 && added > 0 && used + (uint64_t)added > max;
+}
+
+static bool exceeds_bytes(const struct prefix_quota *quota)
+{
+    return exceeds(quota->shown.bytes, quota->demand.bytes, quota->shown.max_bytes);
+}
+
+static bool fits(const struct prefix_quota *quota)
+{
+    return !exceeds_bytes(quota) &&
+           !exceeds(quota->shown.keys, quota->demand.keys, quota->shown.max_keys);
+}
+
+/* ---- what the deletes free ---- */
+
+static struct slice first_key(const Etcdserverpb__RequestOp *op)
+{
+    if (op->request_case == PUT) {
+        return api_slice(op->request_put->key);
+    }
+    return op->request_case == DELETE ? api_slice(op->request_delete_range->key)
+                                      : slice_str("");
+}
+
+/* By kind, then by first key. */
+static int compare_ops(const void *left, const void *right)
+{
+    const Etcdserverpb__RequestOp *a = *(const Etcdserverpb__RequestOp *const *)left;
+    const Etcdserverpb__RequestOp *b = *(const Etcdserverpb__RequestOp *const *)right;
+
+    return a->request_case != b->request_case
+               ? (int)a->request_case - (int)b->request_case
+               : slice_cmp(first_key(a), first_key(b));
+}
+
+static bool is_put(const struct ops *ops, struct slice key)
+{
+    Etcdserverpb__PutRequest put = {.key = api_bytes(key)};
+    const Etcdserverpb__RequestOp op = {.request_case = PUT, .request_put = &put};
+    const Etcdserverpb__RequestOp *wanted = &op;
+
+    return bsearch(&wanted, ops->list, ops->n, sizeof(ops->list[0]), compare_ops) != NULL;
+}
+
+/* Credits the keys of a range from *next on, and moves *next past them. Returns false
+ * once no key of the prefix is left or the demand fits. */
+static bool credit_range(struct kv *kv, struct prefix_quota *quota, const struct ops *ops,
+                         const struct span *range, struct slice *next)
+{
+    const struct slice prefix = quota->shown.prefix;
+    const struct span rest = {.from =
+                                  slice_cmp(range->from, *next) > 0 ? range->from : *next,
+                              .unbounded = true};
+    struct index_place place;
+
+    for (struct key *key = index_first(&kv->index, &rest, rest.from, &place); key != NULL;
+         key = index_next(&kv->index, &rest, &place)) {
+        *next = key_name(key);
+        if (kv->dead || fits(quota) || key->len < prefix.len ||
+            !slice_eq(slice_of(key->bytes, prefix.len), prefix)) {
+            return false;
+        }
+        if (span_ends_before(range, *next)) {
+            return true;
+        }
+        pause_here(kv);
+        if (key_is_live(key) && quotas_holds(quota, *next) && !is_put(ops, *next)) {
+            quota->demand.bytes -= (int64_t)quotas_live_bytes(key);
+            quota->demand.keys--;
+        }
+    }
+    return false;
+}
+
+/* The ranges are taken in order, so each key is visited once even if they overlap. */
+static void credit_deletes(struct kv *kv, struct prefix_quota *quota, struct ops *ops)
+{
+    struct slice next = quota->shown.prefix;
+    bool more = true;
+
+    if (!ops->sorted && ops->n > 1) {
+        qsort(ops->list, ops->n, sizeof(ops->list[0]), compare_ops);
+        ops->sorted = true;
+    }
+    for (size_t i = 0; i < ops->n && more; i++) {
+        if (ops->list[i]->request_case == DELETE) {
+            const Etcdserverpb__DeleteRangeRequest *req =
+                ops->list[i]->request_delete_range;
+            const struct span range = span_of(req->key, req->range_end);
+
+            pause_here(kv);
+            more = credit_range(kv, quota, ops, &range, &next);
+        }
+    }
+}
+
+/* ---- the decision ---- */
+
+static bool is_over_allowance(const struct quotas *quotas,
+                              const struct prefix_quota *quota)
+{
+    return quotas->space != NULL && quota->demand.written > 0 &&
+           quota->history.total + quota->demand.written > quotas->space->history_bytes;
+}
+
+/* A leased key also leaves a tombstone. */
+static uint64_t grace_needed(const struct prefix_quota *quota)
+{
+    return quota->demand.written + QUOTA_ROW_BYTES;
+}
+
+static bool is_throttled(const struct quotas *quotas, const struct prefix_quota *quota)
+{
+    return is_over_allowance(quotas, quota) &&
+           (quota->demand.unleased || quota->demand.written > LIMIT_QUOTA_SMALL ||
+            quota->grace_used + grace_needed(quota) > quotas->space->grace_bytes);
+}
+
+static enum api_status reject(struct kv *kv, struct prefix_quota *quota)
+{
+    const struct kv_quota *shown = &quota->shown;
+    bool bytes = exceeds_bytes(quota);
+    char *text = arena_alloc(&kv->command, REFUSAL_MAX);
+    char prefix[KV_QUOTA_TEXT_MAX];
+
+    kv_quota_text(shown, prefix);
+    (void)snprintf(text, REFUSAL_MAX,
+                   "%s: \"%s\" uses %" PRIu64 " of %" PRIu64
+                   " %s, and this write adds %" PRId64 "; delete keys or raise the quota",
+                   api_status_text(API_PREFIX_QUOTA), prefix,
+                   bytes ? shown->bytes : shown->keys,
+                   bytes ? shown->max_bytes : shown->max_keys, bytes ? "bytes" : "keys",
+                   bytes ? quota->demand.bytes : quota->demand.keys);
+    kv->quotas.refusal = text;
+    quota->shown.n_rejected++;
+    return API_PREFIX_QUOTA;
+}
+
+static enum api_status throttle(struct kv *kv, struct prefix_quota *quota)
+{
+    char *text = arena_alloc(&kv->command, REFUSAL_MAX);
+    char prefix[KV_QUOTA_TEXT_MAX];
+
+    kv_quota_text(&quota->shown, prefix);
+    (void)snprintf(
+        text, REFUSAL_MAX,
+        "%s: \"%s\" has %" PRIu64 " bytes of history and this write adds %" PRIu64
+        ", but the free space allows %" PRIu64 "; compact the history or free space",
+        api_status_text(API_PREFIX_THROTTLED), prefix, quota->history.total,
+        quota->demand.written, kv->quotas.space->history_bytes);
+    kv->quotas.refusal = text;
+    quota->shown.n_throttled++;
+    return API_PREFIX_THROTTLED;
+}
+
+/* The writes that follow mark these quotas as changed. */
+static void admit(struct quotas *quotas)
+{
+    for (size_t i = 0; i < quotas->n_asked; i++) {
+        struct prefix_quota *quota = quotas->asked[i];
+
+        if (is_over_allowance(quotas, quota)) {
+            quota->grace_used += grace_needed(quota);
+        } else if (quota->demand.written > 0 && quotas->space != NULL) {
+            quota->grace_used = 0;
+        }
+    }
+}
+
+static enum api_status judge(struct kv *kv, struct ops *ops)
+{
+    struct quotas *quotas = &kv->quotas;
+    enum api_status status = API_OK;
+
+    for (size_t i = 0; i < quotas->n_asked && status == API_OK; i++) {
+        struct prefix_quota *quota = quotas->asked[i];
+
+        if (!fits(quota)) {
+            credit_deletes(kv, quota, ops);
+        }
+        status = fits(quota) ? API_OK : reject(kv, quota);
+    }
+    for (size_t i = 0; i < quotas->n_asked && status == API_OK; i++) {
+        if (is_throttled(quotas, quotas->asked[i])) {
+            status = throttle(kv, quotas->asked[i]);
+        }
+    }
+    if (status == API_OK) {
+        admit(quotas);
+    }
+    while (quotas->n_asked > 0) {
+        quotas->asked[--quotas->n_asked]->demand = (struct quota_demand){0};
+    }
+    return status;
+}
+
+enum api_status quota_check_put(struct kv *kv, const Etcdserverpb__PutRequest *req)
+{
+    struct ops none = {0};
+
+    if (kv->quotas.n == 0) {
+        return API_OK;
+    }
+    ask(kv, req);
+    return judge(kv, &none);
+}
+
+enum api_status quota_check_ops(struct kv *kv, const Etcdserverpb__RequestOp **ops,
+                                size_t n)
+{
+    struct ops all = {.list = ops, .n = n};
+
+    for (size_t i = 0; i < n; i++) {
+        if (ops[i]->request_case == PUT) {
+            pause_here(kv);
+            ask(kv, ops[i]->request_put);
+        }
+    }
+    return judge(kv, &all);
+}
+
+ProtobufCMessage *quota_check_take_refusal(struct kv *kv, struct reply *reply)
+{
+    const char *text = kv->quotas.refusal;
+    Kvd__Command__Refusal *refusal;
+
+    if (text == NULL) {
+        return NULL;
+    }
+    kv->quotas.refusal = NULL;
+    refusal = reply_message(reply, &kvd__command__refusal__descriptor);
+    if (refusal == NULL) {
+        return NULL;
+    }
+    refusal->text = (char *)reply_bytes(reply, slice_of(text, strlen(text) + 1)).data;
+    return refusal->text != NULL ? &refusal->base : NULL;
+}

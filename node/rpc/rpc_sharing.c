@@ -1,0 +1,82 @@
+/* The Sharing service: prefix quotas and lease ownership. Changes go through the Raft
+ * log; reads are linearizable. Changes fail before cluster version 6. */
+#include "api/bytes.h"
+#include "api/cluster_version.h"
+#include "kv/auth/auth.h"
+#include "node/node_parts.h"
+#include "node/rpc/calls.h"
+#include "node/rpc/handlers.h"
+
+/* An earlier kvd would stop at the command, so it must not reach the Raft log. */
+static void change_now(struct call *call)
+{
+    if (kv_cluster_version(call->node->kv) < CLUSTER_VERSION_6) {
+        call_fail(call, API_NEEDS_VERSION_6);
+    } else {
+        call_propose(call, call->request, call_answer);
+    }
+}
+
+void rpc_change_sharing(struct call *call)
+{
+    call_read_index(call, change_now);
+}
+
+/* The range_end that selects all keys with a prefix. */
+static ProtobufCBinaryData end_of_prefix(struct arena *arena, struct slice prefix)
+{
+    ProtobufCBinaryData end = api_bytes(arena_dup(arena, prefix));
+
+    while (end.len > 1 && end.data[end.len - 1] == UINT8_MAX) {
+        end.len--;
+    }
+    end.data[end.len - 1]++; /* a single zero byte means no end */
+    return end;
+}
+
+static bool may_see(struct call *call, struct slice prefix)
+{
+    struct kv *kv = call->node->kv;
+    ProtobufCBinaryData key = api_bytes(prefix);
+    ProtobufCBinaryData end = end_of_prefix(&call->arena, prefix);
+
+    return kv_auth_may(kv, call->user, KV_AUTH_READ, key, end) == API_OK ||
+           kv_auth_may(kv, call->user, KV_AUTH_WRITE, key, end) == API_OK;
+}
+
+static void list_now(struct call *call)
+{
+    Kvd__V1__ListQuotasResponse reply = KVD__V1__LIST_QUOTAS_RESPONSE__INIT;
+    const struct kv_quota *const *quotas;
+    size_t n = kv_quotas(call->node->kv, &quotas);
+
+    reply.quotas = arena_alloc(&call->arena, (n + 1) * sizeof(Kvd__V1__Quota *));
+    for (size_t i = 0; i < n; i++) {
+        if (may_see(call, quotas[i]->prefix)) {
+            Kvd__V1__Quota *quota = arena_alloc(&call->arena, sizeof(*quota));
+
+            kv_quota_encode(quotas[i], quota);
+            reply.quotas[reply.n_quotas++] = quota;
+        }
+    }
+    call_reply(call, &reply.base);
+}
+
+void rpc_list_quotas(struct call *call)
+{
+    call_read_whole(call, list_now);
+}
+
+static void get_ownership_now(struct call *call)
+{
+    Kvd__V1__LeaseOwnershipResponse reply = KVD__V1__LEASE_OWNERSHIP_RESPONSE__INIT;
+
+    reply.enabled = kv_lease_ownership(call->node->kv);
+    reply.auth_enabled = kv_auth_enabled(call->node->kv);
+    call_reply(call, &reply.base);
+}
+
+void rpc_get_lease_ownership(struct call *call)
+{
+    call_read_index(call, get_ownership_now);
+}
