@@ -162,6 +162,8 @@ static void add_field(struct about *about, const ProtobufCFieldDescriptor *field
             protobuf_c_enum_descriptor_get_value(field->descriptor, *(const int *)at);
 
         value = slice_str(word != NULL ? word->name : "unknown");
+    } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
+        value = slice_str(*(const protobuf_c_boolean *)at ? "true" : "false");
     } else {
         value = slice_str(number_text(field, *(const int64_t *)at, number));
     }
@@ -181,6 +183,10 @@ static void add_values(struct about *about, const ProtobufCFieldDescriptor *fiel
     const char *const *texts;
     size_t n;
 
+    if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 &&
+        *(const uint32_t *)(start + field->quantifier_offset) != field->id) {
+        return;
+    }
     if (field->label != PROTOBUF_C_LABEL_REPEATED) {
         add_field(about, field, start + field->offset);
         return;

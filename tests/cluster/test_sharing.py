@@ -151,6 +151,8 @@ class Sharing(unittest.TestCase):
                 kvctl.must([leader], "quota", "set", "/%s/" % name, "--keys", "1")
             self.assertIn("no effect", kvctl.must([leader], "lease", "ownership", "on"))
             kvctl.must([leader], "auth", "enable")
+            for about in ('"prefix=/ann/ max_keys=1"', '"enabled=true"'):
+                eventually("the audit log has " + about, lambda: about in leader.log_text())
             lease = kvctl.must([leader], "lease", "grant", "3600", *ANN).split()[1]
             leader.client.sign_in("ann", "secret")
             for _ in range(150):

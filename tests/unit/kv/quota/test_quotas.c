@@ -116,7 +116,7 @@ Test(quotas, the_record_of_a_forced_release_counts_under_the_lock)
     cr_assert(acquire(&fx, "a/l", 1, "h", EXCLUSIVE, 0));
     req->name = bytes_of(&fx, "a/l");
     req->token = acquired(&fx)->token;
-    req->reason = "stuck";
+    req->reason = (char *)"stuck";
     cr_assert_eq(fixture_run(&fx, KVD__COMMAND__COMMAND__REQUEST_LOCK_FORCE_RELEASE, req),
                  API_OK);
 
