@@ -18,6 +18,7 @@ PYTHON = "/usr/bin/python3"  # Debian's: the only one that has Debian's modules
 # How much: in the time of make check, and in make soak.
 RAFTLOG_SEEDS = {"check": "500", "soak": "300000"}
 NODE_SEEDS = {"check": "100", "soak": "100000"}
+QUOTA_SEEDS = {"check": "40", "soak": "10000"}
 RARE_PATH_SEEDS = "800"  # enough to reach every mark several times
 # Beyond those: each of these once found a bug.
 NODE_SEEDS_FOUND = ("3624", "5113", "12272", "100287", "100438", "300079", "402214")
@@ -124,6 +125,8 @@ def simulations(effort):
     found = [
         Suite("sim/node", [sim, "node", "--seeds", NODE_SEEDS[effort],
                            "--also", ",".join(NODE_SEEDS_FOUND)], limit),
+        Suite("sim/quotas", [sim, "node", "--quotas", "--seeds", QUOTA_SEEDS[effort]], limit,
+              long=True),
         Suite("sim/raftlog", [sim, "raftlog", "--seeds", RAFTLOG_SEEDS[effort]], limit),
         Suite("sim/scripts", [sim, "raftlog", "--scripts"], limit),
         Suite("sim/rare-paths", [sim, "all", "--from", "1001", "--seeds", RARE_PATH_SEEDS], 900,

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "rpc.pb-c.h"
+#include "sharing.pb-c.h"
 #include "tests/sim/world/sim_caller.h"
 
 #define TIMEOUT_MS 3000
@@ -115,6 +116,28 @@ static void transact(struct bulk_writer *writer)
     sim_caller_call(&writer->caller, "/etcdserverpb.KV/Txn", &txn.base, TIMEOUT_MS);
 }
 
+static void change_quota(struct bulk_writer *writer)
+{
+    struct sim_rng *rng = &writer->o.place.rng;
+    Kvd__V1__SetQuotaRequest set = KVD__V1__SET_QUOTA_REQUEST__INIT;
+    Kvd__V1__DeleteQuotaRequest gone = KVD__V1__DELETE_QUOTA_REQUEST__INIT;
+
+    set.prefix = key_of(writer, 0, some_key(writer));
+    set.prefix.len -= sim_rng_between(rng, 1, 2);
+    set.keys_limit_case = KVD__V1__SET_QUOTA_REQUEST__KEYS_LIMIT_MAX_KEYS;
+    set.max_keys = sim_rng_between(rng, 0, writer->o.n_keys);
+    set.bytes_limit_case = KVD__V1__SET_QUOTA_REQUEST__BYTES_LIMIT_MAX_BYTES;
+    set.max_bytes = sim_rng_between(rng, 0, 4 * (uint64_t)writer->o.value_bytes_max);
+    gone.prefix = set.prefix;
+    if (sim_rng_chance(rng, 200000)) {
+        sim_caller_call(&writer->caller, "/kvd.v1.Sharing/DeleteQuota", &gone.base,
+                        TIMEOUT_MS);
+    } else {
+        sim_caller_call(&writer->caller, "/kvd.v1.Sharing/SetQuota", &set.base,
+                        TIMEOUT_MS);
+    }
+}
+
 static void on_answered(void *owner, int code, const char *text, struct slice reply)
 {
     struct bulk_writer *writer = owner;
@@ -161,7 +184,9 @@ static void writer_turn(void *owner)
         return;
     }
     dice = sim_rng_between(&writer->o.place.rng, 0, 99);
-    if (dice < 55) {
+    if (writer->o.sets_quotas && dice < 10) {
+        change_quota(writer);
+    } else if (dice < 55) {
         put(writer);
     } else if (dice < 80) {
         transact(writer);

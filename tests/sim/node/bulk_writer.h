@@ -16,6 +16,7 @@ struct bulk_writer_options {
     uint32_t n_keys;
     uint32_t value_bytes_max;
     uint64_t think_ms_max; /* pause between two calls */
+    bool sets_quotas;      /* tight and nested: members that disagree on them diverge */
 };
 
 struct bulk_writer *bulk_writer_open(const struct bulk_writer_options *options);

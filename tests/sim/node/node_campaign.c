@@ -65,7 +65,7 @@ struct campaign {
 
 static const char usage[] =
     "usage: sim node [--seeds N] [--from S] [--also S,S...] [--members M] [--seconds T]\n"
-    "                [--changes] [--verbose] [--plant NAME]\n"
+    "                [--changes] [--quotas] [--verbose] [--plant NAME]\n"
     "plants:";
 
 static void print_usage(void)
@@ -86,6 +86,7 @@ static bool parse(struct campaign *campaign, int argc, char **argv)
                                             {"seconds", required_argument, NULL, 't'},
                                             {"plant", required_argument, NULL, 'p'},
                                             {"changes", no_argument, NULL, 'c'},
+                                            {"quotas", no_argument, NULL, 'q'},
                                             {"verbose", no_argument, NULL, 'v'},
                                             {NULL, 0, NULL, 0}};
     int option;
@@ -110,6 +111,9 @@ static bool parse(struct campaign *campaign, int argc, char **argv)
             break;
         case 'c':
             campaign->options.changes = true;
+            break;
+        case 'q':
+            campaign->options.quotas = true;
             break;
         case 'v':
             campaign->options.verbose = true;

@@ -69,13 +69,15 @@ static void start_writers(struct services *services)
 {
     static const uint32_t sizes[] = {6000, 100, 10};
     bool favoured = services->mix == MIX_WATCHES; /* many and long values */
-    uint64_t n = favoured ? 2 : sim_rng_between(&services->rng, 0, 2);
+    uint64_t n =
+        favoured || services->has_quotas ? 2 : sim_rng_between(&services->rng, 0, 2);
     uint32_t n_keys = (uint32_t)sim_rng_between(&services->rng, 1, BULK_KEYS_MAX);
 
     for (uint64_t i = 0; i < n; i++) {
         struct bulk_writer_options options = {
             .next_value = services->next_value,
             .n_keys = n_keys,
+            .sets_quotas = services->has_quotas,
             .value_bytes_max =
                 sizes[favoured ? 0 : sim_rng_between(&services->rng, 0, 2)],
             .think_ms_max = sim_rng_between(&services->rng, 10, 600),

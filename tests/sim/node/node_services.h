@@ -37,6 +37,7 @@ struct services {
     uint64_t *next_value;
     uint32_t n_keys; /* of node_client.h */
     enum services_mix mix;
+    bool has_quotas;        /* see bulk_writer.h */
     bool has_users;         /* members ask who calls, most of the time */
     bool has_steady_holder; /* see steady_holder.h; not together with users */
     struct chronicle chronicle;

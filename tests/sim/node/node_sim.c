@@ -164,6 +164,7 @@ static void start_services(struct run *run)
                                       .next_value = &run->next_value,
                                       .n_keys = run->n_keys,
                                       .mix = run->options->mix,
+                                      .has_quotas = run->options->quotas,
                                       .has_users = has_users(run->options),
                                       .has_steady_holder = run->swarm.steady_holder};
     services_open(&run->services);

@@ -16,6 +16,7 @@ struct node_sim_options {
     unsigned kv_plants;
     bool forgets_sync; /* see sim_disk_forget_sync */
     bool changes;      /* members come and go in every seed */
+    bool quotas;       /* the bulk writers set and delete quotas on their keys */
     enum services_mix mix;
     bool verbose;
 };
