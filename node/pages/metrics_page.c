@@ -567,7 +567,7 @@ static const struct row quota_rows[] = {
 
 static void add_quotas(struct buf *out, const struct health *health)
 {
-    for (size_t i = 0; i < ARRAY_LEN(quota_rows) && health->n_quotas > 0; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(quota_rows); i++) {
         const struct row *row = &quota_rows[i];
 
         add_head(out, row->name, row->type, row->help);

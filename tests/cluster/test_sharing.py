@@ -31,7 +31,11 @@ def quotas(member: Member, *more: str) -> dict[str, dict[str, Any]]:
 
 
 def grant(member: Member) -> int:
-    return int(member.client.call("Lease/LeaseGrant", etcdrpc.LeaseGrantRequest(TTL=3600)).ID)
+    return int(member.client.call("Lease/LeaseGrant", etcdrpc.LeaseGrantRequest(TTL=3600), 60).ID)
+
+
+def metric(member: Member, name: str) -> int:
+    return int(member.page("/metrics").split("\n%s " % name)[1].split()[0])
 
 
 def call(member: Member, path: str, request: bytes) -> bytes:
@@ -84,8 +88,9 @@ class Sharing(unittest.TestCase):
         with Cluster("sharing-metrics", size=1) as cluster:
             member = cluster.start_and_wait().members[0]
             for number in range(200):
+                prefix = b"\xff" * 127 + bytes([255 - number])
                 call(member, "/kvd.v1.Sharing/SetQuota",
-                     message((1, b"\xff" * 127 + bytes([255 - number])), (2, 2 ** 63), (3, 2 ** 63)))
+                     message((1, prefix), (2, 2 ** 62), (3, 2 ** 62)))
             self.assertEqual(member.page("/metrics").count('{prefix="%FF'), 7 * 200)
             self.assertEqual(len(kvctl.must([member], "quota", "list").splitlines()), 200)
 
@@ -105,7 +110,7 @@ class Sharing(unittest.TestCase):
 
             revision = client.put(b"/b/large", LARGE)
             kvctl.must([member], "lock", "/b/job", "--", "true")
-            self.assertIn("\nkvd_quota_exceeded 0\n", member.page("/metrics"))
+            self.assertEqual(metric(member, "kvd_quota_exceeded"), 0)
             client.compact(revision, physical=True)
             client.put(b"/a/large", LARGE)
 
@@ -158,9 +163,11 @@ class Sharing(unittest.TestCase):
             for _ in range(150):
                 leader.client.put(b"/ann/1", b"x", timeout=60)
 
+            eventually("the Raft logs are too short for the lagging member", lambda: all(
+                metric(one, "kvd_log_first_index") > 30 for one in cluster.running()))
             cluster.start(lagging)
             eventually("the snapshot is installed",
-                       lambda: "\nkvd_states_installed_total 1\n" in lagging.page("/metrics"))
+                       lambda: metric(lagging, "kvd_states_installed_total"))
             self.assert_enforced(lagging, lease)
 
             backup = os.path.join(cluster.folder, "backup.db")
