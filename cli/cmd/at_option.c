@@ -1,21 +1,12 @@
 #include "cli/cmd/at_option.h"
 
 #include <string.h>
-#include <time.h>
 
 #include "api/status.h"
 #include "cli/cmd/moment.h"
 #include "cli/command.h"
 #include "cli/need_kvd.h"
 #include "history.pb-c.h"
-
-static int64_t now_ms(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
 
 enum exit_code at_option_take(struct session *session, const char *at, int64_t *rev,
                               struct err *err)
@@ -30,7 +21,7 @@ enum exit_code at_option_take(struct session *session, const char *at, int64_t *
     if (*rev != 0) {
         return command_fail(err, EXIT_ARGUMENTS, "--at and --rev are mutually exclusive");
     }
-    if (moment_parse_past(at, now_ms(), &request.at_ms, err) != 0) {
+    if (moment_parse_past(at, moment_now_ms(), &request.at_ms, err) != 0) {
         err_prefix(err, ERR_INVALID, "--at");
         return EXIT_ARGUMENTS;
     }

@@ -51,7 +51,7 @@ static const struct option_spec specs[] = {
     {"to-revision", 0, OPTION_NUMBER, offsetof(struct options, to_revision), "N",
      "restore to revision N using the archived Raft log"},
     {"to-time", 0, OPTION_TEXT, offsetof(struct options, to_time), "TIME",
-     "restore to this time: \"2026-12-18 14:05\" (local) or 2026-12-18T14:05:00Z"},
+     "restore to this time: 2h (ago), 15:30 or \"2026-12-18 15:30\""},
     {"allow-gap", 0, OPTION_FLAG, offsetof(struct options, allow_gap), NULL,
      "accept an older state if archive files are missing or damaged"},
 };
@@ -232,6 +232,36 @@ static int choose_pipe(const struct backup_plan *from, const char *given,
                          from->state);
 }
 
+/* kvctl prints the time of a backup in whole seconds, which is just before the backup.
+ * If no older state is available, that time means the backup itself. */
+static int plan_in_folder(struct backup_plan *out, const char *path,
+                          struct backup_goal *goal, struct err *err)
+{
+    int64_t first_ms = goal->at_ms + 1000;
+    struct backup_folder *folders;
+    size_t n;
+    int rc = backup_plan_make(out, path, goal, err);
+
+    if (rc != ERR_NOT_FOUND || goal->at_ms == 0 || goal->at_ms % 1000 != 0 ||
+        backup_folders_read(&folders, &n, path, &(struct err){0}) != 0) {
+        return rc;
+    }
+    for (size_t i = 0; i < n; i++) {
+        for (size_t k = 0; k < folders[i].n_states; k++) {
+            int64_t at_ms = folders[i].states[k].name.at_ms;
+
+            first_ms = at_ms > goal->at_ms && at_ms < first_ms ? at_ms : first_ms;
+        }
+    }
+    backup_folders_close(folders, n);
+    if (first_ms == goal->at_ms + 1000) {
+        return rc;
+    }
+    backup_plan_close(out);
+    goal->at_ms = first_ms;
+    return backup_plan_make(out, path, goal, err);
+}
+
 /* A file alone is restored as it is; with a goal, what its folder has behind it, too. */
 static int plan(const char *path, struct backup_goal *goal, struct backup_plan *out,
                 struct err *err)
@@ -246,7 +276,7 @@ static int plan(const char *path, struct backup_goal *goal, struct backup_plan *
         return err_set(err, ERR_INVALID, "%s: %s", path, strerror(errno));
     }
     if (S_ISDIR(file.st_mode)) {
-        return backup_plan_make(out, path, goal, err);
+        return plan_in_folder(out, path, goal, err);
     }
     if (goal->revision == 0 && goal->at_ms == 0) {
         out->state = mem_strdup(path);
@@ -255,7 +285,7 @@ static int plan(const char *path, struct backup_goal *goal, struct backup_plan *
     goal->state = slash != NULL ? slash + 1 : path;
     folder = slash != NULL ? mem_printf("%.*s", (int)(slash - path) + 1, path)
                            : mem_strdup(".");
-    rc = backup_plan_make(out, folder, goal, err);
+    rc = plan_in_folder(out, folder, goal, err);
     free(folder);
     return rc;
 }
@@ -381,7 +411,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return command_fail(err, EXIT_INPUT, "--bump-revision must be at least 1");
     }
     if (options->to_time != NULL &&
-        moment_parse(options->to_time, &goal.at_ms, err) != 0) {
+        moment_parse(options->to_time, moment_now_ms(), &goal.at_ms, err) != 0) {
         return exit_code_of(err_prefix(err, err->code, "--to-time"));
     }
     log_setup(LOG_ERROR, LOG_CONSOLE); /* replayed entries log what happened long ago */

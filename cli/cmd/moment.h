@@ -1,4 +1,4 @@
-/* Parsing of times given on the command line. */
+/* The one parser for times on the command line: --at and --to-time. */
 #ifndef KVD_CLI_CMD_MOMENT_H
 #define KVD_CLI_CMD_MOMENT_H
 
@@ -6,15 +6,16 @@
 
 #include "base/err.h"
 
-/* Parses "2026-12-18 14:05" (local time) or "2026-12-18T14:05:00Z" (RFC 3339) into Unix
- * milliseconds. Seconds and their fraction are optional. Returns ERR_INVALID
- * otherwise. */
-int moment_parse(const char *text, int64_t *out, struct err *err);
+/* The current Unix time. */
+int64_t moment_now_ms(void);
 
-/* Parses a time in the past. Also accepts an age relative to now_ms ("2h") and a time of
- * day ("15:30", its most recent occurrence). A time without a fraction means the end of
- * that second, so it includes every change that kvctl displays with that timestamp.
- * Returns ERR_INVALID otherwise. */
+/* Parses any form that `kvctl help times` lists into Unix milliseconds, always above 0.
+ * An age and a time without a date are relative to now_ms. Returns ERR_INVALID for a text
+ * that is malformed or identifies no single instant. */
+int moment_parse(const char *text, int64_t now_ms, int64_t *out, struct err *err);
+
+/* Like moment_parse, but rejects the future. A time in whole seconds means the end of
+ * that second, so it includes every change that kvctl displays with that timestamp. */
 int moment_parse_past(const char *text, int64_t now_ms, int64_t *out, struct err *err);
 
 #endif

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "api/status.h"
+#include "base/local_time.h"
 #include "cli/print/print_lock.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
@@ -22,17 +23,14 @@
 /* In the zone of who reads it; today's without the date. */
 static const char *time_text(int64_t at_ms, char out[TIME_TEXT])
 {
-    time_t at_s = (time_t)(at_ms / 1000);
-    time_t now_s = time(NULL);
-    struct tm at;
-    struct tm now;
-    bool today;
+    char now[LOCAL_TIME_TEXT];
+    size_t date = strlen("2026-12-18 ");
 
-    localtime_r(&at_s, &at);
-    localtime_r(&now_s, &now);
-    today = at.tm_yday == now.tm_yday && at.tm_year == now.tm_year;
-    if (strftime(out, TIME_TEXT, today ? "%H:%M:%S" : "%Y-%m-%d %H:%M:%S", &at) == 0) {
+    if (!local_time_text(at_ms, out)) {
         snprintf(out, TIME_TEXT, "unknown");
+    } else if (local_time_text((int64_t)time(NULL) * 1000, now) &&
+               strncmp(out, now, date) == 0) {
+        memmove(out, out + date, strlen(out + date) + 1);
     }
     return out;
 }

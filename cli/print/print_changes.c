@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/local_time.h"
 #include "base/mem.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
@@ -28,11 +29,7 @@ static void who_text(const Kvd__V1__Change *change, char out[WHO_TEXT])
 /* In the zone of who reads it. */
 static void time_text(int64_t at_ms, char out[TIME_TEXT])
 {
-    time_t at_s = (time_t)(at_ms / 1000);
-    struct tm parts;
-
-    if (at_ms == 0 || localtime_r(&at_s, &parts) == NULL ||
-        strftime(out, TIME_TEXT, "%Y-%m-%d %H:%M:%S", &parts) == 0) {
+    if (at_ms == 0 || !local_time_text(at_ms, out)) {
         snprintf(out, TIME_TEXT, "%-19s", "unknown");
     }
 }

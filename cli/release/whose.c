@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "api/status.h"
+#include "base/local_time.h"
 #include "history.pb-c.h"
 
 static const struct whose unknown = {.user = "", .address = ""};
@@ -102,11 +103,7 @@ const char *whose_name(const struct whose *whose)
 
 void whose_time(const struct whose *whose, char text[WHOSE_TIME])
 {
-    time_t at_s = (time_t)(whose->at_ms / 1000);
-    struct tm parts;
-
-    if (whose->at_ms == 0 || localtime_r(&at_s, &parts) == NULL ||
-        strftime(text, WHOSE_TIME, "%Y-%m-%d %H:%M:%S", &parts) == 0) {
+    if (whose->at_ms == 0 || !local_time_text(whose->at_ms, text)) {
         text[0] = '\0';
     }
 }

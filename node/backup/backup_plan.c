@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "base/disk_posix.h"
+#include "base/local_time.h"
 #include "base/mem.h"
 #include "node/backup/backup_branch.h"
 
@@ -266,11 +267,7 @@ static void note(struct backup_plan *plan, char *line)
 
 void backup_moment(int64_t at_ms, char out[BACKUP_MOMENT_MAX])
 {
-    time_t seconds = (time_t)(at_ms / 1000);
-    struct tm tm;
-
-    localtime_r(&seconds, &tm);
-    strftime(out, BACKUP_MOMENT_MAX, "%Y-%m-%d %H:%M:%S", &tm);
+    local_time_text(at_ms, out);
 }
 
 /* What can be reached, as few ranges as there are: those of states that lead to the same

@@ -4,6 +4,7 @@
 import glob
 import json
 import os
+import re
 import shutil
 import subprocess
 import time
@@ -246,6 +247,13 @@ class Archive(unittest.TestCase):
                 refused = restore(cluster, member, folder, goal)
                 self.assertEqual(refused.returncode, 4)
                 self.assertIn("to %d (" % revision, refused.stderr)
+
+            # The start of the available range is accepted as it is printed.
+            with open(path, "wb") as file:
+                file.write(whole)
+            earliest = min(re.findall(r"\((\d{4}-\S+ \S+) to ", refused.stderr))
+            accepted = restore(cluster, member, folder, "--to-time", earliest)
+            self.assertEqual(accepted.returncode, 0, accepted.stderr)
 
 
 if __name__ == "__main__":
