@@ -50,6 +50,19 @@ int input_read_file(const char *path, size_t max, struct arena *arena, struct sl
     return rc;
 }
 
+int input_read_line(FILE *in, struct buf *line)
+{
+    int c = 0;
+
+    buf_clear(line);
+    while (c != '\n' && (c = getc(in)) != EOF) {
+        if (buf_append(line, &(uint8_t){(uint8_t)c}, 1) != 0) {
+            return ERR_TOO_BIG;
+        }
+    }
+    return buf_len(line) > 0 ? 0 : ERR_NOT_FOUND;
+}
+
 bool input_confirm(const char *question)
 {
     char answer[16] = "";

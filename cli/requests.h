@@ -14,6 +14,7 @@ struct get_options {
     const char *sort_by;
     int64_t limit;
     int64_t rev;
+    const char *at; /* the caller resolves it to rev */
     bool prefix;
     bool from_key;
     bool keys_only;
@@ -28,6 +29,7 @@ struct put_options {
     bool ignore_value;
     bool ignore_lease;
     const char *file;
+    const char *ttl;   /* the caller grants the lease */
     const char *fence; /* NAME:TOKEN */
     struct conditions conditions;
 };
@@ -37,6 +39,7 @@ struct del_options {
     bool from_key;
     bool prev_kv;
     bool yes;
+    bool dry_run;
     const char *fence; /* NAME:TOKEN */
     struct conditions conditions;
 };

@@ -1,9 +1,13 @@
 /* kvctl del: one key, plainly or on conditions, or a range. Deleting every key needs
  * --yes or a yes on the terminal. Deleting nothing is not a failure, as in etcdctl. */
+#include <inttypes.h>
+
 #include "base/mem.h"
 #include "cli/cmd/fence_option.h"
 #include "cli/command.h"
 #include "cli/input.h"
+#include "cli/pages.h"
+#include "cli/print/print_ops.h"
 #include "cli/requests.h"
 
 #define FIELD(name) offsetof(struct del_options, name)
@@ -21,6 +25,8 @@ static const struct option_spec specs[] = {
      "delete only if the key has this value"},
     {"fence", 0, OPTION_TEXT, FIELD(fence), "NAME:TOKEN",
      "delete only while lock NAME is held with this fencing token"},
+    {"dry-run", 0, OPTION_FLAG, FIELD(dry_run), NULL,
+     "list the keys that would be deleted, without deleting them"},
     {"yes", 0, OPTION_FLAG, FIELD(yes), NULL,
      "do not ask for confirmation before deleting all keys"},
 };
@@ -53,6 +59,79 @@ static int del_plain(struct session *session, Etcdserverpb__DeleteRangeRequest *
     return rc;
 }
 
+/* Evaluates the conditions and the fence with a read in place of the delete. */
+static int check_conditions(struct session *session, const struct conditions *conditions,
+                            const char *key, Etcdserverpb__RangeRequest *range,
+                            struct err *err)
+{
+    Etcdserverpb__RangeRequest count = *range;
+    Etcdserverpb__TxnRequest txn;
+    Etcdserverpb__TxnResponse *res;
+    int rc;
+
+    count.count_only = true;
+    conditions_txn(conditions, range->key, op_of_get(&session->arena, &count),
+                   &session->arena, &txn);
+    rc = session_call(session, &client_txn, &txn.base, &res, err);
+    if (rc == 0 && res->header != NULL) {
+        range->revision = res->header->revision;
+    }
+    return rc != 0 || res->succeeded ? rc : conditions_explain(conditions, key, res, err);
+}
+
+/* The simple format has one key per line; the others are those of kvctl get. */
+static int list_keys(struct session *session, const Etcdserverpb__RangeRequest *range,
+                     struct err *err)
+{
+    struct printer *p = &session->printer;
+    bool lines =
+        p->format == PRINT_RAW || (p->format == PRINT_SIMPLE && range->keys_only);
+    const Etcdserverpb__RangeResponse *page;
+    struct pages pages;
+    int64_t count = -1;
+    int rc;
+
+    pages_open(&pages, session_client(session), range);
+    while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        if (count < 0 && !lines) {
+            print_range_begin(p, page->header);
+        }
+        count = page->count;
+        for (size_t i = 0; lines && i < page->n_kvs; i++) {
+            print_plain(p, page->kvs[i]->key);
+            fputc('\n', p->out);
+        }
+        if (!lines) {
+            print_range_kvs(p, page->kvs, page->n_kvs);
+        }
+    }
+    pages_close(&pages);
+    if (rc == 0) {
+        if (!lines) {
+            print_range_end(p, false, count);
+        }
+        fflush(p->out);
+        fprintf(stderr, "would delete %" PRId64 " key%s\n", count, count == 1 ? "" : "s");
+    }
+    return rc;
+}
+
+static int del_dry_run(struct session *session, const struct conditions *conditions,
+                       const char *key, const Etcdserverpb__DeleteRangeRequest *del,
+                       struct err *err)
+{
+    Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    int rc = 0;
+
+    range.key = del->key;
+    range.range_end = del->range_end;
+    range.keys_only = !del->prev_kv;
+    if (conditions_given(conditions) || conditions->fence != NULL) {
+        rc = check_conditions(session, conditions, key, &range, err);
+    }
+    return rc == 0 ? list_keys(session, &range, err) : rc;
+}
+
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
@@ -71,12 +150,14 @@ static enum exit_code run(struct session *session, const void *values, const cha
                             "--if-rev and --if-value apply only to a single key");
     }
     if (key_range_is_all(&(struct key_range){del.key, del.range_end}) && !options->yes &&
-        !input_confirm("This deletes every key in the cluster.")) {
+        !options->dry_run && !input_confirm("This deletes every key in the cluster.")) {
         return command_fail(err, EXIT_ARGUMENTS,
                             "this deletes every key in the cluster; confirm with --yes");
     }
     rc = fence_check_server(session, conditions.fence, err);
-    if (rc == 0 && conditions_given(&conditions)) {
+    if (rc == 0 && options->dry_run) {
+        rc = del_dry_run(session, &conditions, args[0], &del, err);
+    } else if (rc == 0 && conditions_given(&conditions)) {
         rc = del_on_conditions(session, &conditions, args[0], &del, err);
     } else if (rc == 0) {
         del.fence = conditions.fence;
@@ -92,9 +173,11 @@ const struct command command_del = {
     .details = "Prints the number of deleted keys; zero is not an error. A range is\n"
                "deleted atomically, in one revision. Deleting every key in the cluster\n"
                "requires confirmation or --yes.\n\n"
+               "--dry-run lists the keys and prints their number on stderr. It checks\n"
+               "conditions and read permission, but not write permission.\n\n"
                "Examples:\n"
                "  kvctl del /app/mode\n"
-               "  kvctl del --prefix /app/old/\n"
+               "  kvctl del --prefix /app/old/ --dry-run\n"
                "  kvctl del /app/mode --if-value slow\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

@@ -6,19 +6,14 @@
 #include "cli/pages.h"
 #include "cli/requests.h"
 
-struct options {
-    struct get_options get;
-    const char *at;
-};
-
-#define FIELD(name) offsetof(struct options, get.name)
+#define FIELD(name) offsetof(struct get_options, name)
 
 static const struct option_spec specs[] = {
     {"prefix", 0, OPTION_FLAG, FIELD(prefix), NULL, "read all keys with the prefix KEY"},
     {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
      "read all keys greater than or equal to KEY, in byte order"},
     {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "read as of revision N"},
-    {"at", 0, OPTION_TEXT, offsetof(struct options, at), "TIME", AT_OPTION_HELP},
+    {"at", 0, OPTION_TEXT, FIELD(at), "TIME", AT_OPTION_HELP},
     {"limit", 0, OPTION_NUMBER, FIELD(limit), "N", "return at most N keys"},
     {"order", 0, OPTION_TEXT, FIELD(order), "ORDER", "sort order: ASCEND or DESCEND"},
     {"sort-by", 0, OPTION_TEXT, FIELD(sort_by), "TARGET",
@@ -54,12 +49,11 @@ static enum exit_code check_first(const struct session *session,
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
-    struct get_options get = ((const struct options *)values)->get;
+    struct get_options get = *(const struct get_options *)values;
     const struct get_options *options = &get;
     const Etcdserverpb__RangeResponse *page;
     Etcdserverpb__RangeRequest request;
-    enum exit_code code =
-        at_option_take(session, ((const struct options *)values)->at, &get.rev, err);
+    enum exit_code code = at_option_take(session, get.at, &get.rev, err);
     struct pages pages;
     int64_t count = 0;
     bool more = false;
@@ -113,7 +107,7 @@ const struct command command_get = {
         "  kvctl get /app/logo.png -w raw > logo.png\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
-    .options_size = sizeof(struct options),
+    .options_size = sizeof(struct get_options),
     .args_min = 1,
     .args_max = 2,
     .run = run,

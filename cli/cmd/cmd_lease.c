@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "cli/cmd/lease_grant.h"
 #include "cli/command.h"
 #include "cli/lease_id.h"
 #include "cli/lib/socket.h"
@@ -23,7 +24,7 @@ struct lease_options {
 /* ---- grant ---- */
 
 /* Seconds as they are, also those that the server will not like; else a duration. */
-static int parse_ttl(const char *text, int64_t *ttl_s, struct err *err)
+int lease_grant_parse_ttl(const char *text, int64_t *ttl_s, struct err *err)
 {
     static const struct option_spec spec = {.name = "TTL", .type = OPTION_NUMBER};
     int64_t ms;
@@ -40,8 +41,8 @@ static int parse_ttl(const char *text, int64_t *ttl_s, struct err *err)
 
 /* An id of our own may be taken, by another lease or by this one, if an answer was lost:
  * the next one is not. */
-static int grant(struct session *session, Etcdserverpb__LeaseGrantRequest *request,
-                 Etcdserverpb__LeaseGrantResponse **res, struct err *err)
+int lease_grant_send(struct session *session, Etcdserverpb__LeaseGrantRequest *request,
+                     Etcdserverpb__LeaseGrantResponse **res, struct err *err)
 {
     int rc;
 
@@ -67,11 +68,11 @@ static enum exit_code run_grant(struct session *session, const void *values,
     int rc;
 
     (void)n_args;
-    if (parse_ttl(args[0], &request.ttl, err) != 0) {
+    if (lease_grant_parse_ttl(args[0], &request.ttl, err) != 0) {
         return EXIT_ARGUMENTS;
     }
     request.id = options->id;
-    rc = grant(session, &request, &res, err);
+    rc = lease_grant_send(session, &request, &res, err);
     if (rc == 0) {
         print_lease_grant(&session->printer, res);
     }

@@ -2,11 +2,13 @@
  * from stdin or from a file, byte for byte. A conditional put is a transaction; when a
  * condition does not hold, the exit code is 4 and the message says what is there instead.
  */
+#include <inttypes.h>
 #include <unistd.h>
 
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/cmd/fence_option.h"
+#include "cli/cmd/lease_grant.h"
 #include "cli/command.h"
 #include "cli/input.h"
 #include "cli/requests.h"
@@ -16,6 +18,8 @@
 static const struct option_spec specs[] = {
     {"file", 0, OPTION_TEXT, FIELD(file), "FILE", "read the value from FILE"},
     {"lease", 0, OPTION_LEASE, FIELD(lease), "ID", "attach the key to this lease"},
+    {"ttl", 0, OPTION_TEXT, FIELD(ttl), "TIME",
+     "delete the key after this time, such as 30s or 2h, using a new lease"},
     {"prev-kv", 0, OPTION_FLAG, FIELD(prev_kv), NULL,
      "print the previous key-value pair"},
     {"ignore-value", 0, OPTION_FLAG, FIELD(ignore_value), NULL,
@@ -77,6 +81,49 @@ static int put_plain(struct session *session, Etcdserverpb__PutRequest *put,
     return rc;
 }
 
+static int parse_ttl(const struct put_options *options, int64_t *ttl_s, struct err *err)
+{
+    if (options->lease != 0 || options->ignore_lease) {
+        return err_set(err, ERR_INVALID,
+                       "--ttl cannot be combined with --lease or --ignore-lease");
+    }
+    if (lease_grant_parse_ttl(options->ttl, ttl_s, err) != 0) {
+        return ERR_INVALID;
+    }
+    return *ttl_s > 0 ? 0 : err_set(err, ERR_INVALID, "--ttl must be greater than 0");
+}
+
+static int attach_new_lease(struct session *session, int64_t ttl_s,
+                            Etcdserverpb__PutRequest *put, struct err *err)
+{
+    Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    Etcdserverpb__LeaseGrantResponse *res;
+    int rc;
+
+    request.ttl = ttl_s;
+    rc = lease_grant_send(session, &request, &res, err);
+    if (rc != 0) { /* whatever became of the lease, the key is certainly unchanged */
+        return err_prefix(err, rc == ERR_UNKNOWN ? ERR_TIMEOUT : rc,
+                          "the key was not written; grant a lease for --ttl");
+    }
+    if (res->ttl > ttl_s) {
+        fprintf(stderr, "the TTL was raised to the server's minimum of %" PRId64 "s\n",
+                res->ttl);
+    }
+    put->lease = res->id;
+    return 0;
+}
+
+/* If this fails too, the unused lease expires. */
+static void revoke_unused(struct session *session, int64_t lease)
+{
+    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    Etcdserverpb__LeaseRevokeResponse *res;
+
+    request.id = lease;
+    session_call(session, &client_lease_revoke, &request.base, &res, &(struct err){0});
+}
+
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
@@ -84,8 +131,12 @@ static enum exit_code run(struct session *session, const void *values, const cha
     struct conditions conditions = options->conditions;
     Etcdserverpb__PutRequest put;
     struct slice value;
+    int64_t ttl_s = 0;
     int rc;
 
+    if (options->ttl != NULL && parse_ttl(options, &ttl_s, err) != 0) {
+        return EXIT_ARGUMENTS;
+    }
     if (options->file != NULL && n_args == 2) {
         return command_fail(err, EXIT_ARGUMENTS,
                             "the value is given twice, as an argument and by --file");
@@ -99,11 +150,17 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return EXIT_ARGUMENTS;
     }
     rc = fence_check_server(session, conditions.fence, err);
+    if (rc == 0 && ttl_s > 0) {
+        rc = attach_new_lease(session, ttl_s, &put, err);
+    }
     if (rc == 0 && conditions_given(&conditions)) {
         rc = put_on_conditions(session, &conditions, args[0], &put, err);
     } else if (rc == 0) {
         put.fence = conditions.fence;
         rc = put_plain(session, &put, err);
+    }
+    if (ttl_s > 0 && put.lease != 0 && (rc == ERR_EXISTS || rc == ERR_REFUSED)) {
+        revoke_unused(session, put.lease);
     }
     return fence_exit_code(rc, err);
 }
@@ -123,6 +180,7 @@ const struct command command_put = {
         "that has lost its lock without noticing.\n\n"
         "Examples:\n"
         "  kvctl put /app/mode fast\n"
+        "  kvctl put /app/maintenance on --ttl 30m\n"
         "  kvctl put /app/offset -- -5\n"
         "  kvctl put /app/logo.png --file logo.png\n"
         "  generate | kvctl put /app/list\n"

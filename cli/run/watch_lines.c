@@ -16,6 +16,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/input.h"
 #include "cli/txn/txn_words.h"
 
 struct line_watch {
@@ -207,17 +208,16 @@ enum exit_code watch_lines(struct session *session, struct err *err)
 {
     struct lines *lines = mem_zero(sizeof(*lines));
     enum exit_code code;
-    char *text = NULL;
-    size_t room = 0;
-    ssize_t len;
+    struct buf text = BUF_INIT(LIMIT_LINE_BYTES);
+    int rc = 0;
 
     lines->session = session;
     pthread_sigmask(SIG_SETMASK, NULL, &lines->mask);
     code = session_kvd(session, &lines->client, err);
-    while (code == EXIT_OK && (len = getline(&text, &room, stdin)) > 0) {
+    while (code == EXIT_OK && (rc = input_read_line(stdin, &text)) == 0) {
         struct err wrong = {0};
 
-        if (do_line(lines, slice_of(text, (size_t)len), &wrong) != EXIT_OK) {
+        if (do_line(lines, buf_slice(&text), &wrong) != EXIT_OK) {
             fprintf(stderr, "%s\n", wrong.text);
         }
     }
@@ -226,7 +226,10 @@ enum exit_code watch_lines(struct session *session, struct err *err)
             end_watch(&lines->watches[i]);
         }
     }
-    free(text);
+    buf_close(&text);
     free(lines);
-    return code;
+    return rc == ERR_TOO_BIG
+               ? command_fail(err, EXIT_INPUT, "a line is longer than %llu bytes",
+                              LIMIT_LINE_BYTES)
+               : code;
 }

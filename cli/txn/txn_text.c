@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/input.h"
 #include "cli/print/key_range.h"
 #include "cli/print/quote.h"
 #include "cli/txn/txn_words.h"
@@ -150,11 +151,15 @@ int txn_text_compare(struct slice line, struct arena *arena, Etcdserverpb__Compa
 
 /* ---- the whole text ---- */
 
+/* No server accepts more: the upper bound of --max-txn-ops. */
+#define SECTION_LINES_MAX 65536
+/* Parsing copies each line several times; this is more than the largest request needs. */
+#define PARSED_BYTES_MAX (4 * LIMIT_CLIENT_SEND)
+
 struct reader {
     FILE *in;
     struct arena *arena;
-    char *line; /* getline's */
-    size_t room;
+    struct buf line;
     size_t number; /* of the line */
 };
 
@@ -163,24 +168,25 @@ struct reader {
 static int read_line(struct reader *reader, const char *section, struct slice *line,
                      struct err *err)
 {
-    ssize_t len = getline(&reader->line, &reader->room, reader->in);
+    int rc = input_read_line(reader->in, &reader->line);
 
-    if (len < 0) {
+    if (rc == ERR_NOT_FOUND) {
         return err_set(err, ERR_INVALID,
                        "the input ends within the %s; each of the three sections ends "
                        "with an empty line",
                        section);
     }
-    if ((size_t)len > LIMIT_LINE_BYTES) {
-        return err_set(err, ERR_TOO_BIG, "line %zu is longer than %llu bytes",
-                       reader->number, LIMIT_LINE_BYTES);
-    }
     reader->number++;
-    while (len > 0 && (reader->line[len - 1] == '\n' || reader->line[len - 1] == '\r')) {
-        len--;
+    if (rc != 0) {
+        return err_set(err, rc, "line %zu is longer than %llu bytes", reader->number,
+                       LIMIT_LINE_BYTES);
     }
-    *line =
-        arena_dup(reader->arena, txn_skip_spaces(slice_of(reader->line, (size_t)len)));
+    *line = txn_skip_spaces(buf_slice(&reader->line));
+    while (line->len > 0 &&
+           (line->ptr[line->len - 1] == '\n' || line->ptr[line->len - 1] == '\r')) {
+        line->len--;
+    }
+    *line = arena_dup(reader->arena, *line);
     return 0;
 }
 
@@ -233,6 +239,12 @@ static int read_section(struct reader *reader, const char *section, line_cb pars
         if (rc != 0 || line.len == 0) {
             return rc;
         }
+        if (items->n == SECTION_LINES_MAX || reader->arena->used > PARSED_BYTES_MAX) {
+            return err_set(err, ERR_TOO_BIG,
+                           "line %zu: the transaction is too large; split it, or store "
+                           "many keys with kvctl load",
+                           reader->number);
+        }
         item = parse(line, reader->arena, err);
         if (item == NULL) {
             return err_prefix(err, ERR_INVALID, "line %zu", reader->number);
@@ -273,7 +285,7 @@ int txn_text_read(FILE *in, FILE *prompt, struct arena *arena,
         [SECTION_SUCCESS] = {"success requests (get, put, del)", line_to_op},
         [SECTION_FAILURE] = {"failure requests (get, put, del)", line_to_op},
     };
-    struct reader reader = {.in = in, .arena = arena};
+    struct reader reader = {.in = in, .arena = arena, .line = BUF_INIT(LIMIT_LINE_BYTES)};
     struct items items[SECTION_COUNT] = {0};
     int rc = 0;
 
@@ -284,7 +296,7 @@ int txn_text_read(FILE *in, FILE *prompt, struct arena *arena,
         }
         rc = read_section(&reader, sections[i].name, sections[i].parse, &items[i], err);
     }
-    free(reader.line);
+    buf_close(&reader.line);
     if (rc == 0) {
         fill_request(items, arena, out);
     }

@@ -109,6 +109,11 @@ static struct slice *resolve(const struct words *words, const char *const *args,
     return slices;
 }
 
+static int unsupported(const char *option, struct err *err)
+{
+    return err_set(err, ERR_INVALID, "%s is not supported in a transaction", option);
+}
+
 static int op_get(const void *values, const struct slice *args, size_t n_args,
                   struct arena *arena, Etcdserverpb__RequestOp **out, struct err *err)
 {
@@ -116,9 +121,8 @@ static int op_get(const void *values, const struct slice *args, size_t n_args,
     Etcdserverpb__RangeRequest *get = arena_alloc(arena, sizeof(*get));
     int rc;
 
-    if (options->must_exist) {
-        return err_set(err, ERR_INVALID,
-                       "--must-exist is not supported in a transaction");
+    if (options->must_exist || options->at != NULL) {
+        return unsupported(options->must_exist ? "--must-exist" : "--at", err);
     }
     rc = get_request(options, args, n_args, arena, get, err);
     if (rc == 0) {
@@ -148,6 +152,9 @@ static int op_put(const void *values, const struct slice *args, size_t n_args,
     if (options->fence != NULL) {
         return fence_misplaced(err);
     }
+    if (options->ttl != NULL) {
+        return unsupported("--ttl", err);
+    }
     if (n_args == 1 && !options->ignore_value) {
         return err_set(err, ERR_INVALID, "put needs a value");
     }
@@ -171,6 +178,9 @@ static int op_del(const void *values, const struct slice *args, size_t n_args,
     }
     if (options->fence != NULL) {
         return fence_misplaced(err);
+    }
+    if (options->dry_run) {
+        return unsupported("--dry-run", err);
     }
     rc = del_request(options, args, n_args, arena, del, err);
     if (rc == 0) {
