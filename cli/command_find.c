@@ -184,9 +184,11 @@ static const char *elsewhere(const char *word, char *out, size_t room)
         const char *typed;
         const char *here;
     } words[] = {
-        {"ls", "get --prefix KEY --keys-only"},
-        {"list", "get --prefix KEY --keys-only"},
-        {"keys", "get --prefix KEY --keys-only"},
+        {"list", "ls"},
+        {"keys", "ls"},
+        {"tree", "ls --tree"},
+        {"config", "context"},
+        {"contexts", "context list"},
         {"unlock", "lock release"},
         {"backup", "snapshot save"},
         {"history", "log"},

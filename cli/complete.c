@@ -192,14 +192,17 @@ static void read_line(struct line *line, const char *const *words, size_t n)
 {
     static const char *const prefixes[] = {"KVCTL", "ETCDCTL"};
     struct session *session = line->session;
-    struct option_group global = {
-        .specs = settings_specs, .n = settings_n_specs, .values = &session->settings};
+    struct option_group global = {.specs = settings_specs,
+                                  .n = settings_n_specs,
+                                  .values = &session->settings,
+                                  .given = &session->from_environment};
     const char **left = arena_alloc(&session->arena, (n + 1) * sizeof(*left));
     const char *unknown;
     void *options;
 
     memcpy(left, words, n * sizeof(*left));
     option_read_env(&global, prefixes, ARRAY_LEN(prefixes), &session->arena, NULL);
+    global.given = &session->from_arguments;
     line->command = command_take(left, &n, &unknown);
     line->first = line->command == NULL ? unknown : NULL;
     if (line->command != NULL) {

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "cli/context.h"
 #include "cli/lib/socket.h"
 #include "cli/print/quote.h"
 
@@ -181,6 +182,21 @@ static void offer_leases(const struct names *names)
     }
 }
 
+static void offer_contexts(const struct names *names)
+{
+    struct contexts contexts;
+    const char *name;
+    json_t *context;
+
+    if (contexts_open(&contexts, &(struct err){0}) == 0) {
+        json_object_foreach(contexts.all, name, context)
+        {
+            offer(names, slice_str(name));
+        }
+    }
+    contexts_close(&contexts);
+}
+
 /* ---- which of them ---- */
 
 static const struct {
@@ -221,7 +237,8 @@ static bool open_client(struct names *names)
 
     set->dial_timeout_ms = DIAL_MS;
     set->command_timeout_ms = ANSWER_MS;
-    return (set->user == NULL || set->password != NULL ||
+    return context_select(names->session, &(struct err){0}) == 0 &&
+           (set->user == NULL || set->password != NULL || set->password_file != NULL ||
             strchr(set->user, ':') != NULL) &&
            session_configure(names->session, NULL) == 0 &&
            session_kvd(names->session, &names->client, NULL) == EXIT_OK;
@@ -235,6 +252,11 @@ bool complete_names(const struct typed_name *typed)
                           .typed = typed->typed,
                           .lead = typed->lead};
 
+    if (strcmp(typed->usage, "CONTEXT") == 0) {
+        puts("words");
+        offer_contexts(&names);
+        return true;
+    }
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         if (strcmp(rows[i].usage, typed->usage) == 0 &&
             strncmp(rows[i].group, name, strlen(rows[i].group)) == 0) {

@@ -63,12 +63,41 @@ static const struct {
      "      --cert certs/root.crt --key certs/root.key get --prefix /app/\n\n"
      "The equivalent environment variables are KVCTL_CACERT, KVCTL_CERT and\n"
      "KVCTL_KEY, or the same names with the prefix ETCDCTL_.\n"},
+    {"contexts", "named clusters and the order of precedence",
+     "A context stores the endpoints, TLS options and user of a cluster under\n"
+     "a name; see kvctl context set. For each setting, the first of these\n"
+     "sources that has it takes precedence:\n\n"
+     "  1. an option on the command line\n"
+     "  2. the context that --context names\n"
+     "  3. an environment variable such as KVCTL_ENDPOINTS\n"
+     "  4. the context that KVCTL_CONTEXT names, or else the current context\n\n"
+     "The current context is ignored if an option or a variable gives the\n"
+     "endpoints, so its credentials are never sent to another cluster.\n\n"
+     "Contexts are stored in $KVCTL_CONTEXTS_FILE or, by default, in\n"
+     "kvctl/contexts.json under $XDG_CONFIG_HOME or ~/.config.\n"},
+    {"times", "time formats of --at and --to-time",
+     "--at and --to-time accept every time that kvctl prints, and these forms:\n\n"
+     "  2h, 2d3h, \"5 min ago\", now      an age; a day has 24 hours\n"
+     "  15:30, 15:30:07                 the most recent occurrence\n"
+     "  \"15:30 today\", \"yesterday 15:30\"\n"
+     "  2026-12-18                      the start of that day\n"
+     "  \"2026-12-18 15:30\", 2026-12-18T15:30:07.250+01:00\n"
+     "  20261218T143007Z                also a generated release ID\n"
+     "  \"Fri Dec 18 15:30:07 UTC 2026\"  English output of date and git\n"
+     "  @1797604207                     Unix time in seconds or milliseconds\n\n"
+     "A time is local unless it includes Z, UTC or an offset. Ambiguous input\n"
+     "is an error: a date such as 01/02/2026, a two-digit year, the\n"
+     "abbreviation of another time zone, or a local time that daylight saving\n"
+     "time skips or repeats.\n\n"
+     "For a time in whole seconds, --at includes the changes made during that\n"
+     "second, and --to-time stops before them.\n"},
     {"environment", "environment variables",
      "Every global option can be set with an environment variable. For\n"
      "example, --write-out is read from KVCTL_WRITE_OUT or, if that is unset\n"
      "or empty, from ETCDCTL_WRITE_OUT. The command line takes precedence.\n\n"
      "Other variables:\n\n"
-     "  KVCTL_FROM_PASSWORD    mirror: password of --from-user\n"
+     "  KVCTL_CONTEXTS_FILE    path of the file that stores the contexts\n"
+     "  KVCTL_FROM_PASSWORD    password at the source of --from or --from-context\n"
      "  KVCTL_WATCH_KEY        watch: KEY, if no argument is given; also ETCDCTL_...\n"
      "  KVCTL_WATCH_RANGE_END  watch: RANGE_END, with KVCTL_WATCH_KEY\n"
      "  NO_COLOR               disables colored messages on a terminal\n\n"
@@ -147,6 +176,7 @@ static const char *title_above(const struct command *command)
         {&command_auth_enable, "Authentication, users and roles"},
         {&command_import, "Configuration files and releases"},
         {&command_mirror, "Migration and standby clusters"},
+        {&command_context_set, "Contexts"},
         {&command_cert_init, "Certificates and setup"},
     };
 

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "cli/command_find.h"
+#include "cli/context.h"
 #include "cli/help.h"
 #include "cli/print/terminal.h"
 #include "cli/secret.h"
@@ -33,8 +34,10 @@ static enum exit_code run_command(struct session *session, const struct command 
                                   const char **words, size_t n, struct err *err)
 {
     static const char *const prefixes[] = {"KVCTL", "ETCDCTL"};
-    struct option_group global = {
-        .specs = settings_specs, .n = settings_n_specs, .values = &session->settings};
+    struct option_group global = {.specs = settings_specs,
+                                  .n = settings_n_specs,
+                                  .values = &session->settings,
+                                  .given = &session->from_environment};
     void *options;
     struct settings usual;
     const char **args;
@@ -49,6 +52,7 @@ static enum exit_code run_command(struct session *session, const struct command 
         return EXIT_ARGUMENTS;
     }
     usual = session->settings;
+    global.given = &session->from_arguments;
     if (command_parse(command, &global, words, n, &session->arena, &options, &args,
                       &n_args, err) != 0) {
         return EXIT_ARGUMENTS;
@@ -58,9 +62,9 @@ static enum exit_code run_command(struct session *session, const struct command 
         return EXIT_OK;
     }
     session_put_typed_first(session, &usual);
-    if (command->offline) {
-        session->settings.user = session->settings.password = NULL;
-        session->settings.password_file = NULL;
+    session->offline = command->offline;
+    if (!command->offline && context_select(session, err) != 0) {
+        return err->code == ERR_NOT_FOUND ? EXIT_ARGUMENTS : EXIT_INPUT;
     }
     if (session_configure(session, err) != 0 ||
         (session->settings.write_out != usual.write_out &&
@@ -133,6 +137,11 @@ const struct command *const commands[] = {
     &command_get,
     &command_put,
     &command_del,
+    &command_ls,
+    &command_grep,
+    &command_edit,
+    &command_load,
+    &command_dump,
     &command_txn,
     &command_watch,
     &command_log,
@@ -207,6 +216,11 @@ const struct command *const commands[] = {
     &command_mirror_status,
     &command_mirror_cutover,
     &command_mirror_users,
+    &command_context_set,
+    &command_context_use,
+    &command_context_list,
+    &command_context_show,
+    &command_context_delete,
     &command_cert_init,
     &command_cert_member,
     &command_cert_client,

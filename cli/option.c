@@ -148,6 +148,15 @@ int option_set(const struct option_spec *spec, void *values, const char *text,
     UNREACHABLE();
 }
 
+static int set_in_group(const struct option_group *group, const struct option_spec *spec,
+                        const char *text, struct arena *arena, struct err *err)
+{
+    if (group->given != NULL) {
+        *group->given |= UINT64_C(1) << (spec - group->specs);
+    }
+    return option_set(spec, group->values, text, arena, err);
+}
+
 /* ---- the environment ---- */
 
 int option_read_env(const struct option_group *group, const char *const *prefixes,
@@ -168,7 +177,7 @@ int option_read_env(const struct option_group *group, const char *const *prefixe
             if (text == NULL || *text == '\0') {
                 continue;
             }
-            if (option_set(&group->specs[i], group->values, text, arena, err) != 0) {
+            if (set_in_group(group, &group->specs[i], text, arena, err) != 0) {
                 return err_prefix(err, ERR_INVALID, "environment variable %s", name);
             }
             break;
@@ -181,7 +190,7 @@ int option_read_env(const struct option_group *group, const char *const *prefixe
 
 struct row {
     const struct option_spec *spec;
-    void *values;
+    const struct option_group *group;
 };
 
 /* popt knows no --flag=false: such words are taken out of the list before it looks. */
@@ -203,7 +212,7 @@ static int take_flag_values(const struct option_group *groups, size_t n_groups,
             bool ours = spec >= groups[g].specs && spec < groups[g].specs + groups[g].n;
 
             if (ours && spec->type == OPTION_FLAG && words[i][1] == '-') {
-                int rc = option_set(spec, groups[g].values, equals + 1, arena, err);
+                int rc = set_in_group(&groups[g], spec, equals + 1, arena, err);
 
                 if (rc != 0) {
                     return rc;
@@ -257,7 +266,7 @@ static void list_rows(const struct option_group *groups, size_t n_groups,
             const struct option_spec *spec = &groups[g].specs[i];
 
             CHECK(n < OPTION_ROWS_MAX);
-            rows[n] = (struct row){.spec = spec, .values = groups[g].values};
+            rows[n] = (struct row){.spec = spec, .group = &groups[g]};
             options[n] = (struct poptOption){
                 .longName = spec->name,
                 .shortName = spec->letter,
@@ -280,7 +289,7 @@ static int read_options(poptContext popt, const struct option_group *groups,
         const struct row *row = &rows[got - 1];
         char *text = poptGetOptArg(popt);
         int rc =
-            option_set(row->spec, row->values, text != NULL ? text : "true", arena, err);
+            set_in_group(row->group, row->spec, text != NULL ? text : "true", arena, err);
 
         free(text);
         if (rc != 0) {

@@ -43,7 +43,8 @@ struct option_spec {
 struct option_group {
     const struct option_spec *specs;
     size_t n;
-    void *values; /* NULL where only the names matter */
+    void *values;    /* NULL where only the names matter */
+    uint64_t *given; /* bit i is set when row i receives a value; may be NULL */
 };
 
 /* The row of a name in the groups; NULL when there is none. */

@@ -131,3 +131,10 @@ int pages_next(struct pages *pages, const Etcdserverpb__RangeResponse **page,
     *page = res;
     return 0;
 }
+
+void pages_skip_to(struct pages *pages, struct slice from, int64_t keys)
+{
+    arena_reset(&pages->keys);
+    pages->request.key = binary_dup(&pages->keys, from);
+    pages->page_keys = i64_min(pages->page_keys, keys);
+}

@@ -36,6 +36,10 @@ void pages_open_keys(struct pages *pages, struct client *client, struct slice pr
  * the request's limit cut the range. */
 int pages_next(struct pages *pages, const Etcdserverpb__RangeResponse **page,
                struct err *err);
+
+/* Continues at `from`, which is after the last key of the current page, with a page of
+ * about so many keys. */
+void pages_skip_to(struct pages *pages, struct slice from, int64_t keys);
 void pages_close(struct pages *pages);
 
 #endif

@@ -13,6 +13,8 @@
 #define FIELD(name) offsetof(struct settings, name)
 
 const struct option_spec settings_specs[] = {
+    {"context", 0, OPTION_TEXT, FIELD(context), "CONTEXT",
+     "use the endpoints, TLS options and user of this context"},
     {"endpoints", 0, OPTION_TEXT, FIELD(endpoints), "LIST",
      "comma-separated server addresses (default: 127.0.0.1:2379)"},
     {"discovery-srv", 'd', OPTION_TEXT, FIELD(discovery_srv), "DOMAIN",
@@ -212,7 +214,7 @@ int session_configure(struct session *session, struct err *err)
         return err_set(err, ERR_INVALID,
                        "a timeout must be greater than 0, for example 5s");
     }
-    if (take_user(session, err) != 0) {
+    if (!session->offline && take_user(session, err) != 0) {
         return err->code;
     }
     if (set->discovery_srv_name != NULL && set->discovery_srv == NULL) {

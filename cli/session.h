@@ -15,6 +15,7 @@
 #include "cli/print/print.h"
 
 struct settings {
+    const char *context; /* or NULL */
     const char *endpoints;
     const char *discovery_srv; /* or NULL, as the next one */
     const char *discovery_srv_name;
@@ -43,6 +44,9 @@ extern const struct settings settings_defaults;
 
 struct session {
     struct settings settings;
+    uint64_t from_environment; /* a bit for each row of settings_specs that it set */
+    uint64_t from_arguments;   /* likewise for the command line */
+    bool offline; /* the command does not log in, so no password is requested */
     struct printer printer;
     struct arena arena;
     struct endpoint *endpoints; /* those of the settings */

@@ -91,6 +91,8 @@ def run(command, limit_seconds, log_path, variables=None):
     """Runs a program with its output in log_path and returns the verdict."""
     environment = dict(os.environ)
     environment.pop("MAKEFLAGS", None)
+    environment.pop("KVCTL_CONTEXT", None)
+    environment["KVCTL_CONTEXTS_FILE"] = log_path + ".contexts"  # never the user's own
     environment.update(SANITIZERS)
     environment.update(variables or {})
     began = time.monotonic()

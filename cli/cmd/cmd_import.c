@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/limits.h"
 #include "base/mem.h"
@@ -411,12 +412,20 @@ static enum exit_code run(struct session *session, const void *values, const cha
     const struct import_options *options = values;
     enum exit_code code = import_check_options(options, err);
     struct slice live = {0};
+    struct stat file;
     struct tree tree;
     int rc;
 
     (void)n_args;
     if (code != EXIT_OK) {
         return code;
+    }
+    if (stat(args[0], &file) == 0 && !S_ISDIR(file.st_mode)) {
+        return command_fail(
+            err, EXIT_INPUT,
+            "%s: Not a directory; kvctl load stores the keys of an export "
+            "or a .env or .properties file",
+            args[0]);
     }
     rc =
         tree_open(&tree, args[0], TREE_NO_GIT | (options->follow ? TREE_FOLLOW : 0), err);
@@ -447,8 +456,8 @@ const struct command command_import = {
         "release, nothing is stored. The files of a release that was rolled back\n"
         "are rejected until they change.\n\n"
         "Because large directories become releases, export and import are not a\n"
-        "way to back up and restore arbitrary keys. To copy a prefix between\n"
-        "clusters, use kvctl mirror --prefix PREFIX --once.\n\n"
+        "way to back up and restore arbitrary keys. Use kvctl dump and kvctl\n"
+        "load for that, or kvctl mirror --prefix PREFIX --once.\n\n"
         "--prune never deletes releases, or keys under a nested prefix that has\n"
         "releases.\n\n"
         "Symbolic links (without --follow), devices and pipes are rejected; .git\n"

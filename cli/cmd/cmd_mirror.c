@@ -58,9 +58,10 @@ static enum exit_code with_mirror(struct session *session, const struct options 
     struct mirror m;
     enum exit_code code = EXIT_ARGUMENTS;
 
-    if (options->source.from == NULL) {
+    if (!source_option_given(&options->source)) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "missing --from URL (the source); the target is --endpoints");
+                            "missing --from URL or --from-context (the source); the "
+                            "target is --endpoints or --context");
     }
     if (source_option_open(&source, session, &options->source, err) == 0) {
         code = mirror_open(&m, &options->mirror, &source, session, err);
@@ -219,6 +220,7 @@ const struct command command_mirror = {
         "Examples:\n"
         "  kvctl mirror --from http://etcd1:2379,http://etcd2:2379\n"
         "  kvctl mirror --from https://a:2379 --from-cacert a.crt --endpoints b:2379\n"
+        "  kvctl mirror --from-context prod --context standby\n"
         "  kvctl mirror --from http://a:2379 --prefix /app/ --once\n",
     .output = OUTPUT_TEXT,
     .specs = specs + N_CUTOVER,

@@ -114,7 +114,7 @@ static int open_foreign(struct side *side, struct session *session,
                         const struct diff_options *options, const char *prefix,
                         const char *name, struct err *err)
 {
-    const char *cluster = options->source.from;
+    bool remote = source_option_given(&options->source);
     struct catalog catalog;
     int rc;
 
@@ -126,8 +126,8 @@ static int open_foreign(struct side *side, struct session *session,
         struct slice base = catalog.pointers.layout.base;
         char *id = side->name;
 
-        side->name = mem_printf("%s%.*s%s", cluster != NULL ? "source:" : "",
-                                (int)base.len, (const char *)base.ptr, id);
+        side->name = mem_printf("%s%.*s%s", remote ? "source:" : "", (int)base.len,
+                                (const char *)base.ptr, id);
         free(id);
     }
     if (rc != 0) {
@@ -189,9 +189,11 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     rc =
         catalog_read(&catalog, session_client(session), args[0], 0, &session->arena, err);
-    if (rc == 0 && (options->source.from != NULL || options->from_prefix != NULL)) {
-        rc = open_foreign(&from, options->source.from != NULL ? &source : session,
-                          options, args[0], name, err);
+    if (rc == 0 &&
+        (source_option_given(&options->source) || options->from_prefix != NULL)) {
+        rc =
+            open_foreign(&from, source_option_given(&options->source) ? &source : session,
+                         options, args[0], name, err);
     } else if (rc == 0) {
         rc = open_side(&from, &catalog, name, err);
     }

@@ -4,21 +4,19 @@
  * its swap and backup files never become part of the release. The draft is checked, shown
  * as a diff, and imported on the condition that the same release is still live. A draft
  * that could not be released is kept. */
-#include <ctype.h>
-#include <errno.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/limits.h"
 #include "base/mem.h"
+#include "cli/cmd/editor.h"
 #include "cli/cmd/import_run.h"
 #include "cli/command.h"
 #include "cli/files/folder_swap.h"
+#include "cli/input.h"
 #include "cli/release/staging.h"
 #include "cli/release/validate.h"
-#include "cli/run/child.h"
 
 struct edit_options {
     struct import_options import;
@@ -44,41 +42,6 @@ struct edit {
     struct slice edited;
     bool changed;
 };
-
-/* ---- files ---- */
-
-static int write_file(const char *path, struct slice content, struct err *err)
-{
-    FILE *file = fopen(path, "we");
-    bool written = file != NULL &&
-                   (content.len == 0 || fwrite(content.ptr, content.len, 1, file) == 1);
-
-    return file != NULL && fclose(file) == 0 && written
-               ? 0
-               : err_set(err, ERR_IO, "write %s: %s", path, strerror(errno));
-}
-
-static int read_file(const char *path, struct arena *arena, struct slice *content,
-                     struct err *err)
-{
-    FILE *file = fopen(path, "re");
-    struct stat st;
-    uint8_t *bytes = file != NULL && fstat(fileno(file), &st) == 0
-                         ? arena_try(arena, (size_t)st.st_size + 1)
-                         : NULL;
-    int rc = 0;
-
-    if (bytes != NULL) {
-        *content = slice_of(bytes, fread(bytes, 1, (size_t)st.st_size, file));
-    }
-    if (bytes == NULL || ferror(file)) {
-        rc = err_set(err, ERR_IO, "read %s: %s", path, strerror(errno));
-    }
-    if (file != NULL) {
-        fclose(file);
-    }
-    return rc;
-}
 
 /* ---- preparation ---- */
 
@@ -140,41 +103,10 @@ static int prepare(struct edit *edit, struct err *err)
     }
     edit->draft =
         mem_printf("%s/%s", edit->drafts, slash != NULL ? slash + 1 : edit->path);
-    return write_file(edit->draft, edit->original.content, err);
+    return editor_write(edit->draft, edit->original.content, err);
 }
 
 /* ---- one round of editing ---- */
-
-static void on_interrupt(int number)
-{
-    (void)number;
-}
-
-/* Ctrl-C belongs to the editor. Unlike SIG_IGN, a handler is not inherited. */
-static int run_editor(const char *path, struct err *err)
-{
-    static const char script[] = "eval \"exec ${VISUAL:-${EDITOR:-vi}}\" '\"$1\"'";
-    struct child_spec spec = {
-        .argv = (const char *const[]){"/bin/sh", "-c", script, "sh", path, NULL},
-        .stdin_fd = -1,
-        .no_login = true};
-    struct sigaction action = {.sa_handler = on_interrupt}, before;
-    struct child child;
-    int rc;
-
-    sigaction(SIGINT, &action, &before);
-    rc = child_start(&child, &spec, err);
-    if (rc == 0) {
-        child_wait(&child);
-    }
-    sigaction(SIGINT, &before, NULL);
-    return rc == 0 && child.exit_code != 0
-               ? err_set(err, ERR_CANCELED,
-                         "the editor ($VISUAL, $EDITOR or vi) exited with code %d; "
-                         "nothing was stored",
-                         child.exit_code)
-               : rc;
-}
 
 static int show_diff(const struct edit *edit, struct err *err)
 {
@@ -200,30 +132,17 @@ static int stage_draft(const struct edit *edit, struct err *err)
         return err_prefix(err, ERR_INVALID, "%s", edit->path);
     }
     staged = mem_printf("%s/%s", edit->staging.files, edit->path);
-    rc = write_file(staged, edit->edited, err);
+    rc = editor_write(staged, edit->edited, err);
     free(staged);
     return rc;
-}
-
-/* Returns the first letter of the answer in lower case; 0 at the end of the input. */
-static int ask(const char *question)
-{
-    int first;
-
-    fputs(question, stderr);
-    first = getchar();
-    for (int c = first; c != '\n' && c != EOF;) {
-        c = getchar();
-    }
-    return first == EOF ? 0 : tolower(first);
 }
 
 /* On success with edit->changed, *tree is open and holds the checked files. */
 static int edit_once(struct edit *edit, struct tree *tree, struct err *err)
 {
-    int editor_rc = run_editor(edit->draft, err);
-    int rc = read_file(edit->draft, &edit->session->arena, &edit->edited,
-                       editor_rc == 0 ? err : NULL);
+    int editor_rc = editor_run(edit->draft, err);
+    int rc = input_read_file(edit->draft, LIMIT_INPUT_BYTES, &edit->session->arena,
+                             &edit->edited, editor_rc == 0 ? err : NULL);
 
     edit->changed = rc == 0 && !slice_eq(edit->edited, edit->original.content);
     rc = editor_rc != 0 ? editor_rc : rc;
@@ -252,8 +171,8 @@ static int edit_file(struct edit *edit, bool interactive, struct tree *tree,
         if (rc != 0) {
             fprintf(stderr, "%s\n", err->text);
         }
-        answer = ask(rc == 0 ? "Release this change? [y]es, [e]dit again, [N]o: "
-                             : "[e]dit again, or [Q]uit: ");
+        answer = editor_ask(rc == 0 ? "Release this change? [y]es, [e]dit again, [N]o: "
+                                    : "[e]dit again, or [Q]uit: ");
         if (rc == 0 && answer == 'y') {
             return 0;
         }

@@ -93,9 +93,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
     import.staged = true;
     if (source_option_open(&source, session, &options->source, err) == 0 &&
         import_check_options(&import, err) == EXIT_OK) {
-        int rc = fetch(session_client(options->source.from != NULL ? &source : session),
-                       args[0], n_args > 2 ? args[2] : LAYOUT_CURRENT, &staging, &import,
-                       &session->arena, err);
+        int rc = fetch(
+            session_client(source_option_given(&options->source) ? &source : session),
+            args[0], n_args > 2 ? args[2] : LAYOUT_CURRENT, &staging, &import,
+            &session->arena, err);
 
         code = rc == 0 ? store(session, &import, staging.files, args[0], &live, err)
                        : exit_code_of(err_prefix(err, rc, "source %s", args[0]));

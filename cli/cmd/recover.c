@@ -34,7 +34,7 @@ static bool is_write(enum recover_outcome outcome)
 
 /* NAME/<its own lease in hex>, with an optional suffix after a dot. Writing it again
  * would take the lock for a client that has released it. */
-static bool is_lock_entry(const struct recover_key *key)
+bool recover_is_lock_entry(const struct recover_key *key)
 {
     char id[20];
     size_t len = (size_t)snprintf(id, sizeof(id), "/%" PRIx64, (uint64_t)key->lease);
@@ -74,7 +74,7 @@ static int decide(struct recover *recover, const struct recover_key *key,
         *out = RECOVER_UNCHANGED;
     } else if (now != NULL && !recover->overwrite) {
         *out = RECOVER_KEPT;
-    } else if (key->lease != 0 && is_lock_entry(key)) {
+    } else if (key->lease != 0 && recover_is_lock_entry(key)) {
         *out = RECOVER_LOCK;
     } else {
         rc = key->lease != 0 ? check_lease(recover, key->lease, error) : 0;

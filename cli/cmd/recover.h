@@ -37,6 +37,9 @@ struct recover {
     bool lease_exists;
 };
 
+/* For a key with a lease: does it stand for a holder or waiter of a lock or election? */
+bool recover_is_lock_entry(const struct recover_key *key);
+
 /* Returns a libkvd error code. After an error, some keys may have been written. */
 int recover_keys(struct recover *recover, const struct recover_key *keys, size_t n,
                  struct err *err);

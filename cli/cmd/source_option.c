@@ -1,47 +1,85 @@
 /* The source has its own session, and never receives the credentials of the target. */
 #include "cli/cmd/source_option.h"
 
+#include <stdlib.h>
+
 #include "base/mem.h"
+#include "cli/context.h"
 #include "cli/secret.h"
+
+bool source_option_given(const struct source_options *options)
+{
+    return options->from != NULL || options->context != NULL;
+}
+
+/* The --from options are the command line of the source's session. */
+static void take_options(struct session *source, const struct source_options *options)
+{
+    const char *const given[][2] = {
+        {"endpoints", options->from},
+        {"context", options->context},
+        {"user", options->user},
+        {"cacert", options->cacert},
+        {"cert", options->cert},
+        {"key", options->key},
+        {"insecure-skip-tls-verify", options->skip_verify ? "true" : NULL},
+    };
+
+    for (size_t i = 0; i < ARRAY_LEN(given); i++) {
+        if (given[i][1] != NULL) {
+            option_set(context_option(given[i][0]), &source->settings, given[i][1],
+                       &source->arena, NULL);
+            source->from_arguments |= context_option_bit(given[i][0]);
+        }
+    }
+}
+
+static int take_password(struct session *source, struct err *err)
+{
+    const char *password = getenv("KVCTL_FROM_PASSWORD");
+    struct settings *set = &source->settings;
+
+    if (set->user == NULL || set->password_file != NULL) {
+        return 0;
+    }
+    if (password != NULL && *password != '\0') {
+        set->password = arena_text(&source->arena, password);
+        return 0;
+    }
+    if (secret_ask("Password at the source: ", &source->arena, &set->password, err) !=
+        0) {
+        return err_set(err, ERR_INVALID,
+                       "no password for the source user %s; set KVCTL_FROM_PASSWORD",
+                       set->user);
+    }
+    return 0;
+}
 
 int source_option_open(struct session *source, const struct session *session,
                        const struct source_options *options, struct err *err)
 {
-    static const struct option_spec password[] = {{"from-password", 0, OPTION_TEXT,
-                                                   offsetof(struct settings, password),
-                                                   "TEXT", ""}};
-    static const char *const prefixes[] = {"KVCTL"};
     struct settings *set = &source->settings;
-    struct option_group group = {password, ARRAY_LEN(password), set};
     int rc;
 
     session_open(source);
-    if (options->from == NULL) {
-        return options->user == NULL && options->cacert == NULL &&
-                       options->cert == NULL && options->key == NULL &&
-                       !options->skip_verify
+    take_options(source, options);
+    if (!source_option_given(options)) {
+        return source->from_arguments == 0
                    ? 0
-                   : err_set(err, ERR_INVALID, "missing --from LIST, the source cluster");
+                   : err_set(err, ERR_INVALID,
+                             "missing --from LIST or --from-context, the source cluster");
     }
-    set->endpoints = options->from;
-    set->user = options->user;
-    set->cacert = options->cacert;
-    set->cert = options->cert;
-    set->key = options->key;
-    set->insecure_skip_tls_verify = options->skip_verify;
+    rc = context_select(source, err);
+    if (rc != 0) {
+        return err_prefix(err, rc, "--from-context");
+    }
     set->dial_timeout_ms = session->settings.dial_timeout_ms;
     set->command_timeout_ms = session->settings.command_timeout_ms;
-    set->fixed_endpoints = session->settings.fixed_endpoints;
+    set->fixed_endpoints = set->fixed_endpoints || session->settings.fixed_endpoints;
     set->debug = session->settings.debug;
-    if (options->user != NULL) {
-        rc = option_read_env(&group, prefixes, ARRAY_LEN(prefixes), &source->arena, err);
-        if (rc == 0 && set->password == NULL) {
-            rc = secret_ask("Password at the source: ", &source->arena, &set->password,
-                            err);
-        }
-        if (rc != 0) {
-            return err_prefix(err, rc, "--from-user %s", options->user);
-        }
+    rc = take_password(source, err);
+    if (rc != 0) {
+        return rc;
     }
     rc = session_configure(source, err);
     return rc != 0 ? err_prefix(err, rc, "--from") : 0;

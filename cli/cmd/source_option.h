@@ -6,6 +6,7 @@
 
 struct source_options {
     const char *from;
+    const char *context;
     const char *user;
     const char *cacert;
     const char *cert;
@@ -18,6 +19,8 @@ struct source_options {
 #define SOURCE_SPECS(type)                                                               \
     {"from", 0, OPTION_TEXT, offsetof(type, source.from), "LIST",                        \
      "comma-separated endpoints of the source cluster"},                                 \
+    {"from-context", 0, OPTION_TEXT, offsetof(type, source.context), "CONTEXT",          \
+     "context of the source cluster; the other --from options take precedence"},         \
     {"from-user", 0, OPTION_TEXT, offsetof(type, source.user), "NAME",                   \
      "user at the source; the password is read from KVCTL_FROM_PASSWORD or a prompt"},   \
     {"from-cacert", 0, OPTION_TEXT, offsetof(type, source.cacert), "FILE",               \
@@ -31,7 +34,10 @@ struct source_options {
      "do not verify the source's certificate; for testing only"}
 /* clang-format on */
 
-/* Opens a session for the source cluster; close it after a failure too. Without --from
+/* Is a source named, by --from or --from-context? */
+bool source_option_given(const struct source_options *options);
+
+/* Opens a session for the source cluster; close it after a failure too. Without a source
  * the session stays unconfigured, and the other options are an error. */
 int source_option_open(struct session *source, const struct session *session,
                        const struct source_options *options, struct err *err);

@@ -54,7 +54,7 @@ def state_in(data_dir):
 def environment():
     """Ours, without settings that were meant for another server."""
     return {name: value for name, value in os.environ.items()
-            if not name.startswith(("ETCD_", "KVD_", "KVCTL_"))}
+            if not name.startswith(("ETCD_", "KVD_", "KVCTL_")) or name == "KVCTL_CONTEXTS_FILE"}
 
 
 def replace(path, text):

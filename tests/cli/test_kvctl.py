@@ -90,7 +90,8 @@ server = None
 
 
 def clean_environment():
-    return {k: v for k, v in os.environ.items() if not k.startswith(("KVCTL_", "ETCDCTL_"))}
+    kept = {k: v for k, v in os.environ.items() if not k.startswith(("KVCTL_", "ETCDCTL_"))}
+    return dict(kept, KVCTL_CONTEXTS_FILE=os.path.join(ROOT, "build", "no-contexts.json"))
 
 
 def run(args, stdin=b"", endpoints=None, env=None):
@@ -454,7 +455,7 @@ class Arguments(Case):
         self.assertEqual(self.out("member", "ls"), self.out("member", "list"))
         self.assertIn(b"kvctl version", self.out("--version"))
         for words, meant in ((["status"], "endpoint status"), (["unlock", "x"], "lock release"),
-                             (["ls"], "get --prefix"), (["get", "x", "-o", "json"], "--write-out")):
+                             (["keys"], "ls"), (["get", "x", "-o", "json"], "--write-out")):
             self.fails(ARGUMENTS, meant, *words)
 
     def test_help_of_a_group_lists_its_commands(self):

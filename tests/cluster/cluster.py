@@ -30,8 +30,9 @@ WRAPPER = ["setpriv", "--pdeathsig", "KILL"]
 
 def environment():
     """Ours, without settings that were meant for another server."""
-    return {name: value for name, value in os.environ.items()
+    kept = {name: value for name, value in os.environ.items()
             if not name.startswith(("ETCD_", "KVD_", "ETCDCTL_", "KVCTL_"))}
+    return dict(kept, KVCTL_CONTEXTS_FILE=os.path.join(WORK, "no-contexts.json"))
 
 
 def is_kvd():

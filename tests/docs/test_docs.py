@@ -146,6 +146,9 @@ class Commands(unittest.TestCase):
     def test_history(self):
         self.assertEqual(self.told_wrong(IN_A_FOLDER + page("docs/history.md")), "")
 
+    def test_everyday(self):
+        self.assertEqual(self.told_wrong(IN_A_FOLDER + page("docs/everyday.md")), "")
+
     def test_json(self):
         self.assertEqual(self.told_wrong(page("docs/json-gateway.md")), "")
 

@@ -1,0 +1,282 @@
+/* kvctl load: stores the pairs of a dump, an export, or a .env or properties file.
+ *
+ * The whole file is parsed, then compared with the cluster, and only then written
+ * (recover.h). A malformed file or an unresolved conflict therefore changes nothing. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "cli/cmd/recover.h"
+#include "cli/command.h"
+#include "cli/load/formats.h"
+#include "cli/print/print_ops.h"
+#include "cli/print/progress.h"
+#include "cli/print/quote.h"
+
+struct options {
+    const char *format;
+    const char *prefix;
+    const char *strip_prefix;
+    const char *leased;
+    bool overwrite;
+    bool skip_existing;
+    bool dry_run;
+};
+
+#define FIELD(name) offsetof(struct options, name)
+
+static const struct option_spec specs[] = {
+    {"format", 0, OPTION_TEXT, FIELD(format), "NAME",
+     "kvctl, etcdctl, consul, env or properties (default: detected)"},
+    {"prefix", 0, OPTION_TEXT, FIELD(prefix), "PREFIX",
+     "store each key under PREFIX/; required for env and properties"},
+    {"strip-prefix", 0, OPTION_TEXT, FIELD(strip_prefix), "PREFIX",
+     "first remove this prefix from each key"},
+    {"overwrite", 0, OPTION_FLAG, FIELD(overwrite), NULL,
+     "replace keys that have another value"},
+    {"skip-existing", 0, OPTION_FLAG, FIELD(skip_existing), NULL,
+     "keep keys that have another value"},
+    {"leased-keys", 0, OPTION_TEXT, FIELD(leased), "MODE",
+     "skip: omit keys whose lease does not exist; permanent: store keys without leases"},
+    {"dry-run", 0, OPTION_FLAG, FIELD(dry_run), NULL,
+     "list the changes without applying them"},
+};
+
+static const struct {
+    const char *field;   /* in JSON */
+    const char *action;  /* in the list of a dry run; NULL: not listed */
+    const char *summary; /* after the count */
+} outcomes[RECOVER_NOUTCOMES] = {
+    [RECOVER_CREATED] = {"created", "create", "created"},
+    [RECOVER_OVERWRITTEN] = {"overwritten", "overwrite", "overwritten"},
+    [RECOVER_UNCHANGED] = {"unchanged", NULL, "unchanged"},
+    [RECOVER_KEPT] = {"kept", "differs", "with another value kept"},
+    [RECOVER_LEASE_ENDED] = {"leases_ended", "no-lease", "without their lease skipped"},
+    [RECOVER_LOCK] = {"locks", "skip-lock", "lock or election entries skipped"},
+};
+
+struct job {
+    struct session *session;
+    const struct options *options;
+    struct recover_key *keys;
+    size_t n;
+    bool listing;
+    struct progress progress;
+    uint64_t done;
+    uint64_t counts[RECOVER_NOUTCOMES];
+    struct kvd_bytes first[RECOVER_NOUTCOMES];
+};
+
+static void on_key(void *owner, struct kvd_bytes key, enum recover_outcome outcome)
+{
+    struct job *job = owner;
+    struct printer *p = &job->session->printer;
+
+    if (job->counts[outcome]++ == 0) {
+        job->first[outcome] = key;
+    }
+    job->done++;
+    if (!job->listing) {
+        progress_show(&job->progress, job->done);
+    } else if (outcomes[outcome].action != NULL) {
+        fprintf(p->out, "%-9s ", outcomes[outcome].action);
+        print_plain(p, binary_of(slice_of(key.ptr, key.len)));
+        fputc('\n', p->out);
+    }
+}
+
+static enum exit_code run_pass(struct job *job, bool write, struct err *err)
+{
+    struct recover recover = {.overwrite = job->options->overwrite,
+                              .dry_run = !write,
+                              .report = on_key,
+                              .owner = job};
+    enum exit_code code = session_kvd(job->session, &recover.client, err);
+
+    job->done = 0;
+    memset(job->counts, 0, sizeof(job->counts));
+    progress_start(&job->progress, write ? "storing" : "comparing", job->n);
+    job->progress.unit = "keys";
+    if (code == EXIT_OK) {
+        code = session_kvd_exit_code(recover_keys(&recover, job->keys, job->n, err));
+    }
+    progress_stop(&job->progress);
+    return code;
+}
+
+/* Every key must be stored, unless an option allows leaving it out. */
+static enum exit_code check_complete(const struct job *job, struct err *err)
+{
+    bool differs = job->counts[RECOVER_KEPT] > 0 && !job->options->skip_existing;
+    enum recover_outcome outcome = differs ? RECOVER_KEPT : RECOVER_LEASE_ENDED;
+    uint64_t n = job->counts[outcome];
+    char *key;
+
+    if (!differs && (n == 0 || job->options->leased != NULL)) {
+        return EXIT_OK;
+    }
+    key = plain_text(slice_of(job->first[outcome].ptr, job->first[outcome].len), 100);
+    command_fail(err, EXIT_CONDITION, "%" PRIu64 " %s %s (%s%s); use %s", n,
+                 n == 1 ? "key has" : "keys have",
+                 differs ? "another value in the cluster"
+                         : "a lease that does not exist in the cluster",
+                 key, n == 1 ? "" : ", ...",
+                 differs ? "--overwrite or --skip-existing"
+                         : "--leased-keys skip or --leased-keys permanent");
+    free(key);
+    return EXIT_CONDITION;
+}
+
+static void print_summary(const struct job *job)
+{
+    struct printer *p = &job->session->printer;
+    const char *separator = ":";
+
+    if (print_json_open(p, NULL)) {
+        json_name(&p->json, "dry_run");
+        json_bool(&p->json, job->options->dry_run);
+        for (size_t i = 0; i < RECOVER_NOUTCOMES; i++) {
+            json_name(&p->json, outcomes[i].field);
+            json_uint(&p->json, job->counts[i]);
+        }
+        print_json_close(p);
+        return;
+    }
+    fprintf(p->out, "%s %" PRIu64 " of %zu key%s",
+            job->options->dry_run ? "would write" : "wrote",
+            job->counts[RECOVER_CREATED] + job->counts[RECOVER_OVERWRITTEN], job->n,
+            job->n == 1 ? "" : "s");
+    for (size_t i = 0; i < RECOVER_NOUTCOMES; i++) {
+        if (job->counts[i] > 0) {
+            fprintf(p->out, "%s %" PRIu64 " %s", separator, job->counts[i],
+                    outcomes[i].summary);
+            separator = ",";
+        }
+    }
+    fputc('\n', p->out);
+}
+
+static enum exit_code store(struct job *job, struct err *err)
+{
+    enum print_format format = job->session->printer.format;
+    enum exit_code code;
+
+    job->listing =
+        job->options->dry_run && format != PRINT_JSON && format != PRINT_JSON_BASE64;
+    code = run_pass(job, false, err);
+    if (code == EXIT_OK && job->options->dry_run) {
+        print_summary(job);
+        return check_complete(job, err);
+    }
+    code = code == EXIT_OK ? check_complete(job, err) : code;
+    if (code != EXIT_OK) {
+        err_prefix(err, err->code, "nothing was written");
+        return code;
+    }
+    code = run_pass(job, true, err);
+    if (code != EXIT_OK) {
+        err_prefix(err, err->code,
+                   "incomplete after %" PRIu64
+                   " of %zu keys; the command can be repeated",
+                   job->done, job->n);
+        return code;
+    }
+    print_summary(job);
+    return check_complete(job, err);
+}
+
+static enum exit_code store_pairs(struct session *session, const struct options *options,
+                                  const struct load_pairs *pairs, struct err *err)
+{
+    bool permanent = options->leased != NULL && strcmp(options->leased, "permanent") == 0;
+    struct job job = {.session = session,
+                      .options = options,
+                      .keys = mem_alloc((pairs->n + 1) * sizeof(*job.keys)),
+                      .n = pairs->n};
+    enum exit_code code;
+
+    for (size_t i = 0; i < pairs->n; i++) {
+        const struct load_pair *pair = &pairs->items[i];
+        struct recover_key *key = &job.keys[i];
+
+        *key = (struct recover_key){kvd_bytes_of(pair->key.ptr, pair->key.len),
+                                    kvd_bytes_of(pair->value.ptr, pair->value.len),
+                                    pair->lease};
+        if (permanent && !recover_is_lock_entry(key)) {
+            key->lease = 0;
+        }
+    }
+    code = store(&job, err);
+    fflush(session->printer.out);
+    free(job.keys);
+    return code;
+}
+
+static const char *usage_error(const struct options *options, enum load_format *format)
+{
+    if (options->format != NULL && !load_format_parse(options->format, format)) {
+        return "--format: expected kvctl, etcdctl, consul, env or properties";
+    }
+    if (options->leased != NULL && strcmp(options->leased, "skip") != 0 &&
+        strcmp(options->leased, "permanent") != 0) {
+        return "--leased-keys: expected skip or permanent";
+    }
+    return options->overwrite && options->skip_existing
+               ? "--overwrite and --skip-existing are mutually exclusive"
+               : NULL;
+}
+
+static enum exit_code run(struct session *session, const void *values, const char **args,
+                          size_t n_args, struct err *err)
+{
+    const struct options *options = values;
+    bool from_stdin = strcmp(args[0], "-") == 0;
+    enum load_format format = LOAD_DETECT;
+    const char *problem = usage_error(options, &format);
+    struct load_pairs pairs;
+    enum exit_code code;
+
+    if (problem != NULL) {
+        return command_fail(err, EXIT_ARGUMENTS, "%s", problem);
+    }
+    load_pairs_open(&pairs, from_stdin ? "stdin" : args[0], format);
+    code = exit_code_of(load_file(&pairs, from_stdin, err));
+    if (code == EXIT_OK && options->prefix == NULL &&
+        (pairs.format == LOAD_ENV || pairs.format == LOAD_PROPERTIES)) {
+        code = command_fail(err, EXIT_ARGUMENTS,
+                            "missing --prefix; example: kvctl load .env --prefix /app");
+    }
+    if (code == EXIT_OK) {
+        code = exit_code_of(
+            load_pairs_finish(&pairs, options->strip_prefix, options->prefix, err));
+    }
+    code = code == EXIT_OK ? store_pairs(session, options, &pairs, err) : code;
+    load_pairs_close(&pairs);
+    return code;
+}
+
+const struct command command_load = {
+    .name = "load",
+    .args = "FILE",
+    .summary = "store keys from a dump, an export, or a .env or .properties file",
+    .details =
+        "Reads the output of kvctl dump, kvctl get -w json, etcdctl get -w json or\n"
+        "consul kv export, a .env file or a Java properties file. If FILE is -,\n"
+        "it reads stdin. Keys that are not in the file are never deleted.\n\n"
+        "The whole file is checked first. Nothing is written if it is malformed\n"
+        "(exit code 3), or if a key has another value or needs a lease that does\n"
+        "not exist (exit code 4). Lock and election entries are always skipped.\n\n"
+        "Up to 128 keys and 1.5 MiB are written atomically. A larger file takes\n"
+        "several transactions; if the command is interrupted, repeat it.\n\n"
+        "Examples:\n"
+        "  kvctl load .env --prefix /app --dry-run\n"
+        "  consul kv export app/ | kvctl load - --prefix /\n"
+        "  kvctl load prod.json --strip-prefix /prod/ --prefix /staging --overwrite\n",
+    .output = OUTPUT_NO_TABLE,
+    .specs = specs,
+    .n_specs = ARRAY_LEN(specs),
+    .options_size = sizeof(struct options),
+    .args_min = 1,
+    .args_max = 1,
+    .run = run,
+};

@@ -1,0 +1,227 @@
+/* People edit this file too, so an unknown field is an error: a misspelled "cacert" must
+ * not silently turn TLS off. Errors never quote a value. */
+#include "cli/context_file.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "base/small_file.h"
+#include "base/suggest.h"
+#include "cli/session.h"
+
+#define FILE_BYTES_MAX (4 * MIB)
+#define NAME_BYTES_MAX 100
+
+const struct context_field context_fields[] = {
+    {"endpoints", CONTEXT_ADDRESS},
+    {"discovery-srv", CONTEXT_ADDRESS},
+    {"discovery-srv-name", CONTEXT_ALONE},
+    {"insecure-discovery", CONTEXT_ALONE},
+    {"fixed-endpoints", CONTEXT_ALONE},
+    {"cacert", CONTEXT_ALONE},
+    {"cert", CONTEXT_CERTIFICATE},
+    {"key", CONTEXT_CERTIFICATE},
+    {"insecure-transport", CONTEXT_ALONE},
+    {"insecure-skip-tls-verify", CONTEXT_ALONE},
+    {"user", CONTEXT_LOGIN},
+    {"password-file", CONTEXT_LOGIN},
+    {"token-file", CONTEXT_LOGIN},
+    {NULL, CONTEXT_ALONE},
+};
+
+const struct option_spec *context_option(const char *name)
+{
+    const struct option_group group = {.specs = settings_specs, .n = settings_n_specs};
+    const struct option_spec *spec = option_find(&group, 1, name, strlen(name));
+
+    CHECK(spec != NULL);
+    return spec;
+}
+
+uint64_t context_option_bit(const char *name)
+{
+    return UINT64_C(1) << (context_option(name) - settings_specs);
+}
+
+char *contexts_path(void)
+{
+    const char *file = getenv("KVCTL_CONTEXTS_FILE");
+    const char *config = getenv("XDG_CONFIG_HOME");
+    const char *home = getenv("HOME");
+
+    if (file != NULL && *file != '\0') {
+        return mem_strdup(file);
+    }
+    if (config != NULL && *config == '/') {
+        return mem_printf("%s/kvctl/contexts.json", config);
+    }
+    return home != NULL && *home == '/'
+               ? mem_printf("%s/.config/kvctl/contexts.json", home)
+               : NULL;
+}
+
+static int check_field(const char *name, const json_t *value, struct err *err)
+{
+    for (const struct context_field *field = context_fields; field->name; field++) {
+        if (strcmp(field->name, name) != 0) {
+            continue;
+        }
+        if (context_option(name)->type == OPTION_FLAG) {
+            return json_is_boolean(value)
+                       ? 0
+                       : err_set(err, ERR_INVALID, "%s must be true or false", name);
+        }
+        return json_string_length(value) > 0
+                   ? 0
+                   : err_set(err, ERR_INVALID, "%s must be a nonempty string", name);
+    }
+    return err_set(err, ERR_INVALID, "a context cannot store \"%s\"", name);
+}
+
+static bool has(const json_t *context, const char *field)
+{
+    return json_object_get(context, field) != NULL;
+}
+
+static const char *find_conflict(const json_t *context)
+{
+    const char *user = json_string_value(json_object_get(context, "user"));
+
+    if (has(context, "endpoints") == has(context, "discovery-srv")) {
+        return "a context needs either --endpoints or --discovery-srv";
+    }
+    if (user != NULL && strchr(user, ':') != NULL) {
+        return "a context stores no password; use --user NAME, and --password-file or "
+               "KVCTL_PASSWORD";
+    }
+    if (has(context, "key") && !has(context, "cert")) {
+        return "--key needs --cert";
+    }
+    if (user != NULL && has(context, "token-file")) {
+        return "--token-file cannot be combined with --user";
+    }
+    return user == NULL && has(context, "password-file")
+               ? "--password-file needs --user NAME"
+               : NULL;
+}
+
+int context_check(const char *name, json_t *context, struct err *err)
+{
+    static const char allowed[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._@-";
+    const char *conflict = find_conflict(context);
+    size_t len = strspn(name, allowed);
+    const char *field;
+    json_t *value;
+
+    if (len == 0 || len > NAME_BYTES_MAX || name[len] != '\0' || name[0] == '-') {
+        return err_set(
+            err, ERR_INVALID,
+            "a context name has up to %d letters, digits and . _ @ -, and does "
+            "not begin with a dash",
+            NAME_BYTES_MAX);
+    }
+    json_object_foreach(context, field, value)
+    {
+        if (check_field(field, value, err) != 0) {
+            return ERR_INVALID;
+        }
+    }
+    return conflict == NULL ? 0 : err_set(err, ERR_INVALID, "%s", conflict);
+}
+
+static int parse(struct contexts *contexts, struct slice text, struct err *err)
+{
+    const char *current = NULL;
+    const char *name;
+    json_error_t error;
+    json_t *context;
+
+    contexts->root =
+        json_loadb((const char *)text.ptr, text.len, JSON_REJECT_DUPLICATES, &error);
+    if (contexts->root == NULL) {
+        return err_set(err, ERR_INVALID, "line %d: invalid JSON or a duplicate name",
+                       error.line);
+    }
+    if (json_unpack(contexts->root, "{s?s, s:o!}", "current", &current, "contexts",
+                    &contexts->all) != 0 ||
+        !json_is_object(contexts->all)) {
+        return err_set(err, ERR_INVALID,
+                       "expected {\"current\": NAME, \"contexts\": {NAME: {...}}}");
+    }
+    json_object_foreach(contexts->all, name, context)
+    {
+        if (context_check(name, context, err) != 0) {
+            return err_prefix(err, ERR_INVALID, "context \"%s\"", name);
+        }
+    }
+    return 0;
+}
+
+/* A service that dropped its privileges may have inherited an unreadable HOME. */
+static bool is_missing(const char *path)
+{
+    return path == NULL || (access(path, F_OK) != 0 &&
+                            (errno == ENOENT || errno == ENOTDIR || errno == EACCES));
+}
+
+int contexts_open(struct contexts *contexts, struct err *err)
+{
+    struct buf text = BUF_INIT(FILE_BYTES_MAX);
+    int rc;
+
+    *contexts = (struct contexts){.path = contexts_path()};
+    rc = is_missing(contexts->path) ? 0 : small_file_read(contexts->path, &text, err);
+    if (rc != 0) {
+        err->code = ERR_INVALID;
+        rc = err_prefix(err, ERR_INVALID, "cannot read the contexts");
+    } else if (parse(contexts,
+                     buf_len(&text) > 0 ? buf_slice(&text)
+                                        : slice_str("{\"contexts\":{}}"),
+                     err) != 0) {
+        rc = err_prefix(err, ERR_INVALID, "%s", contexts->path);
+    }
+    buf_close(&text);
+    return rc;
+}
+
+const char *contexts_current(const struct contexts *contexts)
+{
+    return json_string_value(json_object_get(contexts->root, "current"));
+}
+
+int contexts_find(const struct contexts *contexts, const char *name, json_t **out,
+                  struct err *err)
+{
+    struct suggestion near = {0};
+    const char *other;
+    json_t *context = json_object_get(contexts->all, name);
+
+    if (context != NULL) {
+        *out = context;
+        return 0;
+    }
+    json_object_foreach(contexts->all, other, context)
+    {
+        suggest_offer(&near, name, other);
+    }
+    if (near.best != NULL) {
+        err_set(err, ERR_NOT_FOUND, "no context \"%s\"; did you mean \"%s\"?", name,
+                near.best);
+    } else {
+        err_set(err, ERR_NOT_FOUND, "no context \"%s\"; see kvctl context list", name);
+    }
+    return ERR_NOT_FOUND;
+}
+
+void contexts_close(struct contexts *contexts)
+{
+    json_decref(contexts->root);
+    free(contexts->path);
+    *contexts = (struct contexts){0};
+}

@@ -1,0 +1,360 @@
+/* The JSON exports of kvctl, etcdctl and Consul.
+ *
+ * This file walks the outer object and array, and jansson parses one entry at a time. A
+ * tree of the whole file would take ten times its size, and jansson rejects the unsigned
+ * 64-bit IDs in the header as integers.
+ *
+ * etcdctl writes base64 and kvctl writes text in the same fields. Text can be valid
+ * base64, so the format is never inferred from the entries. */
+#include <ctype.h>
+#include <errno.h>
+#include <jansson.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/limits.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "cli/load/formats.h"
+
+/* A value of the largest size, with every byte escaped. */
+#define ENTRY_BYTES_MAX (6 * LIMIT_CLIENT_SEND)
+
+struct parser {
+    struct load_pairs *pairs;
+    struct slice text;
+    size_t at;
+    size_t blame;  /* the position that an error refers to */
+    bool explicit; /* the format was not detected */
+    bool dump;     /* written by kvctl dump */
+    bool has_header, has_kvs, has_count, has_values;
+    size_t flagged; /* Consul entries with flags */
+    struct arena scratch;
+};
+
+/* ---- syntax ---- */
+
+/* Returns the next byte that is not white space, or EOF. */
+static int peek(struct parser *p)
+{
+    while (p->at < p->text.len && isspace(p->text.ptr[p->at])) {
+        p->at++;
+    }
+    return p->at < p->text.len ? p->text.ptr[p->at] : EOF;
+}
+
+static bool take(struct parser *p, int byte)
+{
+    bool found = peek(p) == byte;
+
+    p->at += found;
+    return found;
+}
+
+static int invalid(struct parser *p, struct err *err)
+{
+    p->blame = p->at;
+    return err_set(err, ERR_INVALID, "%s",
+                   peek(p) == EOF ? "the file is incomplete; export it again"
+                                  : "invalid JSON");
+}
+
+static int take_value(struct parser *p, size_t flags, json_t **out, struct err *err)
+{
+    json_error_t error;
+
+    peek(p);
+    p->blame = p->at;
+    *out = json_loadb((const char *)p->text.ptr + p->at,
+                      u64_min(p->text.len - p->at, ENTRY_BYTES_MAX),
+                      flags | JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL |
+                          JSON_REJECT_DUPLICATES,
+                      &error);
+    p->at += (size_t)error.position;
+    return *out != NULL ? 0 : invalid(p, err);
+}
+
+/* Calls `each` for the elements of an array or the members of an object. */
+static int take_list(struct parser *p, const char *brackets,
+                     int (*each)(struct parser *p, struct err *err), struct err *err)
+{
+    int rc;
+
+    if (!take(p, brackets[0])) {
+        return invalid(p, err);
+    }
+    if (take(p, brackets[1])) {
+        return 0;
+    }
+    do {
+        rc = each(p, err);
+    } while (rc == 0 && take(p, ','));
+    return rc != 0 || take(p, brackets[1]) ? rc : invalid(p, err);
+}
+
+/* ---- entries ---- */
+
+static bool decode_base64(struct slice *bytes, struct arena *arena)
+{
+    static const char alphabet[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    const char *text = (const char *)bytes->ptr;
+    size_t letters = strspn(text, alphabet);
+    size_t pads = strspn(text + letters, "=");
+    uint8_t *out = arena_alloc(arena, bytes->len + 1);
+
+    if (letters + pads != bytes->len || pads > 2 || bytes->len % 4 != 0 ||
+        EVP_DecodeBlock(out, bytes->ptr, (int)bytes->len) < 0) {
+        return false;
+    }
+    *bytes = slice_of(out, bytes->len / 4 * 3 - pads);
+    return true;
+}
+
+/* Reads the field `name`, or its variant with _base64. A missing field is empty. */
+static int read_bytes(struct parser *p, const json_t *entry, const char *name,
+                      bool base64, struct slice *out, struct err *err)
+{
+    const json_t *field = json_object_get(entry, name);
+    char other[sizeof("value_base64")];
+
+    snprintf(other, sizeof(other), "%s_base64", name);
+    if (json_object_get(entry, other) != NULL) {
+        if (field != NULL) {
+            return err_set(err, ERR_INVALID, "both \"%s\" and \"%s\" are given", name,
+                           other);
+        }
+        field = json_object_get(entry, other);
+        name = other;
+        base64 = true;
+    }
+    *out = slice_str("");
+    if (field == NULL || json_is_null(field)) {
+        return 0;
+    }
+    if (!json_is_string(field)) {
+        return err_set(err, ERR_INVALID, "\"%s\" must be a string", name);
+    }
+    *out = slice_of(json_string_value(field), json_string_length(field));
+    return !base64 || decode_base64(out, &p->scratch)
+               ? 0
+               : err_set(err, ERR_INVALID, "\"%s\" is not base64%s", name,
+                         name != other ? "; if the file holds text, use --format kvctl"
+                                       : "");
+}
+
+/* A number or, to survive tools that round numbers, a string. */
+static int read_lease(const json_t *entry, int64_t *lease, struct err *err)
+{
+    const json_t *hex = json_object_get(entry, "lease_hex");
+    const json_t *field = hex != NULL ? hex : json_object_get(entry, "lease");
+    const char *text = json_string_value(field);
+    char *end = NULL;
+
+    errno = 0;
+    *lease = text != NULL ? (int64_t)strtoull(text, &end, hex != NULL ? 16 : 10)
+                          : json_integer_value(field);
+    return field == NULL || json_is_integer(field) ||
+                   (end != text && *end == '\0' && errno == 0)
+               ? 0
+               : err_set(err, ERR_INVALID, "invalid lease ID");
+}
+
+/* A misspelled "value" must not load as an empty value. */
+static int check_fields(json_t *entry, struct err *err)
+{
+    static const char *const known[] = {"key",          "key_base64",      "value",
+                                        "value_base64", "create_revision", "version",
+                                        "lease",        "lease_hex",       "mod_revision",
+                                        "flags",        "namespace",       "partition"};
+    const char *name;
+    json_t *field;
+
+    if (!json_is_object(entry)) {
+        return err_set(err, ERR_INVALID, "expected an object with a key and a value");
+    }
+    json_object_foreach(entry, name, field)
+    {
+        size_t i = 0;
+
+        while (i < ARRAY_LEN(known) && strcmp(known[i], name) != 0) {
+            i++;
+        }
+        if (i == ARRAY_LEN(known)) {
+            return err_set(err, ERR_INVALID, "unknown field \"%.40s\"", name);
+        }
+    }
+    return 0;
+}
+
+static int add_entry(struct parser *p, json_t *entry, struct err *err)
+{
+    enum load_format format = p->pairs->format;
+    const json_t *flags = json_object_get(entry, "flags");
+    struct slice key, value;
+    int64_t lease;
+
+    if (format == LOAD_CONSUL && flags == NULL && !p->explicit) {
+        return err_set(err, ERR_INVALID,
+                       "this is not the output of consul kv export; specify --format");
+    }
+    if (check_fields(entry, err) != 0 ||
+        read_bytes(p, entry, "key", format == LOAD_ETCDCTL, &key, err) != 0 ||
+        read_bytes(p, entry, "value", format != LOAD_KVCTL, &value, err) != 0 ||
+        read_lease(entry, &lease, err) != 0) {
+        return ERR_INVALID;
+    }
+    p->flagged += json_number_value(flags) != 0;
+    p->has_values = p->has_values || value.len > 0;
+    return load_pairs_add(p->pairs, key, value, lease, err);
+}
+
+static int take_entry(struct parser *p, struct err *err)
+{
+    json_t *entry;
+    int rc = take_value(p, p->pairs->format == LOAD_CONSUL ? JSON_DECODE_INT_AS_REAL : 0,
+                        &entry, err);
+
+    rc = rc == 0 ? add_entry(p, entry, err) : rc;
+    json_decref(entry);
+    arena_reset(&p->scratch);
+    return rc;
+}
+
+/* ---- documents ---- */
+
+static int read_member(struct parser *p, const char *name, const json_t *value,
+                       struct err *err)
+{
+    enum load_format format = p->pairs->format;
+
+    if (strcmp(name, "kvctl_dump") == 0) {
+        p->dump = p->has_header = true;
+        format = LOAD_KVCTL;
+        if (json_number_value(value) != LOAD_DUMP_VERSION) {
+            return err_set(err, ERR_INVALID, "this dump needs a newer kvctl");
+        }
+    } else if (strcmp(name, "header") == 0) {
+        p->has_header = true;
+        format = json_object_get(value, "cluster_hex") != NULL  ? LOAD_KVCTL
+                 : json_object_get(value, "cluster_id") != NULL ? LOAD_ETCDCTL
+                                                                : format;
+    } else if (strcmp(name, "more") == 0) {
+        if (json_is_true(value) && !p->explicit) {
+            return err_set(err, ERR_INVALID,
+                           "the export was cut off by --limit; export it again, or "
+                           "specify --format to load this part");
+        }
+    } else if (strcmp(name, "count") == 0) {
+        p->has_count = !json_is_number(value) || json_number_value(value) > 0;
+    } else if (strcmp(name, "revision") != 0) {
+        return err_set(err, ERR_INVALID,
+                       "this is not an export of kvctl, etcdctl or Consul; to store the "
+                       "file as one value, use kvctl put KEY --file");
+    }
+    p->pairs->format = p->pairs->format == LOAD_DETECT ? format : p->pairs->format;
+    return 0;
+}
+
+/* Tools such as jq --sort-keys can move the member that identifies the format after the
+ * entries, so these are skipped in the first pass. */
+static int skip_entry(struct parser *p, struct err *err)
+{
+    json_t *entry;
+    int rc = take_value(p, JSON_DECODE_INT_AS_REAL, &entry, err);
+
+    json_decref(entry);
+    return rc;
+}
+
+static int take_member(struct parser *p, struct err *err)
+{
+    json_t *name = NULL;
+    json_t *value = NULL;
+    int rc = peek(p) == '"' ? take_value(p, 0, &name, err) : invalid(p, err);
+
+    if (rc == 0 && !take(p, ':')) {
+        rc = invalid(p, err);
+    } else if (rc == 0 && strcmp(json_string_value(name), "kvs") == 0) {
+        p->has_kvs = true;
+        rc = take_list(p, "[]", p->pairs->format == LOAD_DETECT ? skip_entry : take_entry,
+                       err);
+    } else if (rc == 0) {
+        rc = take_value(p, JSON_DECODE_INT_AS_REAL, &value, err);
+        rc = rc == 0 ? read_member(p, json_string_value(name), value, err) : rc;
+    }
+    json_decref(name);
+    json_decref(value);
+    return rc;
+}
+
+static int take_document(struct parser *p, struct err *err)
+{
+    int rc;
+
+    if (peek(p) == '[') {
+        p->pairs->format = p->explicit ? p->pairs->format : LOAD_CONSUL;
+        p->has_kvs = true;
+        rc = take_list(p, "[]", take_entry, err);
+    } else {
+        rc = take_list(p, "{}", take_member, err);
+        if (rc == 0 && p->has_kvs && p->pairs->n == 0 &&
+            p->pairs->format != LOAD_DETECT) {
+            p->at = 0;
+            rc = take_list(p, "{}", take_member, err);
+        }
+    }
+    if (rc == 0 && peek(p) != EOF) {
+        p->blame = p->at;
+        return err_set(err, ERR_INVALID, "unexpected text after the end of the export");
+    }
+    return rc;
+}
+
+/* Returns why a well-formed document cannot be loaded, or NULL. */
+static const char *find_doubt(const struct parser *p)
+{
+    if (!p->has_kvs && (p->has_count || !p->has_header)) {
+        return "contains no key-value pairs";
+    }
+    if (p->pairs->format == LOAD_DETECT) {
+        return "has no header, so its keys may be base64 or text; specify --format "
+               "etcdctl "
+               "or --format kvctl";
+    }
+    if (p->pairs->n > 0 && !p->has_values && !p->dump && !p->explicit &&
+        p->pairs->format != LOAD_CONSUL) {
+        return "has no values, as after --keys-only; specify --format to load empty "
+               "values";
+    }
+    return NULL;
+}
+
+int load_json(struct load_pairs *pairs, struct slice text, struct err *err)
+{
+    struct parser p = {.pairs = pairs,
+                       .text = text,
+                       .explicit = pairs->format != LOAD_DETECT,
+                       .scratch = {.max = LIMIT_CLIENT_ARENA}};
+    int rc = take_document(&p, err);
+    size_t line = 1;
+
+    arena_close(&p.scratch);
+    if (rc != 0) {
+        for (size_t i = 0; i < p.blame && i < text.len; i++) {
+            line += text.ptr[i] == '\n';
+        }
+        return line > 1 ? err_prefix(err, rc, "%s, line %zu", pairs->path, line)
+                        : err_prefix(err, rc, "%s, byte %zu", pairs->path, p.blame + 1);
+    }
+    if (find_doubt(&p) != NULL) {
+        return err_set(err, ERR_INVALID, "%s %s", pairs->path, find_doubt(&p));
+    }
+    if (p.flagged > 0) {
+        fprintf(stderr,
+                "warning: kvd does not store Consul's flags; entries with flags: %zu\n",
+                p.flagged);
+    }
+    return 0;
+}

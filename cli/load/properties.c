@@ -1,0 +1,159 @@
+/* Java properties, as java.util.Properties.load(Reader) specifies them: continuation
+ * lines are joined, then the line is split at the first unescaped =, : or blank, and then
+ * the escapes are decoded. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "cli/load/formats.h"
+
+struct cursor {
+    const uint8_t *at;
+    const uint8_t *end;
+    size_t line;
+};
+
+static bool is_blank(uint8_t c)
+{
+    return c == ' ' || c == '\t' || c == '\f';
+}
+
+/* The next physical line, without leading blanks and its LF, CR or CRLF. */
+static struct slice take_line(struct cursor *c)
+{
+    struct slice line;
+
+    while (c->at < c->end && is_blank(*c->at)) {
+        c->at++;
+    }
+    line = slice_of(c->at, 0);
+    for (; c->at < c->end && *c->at != '\n' && *c->at != '\r'; c->at++) {
+        line.len++;
+    }
+    c->at += c->at < c->end && *c->at == '\r';
+    c->at += c->at < c->end && *c->at == '\n';
+    c->line++;
+    return line;
+}
+
+/* Writes the next logical line to out and returns its length; 0 for a comment. */
+static size_t join_lines(struct cursor *c, uint8_t *out)
+{
+    size_t len = 0;
+    size_t backslashes;
+
+    do {
+        struct slice line = take_line(c);
+
+        if (len == 0 && line.len > 0 && (line.ptr[0] == '#' || line.ptr[0] == '!')) {
+            return 0;
+        }
+        backslashes = 0;
+        while (backslashes < line.len && line.ptr[line.len - 1 - backslashes] == '\\') {
+            backslashes++;
+        }
+        memcpy(out + len, line.ptr, line.len);
+        len += line.len - backslashes % 2;
+    } while (backslashes % 2 == 1);
+    return len;
+}
+
+/* Returns the code unit of a \uXXXX at the start of text, or -1. */
+static long read_unit(const uint8_t *text, size_t len)
+{
+    char digits[5] = "";
+
+    if (len < 6 || text[0] != '\\' || text[1] != 'u') {
+        return -1;
+    }
+    memcpy(digits, text + 2, 4);
+    return strspn(digits, "0123456789abcdefABCDEF") == 4 ? strtol(digits, NULL, 16) : -1;
+}
+
+static size_t write_utf8(uint8_t *out, long rune)
+{
+    static const uint8_t first[] = {0, 0, 0xc0, 0xe0, 0xf0};
+    size_t len = rune < 0x80 ? 1 : rune < 0x800 ? 2 : rune < 0x10000 ? 3 : 4;
+
+    for (size_t i = len - 1; i > 0; i--, rune >>= 6) {
+        out[i] = (uint8_t)(0x80 | (rune & 0x3f));
+    }
+    out[0] = (uint8_t)(first[len] | rune);
+    return len;
+}
+
+/* Decodes in place. Returns false for a malformed \u or an unpaired surrogate. */
+static bool unescape(uint8_t *text, size_t len, struct slice *out)
+{
+    static const char letters[] = "tnrf";
+    size_t to = 0;
+
+    for (size_t i = 0; i < len;) {
+        if (text[i] != '\\' || i + 1 == len) {
+            text[to++] = text[i++];
+        } else if (text[i + 1] != 'u') {
+            const char *letter = memchr(letters, text[i + 1], strlen(letters));
+
+            text[to++] = letter != NULL ? "\t\n\r\f"[letter - letters] : text[i + 1];
+            i += 2;
+        } else {
+            long rune = read_unit(text + i, len - i);
+            long low = rune >> 10 == 0x36 ? read_unit(text + i + 6, len - i - 6) : -1;
+
+            if (low >> 10 == 0x37) {
+                rune = 0x10000 + ((rune & 0x3ff) << 10) + (low & 0x3ff);
+                i += 6;
+            } else if (rune < 0 || rune >> 11 == 0x1b) {
+                return false;
+            }
+            to += write_utf8(text + to, rune);
+            i += 6;
+        }
+    }
+    *out = slice_of(text, to);
+    return true;
+}
+
+static int add_property(struct load_pairs *pairs, uint8_t *line, size_t len,
+                        struct err *err)
+{
+    size_t key_len = 0;
+    size_t at;
+    bool separated = false;
+    struct slice key, value;
+
+    while (key_len < len && line[key_len] != '=' && line[key_len] != ':' &&
+           !is_blank(line[key_len])) {
+        key_len += line[key_len] == '\\' && key_len + 1 < len ? 2 : 1;
+    }
+    for (at = key_len; at < len; at++) {
+        if (!separated && (line[at] == '=' || line[at] == ':')) {
+            separated = true;
+        } else if (!is_blank(line[at])) {
+            break;
+        }
+    }
+    if (!unescape(line, key_len, &key) || !unescape(line + at, len - at, &value)) {
+        return err_set(err, ERR_INVALID,
+                       "invalid \\uXXXX escape; write a backslash as two backslashes");
+    }
+    return load_pairs_add(pairs, key, value, 0, err);
+}
+
+int load_properties(struct load_pairs *pairs, struct slice text, struct err *err)
+{
+    struct cursor cursor = {.at = text.ptr, .end = text.ptr + text.len};
+    uint8_t *line = mem_alloc(text.len + 1);
+    int rc = 0;
+
+    while (rc == 0 && cursor.at < cursor.end) {
+        size_t number = cursor.line + 1;
+        size_t len = join_lines(&cursor, line);
+
+        rc = len > 0 ? add_property(pairs, line, len, err) : 0;
+        if (rc != 0) {
+            err_prefix(err, rc, "%s, line %zu", pairs->path, number);
+        }
+    }
+    free(line);
+    return rc;
+}

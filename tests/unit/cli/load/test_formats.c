@@ -1,0 +1,170 @@
+#include <criterion/criterion.h>
+#include <criterion/redirect.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "cli/load/formats.h"
+
+struct sample {
+    const char *path;
+    const char *text;
+    const char *expected; /* "KEY=VALUE|" for each pair, or a part of the error */
+};
+
+#define ETCD_HEADER "\"header\":{\"cluster_id\":14841639068965178418,\"revision\":3}"
+
+static const struct sample good[] = {
+    {".env", "# c\nexport B = two words # c\nA=#1\nC= # c\nD=a#b\nE=pa$s\n",
+     "A=#1|B=two words|C=|D=a#b|E=pa$s|"},
+    {"a.env", "A=\"x\\n\\\"\\\\\\$Y\\d # \" # c\nB='${X}\\n'\nC=\"\"",
+     "A=x\n\"\\$Y\\d # |B=${X}\\n|C=|"},
+    {".env.local",
+     "\xef\xbb\xbf"
+     "A=\"1\r\n\r\n2\"\r\nB=3\r\nB=4\r\n",
+     "A=1\n\n2|B=4|"},
+    {".env", "A='1\r2'\rB=3", "A=1\n2|B=3|"},
+    {"a.properties",
+     "! c\\\na : 1 \n  b\\ c\\=\\\r\n   d = = 2\re\nf \\\\\ng=x\\\n  #y\\",
+     "a=1 |b c=d== 2|e=|f=\\|g=x#y|"},
+    {"A.PROPERTIES", "a=\\u00e9\\u20AC\\ud83d\\ude00\\t\\q",
+     "a=\xc3\xa9\xe2\x82\xac\xf0\x9f\x98\x80\tq|"},
+    {"a.properties", "a=\xe9", "a=\xc3\xa9|"},
+    {"x",
+     "{" ETCD_HEADER
+     ",\"kvs\":[{\"key\":\"YQ==\",\"value\":\"MTI=\"},{\"key\":\"Yg==\"}]}",
+     "a=12|b=|"},
+    {"x", "{\"count\":1,\"kvs\":[{\"key\":\"YQ==\",\"value\":\"MQ==\"}]," ETCD_HEADER "}",
+     "a=1|"},
+    {"x", "{" ETCD_HEADER "}", ""},
+    {"x",
+     "{\"header\":{\"cluster_id\":1,\"cluster_hex\":\"1\"},"
+     "\"kvs\":[{\"key\":\"/app\",\"value\":\"true\"}]}",
+     "/app=true|"},
+    {"x", "{\"kvctl_dump\":1,\"kvs\":[{\"key_base64\":\"/w==\"}]}", "\xff=|"},
+    {"x",
+     "[{\"key\":\"a/\",\"flags\":18446744073709551615,\"value\":\"\"},\n"
+     "{\"key\":\"a/b\",\"flags\":0,\"value\":\"MQ==\"}]\n",
+     "a/=|a/b=1|"},
+};
+
+static const struct sample bad[] = {
+    {".env", "A='1\n2'\nsecret\n", ".env, line 3: expected NAME=VALUE"},
+    {".env", "\nA=\"secret\nB=1\n", "line 2: the closing quote is missing"},
+    {".env", "A='sec'ret\n", "after the closing quote"},
+    {".env", "A=secret${B}\n", "not expanded"},
+    {".env", "A=\"secret$HOME\"\n", "not expanded"},
+    {".env", "A B=secret\n", "a name consists of"},
+    {".env", "A=secret\xe9\n", "not UTF-8"},
+    {".env", "# secret\n", "contains no keys"},
+    {"a.properties", "a=\\\n1\nb=C:\\users\\secret", "line 3: invalid \\uXXXX"},
+    {"a.properties", "a=\\ud83d", "invalid \\uXXXX"},
+    {"a.properties", "=secret", "the key is empty"},
+    {"a.txt", "A=secret", "--format env"},
+    {"x", "", "is empty"},
+    {"x", "{}", "no key-value pairs"},
+    {"x", "{\"db\":\"secret\"}", "not an export"},
+    {"x", "{\"kvs\":[{\"key\":\"/app\",\"value\":\"true\"}]}", "base64 or text"},
+    {"x", "[{\"key\":\"/app\",\"value\":\"true\"}]", "specify --format"},
+    {"x", "{" ETCD_HEADER ",\"count\":7}", "no key-value pairs"},
+    {"x", "{" ETCD_HEADER ",\"kvs\":[{\"key\":\"YQ==\"}]}", "--keys-only"},
+    {"x", "{" ETCD_HEADER ",\"kvs\":[],\"more\":true}", "--limit"},
+    {"x", "{" ETCD_HEADER ",\"kvs\":[{\"key\":\"secret\"}]}", "not base64"},
+    {"x", "{\"kvctl_dump\":2}", "newer kvctl"},
+    {"x", "{\"kvctl_dump\":1,\"kvs\":[\n{\"key\":\"a\",\"Value\":\"secret\"}]}",
+     "line 2: unknown field \"Value\""},
+    {"x", "{\"kvctl_dump\":1,\"kvs\":[{\"key\":\"a\",\"value\":8080}]}", "a string"},
+    {"x", "{\"kvctl_dump\":1,\"kvs\":[{\"key\":\"a\",\"lease\":1e18}]}", "invalid lease"},
+    {"x", "{\"kvctl_dump\":1,\"kvs\":[{\"key\":\"a\"},{\"key\":\"a\"}]}", "twice"},
+    {"x", "{\"kvctl_dump\":1,\"kvs\":[{\"key\":\"a\"},", "incomplete"},
+    {"x", "[][]", "after the end"},
+};
+
+static struct err err;
+
+/* Parses an exact copy, so that the sanitizer sees a read past the end. */
+static int parse(const char *path, const void *text, size_t len, char out[256])
+{
+    uint8_t *copy = mem_alloc(len + 1);
+    struct load_pairs pairs;
+    int rc;
+
+    memcpy(copy + 1, text, len);
+    err.text[0] = out[0] = '\0';
+    load_pairs_open(&pairs, path, LOAD_DETECT);
+    rc = load_text(&pairs, slice_of(copy + 1, len), &err);
+    rc = rc == 0 ? load_pairs_finish(&pairs, NULL, NULL, &err) : rc;
+    for (size_t i = 0; rc == 0 && i < pairs.n; i++) {
+        const struct load_pair *pair = &pairs.items[i];
+
+        snprintf(out + strlen(out), 256 - strlen(out), "%.*s=%.*s|", (int)pair->key.len,
+                 pair->key.ptr, (int)pair->value.len, pair->value.ptr);
+    }
+    load_pairs_close(&pairs);
+    free(copy);
+    return rc;
+}
+
+TestSuite(load, .init = cr_redirect_stderr);
+
+Test(load, reads_each_format)
+{
+    char out[256];
+
+    for (size_t i = 0; i < ARRAY_LEN(good); i++) {
+        cr_expect_eq(parse(good[i].path, good[i].text, strlen(good[i].text), out), 0,
+                     "%s", err.text);
+        cr_expect_str_eq(out, good[i].expected);
+    }
+    cr_expect_eq(parse(".env",
+                       "\xff\xfe"
+                       "A\0=\0\xe9\0",
+                       8, out),
+                 0);
+    cr_expect_str_eq(out, "A=\xc3\xa9|");
+}
+
+Test(load, names_the_problem_without_quoting_a_value)
+{
+    char out[256];
+
+    for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
+        cr_expect_eq(parse(bad[i].path, bad[i].text, strlen(bad[i].text), out),
+                     ERR_INVALID, "%s", bad[i].text);
+        cr_expect_not_null(strstr(err.text, bad[i].expected), "%s", err.text);
+        cr_expect_null(strstr(err.text, "secret"), "%s", err.text);
+    }
+}
+
+Test(load, rejects_json_that_is_cut_anywhere)
+{
+    char out[256];
+
+    for (size_t i = 0; i < ARRAY_LEN(good); i++) {
+        size_t end = strlen(good[i].text) - 1;
+
+        for (size_t len = 0; good[i].path[0] == 'x' && len < end; len++) {
+            cr_assert_eq(parse("x", good[i].text, len, out), ERR_INVALID);
+        }
+    }
+}
+
+Test(load, survives_mutations)
+{
+    static const char bytes[] = "\\\"'\r\n#=u${}[],:\xff";
+    unsigned seed = 1;
+    char text[256], out[256];
+
+    for (int round = 0; round < 10000; round++) {
+        const struct sample *sample = &good[round % ARRAY_LEN(good)];
+        size_t len = strlen(sample->text);
+
+        memcpy(text, sample->text, len);
+        for (int n = rand_r(&seed) % 4; n > 0; n--) {
+            text[rand_r(&seed) % len] = bytes[rand_r(&seed) % sizeof(bytes)];
+        }
+        len = round % 2 == 0 ? len : rand_r(&seed) % len;
+        if (parse(sample->path, text, len, out) != 0 && err.text[0] == '\0') {
+            cr_assert_fail("no message in round %d", round);
+        }
+    }
+}
