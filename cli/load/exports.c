@@ -72,6 +72,9 @@ static int take_value(struct parser *p, size_t flags, json_t **out, struct err *
                           JSON_REJECT_DUPLICATES,
                       &error);
     p->at += (size_t)error.position;
+    if (*out == NULL && json_error_code(&error) != json_error_premature_end_of_input) {
+        p->at -= error.position > 0; /* back to the last byte of the offending token */
+    }
     return *out != NULL ? 0 : invalid(p, err);
 }
 
@@ -233,7 +236,8 @@ static int read_member(struct parser *p, const char *name, const json_t *value,
         p->dump = p->has_header = true;
         format = LOAD_KVCTL;
         if (json_number_value(value) != LOAD_DUMP_VERSION) {
-            return err_set(err, ERR_INVALID, "this dump needs a newer kvctl");
+            return err_set(err, ERR_INVALID,
+                           "unknown dump version; it may need a newer kvctl");
         }
     } else if (strcmp(name, "header") == 0) {
         p->has_header = true;

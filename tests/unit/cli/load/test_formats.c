@@ -76,6 +76,7 @@ static const struct sample bad[] = {
     {"x", "{\"kvctl_dump\":1,\"kvs\":[{\"key\":\"a\",\"lease\":1e18}]}", "invalid lease"},
     {"x", "{\"kvctl_dump\":1,\"kvs\":[{\"key\":\"a\"},{\"key\":\"a\"}]}", "twice"},
     {"x", "{\"kvctl_dump\":1,\"kvs\":[{\"key\":\"a\"},", "incomplete"},
+    {"x", "{\"kvctl_dump\":1,\"kvs\":[{\"key\":\"a\"},]", "invalid JSON"},
     {"x", "[][]", "after the end"},
 };
 
