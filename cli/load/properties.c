@@ -91,7 +91,7 @@ static bool unescape(uint8_t *text, size_t len, struct slice *out)
         if (text[i] != '\\' || i + 1 == len) {
             text[to++] = text[i++];
         } else if (text[i + 1] != 'u') {
-            const char *letter = memchr(letters, text[i + 1], strlen(letters));
+            const char *letter = text[i + 1] != 0 ? strchr(letters, text[i + 1]) : NULL;
 
             text[to++] = letter != NULL ? "\t\n\r\f"[letter - letters] : text[i + 1];
             i += 2;
