@@ -16,7 +16,7 @@ import cluster  # noqa: E402
 import report  # noqa: E402
 import secure  # noqa: E402
 
-KVCTL = os.path.join(ROOT, "build", "kvctl")
+KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 OK, ERROR, INPUT, CONDITION, ARGUMENTS = 0, 1, 3, 4, 128
 
 

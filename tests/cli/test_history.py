@@ -47,7 +47,8 @@ class Moments(kvctl.Case):
         self.assertEqual(self.out("get", KEY, "--at", before, "-w", "raw"), b"1")
 
     def test_what_cannot_be_answered_is_told(self):
-        self.fails(ARGUMENTS, '--at: "noon" is not a valid time; use 2h', "get", KEY, "--at", "noon")
+        self.fails(ARGUMENTS, '--at: "noon" is not a valid time; use 2h',
+                   "get", KEY, "--at", "noon")
         self.fails(ARGUMENTS, "is in the future", "get", KEY, "--at", "2100-01-01 00:00")
         self.fails(ARGUMENTS, "mutually exclusive", "get", KEY, "--at", "1h", "--rev", "3")
         self.out("put", KEY, "1")
