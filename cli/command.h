@@ -57,6 +57,8 @@ extern const struct command command_lock_release;
 extern const struct command command_elect;
 extern const struct command command_why;
 extern const struct command command_doctor;
+extern const struct command command_top;
+extern const struct command command_du;
 extern const struct command command_compaction;
 extern const struct command command_revision_advance;
 extern const struct command command_endpoint_status;

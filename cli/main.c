@@ -151,6 +151,8 @@ const struct command *const commands[] = {
     &command_elect,
     &command_why,
     &command_doctor,
+    &command_top,
+    &command_du,
     &command_compaction,
     &command_revision_advance,
     &command_endpoint_status,

@@ -37,6 +37,7 @@ struct asking {
     void *owner;
     pthread_t thread;
     bool started;
+    bool lists; /* MemberList comes first */
 };
 
 static void ask_members(struct source *source)
@@ -57,8 +58,10 @@ static void *run(void *arg)
 {
     struct asking *asking = arg;
 
-    if (asking->source->client != NULL) {
+    if (asking->source->client != NULL && asking->lists) {
         ask_members(asking->source);
+    }
+    if (asking->source->client != NULL && asking->ask != NULL) {
         asking->ask(asking->owner, asking->source);
     }
     return NULL;
@@ -66,14 +69,16 @@ static void *run(void *arg)
 
 /* ---- all at once ---- */
 
-static void ask_all(struct source *items, size_t n, source_ask_cb ask, void *owner)
+static void ask_all(struct source *items, size_t n, bool lists, source_ask_cb ask,
+                    void *owner)
 {
     struct asking *askings = mem_zero((n + 1) * sizeof(*askings));
 
     for (size_t i = 0; i < n; i++) {
         struct asking *asking = &askings[i];
 
-        *asking = (struct asking){.source = &items[i], .ask = ask, .owner = owner};
+        *asking = (struct asking){
+            .source = &items[i], .ask = ask, .owner = owner, .lists = lists};
         asking->started = pthread_create(&asking->thread, NULL, run, asking) == 0;
         if (!asking->started) {
             run(asking);
@@ -167,16 +172,21 @@ void sources_open(struct sources *sources, struct session *session, source_ask_c
     for (size_t i = 0; i < n_given; i++) {
         add(sources, session, &session->endpoints[i], 1)->given = true;
     }
-    ask_all(sources->items, sources->n, ask, owner);
+    ask_all(sources->items, sources->n, true, ask, owner);
     for (size_t i = 0; i < n_given && sources->members == NULL; i++) {
         sources->members = sources->items[i].members;
     }
     if (sources->members != NULL && !session->settings.fixed_endpoints &&
         sources->members->n_members <= LIMIT_ENDPOINTS) {
         add_others(sources, session);
-        ask_all(sources->items + n_given, sources->n - n_given, ask, owner);
+        ask_all(sources->items + n_given, sources->n - n_given, true, ask, owner);
     }
     name_all(sources);
+}
+
+void sources_ask(struct sources *sources, source_ask_cb ask, void *owner)
+{
+    ask_all(sources->items, sources->n, false, ask, owner);
 }
 
 void sources_close(struct sources *sources)

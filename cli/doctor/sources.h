@@ -33,8 +33,13 @@ struct sources {
     const Etcdserverpb__MemberListResponse *members; /* first response, or NULL */
 };
 
+/* ask may be NULL. */
 void sources_open(struct sources *sources, struct session *session, source_ask_cb ask,
                   void *owner);
+
+/* Calls ask once more for every source that has a client, all at the same time. */
+void sources_ask(struct sources *sources, source_ask_cb ask, void *owner);
+
 void sources_close(struct sources *sources);
 
 /* client_call with the source's client and arena. Updates heard_ms on success. */

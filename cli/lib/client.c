@@ -126,6 +126,10 @@ const struct client_method client_notes =
     METHOD("kvd.v1", "Diagnosis", "Notes", kvd__v1__notes_response, true);
 const struct client_method client_report =
     METHOD("kvd.v1", "Diagnosis", "Report", kvd__v1__report_response, true);
+const struct client_method client_top =
+    METHOD("kvd.v1", "Diagnosis", "Top", kvd__v1__top_response, true);
+const struct client_method client_disk_usage =
+    METHOD("kvd.v1", "Diagnosis", "DiskUsage", kvd__v1__disk_usage_response, true);
 const struct client_method client_upgrade_status =
     METHOD("kvd.v1", "Upgrade", "Status", kvd__v1__upgrade_status_response, true);
 const struct client_method client_upgrade_finish =

@@ -77,6 +77,8 @@ extern const struct client_method client_list_timelines;
 extern const struct client_method client_advance_revision;
 extern const struct client_method client_notes; /* kvd.v1.Diagnosis */
 extern const struct client_method client_report;
+extern const struct client_method client_top;
+extern const struct client_method client_disk_usage;
 extern const struct client_method client_upgrade_status; /* kvd.v1.Upgrade */
 extern const struct client_method client_upgrade_finish;
 extern const struct client_method client_campaign;

@@ -237,6 +237,11 @@ bool watch_range_is_empty(struct slice key, struct slice range_end)
     return !span.single && !span.unbounded && slice_cmp(span.to, span.from) <= 0;
 }
 
+struct slice watch_key(const struct watch *watch)
+{
+    return watch->spot->span.from;
+}
+
 enum api_status watch_may(struct kv *kv, const struct watch *watch, const char *user)
 {
     const struct span *span = &watch->spot->span;

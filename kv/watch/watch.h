@@ -110,6 +110,9 @@ void watch_begin_turn(struct kv *kv);
  * it must be pulled each turn until the batch comes. NULL: there is none. */
 struct watch *watch_unfinished(const struct kv *kv);
 
+/* The first key of the watched range; valid until the watch is removed. */
+struct slice watch_key(const struct watch *watch);
+
 /* May this user (auth.h) read what it watches, now? */
 enum api_status watch_may(struct kv *kv, const struct watch *watch, const char *user);
 

@@ -70,8 +70,8 @@ static void lose(struct audit *audit, uint64_t n)
 }
 
 /* n equal calls, in so many seconds; 0: just now. */
-static void tell(struct audit *audit, const char *texts, bool failed, uint64_t n,
-                 uint64_t seconds)
+static void tell(struct audit *audit, const char *texts, const char *traceparent,
+                 bool failed, uint64_t n, uint64_t seconds)
 {
     static const char *const names[AUDIT_NTEXTS] = {
         [AUDIT_USER] = "user",     [AUDIT_CERTIFICATE] = "certificate",
@@ -79,7 +79,7 @@ static void tell(struct audit *audit, const char *texts, bool failed, uint64_t n
         [AUDIT_ABOUT] = "about",   [AUDIT_CODE] = "code",
         [AUDIT_ERROR] = "error",
     };
-    struct log_field fields[AUDIT_NTEXTS + 3] = {LOG_TEXT("member", audit->member)};
+    struct log_field fields[AUDIT_NTEXTS + 4] = {LOG_TEXT("member", audit->member)};
     int n_fields = 1;
 
     for (size_t i = 0; i < AUDIT_NTEXTS; i++) {
@@ -87,6 +87,9 @@ static void tell(struct audit *audit, const char *texts, bool failed, uint64_t n
             fields[n_fields++] = LOG_TEXT(names[i], texts);
         }
         texts += strlen(texts) + 1;
+    }
+    if (traceparent != NULL && traceparent[0] != '\0') {
+        fields[n_fields++] = LOG_TEXT("traceparent", traceparent);
     }
     fields[n_fields++] = LOG_UINT("count", n);
     if (seconds != 0) {
@@ -177,7 +180,7 @@ static void tell_repeats(struct audit *audit, struct repeats *repeats, uint64_t 
     uint64_t lasted_ms = now_ms + SPAN_MS - repeats->ends_ms;
 
     if (repeats->n > 0) {
-        tell(audit, repeats->texts, repeats->failed, repeats->n,
+        tell(audit, repeats->texts, NULL, repeats->failed, repeats->n,
              (lasted_ms + 999) / 1000);
         repeats->n = 0;
     }
@@ -230,7 +233,7 @@ void audit_note(struct audit *audit, const struct audit_record *record)
         lose(audit, 1);
         return;
     }
-    tell(audit, texts, record->failed, 1, 0);
+    tell(audit, texts, record->traceparent, record->failed, 1, 0);
 }
 
 /* ---- the turn ---- */

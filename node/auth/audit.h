@@ -32,6 +32,9 @@ enum audit_text {
 
 struct audit_record {
     const char *texts[AUDIT_NTEXTS];
+    /* May be NULL. Not compared, since it differs for every call: only the line for the
+     * first of equal calls has it. */
+    const char *traceparent;
     bool failed;
     bool suspect; /* who called has shown no right to this: its lines are limited */
 };

@@ -106,6 +106,7 @@ void lock_wait_start(struct lock_wait *wait, struct call *call,
     wait->token = token;
     wait->due_ms = due_ms;
     call->is_stream = true;
+    slow_call_park(call);
     status = authz_stay(call);
     if (status != API_OK) {
         call_fail(call, status);

@@ -61,6 +61,8 @@ static const char *const told[RPC_NMETHODS][TOLD_MAX] = {
     [RPC_KvdLock_Release] = {"name"},
     [RPC_KvdLock_List] = {"prefix"},
     [RPC_KvdLock_Inspect] = {"name"},
+    [RPC_Diagnosis_Top] = {"prefix"},
+    [RPC_Diagnosis_DiskUsage] = {"prefix"},
     [RPC_History_Changes] = {"key", "range_end"},
     [RPC_KvdLock_ForceRelease] = {"name", "token", "reason"}, /* the fencing token */
 };
@@ -300,6 +302,7 @@ void audit_call(struct call *call, int code, const char *error, bool refused)
                                     [AUDIT_ABOUT] = about,
                                     [AUDIT_CODE] = grpc_code_name(code),
                                     [AUDIT_ERROR] = error},
+                          .traceparent = call->traceparent,
                           .failed = code != GRPC_OK,
                           .suspect = code != GRPC_OK && (refused || user == NULL),
                       });

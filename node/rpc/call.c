@@ -13,6 +13,7 @@
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/dispatch.h"
+#include "node/rpc/top_sample.h"
 
 #define IDLE_ARENA_MAX (16 * KIB) /* memory that an ended call keeps for the next one */
 
@@ -126,11 +127,12 @@ static void note_end(struct call *call, uint64_t now_ms, int code, const char *t
     if (call->method < RPC_NMETHODS) {
         metrics_handled(&call->node->metrics, call->method, code);
         if (call->times.came_ms != 0) {
-            uint64_t ms = now_ms - call->times.came_ms;
+            uint64_t ms = slow_call_latency_ms(&call->times, now_ms);
 
             metrics_handling(&call->node->metrics, call->method, ms * 1000000);
         }
         note(call, code, text, refused);
+        top_count_end(call);
     }
 }
 
@@ -179,6 +181,7 @@ static void call_begin(struct node *node, struct conn *conn, struct wire_call *s
     call->holds = 1;
     call->has_leader = metadata->has_leader;
     call->token = metadata->token;
+    call->traceparent = metadata->traceparent;
     call->from_gateway = metadata->from_gateway;
     call->deadline_ms = UINT64_MAX;
     call->limit_ms = UINT64_MAX;
@@ -287,6 +290,7 @@ static void call_closed(struct call *call, bool reset)
     }
     call->stream = NULL;
     call->token = NULL;
+    call->traceparent = NULL;
     call->conn = NULL;
     call_drop(call);
 }
@@ -504,6 +508,7 @@ void call_deliver(struct call *call)
         list_del(&item->link);
         call->request = item->message;
         call->events->on_message(call, item->message);
+        top_count_message(call, item->message);
         call->request = NULL;
     }
     if (call->state != CALL_WORKING) {

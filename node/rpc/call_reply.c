@@ -10,6 +10,7 @@
 #include "node/node_parts.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/large_reply.h"
+#include "node/rpc/top_sample.h"
 
 #define SMALL_REPLY 4096
 
@@ -23,6 +24,7 @@ uint8_t *call_send_begin(struct call *call, size_t size)
         call_fail(call, API_RESPONSE_TOO_LARGE);
         return NULL;
     }
+    top_count_sent(call, size);
     conn_mark(call->conn);
     return room;
 }
@@ -74,6 +76,7 @@ static bool send_part(struct call *call)
         return false;
     }
     large_reply_pack(call->large, room, len);
+    top_count_sent(call, len);
     conn_mark(call->conn);
     return true;
 }
@@ -126,6 +129,7 @@ bool call_takes_more(const struct call *call)
 void call_reply(struct call *call, ProtobufCMessage *reply)
 {
     rpc_fill_header(call, reply);
+    top_count_keys(call, reply);
     if (!send_small(call, reply)) {
         size_t size = protobuf_c_message_get_packed_size(reply);
 

@@ -15,6 +15,7 @@ void calls_init(struct calls *calls, const struct config *config, uint64_t now_m
     list_init(&calls->waiting);
     list_init(&calls->all);
     list_init(&calls->idle);
+    list_init(&calls->samples);
     wheel_init(&calls->deadlines, now_ms);
     rate_init(&calls->rate, config->rate_limit);
     rate_init(&calls->user_rate, config->user_rate_limit);

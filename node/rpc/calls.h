@@ -57,6 +57,7 @@ struct call {
     struct arena arena;        /* request and reply; bidirectional: what was heard */
     Kvd__V1__Fence *fence;     /* of the metadata, for writes; or NULL */
     const char *token;         /* of the metadata, as long as the stream is there */
+    const char *traceparent;   /* likewise; "" if the client sent none */
     bool from_gateway; /* the connection's certificate is a proxy's, not the client's */
     const char *user;  /* who called, while auth is on; or NULL */
     uint64_t auth_revision; /* that the user's token names; 0: any */
@@ -121,6 +122,8 @@ struct calls {
     struct wire_memory memory; /* that clients make us hold */
     uint64_t slow_ms;          /* what takes longer is told; UINT64_MAX: nothing is */
     struct slow_writes slow_writes;
+    struct list samples; /* that are counting: top_sample.h */
+    size_t n_samples;    /* including those that prepare their response */
 };
 
 /* ---- for handlers ---- */

@@ -93,6 +93,8 @@ void rpc_upgrade_finish(struct call *call);
 /* rpc_diagnosis.c */
 void rpc_notes(struct call *call);
 void rpc_report(struct call *call);
+void rpc_disk_usage(struct call *call);
+void rpc_top(struct call *call);
 
 /* rpc_health.c */
 void rpc_health_check(struct call *call);

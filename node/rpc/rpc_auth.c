@@ -158,6 +158,7 @@ static void known_before(struct call *call)
     if (work->job.matches) {
         work->go_on(call);
     } else {
+        slow_call_park(call);
         call_pause(call, WRONG_AGAIN_MS, work->go_on);
     }
 }

@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "api/bytes.h"
+#include "base/limits.h"
 #include "base/mem.h"
+#include "kv/groups.h"
 #include "node/backup/backup_status.h"
 #include "node/config/config_tls.h"
 #include "node/metrics/process.h"
@@ -40,12 +42,35 @@ static void on_close(struct call *call)
     asking_drop(asking);
 }
 
+/* A lease can have keys of several users. The note's holder is the author of its first
+ * key. */
+static void hide_unreadable_keys(struct call *call, Kvd__V1__Note *note)
+{
+    size_t n = 0;
+
+    if (note->kind != KVD__V1__NOTE_KIND__NOTE_LEASE_ENDED) {
+        return;
+    }
+    for (size_t i = 0; i < note->n_keys; i++) {
+        if (kv_auth_may(call->node->kv, call->user, KV_AUTH_READ, note->keys[i],
+                        (ProtobufCBinaryData){0}) == API_OK) {
+            note->keys[n++] = note->keys[i];
+        } else if (i == 0) {
+            note->holder = NULL;
+        }
+    }
+    note->n_keys = n;
+}
+
 static void reply_notes(struct call *call)
 {
     const struct asking *asking = call->owner;
     const struct node *node = call->node;
     Kvd__V1__NotesResponse reply = KVD__V1__NOTES_RESPONSE__INIT;
 
+    for (size_t i = 0; i < asking->question.n; i++) {
+        hide_unreadable_keys(call, asking->question.found[i]);
+    }
     reply.notes = asking->question.found;
     reply.n_notes = asking->question.n;
     reply.reach_ms = asking->question.reach_ms;
@@ -67,6 +92,12 @@ static void on_read(struct notes_question *question)
 
 static const struct call_events notes_events = {.on_close = on_close};
 
+static enum api_status authz_prefix(struct call *call, struct slice prefix)
+{
+    return authz_range(call, api_bytes(prefix),
+                       api_bytes(kv_prefix_end(prefix, &call->arena)));
+}
+
 /* Whoever may read the keys of the lock, or the key. A member without a state does not
  * know who that is. */
 static enum api_status permit(struct call *call, ProtobufCBinaryData name,
@@ -79,6 +110,11 @@ static enum api_status permit(struct call *call, ProtobufCBinaryData name,
     }
     if (!call->node->readiness.state) {
         return API_NO_STATE;
+    }
+    if (name.len >= NOTES_KEY_MAX) { /* it matches every name that begins alike */
+        status = authz_prefix(call, notes_cut(api_slice(name)));
+        question->sees_lock = question->sees_key = status == API_OK;
+        return status;
     }
     status = authz_lock(call, api_slice(name));
     question->sees_lock = status == API_OK;
@@ -105,6 +141,28 @@ void rpc_notes(struct call *call)
     call->events = &notes_events;
     call_hold(call); /* the name is in its memory, too */
     notes_ask(&call->node->self_notes.notes, &asking->question);
+}
+
+/* ---- disk usage ---- */
+
+static void disk_usage_now(struct call *call)
+{
+    const Kvd__V1__DiskUsageRequest *req =
+        (const Kvd__V1__DiskUsageRequest *)call->request;
+    Kvd__V1__DiskUsageResponse *reply = NULL;
+    enum api_status status = req->prefix.len > LIMIT_GROUP_PREFIX
+                                 ? API_GROUP_PREFIX
+                                 : authz_prefix(call, api_slice(req->prefix));
+
+    if (status == API_OK) {
+        status = kv_disk_usage(call->node->kv, req, &call->arena, &reply, &call->scan);
+    }
+    call_finish_read(call, status, (ProtobufCMessage *)reply);
+}
+
+void rpc_disk_usage(struct call *call)
+{
+    call_read_whole(call, disk_usage_now);
 }
 
 /* ---- report ---- */

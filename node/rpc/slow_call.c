@@ -112,6 +112,7 @@ static void tell(struct call *call, uint64_t now_ms)
                               : 0),
         LOG_TEXT("user", call->user != NULL ? call->user : ""),
         LOG_TEXT("client", conn_address(call->conn)),
+        LOG_TEXT("traceparent", call->traceparent),
         LOG_UINT("took_ms", now_ms - times->came_ms),
         LOG_UINT("waited_ms", span(times->came_ms, began_ms)), LOG_UINT("log_ms", log_ms),
         LOG_UINT("disk_ms", log_ms > 0 ? written_between(writes, began_ms, ready_ms) : 0),
@@ -120,11 +121,23 @@ static void tell(struct call *call, uint64_t now_ms)
         LOG_TEXT("ended", times->ended_ms != 0 ? "answered" : "the client left"));
 }
 
+void slow_call_park(struct call *call)
+{
+    if (call->times.parked_ms == 0) {
+        call->times.parked_ms = env_mono_ms(call->node->env);
+    }
+}
+
+uint64_t slow_call_latency_ms(const struct call_times *times, uint64_t now_ms)
+{
+    return (times->parked_ms != 0 ? times->parked_ms : now_ms) - times->came_ms;
+}
+
 void slow_call_note(struct call *call, uint64_t now_ms)
 {
     struct node *node = call->node;
 
-    if (call->is_stream || call->request == NULL) {
+    if (call->is_stream || call->times.parked_ms != 0 || call->request == NULL) {
         return;
     }
     metrics_add(&node->metrics, METRIC_SLOW_REQUESTS, 1);

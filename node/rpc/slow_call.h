@@ -19,6 +19,7 @@ struct call_times {
     uint64_t started_ms; /* processing started */
     uint64_t ready_ms;   /* committed, or ReadIndex confirmed */
     uint64_t ended_ms;   /* response ready */
+    uint64_t parked_ms;  /* began to wait by design: see slow_call_park */
 };
 
 #define SLOW_WRITES 16
@@ -43,6 +44,13 @@ void slow_writes_watch(struct slow_writes *writes, const struct raftlog_status *
 
 /* Zeroed when there was none. */
 const struct slow_write *slow_writes_last(const struct slow_writes *writes);
+
+/* From now on the call waits by design, as for a lock. The rest of its time counts
+ * neither for the latency histogram nor for the slow request log. */
+void slow_call_park(struct call *call);
+
+/* Returns the call's latency if it ends now. */
+uint64_t slow_call_latency_ms(const struct call_times *times, uint64_t now_ms);
 
 /* Called when the response has been sent or the client has disconnected. */
 void slow_call_note(struct call *call, uint64_t now_ms);

@@ -11,6 +11,8 @@
 #include "base/limits.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
+#include "node/rpc/top_sample.h"
+#include "node/watch/watch_census.h"
 
 #define NOTICES_AT_ONCE 64 /* of one stream, before others have their turn */
 
@@ -22,6 +24,7 @@ void watch_scheduler_init(struct watch_scheduler *watching, uint64_t now_ms)
     list_init(&watching->blocked);
     list_init(&watching->asking);
     list_init(&watching->ended);
+    list_init(&watching->censuses);
     wheel_init(&watching->notices, now_ms);
 }
 
@@ -251,6 +254,7 @@ static void feed_watcher(struct watcher *watcher, struct budget *budget, uint64_
             put_off_notice(watcher, now_ms);
         }
         metrics_add(&node->metrics, METRIC_WATCH_EVENTS, batch.n);
+        top_count_events(stream->call, &watcher->watch, &batch);
         FAILPOINT(WATCH_SEND);
         bytes = watch_reply_events(watcher, &batch);
         spend(budget, 1, bytes); /* the stream may have ended */
@@ -404,6 +408,7 @@ void watch_scheduler_open(struct node *node, struct watch_stream *stream)
 
 void watch_scheduler_end(struct node *node, struct watch_stream *stream)
 {
+    watch_census_skip_stream(stream);
     stream->call = NULL;
     wheel_remove(&node->watching.notices, &stream->timer);
     list_del(&stream->turn);

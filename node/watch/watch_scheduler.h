@@ -17,6 +17,7 @@ struct watch_scheduler {
     struct list blocked;  /* the same, but their connection takes nothing */
     struct list asking;   /* those that wait for an answer about progress */
     struct list ended;    /* their watchers are being freed */
+    struct list censuses; /* in progress: watch_census.h */
     struct wheel notices; /* progress notifications */
     struct watch_head head;
     size_t n_streams;

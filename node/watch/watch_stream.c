@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "node/node_parts.h"
+#include "node/watch/watch_census.h"
 
 struct watch_stream *watch_stream_new(struct node *node, struct call *call)
 {
@@ -87,6 +88,7 @@ void watch_stream_remove(struct watch_stream *stream, struct watcher *watcher)
     if (stream->call != NULL) {
         conn_count_watchers(stream->call->conn, -1);
     }
+    watch_census_skip_watcher(watcher);
     stream->furthest_gone |= watcher->watch.next == stream->furthest;
     stream->n_ready -= !list_empty(&watcher->ready);
     map_remove(&stream->by_id, &watcher->by_id);

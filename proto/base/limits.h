@@ -218,6 +218,11 @@
 #define LIMIT_STDERR_BYTES (256 * KIB) /* that wait to be written */
 
 /* The audit. */
+#define LIMIT_TOP_SAMPLES  4     /* concurrent samples of kvctl top on one member */
+#define LIMIT_TOP_MS       60000 /* of one sample */
+#define LIMIT_GROUP_PREFIX 1024  /* bytes of the prefix given to kvctl top and du */
+#define LIMIT_GROUP_NAME   128   /* further bytes in the name of a row */
+
 #define LIMIT_AUDIT_LINES  32   /* different ones a minute, of calls refused to one */
 #define LIMIT_AUDIT_RECENT 1024 /* lines whose repetitions are counted: twice */
 #define LIMIT_AUDIT_BYTES  (1 * MIB) /* of lines that wait for the disk; twice */

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/utf8.h"
 #include "wire/timeout.h"
+#include "wire/traceparent.h"
 
 #define FIELD_OVERHEAD 32 /* RFC 9113, section 6.5.2 */
 #define HOPELESS       4  /* times the limit: not worth the work of reading on */
@@ -125,6 +126,18 @@ static void take_has_leader(struct request *request, struct slice value)
     request->md.has_leader = slice_eq(value, slice_str("true"));
 }
 
+/* An invalid or repeated field is ignored, as the specification requires. */
+static void take_traceparent(struct request *request, struct slice value)
+{
+    size_t len = !request->traced && traceparent_valid(value) ? WIRE_TRACEPARENT_LEN : 0;
+
+    if (len > 0) {
+        memcpy(request->md.traceparent, value.ptr, len);
+    }
+    request->md.traceparent[len] = '\0';
+    request->traced = true;
+}
+
 static void take_version(struct request *request, struct slice value)
 {
     request->md.bad_version = !utf8_valid(value);
@@ -211,6 +224,7 @@ static const struct field {
     FIELD("authorization", 0, take_authorization),
     FIELD("hasleader", 0, take_has_leader),
     FIELD("client-api-version", 0, take_version),
+    FIELD("traceparent", 0, take_traceparent),
     FIELD("grpcgateway-accept", 0, take_gateway),
     FIELD("kvd-fence", 0, take_fence),
 #undef FIELD
@@ -241,6 +255,8 @@ void request_init(struct request *request, size_t size_max)
 {
     request->md.path[0] = '\0';
     request->md.timeout_ns = -1;
+    request->md.traceparent[0] = '\0';
+    request->traced = false;
     request->md.has_leader = false;
     request->md.bad_version = false;
     request->md.token = "";

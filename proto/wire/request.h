@@ -17,6 +17,7 @@ struct request {
     struct web_request web; /* the same request, if it is no call */
     size_t size;            /* of the header list, as HTTP/2 counts it */
     size_t size_max;
+    bool traced;   /* a traceparent field was seen */
     uint32_t seen; /* bits of private enum request_seen */
 };
 

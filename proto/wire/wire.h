@@ -50,14 +50,16 @@ struct wire_limits {
     struct wire_memory *memory; /* server; NULL: the connection has one of its own */
 };
 
-#define WIRE_PATH_MAX 128
+#define WIRE_PATH_MAX        128
+#define WIRE_TRACEPARENT_LEN 55
 
 /* Request metadata that kvd looks at; anything else is dropped as it arrives. */
 struct wire_metadata {
     char path[WIRE_PATH_MAX]; /* "/etcdserverpb.KV/Put"; a longer one is cut */
     int64_t timeout_ns;       /* grpc-timeout; -1: none */
-    bool has_leader;          /* "hasleader: true" */
-    bool bad_version;         /* client-api-version is not UTF-8 */
+    char traceparent[WIRE_TRACEPARENT_LEN + 1]; /* W3C; "" when absent or invalid */
+    bool has_leader;                            /* "hasleader: true" */
+    bool bad_version;                           /* client-api-version is not UTF-8 */
     const char *token; /* token, else authorization; without "Bearer "; "" when absent */
     bool from_gateway; /* came through etcd's JSON gateway, with its certificate */
     const char *fence; /* kvd-fence; NULL when absent */

@@ -101,6 +101,9 @@ def requests(lease, name, role):
         "kvd.v1.Diagnosis/Notes": b"",
         "kvd.v1.Diagnosis/Notes key": message((1, KEY)),
         "kvd.v1.Diagnosis/Report": b"",
+        "kvd.v1.Diagnosis/Top": message((1, 1)),
+        "kvd.v1.Diagnosis/DiskUsage prefix": message((1, PREFIX)),
+        "kvd.v1.Diagnosis/DiskUsage all": b"",
         "kvd.v1.Lock/ForceRelease": message((1, b"/a/k"), (2, 1), (3, "why")),
     }
 

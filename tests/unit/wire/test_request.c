@@ -53,6 +53,39 @@ Test(request, token_outranks_authorization_in_any_order, .init = start, .fini = 
     cr_assert_str_eq(request.md.token, "second", "of two the first counts");
 }
 
+#define TRACE_ID "4bf92f3577b34da6a3ce929d0e0e4736"
+#define TRACED   "00-" TRACE_ID "-00f067aa0ba902b7-01"
+
+Test(request, only_a_single_valid_traceparent_is_kept, .fini = stop)
+{
+    static const char *const rows[][2] = {
+        {TRACED, TRACED},
+        {"01-" TRACE_ID "-00f067aa0ba902b7-01-more",
+         "01-" TRACE_ID "-00f067aa0ba902b7-01"},
+        {"01-" TRACE_ID "-00f067aa0ba902b7-01more", ""},
+        {TRACED "-more", ""},
+        {"ff-" TRACE_ID "-00f067aa0ba902b7-01", ""},
+        {"00-" TRACE_ID "-0000000000000000-01", ""},
+        {"00-00000000000000000000000000000000-00f067aa0ba902b7-01", ""},
+        {"00-" TRACE_ID "-00F067AA0BA902B7-01", ""},
+        {"00-" TRACE_ID "-00f067aa0ba902b7\"01", ""},
+        {"00-" TRACE_ID, ""},
+        {"", ""},
+    };
+
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        start();
+        cr_assert_str_eq(request.md.traceparent, "");
+        add("traceparent", rows[i][0]);
+        cr_expect_str_eq(request.md.traceparent, rows[i][1], "row %zu", i);
+        cr_expect_not(request_malformed(&request));
+    }
+    start();
+    add("traceparent", TRACED);
+    add("traceparent", TRACED);
+    cr_expect_str_eq(request.md.traceparent, "");
+}
+
 Test(request, authorization_needs_no_bearer, .init = start, .fini = stop)
 {
     add("authorization", "plain.7");
