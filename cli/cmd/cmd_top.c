@@ -33,7 +33,7 @@ static const struct option_spec specs[] = {
     {"limit", 0, OPTION_NUMBER, offsetof(struct top_options, limit), "N",
      "rows per table; 0 shows all (default 10)"},
     {"sort", 0, OPTION_TEXT, offsetof(struct top_options, sort), "COLUMN",
-     "requests, keys, received, sent, unread, watches or leases"},
+     "requests, busy, received, sent, unread, watches or leases"},
 };
 
 enum { USERS, ADDRESSES, PREFIXES, MEMBERS, N_TABLES };
@@ -146,7 +146,7 @@ static bool is_advertised(const struct top *top, const struct source *source)
         const struct source *other = &top->sources.items[i];
 
         for (size_t k = 0; other->expected != 0 && k < other->n_urls; k++) {
-            if (strcmp(other->urls[k].text, source->urls[0].text) == 0) {
+            if (strcmp(other->urls[k].authority, source->urls[0].authority) == 0) {
                 return true;
             }
         }
@@ -306,7 +306,7 @@ static enum exit_code check_options(const struct top_options *options, int *colu
     }
     if (options->sort != NULL && !load_column_find(options->sort, column)) {
         return command_fail(err, EXIT_ARGUMENTS,
-                            "--sort must be requests, keys, received, sent, unread, "
+                            "--sort must be requests, busy, received, sent, unread, "
                             "watches or leases");
     }
     return EXIT_OK;
@@ -355,7 +355,7 @@ const struct command command_top = {
     .args = "[PREFIX]",
     .summary = "show load by user, address and key prefix",
     .details =
-        "Samples all members and prints requests, keys and bytes per second, unread\n"
+        "Samples all members and prints requests, busy time, traffic, unread\n"
         "response bytes, watches and leases, heaviest first. With PREFIX, only load\n"
         "on keys with that prefix is counted. Requires the root role.\n\n"
         "If a member cannot be sampled, the output names it and the exit code is 1.\n\n"

@@ -9,22 +9,24 @@
 
 #define FIELD(name) #name, offsetof(Kvd__V1__TopRow, name)
 
+enum format { AS_NUMBER, AS_BYTES, AS_PERCENT /* of a second, from nanoseconds */ };
+
 static const struct column {
     const char *option;
     const char *heading;
     const char *json_name;
     size_t offset;
     bool is_rate;
-    bool is_bytes;
+    enum format format;
     double unit; /* weighs as much as one request per second */
 } columns[] = {
-    {"requests", "REQUESTS/S", FIELD(requests), true, false, 1},
-    {"keys", "KEYS/S", FIELD(keys), true, false, 10},
-    {"received", "RECEIVED/S", FIELD(received_bytes), true, true, 4000},
-    {"sent", "SENT/S", FIELD(sent_bytes), true, true, 4000},
-    {"unread", "UNREAD", FIELD(unread_bytes), false, true, 4000},
-    {"watches", "WATCHES", FIELD(watches), false, false, 20},
-    {"leases", "LEASES", FIELD(leases), false, false, 20},
+    {"requests", "REQUESTS/S", FIELD(requests), true, AS_NUMBER, 1},
+    {"busy", "BUSY", FIELD(busy_ns), true, AS_PERCENT, 100000},
+    {"received", "RECEIVED/S", FIELD(received_bytes), true, AS_BYTES, 4000},
+    {"sent", "SENT/S", FIELD(sent_bytes), true, AS_BYTES, 4000},
+    {"unread", "UNREAD", FIELD(unread_bytes), false, AS_BYTES, 4000},
+    {"watches", "WATCHES", FIELD(watches), false, AS_NUMBER, 20},
+    {"leases", "LEASES", FIELD(leases), false, AS_NUMBER, 20},
 };
 
 #define N_COLUMNS ARRAY_LEN(columns)
@@ -187,7 +189,9 @@ static void add_value(struct rows *rows, const struct column *column, double val
 {
     char text[SIZE_TEXT_MAX];
 
-    if (column->is_bytes) {
+    if (column->format == AS_PERCENT) {
+        rows_add_text(rows, "%.1f%%", value / 1e7);
+    } else if (column->format == AS_BYTES) {
         size_text((int64_t)value, text);
         rows_add_text(rows, "%s", text);
     } else {

@@ -14,7 +14,7 @@
 
 enum tally_column {
     TALLY_REQUESTS,
-    TALLY_KEYS,
+    TALLY_BUSY,
     TALLY_RECEIVED,
     TALLY_SENT,
     TALLY_UNREAD,

@@ -487,7 +487,8 @@ static void add_handling(struct buf *out, const struct metrics *m)
     static const char name[] = "grpc_server_handling_seconds";
 
     add_head(out, name, "histogram",
-             "Latency of RPCs with a single request message, by method.");
+             "Latency of RPCs with a single request message, by method; excludes "
+             "lock and election waits.");
     for (size_t i = 0; i < RPC_NMETHODS; i++) {
         char labels[160];
 

@@ -191,6 +191,7 @@ void proposals_submit(struct proposals *m, struct proposal *op)
     op->term = 0;
     op->withdrawn = false;
     op->applying_ms = 0;
+    op->apply_ns = 0;
     bucket = bucket_of(m, command->sequence);
     op->next = *bucket;
     *bucket = op;
@@ -373,6 +374,9 @@ static struct arena *on_find(void *owner, const Kvd__Command__Command *command)
     struct proposals *m = owner;
 
     m->applying = op_of(m, command);
+    if (m->applying != NULL) {
+        m->applying_ns = env_mono_ns(m->options.env);
+    }
     return m->applying != NULL ? m->applying->arena : NULL;
 }
 
@@ -386,6 +390,7 @@ static void on_applied(void *owner, const Kvd__Command__Command *command,
     m->applying = NULL;
     if (op != NULL) {
         op->applying_ms = m->entry_ms;
+        op->apply_ns = env_mono_ns(m->options.env) - m->applying_ns;
         proposals_decide(m, op, status, response);
     }
 }

@@ -62,6 +62,7 @@ struct proposal {
     bool withdrawn;       /* nobody waits for it */
     size_t size;          /* encoded */
     uint64_t applying_ms; /* when its entry began to be applied; 0: none was */
+    uint64_t apply_ns;    /* how long its command took to apply */
     enum api_status status;
     ProtobufCMessage *response;
     struct proposal *next; /* in its bucket */

@@ -39,6 +39,7 @@ struct proposals {
     uint64_t busy_ms;          /* when a long one was last under way; see late_ms */
     bool divided;              /* what this turn went on with was left in a command */
     struct proposal *applying; /* whose command was left; or NULL */
+    uint64_t applying_ns;      /* when that command began */
     uint64_t pause_ns;         /* when this turn shall have applied enough */
     size_t pause_every;        /* see proposals_set_pause */
     size_t n_asked;            /* by on_pause */

@@ -400,6 +400,7 @@ static void on_applied(struct proposal *op, enum api_status status,
 
     call->proposing = false;
     call->times.ready_ms = op->applying_ms;
+    top_count_busy(call, op->apply_ns);
     if (call->state != CALL_ENDED) {
         call->permitted |= status == API_OK;
         call->applied(call, status, response);

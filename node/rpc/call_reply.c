@@ -129,7 +129,6 @@ bool call_takes_more(const struct call *call)
 void call_reply(struct call *call, ProtobufCMessage *reply)
 {
     rpc_fill_header(call, reply);
-    top_count_keys(call, reply);
     if (!send_small(call, reply)) {
         size_t size = protobuf_c_message_get_packed_size(reply);
 

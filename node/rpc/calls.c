@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "node/rpc/top_sample.h"
 
 void calls_init(struct calls *calls, const struct config *config, uint64_t now_ms)
 {
@@ -62,7 +63,7 @@ void calls_start(struct calls *calls)
     struct list talking;
 
     while (!list_empty(&calls->ready)) {
-        call_start(call_at(calls->ready.next));
+        top_run(call_at(calls->ready.next), call_start);
     }
     list_init(&talking);
     list_splice_tail(&talking, &calls->talking);
@@ -93,13 +94,13 @@ bool calls_continue(struct calls *calls, uint64_t now_ms)
     bool more;
 
     while (!list_empty(&calls->opened)) {
-        call_resume_read(call_at(calls->opened.next));
+        top_run(call_at(calls->opened.next), call_resume_read);
     }
     for (int i = 0; i < LIMIT_SCAN_STEPS && scans(calls); i++) {
-        call_read_page(call_at(calls->scans.next));
+        top_run(call_at(calls->scans.next), call_read_page);
     }
     LIST_FOREACH_SAFE (pos, &calls->waiting) {
-        call_at(pos)->poll(call_at(pos));
+        top_run(call_at(pos), call_at(pos)->poll);
     }
     while ((timer = wheel_take(&calls->deadlines, now_ms)) != NULL) {
         call_timeout(container_of(timer, struct call, timer), now_ms);

@@ -17,7 +17,6 @@
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
-#include "node/rpc/top_sample.h"
 
 #define FIRST_KEYS 10 /* as etcd */
 #define PART_KEYS  (LIMIT_RANGE_WALK / 2)
@@ -121,7 +120,6 @@ static void on_read(struct call *call, enum api_status status, ProtobufCMessage 
         rpc_fill_header(call, read);
     }
     message.range_response = reply;
-    top_count_keys(call, &message.range_response->base);
     call_send(call, &message.base);
     if (call->owner == NULL) {
         return; /* it was too large */

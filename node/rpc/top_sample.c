@@ -6,6 +6,7 @@
 #include "kv/groups.h"
 #include "node/http/conn.h"
 #include "node/node_parts.h"
+#include "node/rpc/large_reply.h"
 
 /* ---- the first key of a request ---- */
 
@@ -55,65 +56,25 @@ static struct slice first_key(const ProtobufCMessage *message)
     return key;
 }
 
-/* ---- the keys of a response ---- */
-
-/* A limit saves work only if the keys need no sorting or filtering. */
-static uint64_t keys_of_range(const Etcdserverpb__RangeRequest *req,
-                              const Etcdserverpb__RangeResponse *res)
-{
-    bool reads_all =
-        req->count_only ||
-        req->sort_target != ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY ||
-        req->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND ||
-        req->min_mod_revision != 0 || req->max_mod_revision != 0 ||
-        req->min_create_revision != 0 || req->max_create_revision != 0;
-
-    return reads_all ? (uint64_t)res->count : res->n_kvs;
-}
-
-static bool is_a(const void *message, const ProtobufCMessageDescriptor *type)
-{
-    return message != NULL && ((const ProtobufCMessage *)message)->descriptor == type;
-}
-
-static uint64_t keys_of(const void *request, const void *reply)
-{
-    uint64_t n = 0;
-
-    if (is_a(request, &etcdserverpb__range_request__descriptor) &&
-        is_a(reply, &etcdserverpb__range_response__descriptor)) {
-        return keys_of_range(request, reply);
-    }
-    if (is_a(reply, &etcdserverpb__delete_range_response__descriptor)) {
-        return (uint64_t)((const Etcdserverpb__DeleteRangeResponse *)reply)->deleted;
-    }
-    if (is_a(request, &etcdserverpb__txn_request__descriptor) &&
-        is_a(reply, &etcdserverpb__txn_response__descriptor)) {
-        const Etcdserverpb__TxnRequest *req = request;
-        const Etcdserverpb__TxnResponse *res = reply;
-        Etcdserverpb__RequestOp *const *ops =
-            res->succeeded ? req->success : req->failure;
-        size_t n_ops = res->succeeded ? req->n_success : req->n_failure;
-
-        for (size_t i = 0; i < n_ops && i < res->n_responses; i++) {
-            /* These stand for any member of their unions. */
-            n += keys_of(ops[i]->request_put, res->responses[i]->response_put);
-        }
-        return n;
-    }
-    return is_a(reply, &etcdserverpb__put_response__descriptor);
-}
-
 /* ---- one sample ---- */
 
 static struct slice user_of(const struct call *call)
 {
     const char *user = call->user != NULL ? call->user : guest_user(&call->guest);
 
-    if (user == NULL && !call->from_gateway) {
+    if (user == NULL && call->conn != NULL && !call->from_gateway) {
         user = conn_peer_name(call->conn);
     }
     return slice_str(user != NULL ? user : "");
+}
+
+/* A command is applied even if its client has disconnected. */
+static struct slice address_of(const struct call *call)
+{
+    const char *address =
+        call->conn != NULL ? conn_address(call->conn) : call->client.address;
+
+    return slice_before_last(slice_str(address), ':');
 }
 
 static struct slice truncated(struct slice name)
@@ -144,9 +105,7 @@ void top_sample_add(struct top_sample *sample, const struct call *call, struct s
                     const struct tally_counts *counts)
 {
     if (top_sample_add_key(sample, key, counts)) {
-        top_sample_add_client(sample, user_of(call),
-                              slice_before_last(slice_str(conn_address(call->conn)), ':'),
-                              counts);
+        top_sample_add_client(sample, user_of(call), address_of(call), counts);
     }
 }
 
@@ -160,6 +119,7 @@ void top_sample_add_unread(struct top_sample *sample, const struct calls *calls)
             const struct call *call = container_of(pos, struct call, place);
             size_t bytes = call->stream != NULL ? wire_queued(call->stream) : 0;
 
+            bytes += call->large != NULL ? large_reply_left(call->large) : 0;
             if (bytes > 0) {
                 top_sample_add(sample, call, first_key(call->request),
                                &(struct tally_counts){.of[TALLY_UNREAD] = bytes});
@@ -208,12 +168,25 @@ void top_count_end(const struct call *call)
     }
 }
 
-void top_count_keys(const struct call *call, const ProtobufCMessage *reply)
+void top_count_busy(const struct call *call, uint64_t ns)
 {
     if (is_sampled(call)) {
         count(call, first_key(call->request),
-              (struct tally_counts){.of[TALLY_KEYS] = keys_of(call->request, reply)});
+              (struct tally_counts){.of[TALLY_BUSY] = ns});
     }
+}
+
+void top_run(struct call *call, void (*step)(struct call *call))
+{
+    uint64_t began_ns;
+
+    if (!is_sampled(call)) {
+        step(call);
+        return;
+    }
+    began_ns = env_mono_ns(call->node->env);
+    step(call);
+    top_count_busy(call, env_mono_ns(call->node->env) - began_ns);
 }
 
 /* Watch events are counted by top_count_events, which knows their key. */
@@ -230,7 +203,6 @@ void top_count_events(const struct call *call, const struct watch *watch,
 {
     if (is_sampled(call)) {
         count(call, watch_key(watch),
-              (struct tally_counts){
-                  {[TALLY_KEYS] = batch->n, [TALLY_SENT] = batch->bytes}});
+              (struct tally_counts){.of[TALLY_SENT] = batch->bytes});
     }
 }

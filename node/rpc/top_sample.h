@@ -25,7 +25,7 @@ bool top_sample_add_key(struct top_sample *sample, struct slice key,
 void top_sample_add_client(struct top_sample *sample, struct slice user,
                            struct slice address, const struct tally_counts *counts);
 
-/* Both of the above, for the client of a call that still has its connection. */
+/* Both of the above, for the client of a call. */
 void top_sample_add(struct top_sample *sample, const struct call *call, struct slice key,
                     const struct tally_counts *counts);
 
@@ -42,7 +42,10 @@ void top_count_end(const struct call *call);
 /* Counts a request of a bidirectional call. */
 void top_count_message(const struct call *call, const ProtobufCMessage *message);
 
-void top_count_keys(const struct call *call, const ProtobufCMessage *reply);
+/* Runs a step of a call that still has its stream, and counts the time that it takes. */
+void top_run(struct call *call, void (*step)(struct call *call));
+
+void top_count_busy(const struct call *call, uint64_t ns);
 void top_count_sent(const struct call *call, size_t bytes);
 void top_count_events(const struct call *call, const struct watch *watch,
                       const struct watch_batch *batch);

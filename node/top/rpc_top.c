@@ -45,7 +45,7 @@ static Kvd__V1__TopRow *row_new(struct arena *arena, struct slice name,
     kvd__v1__top_row__init(row);
     row->name = api_bytes(name);
     row->requests = counts->of[TALLY_REQUESTS];
-    row->keys = counts->of[TALLY_KEYS];
+    row->busy_ns = counts->of[TALLY_BUSY];
     row->received_bytes = counts->of[TALLY_RECEIVED];
     row->sent_bytes = counts->of[TALLY_SENT];
     row->unread_bytes = counts->of[TALLY_UNREAD];

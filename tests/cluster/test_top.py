@@ -125,38 +125,53 @@ class Shared(unittest.TestCase):
         return lease
 
     def revoke(self, *leases):
+        root = self.client("root")
         for lease in leases:
-            self.client("root").call("Lease/LeaseRevoke", etcdrpc.LeaseRevokeRequest(ID=lease))
+            root.call("Lease/LeaseRevoke", etcdrpc.LeaseRevokeRequest(ID=lease))
 
     def test_traffic_on_any_member_is_attributed_to_its_user_address_and_prefix(self):
         writer, reader = self.client("a", 1), self.client("b", 2)
         reader.txn(success=[op_put(b"/b/r/%d" % i, b"v" * 100) for i in range(10)])
-        reads = [etcdrpc.RequestOp(request_range=etcdrpc.RangeRequest(
-            key=b"/b/r/", range_end=b"/b/r0", limit=2, sort_target=target, sort_order="ASCEND"))
-            for target in ("KEY", "MOD")]
         size = etcdrpc.PutRequest(key=b"/a/w/k", value=b"v" * 1000).ByteSize()
 
-        with repeating(lambda: (writer.put(b"/a/w/k", b"v" * 1000), reader.txn(success=reads))):
+        with repeating(lambda: (writer.put(b"/a/w/k", b"v" * 1000), reader.prefix(b"/b/r/"))):
             top = self.top_with(lambda top: [row["requests"] > 2 for row in top["users"]
                                              if row.get("name") in TEAMS] == [True, True])
             below = self.top_with(lambda top: top["users"], "/b/")
 
         a, b = (rows(top["users"])[name] for name in TEAMS)
-        self.assertEqual((a["keys"], a["received_bytes"]), (a["requests"], a["requests"] * size))
-        self.assertEqual(b["keys"], (2 + 10) * b["requests"])
-        self.assertGreater(b["sent_bytes"], 400 * b["requests"])
+        self.assertEqual(a["received_bytes"], a["requests"] * size)
+        self.assertGreater(min(a["busy_ns"], b["busy_ns"]), 0)
+        self.assertGreater(b["sent_bytes"], 1000 * b["requests"])
         self.assertEqual(rows(top["prefixes"])["/a/"], dict(a, name="/a/"))
         self.assertEqual(rows(top["members"])["m2"], dict(a, name="m2"))
-        self.assertEqual(rows(top["addresses"])["127.0.0.1"]["keys"], a["keys"] + b["keys"])
+        self.assertEqual(rows(top["addresses"])["127.0.0.1"]["requests"],
+                         sum(row["requests"] for row in top["users"]))
         self.assertEqual((top["missing"], top["lower_bounds"]), ([], False))
         self.assertEqual((list(rows(below["users"])), list(rows(below["prefixes"]))),
                          (["b"], ["/b/r/"]))
+
+    def test_a_small_but_expensive_request_has_busy_time(self):
+        a = self.client("a", 1)
+        for first in range(0, 1000, 125):
+            a.txn(success=[op_put(b"/a/%d" % i, b"") for i in range(first, first + 125)])
+        scans = [etcdrpc.RequestOp(request_range=etcdrpc.RangeRequest(
+            key=b"/a/", range_end=b"/a0", limit=1, keys_only=True, sort_target="MOD"))] * 50
+
+        for operations in (scans, scans + [op_put(b"/a/done", b"")]):
+            with repeating(lambda ops=operations: a.txn(success=ops)):
+                top = self.top_with(lambda top: any(row["requests"] > 1 for row in top["users"]),
+                                    "/a/")
+
+            # No machine visits a key in less than a nanosecond.
+            self.assertGreater(top["users"][0]["busy_ns"], top["users"][0]["requests"] * 25000)
 
     def test_idle_watches_and_leases_are_counted_once(self):
         a, b = self.client("a", 1), self.client("b", 2)
         self.watch(a, [b"/a/%d/k" % i for i in range(2500)])
         self.watch(b, [b"/b/heavy/k"] * 200)
-        self.addCleanup(self.revoke, self.lease(a), *(self.lease(b, b"/b/%d" % i) for i in range(20)))
+        self.addCleanup(self.revoke, self.lease(a),
+                        *(self.lease(b, b"/b/%d" % i) for i in range(20)))
 
         top = self.top(members=self.members + self.members[1:2])
         deep = self.top("--depth", "2", "--sort", "watches", "--limit", "1")
@@ -180,9 +195,9 @@ class Shared(unittest.TestCase):
             message((1, b"/b/large")), metadata=self.client("b").metadata)
         self.addCleanup(stream.cancel)
 
-        top = self.top_with(lambda top: any(row["unread_bytes"] > 500000 for row in top["prefixes"]))
+        top = self.top_with(lambda top: any(row["unread_bytes"] > 500000 for row in top["users"]))
 
-        self.assertEqual(top["prefixes"][0]["name"], "/b/")
+        self.assertGreater(rows(top["prefixes"])["/b/"]["unread_bytes"], 500000)
 
     def test_samples_are_limited_and_end_with_their_call(self):
         root = self.client("root")
@@ -276,15 +291,16 @@ class Alone(unittest.TestCase):
             members = cluster.start_and_wait().members
             members[2].kill()
 
-            def top(*options):
-                done = kvctl.run(members[:1], "top", "--duration", "1ms", *options)
+            def top(endpoints, *options):
+                done = kvctl.run(endpoints, "top", "--duration", "1ms", *options)
                 self.assertEqual(done.returncode, 1, done.stderr)
                 self.assertIn("incomplete", done.stderr)
                 return done.stdout
 
-            self.assertRegex(top(), r"Sampled 2 members.*\nNot included: m3: .*%s" %
+            self.assertRegex(top([members[2], members[0]]),
+                             r"Sampled 2 members.*\nNot included: m3: .*%s.*\n\n" %
                              members[2].endpoint)
-            missing = json.loads(top("--fixed-endpoints", "-w", "json"))["missing"]
+            missing = json.loads(top(members[:1], "--fixed-endpoints", "-w", "json"))["missing"]
             self.assertEqual(sorted(one["name"] for one in missing), ["m2", "m3"])
 
     def test_a_slow_request_carries_the_trace_and_a_lock_wait_is_not_slow(self):
@@ -300,8 +316,8 @@ class Alone(unittest.TestCase):
                 return events(member, "slow-request")
 
             self.assertEqual(eventually("a request is slow", slow)[0]["traceparent"], trace)
-            for service, method in (("v3lockpb.Lock", "Lock"), ("v3electionpb.Election", "Campaign"),
-                                    ("kvd.v1.Lock", "Acquire")):
+            for service, method in (("v3lockpb.Lock", "Lock"), ("kvd.v1.Lock", "Acquire"),
+                                    ("v3electionpb.Election", "Campaign")):
                 self.check_wait(member, service, method)
 
     def check_wait(self, member, service, method):
