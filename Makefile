@@ -458,7 +458,7 @@ fuzz-corpus: $(FUZZ_BIN) $(B)/fuzz/fuzz-seeds # the same, and keep inputs that r
 soak: ## run the full-length version of each test suite (takes hours)
 	@tests/run --soak
 
-bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd ## run benchmarks and timing tests [PEER=etcd compares with etcd]
+bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd $(B)/kvctl ## run benchmarks and timing tests [PEER=etcd compares with etcd]
 	@tests/bench/run $(BENCH)
 	@$(if $(BENCH),,tests/run --soak limits)
 

@@ -70,12 +70,12 @@ def cpu_seconds(members):
 
 
 def memory_mib(member):
-    """Anonymous and whole resident memory."""
+    """Anonymous and whole resident memory, and the peak of the latter."""
     found = {}
     with open("/proc/%d/status" % member.process.pid, encoding="ascii") as status:
         for line in status:
             name, _, value = line.partition(":")
-            if name in ("RssAnon", "VmRSS"):
+            if name in ("RssAnon", "VmRSS", "VmHWM"):
                 found[name] = int(value.split()[0]) / 1024
     return found
 

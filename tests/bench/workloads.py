@@ -16,6 +16,7 @@ from endurance import full_load
 from failover import hand_over, kill, leader_changes
 from handshakes import handshakes
 from measure import Load
+from sharing import SHARING
 from slow_disk import SLOW_DISK
 from storage import STORAGE
 
@@ -307,6 +308,7 @@ WORKLOADS = (
     Workload("members come and go, put 64", changing, alone=True, system="kvd"),
     Workload("reseed a member", reseed, fresh=True, system="kvd"),
     Workload("back up and restore", backups, fresh=True, system="kvd"),
+    *(Workload("sharing: " + name, run, alone=True) for name, run in SHARING),
     Workload("full load", full_load, fresh=True, system="kvd"),
     *(Workload("storage: " + name, run, fresh=True, system=only) for name, run, only in STORAGE),
 ) + tuple(Workload("slow disk: " + name, run, alone=True, system="kvd") for name, run in SLOW_DISK)
