@@ -195,7 +195,7 @@ Test(groups, the_lease_sample_adds_up_and_sees_clients_that_take_turns)
         snprintf(key, sizeof(key), "k%d", (int)id);
         cr_assert_eq(run_grant(&fx, id, 1000), API_OK);
         if (id % 2 == 0) {
-            cr_assert_eq(run_put_lease(&fx, key, "v", id), API_OK);
+            cr_assert_eq(run_put_lease(&fx, key, id), API_OK);
         }
     }
 
