@@ -255,7 +255,8 @@ def sharing(kind, with_data=False):
         faults = len(team.errors) + lost + len(members) - len(alive) + (
             memory.resident_mib > MEMORY_MIB) + (not figures.get("top names the offender"))
         return {
-            "per_second": REQUESTS_PER_SECOND, "server_cpu_us": cpu * 1e6 / len(took),
+            "per_second": max(len(took) - len(team.errors), 0) / seconds,
+            "server_cpu_us": cpu * 1e6 / len(took),
             "p50_us": percentile(took, 0.5), "p99_us": percentile(took, 0.99),
             "p999_us": percentile(took, 0.999), "errors": faults if is_kvd else 0,
             "figures": {
