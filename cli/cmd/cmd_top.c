@@ -39,6 +39,7 @@ static const struct option_spec specs[] = {
 enum { USERS, ADDRESSES, PREFIXES, MEMBERS, N_TABLES };
 
 struct missing {
+    uint64_t id; /* 0: unknown */
     const char *name;
     const char *reason;
 };
@@ -133,10 +134,11 @@ static void add_sample(struct top *top, const struct source *source)
                    name_of(top, source->id));
 }
 
-static void add_missing(struct top *top, const char *name, const char *reason)
+static void add_missing(struct top *top, uint64_t id, const char *name,
+                        const char *reason)
 {
     top->missing = mem_grow(top->missing, (top->n_missing + 1) * sizeof(*top->missing));
-    top->missing[top->n_missing++] = (struct missing){name, reason};
+    top->missing[top->n_missing++] = (struct missing){id, name, reason};
 }
 
 /* An endpoint that failed is reported under its member's name if it has one. */
@@ -154,31 +156,45 @@ static bool is_advertised(const struct top *top, const struct source *source)
     return false;
 }
 
-static void find_missing(struct top *top)
+static bool is_missing(const struct top *top, uint64_t id)
 {
-    const Etcdserverpb__MemberListResponse *list = top->sources.members;
+    for (size_t i = 0; i < top->n_missing; i++) {
+        if (top->missing[i].id == id) {
+            return true;
+        }
+    }
+    return false;
+}
 
+static void check_listed(struct top *top, const Etcdserverpb__MemberListResponse *list)
+{
     for (size_t i = 0; list != NULL && i < list->n_members; i++) {
         uint64_t id = list->members[i]->id;
         const struct source *source = find_source(top, id, false);
 
-        if (find_source(top, id, true) == NULL) {
-            add_missing(top, name_of(top, id),
+        if (find_source(top, id, true) == NULL && !is_missing(top, id)) {
+            add_missing(top, id, name_of(top, id),
                         source != NULL ? source->err.text
                         : top->session->settings.fixed_endpoints
                             ? "not queried because of --fixed-endpoints"
                             : "not reached at any client URL");
         }
     }
+}
+
+/* Every list counts, since that of a lagging member may lack a new member. */
+static void find_missing(struct top *top)
+{
     for (size_t i = 0; i < top->sources.n; i++) {
         const struct source *source = &top->sources.items[i];
 
+        check_listed(top, source->members);
         if (id_of(source) == 0 && !is_advertised(top, source)) {
-            add_missing(top, source->urls[0].text, source->err.text);
+            add_missing(top, 0, source->urls[0].text, source->err.text);
         }
     }
-    if (list == NULL) {
-        add_missing(top, "other members", "no endpoint returned the member list");
+    if (top->sources.members == NULL) {
+        add_missing(top, 0, "other members", "no endpoint returned the member list");
     }
 }
 
