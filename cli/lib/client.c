@@ -137,6 +137,10 @@ const struct client_method client_set_lease_ownership = METHOD(
     "kvd.v1", "Sharing", "SetLeaseOwnership", kvd__v1__lease_ownership_response, true);
 const struct client_method client_get_lease_ownership = METHOD(
     "kvd.v1", "Sharing", "GetLeaseOwnership", kvd__v1__lease_ownership_response, true);
+const struct client_method client_top =
+    METHOD("kvd.v1", "Diagnosis", "Top", kvd__v1__top_response, true);
+const struct client_method client_disk_usage =
+    METHOD("kvd.v1", "Diagnosis", "DiskUsage", kvd__v1__disk_usage_response, true);
 const struct client_method client_upgrade_status =
     METHOD("kvd.v1", "Upgrade", "Status", kvd__v1__upgrade_status_response, true);
 const struct client_method client_upgrade_finish =

@@ -77,6 +77,8 @@ extern const struct client_method client_list_timelines;
 extern const struct client_method client_advance_revision;
 extern const struct client_method client_notes; /* kvd.v1.Diagnosis */
 extern const struct client_method client_report;
+extern const struct client_method client_top;
+extern const struct client_method client_disk_usage;
 extern const struct client_method client_set_quota; /* kvd.v1.Sharing */
 extern const struct client_method client_delete_quota;
 extern const struct client_method client_list_quotas;
