@@ -19,6 +19,7 @@
 #include "cli/print/print_ops.h"
 #include "node/backup/backup_check.h"
 #include "node/backup/backup_pipe.h"
+#include "node/backup/backup_folders.h"
 #include "node/backup/backup_plan.h"
 #include "node/restore.h"
 
