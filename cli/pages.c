@@ -80,7 +80,8 @@ static bool is_too_large(int rc, const struct err *err)
 {
     return rc == ERR_TOO_BIG ||
            (rc == ERR_REFUSED &&
-            strstr(err->text, api_status_text(API_RESPONSE_TOO_LARGE)) != NULL);
+            (strstr(err->text, api_status_text(API_RESPONSE_TOO_LARGE)) != NULL ||
+             strstr(err->text, api_status_text(API_RESPONSE_OVER_LIMIT)) != NULL));
 }
 
 static int ask(struct pages *pages, Etcdserverpb__RangeResponse **res, struct err *err)

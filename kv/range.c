@@ -276,7 +276,7 @@ static bool walk(struct range_scan *scan, struct scan_page *page)
 
     while (key != NULL) {
         pause_here(scan->base.kv);
-        if (scan->n * sizeof(struct match) + scan->held > LIMIT_RESPONSE_BYTES) {
+        if (scan->n * sizeof(struct match) + scan->held > reply_room(&scan->reply)) {
             scan->reply.too_large = true;
         }
         if (!scan_page_has_room(page) || scan->reply.too_large) {
@@ -392,7 +392,6 @@ static bool measure(struct range_scan *scan, struct scan_page *page)
     }
     if (scan->measures && !reply->too_large) {
         reply->bytes_left -= scan->measured;
-        reply->content_left -= scan->measured;
     }
     scan->phase = scan->measures ? SCAN_FINISHED : SCAN_FETCH;
     return true;

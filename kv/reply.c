@@ -10,8 +10,7 @@ struct reply reply_for(struct arena *arena)
     bool has_limit = arena != NULL && arena->reply_max != 0;
 
     return (struct reply){.arena = arena,
-                          .bytes_left = LIMIT_RESPONSE_BYTES,
-                          .content_left =
+                          .bytes_left =
                               has_limit ? arena->reply_max : LIMIT_RESPONSE_BYTES};
 }
 
@@ -35,14 +34,11 @@ void *reply_alloc(struct reply *reply, size_t size)
 
 ProtobufCBinaryData reply_bytes(struct reply *reply, struct slice bytes)
 {
-    uint8_t *p;
+    uint8_t *p = bytes.len > 0 ? reply_alloc(reply, bytes.len) : NULL;
 
-    reply->too_large |= reply->arena != NULL && bytes.len > reply->content_left;
-    p = bytes.len > 0 ? reply_alloc(reply, bytes.len) : NULL;
     if (p == NULL) {
         return (ProtobufCBinaryData){0};
     }
-    reply->content_left -= bytes.len;
     memcpy(p, bytes.ptr, bytes.len);
     return (ProtobufCBinaryData){.len = bytes.len, .data = p};
 }

@@ -17,7 +17,6 @@
 struct reply {
     struct arena *arena; /* NULL: nobody waits */
     size_t bytes_left;   /* until the reply is longer than one may be */
-    size_t content_left; /* of keys and values alone, likewise */
     bool too_large;
 };
 
@@ -32,8 +31,7 @@ static inline bool reply_wanted(const struct reply *reply)
 /* Bytes of keys and values that still fit. */
 static inline size_t reply_room(const struct reply *reply)
 {
-    return reply->content_left < reply->bytes_left ? reply->content_left
-                                                   : reply->bytes_left;
+    return reply->bytes_left;
 }
 
 void *reply_alloc(struct reply *reply, size_t size);

@@ -19,6 +19,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/log_output.h"
+#include "base/minmax.h"
 #include "node/auth/issuers.h"
 #include "node/auth/token_signer.h"
 #include "node/backup/backup_process.h"
@@ -32,6 +33,7 @@
 #include "node/os/env_uv.h"
 #include "node/os/hardening.h"
 #include "node/os/heap_trim.h"
+#include "node/os/memory_limit.h"
 #include "node/os/notify.h"
 #include "node/os/resident.h"
 #include "node/peer/roster.h"
@@ -266,6 +268,17 @@ static void raise_file_limit(void)
     }
 }
 
+/* One response must not be able to exhaust the member's memory. */
+static void fit_responses(struct config *config)
+{
+    if (config->max_response_bytes == 0) {
+        uint64_t limit = memory_limit_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
+
+        config->max_response_bytes =
+            u64_min(u64_max(limit / 4, 8 * MIB), LIMIT_RESPONSE_BYTES);
+    }
+}
+
 /* From here on the net of the environment knows TLS, where a URL asks for it. */
 static int put_on_tls(struct daemon *daemon, struct err *err)
 {
@@ -409,6 +422,7 @@ int main(int argc, char **argv)
         puts("the configuration is valid");
     } else if (verdict == CONFIG_RUN) {
         raise_file_limit();
+        fit_responses(&daemon.config);
         resident_keep_code();
         /* SQLite would count its memory, with a lock around each piece. */
         sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);

@@ -254,6 +254,7 @@ static void open_network(struct node *node)
         .node = node,
         .env = node->env,
         .json = config->json_gateway,
+        .accounts = &node->calls.accounts,
         .metrics = &node->metrics,
         .limits =
             {
@@ -698,6 +699,7 @@ void node_get_health(struct node *node, struct health *out)
         .n_connections = conns_count(node->conns),
         .n_connections_max = conns_count_max(node->conns),
         .memory = node->calls.memory,
+        .oversized_bytes = node->calls.accounts.oversized,
         .n_watch_streams = node->watching.n_streams,
         .cluster_id = node->members.cluster_id,
         .cluster_version = kv_cluster_version(node->kv),

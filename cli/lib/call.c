@@ -112,8 +112,11 @@ static void finish_unknown(struct call *call)
     size_t len = strlen(call->err.text);
 
     call->err.code = ERR_UNKNOWN;
-    snprintf(call->err.text + len, sizeof(call->err.text) - len,
-             "; the write may or may not have been applied, check before you retry it");
+    if (strcmp(call->request->text, api_status_text(API_RESPONSE_DROPPED)) != 0) {
+        snprintf(
+            call->err.text + len, sizeof(call->err.text) - len,
+            "; the write may or may not have been applied, check before you retry it");
+    }
     finish(call, ERR_UNKNOWN);
 }
 

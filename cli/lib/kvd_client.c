@@ -71,6 +71,7 @@ static int code_of_status(int status, const char *text)
         {API_COMPACTED, KVD_COMPACTED},
         {API_REQUEST_TOO_LARGE, KVD_TOO_BIG},
         {API_RESPONSE_TOO_LARGE, KVD_TOO_BIG},
+        {API_RESPONSE_OVER_LIMIT, KVD_TOO_BIG},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(known); i++) {

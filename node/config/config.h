@@ -79,6 +79,7 @@ struct config {
     uint32_t rate_limit;           /* requests a second of one address; 0: none */
     uint32_t user_rate_limit;      /* the same of one user */
     uint64_t request_memory_bytes; /* for requests of all clients */
+    uint64_t max_response_bytes;   /* 0: not set */
     uint32_t max_streams;
     int64_t quota_bytes;  /* 0: no limit */
     char *retention;      /* --auto-compaction-retention; see config_retention.h */
@@ -157,5 +158,11 @@ void config_log(const struct config *config);
 /* What config_parse found wrong beyond its err, and variables that mean nothing to kvd, a
  * line each. */
 void config_tell_more(const struct config *config, FILE *out);
+
+static inline uint64_t config_response_max(const struct config *config)
+{
+    return config->max_response_bytes != 0 ? config->max_response_bytes
+                                           : LIMIT_RESPONSE_BYTES;
+}
 
 #endif

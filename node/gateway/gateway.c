@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "api/decode.h"
 #include "api/status.h"
 #include "base/arena.h"
 #include "base/buf_printf.h"
@@ -12,24 +11,22 @@
 #include "node/gateway/read_json.h"
 #include "node/gateway/write_json.h"
 
-#define JSON_GROWTH   8    /* times the size of a message, at most */
-#define JSON_KEEP     4096 /* bytes of memory kept for the next reply */
 #define BODY_OVERHEAD 4096 /* of names and white space; base64 adds a third */
 #define HTTP_INTERNAL 500
 
 struct gateway {
     struct wire *wire;
-    struct wire_limits limits;
+    struct wire_memory *memory; /* may be NULL */
     struct buf body;
-    struct buf json;
-    size_t received; /* of limits.memory, as unsent */
-    size_t unsent;
 
     /* the request under way */
     const struct gateway_path *path;
     struct wire_call *call; /* NULL: refused before there was one, or over */
     struct err refused;
-    bool streaming; /* a part of the answer was given out */
+    struct json_writer *writer; /* of the message that has begun, or NULL */
+    size_t size;                /* of that message */
+    bool in_message;            /* a part of it was given out */
+    bool streaming;             /* a part of the answer was given out */
 };
 
 /* As grpc-gateway maps them. */
@@ -53,30 +50,6 @@ static const int http_status[GRPC_NCODES] = {
     [GRPC_UNAUTHENTICATED] = 401,
 };
 
-/* ---- memory that clients share ---- */
-
-static bool count_body(struct gateway *g, size_t bytes)
-{
-    struct wire_memory *memory = g->limits.memory;
-
-    if (memory == NULL) {
-        return true;
-    }
-    if (bytes > g->received && !pool_allows(&memory->received, bytes)) {
-        memory->refused++;
-        return false;
-    }
-    pool_set(&memory->received, &g->received, bytes);
-    return true;
-}
-
-void gateway_hold(struct gateway *g, size_t bytes)
-{
-    if (g->limits.memory != NULL) {
-        pool_set(&g->limits.memory->unsent, &g->unsent, bytes);
-    }
-}
-
 /* ---- the request ---- */
 
 static void drop_body(struct gateway *g)
@@ -84,7 +57,7 @@ static void drop_body(struct gateway *g)
     buf_wipe(&g->body); /* it may be a password */
     buf_clear(&g->body);
     buf_trim(&g->body, 0);
-    count_body(g, 0);
+    wire_gather(g->wire, 0);
 }
 
 void gateway_begin(struct gateway *g, const struct gateway_path *path, uint64_t body_len)
@@ -97,20 +70,18 @@ void gateway_begin(struct gateway *g, const struct gateway_path *path, uint64_t 
     g->path = path;
     g->refused = (struct err){0};
     g->streaming = false;
-    buf_clear(&g->json);
-    buf_trim(&g->json, JSON_KEEP);
 }
 
 int gateway_body(struct gateway *g, struct slice bytes)
 {
-    if (!count_body(g, buf_len(&g->body) + bytes.len)) {
+    if (!wire_gather(g->wire, buf_len(&g->body) + bytes.len)) {
         return ERR_FULL;
     }
     if (buf_append(&g->body, bytes.ptr, bytes.len) == 0) {
         return 0;
     }
-    if (g->limits.memory != NULL) {
-        g->limits.memory->large_messages++;
+    if (g->memory != NULL) {
+        g->memory->large_messages++;
     }
     return ERR_TOO_BIG;
 }
@@ -175,10 +146,18 @@ void gateway_call(struct gateway *g, const char *const *metadata)
     drop_body(g);
 }
 
+static void end_message(struct gateway *g)
+{
+    json_writer_free(g->writer);
+    g->writer = NULL;
+    g->in_message = false;
+}
+
 void gateway_cancel(struct gateway *g)
 {
     struct wire_call *call = g->call;
 
+    end_message(g);
     if (call != NULL) {
         g->call = NULL;
         wire_forget(call);
@@ -186,13 +165,6 @@ void gateway_cancel(struct gateway *g)
 }
 
 /* ---- the reply ---- */
-
-static enum gateway_step give(const struct gateway *g, enum gateway_step step, int status,
-                              struct gateway_reply *out)
-{
-    *out = (struct gateway_reply){.status = status, .json = buf_slice(&g->json)};
-    return step;
-}
 
 /* Streams nest their errors. Old and new versions of grpc-gateway call the code
  * differently.
@@ -202,83 +174,88 @@ static enum gateway_step give_error(struct gateway *g, int code, const char *tex
 {
     bool nested = g->path->kind != GATEWAY_UNARY;
     int status = code >= 0 && code < GRPC_NCODES ? http_status[code] : HTTP_INTERNAL;
-    enum gateway_step step = g->streaming ? GATEWAY_PIECE : GATEWAY_ANSWER;
 
-    buf_clear(&g->json);
-    buf_printf(&g->json, "{\"error\":");
+    buf_printf(&out->json, "{\"error\":");
     if (nested) {
-        buf_printf(&g->json, "{\"grpc_code\":%d,\"http_code\":%d", code, status);
+        buf_printf(&out->json, "{\"grpc_code\":%d,\"http_code\":%d", code, status);
     } else {
-        json_write_text(text, &g->json);
+        json_write_text(text, &out->json);
     }
-    buf_printf(&g->json, ",\"code\":%d,\"message\":", code);
-    json_write_text(text, &g->json);
-    buf_printf(&g->json, nested ? "}}\n" : "}");
+    buf_printf(&out->json, ",\"code\":%d,\"message\":", code);
+    json_write_text(text, &out->json);
+    buf_printf(&out->json, nested ? "}}\n" : "}");
     gateway_cancel(g); /* text was the call's */
-    return give(g, step, status, out);
+    out->status = status;
+    return g->streaming ? GATEWAY_PIECE : GATEWAY_ANSWER;
 }
 
-/* Writes a reply to json. */
-static int convert(struct gateway *g, struct slice message, struct err *err)
+/* Converts what is queued of the current message. A message that is queued whole becomes
+ * one piece: some clients of streams parse each HTTP chunk as a message. */
+static int convert(struct gateway *g, struct buf *json)
 {
-    struct arena arena = {.max = JSON_GROWTH * LIMIT_JSON_REPLY};
-    const ProtobufCMessage *reply = NULL;
     bool in_result = g->path->kind != GATEWAY_UNARY;
-    int rc = ERR_TOO_BIG;
+    struct slice queued = wire_unread(g->call);
+    struct slice rest = queued;
+    int rc;
 
-    buf_clear(&g->json);
-    if (message.len <= LIMIT_JSON_REPLY) {
-        reply = api_decode_own(gateway_method(g->path)->output, message, &arena, err);
+    if (in_result && !g->in_message) {
+        buf_printf(json, "{\"result\":");
     }
-    if (reply != NULL) {
-        buf_printf(&g->json, in_result ? "{\"result\":" : "");
-        rc = json_write_message(reply, &g->json);
+    g->in_message = true;
+    rc = json_writer_feed(g->writer, &rest, json, LIMIT_JSON_PIECE);
+    wire_drop(g->call, queued.len - rest.len);
+    if (json_writer_done(g->writer)) {
+        buf_printf(json, in_result ? "}\n" : "");
+        end_message(g);
     }
-    if (rc == 0) {
-        rc = buf_append(&g->json, "}\n", in_result ? 2 : 0);
-    }
-    arena_wipe(&arena);
-    arena_close(&arena);
-    return rc == 0 ? 0
-                   : err_set(err, rc,
-                             "kvd: a reply of %zu bytes is too large for JSON; request "
-                             "fewer keys with limit",
-                             message.len);
+    return rc;
+}
+
+/* The one message of a unary call is valid once the call has succeeded. The exception is
+ * a message that is sent in parts, after whose beginning the call cannot fail. */
+static bool is_provisional(const struct gateway *g)
+{
+    return g->path->kind == GATEWAY_UNARY && !g->in_message &&
+           wire_unread(g->call).len >= g->size;
 }
 
 enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
 {
-    struct err err = g->refused;
-    struct slice message;
-    const char *text;
-    int code;
+    const char *text = NULL;
+    int code = GRPC_OK;
+    bool ended;
 
-    g->refused.code = 0;
-    if (err.code != 0) {
-        return give_error(g, GRPC_INVALID_ARGUMENT, err.text, out);
+    *out = (struct gateway_reply){.status = 200,
+                                  .json = BUF_INIT(LIMIT_JSON_PIECE + JSON_WRITER_SLACK)};
+    if (g->refused.code != 0) {
+        g->refused.code = 0;
+        return give_error(g, GRPC_INVALID_ARGUMENT, g->refused.text, out);
     }
     if (g->call == NULL) {
         return GATEWAY_END; /* behind an error */
     }
-    if (wire_next(g->call, &message)) {
-        if (convert(g, message, &err) != 0) {
-            return give_error(g, GRPC_RESOURCE_EXHAUSTED, err.text, out);
+    ended = wire_outcome(g->call, &code, &text);
+    if (g->writer == NULL && wire_next(g->call, &g->size)) {
+        g->writer = json_writer_new(gateway_method(g->path)->output, g->size);
+    }
+    if (g->writer != NULL && (!is_provisional(g) || (ended && code == GRPC_OK))) {
+        if (convert(g, &out->json) != 0) {
+            buf_clear(&out->json);
+            return give_error(g, GRPC_INTERNAL, "kvd: the response is malformed", out);
         }
-        wire_drop(g->call);
-        if (g->path->kind != GATEWAY_UNARY) {
+        if (g->streaming || g->writer != NULL || g->path->kind != GATEWAY_UNARY) {
             g->streaming = true;
-            return give(g, GATEWAY_PIECE, 200, out);
+            return buf_len(&out->json) > 0 ? GATEWAY_PIECE : GATEWAY_WAITS;
         }
     }
-    /* The one message of a unary call counts once the call has ended well. */
-    if (!wire_outcome(g->call, &code, &text)) {
+    if (!ended) {
         return GATEWAY_WAITS;
     }
     if (code != GRPC_OK) {
         return give_error(g, code, text, out);
     }
     gateway_cancel(g);
-    return give(g, g->streaming ? GATEWAY_END : GATEWAY_ANSWER, 200, out);
+    return g->streaming ? GATEWAY_END : GATEWAY_ANSWER;
 }
 
 /* ---- public ---- */
@@ -288,10 +265,9 @@ struct gateway *gateway_open(const struct wire_limits *limits,
 {
     struct gateway *g = mem_zero(sizeof(*g));
 
-    g->limits = *limits;
+    g->memory = limits->memory;
     g->wire = wire_open_inside(limits, events, owner);
     buf_init(&g->body, limits->message_bytes / 3 * 4 + BODY_OVERHEAD);
-    buf_init(&g->json, JSON_GROWTH * LIMIT_JSON_REPLY);
     return g;
 }
 
@@ -302,9 +278,7 @@ void gateway_close(struct gateway *g)
     }
     gateway_cancel(g);
     drop_body(g);
-    gateway_hold(g, 0);
     wire_close(g->wire);
     buf_close(&g->body);
-    buf_close(&g->json);
     free(g);
 }

@@ -1,6 +1,7 @@
 /* The JSON gateway for one HTTP/1.1 connection; performs no I/O. Each request becomes an
  * in-process gRPC call (wire.h, "without HTTP/2"), so validation, permissions, limits and
- * metrics are the same as for gRPC.
+ * metrics are the same as for gRPC. A reply stays in the call's queue until gateway_next
+ * converts it, so flow control is the same too.
  *
  * Call gateway_begin, gateway_body for each part of the body, and gateway_call; then call
  * gateway_next until the last reply. gateway_body fails if the body is too large or
@@ -31,21 +32,18 @@ void gateway_call(struct gateway *gateway, const char *const *metadata);
 enum gateway_step {
     GATEWAY_WAITS,  /* nothing yet */
     GATEWAY_ANSWER, /* a complete response with an HTTP status */
-    GATEWAY_PIECE,  /* part of a stream with status 200 */
-    GATEWAY_END,    /* of the stream */
+    GATEWAY_PIECE,  /* part of a stream or of a large response, with status 200 */
+    GATEWAY_END,    /* of the pieces */
 };
 
 struct gateway_reply {
     int status;
-    struct slice json; /* borrowed until the next call of a function of the gateway */
+    struct buf json; /* the caller closes it, after every step */
 };
 
 enum gateway_step gateway_next(struct gateway *gateway, struct gateway_reply *out);
 
 /* Cancels the current call, if any. */
 void gateway_cancel(struct gateway *gateway);
-
-/* Accounts for reply bytes that the client has not read, as for gRPC replies. */
-void gateway_hold(struct gateway *gateway, size_t bytes);
 
 #endif

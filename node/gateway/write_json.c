@@ -1,204 +1,328 @@
+/* Each step converts one token: a field's tag with its number or length, a part of a
+ * string, or the end of a message. The open messages are kept on a stack, so the
+ * conversion can stop between any two steps. Encoding: protobuf.dev, "Encoding". */
 #include "node/gateway/write_json.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <openssl/evp.h>
 
-#include "api/field_size.h"
+#include "base/check.h"
 #include "base/err.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "base/varint.h"
 
-/* Once something finds no room, rc says so. */
-struct writer {
-    struct buf *out;
-    int rc;
+#define DEPTH_MAX   (LIMIT_MESSAGE_DEPTH + 8) /* a reply wraps what was requested */
+#define STRING_PART (48 * KIB)                /* a multiple of 3, for base64 */
+
+enum step { STEP_DONE, STEP_NEEDS_INPUT, STEP_MALFORMED };
+
+/* A message whose end has not been reached. */
+struct level {
+    const ProtobufCMessageDescriptor *type;
+    const ProtobufCFieldDescriptor *last; /* written; NULL: none yet */
+    size_t end;
 };
 
-static void put(struct writer *w, const char *bytes, size_t len)
+struct json_writer {
+    struct buf *out;
+    size_t at; /* bytes converted */
+    bool begun;
+    /* A string, packed numbers or an unknown field (NULL) continue up to run_end. */
+    const ProtobufCFieldDescriptor *run;
+    size_t run_end;
+    int depth;
+    struct level levels[DEPTH_MAX];
+};
+
+/* ---- output ---- */
+
+static void put(struct buf *out, const void *bytes, size_t len)
 {
-    if (w->rc == 0) {
-        w->rc = buf_append(w->out, bytes, len);
-    }
+    CHECK(buf_append(out, bytes, len) == 0);
 }
 
-static void put_str(struct writer *w, const char *text)
+static void put_str(struct buf *out, const char *text)
 {
-    put(w, text, strlen(text));
+    put(out, text, strlen(text));
 }
 
-static void put_text(struct writer *w, const char *text)
+static void put_escaped(struct buf *out, struct slice text)
 {
-    char code[16];
+    size_t from = 0;
 
-    put(w, "\"", 1);
-    while (*text != '\0') {
-        size_t plain = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        char code[8];
 
-        while ((uint8_t)text[plain] >= 0x20 && text[plain] != '"' &&
-               text[plain] != '\\') {
-            plain++;
+        if (text.ptr[i] < 0x20 || text.ptr[i] == '"' || text.ptr[i] == '\\') {
+            put(out, text.ptr + from, i - from);
+            snprintf(code, sizeof(code), "\\u%04x", text.ptr[i]);
+            put_str(out, code);
+            from = i + 1;
         }
-        put(w, text, plain);
-        text += plain;
-        if (*text != '\0') {
-            snprintf(code, sizeof(code), "\\u%04x", (unsigned char)*text++);
-            put_str(w, code);
-        }
     }
-    put(w, "\"", 1);
+    put(out, text.ptr + from, text.len - from);
 }
 
-static void put_bytes(struct writer *w, const ProtobufCBinaryData *bytes)
+static void put_base64(struct buf *out, struct slice bytes)
 {
-    size_t len = (bytes->len + 2) / 3 * 4;
-    uint8_t *room;
+    size_t len = (bytes.len + 2) / 3 * 4;
+    uint8_t *room = buf_reserve(out, len + 1); /* and a final NUL */
 
-    put(w, "\"", 1);
-    room = w->rc == 0 ? buf_reserve(w->out, len + 1) : NULL; /* and a final NUL */
-    if (room == NULL) {
-        w->rc = ERR_TOO_BIG;
-        return;
-    }
-    if (bytes->len > 0) {
-        EVP_EncodeBlock(room, bytes->data, (int)bytes->len);
-        buf_commit(w->out, len);
-    }
-    put(w, "\"", 1);
+    CHECK(room != NULL);
+    EVP_EncodeBlock(room, bytes.ptr, (int)bytes.len);
+    buf_commit(out, len);
 }
 
-static void put_enum(struct writer *w, const ProtobufCEnumDescriptor *type, int value)
+static void put_number(struct buf *out, const ProtobufCFieldDescriptor *field,
+                       uint64_t value)
 {
-    const ProtobufCEnumValue *known = protobuf_c_enum_descriptor_get_value(type, value);
-    char number[16];
-
-    if (known != NULL) {
-        put_text(w, known->name);
-    } else {
-        snprintf(number, sizeof(number), "%d", value);
-        put_str(w, number);
-    }
-}
-
-static void put_message(struct writer *w, const ProtobufCMessage *message);
-
-static void put_value(struct writer *w, const ProtobufCFieldDescriptor *field,
-                      const void *at)
-{
+    const ProtobufCEnumValue *name =
+        field->type == PROTOBUF_C_TYPE_ENUM
+            ? protobuf_c_enum_descriptor_get_value(field->descriptor, (int)value)
+            : NULL;
     char number[32];
 
+    if (name != NULL) {
+        json_write_text(name->name, out);
+        return;
+    }
     switch (field->type) {
     case PROTOBUF_C_TYPE_BOOL:
-        put_str(w, *(const protobuf_c_boolean *)at ? "true" : "false");
+        put_str(out, value != 0 ? "true" : "false");
         return;
     case PROTOBUF_C_TYPE_ENUM:
-        put_enum(w, field->descriptor, *(const int *)at);
-        return;
-    case PROTOBUF_C_TYPE_STRING:
-        put_text(w, *(const char *const *)at);
-        return;
-    case PROTOBUF_C_TYPE_BYTES:
-        put_bytes(w, at);
-        return;
-    case PROTOBUF_C_TYPE_MESSAGE:
-        put_message(w, *(const ProtobufCMessage *const *)at);
-        return;
     case PROTOBUF_C_TYPE_INT32:
-        snprintf(number, sizeof(number), "%" PRId32, *(const int32_t *)at);
+        snprintf(number, sizeof(number), "%" PRId32, (int32_t)value);
         break;
     case PROTOBUF_C_TYPE_UINT32:
-        snprintf(number, sizeof(number), "%" PRIu32, *(const uint32_t *)at);
+        snprintf(number, sizeof(number), "%" PRIu32, (uint32_t)value);
         break;
     case PROTOBUF_C_TYPE_INT64:
-        snprintf(number, sizeof(number), "\"%" PRId64 "\"", *(const int64_t *)at);
+        snprintf(number, sizeof(number), "\"%" PRId64 "\"", (int64_t)value);
         break;
     default: /* a test looks for types that are not here */
-        snprintf(number, sizeof(number), "\"%" PRIu64 "\"", *(const uint64_t *)at);
+        snprintf(number, sizeof(number), "\"%" PRIu64 "\"", value);
         break;
     }
-    put_str(w, number);
+    put_str(out, number);
 }
 
-static bool is_there(const ProtobufCFieldDescriptor *field, const char *message)
+static bool is_repeated(const ProtobufCFieldDescriptor *field)
 {
-    const void *at = message + field->offset;
-
-    if (field->label == PROTOBUF_C_LABEL_REPEATED) {
-        return *(const size_t *)(message + field->quantifier_offset) > 0;
-    }
-    if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
-        return *(const uint32_t *)(message + field->quantifier_offset) == field->id;
-    }
-    switch (field->type) {
-    case PROTOBUF_C_TYPE_BOOL:
-        return *(const protobuf_c_boolean *)at;
-    case PROTOBUF_C_TYPE_STRING:
-        return *(const char *const *)at != NULL && **(const char *const *)at != '\0';
-    case PROTOBUF_C_TYPE_BYTES:
-        return ((const ProtobufCBinaryData *)at)->len > 0;
-    case PROTOBUF_C_TYPE_MESSAGE:
-        return *(const ProtobufCMessage *const *)at != NULL;
-    case PROTOBUF_C_TYPE_INT32:
-    case PROTOBUF_C_TYPE_UINT32:
-    case PROTOBUF_C_TYPE_ENUM:
-        return *(const uint32_t *)at != 0;
-    default:
-        return *(const uint64_t *)at != 0;
-    }
+    return field != NULL && field->label == PROTOBUF_C_LABEL_REPEATED;
 }
 
-static void put_field(struct writer *w, const ProtobufCFieldDescriptor *field,
-                      const char *message)
+/* Writes what precedes a value of the field. */
+static void begin_value(struct json_writer *w, const ProtobufCFieldDescriptor *field)
 {
-    const char *items;
-    size_t n;
+    struct level *level = &w->levels[w->depth - 1];
 
-    if (field->label != PROTOBUF_C_LABEL_REPEATED) {
-        put_value(w, field, message + field->offset);
+    if (level->last == field && is_repeated(field)) {
+        put_str(w->out, ",");
         return;
     }
-    items = *(const char *const *)(message + field->offset);
-    n = *(const size_t *)(message + field->quantifier_offset);
-    put(w, "[", 1);
-    for (size_t i = 0; i < n && w->rc == 0; i++) {
-        put(w, ",", i > 0);
-        put_value(w, field, items + i * field_size(field));
+    if (level->last != NULL) {
+        put_str(w->out, is_repeated(level->last) ? "]," : ",");
     }
-    put(w, "]", 1);
+    json_write_text(field->name, w->out);
+    put_str(w->out, is_repeated(field) ? ":[" : ":");
+    level->last = field;
 }
 
-/* Recursion is bounded: whoever decoded the message looked at its depth. */
-static void put_message(struct writer *w, const ProtobufCMessage *message)
+/* ---- input ---- */
+
+static bool is_string(const ProtobufCFieldDescriptor *field)
 {
-    const ProtobufCMessageDescriptor *type = message->descriptor;
-    bool first = true;
+    return field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES;
+}
 
-    put(w, "{", 1);
-    for (unsigned i = 0; i < type->n_fields; i++) {
-        const ProtobufCFieldDescriptor *field = &type->fields[i];
+static bool is_number(const ProtobufCFieldDescriptor *field)
+{
+    return !is_string(field) && field->type != PROTOBUF_C_TYPE_MESSAGE;
+}
 
-        if (is_there(field, (const char *)message)) {
-            put(w, ",", !first);
-            put_text(w, field->name);
-            put(w, ":", 1);
-            put_field(w, field, (const char *)message);
-            first = false;
+/* value is a number, or the length of a string. */
+static bool is_omitted(const ProtobufCFieldDescriptor *field, uint64_t value)
+{
+    return value == 0 && !is_repeated(field) && field->type != PROTOBUF_C_TYPE_MESSAGE &&
+           (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0;
+}
+
+/* Reads at offset *len and advances that. The number must end within left bytes. */
+static enum step read_varint(struct slice bytes, size_t left, size_t *len,
+                             uint64_t *value)
+{
+    *value = 0;
+    for (unsigned i = 0; i < VARINT_MAX && *len < left; i++) {
+        if (*len == bytes.len) {
+            return STEP_NEEDS_INPUT;
+        }
+        *value |= (uint64_t)(bytes.ptr[*len] & 0x7f) << 7 * i;
+        if (bytes.ptr[(*len)++] < 0x80) {
+            return STEP_DONE;
         }
     }
-    put(w, "}", 1);
+    return STEP_MALFORMED;
 }
 
-int json_write_message(const ProtobufCMessage *message, struct buf *out)
+static void advance(struct json_writer *w, struct slice *bytes, size_t len)
 {
-    struct writer w = {.out = out};
-
-    put_message(&w, message);
-    return w.rc;
+    w->at += len;
+    *bytes = slice_of(bytes->ptr + len, bytes->len - len);
 }
 
-int json_write_text(const char *text, struct buf *out)
-{
-    struct writer w = {.out = out};
+/* ---- steps ---- */
 
-    put_text(&w, text);
-    return w.rc;
+static enum step convert_packed(struct json_writer *w, struct slice *bytes)
+{
+    size_t len = 0;
+    uint64_t value;
+    enum step step = read_varint(*bytes, w->run_end - w->at, &len, &value);
+
+    if (step == STEP_DONE) {
+        begin_value(w, w->run);
+        put_number(w->out, w->run, value);
+        advance(w, bytes, len);
+    }
+    return step;
+}
+
+static enum step convert_run(struct json_writer *w, struct slice *bytes)
+{
+    size_t left = w->run_end - w->at;
+    struct slice part = slice_of(bytes->ptr, u64_min(bytes->len, STRING_PART));
+
+    if (w->run != NULL && is_number(w->run)) {
+        return convert_packed(w, bytes);
+    }
+    part.len = part.len >= left ? left : part.len / 3 * 3;
+    if (part.len == 0) {
+        return STEP_NEEDS_INPUT;
+    }
+    if (w->run != NULL) {
+        (w->run->type == PROTOBUF_C_TYPE_BYTES ? put_base64 : put_escaped)(w->out, part);
+        put(w->out, "\"", part.len == left);
+    }
+    advance(w, bytes, part.len);
+    return STEP_DONE;
+}
+
+/* Begins a value of len bytes. */
+static enum step begin_delimited(struct json_writer *w,
+                                 const ProtobufCFieldDescriptor *field, uint64_t len)
+{
+    if (len > w->levels[w->depth - 1].end - w->at) {
+        return STEP_MALFORMED;
+    }
+    if (field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE) {
+        if (w->depth == DEPTH_MAX) {
+            return STEP_MALFORMED;
+        }
+        begin_value(w, field);
+        put_str(w->out, "{");
+        w->levels[w->depth++] =
+            (struct level){.type = field->descriptor, .end = w->at + len};
+        return STEP_DONE;
+    }
+    if (field != NULL && is_string(field) && !is_omitted(field, len)) {
+        begin_value(w, field);
+        put_str(w->out, len > 0 ? "\"" : "\"\"");
+    }
+    w->run = field;
+    w->run_end = w->at + len;
+    return STEP_DONE;
+}
+
+static enum step convert_field(struct json_writer *w, struct slice *bytes)
+{
+    const struct level *level = &w->levels[w->depth - 1];
+    const ProtobufCFieldDescriptor *field;
+    size_t len = 0;
+    uint64_t tag;
+    uint64_t value = 0;
+    enum step step = read_varint(*bytes, level->end - w->at, &len, &tag);
+
+    if (step == STEP_DONE) {
+        step = read_varint(*bytes, level->end - w->at, &len, &value);
+    }
+    if (step != STEP_DONE) {
+        return step;
+    }
+    advance(w, bytes, len);
+    field = protobuf_c_message_descriptor_get_field(level->type, (unsigned)(tag >> 3));
+    if ((tag & 7) == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED) {
+        return begin_delimited(w, field, value);
+    }
+    if ((tag & 7) != PROTOBUF_C_WIRE_TYPE_VARINT ||
+        (field != NULL && !is_number(field))) {
+        return STEP_MALFORMED;
+    }
+    if (field != NULL && !is_omitted(field, value)) {
+        begin_value(w, field);
+        put_number(w->out, field, value);
+    }
+    return STEP_DONE;
+}
+
+static enum step convert(struct json_writer *w, struct slice *bytes)
+{
+    const struct level *level = &w->levels[w->depth - 1];
+
+    if (!w->begun) {
+        w->begun = true;
+        put_str(w->out, "{");
+    }
+    if (w->at < w->run_end) {
+        return convert_run(w, bytes);
+    }
+    if (w->at < level->end) {
+        return convert_field(w, bytes);
+    }
+    put_str(w->out, is_repeated(level->last) ? "]}" : "}");
+    w->depth--;
+    return STEP_DONE;
+}
+
+/* ---- public ---- */
+
+struct json_writer *json_writer_new(const ProtobufCMessageDescriptor *type, size_t size)
+{
+    struct json_writer *w = mem_zero(sizeof(*w));
+
+    w->levels[w->depth++] = (struct level){.type = type, .end = size};
+    return w;
+}
+
+void json_writer_free(struct json_writer *w)
+{
+    free(w);
+}
+
+int json_writer_feed(struct json_writer *w, struct slice *bytes, struct buf *out,
+                     size_t max)
+{
+    enum step step = STEP_DONE;
+
+    w->out = out;
+    while (step == STEP_DONE && w->depth > 0 && buf_len(out) < max) {
+        step = convert(w, bytes);
+    }
+    return step == STEP_MALFORMED ? ERR_INVALID : 0;
+}
+
+bool json_writer_done(const struct json_writer *w)
+{
+    return w->depth == 0;
+}
+
+void json_write_text(const char *text, struct buf *out)
+{
+    put_str(out, "\"");
+    put_escaped(out, slice_str(text));
+    put_str(out, "\"");
 }

@@ -75,13 +75,12 @@ struct conn {
     size_t n_sniffed;    /* bytes of the preface seen */
     uint64_t n_received; /* bytes in all */
     uint64_t n_sent;     /* the same, given to the stream */
-    size_t n_long_reads;
-    size_t n_watchers;
-    bool paused;       /* reading */
+    struct flow flow;
+    struct wire_limits limits; /* of its wires */
+    bool paused;               /* reading */
     bool ended;        /* the client will send nothing more, and drained is not told */
     uint64_t since_ms; /* accepted */
-    uint64_t n_moved;  /* bytes received, sent and taken, when all was well ... */
-    uint64_t moved_ms; /* ... at the last tick that found it so */
+    uint64_t n_ticked; /* n_received at the last tick */
 };
 
 /* Where clients come in. */
@@ -231,7 +230,7 @@ static void feed_http2(struct conn *conn, struct slice bytes)
 static void become_http2(struct conn *conn, struct slice rest)
 {
     conn_move(conn, CONN_HTTP2);
-    conn->wire = wire_open(WIRE_SERVER, &conn->conns->options.limits, &wire_events, conn);
+    conn->wire = wire_open(WIRE_SERVER, &conn->limits, &wire_events, conn);
     feed_http2(conn, slice_of(PREFACE, PREFACE_LEN));
     if (conn->state == CONN_HTTP2 && rest.len > 0) {
         feed_http2(conn, rest);
@@ -242,7 +241,7 @@ static struct http1 *open_http1(struct conn *conn)
 {
     const struct conns_options *options = &conn->conns->options;
     struct gateway *gateway = options->json && conn->use == CONN_FOR_ALL
-                                  ? gateway_open(&options->limits, &wire_events, conn)
+                                  ? gateway_open(&conn->limits, &wire_events, conn)
                                   : NULL;
 
     return http1_open(options->pages, options->node, gateway, mark, conn,
@@ -384,6 +383,7 @@ static void conn_free(struct conn *conn, bool abort)
     if (conn->http1 != NULL) {
         http1_close(conn->http1);
     }
+    flow_close(&conn->flow);
     conn_net(conn)->close(conn->stream, abort);
     buf_close(&conn->early);
     list_del(&conn->marked);
@@ -433,6 +433,14 @@ static bool has_room(const struct conn *conn)
     return backlog < (conn->ended ? LIMIT_LAST_BYTES : STREAM_LOW);
 }
 
+static void count_buffered(struct conn *conn)
+{
+    size_t http =
+        conn->http1 != NULL ? http1_buffered(conn->http1) : webs_buffered(&conn->webs);
+
+    flow_set_buffered(&conn->flow, http + conn_net(conn)->backlog(conn->stream));
+}
+
 /* One write at most; true when there is more to say. */
 static bool conn_write(struct conn *conn)
 {
@@ -448,6 +456,7 @@ static bool conn_write(struct conn *conn)
         conn->n_sent += bytes.len;
         conn_net(conn)->write(conn->stream, bytes);
     }
+    count_buffered(conn);
     return more;
 }
 
@@ -495,6 +504,7 @@ static void conn_give_way(struct conn *conn)
 static bool make_place(struct conns *conns, struct stream *stream)
 {
     struct place *idle;
+    struct flow *excess;
 
     if (conns->places.n < conns->places.n_max) {
         return true;
@@ -503,10 +513,13 @@ static bool make_place(struct conns *conns, struct stream *stream)
     limits_refuse(&conns->options.metrics->limits, LIMIT_KIND_CONNECTIONS);
     idle = places_find_idle(&conns->places,
                             conns->options.env->net->ops->peer_address(stream));
+    excess = flow_find_excess(conns->options.accounts, conns->places.n_max);
     if (idle != NULL) {
         conn_give_way(container_of(idle, struct conn, place));
+    } else if (excess != NULL) {
+        conn_give_way(container_of(excess, struct conn, flow));
     }
-    return idle != NULL;
+    return idle != NULL || excess != NULL;
 }
 
 static void conn_accepted(void *owner, struct stream *stream)
@@ -525,7 +538,9 @@ static void conn_accepted(void *owner, struct stream *stream)
     conn->use = door->use;
     conn->stream = stream;
     conn->since_ms = conns_now_ms(conns);
-    conn->moved_ms = conn->since_ms;
+    conn->limits = conns->options.limits;
+    conn->limits.client = &conn->flow.client;
+    flow_open(&conn->flow, conn->limits.memory, conn->since_ms);
     list_init(&conn->marked);
     webs_init(&conn->webs, conns->options.env);
     buf_init(&conn->early, 2 * LIMIT_CLIENT_SMALL);
@@ -543,35 +558,21 @@ static bool is_shaking_hands(const struct conn *conn)
            (conn->state == CONN_HTTP2 && conn->n_received < PREFACE_LEN + FRAME_HEAD_LEN);
 }
 
-/* Why a client that hardly takes or gives anything is not borne any longer, or NULL. */
-static const char *why_stalled(struct conn *conn, uint64_t now_ms)
-{
-    size_t backlog = conn_net(conn)->backlog(conn->stream);
-    uint64_t n_moved = conn->n_received + 2 * conn->n_sent - backlog;
-    bool hoards = conn->state == CONN_HTTP2 && wire_hoards(conn->wire);
-
-    if ((backlog == 0 && !hoards) || n_moved - conn->n_moved > LIMIT_CLIENT_SMALL) {
-        conn->n_moved = n_moved;
-        conn->moved_ms = now_ms;
-    }
-    if (backlog > 0 && now_ms - conn->moved_ms >= LIMIT_STALLED_MS) {
-        return "the client has read almost none of its responses for two minutes";
-    }
-    if (hoards && now_ms - conn->moved_ms >= LIMIT_HOARD_MS) {
-        return "the client is too slow to send requests or read responses, and other "
-               "clients need the memory";
-    }
-    return NULL;
-}
-
 static void conn_tick(struct conn *conn, uint64_t now_ms)
 {
+    size_t backlog = conn_net(conn)->backlog(conn->stream);
     const char *stalled;
 
     if (conn->state == CONN_GONE) {
         return;
     }
-    stalled = why_stalled(conn, now_ms);
+    if (conn->wire != NULL && conn->n_ticked == conn->n_received) {
+        wire_trim(conn->wire);
+    }
+    conn->n_ticked = conn->n_received;
+    count_buffered(conn);
+    stalled = flow_why_stalled(&conn->flow, conn->n_received + 2 * conn->n_sent - backlog,
+                               backlog, now_ms);
     if (stalled != NULL) {
         metrics_add(conn->conns->options.metrics, METRIC_CLIENT_REFUSED, 1);
         conn_log(conn->conns, "closing a client connection", conn_address(conn), stalled);
@@ -672,14 +673,9 @@ bool conn_is_up(const struct conn *conn)
     return conn->state == CONN_HTTP2 || conn->state == CONN_HTTP1;
 }
 
-size_t conn_count_long_reads(struct conn *conn, int more)
+struct flow *conn_flow(struct conn *conn)
 {
-    return conn->n_long_reads += (size_t)more;
-}
-
-size_t conn_count_watchers(struct conn *conn, int more)
-{
-    return conn->n_watchers += (size_t)more;
+    return &conn->flow;
 }
 
 /* Clients that did not answer the goodbye are not waited for: their open calls are. */
@@ -703,6 +699,8 @@ static bool asks_for_page(const struct conn *conn)
 
 void conns_flush(struct conns *conns)
 {
+    const struct pool *unsent = &conns->options.limits.memory->unsent;
+    size_t held = unsent->held;
     size_t n_pages = 0;
     struct list batch;
 
@@ -721,7 +719,9 @@ void conns_flush(struct conns *conns)
             conn_flush(conn);
         }
     }
-    if (!list_empty(&conns->marked)) {
+    /* Calls may be waiting for the memory that was released. */
+    if (!list_empty(&conns->marked) ||
+        (held > LIMIT_CLIENT_SMALL && unsent->held < held)) {
         conns->options.env->ops->wake(conns->options.env);
     }
 }
@@ -740,7 +740,7 @@ void conns_woke(struct conns *conns, uint64_t now_ms)
         struct conn *conn = container_of(item, struct conn, place.link);
 
         conn->since_ms = now_ms;
-        conn->moved_ms = now_ms;
+        flow_woke(&conn->flow, now_ms);
         webs_woke(&conn->webs, now_ms);
         if (conn->http1 != NULL) {
             http1_woke(conn->http1, now_ms);

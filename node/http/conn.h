@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "base/env.h"
+#include "node/http/flow.h"
 #include "node/http/http1.h"
 #include "node/metrics/metrics.h"
 #include "wire/wire.h"
@@ -36,7 +37,8 @@ struct conns_options {
     struct env *env;
     bool json;                 /* HTTP/1.1 clients may make calls, in JSON */
     struct metrics *metrics;   /* the node's */
-    struct wire_limits limits; /* of each HTTP/2 connection */
+    struct wire_limits limits; /* of each connection; with memory */
+    const struct accounts *accounts;
 };
 
 struct conns *conns_open(const struct conns_options *options);
@@ -68,10 +70,7 @@ bool conn_peer_is_privileged(const struct conn *conn);
 /* False while the connection ends: calls that end then were not taken back one by one. */
 bool conn_is_up(const struct conn *conn);
 
-/* Counts its long reads that wait for their turn or have it, and the watchers of all its
- * streams: so many more, or less. Returns how many there are then. */
-size_t conn_count_long_reads(struct conn *conn, int more);
-size_t conn_count_watchers(struct conn *conn, int more);
+struct flow *conn_flow(struct conn *conn);
 
 /* Writes what was marked, once per connection; then frees connections that ended. */
 void conns_flush(struct conns *conns);

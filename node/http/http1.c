@@ -22,8 +22,6 @@
 #include "node/gateway/gateway.h"
 #include "node/http/headers.h"
 
-#define JSON_TEXT_MAX (8 * LIMIT_JSON_REPLY) /* of a message */
-
 struct http1 {
     llhttp_t parser;
     const struct http1_pages *pages;
@@ -209,26 +207,31 @@ static void end_call(struct http1 *http1, uint64_t now_ms)
 /* Takes what the call gives until there is enough for one collection. */
 static void take_replies(struct http1 *http1, size_t max, uint64_t now_ms)
 {
-    while (http1->calling && buf_len(&http1->output) < max) {
+    enum gateway_step step = GATEWAY_PIECE;
+
+    while (http1->calling && step != GATEWAY_WAITS && buf_len(&http1->output) < max) {
         struct gateway_reply reply;
 
-        switch (gateway_next(http1->gateway, &reply)) {
+        step = gateway_next(http1->gateway, &reply);
+        switch (step) {
         case GATEWAY_WAITS:
-            return;
+            break;
         case GATEWAY_ANSWER:
             put_status(http1, reply.status, "application/json");
-            put_body(http1, reply.status, reply.json, false, http1->keep_alive);
+            put_body(http1, reply.status, buf_slice(&reply.json), false,
+                     http1->keep_alive);
             end_call(http1, now_ms);
-            return;
+            break;
         case GATEWAY_PIECE:
-            put_piece(http1, reply.json);
+            put_piece(http1, buf_slice(&reply.json));
             break;
         case GATEWAY_END:
             buf_printf(&http1->output, has_chunks(http1) ? "0\r\n\r\n" : "");
             http1->closing = http1->closing || !http1->keep_alive;
             end_call(http1, now_ms);
-            return;
+            break;
         }
+        buf_close(&reply.json);
     }
 }
 
@@ -516,7 +519,7 @@ struct http1 *http1_open(const struct http1_pages *pages, struct node *node,
     http1->owner = owner;
     http1->since_ms = now_ms;
     http1->input = BUF_SECRET(LIMIT_HTTP1_INPUT);
-    buf_init(&http1->output, 2 * PAGE_BYTES_MAX + JSON_TEXT_MAX);
+    buf_init(&http1->output, 2 * PAGE_BYTES_MAX + 2 * LIMIT_JSON_PIECE);
     return http1;
 }
 
@@ -577,11 +580,13 @@ bool http1_collect(struct http1 *http1, struct buf *out, size_t max, uint64_t no
     buf_consume(&http1->output, len);
     go_on(http1, now_ms);
     buf_trim(&http1->output, 0);
-    if (http1->gateway != NULL) {
-        gateway_hold(http1->gateway, buf_len(&http1->output));
-    }
     /* A call that filled this collection may have more. */
     return http1->asked || buf_len(&http1->output) > 0 || (http1->calling && len == max);
+}
+
+size_t http1_buffered(const struct http1 *http1)
+{
+    return buf_len(&http1->input) + buf_len(&http1->output);
 }
 
 void http1_finish(struct http1 *http1)

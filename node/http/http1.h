@@ -32,8 +32,8 @@ struct page_request {
 };
 
 struct page {
-    int status;       /* HTTP's */
-    const char *type; /* content type */
+    int status;          /* HTTP's */
+    const char *type;    /* content type */
     const char *etag;    /* or NULL */
     const char *headers; /* further lines, each with its end; or NULL */
     struct buf body;
@@ -77,6 +77,9 @@ bool http1_wants_input(const struct http1 *http1);
 /* Appends output, up to max bytes; true when there is more. Then goes on with a request
  * that waited. */
 bool http1_collect(struct http1 *http1, struct buf *out, size_t max, uint64_t now_ms);
+
+/* Bytes that wait for the client to read: output, and the requests after it. */
+size_t http1_buffered(const struct http1 *http1);
 
 /* The member stops: what was asked is still answered, then http1_done. */
 void http1_finish(struct http1 *http1);

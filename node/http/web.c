@@ -169,6 +169,16 @@ bool webs_collect(struct webs *webs, struct wire *wire, bool calls, struct buf *
     return more;
 }
 
+size_t webs_buffered(const struct webs *webs)
+{
+    size_t bytes = 0;
+
+    LIST_FOREACH (at, &webs->all) {
+        bytes += http1_buffered(container_of(at, struct web, link)->http1);
+    }
+    return bytes;
+}
+
 /* ---- time ---- */
 
 void webs_tick(struct webs *webs, uint64_t now_ms)

@@ -39,6 +39,9 @@ void webs_on_closed(void *owner, struct wire_call *call);
  * are included if calls is true. Returns true if more is pending. */
 bool webs_collect(struct webs *webs, struct wire *wire, bool calls, struct buf *out);
 
+/* The sum of http1_buffered. */
+size_t webs_buffered(const struct webs *webs);
+
 /* See http1_tick and http1_woke. */
 void webs_tick(struct webs *webs, uint64_t now_ms);
 void webs_woke(struct webs *webs, uint64_t now_ms);

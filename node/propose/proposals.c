@@ -199,10 +199,11 @@ void proposals_submit(struct proposals *m, struct proposal *op)
     list_add_tail(&m->queued, &op->place);
     want_sent(m, op->started_ms + op->max_delay_ms);
     list_add_tail(&m->ages, &op->age);
-    status = is_too_large(m, op)                                ? API_REQUEST_TOO_LARGE
-             : lacks_disk_space(m, op)                          ? API_DISK_FULL
-             : proposals_has_room(m, batch_is_renewal(command)) ? API_OK
-                                                                : API_TOO_MANY_REQUESTS;
+    status = is_too_large(m, op)       ? API_REQUEST_TOO_LARGE
+             : lacks_disk_space(m, op) ? API_DISK_FULL
+             : !op->over_share && proposals_has_room(m, batch_is_renewal(command))
+                 ? API_OK
+                 : API_TOO_MANY_REQUESTS;
     if (status != API_OK) {
         metrics_add(m->options.metrics, METRIC_PROPOSALS_FAILED, 1);
         proposals_decide(m, op, status, NULL);
@@ -373,6 +374,9 @@ static struct arena *on_find(void *owner, const Kvd__Command__Command *command)
     struct proposals *m = owner;
 
     m->applying = op_of(m, command);
+    if (m->applying != NULL && m->applying->applying != NULL) {
+        m->applying->applying(m->applying);
+    }
     return m->applying != NULL ? m->applying->arena : NULL;
 }
 

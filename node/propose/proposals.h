@@ -47,8 +47,8 @@ enum proposal_state {
     MACHINE_NSTATES,
 };
 
-/* A command on its way. The caller owns it; the machine owns everything but the first
- * four fields from submit until done, and the command too. */
+/* A command on its way. The caller owns it; the machine owns the fields from state
+ * on, from submit until done, and the command too. */
 struct proposal {
     Kvd__Command__Command *command; /* request and client are set */
     struct arena *arena;            /* the response goes here */
@@ -56,6 +56,8 @@ struct proposal {
     /* Nobody waits for it sooner than this after its submit: until then it is only sent
      * along with others. 0: it is sent at once. */
     uint64_t max_delay_ms;
+    void (*applying)(struct proposal *op); /* before the response is built; may be NULL */
+    bool over_share; /* its user has too many commands pending: it is rejected */
     enum proposal_state state;
     uint64_t started_ms;
     uint64_t term;        /* in which it was submitted; 0: in any, see resubmit.c */

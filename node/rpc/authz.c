@@ -55,6 +55,7 @@ static enum api_status status_of(const struct call *call, enum authn_verdict ver
 static void keep(struct call *call, const struct who *who)
 {
     call->user = arena_text(&call->arena, who->user);
+    call_charge(call, who->user);
     call->auth_revision = who->revision;
     call->n_voided = authn_n_voided(&call->node->authn);
 }
@@ -290,6 +291,7 @@ enum api_status authz_message(struct call *call, const char **user)
     status = status == API_OK ? count(call, who.user) : status;
     if (status == API_OK) {
         let_in(call, who.user);
+        call_charge(call, who.user);
         *user = who.user;
     }
     return status;

@@ -56,10 +56,11 @@ static struct call *call_new(struct calls *calls)
     memset(call, 0, sizeof(*call));
     call->arena = arena;
     call->arena.max = LIMIT_CALL_ARENA;
-    call->arena.reply_max = 0;
+    call->arena.reply_max = calls->response_max;
     list_init(&call->place);
     list_init(&call->inbox);
     list_init(&call->talking);
+    list_init(&call->in_line);
     kvd__command__command__init(&call->command);
     calls->n++;
     return call;
@@ -76,6 +77,7 @@ static void call_drop(struct call *call)
     CHECK(call->state == CALL_ENDED);
     list_del(&call->place);
     calls->n--;
+    account_drop(call->account);
     if (call->secret) {
         arena_wipe(&call->arena);
     }
@@ -99,6 +101,7 @@ static void call_stop(struct call *call)
     call_stop_reading(call);
     call_drop_large(call);
     call_end_scan(call);
+    reply_memory_release(call);
     list_del(&call->talking);
     guests_unregister(&call->node->authn.guests, &call->guest);
     call_place(call, &calls->all);
@@ -147,6 +150,9 @@ static void call_end(struct call *call, int code, const char *text, bool refused
     note_end(call, call->times.ended_ms, code, text, refused);
     call_stop(call);
     wire_finish(call->stream, code, text);
+    if (call->owns_reply && !call->secret) { /* the request stays, for slow_call.h */
+        arena_rewind(&call->arena, call->unbuilt);
+    }
     conn_mark(call->conn);
 }
 
@@ -175,6 +181,7 @@ static void call_begin(struct node *node, struct conn *conn, struct wire_call *s
 
     call->node = node;
     call->conn = conn;
+    call->flow = conn_flow(conn);
     call->stream = stream;
     call->holds = 1;
     call->has_leader = metadata->has_leader;
@@ -259,8 +266,6 @@ static void call_half_closed(struct call *call)
     }
     call->times.came_ms = env_mono_ms(call->node->env);
     call->arena.max = LIMIT_CALL_ARENA + LIMIT_RESPONSE_BYTES;
-    /* Only the JSON gateway makes calls from inside. */
-    call->arena.reply_max = wire_is_inside(wire_of(call->stream)) ? LIMIT_JSON_REPLY : 0;
     call_move(call, CALL_READY);
     call_place(call, &call->node->calls.ready);
 }
@@ -288,6 +293,7 @@ static void call_closed(struct call *call, bool reset)
     call->stream = NULL;
     call->token = NULL;
     call->conn = NULL;
+    call->flow = NULL;
     call_drop(call);
 }
 
@@ -312,6 +318,29 @@ const struct conn_calls call_handlers = {
 
 /* ---- what handlers do ---- */
 
+void call_charge(struct call *call, const char *user)
+{
+    struct account *latest = call->flow->account;
+
+    if (call->account != NULL) {
+        return;
+    }
+    call->account = latest != NULL && account_is_of(latest, user)
+                        ? account_hold(latest)
+                        : accounts_hold(&call->node->calls.accounts, user);
+    if (user != NULL) {
+        flow_charge(call->flow, call->account);
+    }
+}
+
+struct account *call_account(struct call *call)
+{
+    if (call->account == NULL) {
+        call->account = account_hold(&call->node->calls.accounts.anonymous);
+    }
+    return call->account;
+}
+
 void call_finish(struct call *call)
 {
     call_end(call, GRPC_OK, NULL, false);
@@ -333,6 +362,8 @@ static void note_limit(struct limits *limits, enum api_status status)
     } met[] = {
         {API_REQUEST_TOO_LARGE, LIMIT_KIND_REQUEST_BYTES},
         {API_RESPONSE_TOO_LARGE, LIMIT_KIND_REPLY_BYTES},
+        {API_RESPONSE_OVER_LIMIT, LIMIT_KIND_REPLY_BYTES},
+        {API_RESPONSE_DROPPED, LIMIT_KIND_REPLY_BYTES},
         {API_TOO_MANY_OPS, LIMIT_KIND_OPERATIONS},
         {API_NO_SPACE, LIMIT_KIND_SPACE},
         {API_AUTH_FAILED, LIMIT_KIND_WRONG_PASSWORD},
@@ -353,8 +384,11 @@ void call_fail_as(struct call *call, enum grpc_code code, enum api_status status
 
 void call_fail(struct call *call, enum api_status status)
 {
-    if (status == API_RESPONSE_TOO_LARGE && call->arena.reply_max != 0) {
-        status = API_JSON_TOO_LARGE;
+    if (status == API_RESPONSE_TOO_LARGE && call->is_applied) {
+        status = API_RESPONSE_DROPPED; /* the others mean that nothing was changed */
+    } else if (status == API_RESPONSE_TOO_LARGE &&
+               call->node->calls.response_max < LIMIT_RESPONSE_BYTES) {
+        status = API_RESPONSE_OVER_LIMIT;
     }
     call_fail_as(call, api_status_code(status), status);
 }
@@ -389,12 +423,25 @@ void call_end_late(struct call *call)
     call_fail(call, status);
 }
 
+/* The reply is about to be built. */
+static void on_applying(struct proposal *op)
+{
+    struct call *call = container_of(op, struct call, op);
+
+    call->unbuilt = arena_mark(&call->arena);
+    call->arena.reply_max =
+        call->state != CALL_ENDED ? reply_memory_for_write(call) : LIMIT_CLIENT_SMALL;
+}
+
 static void on_applied(struct proposal *op, enum api_status status,
                        ProtobufCMessage *response)
 {
     struct call *call = container_of(op, struct call, op);
 
     call->proposing = false;
+    call->account->n_commands--;
+    call->is_applied = status == API_OK || status == API_RESPONSE_TOO_LARGE;
+    call->arena.reply_max = call->node->calls.response_max;
     call->times.ready_ms = op->applying_ms;
     if (call->state != CALL_ENDED) {
         call->permitted |= status == API_OK;
@@ -415,6 +462,11 @@ void call_propose_delayed(struct call *call, ProtobufCMessage *request,
                           void (*applied)(struct call *call, enum api_status status,
                                           ProtobufCMessage *response))
 {
+    struct account *account = call_account(call);
+
+    call->op.over_share =
+        !account_may_grow(account, account->n_commands++,
+                          proposals_pending(call->node->proposals), LIMIT_PENDING_CALLS);
     command_set_request(&call->command, request);
     authz_fill(call, &call->arena, &call->client);
     call->command.client = &call->client;
@@ -424,6 +476,7 @@ void call_propose_delayed(struct call *call, ProtobufCMessage *request,
     }
     call->op.command = &call->command;
     call->op.arena = &call->arena;
+    call->op.applying = on_applying;
     call->op.done = on_applied;
     call->op.max_delay_ms = max_delay_ms;
     call->applied = applied;

@@ -3,7 +3,6 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/minmax.h"
-#include "node/http/conn.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
@@ -54,8 +53,8 @@ static bool can_build(const struct call *call)
     if (call->whole && !kv_is_whole(call->node->kv)) {
         return false;
     }
-    return call_takes_replies(call) && (call->node->calls.n_long < LIMIT_SCAN_STEPS ||
-                                        conn_count_long_reads(call->conn, 0) == 0);
+    return flow_takes_more(call->flow) &&
+           (call->node->calls.n_long < LIMIT_SCAN_STEPS || call->flow->n_long_reads == 0);
 }
 
 void call_when_whole(struct call *call, void (*build)(struct call *call))
@@ -113,13 +112,37 @@ void call_drop_scan(struct call *call)
     }
 }
 
-void call_join_line(struct call *call)
+static void become_long(struct call *call)
 {
-    if (!call->is_long) {
-        call->is_long = true;
-        conn_count_long_reads(call->conn, 1);
+    call->flow->n_long_reads += !call->is_long;
+    call->is_long = true;
+}
+
+static bool is_first_in_line(struct call *call)
+{
+    return call_account(call)->long_reads.next == &call->in_line;
+}
+
+/* Each user has a line of its own, and the first reads of all lines take turns. */
+static void join_line(struct call *call)
+{
+    struct calls *calls = &call->node->calls;
+
+    become_long(call);
+    list_add_tail(&call_account(call)->long_reads, &call->in_line);
+    call_place(call, is_first_in_line(call) ? &calls->scans : &calls->all);
+}
+
+static void leave_line(struct call *call)
+{
+    struct list *line = &call_account(call)->long_reads;
+    bool was_first = is_first_in_line(call);
+
+    list_del(&call->in_line);
+    if (was_first && !list_empty(line)) {
+        call_place(container_of(line->next, struct call, in_line),
+                   &call->node->calls.scans);
     }
-    call_place(call, &call->node->calls.scans);
 }
 
 void call_end_scan(struct call *call)
@@ -127,14 +150,15 @@ void call_end_scan(struct call *call)
     call_drop_scan(call);
     if (call->is_long) {
         call->is_long = false;
-        conn_count_long_reads(call->conn, -1);
+        call->flow->n_long_reads--;
+        leave_line(call);
     }
 }
 
 static void join_if_taken(struct call *call)
 {
     if (call_takes_more(call)) {
-        call_join_line(call);
+        join_line(call);
     }
 }
 
@@ -143,8 +167,41 @@ void call_read_more(struct call *call)
     call_wait(call, join_if_taken);
 }
 
+/* The read is built again from the start when its turn comes. */
+static void discard_built(struct call *call)
+{
+    call_drop_scan(call);
+    arena_rewind(&call->arena, call->unbuilt);
+    reply_memory_release(call);
+}
+
+static void join_if_reserved(struct call *call)
+{
+    if (reply_memory_reserve(call)) {
+        join_line(call);
+    }
+}
+
+/* False: there is no memory for what was built, and the read waits outside the line. */
+static bool keep_built(struct call *call)
+{
+    if (reply_memory_grow(call)) {
+        return true;
+    }
+    discard_built(call);
+    become_long(call);
+    leave_line(call);
+    call->node->calls.n_long++;
+    call_wait(call, join_if_reserved);
+    return false;
+}
+
 static void hand_over(struct call *call, enum api_status status, ProtobufCMessage *reply)
 {
+    call_drop_scan(call);
+    if (status == API_OK && !keep_built(call)) {
+        return;
+    }
     if (call->events == NULL || call->events->on_read == NULL) {
         call_answer(call, status, reply);
         return;
@@ -152,29 +209,25 @@ static void hand_over(struct call *call, enum api_status status, ProtobufCMessag
     call_end_scan(call);
     call_place(call, &call->node->calls.all);
     call->events->on_read(call, status, reply);
-    arena_rewind(&call->arena, call->unbuilt);
+    discard_built(call);
 }
 
-/* While others are in the line a long read is given up, with its memory, and built again
- * from the start when its turn comes. */
 void call_finish_read(struct call *call, enum api_status status, ProtobufCMessage *reply)
 {
-    struct list *scans = &call->node->calls.scans;
-
-    call->is_read = true;
+    call->owns_reply = true;
     if (call->scan == NULL) {
         hand_over(call, status, reply);
         return;
     }
-    if (scans->next == &call->place) {
-        return; /* its turn has come */
+    if (list_empty(&call->in_line)) {
+        call->node->calls.n_long++;
+        join_line(call);
     }
-    call->node->calls.n_long++;
-    if (!list_empty(scans) || !calls_may_scan(&call->node->calls)) {
-        call_drop_scan(call);
-        arena_rewind(&call->arena, call->unbuilt);
+    if (is_first_in_line(call)) {
+        keep_built(call);
+    } else {
+        discard_built(call);
     }
-    call_join_line(call);
 }
 
 /* ---- what the turn does with it ---- */
@@ -234,9 +287,8 @@ void call_read_page(struct call *call)
         call->build(call);
     } else if (kv_scan_step(call->scan, &status, &reply) != 0) {
         hand_over(call, status, reply);
-        if (call->large == NULL) { /* what was asked stays, for slow_call.h */
-            arena_rewind(&call->arena, call->unbuilt);
-        }
+    } else {
+        keep_built(call);
     }
 }
 

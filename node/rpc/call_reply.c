@@ -1,5 +1,5 @@
-/* Sends replies. A large reply is sent in parts, a few per loop iteration, in the queue
- * of long reads. */
+/* Sends replies. A large reply stays in the call's arena and is packed in parts, as fast
+ * as the client reads them and a few per loop iteration. */
 #include <string.h>
 
 #include "api/encode.h"
@@ -95,8 +95,22 @@ static void send_in_parts(struct call *call, ProtobufCMessage *reply, size_t siz
     call->large = large_reply_open(reply, size);
     call->deadline_ms = call->limit_ms = UINT64_MAX;
     call_arm(call);
-    call_drop_scan(call);
-    call_join_line(call);
+    call_end_scan(call);
+    reply_memory_keep(call);
+    call_place(call, &call->node->calls.scans);
+}
+
+static bool stream_takes_more(const struct call *call)
+{
+    return wire_queued(call->stream) < LIMIT_STREAM_UNSENT;
+}
+
+/* The reply's memory is held already, so only its own stream can hold it up. */
+static void send_more_if_taken(struct call *call)
+{
+    if (stream_takes_more(call)) {
+        call_place(call, &call->node->calls.scans);
+    }
 }
 
 void call_send_rest(struct call *call)
@@ -110,26 +124,30 @@ void call_send_more(struct call *call)
     if (send_part(call) && large_reply_left(call->large) == 0) {
         call_drop_large(call);
         call_finish(call);
+    } else {
+        call_wait(call, send_more_if_taken);
     }
 }
 
-bool call_takes_replies(const struct call *call)
-{
-    return wire_takes_more(wire_of(call->stream));
-}
-
+/* Bulk data of the same connection or user does not hold up lease renewals. */
 bool call_takes_more(const struct call *call)
 {
-    return wire_queued(call->stream) < LIMIT_STREAM_UNSENT && call_takes_replies(call);
+    if ((rpc_get(call->method)->flags & RPC_URGENT) != 0 &&
+        wire_queued(call->stream) < LIMIT_URGENT_UNSENT) {
+        return true;
+    }
+    return stream_takes_more(call) && flow_takes_more(call->flow) &&
+           !reply_memory_is_overdrawn(call);
 }
 
 void call_reply(struct call *call, ProtobufCMessage *reply)
 {
+    call->owns_reply |= call->is_applied && reply == call->op.response;
     rpc_fill_header(call, reply);
     if (!send_small(call, reply)) {
         size_t size = protobuf_c_message_get_packed_size(reply);
 
-        if (call->is_read && size >= LARGE_REPLY) {
+        if (call->owns_reply && (size >= LARGE_REPLY || call->charge.oversized > 0)) {
             send_in_parts(call, reply, size);
             return;
         }

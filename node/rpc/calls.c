@@ -20,6 +20,8 @@ void calls_init(struct calls *calls, const struct config *config, uint64_t now_m
     rate_init(&calls->user_rate, config->user_rate_limit);
     calls->memory.received.max = config->request_memory_bytes;
     calls->memory.unsent.max = LIMIT_CLIENT_UNSENT;
+    accounts_init(&calls->accounts);
+    calls->response_max = config_response_max(config);
     calls->slow_ms = config->slow_ms != 0 ? config->slow_ms : UINT64_MAX;
 }
 
@@ -70,32 +72,31 @@ void calls_start(struct calls *calls)
     }
 }
 
-/* Long reads go one after the other, so that one reply at a time is being built, and wait
- * while clients do not take enough of what was built. */
-bool calls_may_scan(const struct calls *calls)
+/* The first long read or large reply that does not wait for the disk, or NULL. */
+static struct call *next_scan(struct calls *calls)
 {
-    return calls->memory.unsent.held <= calls->memory.unsent.max;
-}
+    LIST_FOREACH (pos, &calls->scans) {
+        struct call *call = call_at(pos);
 
-static bool scans(const struct calls *calls)
-{
-    const struct kv_scan *first =
-        list_empty(&calls->scans) ? NULL : call_at(calls->scans.next)->scan;
-
-    return !list_empty(&calls->scans) && calls_may_scan(calls) &&
-           (first == NULL || !kv_scan_awaits_disk(first));
+        if (call->scan == NULL || !kv_scan_awaits_disk(call->scan)) {
+            return call;
+        }
+    }
+    return NULL;
 }
 
 bool calls_continue(struct calls *calls, uint64_t now_ms)
 {
     struct wheel_timer *timer;
+    struct call *call;
     bool more;
 
     while (!list_empty(&calls->opened)) {
         call_resume_read(call_at(calls->opened.next));
     }
-    for (int i = 0; i < LIMIT_SCAN_STEPS && scans(calls); i++) {
-        call_read_page(call_at(calls->scans.next));
+    for (int i = 0; i < LIMIT_SCAN_STEPS && (call = next_scan(calls)) != NULL; i++) {
+        call_place(call, &calls->scans); /* the others come first next time */
+        call_read_page(call);
     }
     LIST_FOREACH_SAFE (pos, &calls->waiting) {
         call_at(pos)->poll(call_at(pos));
@@ -103,7 +104,7 @@ bool calls_continue(struct calls *calls, uint64_t now_ms)
     while ((timer = wheel_take(&calls->deadlines, now_ms)) != NULL) {
         call_timeout(container_of(timer, struct call, timer), now_ms);
     }
-    more = scans(calls) || calls->n_long >= LIMIT_SCAN_STEPS;
+    more = next_scan(calls) != NULL || calls->n_long >= LIMIT_SCAN_STEPS;
     calls->n_long = 0;
     return more;
 }
@@ -119,20 +120,20 @@ void calls_fail_all(struct calls *calls, enum api_status status)
 {
     struct list *const lists[] = {&calls->ready, &calls->opened, &calls->scans,
                                   &calls->waiting, &calls->all};
+    struct list open;
 
+    list_init(&open);
     for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
-        struct list open;
-
-        list_init(&open);
         list_splice_tail(&open, lists[i]);
-        while (!list_empty(&open)) {
-            struct call *call = call_at(open.next);
+    }
+    while (!list_empty(&open)) {
+        struct call *call = call_at(open.next);
 
-            call_place(call, &calls->all);
-            if (call->state != CALL_ENDED) {
-                call_fail(call, status);
-            }
+        call_place(call, &calls->all);
+        if (call->state != CALL_ENDED) {
+            call_fail(call, status);
         }
+        list_splice_tail(&open, &calls->scans); /* the next long read of its user */
     }
 }
 
@@ -140,8 +141,9 @@ void calls_fail_all(struct calls *calls, enum api_status status)
 static void fail_those(struct calls *calls, bool (*condition)(const struct call *call),
                        enum api_status status)
 {
-    struct list *const lists[] = {&calls->opened, &calls->scans, &calls->waiting,
-                                  &calls->all};
+    /* The end of a long read moves the next one from all to scans, so all is first. */
+    struct list *const lists[] = {&calls->all, &calls->opened, &calls->scans,
+                                  &calls->waiting};
 
     for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
         LIST_FOREACH_SAFE (pos, lists[i]) {
@@ -179,6 +181,7 @@ void calls_close(struct calls *calls)
     struct call *call;
 
     CHECK(calls->n == 0);
+    accounts_close(&calls->accounts);
     rate_close(&calls->rate);
     rate_close(&calls->user_rate);
     while ((call = calls_take_idle(calls)) != NULL) {

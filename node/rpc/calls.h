@@ -16,8 +16,10 @@
 #include "node/auth/guests.h"
 #include "node/auth/rate_limit.h"
 #include "node/config/config.h"
+#include "node/http/flow.h"
 #include "node/propose/proposals.h"
 #include "node/rpc/call.h"
+#include "node/rpc/reply_memory.h"
 #include "node/rpc/rpc.h"
 #include "node/rpc/slow_call.h"
 #include "node/rpc/timer_wheel.h"
@@ -52,6 +54,8 @@ struct call {
     struct node *node;
     struct conn *conn;
     struct wire_call *stream; /* NULL once it is gone */
+    struct flow *flow;        /* of conn */
+    struct account *account;  /* see call_account; NULL: not settled yet */
     enum rpc_id method;
     ProtobufCMessage *request; /* decoded, in the arena; bidirectional: what is heard */
     struct arena arena;        /* request and reply; bidirectional: what was heard */
@@ -94,8 +98,11 @@ struct call {
     int read_rc;
     struct kv_scan *scan;
     struct large_reply *large; /* its reply goes out in parts; or NULL */
-    bool is_read; /* what it replies with is in its arena, and nobody else's */
-    bool is_long; /* it is in the line of long reads */
+    bool owns_reply;           /* that is in its arena after unbuilt, and nobody else's */
+    bool is_applied;           /* its command has succeeded */
+    bool is_long;              /* it is a long read, or waits for memory */
+    struct list in_line;       /* in its account's long reads, or alone */
+    struct reply_charge charge;
     struct arena_mark unbuilt; /* of the arena, before build */
     void (*applied)(struct call *call, enum api_status status,
                     ProtobufCMessage *response);
@@ -108,7 +115,7 @@ struct calls {
     struct list ready; /* complete requests and new streams, to be started in this turn */
     struct list talking; /* streams with an inbox; those of slow readers stay there */
     struct list opened;  /* read gates that opened or failed */
-    struct list scans;   /* long reads: a few pages of the first one each turn */
+    struct list scans;   /* one long read per user, and large replies: round robin */
     int n_long;          /* reads that turned out to be long, in this turn */
     struct list waiting; /* for a condition that is polled once a turn */
     struct list all;     /* place of those in none of the above */
@@ -119,11 +126,18 @@ struct calls {
     struct rate user_rate;     /* of users */
     size_t n;                  /* in use */
     struct wire_memory memory; /* that clients make us hold */
-    uint64_t slow_ms;          /* what takes longer is told; UINT64_MAX: nothing is */
+    struct accounts accounts;
+    size_t response_max; /* memory of one reply */
+    uint64_t slow_ms;    /* what takes longer is told; UINT64_MAX: nothing is */
     struct slow_writes slow_writes;
 };
 
 /* ---- for handlers ---- */
+
+/* Charges the call and its connection to a user, or to none (NULL). A call stays with the
+ * first account that it gets. */
+void call_charge(struct call *call, const char *user);
+struct account *call_account(struct call *call);
 
 /* Ends the call with this reply; its header is filled in. */
 void call_reply(struct call *call, ProtobufCMessage *reply);
@@ -225,9 +239,7 @@ void call_send_more(struct call *call); /* a part of a large reply */
 void call_send_rest(struct call *call);
 void call_drop_large(struct call *call);
 void call_drop_scan(struct call *call);
-void call_join_line(struct call *call); /* of long reads */
-void call_end_scan(struct call *call);  /* and leaves the line of long reads */
-bool call_takes_replies(const struct call *call);
+void call_end_scan(struct call *call); /* and leaves the line of long reads */
 
 /* Moves a call into one of the lists. */
 void call_place(struct call *call, struct list *where);
@@ -235,7 +247,6 @@ void call_start(struct call *call);
 void call_deliver(struct call *call);     /* its inbox */
 void call_resume_read(struct call *call); /* its read gate opened, or failed */
 void call_read_page(struct call *call);
-bool calls_may_scan(const struct calls *calls);        /* a long read may go on */
 void call_timeout(struct call *call, uint64_t now_ms); /* its timer ran out */
 
 struct call *calls_take_idle(struct calls *calls); /* NULL: none */

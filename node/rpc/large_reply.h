@@ -10,7 +10,7 @@
 #include "base/limits.h"
 
 #define LARGE_REPLY      (2 * MIB) /* threshold for incremental packing */
-#define LARGE_REPLY_PART (1 * MIB)
+#define LARGE_REPLY_PART (512 * KIB)
 
 struct large_reply;
 

@@ -259,7 +259,8 @@ bool renewals_add(struct renewals *r, struct renewal_line *line, int64_t id,
     struct renew_batch *batch;
     struct renewal *item;
 
-    if (r->n >= LIMIT_RENEWALS || line->n >= LIMIT_STREAM_RENEWALS) {
+    /* The longest lines are rejected first, as in wire/pool.h. */
+    if (r->n + line->n >= LIMIT_RENEWALS || line->n >= LIMIT_STREAM_RENEWALS) {
         return false;
     }
     if (r->batch != NULL && !fits(r, user)) {

@@ -151,6 +151,7 @@ static void compact_applied(struct call *call, enum api_status status,
     if (status != API_OK) {
         call_fail(call, status);
     } else if (req->physical) {
+        call->has_effect = true;
         call_wait(call, compact_removed);
     } else {
         call_reply(call, response);

@@ -21,12 +21,33 @@
 
 /* ---- create ---- */
 
-static bool ranges_are_full(const struct node *node)
+static size_t watched_bytes(const struct node *node)
 {
     struct watch_stats stats;
 
     watch_get_stats(node->kv, &stats);
-    return stats.bytes >= LIMIT_WATCH_RANGES;
+    return stats.bytes;
+}
+
+/* Whether the stream's user must leave the rest of the member's limits to others. */
+static bool is_over_share(struct watch_stream *stream, char *text, size_t text_size)
+{
+    const struct account *account = call_account(stream->call);
+    struct node *node = stream->node;
+    bool has_watchers = account_may_grow(account, account->n_watchers,
+                                         node->watching.n_watchers, LIMIT_WATCHERS);
+
+    if (has_watchers && account_may_grow(account, account->watched_bytes,
+                                         watched_bytes(node), LIMIT_WATCH_RANGES)) {
+        return false;
+    }
+    limits_refuse(&node->metrics.limits,
+                  has_watchers ? LIMIT_KIND_WATCHED_BYTES : LIMIT_KIND_WATCHES);
+    snprintf(text, text_size,
+             "kvd: this user has reached its share of this member's watchers with %zu; "
+             "cancel some, or use another member",
+             account->n_watchers);
+    return true;
 }
 
 /* Whether a watcher more cannot be had; why goes to text. */
@@ -43,9 +64,8 @@ static bool is_full(struct watch_stream *stream, char *text, size_t text_size)
     } limits[] = {
         {LIMIT_KIND_STREAM_WATCHES, "stream", stream->n, LIMIT_STREAM_WATCHERS,
          "open another stream"},
-        {LIMIT_KIND_CONNECTION_WATCHES, "connection",
-         conn_count_watchers(stream->call->conn, 0), LIMIT_CLIENT_WATCHERS,
-         "open another connection"},
+        {LIMIT_KIND_CONNECTION_WATCHES, "connection", stream->call->flow->n_watchers,
+         LIMIT_CLIENT_WATCHERS, "open another connection"},
         {LIMIT_KIND_WATCHES, "member", node->watching.n_watchers, LIMIT_WATCHERS,
          "use another member"},
     };
@@ -59,7 +79,7 @@ static bool is_full(struct watch_stream *stream, char *text, size_t text_size)
             return true;
         }
     }
-    if (ranges_are_full(node)) {
+    if (watched_bytes(node) >= LIMIT_WATCH_RANGES) {
         limits_refuse(met, LIMIT_KIND_WATCHED_BYTES);
         snprintf(text, text_size,
                  "kvd: the ranges watched on this member have reached their limit of "
@@ -67,7 +87,7 @@ static bool is_full(struct watch_stream *stream, char *text, size_t text_size)
                  LIMIT_WATCH_RANGES);
         return true;
     }
-    return false;
+    return is_over_share(stream, text, text_size);
 }
 
 static unsigned flags_of(const Etcdserverpb__WatchCreateRequest *req)
@@ -150,6 +170,7 @@ static void create(struct watch_stream *stream,
     watcher->watch.woken = watch_scheduler_woken;
     watcher->stream = stream;
     watcher->fragment = req->fragment;
+    watcher->key_bytes = (uint32_t)(req->key.len + req->range_end.len);
     watcher->auth_epoch = kv_auth_epoch(node->kv);
     list_init(&watcher->ready);
     list_init(&watcher->notified);
@@ -211,7 +232,7 @@ static void ended(struct call *call)
 {
     struct watch_stream *stream = call->owner;
 
-    conn_count_watchers(call->conn, -(int)stream->n);
+    watch_stream_uncharge(stream);
     watch_scheduler_end(call->node, stream);
 }
 

@@ -58,6 +58,22 @@ int64_t watch_stream_free_id(struct watch_stream *stream)
 
 /* ---- watchers ---- */
 
+/* Both changes are modulo 2^64, so that they can also subtract. */
+static void charge(struct watch_stream *stream, size_t n, size_t key_bytes)
+{
+    struct account *account = call_account(stream->call);
+
+    stream->key_bytes += key_bytes;
+    stream->call->flow->n_watchers += n;
+    account->n_watchers += n;
+    account->watched_bytes += key_bytes;
+}
+
+void watch_stream_uncharge(struct watch_stream *stream)
+{
+    charge(stream, -stream->n, -stream->key_bytes);
+}
+
 void watch_stream_add(struct watch_stream *stream, struct watcher *watcher, int64_t id)
 {
     watcher->id = id;
@@ -65,7 +81,7 @@ void watch_stream_add(struct watch_stream *stream, struct watcher *watcher, int6
     list_add_tail(&stream->all, &watcher->link);
     stream->n++;
     stream->node->watching.n_watchers++;
-    conn_count_watchers(stream->call->conn, 1);
+    charge(stream, 1, watcher->key_bytes);
     if (watcher->watch.future && watcher->watch.next > stream->furthest) {
         stream->furthest = watcher->watch.next;
     }
@@ -85,7 +101,7 @@ static void free_watcher(struct watch_stream *stream, struct watcher *watcher)
 void watch_stream_remove(struct watch_stream *stream, struct watcher *watcher)
 {
     if (stream->call != NULL) {
-        conn_count_watchers(stream->call->conn, -1);
+        charge(stream, -(size_t)1, -(size_t)watcher->key_bytes);
     }
     stream->furthest_gone |= watcher->watch.next == stream->furthest;
     stream->n_ready -= !list_empty(&watcher->ready);

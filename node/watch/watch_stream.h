@@ -25,6 +25,7 @@ struct watcher {
     uint64_t notify_ms;   /* when, unless an event comes first */
     uint64_t auth_epoch;  /* in which the stream's user might watch this */
     uint32_t tried_turn;  /* the history had no time for it in that turn */
+    uint32_t key_bytes;   /* of its range */
     bool fragment;        /* takes long responses in parts */
 };
 
@@ -44,6 +45,7 @@ struct watch_stream {
     struct list all;          /* watchers */
     struct map by_id;
     size_t n;
+    size_t key_bytes;   /* of all watchers */
     int64_t next_id;    /* private: chosen by us, unless it is taken */
     int64_t furthest;   /* highest first revision that watchers waited for */
     bool furthest_gone; /* one that waited for it has left */
@@ -62,6 +64,9 @@ void watch_stream_add(struct watch_stream *stream, struct watcher *watcher, int6
 
 /* Ends the watch and frees the watcher. */
 void watch_stream_remove(struct watch_stream *stream, struct watcher *watcher);
+
+/* The call ends: its watchers no longer count for its connection and user. */
+void watch_stream_uncharge(struct watch_stream *stream);
 
 /* Frees up to max watchers; how many it freed. */
 size_t watch_stream_release(struct watch_stream *stream, size_t max);

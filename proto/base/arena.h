@@ -13,7 +13,7 @@ struct arena {
     struct arena_block *blocks; /* private: newest first */
     size_t used;                /* bytes handed out */
     size_t max;                 /* ceiling of used */
-    size_t reply_max; /* bytes of a reply that is built here; 0: the usual limit */
+    size_t reply_max; /* memory of a reply that is built here; 0: the usual limit */
 };
 
 void arena_init(struct arena *a, size_t max);
@@ -36,6 +36,11 @@ struct arena_mark {
 
 struct arena_mark arena_mark(const struct arena *a);
 void arena_rewind(struct arena *a, struct arena_mark to);
+
+static inline size_t arena_used_since(const struct arena *a, struct arena_mark mark)
+{
+    return a->used - mark.used;
+}
 
 /* Aligned for any type; NULL when the ceiling would be passed: for sizes a client chose.
  */

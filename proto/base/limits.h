@@ -30,7 +30,7 @@
 #define LIMIT_HTTP1_TARGET     (2 * KIB)   /* path and query of a page */
 #define LIMIT_HTTP1_INPUT      (128 * KIB) /* of requests that wait for the one before */
 #define LIMIT_PAGES            8           /* made in one turn */
-#define LIMIT_JSON_REPLY       (16 * MIB)  /* a message that is given as JSON */
+#define LIMIT_JSON_PIECE       (32 * MIB)  /* of a message, converted at once */
 #define LIMIT_RATE_CLIENTS     16384       /* whose requests are counted */
 #define LIMIT_PROBE_MS         7000        /* a page waits for its linearizable read */
 #define LIMIT_FLUSH_BYTES      (1 * MIB)   /* to one connection in one turn */
@@ -47,7 +47,8 @@
 
 /* Memory that clients make a member hold (wire/pool.h); that of requests is
  * --request-memory-bytes. */
-#define LIMIT_CLIENT_UNSENT (32 * MIB) /* of replies; beyond, long reads wait */
+#define LIMIT_CLIENT_UNSENT (64 * MIB) /* of replies */
+#define LIMIT_OVERSIZED     2          /* users with a reply that does not fit in that */
 #define LIMIT_CLIENT_SMALL  (64 * KIB) /* of either: one connection always may */
 #define LIMIT_HOARD_MS      10000      /* as LIMIT_STALLED_MS, while others lack it */
 #define MEMORY_RETRY_MS     1000       /* after which a refused call may try again */
@@ -111,6 +112,7 @@
 #define LIMIT_APPLY_BYTES     (4 * MIB)  /* payload applied in one turn */
 #define LIMIT_SCAN_STEPS      2          /* pages of long reads in one turn */
 #define LIMIT_STREAM_UNSENT   (64 * KIB) /* of one stream; nothing is added above it */
+#define LIMIT_URGENT_UNSENT   (4 * KIB)  /* of an urgent stream, if memory is short */
 #define LIMIT_HEARD           256        /* messages of one stream in one turn */
 #define LIMIT_PUT_OUT         256     /* calls that end with their user's rights, too */
 #define LIMIT_IDLE_CALLS      1024    /* ended calls kept for reuse */

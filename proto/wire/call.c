@@ -68,9 +68,10 @@ void call_recycle(struct wire_call *call)
     input_release(call);
     wire->recent = NULL;
     wire->n_calls--;
-    input_count(call, 0);
+    input_count(wire, &call->partial, 0);
     wire_hold(call, 0);
-    pool_set(&wire->memory->unsent, &wire->queued, wire->queued - buf_len(&call->out));
+    pool_set(&wire->memory->unsent, &wire->client->unsent, &wire->queued,
+             wire->queued - buf_len(&call->out));
     if (call->secret) {
         buf_wipe(&call->in);
         buf_wipe(&call->out);

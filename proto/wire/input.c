@@ -69,16 +69,16 @@ static void deliver(struct wire_call *call, struct slice message)
 
 /* ---- memory ---- */
 
-/* A part of the connection's, which is a part of what all hold. */
-static void hold(struct wire *wire, size_t *whole, size_t *part, size_t bytes)
+void input_count(struct wire *wire, size_t *part, size_t bytes)
 {
-    pool_set(&wire->memory->received, whole, *whole - *part + bytes);
-    *part = bytes;
+    wire->client->partial += bytes - *part;
+    pool_set(&wire->memory->received, &wire->client->received, part, bytes);
 }
 
-void input_count(struct wire_call *call, size_t bytes)
+bool input_allows(const struct wire *wire, size_t own)
 {
-    hold(call->wire, &call->wire->partial, &call->partial, bytes);
+    return pool_allows(&wire->memory->received, own,
+                       pool_user_held(&wire->client->received));
 }
 
 /* ---- grants ---- */
@@ -100,7 +100,7 @@ static void grant(struct wire_call *call, size_t size)
 
     wire->granted += size;
     call->grant = size;
-    input_count(call, size);
+    input_count(wire, &call->partial, size);
     nghttp2_session_set_local_window_size(wire->ng, NGHTTP2_FLAG_NONE, call->id, window);
     nghttp2_session_consume_stream(wire->ng, call->id, call->held);
     call->held = 0;
@@ -115,10 +115,9 @@ static bool is_busy(const struct wire *wire)
 
 static bool can_grant(const struct wire *wire, size_t size)
 {
-    return !is_busy(wire) ||
-           (size <= LIMIT_CONNECTION_INPUT &&
-            wire->granted <= LIMIT_CONNECTION_INPUT - size &&
-            pool_allows(&wire->memory->received, wire->partial + wire->held + size));
+    return !is_busy(wire) || (size <= LIMIT_CONNECTION_INPUT &&
+                              wire->granted <= LIMIT_CONNECTION_INPUT - size &&
+                              input_allows(wire, wire->client->received.own + size));
 }
 
 /* A message of this size has begun. A large one may wait for others of its connection to
@@ -127,17 +126,17 @@ static bool make_room(struct wire_call *call, size_t size)
 {
     struct wire *wire = call->wire;
     size_t begun = is_large(size) ? STREAM_WINDOW : size;
-    size_t own = wire->partial + wire->held;
+    size_t own = wire->client->received.own;
     bool waits = is_large(size) && is_busy(wire);
 
-    if (!pool_allows(&wire->memory->received, waits ? (own + begun) / 2 : own + size)) {
+    if (!input_allows(wire, waits ? (own + begun) / 2 : own + size)) {
         wire->memory->refused++;
         wire_retry_after(call, MEMORY_RETRY_MS);
         call_refuse(call, api_status_code(API_TOO_MANY_REQUESTS),
                     api_status_text(API_TOO_MANY_REQUESTS));
         return false;
     }
-    input_count(call, begun);
+    input_count(wire, &call->partial, begun);
     return true;
 }
 
@@ -218,7 +217,7 @@ static bool take_split(struct wire_call *call, struct slice *bytes)
         return false;
     }
     input_release(call);
-    input_count(call, 0);
+    input_count(call->wire, &call->partial, 0);
     deliver(call, slice_of(buf_slice(&call->in).ptr + GRPC_PREFIX, size));
     if (call->secret) {
         buf_wipe(&call->in);
@@ -275,8 +274,11 @@ void input_take_whole(struct wire_call *call, struct slice message)
 
 void wire_hold(struct wire_call *call, size_t bytes)
 {
-    hold(call->wire, &call->wire->held, &call->owned, bytes);
-    grant_next(call->wire);
+    struct wire *wire = call->wire;
+
+    wire->held += bytes - call->owned;
+    pool_set(&wire->memory->received, &wire->client->received, &call->owned, bytes);
+    grant_next(wire);
 }
 
 void wire_pause(struct wire_call *call)

@@ -2,9 +2,9 @@
  * calls on a connection.
  *
  * wire_accept starts a call with its metadata; wire_take and wire_take_end deliver
- * messages. The server's replies are queued as for HTTP/2 and returned by wire_next.
- * Finally wire_outcome returns the status and wire_forget frees the call. Invalid
- * metadata and oversized messages are reported in that status. */
+ * messages. The server's replies are queued as for HTTP/2, and stay there until
+ * wire_drop. Finally wire_outcome returns the status and wire_forget frees the call.
+ * Invalid metadata and oversized messages are reported in that status. */
 #include "api/status.h"
 #include "base/check.h"
 #include "wire/session.h"
@@ -15,9 +15,15 @@ struct wire *wire_open_inside(const struct wire_limits *limits,
     return wire_new(WIRE_SERVER, limits, events, owner);
 }
 
-bool wire_is_inside(const struct wire *wire)
+bool wire_gather(struct wire *wire, size_t bytes)
 {
-    return wire->ng == NULL;
+    if (bytes > wire->gathered &&
+        !input_allows(wire, wire->client->received.own - wire->gathered + bytes)) {
+        wire->memory->refused++;
+        return false;
+    }
+    input_count(wire, &wire->gathered, bytes);
+    return true;
 }
 
 static void add(struct wire_call *call, const char *name, const char *value)
@@ -59,29 +65,30 @@ void wire_take_end(struct wire_call *call)
     call_input_ended(call);
 }
 
-bool wire_next(const struct wire_call *call, struct slice *message)
+bool wire_next(struct wire_call *call, size_t *size)
 {
-    struct slice queued = buf_slice(&call->out);
-
-    if (queued.len == 0 || queued.len < GRPC_PREFIX + message_size(queued.ptr)) {
-        return false; /* none, or not all of it yet */
+    if (buf_len(&call->out) == 0) {
+        return false;
     }
-    *message = slice_of(queued.ptr + GRPC_PREFIX, message_size(queued.ptr));
+    *size = message_size(buf_slice(&call->out).ptr);
+    wire_drop(call, GRPC_PREFIX);
     return true;
 }
 
-void wire_drop(struct wire_call *call)
+struct slice wire_unread(const struct wire_call *call)
 {
-    struct slice message;
+    return buf_slice(&call->out);
+}
 
-    CHECK(wire_next(call, &message));
-    output_taken(call, GRPC_PREFIX + message.len);
+void wire_drop(struct wire_call *call, size_t len)
+{
+    output_taken(call, len);
     output_tell_drained(call->wire);
 }
 
 bool wire_outcome(const struct wire_call *call, int *grpc_code, const char **text)
 {
-    if (!call->ending || buf_len(&call->out) > 0) {
+    if (!call->ending) {
         return false;
     }
     *grpc_code = call->status;

@@ -127,7 +127,7 @@ static void submit_only_trailers(struct wire_call *call, int http_status)
 
 static void count(struct wire *wire, size_t queued)
 {
-    pool_set(&wire->memory->unsent, &wire->queued, queued);
+    pool_set(&wire->memory->unsent, &wire->client->unsent, &wire->queued, queued);
 }
 
 static void note_drained(struct wire_call *call)
@@ -306,7 +306,7 @@ uint8_t *wire_message_begin(struct wire_call *call, size_t size)
 bool wire_message_open(struct wire_call *call, size_t size)
 {
     if (call->ending || size > UINT32_MAX ||
-        buf_reserve(&call->out, GRPC_PREFIX + size) == NULL) {
+        buf_len(&call->out) + GRPC_PREFIX + size > call->out.max) {
         return false;
     }
     put_prefix(queue(call, GRPC_PREFIX), size);

@@ -15,7 +15,7 @@ struct reuse {
 /* Returns the allocator for a session; reuse must outlive the session. */
 nghttp2_mem reuse_memory(struct reuse *reuse);
 
-/* Call after the session has been deleted. */
+/* Frees the cached blocks: at any time, and after the session has been deleted. */
 void reuse_close(struct reuse *reuse);
 
 #endif

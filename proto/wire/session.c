@@ -311,6 +311,7 @@ struct wire *wire_new(enum wire_side side, const struct wire_limits *limits,
     wire->own_memory.received.max = SIZE_MAX;
     wire->own_memory.unsent.max = SIZE_MAX;
     wire->memory = limits->memory != NULL ? limits->memory : &wire->own_memory;
+    wire->client = limits->client != NULL ? limits->client : &wire->own_client;
     wire->events = *events;
     wire->owner = owner;
     list_init(&wire->calls);
@@ -331,6 +332,14 @@ struct wire *wire_open(enum wire_side side, const struct wire_limits *limits,
     return wire;
 }
 
+void wire_trim(struct wire *wire)
+{
+    reuse_close(&wire->reuse);
+    for (; wire->n_spare > 0; wire->n_spare--) {
+        call_free(container_of(wire->spare.next, struct wire_call, link));
+    }
+}
+
 void wire_close(struct wire *wire)
 {
     if (wire == NULL) {
@@ -347,10 +356,8 @@ void wire_close(struct wire *wire)
         call_gone(call, NGHTTP2_CANCEL);
     }
     nghttp2_session_del(wire->ng);
-    reuse_close(&wire->reuse);
-    while (!list_empty(&wire->spare)) {
-        call_free(container_of(wire->spare.next, struct wire_call, link));
-    }
+    input_count(wire, &wire->gathered, 0);
+    wire_trim(wire);
     free(wire);
 }
 
@@ -472,22 +479,10 @@ void wire_go_away(struct wire *wire)
 
 bool wire_may_hold(const struct wire *wire, bool urgent)
 {
-    size_t own = wire->partial + wire->held;
+    size_t own = wire->client->received.own;
 
-    return pool_allows(&wire->memory->received, urgent ? own / 2 : own);
-}
-
-bool wire_takes_more(const struct wire *wire)
-{
-    return pool_allows(&wire->memory->unsent, wire->queued);
-}
-
-bool wire_hoards(const struct wire *wire)
-{
-    return (wire->partial > LIMIT_CLIENT_SMALL &&
-            pool_is_short(&wire->memory->received)) ||
-           (wire->queued > LIMIT_CLIENT_SMALL &&
-            wire->memory->unsent.held > wire->memory->unsent.max);
+    return urgent ? pool_allows(&wire->memory->received, own / 2, 0)
+                  : input_allows(wire, own);
 }
 
 void wire_say_https(struct wire *wire)

@@ -42,9 +42,11 @@ struct wire {
     size_t granted;                /* bytes of large messages being received */
     struct wire_memory *memory;    /* of limits, or own_memory */
     struct wire_memory own_memory; /* without a limit */
-    size_t partial;        /* of memory->received: messages that are not whole ... */
-    size_t held;           /* ... and what the owner holds */
-    size_t queued;         /* of memory->unsent: unsent bytes of all calls */
+    struct wire_client *client;    /* of limits, or own_client */
+    struct wire_client own_client;
+    size_t gathered;       /* of client->partial: see wire_gather */
+    size_t held;           /* of client->received: what the owner holds */
+    size_t queued;         /* of client->unsent: unsent bytes of all calls */
     struct strays strays;  /* server: left out of the input */
     struct budget control; /* frames that cost us work and bring nothing */
     struct slice unsent;   /* given by nghttp2, did not fit the caller's buffer */
@@ -82,7 +84,7 @@ struct wire_call {
 
     struct buf in;     /* a message that is not complete, with its prefix */
     size_t grant;      /* bytes of wire->granted that are ours */
-    size_t partial;    /* bytes of wire->partial that are ours */
+    size_t partial;    /* bytes of client->partial that are ours */
     size_t owned;      /* the same of wire->held */
     size_t held;       /* bytes received and not yet given back to the stream's window */
     bool paused;       /* bytes received are held */
@@ -144,8 +146,11 @@ size_t message_size(const uint8_t *prefix);
 /* Gives back what the call holds of the connection's budget, for the next in the line. */
 void input_release(struct wire_call *call);
 
-/* Counts the memory of a message that is not whole; 0: there is none. */
-void input_count(struct wire_call *call, size_t bytes);
+/* Counts the memory of a message that is not whole in part; 0: there is none. */
+void input_count(struct wire *wire, size_t *part, size_t bytes);
+
+/* Whether the connection may hold own bytes of requests. */
+bool input_allows(const struct wire *wire, size_t own);
 
 /* ---- output.c ---- */
 

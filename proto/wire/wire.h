@@ -34,12 +34,19 @@ enum wire_side { WIRE_SERVER, WIRE_CLIENT };
 /* What all connections of a server hold together. */
 struct wire_memory {
     struct pool received; /* messages that are not whole, and what wire_hold was told */
-    struct pool unsent;   /* messages that the clients have not taken */
+    struct pool unsent;   /* replies that the clients have not taken */
     uint64_t refused;     /* calls, for want of it */
     /* Also calls, for what their connections have in common: */
     uint64_t large_messages;
     uint64_t large_headers;
     uint64_t many_streams;
+};
+
+/* What one connection holds of that, over all its wires. Initially zeroed. */
+struct wire_client {
+    struct pool_share received;
+    struct pool_share unsent;
+    size_t partial; /* of received: messages that are not whole */
 };
 
 struct wire_limits {
@@ -48,6 +55,7 @@ struct wire_limits {
     uint32_t streams;           /* server: LIMIT_STREAMS */
     size_t queued_bytes;        /* ceiling of unsent messages of one call */
     struct wire_memory *memory; /* server; NULL: the connection has one of its own */
+    struct wire_client *client; /* likewise */
 };
 
 #define WIRE_PATH_MAX 128
@@ -160,11 +168,8 @@ void wire_retry_after(struct wire_call *call, uint64_t ms);
 void wire_hold(struct wire_call *call, size_t bytes);
 /* The connection may make us hold more of what it sends; urgent: twice as much. */
 bool wire_may_hold(const struct wire *wire, bool urgent);
-/* More replies may be queued on the connection. */
-bool wire_takes_more(const struct wire *wire);
-/* The connection holds much that only its client can bring to an end (messages half sent,
- * replies not taken) while others lack the memory. */
-bool wire_hoards(const struct wire *wire);
+/* Frees the memory that is kept for the next calls. */
+void wire_trim(struct wire *wire);
 /* The answer to such a request: its head as of HTTP/1.1, with the blank line; its body in
  * pieces, of which wire_queued tells how much waits. */
 void wire_web_answer(struct wire_call *call, struct slice head);
@@ -185,8 +190,9 @@ void wire_go_away_now(struct wire *wire);
 struct wire *wire_open_inside(const struct wire_limits *limits,
                               const struct wire_events *events, void *owner);
 
-/* It was opened by wire_open_inside. */
-bool wire_is_inside(const struct wire *wire);
+/* The client holds so many bytes of a request that is not whole. False: that is more than
+ * before and there is no memory for it. */
+bool wire_gather(struct wire *wire, size_t bytes);
 
 /* Begins a call, which called announces, unless its metadata (as for wire_call) is
  * refused. It lasts until wire_forget. */
@@ -195,11 +201,16 @@ struct wire_call *wire_accept(struct wire *wire, const char *path,
 void wire_take(struct wire_call *call, struct slice message); /* the client's */
 void wire_take_end(struct wire_call *call);                   /* it sends no more */
 
-/* The first message that the server sent, borrowed until wire_drop; false: none waits. */
-bool wire_next(const struct wire_call *call, struct slice *message);
-void wire_drop(struct wire_call *call);
+/* Begins the next message that the server sent, of size bytes; false: none waits. The
+ * message before must have been dropped to its end. */
+bool wire_next(struct wire_call *call, size_t *size);
 
-/* True once the call has ended and all its messages were taken. */
+/* The queued bytes from there on, borrowed until wire_drop. They may end before the
+ * message does, or continue after it. Dropping them makes room for more. */
+struct slice wire_unread(const struct wire_call *call);
+void wire_drop(struct wire_call *call, size_t len);
+
+/* True once the call has ended; messages may still be queued. */
 bool wire_outcome(const struct wire_call *call, int *grpc_code, const char **text);
 
 /* Closes the call: as reset, if there was no outcome. */

@@ -6,9 +6,9 @@
 #include "base/limits.h"
 #include "node/gateway/paths.h"
 #include "node/gateway/read_json.h"
-#include "node/gateway/write_json.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/api/messages.h"
+#include "tests/unit/node/gateway/to_json.h"
 
 static const ProtobufCMessageDescriptor *choose(uint8_t number)
 {
@@ -54,7 +54,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t len)
             break;
         }
         buf_clear(&json);
-        CHECK(json_write_message(message, &json) == 0);
+        to_json(message, 1 + len % 64, &json);
         written = buf_slice(&json);
         again = json_read_message(type, &written, &arena, &err);
         CHECK(again != NULL && is_same(message, again));

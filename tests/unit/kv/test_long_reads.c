@@ -197,7 +197,7 @@ Test(long_reads, a_range_over_the_limit_is_rejected_before_its_values_are_read)
     cr_expect_eq(finish(scan, &res, NULL), API_RESPONSE_TOO_LARGE);
     cr_expect_lt(arena.used, 20 * N_KEYS, "only the keys were copied");
 
-    arena.reply_max = 107 * N_KEYS;
+    arena.reply_max = 256 * N_KEYS; /* with the structs */
     cr_assert_eq(kv_range(fx.kv, range_new(&fx, "k", "l"), &arena, &res, &scan), API_OK);
     cr_assert_eq(finish(scan, &res, NULL), API_OK);
     expect_all(res);
@@ -216,7 +216,7 @@ Test(long_reads, a_txn_over_the_limit_is_rejected_although_each_range_fits)
     cr_expect_eq(read_txn(ranges_of_all(), &res, expect_no_values),
                  API_RESPONSE_TOO_LARGE);
 
-    arena.reply_max = 107 * N_RANGES * N_KEYS;
+    arena.reply_max = 256 * N_RANGES * N_KEYS; /* with the structs */
     cr_assert_eq(read_txn(ranges_of_all(), &res, NULL), API_OK);
     expect_all(res->responses[N_RANGES - 1]->response_range);
 }

@@ -137,6 +137,7 @@ static _Atomic uint64_t n_turns;
 static uint64_t begun_ms;
 static size_t n_streams_max;
 static struct env_ops pretending; /* that it is later */
+static struct accounts accounts;
 static struct wire_memory memory = {.received.max = MIB, .unsent.max = 64 * MIB};
 
 static inline uint64_t real_ms(void)
@@ -240,6 +241,7 @@ static inline void open_all(void)
         .node = &node,
         .metrics = &node.metrics,
         .json = true,
+        .accounts = &accounts,
         .limits = {.message_bytes = MIB,
                    .header_bytes = LIMIT_HEADER_BYTES,
                    .streams = LIMIT_STREAMS,

@@ -90,9 +90,10 @@ static void expect(enum gateway_step step, int status, const char *json)
     cr_assert_eq(gateway_next(gateway, &reply), step);
     if (json != NULL) {
         cr_assert_eq(reply.status, status);
-        cr_assert(slice_eq(reply.json, slice_str(json)), "%.*s", (int)reply.json.len,
-                  (const char *)reply.json.ptr);
+        cr_assert(slice_eq(buf_slice(&reply.json), slice_str(json)), "%.*s",
+                  (int)buf_len(&reply.json), (const char *)buf_slice(&reply.json).ptr);
     }
+    buf_close(&reply.json);
 }
 
 /* A message whose field 1 is an object, which is empty. */
@@ -111,6 +112,38 @@ Test(gateway, a_unary_reply_counts_once_the_call_has_ended)
     expect(GATEWAY_ANSWER, 200, "{\"header\":{}}");
     cr_assert_eq(n_closed, 1);
     cr_assert_eq(n_reset, 0);
+}
+
+static void send_part(const char *bytes)
+{
+    memcpy(wire_message_part(call, strlen(bytes)), bytes, strlen(bytes));
+}
+
+Test(gateway, a_reply_in_parts_is_converted_and_released_as_it_comes)
+{
+    ask("/v3/kv/range", "{}");
+    cr_assert(wire_message_open(call, 10));
+    send_part("\x12\x06\x0a\x04keys");
+    cr_assert_eq(memory.unsent.held, 5 + 8);
+    expect(GATEWAY_PIECE, 200, "{\"kvs\":[{\"key\":\"a2V5cw==\"}");
+    cr_assert_eq(memory.unsent.held, 0);
+    send_part("\x20");
+    expect(GATEWAY_WAITS, 0, NULL);
+    send_part("\x01");
+    wire_finish(call, GRPC_OK, NULL);
+    expect(GATEWAY_PIECE, 200, "],\"count\":\"1\"}");
+    expect(GATEWAY_END, 0, NULL);
+    cr_assert_eq(n_reset, 0);
+}
+
+Test(gateway, a_malformed_reply_is_an_internal_error)
+{
+    ask("/v3/kv/range", "{}");
+    wire_send(call, slice_str("\x12\x7f"));
+    wire_finish(call, GRPC_OK, NULL);
+    expect(GATEWAY_ANSWER, 500,
+           "{\"error\":\"kvd: the response is malformed\",\"code\":13,"
+           "\"message\":\"kvd: the response is malformed\"}");
 }
 
 Test(gateway, errors_have_a_status_of_http)
@@ -163,6 +196,4 @@ Test(gateway, what_is_held_has_limits_and_is_given_back)
     cr_assert_eq(gateway_body(gateway, slice_of(spaces, 40000)), ERR_TOO_BIG);
     memory.received.max = 0;
     cr_assert_eq(gateway_body(gateway, slice_of(spaces, 60000)), ERR_FULL);
-    gateway_hold(gateway, 5);
-    cr_assert_eq(memory.unsent.held, 5);
 }

@@ -6,9 +6,9 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "node/gateway/paths.h"
-#include "node/gateway/write_json.h"
 #include "rpc.pb-c.h"
 #include "tests/unit/api/messages.h"
+#include "tests/unit/node/gateway/to_json.h"
 
 #define ROUNDS 40 /* of each message of etcd's API */
 
@@ -32,7 +32,7 @@ static void goes_and_comes_back(const ProtobufCMessageDescriptor *type, unsigned
     struct buf json = BUF_INIT(16 * MIB);
     struct slice text;
 
-    cr_assert_eq(json_write_message(before, &json), 0);
+    to_json(before, seed % 2 == 0 ? MIB : seed / 2 + 1, &json);
     text = buf_slice(&json);
     after = json_read_message(type, &text, &arena, &err);
     cr_assert_not_null(after, "seed %u, %s: %s: %.*s", seed, type->name, err.text,

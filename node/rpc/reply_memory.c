@@ -1,0 +1,133 @@
+/* Oversized replies are counted apart from the pool, so that a slow reader of a huge
+ * range takes nothing from ordinary reads, not even from those of its own user. */
+#include "node/rpc/reply_memory.h"
+
+#include "base/limits.h"
+#include "base/minmax.h"
+#include "node/node_parts.h"
+#include "node/rpc/calls.h"
+
+static size_t built_bytes(const struct call *call)
+{
+    return arena_used_since(&call->arena, call->unbuilt);
+}
+
+static size_t rest_of(size_t max, size_t used)
+{
+    return used < max ? max - used : 0;
+}
+
+static void set_charge(struct call *call, size_t pooled, size_t oversized, bool complete)
+{
+    struct reply_charge *charge = &call->charge;
+    struct flow *flow = call->flow;
+
+    flow->building -= charge->complete ? 0 : charge->pooled;
+    flow->n_oversized -= charge->complete && charge->oversized > 0;
+    pool_set(&call->node->calls.memory.unsent, &flow->client.unsent, &charge->pooled,
+             pooled);
+    account_set_oversized(call_account(call), &charge->oversized, oversized);
+    charge->complete = complete;
+    flow->building += complete ? 0 : pooled;
+    flow->n_oversized += complete && oversized > 0;
+}
+
+/* Whether the call's charge in the pool may become so many bytes. */
+static bool fits(const struct call *call, size_t bytes)
+{
+    struct pool pool = call->node->calls.memory.unsent;
+    struct pool_share share = call->flow->client.unsent;
+    size_t user = pool_user_held(&share);
+    size_t pooled = call->charge.pooled;
+
+    share.user = share.user != NULL ? &user : NULL;
+    pool_set(&pool, &share, &pooled, 0); /* on copies */
+    return bytes <= pool_room(&pool, &share) ||
+           (bytes <= LIMIT_CLIENT_SMALL && pool_allows(&pool, share.own, user));
+}
+
+static bool may_be_oversized(struct call *call)
+{
+    const struct calls *calls = &call->node->calls;
+
+    return call_account(call)->oversized == 0 &&
+           calls->accounts.n_oversized < LIMIT_OVERSIZED &&
+           flow_user_unsent(call->flow) <= calls->memory.unsent.max;
+}
+
+static bool try_charge(struct call *call, size_t bytes)
+{
+    bool is_oversized = call->charge.oversized > 0;
+
+    if (!is_oversized && (bytes <= call->charge.pooled || fits(call, bytes))) {
+        set_charge(call, u64_max(bytes, call->charge.pooled), 0, false);
+    } else if (is_oversized || may_be_oversized(call)) {
+        set_charge(call, 0, u64_max(bytes, 1), false);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+bool reply_memory_grow(struct call *call)
+{
+    size_t bytes = built_bytes(call);
+
+    if (!call->is_long && call->scan == NULL && bytes <= LIMIT_CLIENT_SMALL) {
+        return true; /* the connection was found to take a reply, and it is sent at once
+                      */
+    }
+    if (try_charge(call, bytes)) {
+        return true;
+    }
+    /* Doubling bounds the work that repeated attempts waste. */
+    call->charge.wanted = call->scan != NULL ? 2 * bytes : bytes;
+    return false;
+}
+
+bool reply_memory_reserve(struct call *call)
+{
+    return try_charge(call, call->charge.wanted);
+}
+
+void reply_memory_keep(struct call *call)
+{
+    size_t bytes = built_bytes(call);
+    bool pooled = bytes <= call->charge.pooled || fits(call, bytes);
+
+    set_charge(call, pooled ? bytes : 0, pooled ? 0 : bytes, true);
+}
+
+void reply_memory_release(struct call *call)
+{
+    if (call->charge.pooled > 0 || call->charge.oversized > 0) {
+        set_charge(call, 0, 0, false);
+        call->node->env->ops->wake(call->node->env); /* reads may be waiting for it */
+    }
+}
+
+static size_t user_headroom(const struct call *call)
+{
+    const struct calls *calls = &call->node->calls;
+    const struct account *account =
+        call->account != NULL ? call->account : &calls->accounts.anonymous;
+
+    return rest_of(calls->memory.unsent.max + calls->response_max,
+                   flow_user_unsent(call->flow) + account->oversized);
+}
+
+size_t reply_memory_for_write(struct call *call)
+{
+    const struct calls *calls = &call->node->calls;
+    size_t for_all =
+        rest_of(calls->memory.unsent.max + LIMIT_OVERSIZED * calls->response_max,
+                calls->accounts.oversized);
+    size_t room = u64_min(user_headroom(call), for_all);
+
+    return u64_min(u64_max(room, LIMIT_CLIENT_SMALL), calls->response_max);
+}
+
+bool reply_memory_is_overdrawn(const struct call *call)
+{
+    return user_headroom(call) == 0;
+}

@@ -1,0 +1,57 @@
+/* Memory limits in a directory that imitates /sys/fs/cgroup. */
+#include "node/os/memory_limit.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+
+static char mount[] = "/tmp/kvd-cgroup-XXXXXX";
+
+static const struct {
+    const char *path;
+    const char *text; /* NULL: a directory */
+} entries[] = {
+    {"a", NULL},         {"a/memory.max", "3000\n"},
+    {"a/b", NULL},       {"a/b/memory.max", "max\n"},
+    {"memory", NULL},    {"memory/memory.limit_in_bytes", "2000\n"},
+    {"v2", "0::/a/b\n"}, {"v1", "5:cpu:/a\n4:memory:/outside/the/container\n0::/\n"},
+    {"none", "0::/\n"},
+};
+
+static void create_all(void)
+{
+    cr_assert_not_null(mkdtemp(mount));
+    cr_assert_eq(chdir(mount), 0);
+    for (size_t i = 0; i < ARRAY_LEN(entries); i++) {
+        FILE *file = entries[i].text != NULL ? fopen(entries[i].path, "we") : NULL;
+
+        if (file == NULL) {
+            cr_assert_eq(mkdir(entries[i].path, 0700), 0);
+        } else {
+            fputs(entries[i].text, file);
+            fclose(file);
+        }
+    }
+}
+
+static void remove_all(void)
+{
+    for (size_t i = ARRAY_LEN(entries); i-- > 0;) {
+        remove(entries[i].path);
+    }
+    rmdir(mount);
+}
+
+TestSuite(memory_limit, .init = create_all, .fini = remove_all);
+
+Test(memory_limit, is_the_lowest_of_the_group_and_its_ancestors)
+{
+    cr_assert_eq(memory_limit_bytes("v2", mount), 3000);
+    cr_assert_eq(memory_limit_bytes("v1", mount), 2000);
+    cr_assert_eq(memory_limit_bytes("none", mount), UINT64_MAX);
+    cr_assert_eq(memory_limit_bytes("missing", mount), UINT64_MAX);
+}
