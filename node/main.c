@@ -268,14 +268,19 @@ static void raise_file_limit(void)
     }
 }
 
-/* One response must not be able to exhaust the member's memory. */
-static void fit_responses(struct config *config)
+/* One response or one user must not be able to exhaust the member's memory. An open call
+ * takes about an eighth of what it is allotted here. */
+static void fit_to_memory(struct config *config)
 {
-    if (config->max_response_bytes == 0) {
-        uint64_t limit = memory_limit_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
+    uint64_t limit = memory_limit_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
+    uint64_t n_calls = limit / (32 * KIB);
 
+    if (config->max_response_bytes == 0) {
         config->max_response_bytes =
             u64_min(u64_max(limit / 4, 8 * MIB), LIMIT_RESPONSE_BYTES);
+    }
+    if (config->max_user_calls == 0 && n_calls <= UINT32_MAX) {
+        config->max_user_calls = (uint32_t)n_calls;
     }
 }
 
@@ -422,7 +427,7 @@ int main(int argc, char **argv)
         puts("the configuration is valid");
     } else if (verdict == CONFIG_RUN) {
         raise_file_limit();
-        fit_responses(&daemon.config);
+        fit_to_memory(&daemon.config);
         resident_keep_code();
         /* SQLite would count its memory, with a lock around each piece. */
         sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);

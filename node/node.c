@@ -699,6 +699,7 @@ void node_get_health(struct node *node, struct health *out)
         .n_connections = conns_count(node->conns),
         .n_connections_max = conns_count_max(node->conns),
         .memory = node->calls.memory,
+        .n_calls = node->calls.n,
         .oversized_bytes = node->calls.accounts.oversized,
         .n_watch_streams = node->watching.n_streams,
         .cluster_id = node->members.cluster_id,

@@ -86,7 +86,7 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
-    "cluster/hostile", "cluster/recovery", "cluster/runbooks", "cluster/space",
+    "cluster/flow", "cluster/hostile", "cluster/recovery", "cluster/runbooks", "cluster/space",
     "cluster/watch_streams", "interop/mirror", "lint",
 )
 

@@ -80,6 +80,7 @@ struct config {
     uint32_t user_rate_limit;      /* the same of one user */
     uint64_t request_memory_bytes; /* for requests of all clients */
     uint64_t max_response_bytes;   /* 0: not set */
+    uint32_t max_user_calls;       /* 0: no limit */
     uint32_t max_streams;
     int64_t quota_bytes;  /* 0: no limit */
     char *retention;      /* --auto-compaction-retention; see config_retention.h */

@@ -19,6 +19,7 @@ struct account {
     size_t received;  /* bytes of its connections, in the pools of wire_memory */
     size_t unsent;
     size_t oversized; /* bytes of replies that did not fit in the pool */
+    size_t n_calls;   /* open */
     size_t n_watchers;
     size_t watched_bytes; /* of their keys */
     size_t n_commands;    /* that wait for the Raft log */

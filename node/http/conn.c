@@ -473,7 +473,7 @@ static void conn_flush(struct conn *conn)
         return; /* until drained */
     }
     more = conn_write(conn);
-    if (!more && conn_is_done(conn)) {
+    if (!more && conn_is_done(conn) && has_room(conn)) {
         conn_free(conn, false);
         return;
     }

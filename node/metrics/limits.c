@@ -10,6 +10,7 @@ const char *limit_name(enum limit_kind kind)
     static const char *const names[LIMIT_NKINDS] = {
         [LIMIT_KIND_CONNECTIONS] = "connections",
         [LIMIT_KIND_STREAMS] = "streams",
+        [LIMIT_KIND_USER_CALLS] = "user_calls",
         [LIMIT_KIND_MEMORY] = "memory_bytes",
         [LIMIT_KIND_RATE] = "rate",
         [LIMIT_KIND_USER_RATE] = "user_rate",
@@ -41,6 +42,7 @@ void limits_init(struct limits *limits, const struct config *config,
     const uint64_t highest[LIMIT_NKINDS] = {
         [LIMIT_KIND_CONNECTIONS] = connections_max,
         [LIMIT_KIND_STREAMS] = config->max_streams,
+        [LIMIT_KIND_USER_CALLS] = config->max_user_calls,
         [LIMIT_KIND_MEMORY] = config->request_memory_bytes,
         [LIMIT_KIND_RATE] = config->rate_limit,
         [LIMIT_KIND_USER_RATE] = config->user_rate_limit,

@@ -11,6 +11,7 @@
 enum limit_kind {
     LIMIT_KIND_CONNECTIONS, /* a connection was evicted or rejected */
     LIMIT_KIND_STREAMS,
+    LIMIT_KIND_USER_CALLS,
     LIMIT_KIND_MEMORY,
     LIMIT_KIND_RATE,
     LIMIT_KIND_USER_RATE,

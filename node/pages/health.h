@@ -39,6 +39,7 @@ struct health {
     uint64_t n_connections;
     uint64_t n_connections_max;
     struct wire_memory memory; /* that clients make this member hold */
+    uint64_t n_calls;          /* open */
     uint64_t oversized_bytes;  /* of replies, beside that */
     uint64_t n_watch_streams;
     struct watch_stats watches;

@@ -147,6 +147,8 @@ static const struct row rows[] = {
     {"kvd_client_connections_max", "gauge",
      "Maximum number of client connections, derived from the open file limit.", ROW_U64,
      HEALTH(n_connections_max)},
+    {"kvd_client_calls", "gauge", "Open calls and streams of clients.", ROW_U64,
+     HEALTH(n_calls)},
     {"kvd_client_memory_received_bytes", "gauge",
      "Memory held by incomplete or unanswered requests.", ROW_U64,
      HEALTH(memory.received.held)},

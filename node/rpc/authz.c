@@ -55,7 +55,6 @@ static enum api_status status_of(const struct call *call, enum authn_verdict ver
 static void keep(struct call *call, const struct who *who)
 {
     call->user = arena_text(&call->arena, who->user);
-    call_charge(call, who->user);
     call->auth_revision = who->revision;
     call->n_voided = authn_n_voided(&call->node->authn);
 }
@@ -118,6 +117,21 @@ static enum api_status count(struct call *call, const char *user)
     return within ? API_OK : API_TOO_MANY_REQUESTS;
 }
 
+/* Charges the call to its user. As with rates, urgent calls are rejected last. */
+static enum api_status charge(struct call *call, const char *user)
+{
+    size_t max = call->node->config->max_user_calls;
+
+    call_charge(call, user);
+    max *= (rpc_get(call->method)->flags & RPC_URGENT) != 0 ? 2 : 1;
+    if (max == 0 || call->account->n_calls <= max) {
+        return API_OK;
+    }
+    limits_refuse(&call->node->metrics.limits, LIMIT_KIND_USER_CALLS);
+    wire_retry_after(call->stream, MEMORY_RETRY_MS);
+    return API_TOO_MANY_REQUESTS;
+}
+
 static enum api_status judge(struct call *call, enum authn_verdict verdict,
                              const struct who *who)
 {
@@ -131,7 +145,8 @@ static enum api_status judge(struct call *call, enum authn_verdict verdict,
         !kv_auth_is_admin(state_of(call), call->user)) {
         return API_PERMISSION_DENIED;
     }
-    return count(call, call->user);
+    status = charge(call, call->user);
+    return status == API_OK ? count(call, call->user) : status;
 }
 
 /* Whether the row alone says that there may be an answer. */
@@ -185,11 +200,11 @@ void authz_admit(struct call *call)
         return;
     }
     if (needs == RPC_NEEDS_EACH) {
-        start(call);
-        return;
+        status = verdict == AUTHN_KNOWN ? charge(call, who.user) : API_OK;
+    } else {
+        status = judge(call, verdict, &who);
     }
-    status = judge(call, verdict, &who);
-    if (status == API_OK && call->is_stream) {
+    if (status == API_OK && call->is_stream && needs != RPC_NEEDS_EACH) {
         status = authz_stay(call);
     }
     if (status == API_OK) {
@@ -291,7 +306,6 @@ enum api_status authz_message(struct call *call, const char **user)
     status = status == API_OK ? count(call, who.user) : status;
     if (status == API_OK) {
         let_in(call, who.user);
-        call_charge(call, who.user);
         *user = who.user;
     }
     return status;

@@ -77,7 +77,10 @@ static void call_drop(struct call *call)
     CHECK(call->state == CALL_ENDED);
     list_del(&call->place);
     calls->n--;
-    account_drop(call->account);
+    if (call->account != NULL) {
+        call->account->n_calls--;
+        account_drop(call->account);
+    }
     if (call->secret) {
         arena_wipe(&call->arena);
     }
@@ -320,14 +323,16 @@ const struct conn_calls call_handlers = {
 
 void call_charge(struct call *call, const char *user)
 {
-    struct account *latest = call->flow->account;
+    struct account *latest;
 
     if (call->account != NULL) {
         return;
     }
+    latest = call->flow->account;
     call->account = latest != NULL && account_is_of(latest, user)
                         ? account_hold(latest)
                         : accounts_hold(&call->node->calls.accounts, user);
+    call->account->n_calls++;
     if (user != NULL) {
         flow_charge(call->flow, call->account);
     }
@@ -335,9 +340,7 @@ void call_charge(struct call *call, const char *user)
 
 struct account *call_account(struct call *call)
 {
-    if (call->account == NULL) {
-        call->account = account_hold(&call->node->calls.accounts.anonymous);
-    }
+    call_charge(call, NULL);
     return call->account;
 }
 

@@ -7,6 +7,8 @@
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
 
+#define FIRST_PAGES 16 /* of long reads in one turn, over many connections */
+
 /* ---- the read index ---- */
 
 /* Recorded here, acted on in the turn. */
@@ -46,15 +48,25 @@ void call_pause(struct call *call, uint64_t ms, void (*go_on)(struct call *call)
 
 /* ---- the reply ---- */
 
+static bool user_reads_much(const struct call *call)
+{
+    return flow_user_unsent(call->flow) > LIMIT_CLIENT_UNSENT / 2 ||
+           (call->account != NULL && !list_empty(&call->account->long_reads));
+}
+
 /* A read that turns out to be long costs a page before it joins the line. After some in
- * one turn those wait whose connection has one in the line already. */
+ * one turn, those wait whose connection has a long read already; after more, also those
+ * whose user has. */
 static bool can_build(const struct call *call)
 {
+    int n_long = call->node->calls.n_long;
+
     if (call->whole && !kv_is_whole(call->node->kv)) {
         return false;
     }
     return flow_takes_more(call->flow) &&
-           (call->node->calls.n_long < LIMIT_SCAN_STEPS || call->flow->n_long_reads == 0);
+           (n_long < LIMIT_SCAN_STEPS || call->flow->n_long_reads == 0) &&
+           (n_long < FIRST_PAGES || !user_reads_much(call));
 }
 
 void call_when_whole(struct call *call, void (*build)(struct call *call))

@@ -17,12 +17,12 @@ import sys
 import time
 
 import hostile
+import transports
 from hostile import END_HEADERS, HEADERS, begin, field, frame, literal, opening, request, say
 from wire import message
 
 WATCH, RANGE, PUT, TXN = (b"/etcdserverpb." + name for name in (
     b"Watch/Watch", b"KV/Range", b"KV/Put", b"KV/Txn"))
-KEEP_ALIVE = b"/etcdserverpb.Lease/LeaseKeepAlive"
 AUTHENTICATE = b"/etcdserverpb.Auth/Authenticate"
 CHUNK = 2000         # frames that are made at once and then repeated
 STREAMS = 1000       # of one connection
@@ -210,14 +210,14 @@ def hpack_bomb():
                  b"\xbe" * 12000)
 
 
-def unheard(path, said, count):
-    """A stream of messages whose answers nobody takes."""
-    return lambda token: [opening() + begin(path, 1, token)] + \
-        [say(said, 1) * CHUNK] * (count // CHUNK)
+def calls(transport, method, count=1, repeat=1, missing=0, **fields):
+    """The payload of a connection with count calls, whose message is repeated."""
+    return lambda token: transport.requests(
+        method, transport.encode(method, **fields) * repeat, token.decode(), count, missing)
 
 
-ALL_KEYS = message((1, b"\0"), (2, b"\0"))
-WATCH_ALL = message((1, message((1, b"\0"), (2, b"\0"), (6, 1))))
+ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
+WATCH_ALL = {"create_request": dict(ALL_KEYS, prev_kv=True)}
 EXPLODING = hostile.empty_ops(120000)  # just below the limit of what one message may hold
 
 
@@ -237,21 +237,45 @@ def watches_made_and_canceled(target):
                 number += CHUNK
 
 
-def watched_writes(target):
+def watched_writes(transport):
     """Watchers of everything who take nothing, and a writer who gives them much."""
-    value = message((1, b"flood"), (2, b"v" * (200 * 1024)))
-    writer = target.connect()
-    target.held.append(writer)
-    push(target, writer, opening())
-    hold_all = opening() + begin(WATCH, 1, target.token) + say(WATCH_ALL, 1) * 50
-    for _ in range(20):
-        target.held.append(target.connect())
-        push(target, target.held[-1], hold_all, listen=False)
-    for stream in range(1, 1000000, 2):
-        if not target.going_on() or not push(target, writer, request(
-                PUT, value, stream, target.token)):
-            break
-        time.sleep(0.02)
+    def flood(target):
+        value = message((1, b"flood"), (2, b"v" * (200 * 1024)))
+        writer = target.connect()
+        target.held.append(writer)
+        push(target, writer, opening())
+        hold_all = b"".join(calls(transport, transports.WATCH, repeat=50, **WATCH_ALL)(
+            target.token))
+        for _ in range(20):
+            target.held.append(target.connect())
+            push(target, target.held[-1], hold_all, listen=False)
+        for stream in range(1, 1000000, 2):
+            if not target.going_on() or not push(target, writer, request(
+                    PUT, value, stream, target.token)):
+                break
+            time.sleep(0.02)
+    return flood
+
+
+def on_transport(transport):
+    """The rows of FLOODS that every transport has."""
+    few = 20 if transport.streams > 1 else 200  # connections, for about as many calls
+    watches = 100000 if transport is transports.GRPC else 30000  # what one JSON body holds
+    rows = (
+        ("large replies not taken", transports.RANGE,
+         hold(20, calls(transport, transports.RANGE, 20, **ALL_KEYS))),
+        ("watches whose events are not taken", transports.WATCH, watched_writes(transport)),
+        ("keep-alives whose answers are not taken", transports.KEEP_ALIVE,
+         hold(10, calls(transport, transports.KEEP_ALIVE, repeat=100000, ID=LEASE))),
+        ("watches whose answers are not taken", transports.WATCH,
+         hold(10, calls(transport, transports.WATCH, repeat=watches, **WATCH_ALL))),
+        ("large requests half sent", transports.RANGE,
+         hold(few, calls(transport, transports.RANGE, STREAMS, missing=1450000, key=bytes(50000)))),
+        ("small requests half sent", transports.RANGE,
+         hold(few, calls(transport, transports.RANGE, STREAMS, missing=1, key=bytes(60000)))),
+    )
+    return tuple(("%s, %s" % (name, transport.name), False, flood)
+                 for name, method, flood in rows if transport.supports(method))
 
 
 # ---- the table ----
@@ -281,22 +305,12 @@ FLOODS = (
     ("TLS key updates", True, key_updates),
     ("wrong passwords", False, talk(lambda stream, token: request(
         AUTHENTICATE, message((1, "root"), (2, "wrong%d" % stream)), stream))),
-    ("large replies not taken", False, hold(20, many(lambda stream, token: request(
-        RANGE, ALL_KEYS, stream, token), 20))),
-    ("watches whose events are not taken", False, watched_writes),
     ("watches made and canceled", False, watches_made_and_canceled),
-    ("keep-alives whose answers are not taken", False, hold(10, unheard(
-        KEEP_ALIVE, message((1, LEASE)), 100000))),
-    ("watches whose answers are not taken", False, hold(10, unheard(WATCH, WATCH_ALL, 100000))),
-    ("large requests half sent", False, hold(20, many(lambda stream, token: begin(
-        PUT, stream, token) + say(bytes(50000), stream, size=1500000)))),
-    ("small requests half sent", False, hold(20, many(lambda stream, token: begin(
-        PUT, stream, token) + say(bytes(60000), stream, size=60001)))),
     ("requests that explode and never end", False, hold(20, many(lambda stream, token: begin(
         TXN, stream, token) + say(EXPLODING, stream), 50))),
     ("messages that explode on streams", False, hold(20, many(lambda stream, token: begin(
         WATCH, stream, token) + say(field(1, b"") * 30000, stream) * 20, 50))),
-)
+) + sum(map(on_transport, transports.TRANSPORTS), ())
 
 
 def main():

@@ -166,7 +166,7 @@ class Floods(unittest.TestCase):
             return next(int(line.split()[1]) for line in status if line.startswith("RssAnon:"))
 
     def judge(self, outcome, calm, flooded):
-        line = "%-40s" % outcome.name
+        line = "%-58s" % outcome.name
         late = []
         for kind, harmless_ms in HARMLESS_MS.items():
             usual = slowest(call[1] for call in calm if call[2] == kind)

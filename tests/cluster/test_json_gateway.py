@@ -34,7 +34,7 @@ def gauge(member, name):
 class JsonGateway(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster("json-gateway", size=1)
+        cls.cluster = Cluster("json-gateway", size=1, options={"--max-response-bytes": "16MiB"})
         cls.addClassCleanup(cls.cluster.close)
         cls.member = cls.cluster.start_and_wait().members[0]
 
@@ -69,15 +69,6 @@ class JsonGateway(unittest.TestCase):
         self.assertEqual((status, reply["error"]), (400, "etcdserver: request is too large"))
         self.assertEqual(self.rest.open("kv/put", "x" * 4 * MIB).status, 413)
 
-    def test_a_reply_that_is_too_large_says_what_to_do(self):
-        for number in range(12):
-            self.assertEqual(self.put(LARGE - 100, "many/%d" % number)[0], 200)
-        wanted = {"key": b64("many/"), "range_end": b64("many0")}
-        status, reply = self.rest.call("kv/range", wanted)
-        self.assertEqual((status, reply["code"]), (429, 8))
-        self.assertIn("with limit", reply["message"])
-        self.assertEqual(self.rest.call("kv/range", dict(wanted, limit=5))[0], 200)
-
     def test_a_reply_that_is_too_large_is_not_built(self):
         def peak_bytes():
             with open("/proc/%d/status" % self.member.process.pid, encoding="ascii") as status:
@@ -88,7 +79,7 @@ class JsonGateway(unittest.TestCase):
         status, reply = self.rest.call(
             "kv/txn", {"success": [{"request_range": {"key": b64("often")}}] * 128})
         self.assertEqual((status, reply["code"]), (429, 8))
-        self.assertIn("too large for JSON", reply["message"])
+        self.assertIn("with limit", reply["message"])
         self.assertLess(peak_bytes() - before, 16 * MIB)
 
     def test_what_a_client_that_left_waited_for_is_given_up(self):

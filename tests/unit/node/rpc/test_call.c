@@ -245,6 +245,84 @@ Test(call, a_large_reply_that_has_begun_is_finished)
     cr_assert_eq(got()->kvs[2]->value.data[999999], 'v');
 }
 
+static void put_values(int n)
+{
+    static char value[MIB];
+
+    memset(value, 'v', MIB - 1);
+    for (char key[] = "kA"; key[1] < 'A' + n; key[1]++) {
+        cr_assert_eq(put(key, value), GRPC_OK);
+    }
+}
+
+static Etcdserverpb__RangeRequest first_values(int64_t limit)
+{
+    Etcdserverpb__RangeRequest req = ETCDSERVERPB__RANGE_REQUEST__INIT;
+
+    req.key = req.range_end = (ProtobufCBinaryData){1, (uint8_t *)""};
+    req.limit = limit;
+    return req;
+}
+
+/* Opens a connection that requests a range twice and reads nothing. */
+static void stall(struct sim_rpc *rpc, int64_t limit)
+{
+    Etcdserverpb__RangeRequest req = first_values(limit);
+    uint8_t packed[64];
+    size_t size = etcdserverpb__range_request__pack(&req, packed);
+
+    sim_rpc_open(rpc, sim_host_env(client_host), &client_events, NULL);
+    sim_rpc_connect(rpc, "10.0.0.1:2379");
+    run_ms(20);
+    rpc->env->net->ops->pause(rpc->stream, true);
+    for (int i = 0; i < 2; i++) {
+        struct wire_call *call =
+            wire_call(rpc->wire, "/etcdserverpb.KV/Range", "sim", -1, NULL);
+
+        cr_assert_eq(wire_send(call, slice_of(packed, size)), 0);
+        wire_half_close(call);
+    }
+    wire_collect(rpc->wire, &rpc->out, 64 * KIB);
+    rpc->env->net->ops->write(rpc->stream, buf_slice(&rpc->out));
+    buf_clear(&rpc->out);
+    run_ms(200);
+}
+
+Test(call, stalled_readers_delay_no_smaller_read_and_are_closed_in_the_end,
+     .timeout = 100)
+{
+    const struct calls *calls = &members[1].node->calls;
+    Etcdserverpb__RangeRequest req = first_values(3);
+    struct sim_rpc stalled[5];
+    uint64_t began;
+
+    put_values(34);
+    stall(&stalled[0], 0);
+    for (size_t i = 1; i < ARRAY_LEN(stalled); i++) {
+        stall(&stalled[i], 12);
+    }
+    cr_assert_geq(calls->accounts.oversized, 34 * MIB);
+    cr_assert_lt(calls->accounts.oversized, 35 * MIB, "one at a time");
+    cr_assert_gt(calls->memory.unsent.held, LIMIT_CLIENT_UNSENT / 2);
+    cr_assert_leq(calls->memory.unsent.held, LIMIT_CLIENT_UNSENT);
+    began = sim_world_now(world);
+
+    cr_assert_eq(
+        ask("/etcdserverpb.KV/Range", &req, &etcdserverpb__range_response__descriptor),
+        GRPC_OK);
+
+    cr_assert_eq(got()->n_kvs, 3);
+    cr_assert_lt(sim_world_now(world) - began, 1000 * SIM_MS);
+    run_ms(LIMIT_HOARD_MS + 2000);
+    cr_assert_gt(members[1].node->metrics.counters[METRIC_CLIENT_REFUSED], 0);
+    for (size_t i = 0; i < ARRAY_LEN(stalled); i++) {
+        sim_rpc_close(&stalled[i]);
+    }
+    run_ms(LIMIT_STALLED_MS + 10000);
+    cr_assert_eq(calls->memory.unsent.held, 0);
+    cr_assert_eq(calls->accounts.oversized, 0);
+}
+
 Test(call, a_client_that_leaves_in_the_middle_of_a_large_reply_does_no_harm)
 {
     begin_large_read();
