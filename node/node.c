@@ -410,7 +410,6 @@ static void open_machine(struct node *node)
     node->leaderless_since_ms = now_ms;
     node->turned_ms = now_ms;
     authn_set_state(&node->authn, node->kv);
-    calls_init(&node->calls, node->config, now_ms);
     watch_scheduler_init(&node->watching, now_ms);
     lock_waiters_init(&node->waits, now_ms);
     renewals_init(&node->renewals, node->proposals, options.request_max);
@@ -512,6 +511,7 @@ int node_begin(struct node **out, const struct config *config, struct env *env,
         .max = config->version_max,
     };
     probes_init(&node->probes);
+    calls_init(&node->calls, config, env_mono_ms(env)); /* connections charge its pools */
     rc = find_members(node, err);
     if (rc == 0 && (node->joins || node->members.n > 1)) {
         rc = config_check_peers_in_clear(config, err);

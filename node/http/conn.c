@@ -25,16 +25,17 @@
 #include "base/log.h"
 #include "base/log_limit.h"
 #include "base/mem.h"
-#include "node/config/config.h"
 #include "node/gateway/gateway.h"
+#include "node/http/doors.h"
 #include "node/http/http1.h"
 #include "node/http/places.h"
 #include "node/http/web.h"
 
 #define PREFACE        "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 #define PREFACE_LEN    (sizeof(PREFACE) - 1)
-#define FRAME_HEAD_LEN 9 /* of an HTTP/2 frame */
-#define DOORS_MAX      (3 * CONFIG_URLS_MAX)
+#define FRAME_HEAD_LEN 9    /* of an HTTP/2 frame */
+#define TURN_CALLS     2048 /* begun in a turn, after which input waits ... */
+#define SHORT_INPUT    1024 /* ... unless it is this short */
 
 /*   SNIFFING ──▶ HTTP2 ──┐
  *       │ └────▶ HTTP1 ──┤
@@ -83,20 +84,13 @@ struct conn {
     uint64_t n_ticked; /* n_received at the last tick */
 };
 
-/* Where clients come in. */
-struct door {
-    struct conns *conns;
-    struct listener *listener;
-    enum conn_use use;
-};
-
 struct conns {
     struct conns_options options;
     struct places places; /* of all connections */
     struct list marked;
-    struct door doors[DOORS_MAX];
-    size_t n_doors;
-    bool answers; /* gRPC */
+    struct doors doors;
+    size_t n_begun; /* calls, since the last flush began */
+    bool answers;   /* gRPC */
     bool going_away;
     uint64_t goodbye_ms;    /* when to press those that do not answer the goodbye */
     struct buf out;         /* output of the connection being flushed */
@@ -122,19 +116,18 @@ static const struct net_ops *conn_net(const struct conn *conn)
 
 /* ---- refusing ---- */
 
-static void conn_log(struct conns *conns, const char *msg, const char *address,
-                     const char *why)
+static void conn_log(struct conn *conn, const char *why)
 {
-    if (log_limit_allows(&conns->quiet, "clients", conns_now_ms(conns))) {
-        log_warn("client-refused", msg, LOG_TEXT("client", address),
-                 LOG_TEXT("reason", why));
+    metrics_add(conn->conns->options.metrics, METRIC_CLIENT_REFUSED, 1);
+    if (log_limit_allows(&conn->conns->quiet, "clients", conns_now_ms(conn->conns))) {
+        log_warn("client-refused", "closing a client connection",
+                 LOG_TEXT("client", conn_address(conn)), LOG_TEXT("reason", why));
     }
 }
 
 static void conn_refuse(struct conn *conn, const char *why)
 {
-    metrics_add(conn->conns->options.metrics, METRIC_CLIENT_REFUSED, 1);
-    conn_log(conn->conns, "closing a client connection", conn_address(conn), why);
+    conn_log(conn, why);
     conn_move(conn, CONN_LEAVING);
 }
 
@@ -151,15 +144,14 @@ static void on_called(void *owner, struct wire_call *call, const struct wire_met
         return;
     }
     conn->n_calls++;
+    conn->conns->n_begun++;
     place_work(&conn->conns->places, &conn->place);
     conn->conns->options.calls->begin(conn->conns->options.node, conn, call, md);
 }
 
 static void on_message(void *owner, struct wire_call *call, struct slice bytes)
 {
-    struct conn *conn = owner;
-
-    conn->conns->options.calls->message(wire_get_owner(call), bytes);
+    ((struct conn *)owner)->conns->options.calls->message(wire_get_owner(call), bytes);
 }
 
 static void on_half_closed(void *owner, struct wire_call *call)
@@ -187,9 +179,7 @@ static void on_call_closed(void *owner, struct wire_call *call, bool reset)
 
 static void on_call_drained(void *owner, struct wire_call *call)
 {
-    struct conn *conn = owner;
-
-    conn->conns->options.calls->drained(wire_get_owner(call));
+    ((struct conn *)owner)->conns->options.calls->drained(wire_get_owner(call));
 }
 
 static bool on_asked(void *owner, struct wire_call *call, struct slice head,
@@ -224,6 +214,31 @@ static void feed_http2(struct conn *conn, struct slice bytes)
 
     if (wire_feed(conn->wire, bytes, conns_now_ms(conn->conns), &err) != 0) {
         conn_refuse(conn, err.text);
+    }
+}
+
+static bool has_deferred(const struct conn *conn)
+{
+    return conn->state == CONN_HTTP2 && buf_len(&conn->early) > 0;
+}
+
+static void feed_deferred(struct conn *conn)
+{
+    if (has_deferred(conn)) {
+        feed_http2(conn, buf_slice(&conn->early));
+        buf_close(&conn->early);
+    }
+}
+
+/* A burst from many connections is spread over turns, which bounds their length and the
+ * memory of calls that no limit has examined yet. */
+static void receive_http2(struct conn *conn, struct slice bytes)
+{
+    feed_deferred(conn);
+    if (conn->state == CONN_HTTP2 &&
+        (conn->conns->n_begun < TURN_CALLS || bytes.len <= SHORT_INPUT ||
+         buf_append(&conn->early, bytes.ptr, bytes.len) != 0)) {
+        feed_http2(conn, bytes);
     }
 }
 
@@ -311,7 +326,7 @@ static void update_reading(struct conn *conn)
 {
     bool paused = conn_net(conn)->backlog(conn->stream) >= STREAM_LOW ||
                   (conn->state == CONN_HTTP1 && !http1_wants_input(conn->http1)) ||
-                  conn->state == CONN_LEAVING;
+                  conn->state == CONN_LEAVING || has_deferred(conn);
 
     if (paused != conn->paused) {
         conn->paused = paused;
@@ -330,7 +345,7 @@ static void on_received(void *owner, struct slice bytes)
         sniff(conn, bytes);
         break;
     case CONN_HTTP2:
-        feed_http2(conn, bytes);
+        receive_http2(conn, bytes);
         break;
     case CONN_HTTP1:
         if (conn->n_calls == 0) {
@@ -343,7 +358,7 @@ static void on_received(void *owner, struct slice bytes)
     case CONN_NSTATES:
         break;
     }
-    if (conn->state == CONN_HTTP1) {
+    if (conn->state == CONN_HTTP1 || has_deferred(conn)) {
         update_reading(conn);
     }
     conn_mark(conn);
@@ -435,10 +450,11 @@ static bool has_room(const struct conn *conn)
 
 static void count_buffered(struct conn *conn)
 {
-    size_t http =
-        conn->http1 != NULL ? http1_buffered(conn->http1) : webs_buffered(&conn->webs);
+    size_t bytes = buf_len(&conn->early) + conn_net(conn)->backlog(conn->stream);
 
-    flow_set_buffered(&conn->flow, http + conn_net(conn)->backlog(conn->stream));
+    bytes +=
+        conn->http1 != NULL ? http1_buffered(conn->http1) : webs_buffered(&conn->webs);
+    flow_set_buffered(&conn->flow, bytes);
 }
 
 /* One write at most; true when there is more to say. */
@@ -472,7 +488,12 @@ static void conn_flush(struct conn *conn)
     if (!has_room(conn)) {
         return; /* until drained */
     }
-    more = conn_write(conn);
+    if (has_deferred(conn) && conn->conns->n_begun < TURN_CALLS) {
+        feed_deferred(conn);
+        list_del(&conn->marked); /* those that still wait come first */
+        conn->conns->options.env->ops->wake(conn->conns->options.env);
+    }
+    more = conn_write(conn) || has_deferred(conn);
     if (!more && conn_is_done(conn) && has_room(conn)) {
         conn_free(conn, false);
         return;
@@ -514,18 +535,16 @@ static bool make_place(struct conns *conns, struct stream *stream)
     idle = places_find_idle(&conns->places,
                             conns->options.env->net->ops->peer_address(stream));
     excess = flow_find_excess(conns->options.accounts, conns->places.n_max);
-    if (idle != NULL) {
-        conn_give_way(container_of(idle, struct conn, place));
-    } else if (excess != NULL) {
-        conn_give_way(container_of(excess, struct conn, flow));
+    if (idle != NULL || excess != NULL) {
+        conn_give_way(idle != NULL ? container_of(idle, struct conn, place)
+                                   : container_of(excess, struct conn, flow));
     }
     return idle != NULL || excess != NULL;
 }
 
-static void conn_accepted(void *owner, struct stream *stream)
+static void conn_accepted(void *owner, struct stream *stream, enum conn_use use)
 {
-    const struct door *door = owner;
-    struct conns *conns = door->conns;
+    struct conns *conns = owner;
     const struct net_ops *net = conns->options.env->net->ops;
     struct conn *conn;
 
@@ -535,7 +554,7 @@ static void conn_accepted(void *owner, struct stream *stream)
     }
     conn = mem_zero(sizeof(*conn));
     conn->conns = conns;
-    conn->use = door->use;
+    conn->use = use;
     conn->stream = stream;
     conn->since_ms = conns_now_ms(conns);
     conn->limits = conns->options.limits;
@@ -543,7 +562,7 @@ static void conn_accepted(void *owner, struct stream *stream)
     flow_open(&conn->flow, conn->limits.memory, conn->since_ms);
     list_init(&conn->marked);
     webs_init(&conn->webs, conns->options.env);
-    buf_init(&conn->early, 2 * LIMIT_CLIENT_SMALL);
+    conn->early = BUF_SECRET(2 * LIMIT_CLIENT_SMALL);
     places_add(&conns->places, &conn->place, conn_address(conn));
     metrics_add(conns->options.metrics, METRIC_CLIENT_CONNECTIONS, 1);
     net->attach(stream, &stream_events, conn);
@@ -574,8 +593,7 @@ static void conn_tick(struct conn *conn, uint64_t now_ms)
     stalled = flow_why_stalled(&conn->flow, conn->n_received + 2 * conn->n_sent - backlog,
                                backlog, now_ms);
     if (stalled != NULL) {
-        metrics_add(conn->conns->options.metrics, METRIC_CLIENT_REFUSED, 1);
-        conn_log(conn->conns, "closing a client connection", conn_address(conn), stalled);
+        conn_log(conn, stalled);
         conn_move(conn, CONN_GONE);
         return;
     }
@@ -595,6 +613,8 @@ struct conns *conns_open(const struct conns_options *options)
     struct conns *conns = mem_zero(sizeof(*conns));
 
     conns->options = *options;
+    conns->doors = (struct doors){
+        .net = options->env->net, .accepted = conn_accepted, .owner = conns};
     places_init(&conns->places, options->env->net, conns_now_ms(conns));
     list_init(&conns->marked);
     conns->goodbye_ms = UINT64_MAX;
@@ -605,27 +625,12 @@ struct conns *conns_open(const struct conns_options *options)
 int conns_listen(struct conns *conns, const char *address, enum net_security security,
                  enum conn_use use, struct err *err)
 {
-    struct net *net = conns->options.env->net;
-    struct door *door = &conns->doors[conns->n_doors];
-    int rc;
-
-    CHECK(conns->n_doors < DOORS_MAX);
-    *door = (struct door){.conns = conns, .use = use};
-    rc = net->ops->listen(net, address, security, conn_accepted, door, &door->listener,
-                          err);
-    if (rc != 0) {
-        return rc;
-    }
-    net->ops->pause_accept(door->listener, true);
-    conns->n_doors++;
-    return 0;
+    return doors_listen(&conns->doors, address, security, use, err);
 }
 
 void conns_accept(struct conns *conns)
 {
-    for (size_t i = 0; i < conns->n_doors; i++) {
-        conns->options.env->net->ops->pause_accept(conns->doors[i].listener, false);
-    }
+    doors_accept(&conns->doors);
 }
 
 void conns_answer(struct conns *conns)
@@ -707,6 +712,7 @@ void conns_flush(struct conns *conns)
     if (conns_now_ms(conns) >= conns->goodbye_ms) {
         conns_press(conns);
     }
+    conns->n_begun = 0;
     list_init(&batch);
     list_splice_tail(&batch, &conns->marked);
     while (!list_empty(&batch)) {
@@ -753,18 +759,11 @@ uint64_t conns_deadline_ms(const struct conns *conns)
     return conns->goodbye_ms;
 }
 
-static void conns_unlisten(struct conns *conns)
-{
-    while (conns->n_doors > 0) {
-        conns->options.env->net->ops->unlisten(conns->doors[--conns->n_doors].listener);
-    }
-}
-
 void conns_go_away(struct conns *conns)
 {
     conns->going_away = true;
     conns->goodbye_ms = conns_now_ms(conns) + LIMIT_GOODBYE_MS;
-    conns_unlisten(conns);
+    doors_close(&conns->doors);
     LIST_FOREACH (item, &conns->places.all) {
         struct conn *conn = container_of(item, struct conn, place.link);
 
@@ -789,7 +788,7 @@ size_t conns_count_max(const struct conns *conns)
 
 void conns_close(struct conns *conns)
 {
-    conns_unlisten(conns);
+    doors_close(&conns->doors);
     LIST_FOREACH_SAFE (item, &conns->places.all) {
         conn_free(container_of(item, struct conn, place.link), false);
     }

@@ -127,7 +127,7 @@ Test(call, a_client_that_takes_nothing_gets_no_more_built, .timeout = 60)
     cr_assert_leq(members[1].node->calls.memory.unsent.held,
                   LIMIT_CLIENT_UNSENT / 2 + 2 * PAGE, "as much is left for others");
     net->ops->pause(client.stream, false);
-    run_ms(1000);
+    run_ms(2000); /* the socket's backlog is sampled once a second */
 
     cr_assert_eq(members[1].node->calls.memory.unsent.held, 0);
     cr_assert_eq(members[1].node->metrics.handled[RPC_KV_Range][GRPC_OK], CALLS);
