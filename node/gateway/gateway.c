@@ -107,8 +107,9 @@ static int send_message(struct gateway *g, struct slice *text)
     return message != NULL ? 0 : g->refused.code;
 }
 
-/* Without a body a message is empty, and a stream of them too. */
-static int send_body(struct gateway *g)
+/* Hands over the next messages of the body, as many as a call hears in a turn. Without a
+ * body a message is empty, and a stream of them too. */
+static void send_body(struct gateway *g)
 {
     struct slice text = buf_slice(&g->body);
     bool more = json_skip_space(&text);
@@ -117,13 +118,21 @@ static int send_body(struct gateway *g)
     if (g->path->kind != GATEWAY_BIDI) {
         struct slice empty = slice_str("{}");
 
-        return send_message(g, more ? &text : &empty);
+        rc = send_message(g, more ? &text : &empty);
+        more = false;
     }
-    while (rc == 0 && more) {
+    for (int n = 0; n < LIMIT_HEARD && rc == 0 && more; n++) {
         rc = send_message(g, &text);
         more = json_skip_space(&text);
     }
-    return rc;
+    if (rc != 0) {
+        gateway_cancel(g);
+    } else if (more) {
+        buf_consume(&g->body, buf_len(&g->body) - text.len);
+    } else {
+        wire_take_end(g->call);
+        drop_body(g);
+    }
 }
 
 void gateway_call(struct gateway *g, const char *const *metadata)
@@ -136,14 +145,9 @@ void gateway_call(struct gateway *g, const char *const *metadata)
     g->call = wire_accept(g->wire, path, metadata);
     if (wire_outcome(g->call, &code, &text)) {
         drop_body(g); /* refused, before the work of reading it */
-        return;
-    }
-    if (send_body(g) == 0) {
-        wire_take_end(g->call);
     } else {
-        gateway_cancel(g);
+        send_body(g);
     }
-    drop_body(g);
 }
 
 static void end_message(struct gateway *g)
@@ -158,6 +162,7 @@ void gateway_cancel(struct gateway *g)
     struct wire_call *call = g->call;
 
     end_message(g);
+    drop_body(g);
     if (call != NULL) {
         g->call = NULL;
         wire_forget(call);
@@ -248,6 +253,10 @@ enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
             return buf_len(&out->json) > 0 ? GATEWAY_PIECE : GATEWAY_WAITS;
         }
     }
+    if (!ended && buf_len(&g->body) > 0) {
+        send_body(g);
+        return GATEWAY_BUSY;
+    }
     if (!ended) {
         return GATEWAY_WAITS;
     }
@@ -277,7 +286,6 @@ void gateway_close(struct gateway *g)
         return;
     }
     gateway_cancel(g);
-    drop_body(g);
     wire_close(g->wire);
     buf_close(&g->body);
     free(g);

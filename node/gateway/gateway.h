@@ -31,6 +31,7 @@ void gateway_call(struct gateway *gateway, const char *const *metadata);
 
 enum gateway_step {
     GATEWAY_WAITS,  /* nothing yet */
+    GATEWAY_BUSY,   /* more of a long body was handed over: ask again in the next turn */
     GATEWAY_ANSWER, /* a complete response with an HTTP status */
     GATEWAY_PIECE,  /* part of a stream or of a large response, with status 200 */
     GATEWAY_END,    /* of the pieces */

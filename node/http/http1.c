@@ -204,17 +204,19 @@ static void end_call(struct http1 *http1, uint64_t now_ms)
     http1->since_ms = now_ms;
 }
 
-/* Takes what the call gives until there is enough for one collection. */
-static void take_replies(struct http1 *http1, size_t max, uint64_t now_ms)
+/* Takes what the call gives until there is enough for one collection. True: the gateway
+ * has more to do in the next turn. */
+static bool take_replies(struct http1 *http1, size_t max, uint64_t now_ms)
 {
     enum gateway_step step = GATEWAY_PIECE;
 
-    while (http1->calling && step != GATEWAY_WAITS && buf_len(&http1->output) < max) {
+    while (http1->calling && step == GATEWAY_PIECE && buf_len(&http1->output) < max) {
         struct gateway_reply reply;
 
         step = gateway_next(http1->gateway, &reply);
         switch (step) {
         case GATEWAY_WAITS:
+        case GATEWAY_BUSY:
             break;
         case GATEWAY_ANSWER:
             put_status(http1, reply.status, "application/json");
@@ -233,6 +235,7 @@ static void take_replies(struct http1 *http1, size_t max, uint64_t now_ms)
         }
         buf_close(&reply.json);
     }
+    return step == GATEWAY_BUSY;
 }
 
 /* ---- probes ---- */
@@ -569,11 +572,12 @@ bool http1_collect(struct http1 *http1, struct buf *out, size_t max, uint64_t no
 {
     struct slice waiting;
     size_t len;
+    bool busy;
 
     if (http1->asked) {
         begin_answer(http1);
     }
-    take_replies(http1, max, now_ms);
+    busy = take_replies(http1, max, now_ms);
     waiting = buf_slice(&http1->output);
     len = waiting.len < max ? waiting.len : max;
     CHECK(buf_append(out, waiting.ptr, len) == 0);
@@ -581,7 +585,8 @@ bool http1_collect(struct http1 *http1, struct buf *out, size_t max, uint64_t no
     go_on(http1, now_ms);
     buf_trim(&http1->output, 0);
     /* A call that filled this collection may have more. */
-    return http1->asked || buf_len(&http1->output) > 0 || (http1->calling && len == max);
+    return busy || http1->asked || buf_len(&http1->output) > 0 ||
+           (http1->calling && len == max);
 }
 
 size_t http1_buffered(const struct http1 *http1)

@@ -118,10 +118,10 @@ static bool collect(struct web *web)
     struct slice piece;
     bool some;
 
-    http1_collect(web->http1, &out, PIECE_BYTES, env_mono_ms(web->webs->env));
+    some = http1_collect(web->http1, &out, PIECE_BYTES, env_mono_ms(web->webs->env));
     piece = buf_slice(&out);
-    some = piece.len > 0;
-    if (some && !web->answered) {
+    some |= piece.len > 0;
+    if (piece.len > 0 && !web->answered) {
         piece = send_head(web, piece);
     }
     if (piece.len > 0) {

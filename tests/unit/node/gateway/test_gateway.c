@@ -176,6 +176,24 @@ Test(gateway, a_stream_goes_on_until_it_ends)
     expect(GATEWAY_END, 0, NULL);
 }
 
+Test(gateway, a_long_body_is_handed_over_in_several_turns)
+{
+    static char body[2 * (3 * LIMIT_HEARD - 1) + 1];
+
+    for (size_t i = 0; i + 1 < sizeof(body); i++) {
+        body[i] = "{}"[i % 2];
+    }
+    ask("/v3/lease/keepalive", body);
+    cr_assert_eq(n_messages, LIMIT_HEARD);
+    expect(GATEWAY_BUSY, 0, NULL);
+    cr_assert_eq(n_ends, 0);
+    expect(GATEWAY_BUSY, 0, NULL);
+    expect(GATEWAY_WAITS, 0, NULL);
+    cr_assert_eq(n_messages, 3 * LIMIT_HEARD - 1);
+    cr_assert_eq(n_ends, 1);
+    cr_assert_eq(memory.received.held, 0);
+}
+
 Test(gateway, a_call_can_be_taken_back)
 {
     ask("/v3/lock/lock", "{}");
