@@ -19,6 +19,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/log_output.h"
+#include "base/minmax.h"
 #include "node/auth/issuers.h"
 #include "node/auth/token_signer.h"
 #include "node/backup/backup_process.h"
@@ -32,6 +33,7 @@
 #include "node/os/env_uv.h"
 #include "node/os/hardening.h"
 #include "node/os/heap_trim.h"
+#include "node/os/memory_limit.h"
 #include "node/os/notify.h"
 #include "node/os/resident.h"
 #include "node/peer/roster.h"
@@ -266,6 +268,22 @@ static void raise_file_limit(void)
     }
 }
 
+/* One response or one user must not be able to exhaust the member's memory. An open call
+ * takes about an eighth of what it is allotted here. */
+static void fit_to_memory(struct config *config)
+{
+    uint64_t limit = memory_limit_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
+    uint64_t n_calls = limit / (32 * KIB);
+
+    if (config->max_response_bytes == 0) {
+        config->max_response_bytes =
+            u64_min(u64_max(limit / 4, 8 * MIB), LIMIT_RESPONSE_BYTES);
+    }
+    if (config->max_user_calls == 0 && n_calls <= UINT32_MAX) {
+        config->max_user_calls = (uint32_t)n_calls;
+    }
+}
+
 /* From here on the net of the environment knows TLS, where a URL asks for it. */
 static int put_on_tls(struct daemon *daemon, struct err *err)
 {
@@ -410,6 +428,7 @@ int main(int argc, char **argv)
         puts("the configuration is valid");
     } else if (verdict == CONFIG_RUN) {
         raise_file_limit();
+        fit_to_memory(&daemon.config);
         resident_keep_code();
         /* SQLite would count its memory, with a lock around each piece. */
         sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);

@@ -254,6 +254,7 @@ static void open_network(struct node *node)
         .node = node,
         .env = node->env,
         .json = config->json_gateway,
+        .accounts = &node->calls.accounts,
         .metrics = &node->metrics,
         .limits =
             {
@@ -409,7 +410,6 @@ static void open_machine(struct node *node)
     node->leaderless_since_ms = now_ms;
     node->turned_ms = now_ms;
     authn_set_state(&node->authn, node->kv);
-    calls_init(&node->calls, node->config, now_ms);
     watch_scheduler_init(&node->watching, now_ms);
     lock_waiters_init(&node->waits, now_ms);
     renewals_init(&node->renewals, node->proposals, options.request_max);
@@ -511,6 +511,7 @@ int node_begin(struct node **out, const struct config *config, struct env *env,
         .max = config->version_max,
     };
     probes_init(&node->probes);
+    calls_init(&node->calls, config, env_mono_ms(env)); /* connections charge its pools */
     rc = find_members(node, err);
     if (rc == 0 && (node->joins || node->members.n > 1)) {
         rc = config_check_peers_in_clear(config, err);
@@ -698,6 +699,8 @@ void node_get_health(struct node *node, struct health *out)
         .n_connections = conns_count(node->conns),
         .n_connections_max = conns_count_max(node->conns),
         .memory = node->calls.memory,
+        .n_calls = node->calls.n,
+        .oversized_bytes = node->calls.accounts.oversized,
         .n_watch_streams = node->watching.n_streams,
         .cluster_id = node->members.cluster_id,
         .cluster_version = kv_cluster_version(node->kv),

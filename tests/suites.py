@@ -88,7 +88,7 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
-    "cluster/hostile", "cluster/key_rotation", "cluster/recovery", "cluster/runbooks",
+    "cluster/flow", "cluster/hostile", "cluster/key_rotation", "cluster/recovery", "cluster/runbooks",
     "cluster/sharing",
     "cluster/space",
     "cluster/watch_streams", "interop/mirror", "lint",

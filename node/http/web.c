@@ -118,10 +118,10 @@ static bool collect(struct web *web)
     struct slice piece;
     bool some;
 
-    http1_collect(web->http1, &out, PIECE_BYTES, env_mono_ms(web->webs->env));
+    some = http1_collect(web->http1, &out, PIECE_BYTES, env_mono_ms(web->webs->env));
     piece = buf_slice(&out);
-    some = piece.len > 0;
-    if (some && !web->answered) {
+    some |= piece.len > 0;
+    if (piece.len > 0 && !web->answered) {
         piece = send_head(web, piece);
     }
     if (piece.len > 0) {
@@ -167,6 +167,16 @@ bool webs_collect(struct webs *webs, struct wire *wire, bool calls, struct buf *
         more = true;
     }
     return more;
+}
+
+size_t webs_buffered(const struct webs *webs)
+{
+    size_t bytes = 0;
+
+    LIST_FOREACH (at, &webs->all) {
+        bytes += http1_buffered(container_of(at, struct web, link)->http1);
+    }
+    return bytes;
 }
 
 /* ---- time ---- */
