@@ -263,16 +263,23 @@ static const struct command_type *type_of(const Kvd__Command__Command *cmd)
 
 /* ---- entries ---- */
 
+static enum api_status execute(struct kv *kv, const Kvd__Command__Command *cmd,
+                               struct reply *reply, ProtobufCMessage **out)
+{
+    enum api_status status = alarm_check(kv, cmd);
+
+    return status == API_OK ? type_of(cmd)->apply(kv, cmd, reply, out) : status;
+}
+
 static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
                           const struct kv_waiters *waiters)
 {
-    const struct command_type *type = type_of(cmd);
     struct arena *arena = NULL;
     ProtobufCMessage *res = NULL;
     struct reply reply;
     enum api_status status;
 
-    if (type == NULL) {
+    if (type_of(cmd) == NULL) {
         kv_fail(kv,
                 "entry %" PRIu64 " contains a command that this version of kvd does not "
                 "support; upgrade this member",
@@ -286,10 +293,8 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     kv->client = cmd->client;
     status = auth_may_command(kv, cmd, &kv->auth.acting);
     if (status == API_OK) {
-        status = alarm_check(kv, cmd);
-    }
-    if (status == API_OK) {
-        status = type->apply(kv, cmd, &reply, &res);
+        status = cmd->request_id != NULL ? requests_apply(kv, cmd, execute, &reply, &res)
+                                         : execute(kv, cmd, &reply, &res);
     }
     kv->auth.acting = NULL;
     kv->client = NULL;
@@ -375,6 +380,7 @@ static void apply_entry(void *arg)
     }
     lineage_note(kv);
     lease_expire(kv);
+    requests_evict_old(kv);
     if (entry->payload.len > 0 && FAILPOINT_RC(APPLY_LOSE) != 0) {
         return;
     }

@@ -256,6 +256,7 @@ int kv_close_checked(struct kv *kv, struct err *err)
     rc = close_database(kv, err);
     compact_close(kv);
     members_close(kv);
+    requests_close(kv);
     auth_close(&kv->auth);
     locks_close(&kv->locks);
     leases_close(&kv->leases);
@@ -289,6 +290,7 @@ void kv_commit(struct kv *kv)
 {
     CHECK(kv->in_batch && !kv->applying.paused);
     lease_store_changes(kv);
+    requests_store_changes(kv);
     if (!kv->dead) {
         storage_commit(kv);
     }

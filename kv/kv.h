@@ -293,6 +293,25 @@ void kv_sums_take(struct kv_sums *sums, int64_t *compacted,
 void kv_sums_close(struct kv_sums *sums);        /* instead; NULL is fine */
 int64_t kv_sums_width(int64_t from, int64_t to); /* revisions in a part */
 
+/* ---- request IDs ---- */
+
+#define KV_REQUEST_ID_TEXT 64
+
+/* Issues an ID at the applied position. Returns false before CLUSTER_VERSION_6. */
+bool kv_request_id_new(const struct kv *kv, uint64_t random,
+                       char out[KV_REQUEST_ID_TEXT]);
+
+/* Converts an issued ID, with any suffix, into its form in a command. Returns false if it
+ * is malformed. */
+bool kv_request_id_parse(const char *text, Kvd__Command__RequestId *out);
+
+/* Adds a part of the request to the ID's fingerprint. */
+void kv_request_id_cover(Kvd__Command__RequestId *id, struct slice part);
+
+/* For tests: results take at most so many bytes; 0: LIMIT_REQUEST_LOG_BYTES. All members
+ * need the same value. */
+void kv_set_request_bytes(struct kv *kv, size_t bytes);
+
 /* ---- leases ---- */
 
 /* When the next lease is due, in cluster time; UINT64_MAX: there is no lease. */
@@ -577,8 +596,9 @@ enum kv_plant {
     KV_PLANT_FREE_WATCH = 1 << 19,   /* who is known may watch everything */
     KV_PLANT_CHECKPOINT_ONCE = 1 << 21, /* a copy holds checkpoints up for ever */
     KV_PLANT_EARLY_RIGHTS = 1 << 20, /* asked for where a call comes in, and only there */
-    KV_PLANT_LOSES_NEXT = 1 << 22,   /* the commands of the next entry, once */
-    KV_PLANT_SEES_PARTS = 1 << 23,   /* reads see a command before it is whole */
+    KV_PLANT_EVICTED_IS_NEW = 1 << 29, /* an evicted request ID is applied again */
+    KV_PLANT_LOSES_NEXT = 1 << 22,     /* the commands of the next entry, once */
+    KV_PLANT_SEES_PARTS = 1 << 23,     /* reads see a command before it is whole */
 };
 void kv_set_plants(struct kv *kv, unsigned plants);
 

@@ -15,6 +15,7 @@
 #include "kv/lock/lock.h"
 #include "kv/member.h"
 #include "kv/pause.h"
+#include "kv/request/requests.h"
 #include "kv/rescan.h"
 #include "kv/setback.h"
 #include "kv/sqlite/cold.h"
@@ -55,6 +56,8 @@ struct kv {
     const Kvd__Command__Client *client; /* of the command being applied; or NULL */
     struct ending ending;               /* why keys go that go now */
     struct arena command;               /* the command being applied */
+    struct arena request_scratch;       /* its result, if it has a request ID */
+    size_t request_bytes;               /* see kv_set_request_bytes */
     struct applying applying;
     struct row_cache rows; /* of this state */
     struct watches watches;
@@ -79,6 +82,7 @@ struct kv {
     struct setback setback; /* of the rows that were read or written here */
     struct alarms_raised alarms;
     struct lineage lineage;
+    struct requests requests;
     struct auth auth;
     struct compact compact;
     struct rescan rescan;

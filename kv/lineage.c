@@ -134,7 +134,10 @@ enum api_status lineage_advance(struct kv *kv, const Kvd__Command__Command *comm
         revision > KV_REVISION_MAX - KV_REVISION_MARGIN) {
         return API_REVISION_RANGE;
     }
-    revision = req->lost_history ? past_lost_history(kv, revision) : revision;
+    if (req->lost_history) {
+        revision = past_lost_history(kv, revision);
+        requests_expire_before(kv, kv->meta.applied_index);
+    }
     if (revision > kv->meta.revision) {
         begin_timeline(kv, kv->meta.revision);
         advance(kv, revision, req->compact);

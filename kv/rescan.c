@@ -45,7 +45,8 @@ static bool reread_history(struct kv *kv)
                   LOG_INT("row", r->row));
     } else if (cursor.at_end) {
         r->row = 0;
-        good = r->sum + members_sum(kv) == kv->meta.state_sum - kv->meta.removed_sum;
+        good = r->sum + members_sum(kv) + requests_sum(kv) ==
+               kv->meta.state_sum - kv->meta.removed_sum;
         if (!good) {
             log_error("state-hash-wrong",
                       "the rows in the database do not match its state hash");

@@ -37,6 +37,7 @@ static void move_on(struct kv *kv, int64_t bump)
     kv->meta.auth_revision += (uint64_t)(bump != 0 ? bump : KV_REVISION_MARGIN);
     CHECK(compact_apply(kv, kv->meta.revision) == API_OK);
     auth_void_tokens(kv);
+    requests_expire_before(kv, kv->meta.applied_index + 1);
     lease_restart_all(kv);
 }
 

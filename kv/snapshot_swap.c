@@ -28,6 +28,7 @@ static void take_state(struct kv *to, const struct kv *from)
     to->setback = from->setback;
     to->alarms = from->alarms;
     to->lineage = from->lineage;
+    to->requests = from->requests;
     to->auth = from->auth;
     to->compact = from->compact;
     to->rescan = from->rescan;

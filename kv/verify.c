@@ -161,10 +161,11 @@ static int check_all(struct reading *reading, struct err *err)
     if ((rc = open_still(reading, err)) != 0 || (rc = check_pages(reading, err)) != 0 ||
         (rc = check_history(reading, err)) != 0 ||
         (rc = lease_load(kv, false, err)) != 0 || (rc = members_open(kv, err)) != 0 ||
-        (rc = auth_load(kv, err)) != 0) {
+        (rc = auth_load(kv, err)) != 0 || (rc = requests_load(kv, err)) != 0) {
         return rc;
     }
-    return reading->sum + members_sum(kv) == kv->meta.state_sum - kv->meta.removed_sum
+    return reading->sum + members_sum(kv) + requests_sum(kv) ==
+                   kv->meta.state_sum - kv->meta.removed_sum
                ? 0
                : err_set(err, ERR_CORRUPT, "the rows do not match the state hash");
 }
@@ -190,6 +191,7 @@ int kv_verify(const struct kv_verify *how, struct kv_contents *out, struct err *
     db_close(&kv->db);
     still_close(&reading.still);
     members_close(kv);
+    requests_close(kv);
     auth_close(&kv->auth);
     leases_close(&kv->leases);
     index_close(&kv->index);

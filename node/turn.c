@@ -152,6 +152,9 @@ static void watch_leader(struct node *node, uint64_t now_ms)
         node->leaderless_since_ms < node->woke_ms) {
         node->leaderless_since_ms = now_ms;
     }
+    if (now_ms >= node->leaderless_since_ms + node->config->election_ms / 2) {
+        calls_fail_retryable(&node->calls);
+    }
     if (now_ms >=
         node->leaderless_since_ms + LEADERLESS_ELECTIONS * node->config->election_ms) {
         calls_fail_leaderless(&node->calls);

@@ -18,6 +18,7 @@ PYTHON = "/usr/bin/python3"  # Debian's: the only one that has Debian's modules
 # How much: in the time of make check, and in make soak.
 RAFTLOG_SEEDS = {"check": "500", "soak": "300000"}
 NODE_SEEDS = {"check": "100", "soak": "100000"}
+PRODUCER_SEEDS = {"check": "20", "soak": "20000"}
 RARE_PATH_SEEDS = "800"  # enough to reach every mark several times
 # Beyond those: each of these once found a bug.
 NODE_SEEDS_FOUND = ("3624", "5113", "12272", "100287", "100438", "300079", "402214")
@@ -55,6 +56,7 @@ PLANTS = {
              "applied-outside-txn", "watch-loses", "watch-repeats", "progress-ahead",
              "old-prev-kv", "lease-early", "early-renewal", "dead-waiter", "out-of-line",
              "old-fence", "any-of-token", "copy-behind", "watch-stays", "install-not-durable",
+             "evicted-is-new",
              "free-nested", "free-prev-kv", "free-lease", "free-watch", "old-token",
              "early-rights", "checkpoint-once", "old-copy", "hasty-votes", "sees-parts",
              "ttl-restarts", "late-refusal", "stale-members", "renewals-rejected", "late-hello"),
@@ -123,6 +125,8 @@ def simulations(effort):
     found = [
         Suite("sim/node", [sim, "node", "--seeds", NODE_SEEDS[effort],
                            "--also", ",".join(NODE_SEEDS_FOUND)], limit),
+        Suite("sim/producers", [sim, "node", "--producers", "--seeds", PRODUCER_SEEDS[effort]],
+              limit),
         Suite("sim/raftlog", [sim, "raftlog", "--seeds", RAFTLOG_SEEDS[effort]], limit),
         Suite("sim/scripts", [sim, "raftlog", "--scripts"], limit),
         Suite("sim/rare-paths", [sim, "all", "--from", "1001", "--seeds", RARE_PATH_SEEDS], 900,

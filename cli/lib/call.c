@@ -1,7 +1,11 @@
 /* A call on the I/O thread, while the caller waits. Happy path: it wants a link, gets
  * one, sends its request, hears the reply and the status. After a failure a verdict
  * decides between the next endpoint and giving up; between rounds over all endpoints
- * there is a growing pause. A timer ends it when its time is over, wherever it is. */
+ * there is a growing pause. A timer ends it when its time is over, wherever it is.
+ *
+ * A write first obtains a request ID on its link, if one is due. Once an attempt is in
+ * doubt, the write keeps its ID and goes only to servers that honor it. From then on,
+ * every failure but the write's own result is ERR_UNKNOWN. */
 #include "cli/lib/call.h"
 
 #include <pthread.h>
@@ -39,6 +43,10 @@ struct call {
     struct err refusal;            /* what a server said last, instead of doing it */
     int refusal_code;              /* of gRPC */
     bool took;                     /* a part of a stream of replies */
+    char id[LIMIT_REQUEST_ID + 1]; /* of the last try; "": none */
+    struct request_ids *ids; /* of the link; valid while the stream runs and as it ends */
+    bool asks;               /* the stream is a call of NewRequestID */
+    bool in_doubt;           /* a try may have been applied */
     int rc;
     pthread_mutex_t lock;
     pthread_cond_t ended;
@@ -51,6 +59,7 @@ enum verdict {
     VERDICT_DONE,
     VERDICT_RETRY,   /* surely not applied, or may be repeated: the next endpoint */
     VERDICT_LATER,   /* the server has too much to do, and says when to come back */
+    VERDICT_NEW_ID,  /* the request ID was not accepted, and is not needed any more */
     VERDICT_REFUSED, /* the server said no, and another would too */
     VERDICT_UNKNOWN, /* a write that may have been applied */
     VERDICT_LATE,    /* the server knew our deadline, too; nothing was changed */
@@ -64,10 +73,9 @@ static bool outcome_open(int code)
            code == GRPC_CANCELLED || code == GRPC_INTERNAL;
 }
 
-static enum verdict judge(const struct client_method *method,
-                          const struct stream_end *end, bool has_login)
+static enum verdict judge(bool repeatable, const struct stream_end *end, bool has_login)
 {
-    bool may_be_applied = !method->repeatable && end->sent;
+    bool may_be_applied = !repeatable && end->sent;
 
     if (!end->answered) {
         return may_be_applied ? VERDICT_UNKNOWN : VERDICT_RETRY;
@@ -90,11 +98,47 @@ static enum verdict judge(const struct client_method *method,
     return end->grpc_code == GRPC_UNAVAILABLE ? VERDICT_RETRY : VERDICT_REFUSED;
 }
 
+static bool says(const struct stream_end *end, enum api_status status)
+{
+    return end->answered && strcmp(end->text, api_status_text(status)) == 0;
+}
+
+/* For a try with a request ID. Updates in_doubt. */
+static enum verdict judge_with_id(struct call *call, const struct stream_end *end)
+{
+    enum verdict verdict = judge(false, end, io_has_login(call->io));
+    bool needs_id = call->in_doubt && !call->request->method->repeatable;
+
+    if (verdict == VERDICT_UNKNOWN) {
+        call->in_doubt = true;
+        return VERDICT_RETRY;
+    }
+    if (verdict != VERDICT_REFUSED) {
+        return verdict;
+    }
+    if (says(end, API_NEEDS_VERSION_6)) {
+        return needs_id ? VERDICT_RETRY : VERDICT_NEW_ID;
+    }
+    if (says(end, API_REQUEST_ID_EXPIRED) && !needs_id) {
+        return VERDICT_NEW_ID;
+    }
+    call->in_doubt &= !request_ids_is_result(end->grpc_code, end->text);
+    return VERDICT_REFUSED;
+}
+
 /* ---- the end ---- */
 
 /* The call's memory may be gone when this returns. */
 static void finish(struct call *call, int rc)
 {
+    if (rc != 0 && call->in_doubt && !call->request->method->repeatable) {
+        size_t len = strlen(call->err.text);
+
+        rc = call->err.code = ERR_UNKNOWN;
+        snprintf(
+            call->err.text + len, sizeof(call->err.text) - len,
+            "; the write may or may not have been applied, check before you retry it");
+    }
     io_want_no_more(&call->want);
     io_clear_timer(&call->deadline);
     io_clear_timer(&call->pause);
@@ -109,12 +153,22 @@ static void finish(struct call *call, int rc)
 
 static void finish_unknown(struct call *call)
 {
-    size_t len = strlen(call->err.text);
-
-    call->err.code = ERR_UNKNOWN;
-    snprintf(call->err.text + len, sizeof(call->err.text) - len,
-             "; the write may or may not have been applied, check before you retry it");
+    call->in_doubt = true;
     finish(call, ERR_UNKNOWN);
+}
+
+/* The caller needs the reply to go on, so it must read the state as after a lost one. */
+static void finish_without_reply(struct call *call)
+{
+    call->in_doubt = false;
+    call->err.code = ERR_UNKNOWN;
+    finish(call, ERR_UNKNOWN);
+}
+
+static bool write_is_under_way(const struct call *call)
+{
+    return stream_running(&call->stream) && call->stream.sent && !call->asks &&
+           !call->request->method->repeatable;
 }
 
 static int explain(struct call *call, int rc, const char *why)
@@ -152,7 +206,7 @@ static void finish_without_link(struct call *call)
 static void on_deadline(struct io_task *task)
 {
     struct call *call = container_of(task, struct call, deadline);
-    bool open = call->stream.sent && !call->request->method->repeatable;
+    bool open = write_is_under_way(call);
 
     if (!stream_running(&call->stream)) {
         finish_without_link(call);
@@ -266,10 +320,23 @@ static void keep_refusal(struct call *call, const struct stream_end *end)
 static void on_ended(struct stream *stream, const struct stream_end *end)
 {
     struct call *call = container_of(stream, struct call, stream);
-    enum verdict verdict = judge(call->request->method, end, io_has_login(call->io));
+    enum verdict verdict = !call->asks && call->id[0] != '\0'
+                               ? judge_with_id(call, end)
+                               : judge(call->asks || call->request->method->repeatable,
+                                       end, io_has_login(call->io));
 
+    if (call->asks && (verdict == VERDICT_DONE || verdict == VERDICT_REFUSED)) {
+        request_ids_take(call->ids, end->grpc_code, buf_slice(call->reply), clock_ms());
+        io_want(call->io, &call->want);
+        return;
+    }
+    call->request->tries += call->asks;
     call->err = (struct err){0};
     note_end(call, end);
+    if (says(end, API_REQUEST_REPLY_NOT_KEPT)) {
+        finish_without_reply(call);
+        return;
+    }
     if (verdict == VERDICT_RETRY || verdict == VERDICT_UNKNOWN) {
         io_leave(call->io, call->link);
     }
@@ -289,6 +356,11 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
         keep_refusal(call, end);
         try_later(call, end->retry_ms);
         break;
+    case VERDICT_NEW_ID:
+        call->in_doubt = false;
+        *call->ids = (struct request_ids){0};
+        try_again(call, call->err.code);
+        break;
     case VERDICT_UNKNOWN:
         finish_unknown(call);
         break;
@@ -299,6 +371,39 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
         finish(call, call->err.code);
         break;
     }
+}
+
+/* Returns false if the write must not go to this link. */
+static bool choose_id(struct call *call)
+{
+    if (call->in_doubt && request_ids_are_supported(call->ids)) {
+        return true;
+    }
+    if (call->in_doubt && !call->request->method->repeatable) {
+        return false;
+    }
+    call->in_doubt = false;
+    request_ids_next(call->ids, call->id);
+    return true;
+}
+
+static void send_request(struct call *call, struct link *link, int64_t left_ms)
+{
+    const struct client_method *method = call->request->method;
+
+    buf_clear(call->reply);
+    call->stream.request_id = !call->asks && call->id[0] != '\0' ? call->id : NULL;
+    if (!stream_start(&call->stream, link, call->asks ? REQUEST_IDS_PATH : method->path,
+                      left_ms, !method->repeatable)) {
+        io_leave(call->io, link);
+        io_want(call->io, &call->want);
+        return;
+    }
+    if (stream_send(&call->stream, call->asks ? slice_str("") : call->packed) != 0) {
+        finish(call, explain(call, ERR_TOO_BIG, "the send buffer is full"));
+        return;
+    }
+    stream_complete(&call->stream);
 }
 
 static void on_link(struct io_want *want, struct link *link)
@@ -316,34 +421,46 @@ static void on_link(struct io_want *want, struct link *link)
     strcpy(call->where, link_endpoint(link)->text);
     call->stream.events = &events;
     call->stream.urgent = !call->request->patient;
-    call->request->sent_ms = now_ms;
+    call->ids = link_request_ids(link);
+    call->asks = method->takes_id && request_ids_are_due(call->ids, now_ms);
+    if (call->asks) {
+        send_request(call, link, left_ms);
+        return;
+    }
     call->request->tries++;
-    buf_clear(call->reply);
-    io_trace(call->io, "%s: %s, %zu bytes", call->where, method->name, call->packed.len);
-    if (!stream_start(&call->stream, link, method->path, left_ms, !method->repeatable)) {
+    if (method->takes_id && !choose_id(call)) {
+        explain(call, ERR_UNSUPPORTED,
+                "not retried here, because this server does not support request IDs");
+        io_trace(call->io, "%s", call->err.text);
+        call->refusal = call->err;
         io_leave(call->io, link);
-        io_want(call->io, &call->want);
+        try_again(call, ERR_UNSUPPORTED);
         return;
     }
-    if (stream_send(&call->stream, call->packed) != 0) {
-        finish(call, explain(call, ERR_TOO_BIG, "the send buffer is full"));
-        return;
-    }
-    stream_complete(&call->stream);
+    call->request->sent_ms = call->in_doubt ? call->request->sent_ms : now_ms;
+    io_trace(call->io, "%s: %s, %zu bytes", call->where, method->name, call->packed.len);
+    send_request(call, link, left_ms);
 }
 
+/* A write that is in doubt waits for a member to return, unless its login was refused. */
 static void on_no_link(struct io_want *want, const struct err *err)
 {
     struct call *call = container_of(want, struct call, want);
 
     call->err = *err;
-    finish(call, err->code);
+    if (call->in_doubt && !call->request->method->repeatable &&
+        err->code != ERR_REFUSED) {
+        call->refusal = *err;
+        call->refusal_code = 0;
+        try_later(call, PAUSE_MAX_MS / 4);
+    } else {
+        finish(call, err->code);
+    }
 }
 
 static void cancel(struct call *call)
 {
-    bool open = stream_running(&call->stream) && call->stream.sent &&
-                !call->request->method->repeatable;
+    bool open = write_is_under_way(call);
 
     err_set(&call->err, ERR_CANCELED, "%s: canceled", call->request->method->name);
     if (open) {

@@ -25,6 +25,13 @@
         .path = "/" package "." service "/" rpc, .name = rpc,                            \
         .reply = &type##__descriptor, .repeatable = (may_be_repeated)                    \
     }
+#define WITH_ID(package, service, rpc, type, may_be_repeated)                            \
+    {                                                                                    \
+        .path = "/" package "." service "/" rpc, .name = rpc,                            \
+        .reply = &type##__descriptor, .repeatable = (may_be_repeated), .takes_id = true  \
+    }
+#define ETCD_WITH_ID(service, rpc, type, may_be_repeated)                                \
+    WITH_ID("etcdserverpb", service, rpc, etcdserverpb__##type, may_be_repeated)
 #define ETCD(service, rpc, type, may_be_repeated)                                        \
     METHOD("etcdserverpb", service, rpc, etcdserverpb__##type, may_be_repeated)
 #define LOCK(rpc, type, may_be_repeated)                                                 \
@@ -33,12 +40,12 @@
     METHOD("v3electionpb", "Election", rpc, v3electionpb__##type, may_be_repeated)
 
 const struct client_method client_range = ETCD("KV", "Range", range_response, true);
-const struct client_method client_put = ETCD("KV", "Put", put_response, false);
+const struct client_method client_put = ETCD_WITH_ID("KV", "Put", put_response, false);
 const struct client_method client_delete_range =
-    ETCD("KV", "DeleteRange", delete_range_response, false);
-const struct client_method client_txn = ETCD("KV", "Txn", txn_response, false);
+    ETCD_WITH_ID("KV", "DeleteRange", delete_range_response, false);
+const struct client_method client_txn = ETCD_WITH_ID("KV", "Txn", txn_response, false);
 const struct client_method client_compact =
-    ETCD("KV", "Compact", compaction_response, false);
+    ETCD_WITH_ID("KV", "Compact", compaction_response, false);
 const struct client_method client_status =
     ETCD("Maintenance", "Status", status_response, true);
 const struct client_method client_defragment =
@@ -68,36 +75,36 @@ const struct client_method client_auth_disable =
 const struct client_method client_auth_status =
     ETCD("Auth", "AuthStatus", auth_status_response, true);
 const struct client_method client_user_add =
-    ETCD("Auth", "UserAdd", auth_user_add_response, false);
+    ETCD_WITH_ID("Auth", "UserAdd", auth_user_add_response, false);
 const struct client_method client_user_get =
     ETCD("Auth", "UserGet", auth_user_get_response, true);
 const struct client_method client_user_list =
     ETCD("Auth", "UserList", auth_user_list_response, true);
 const struct client_method client_user_delete =
-    ETCD("Auth", "UserDelete", auth_user_delete_response, false);
+    ETCD_WITH_ID("Auth", "UserDelete", auth_user_delete_response, false);
 const struct client_method client_user_change_password =
-    ETCD("Auth", "UserChangePassword", auth_user_change_password_response, true);
+    ETCD_WITH_ID("Auth", "UserChangePassword", auth_user_change_password_response, true);
 const struct client_method client_user_grant_role =
-    ETCD("Auth", "UserGrantRole", auth_user_grant_role_response, true);
+    ETCD_WITH_ID("Auth", "UserGrantRole", auth_user_grant_role_response, true);
 const struct client_method client_user_revoke_role =
-    ETCD("Auth", "UserRevokeRole", auth_user_revoke_role_response, false);
+    ETCD_WITH_ID("Auth", "UserRevokeRole", auth_user_revoke_role_response, false);
 const struct client_method client_role_add =
-    ETCD("Auth", "RoleAdd", auth_role_add_response, false);
+    ETCD_WITH_ID("Auth", "RoleAdd", auth_role_add_response, false);
 const struct client_method client_role_get =
     ETCD("Auth", "RoleGet", auth_role_get_response, true);
 const struct client_method client_role_list =
     ETCD("Auth", "RoleList", auth_role_list_response, true);
 const struct client_method client_role_delete =
-    ETCD("Auth", "RoleDelete", auth_role_delete_response, false);
-const struct client_method client_role_grant_permission =
-    ETCD("Auth", "RoleGrantPermission", auth_role_grant_permission_response, true);
-const struct client_method client_role_revoke_permission =
-    ETCD("Auth", "RoleRevokePermission", auth_role_revoke_permission_response, false);
+    ETCD_WITH_ID("Auth", "RoleDelete", auth_role_delete_response, false);
+const struct client_method client_role_grant_permission = ETCD_WITH_ID(
+    "Auth", "RoleGrantPermission", auth_role_grant_permission_response, true);
+const struct client_method client_role_revoke_permission = ETCD_WITH_ID(
+    "Auth", "RoleRevokePermission", auth_role_revoke_permission_response, false);
 /* A grant too many ends by itself; revoking twice is revoking. */
 const struct client_method client_lease_grant =
-    ETCD("Lease", "LeaseGrant", lease_grant_response, true);
+    ETCD_WITH_ID("Lease", "LeaseGrant", lease_grant_response, true);
 const struct client_method client_lease_revoke =
-    ETCD("Lease", "LeaseRevoke", lease_revoke_response, true);
+    ETCD_WITH_ID("Lease", "LeaseRevoke", lease_revoke_response, true);
 /* A stream; with one request it is a call like the others. */
 const struct client_method client_lease_keep_alive =
     ETCD("Lease", "LeaseKeepAlive", lease_keep_alive_response, true);
@@ -112,7 +119,7 @@ const struct client_method client_lock_list = LOCK("List", lock_list_response, t
 const struct client_method client_lock_inspect =
     LOCK("Inspect", lock_inspect_response, true);
 const struct client_method client_lock_force_release =
-    LOCK("ForceRelease", force_release_response, false);
+    WITH_ID("kvd.v1", "Lock", "ForceRelease", kvd__v1__force_release_response, false);
 const struct client_method client_changes =
     METHOD("kvd.v1", "History", "Changes", kvd__v1__changes_response, true);
 const struct client_method client_revision_at =

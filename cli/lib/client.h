@@ -3,8 +3,9 @@
  *
  * When an endpoint cannot be reached, the next one is tried. A call that a server could
  * not serve just now (status Unavailable) is tried again elsewhere until its time is over
- * if it may be repeated; a write is tried again only when it surely was not taken.
- * Otherwise its outcome is ERR_UNKNOWN, and the message says so. */
+ * if it may be repeated; a write is tried again when it surely was not taken, or when it
+ * has a request ID (request_ids.h). Otherwise its outcome is ERR_UNKNOWN, and the message
+ * says so. */
 #ifndef KVD_LIB_CLIENT_H
 #define KVD_LIB_CLIENT_H
 
@@ -27,6 +28,7 @@ struct client_method {
     const char *name; /* "Range": for messages */
     const ProtobufCMessageDescriptor *reply;
     bool repeatable; /* doing it twice does no harm */
+    bool takes_id;   /* it carries a request ID if the server supports that */
 };
 
 extern const struct client_method client_range;
@@ -121,8 +123,8 @@ struct client_request {
 
     int grpc_code;           /* out: after ERR_REFUSED */
     char text[ERR_TEXT_MAX]; /* out: the server's message alone */
-    int64_t sent_ms;         /* out: when the last try began */
-    int tries;               /* out */
+    int64_t sent_ms; /* out: when the try that took effect began, at the earliest */
+    int tries;       /* out */
 };
 
 /* Calls, and decodes the reply into the arena; reply is the address of a pointer to the

@@ -59,6 +59,7 @@ struct link {
     bool more; /* read and not looked at yet: the socket may stay silent about it */
     bool going_away;
     char *token; /* or NULL */
+    struct request_ids request_ids;
     struct err err;
     uint8_t in[READ_BYTES];
 };
@@ -516,6 +517,11 @@ bool link_takes_streams(const struct link *link)
     return link->state == LINK_UP && !link->going_away && wire_takes_calls(link->wire);
 }
 
+struct request_ids *link_request_ids(struct link *link)
+{
+    return &link->request_ids;
+}
+
 void link_set_token(struct link *link, const char *token)
 {
     free(link->token);
@@ -537,7 +543,7 @@ int64_t link_heard_ms(const struct link *link)
 bool stream_start(struct stream *stream, struct link *link, const char *path,
                   int64_t timeout_ms, bool require_leader)
 {
-    const char *metadata[5];
+    const char *metadata[7];
     size_t n = 0;
     int64_t timeout_ns = timeout_ms < 0 ? -1 : timeout_ms * 1000000;
     struct wire_call *call;
@@ -553,6 +559,10 @@ bool stream_start(struct stream *stream, struct link *link, const char *path,
     if (link->token != NULL) {
         metadata[n++] = "token";
         metadata[n++] = link->token;
+    }
+    if (stream->request_id != NULL) {
+        metadata[n++] = "kvd-request-id";
+        metadata[n++] = stream->request_id;
     }
     metadata[n] = NULL;
     call = wire_call(link->wire, path, link->ep.authority, timeout_ns, metadata);

@@ -20,6 +20,7 @@
 #include "base/list.h"
 #include "base/slice.h"
 #include "cli/lib/endpoint.h"
+#include "cli/lib/request_ids.h"
 #include "cli/lib/tls.h"
 
 struct link;
@@ -56,6 +57,8 @@ const struct endpoint *link_endpoint(const struct link *link);
 bool link_takes_streams(const struct link *link); /* up, and not going away */
 size_t link_n_streams(const struct link *link);
 
+struct request_ids *link_request_ids(struct link *link);
+
 /* All streams that start later show this token. */
 void link_set_token(struct link *link, const char *token);
 int64_t link_heard_ms(const struct link *link); /* when the server last said something */
@@ -80,9 +83,10 @@ struct stream_events {
 /* Embedded in the user's struct; the memory must stay until ended, or stream_stop. */
 struct stream {
     const struct stream_events *events;
-    bool urgent;       /* an answer is expected soon: silence is suspicious earlier */
-    bool secret;       /* it brings a password: see wire_keep_secret */
-    struct link *link; /* private, as what follows; NULL: not started or ended */
+    bool urgent; /* an answer is expected soon: silence is suspicious earlier */
+    bool secret; /* it brings a password: see wire_keep_secret */
+    const char *request_id; /* for kvd-request-id, read by stream_start; or NULL */
+    struct link *link;      /* private, as what follows; NULL: not started or ended */
     struct wire_call *call;
     struct list in_link;
     bool complete; /* no message will be added */

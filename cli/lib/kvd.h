@@ -7,9 +7,10 @@
  *
  * ENDPOINTS. Nothing is connected before the first call. When an endpoint fails, the next
  * one is used. What only reads, and what can be repeated without harm (locks, leases,
- * elections), is repeated there; a put, delete or transaction is repeated only when it
- * surely was not taken. Otherwise it fails with KVD_UNKNOWN: it may have been done or
- * not, look before you repeat it.
+ * elections), is repeated there. A put, delete or transaction carries a request ID, so it
+ * is retried until its timeout and applied at most once. Against etcd, or before cluster
+ * version 6, it is retried only if it was certainly not applied. A write whose outcome
+ * stays open fails with KVD_UNKNOWN: check the keys before you repeat it.
  *
  * ERRORS. Functions return 0 or a negative enum kvd_code. `err` takes the details and may
  * be NULL. On failure out parameters are untouched.

@@ -176,7 +176,8 @@ static struct kvd_lease *keep(struct kvd_client *client,
 }
 
 static int grant(struct kvd_client *client, const struct kvd_lease_options *options,
-                 int64_t *id, int64_t *ttl_s, int64_t *sent_ms, struct kvd_error *err)
+                 bool kept, int64_t *id, int64_t *ttl_s, int64_t *sent_ms,
+                 struct kvd_error *err)
 {
     Etcdserverpb__LeaseGrantRequest message = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     struct client_method method = client_lease_grant;
@@ -187,6 +188,8 @@ static int grant(struct kvd_client *client, const struct kvd_lease_options *opti
     int rc;
 
     method.repeatable = options->id == 0; /* or the second is told that it exists */
+    /* To keep one alive, a new lease is better than one that may have expired since. */
+    method.takes_id = !kept || options->id != 0;
     message.id = options->id;
     message.ttl = options->ttl_s != 0 ? options->ttl_s : TTL_S;
     rc = kvd_request(client, &request, &arena, &res, err);
@@ -256,7 +259,7 @@ int kvd_lease_open(struct kvd_client *client, const struct kvd_lease_options *op
         return rc;
     }
     options = options != NULL ? options : &defaults;
-    rc = grant(client, options, &id, &ttl_s, &sent_ms, err);
+    rc = grant(client, options, true, &id, &ttl_s, &sent_ms, err);
     if (rc == 0) {
         *out = keep(client, options, id, ttl_s, sent_ms);
     }
@@ -351,7 +354,7 @@ int kvd_lease_grant(struct kvd_client *client, int64_t ttl_s, int64_t id,
     struct kvd_lease_options options = {.ttl_s = ttl_s, .id = id};
     int64_t sent_ms;
 
-    return grant(client, &options, granted_id, granted_s, &sent_ms, err);
+    return grant(client, &options, false, granted_id, granted_s, &sent_ms, err);
 }
 
 int kvd_lease_revoke(struct kvd_client *client, int64_t id, struct kvd_error *err)

@@ -127,6 +127,7 @@ static enum api_status enable(struct kv *kv, const Kvd__Command__Command *comman
         return API_ROOT_ROLE_NOT_EXIST;
     }
     kv->meta.auth_enabled = true;
+    requests_expire_before(kv, kv->meta.applied_index); /* IDs are per user now */
     if (kv->meta.version >= CLUSTER_VERSION_5) {
         void_older(kv);
     }
@@ -137,6 +138,7 @@ static enum api_status disable(struct kv *kv, const Kvd__Command__Command *comma
 {
     if (kv->meta.auth_enabled) {
         kv->meta.auth_enabled = false;
+        requests_expire_before(kv, kv->meta.applied_index);
         kv->meta.auth_revision++;
         auth_tell(kv, KV_AUTH_ALL_OUT, NULL, NULL);
     }

@@ -65,6 +65,9 @@ static const char *const texts[DB_NSTMTS] = {
                      " ORDER BY row LIMIT ?2",
     [DB_PAGES] = "PRAGMA page_count",
     [DB_PAGES_FREE] = "PRAGMA freelist_count",
+    [DB_REQUEST_STORE] = "INSERT OR REPLACE INTO request (row, records) VALUES (?1, ?2)",
+    [DB_REQUEST_REMOVE] = "DELETE FROM request WHERE row > 0 AND row <= ?1",
+    [DB_REQUEST_LOAD] = "SELECT row, records FROM request ORDER BY row",
 };
 
 int db_error(const struct db *db, struct err *err, const char *what)
@@ -180,11 +183,19 @@ int db_keep(struct db *db, struct err *err)
     return db_exec(db, SETTINGS, "apply the settings", err);
 }
 
+sqlite3_stmt *db_statement(struct db *db, enum db_stmt which)
+{
+    if (db->stmts[which] == NULL) {
+        sqlite3_prepare_v3(db->conn, texts[which], -1, SQLITE_PREPARE_PERSISTENT,
+                           &db->stmts[which], NULL);
+    }
+    return db->stmts[which];
+}
+
 int db_prepare(struct db *db, struct err *err)
 {
-    for (int i = 0; i < DB_NSTMTS; i++) {
-        if (sqlite3_prepare_v3(db->conn, texts[i], -1, SQLITE_PREPARE_PERSISTENT,
-                               &db->stmts[i], NULL) != SQLITE_OK) {
+    for (int i = 0; i < DB_REQUEST_STORE; i++) {
+        if (db_statement(db, (enum db_stmt)i) == NULL) {
             return db_error(db, err, "prepare a statement");
         }
     }

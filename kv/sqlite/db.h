@@ -42,6 +42,9 @@ enum db_stmt {
     DB_AUTH_LOAD, /* rows after one */
     DB_PAGES,
     DB_PAGES_FREE,
+    DB_REQUEST_STORE, /* these three are for db_statement: their table may not exist */
+    DB_REQUEST_REMOVE,
+    DB_REQUEST_LOAD,
     DB_NSTMTS,
 };
 
@@ -59,6 +62,9 @@ int db_open(struct db *db, const char *path, const char *vfs, struct err *err);
 int db_keep(struct db *db, struct err *err);
 int db_prepare(struct db *db, struct err *err);
 void db_close(struct db *db);
+
+/* Prepares a statement at its first use. NULL: see db_error. */
+sqlite3_stmt *db_statement(struct db *db, enum db_stmt which);
 
 /* A further connection to a database that is open, for reading only. */
 int db_open_reader(struct db *db, const char *path, const char *vfs, int cache_kib,

@@ -77,6 +77,7 @@ static int write_batch(struct db *db, const struct tail_batch *batch,
                        struct tail_point *point, struct err *err)
 {
     const struct meta before = point->meta;
+    const struct request_marks marks = point->requests;
     int rc = 0;
 
     *point = batch->point;
@@ -94,6 +95,10 @@ static int write_batch(struct db *db, const struct tail_batch *batch,
     }
     for (size_t i = 0; i < batch->n_committed_statements && rc == 0; i++) {
         rc = run_statement(db, &batch->statements[i], err);
+    }
+    if (rc == 0) {
+        rc = request_table_store(db, &marks, &point->requests,
+                                 buf_slice(&batch->requests), err);
     }
     return rc;
 }

@@ -27,7 +27,8 @@
 
 static struct tail_point point_of(const struct kv *kv)
 {
-    return (struct tail_point){kv->meta, kv->index.n_live, kv->leases.last_row};
+    return (struct tail_point){kv->meta, kv->index.n_live, kv->leases.last_row,
+                               requests_marks(kv)};
 }
 
 /* ---- what is due ---- */

@@ -22,6 +22,7 @@ static struct tail_batch *open_batch(struct tail *tail)
         batch = mem_zero(sizeof(*batch));
         batch->first_seq = tail->seq + 1;
         arena_init(&batch->arena, SIZE_MAX);
+        buf_init(&batch->requests, SIZE_MAX / 2);
         *(tail->last != NULL ? &tail->last->next : &tail->first) = batch;
         tail->last = batch;
     }
@@ -91,6 +92,20 @@ void tail_add_statement(struct tail *tail, struct tail_statement statement)
     count(tail, statement.blob.len);
 }
 
+uint8_t *tail_add_requests(struct tail *tail, size_t len, bool continues)
+{
+    struct tail_batch *batch = open_batch(tail);
+    uint8_t *room;
+
+    if (!continues) {
+        buf_clear(&batch->requests);
+    }
+    room = buf_reserve(&batch->requests, len);
+    buf_commit(&batch->requests, len);
+    count(tail, len);
+    return room;
+}
+
 void tail_commit(struct tail *tail, const struct tail_point *point)
 {
     struct tail_batch *batch = open_batch(tail);
@@ -134,6 +149,7 @@ void tail_drop_first(struct tail *tail)
     tail->last = batch->next != NULL ? tail->last : NULL;
     tail->bytes -= batch->bytes;
     arena_close(&batch->arena);
+    buf_close(&batch->requests);
     free(batch->rows);
     free(batch->statements);
     free(batch);

@@ -11,9 +11,11 @@
 #include <stdint.h>
 
 #include "base/arena.h"
+#include "base/buf.h"
 #include "kv/key.h"
 #include "kv/sqlite/db.h"
 #include "kv/sqlite/hash.h"
+#include "kv/sqlite/request_table.h"
 
 #define TAIL_NUMBERS   3
 #define TAIL_ROW_BYTES 64 /* in the database beside key and value, approximately */
@@ -32,6 +34,7 @@ struct tail_point {
     struct meta meta;
     uint64_t keys;     /* live */
     int64_t lease_row; /* the newest */
+    struct request_marks requests;
 };
 
 struct tail_batch {
@@ -41,7 +44,8 @@ struct tail_batch {
     size_t n_rows;
     struct tail_statement *statements;
     size_t n_statements;
-    size_t bytes; /* in the database, approximately */
+    struct buf requests; /* the newest records of the request log */
+    size_t bytes;        /* in the database, approximately */
     struct arena arena;
     bool sealed;
     bool is_urgent; /* it holds more than changes of leases and of cluster time */
@@ -63,6 +67,10 @@ struct tail {
  */
 void tail_add_row(struct tail *tail, const struct key *key, const struct row *row);
 void tail_add_statement(struct tail *tail, struct tail_statement statement);
+
+/* Returns room for records of the request log; tail_commit must follow. Unless they
+ * continue the records that were added before, those have been evicted. */
+uint8_t *tail_add_requests(struct tail *tail, size_t len, bool continues);
 
 /* Everything added so far belongs to complete entries. Seals a batch that is full. */
 void tail_commit(struct tail *tail, const struct tail_point *point);

@@ -13,6 +13,7 @@
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/dispatch.h"
+#include "node/rpc/request_id.h"
 
 #define IDLE_ARENA_MAX (16 * KIB) /* memory that an ended call keeps for the next one */
 
@@ -238,6 +239,9 @@ static void call_message(struct call *call, struct slice message)
         return;
     }
     call->request = dispatch_decode(call, message);
+    if (call->command.request_id != NULL && call->request != NULL) {
+        request_id_cover(call, message);
+    }
 }
 
 static void call_half_closed(struct call *call)

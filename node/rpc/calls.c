@@ -164,6 +164,16 @@ static bool wants_leader(const struct call *call)
     return call->is_stream && call->has_leader;
 }
 
+static bool can_retry_elsewhere(const struct call *call)
+{
+    return call->proposing && call->has_leader && call->command.request_id != NULL;
+}
+
+void calls_fail_retryable(struct calls *calls)
+{
+    fail_those(calls, can_retry_elsewhere, API_TIMEOUT_LEADER_FAIL);
+}
+
 void calls_fail_streams(struct calls *calls, enum api_status status)
 {
     fail_those(calls, lingers, status);

@@ -213,6 +213,10 @@ void calls_fail_streams(struct calls *calls, enum api_status status);
 /* Ends the open streams of clients that asked for a member with a leader. */
 void calls_fail_leaderless(struct calls *calls);
 
+/* Ends those clients' pending writes that have a request ID: another member may have a
+ * leader, and a retry there is safe. */
+void calls_fail_retryable(struct calls *calls);
+
 /* All streams are closed and all operations have ended. */
 void calls_close(struct calls *calls);
 

@@ -2,12 +2,14 @@
 
 #include <stdio.h>
 
+#include "api/cluster_version.h"
 #include "api/decode.h"
 #include "base/limits.h"
 #include "node/http/conn.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
 #include "node/rpc/fence_header.h"
+#include "node/rpc/request_id.h"
 
 /* ---- 1. the headers: a method that exists, not too often, well-formed ---- */
 
@@ -79,6 +81,14 @@ bool dispatch_headers(struct call *call, const struct wire_metadata *metadata)
     if (call->fence != NULL && (method->flags & RPC_FENCED) == 0) {
         call_fail(call, API_FENCE_UNUSED);
         return false;
+    }
+    if (metadata->request_id != NULL) {
+        enum api_status status = request_id_take(call, metadata);
+
+        if (status != API_OK) {
+            call_fail(call, status);
+            return false;
+        }
     }
     return true;
 }
@@ -168,6 +178,9 @@ void dispatch_start(struct call *call)
         start_when_served(call);
     } else if ((method->flags & RPC_DATA) != 0 && state_check_stops(&node->state_check)) {
         call_fail(call, API_CORRUPT);
+    } else if (call->command.request_id != NULL &&
+               kv_cluster_version(node->kv) < CLUSTER_VERSION_6) {
+        call_fail(call, API_NEEDS_VERSION_6); /* an earlier kvd would ignore the ID */
     } else {
         authz_admit(call);
     }

@@ -84,6 +84,7 @@ void rpc_force_release(struct call *call);
 void rpc_changes(struct call *call);
 void rpc_revision_at(struct call *call);
 void rpc_list_timelines(struct call *call);
+void rpc_new_request_id(struct call *call);
 void rpc_advance_revision(struct call *call);
 
 /* rpc_upgrade.c */

@@ -143,14 +143,23 @@
 #define LIMIT_APPLY_BATCH    2048 /* log entries applied in one turn */
 #define LIMIT_APPLY_TURN_MS  5    /* of a turn, after which no further entry is applied */
 #define LIMIT_COMMAND_ARENA  (512 * MIB) /* memory of one decoded command of the log */
-#define LIMIT_RANGE_WALK     8192 /* keys of the index that a page of a read visits */
-#define LIMIT_RANGE_FETCH    512  /* values that a page of a read fetches */
-#define LIMIT_RANGE_BYTES    (1 * MIB) /* bytes of values in a page of a read */
-#define LIMIT_CHANGES        1000      /* in a reply that tells who changed what ... */
-#define LIMIT_CHANGES_BYTES  (2 * MIB) /* ... or keys and values of so many bytes */
-#define LIMIT_COMPACT_WALK   512       /* events that a slice of compaction looks at */
-#define LIMIT_COMPACT_SLICE  500       /* rows that a slice of compaction removes ... */
-#define LIMIT_COMPACT_BYTES  (1 * MIB) /* ... or values of so many bytes, and one more */
+
+/* Request IDs. The last four determine replicated state: changing one needs a new cluster
+ * version. */
+#define LIMIT_REQUEST_ID        128        /* characters */
+#define LIMIT_REQUEST_LOG_BYTES (32 * MIB) /* of all results that are kept */
+#define LIMIT_REQUEST_REPLY     (64 * KIB) /* a larger reply is not kept */
+#define LIMIT_REQUEST_KEEP_MS   600000     /* of cluster time, for each result */
+#define LIMIT_REQUEST_EVICTIONS 4096       /* of old results, by one entry */
+
+#define LIMIT_RANGE_WALK    8192      /* keys of the index that a page of a read visits */
+#define LIMIT_RANGE_FETCH   512       /* values that a page of a read fetches */
+#define LIMIT_RANGE_BYTES   (1 * MIB) /* bytes of values in a page of a read */
+#define LIMIT_CHANGES       1000      /* in a reply that tells who changed what ... */
+#define LIMIT_CHANGES_BYTES (2 * MIB) /* ... or keys and values of so many bytes */
+#define LIMIT_COMPACT_WALK  512       /* events that a slice of compaction looks at */
+#define LIMIT_COMPACT_SLICE 500       /* rows that a slice of compaction removes ... */
+#define LIMIT_COMPACT_BYTES (1 * MIB) /* ... or values of so many bytes, and one more */
 #define LIMIT_COMPACT_ROUND                                                              \
     (1024 * KIB)                      /* rows known to be superseded, not removed yet */
 #define LIMIT_LEASES_SORTED 65536     /* leases that are listed in order */

@@ -190,6 +190,16 @@ static void take_fence(struct request *request, struct slice value)
     keep(request, &request->fence, value, &request->md.fence);
 }
 
+static void take_request_id(struct request *request, struct slice value)
+{
+    if (request->md.request_id != NULL) {
+        request->md.request_id = "";
+        return;
+    }
+    request->request_id.max = request->size_max;
+    keep(request, &request->request_id, value, &request->md.request_id);
+}
+
 static const struct field {
     const char *name;
     size_t len;
@@ -213,6 +223,7 @@ static const struct field {
     FIELD("client-api-version", 0, take_version),
     FIELD("grpcgateway-accept", 0, take_gateway),
     FIELD("kvd-fence", 0, take_fence),
+    FIELD("kvd-request-id", 0, take_request_id),
 #undef FIELD
 };
 
@@ -253,6 +264,9 @@ void request_init(struct request *request, size_t size_max)
     request->fence.max = size_max;
     buf_clear(&request->fence);
     buf_trim(&request->fence, TEXT_KEEP);
+    request->md.request_id = NULL;
+    buf_clear(&request->request_id);
+    buf_trim(&request->request_id, TEXT_KEEP);
     web_clear(&request->web, size_max);
     request->size = 0;
     request->size_max = size_max;
@@ -263,6 +277,7 @@ void request_close(struct request *request)
 {
     buf_close(&request->token);
     buf_close(&request->fence);
+    buf_close(&request->request_id);
     web_free(&request->web);
 }
 

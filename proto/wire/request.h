@@ -11,9 +11,10 @@
 #define REFUSAL_TEXT_MAX 256
 
 struct request {
-    struct wire_metadata md; /* md.token points into token, md.fence into fence */
-    struct buf token;        /* with a final NUL, as both */
+    struct wire_metadata md; /* its texts point into the buffers below */
+    struct buf token;        /* with a final NUL, like the next two */
     struct buf fence;
+    struct buf request_id;
     struct web_request web; /* the same request, if it is no call */
     size_t size;            /* of the header list, as HTTP/2 counts it */
     size_t size_max;

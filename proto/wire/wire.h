@@ -62,6 +62,7 @@ struct wire_metadata {
     bool from_gateway; /* came through etcd's JSON gateway, with its certificate */
     const char *fence; /* kvd-fence; NULL when absent */
     bool two_fences;   /* kvd-fence came more than once */
+    const char *request_id; /* kvd-request-id; NULL when absent, "" when repeated */
 };
 
 /* Does a header of this name, in lower case, contribute to struct wire_metadata? */

@@ -95,6 +95,7 @@ def requests(lease, name, role):
         "kvd.v1.History/Changes range": message((1, PREFIX), (2, END)),
         "kvd.v1.History/RevisionAt": message((1, 4102444800000)),
         "kvd.v1.History/ListTimelines": b"",
+        "kvd.v1.History/NewRequestID": b"",
         "kvd.v1.History/AdvanceRevision": b"",
         "kvd.v1.Upgrade/Status": b"",
         "kvd.v1.Upgrade/Finish": b"",

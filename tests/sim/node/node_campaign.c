@@ -19,6 +19,7 @@ static const struct {
     enum services_mix mix; /* of who meets the bug */
     bool forgets_sync;     /* see sim_disk_forget_sync */
     bool changes;          /* members come and go */
+    bool producers;
 } plants[] = {
     {"ack-before-fsync", RAFTLOG_PLANT_ACK_BEFORE_FSYNC, 0},
     {"read-without-round", RAFTLOG_PLANT_READ_WITHOUT_ROUND, 0, MIX_LAGS},
@@ -47,6 +48,7 @@ static const struct {
     {"early-rights", 0, KV_PLANT_EARLY_RIGHTS, MIX_RIGHTS},
     {"checkpoint-once", 0, KV_PLANT_CHECKPOINT_ONCE},
     {"sees-parts", 0, KV_PLANT_SEES_PARTS},
+    {"evicted-is-new", 0, KV_PLANT_EVICTED_IS_NEW, .producers = true},
     {"old-copy", RAFTLOG_PLANT_OLD_COPY, 0, MIX_COPIES},
     {"hasty-votes", RAFTLOG_PLANT_HASTY_VOTES, 0, .changes = true},
     {"late-refusal", RAFTLOG_PLANT_LATE_REFUSAL, 0},
@@ -65,7 +67,7 @@ struct campaign {
 
 static const char usage[] =
     "usage: sim node [--seeds N] [--from S] [--also S,S...] [--members M] [--seconds T]\n"
-    "                [--changes] [--verbose] [--plant NAME]\n"
+    "                [--changes] [--producers] [--verbose] [--plant NAME]\n"
     "plants:";
 
 static void print_usage(void)
@@ -86,6 +88,7 @@ static bool parse(struct campaign *campaign, int argc, char **argv)
                                             {"seconds", required_argument, NULL, 't'},
                                             {"plant", required_argument, NULL, 'p'},
                                             {"changes", no_argument, NULL, 'c'},
+                                            {"producers", no_argument, NULL, 'q'},
                                             {"verbose", no_argument, NULL, 'v'},
                                             {NULL, 0, NULL, 0}};
     int option;
@@ -111,6 +114,9 @@ static bool parse(struct campaign *campaign, int argc, char **argv)
         case 'c':
             campaign->options.changes = true;
             break;
+        case 'q':
+            campaign->options.producers = true;
+            break;
         case 'v':
             campaign->options.verbose = true;
             break;
@@ -123,6 +129,7 @@ static bool parse(struct campaign *campaign, int argc, char **argv)
                     campaign->options.mix = plants[i].mix;
                     campaign->options.forgets_sync = plants[i].forgets_sync;
                     campaign->options.changes |= plants[i].changes;
+                    campaign->options.producers |= plants[i].producers;
                 }
             }
             if (!campaign->planted) {
@@ -183,6 +190,8 @@ static void add_up(struct node_sim_result *total, const struct node_sim_result *
     total->services.grants += result->services.grants;
     total->services.asks += result->services.asks;
     total->services.denied += result->services.denied;
+    total->services.replays += result->services.replays;
+    total->services.expired += result->services.expired;
 }
 
 /* True when it failed. */
@@ -261,5 +270,9 @@ int node_sim_main(int argc, char **argv)
         total.changes[MEMBER_PROMOTE], total.changes[MEMBER_REMOVE],
         total.changes[MEMBER_UPDATE], total.changes[MEMBER_MOVE],
         total.changes[MEMBER_REJOIN], total.joins, total.dismissals);
+    if (campaign.options.producers) {
+        printf("producers: %" PRIu64 " results replayed, %" PRIu64 " IDs expired\n",
+               total.services.replays, total.services.expired);
+    }
     return (failures > 0) == campaign.planted ? 0 : 1;
 }

@@ -392,6 +392,7 @@ static void set_plants(struct node_member *member)
     node_set_watch_ring(member->node, cluster->watch_ring);
     node_set_lock_steps(member->node, cluster->lock_steps);
     node_set_pause(member->node, cluster->pause);
+    kv_set_request_bytes(member->node->kv, cluster->request_bytes);
     if (cluster->apply_lag > 0) {
         raftlog_set_limits(member->node->log, cluster->apply_lag, cluster->waiting_bytes);
     }

@@ -52,6 +52,7 @@ struct node_cluster {
     unsigned kv_plants;     /* see kv_set_plants */
     size_t watch_ring;      /* bytes; see watch_set_ring */
     size_t lock_steps;      /* see kv_set_lock_steps */
+    size_t request_bytes;   /* see kv_set_request_bytes */
     size_t pause;           /* steps; see proposals_set_pause */
     size_t state_chunk;     /* bytes; see snapshot_send_set_chunk; 0: as it is */
     uint64_t wal_start;     /* bytes; see kv_set_wal_start; 0: as it is */

@@ -47,6 +47,7 @@ struct client {
     uint64_t number;
     char key[32];
     char end[32];
+    char issued[KV_REQUEST_ID_TEXT];
     uint8_t value[4 * VALUE_BYTES];
 };
 
@@ -90,6 +91,15 @@ static void ask_put(struct client *client)
     Etcdserverpb__PutRequest put = some_put(client, VALUE_BYTES);
 
     call(client, "/etcdserverpb.KV/Put", &put.base);
+}
+
+static void ask_put_with_id(struct client *client)
+{
+    char id[KV_REQUEST_ID_TEXT + 24];
+
+    snprintf(id, sizeof(id), "%s.%" PRIx64, client->issued, client->n_written++);
+    sim_rpc_set_request_id(&client->rpc, id);
+    ask_put(client);
 }
 
 /* Each client has some of its own. */
@@ -336,6 +346,17 @@ static void open_watches(struct run *run)
     }
 }
 
+/* The first write with an ID creates a table, which is not the cost of an operation. */
+static void issue_ids(struct run *run)
+{
+    for (size_t i = 0; i < CLIENTS; i++) {
+        CHECK(kv_request_id_new(run->cluster.members[0].node->kv,
+                                draw(&run->clients[i], UINT64_MAX),
+                                run->clients[i].issued));
+    }
+    work(run, ask_put_with_id, 1);
+}
+
 static void close_run(struct run *run)
 {
     for (size_t i = 0; i < CLIENTS + WATCHERS; i++) {
@@ -349,12 +370,13 @@ static void close_run(struct run *run)
 static const struct {
     const char *name;
     void (*ask)(struct client *client);
-    uint32_t n_each; /* operations of a client */
-    bool watched;
+    uint32_t n_each;                  /* operations of a client */
+    void (*prepare)(struct run *run); /* or NULL */
 } stories[] = {
-    {"put", ask_put, 16, false},
-    {"range", ask_range, 8, false},
-    {"mixed", ask_anything, 16, true},
+    {"put", ask_put, 16, NULL},
+    {"range", ask_range, 8, NULL},
+    {"put-id", ask_put_with_id, 16, issue_ids},
+    {"mixed", ask_anything, 16, open_watches},
 };
 
 /* Callgrind knows these two by their names: it counts within the one, and writes down
@@ -366,8 +388,8 @@ __attribute__((noinline)) static void node_cost_count(struct run *run, size_t st
 
 __attribute__((noinline)) static void node_cost_story(struct run *run, size_t story)
 {
-    if (stories[story].watched) {
-        open_watches(run);
+    if (stories[story].prepare != NULL) {
+        stories[story].prepare(run);
     }
     node_cost_count(run, story);
     printf("%s %u\n", stories[story].name, CLIENTS * stories[story].n_each);

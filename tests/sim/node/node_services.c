@@ -14,12 +14,14 @@
 #include "tests/sim/node/lock_hand.h"
 #include "tests/sim/node/lock_observer.h"
 #include "tests/sim/node/lock_reader.h"
+#include "tests/sim/node/producer.h"
 #include "tests/sim/node/steady_holder.h"
 #include "tests/sim/node/watch_client.h"
 
 #define CHRONICLER_HOST 45
 #define FIRST_HOST      46
 #define BULK_KEYS_MAX   12
+#define PRODUCERS       3
 
 static struct sim_place new_place(struct services *services, uint32_t number,
                                   struct services_actor *actor)
@@ -228,6 +230,20 @@ static void start_users(struct services *services)
     run_actor(actor, &auth_watcher_actor, auth_watcher_open(&watcher));
 }
 
+static void start_producers(struct services *services)
+{
+    for (uint32_t i = 0; i < PRODUCERS; i++) {
+        struct producer_options options = {
+            .number = i,
+            .think_ms_max = sim_rng_between(&services->rng, 10, 400),
+            .ids_expire = services->cluster->request_bytes != 0 || services->has_users,
+        };
+        struct services_actor *actor = add_actor(services, &options.place);
+
+        run_actor(actor, &producer_actor, producer_open(&options));
+    }
+}
+
 void services_open(struct services *services)
 {
     chronicle_init(&services->chronicle);
@@ -243,6 +259,9 @@ void services_open(struct services *services)
         struct services_actor *actor = add_actor(services, &place);
 
         run_actor(actor, &steady_holder_actor, steady_holder_open(&place));
+    }
+    if (services->has_producers) {
+        start_producers(services);
     }
 }
 
@@ -352,6 +371,11 @@ struct services_counts services_count(const struct services *services)
     for (size_t i = 0; i < services->n_actors; i++) {
         if (watches(&services->actors[i])) {
             counts.events += watch_client_events(services->actors[i].owner);
+        } else if (services->actors[i].kind == &producer_actor) {
+            struct producer_counts seen = producer_count(services->actors[i].owner);
+
+            counts.replays += seen.replays;
+            counts.expired += seen.expired;
         }
     }
     for (size_t i = 0; i < services->locks.n; i++) {
@@ -399,6 +423,9 @@ static int check_actor(const struct services *services,
     }
     if (actor->kind == &lock_hand_actor) {
         return lock_hand_check(actor->owner, &bounds, err);
+    }
+    if (actor->kind == &producer_actor) {
+        return producer_check(actor->owner, &services->chronicle, err);
     }
     return watches(actor) ? watch_client_check(actor->owner, err) : 0;
 }

@@ -9,7 +9,7 @@
 #include "tests/sim/node/node_cluster.h"
 #include "tests/sim/world/sim_actor.h"
 
-#define SERVICES_ACTORS_MAX 22
+#define SERVICES_ACTORS_MAX 25
 
 /* Whom the draw favours. A seed means another run under another mix. */
 enum services_mix {
@@ -38,6 +38,7 @@ struct services {
     uint32_t n_keys; /* of node_client.h */
     enum services_mix mix;
     bool has_users;         /* members ask who calls, most of the time */
+    bool has_producers;     /* see producer.h */
     bool has_steady_holder; /* see steady_holder.h; not together with users */
     struct chronicle chronicle;
     struct lock_log locks;
@@ -66,10 +67,12 @@ void services_watch_all(struct services *services);
 bool services_have_watched(const struct services *services);
 
 struct services_counts {
-    uint64_t events; /* that watchers were told */
-    uint64_t grants; /* of locks that were answered */
-    uint64_t asks;   /* of users with rights of their own ... */
-    uint64_t denied; /* ... that they had no right to */
+    uint64_t events;  /* that watchers were told */
+    uint64_t grants;  /* of locks that were answered */
+    uint64_t asks;    /* of users with rights of their own ... */
+    uint64_t denied;  /* ... that they had no right to */
+    uint64_t replays; /* of results, to producers */
+    uint64_t expired; /* request IDs */
 };
 struct services_counts services_count(const struct services *services);
 

@@ -15,7 +15,7 @@
  * everything; the history is linearizable (linear.c) and fits the store's own order of
  * revisions (revision_order.c); watches, leases and locks did what they promise
  * (watch_check.c, lease_check.c, lock_check.c); users could do what they may, and nothing
- * else (auth_check.c). */
+ * else (auth_check.c); writes with a request ID were applied once (producer.h). */
 #include "tests/sim/node/node_sim.h"
 
 #include <errno.h>
@@ -165,6 +165,7 @@ static void start_services(struct run *run)
                                       .n_keys = run->n_keys,
                                       .mix = run->options->mix,
                                       .has_users = has_users(run->options),
+                                      .has_producers = run->options->producers,
                                       .has_steady_holder = run->swarm.steady_holder};
     services_open(&run->services);
 }
@@ -411,6 +412,9 @@ static void set_up(struct run *run)
     nemesis_draw(&run->nemesis);
     draw_limits(run);
     draw_pause(run);
+    if (run->options->producers && sim_rng_chance(&run->rng, 600000)) {
+        run->cluster.request_bytes = sim_rng_between(&run->rng, 100, 4 * KIB);
+    }
     outsiders_draw(&run->outsiders, &run->cluster, run->options->seed);
     if (sim_rng_chance(&run->rng, 250000)) {
         node_cluster_begin_old(&run->cluster, &run->rng,

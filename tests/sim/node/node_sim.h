@@ -16,6 +16,7 @@ struct node_sim_options {
     unsigned kv_plants;
     bool forgets_sync; /* see sim_disk_forget_sync */
     bool changes;      /* members come and go in every seed */
+    bool producers;    /* clients that write with request IDs take part */
     enum services_mix mix;
     bool verbose;
 };

@@ -36,7 +36,7 @@ static void flush(struct sim_rpc *rpc)
 
 static void begin(struct sim_rpc *rpc, const char *path, int64_t timeout_ns, bool leader)
 {
-    const char *metadata[5] = {NULL};
+    const char *metadata[7] = {NULL};
     size_t n = 0;
 
     CHECK(rpc->call == NULL);
@@ -47,6 +47,11 @@ static void begin(struct sim_rpc *rpc, const char *path, int64_t timeout_ns, boo
     if (leader) {
         metadata[n++] = "hasleader";
         metadata[n++] = "true";
+    }
+    if (rpc->request_id != NULL) {
+        metadata[n++] = "kvd-request-id";
+        metadata[n++] = rpc->request_id;
+        rpc->request_id = NULL;
     }
     rpc->heard = false;
     buf_clear(&rpc->reply);
@@ -305,6 +310,11 @@ void sim_rpc_set_user(struct sim_rpc *rpc, const char *user)
 {
     rpc->user = user;
     rpc->is_unknown |= rpc->token[0] != '\0';
+}
+
+void sim_rpc_set_request_id(struct sim_rpc *rpc, const char *id)
+{
+    rpc->request_id = id;
 }
 
 void sim_rpc_call(struct sim_rpc *rpc, const char *path, const ProtobufCMessage *message,

@@ -51,10 +51,11 @@ struct sim_rpc {
     void *owner;
     enum sim_rpc_state state;
     struct sim_sign_in signed_in;
-    const char *user;   /* NULL: whatever members say is told; private, as all below */
-    char token[64];     /* "": none */
-    bool is_unknown;    /* the next connection signs in first */
-    bool is_signing_in; /* that is the call under way */
+    const char *user; /* NULL: whatever members say is told; private, as all below */
+    const char *request_id; /* or NULL */
+    char token[64];         /* "": none */
+    bool is_unknown;        /* the next connection signs in first */
+    bool is_signing_in;     /* that is the call under way */
     struct stream *stream;
     struct wire *wire;
     struct wire_call *call;
@@ -67,6 +68,10 @@ struct sim_rpc {
 
 void sim_rpc_open(struct sim_rpc *rpc, struct env *env,
                   const struct sim_rpc_events *events, void *owner);
+
+/* The next call, which must follow at once, carries this ID. */
+void sim_rpc_set_request_id(struct sim_rpc *rpc, const char *id);
+
 void sim_rpc_connect(struct sim_rpc *rpc, const char *address);
 
 /* Whose token is shown from the next connection on. The name must stay. */

@@ -16,7 +16,11 @@
 
 #include "api/status.h"
 #include "base/limits.h"
+#include "cli/lib/request_ids.h"
+#include "history.pb-c.h"
 #include "wire/wire.h"
+
+#define SCRIPT_IDS 8
 
 enum script_act {
     SCRIPT_ANSWER,          /* an empty message and OK */
@@ -54,7 +58,10 @@ struct script_server {
     int listener;
     int port;
     pthread_t thread;
-    size_t n_calls; /* that came */
+    size_t n_calls;  /* that came, except NewRequestID */
+    bool issues_ids; /* else NewRequestID is unimplemented, as in etcd */
+    size_t n_issued;
+    char ids[SCRIPT_IDS][LIMIT_REQUEST_ID + 1]; /* of the first calls; "": none */
     size_t step;
     bool hang_up; /* after what is queued */
     bool mute;    /* nothing more is sent */
@@ -70,11 +77,23 @@ static void script_next(struct script_server *s)
     s->step += s->step + 1 < s->n_steps;
 }
 
+static bool script_asks_id(const struct wire_call *call)
+{
+    const struct wire_metadata *md = wire_get_owner(call);
+
+    return strcmp(md->path, REQUEST_IDS_PATH) == 0;
+}
+
 static void script_called(void *owner, struct wire_call *call,
                           const struct wire_metadata *md)
 {
+    struct script_server *s = owner;
+
     wire_set_owner(call, (void *)md);
-    ((struct script_server *)owner)->n_calls++;
+    if (s->n_calls < SCRIPT_IDS && md->request_id != NULL) {
+        snprintf(s->ids[s->n_calls], sizeof(s->ids[0]), "%s", md->request_id);
+    }
+    s->n_calls += !script_asks_id(call);
 }
 
 static void script_message(void *owner, struct wire_call *call, struct slice bytes)
@@ -82,7 +101,7 @@ static void script_message(void *owner, struct wire_call *call, struct slice byt
     struct script_server *s = owner;
     const struct wire_metadata *md = wire_get_owner(call);
 
-    if (s->heard != NULL) {
+    if (s->heard != NULL && !script_asks_id(call)) {
         s->heard(s, call, md->path, bytes);
     }
 }
@@ -95,11 +114,30 @@ static inline void script_send(struct wire_call *call, const ProtobufCMessage *m
     protobuf_c_message_pack(message, wire_message_begin(call, size));
 }
 
+static void script_issue_id(struct script_server *s, struct wire_call *call)
+{
+    Kvd__V1__NewRequestIDResponse reply = KVD__V1__NEW_REQUEST_IDRESPONSE__INIT;
+    char id[32];
+
+    if (!s->issues_ids) {
+        wire_finish(call, GRPC_UNIMPLEMENTED, "unknown service kvd.v1.History");
+        return;
+    }
+    snprintf(id, sizeof(id), "%d-%zu", s->port, ++s->n_issued);
+    reply.id = id;
+    script_send(call, &reply.base);
+    wire_finish(call, GRPC_OK, NULL);
+}
+
 static void script_half_closed(void *owner, struct wire_call *call)
 {
     struct script_server *s = owner;
     const struct script_step *step;
 
+    if (script_asks_id(call)) {
+        script_issue_id(s, call);
+        return;
+    }
     if (s->heard != NULL) {
         return;
     }
@@ -254,6 +292,13 @@ static inline void script_start(struct script_server *s, const struct script_ste
                                 size_t n_steps)
 {
     *s = (struct script_server){.steps = steps, .n_steps = n_steps};
+    script_listen(s);
+}
+
+static inline void script_start_with_ids(struct script_server *s,
+                                         const struct script_step *steps, size_t n_steps)
+{
+    *s = (struct script_server){.steps = steps, .n_steps = n_steps, .issues_ids = true};
     script_listen(s);
 }
 

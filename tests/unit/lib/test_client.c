@@ -564,3 +564,131 @@ Test(client, other_protocols_are_recognised)
     finish(client);
     script_stop(&a);
 }
+
+/* ---- request IDs ---- */
+
+static struct script_step failing(enum api_status status)
+{
+    return (struct script_step){SCRIPT_STATUS, (int)api_status_code(status),
+                                api_status_text(status)};
+}
+
+Test(client, a_write_in_doubt_is_retried_elsewhere_with_the_same_id)
+{
+    struct client *client;
+
+    script_start_with_ids(&a, SCRIPT({SCRIPT_HANG_UP}, failing(API_NEEDS_VERSION_6)));
+    script_start_with_ids(&b, SCRIPT(failing(API_TIMEOUT), {SCRIPT_ANSWER}));
+    client = client_of(a.port, b.port);
+
+    cr_assert_eq(put(client), 0, "%s", err.text);
+    cr_assert_eq(put(client), 0, "%s", err.text);
+
+    finish(client);
+    script_stop(&a);
+    script_stop(&b);
+    cr_assert_str_not_empty(a.ids[0]);
+    cr_assert_str_eq(a.ids[1], a.ids[0]);
+    cr_assert_str_eq(b.ids[0], a.ids[0]);
+    cr_assert_str_eq(b.ids[1], a.ids[0]);
+    cr_assert_str_not_empty(b.ids[2]);
+    cr_assert_str_neq(b.ids[2], a.ids[0]);
+}
+
+Test(client, a_write_in_doubt_skips_a_server_that_would_ignore_its_id)
+{
+    struct client *client;
+
+    script_start_with_ids(&a, SCRIPT({SCRIPT_HANG_UP}, {SCRIPT_ANSWER}));
+    script_start(&b, SCRIPT({SCRIPT_ANSWER}));
+    client = client_of(a.port, b.port);
+
+    cr_assert_eq(put(client), 0, "%s", err.text);
+
+    finish(client);
+    script_stop(&a);
+    script_stop(&b);
+    cr_assert_gt(b.n_connections, 0);
+    cr_assert_eq(b.n_calls, 0);
+    cr_assert_eq(a.n_calls, 2);
+}
+
+Test(client, a_write_without_an_id_is_not_retried_where_ids_are_supported)
+{
+    struct client *client;
+
+    script_start(&a, SCRIPT({SCRIPT_HANG_UP}));
+    script_start_with_ids(&b, SCRIPT({SCRIPT_ANSWER}));
+    client = client_of(a.port, b.port);
+
+    cr_assert_eq(put(client), ERR_UNKNOWN);
+
+    finish(client);
+    script_stop(&a);
+    script_stop(&b);
+    cr_assert_str_empty(a.ids[0]);
+    cr_assert_eq(b.n_calls, 0);
+}
+
+Test(client, an_id_that_expired_before_its_first_attempt_is_replaced)
+{
+    struct client *client;
+
+    script_start_with_ids(&a, SCRIPT(failing(API_REQUEST_ID_EXPIRED), {SCRIPT_ANSWER}));
+    client = client_of(a.port, 0);
+
+    cr_assert_eq(put(client), 0, "%s", err.text);
+
+    finish(client);
+    script_stop(&a);
+    cr_assert_eq(a.n_issued, 2);
+    cr_assert_str_neq(a.ids[1], a.ids[0]);
+}
+
+Test(client, only_the_result_of_a_write_resolves_its_doubt)
+{
+    static const struct {
+        enum api_status status;
+        int rc;
+    } cases[] = {
+        {API_LEASE_NOT_FOUND, ERR_REFUSED},
+        {API_FENCED, ERR_REFUSED},
+        {API_KEY_NOT_FOUND, ERR_REFUSED},
+        {API_COMPACTED, ERR_REFUSED},
+        {API_REQUEST_ID_EXPIRED, ERR_UNKNOWN},
+        {API_PERMISSION_DENIED, ERR_UNKNOWN},
+        {API_NO_SPACE, ERR_UNKNOWN},
+        {API_REQUEST_TOO_LARGE, ERR_UNKNOWN},
+        {API_REQUEST_REPLY_NOT_KEPT, ERR_UNKNOWN},
+    };
+
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct client *client;
+
+        script_start_with_ids(&a, SCRIPT(failing(API_TIMEOUT), failing(cases[i].status)));
+        client = client_of(a.port, 0);
+
+        cr_assert_eq(put(client), cases[i].rc, "%s", err.text);
+
+        finish(client);
+        script_stop(&a);
+        cr_assert_eq(a.n_calls, 2);
+    }
+}
+
+Test(client, a_write_in_doubt_stays_unknown_when_later_attempts_are_rejected)
+{
+    struct client *client;
+    int rc;
+
+    command_timeout_ms = SHORT_TIMEOUT_MS;
+    script_start_with_ids(&a, SCRIPT(failing(API_TIMEOUT), failing(API_NO_LEADER)));
+    client = client_of(a.port, 0);
+
+    rc = put(client);
+
+    finish(client);
+    script_stop(&a);
+    /* On a stalled machine, the deadline can pass before the first attempt. */
+    cr_assert(rc == ERR_UNKNOWN || (rc == ERR_TIMEOUT && a.n_calls == 0), "%s", err.text);
+}
