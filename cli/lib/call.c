@@ -119,6 +119,9 @@ static enum verdict judge_with_id(struct call *call, const struct stream_end *en
     if (says(end, API_NEEDS_VERSION_6)) {
         return needs_id ? VERDICT_RETRY : VERDICT_NEW_ID;
     }
+    if (needs_id && (says(end, API_TOO_MANY_REQUESTS) || says(end, API_CORRUPT))) {
+        return VERDICT_RETRY; /* another member may be able to return the result */
+    }
     if (says(end, API_REQUEST_ID_EXPIRED) && !needs_id) {
         return VERDICT_NEW_ID;
     }

@@ -11,6 +11,7 @@
 #include "history.pb-c.h"
 
 #define FRESH_MS 5000
+#define AGAIN_MS 500 /* after a refusal: the cluster version may be raised any moment */
 
 /* The ID goes into a header. */
 static bool is_usable(const char *id)
@@ -40,8 +41,10 @@ void request_ids_take(struct request_ids *ids, int grpc_code, struct slice reply
     }
     snprintf(ids->issued, sizeof(ids->issued), "%s",
              res != NULL && is_usable(res->id) ? res->id : "");
-    /* Another version of the server needs another connection. */
-    ids->ask_ms = grpc_code == GRPC_UNIMPLEMENTED ? INT64_MAX : now_ms + FRESH_MS;
+    ids->ask_ms = now_ms + (grpc_code == GRPC_OK ? FRESH_MS : AGAIN_MS);
+    if (grpc_code == GRPC_UNIMPLEMENTED) {
+        ids->ask_ms = INT64_MAX; /* an upgraded server needs a new connection */
+    }
     arena_close(&arena);
 }
 

@@ -19,9 +19,17 @@ def with_id(request_id, *more):
     return (("kvd-request-id", request_id),) + more
 
 
+class ShortApi(Api):
+    """Takes etcd's methods without their package."""
+
+    def call(self, name, /, metadata=None, timeout=None, **fields):
+        full = name if "." in name else "etcdserverpb." + name
+        return super().call(full, metadata, timeout, **fields)
+
+
 class Case(unittest.TestCase):
     def api(self, member):
-        api = Api(member.endpoint, timeout=60)
+        api = ShortApi(member.endpoint, timeout=60)
         self.addCleanup(api.close)
         return api
 
@@ -100,8 +108,8 @@ class ThreeMembers(Case):
                          with_id(self.id.ljust(129, "x")), with_id(self.id) * 2):
             self.fails("INVALID_ARGUMENT", "NewRequestID", api, "KV/Put", metadata, key=b"c")
         self.fails("ABORTED", "expired", api, "KV/Put", with_id("0" * 16 + self.id[16:]), key=b"c")
-        self.fails("INVALID_ARGUMENT", "does not support", api, "Lock/Lock", with_id(self.id),
-                   name=b"c")
+        self.fails("INVALID_ARGUMENT", "does not support", api, "v3lockpb.Lock/Lock",
+                   with_id(self.id), name=b"c")
         self.assertEqual(api.call("KV/Range", key=b"c", range_end=b"d").count, 0)
         api.call("KV/Put", with_id(self.id.ljust(128, "x")), key=b"d")
 
