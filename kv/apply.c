@@ -293,7 +293,7 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     kv->client = cmd->client;
     status = auth_may_command(kv, cmd, &kv->auth.acting);
     if (status == API_OK) {
-        status = cmd->request_id != NULL ? requests_apply(kv, cmd, execute, &reply, &res)
+        status = cmd->request_id.len > 0 ? requests_apply(kv, cmd, execute, &reply, &res)
                                          : execute(kv, cmd, &reply, &res);
     }
     kv->auth.acting = NULL;

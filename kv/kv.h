@@ -295,7 +295,8 @@ int64_t kv_sums_width(int64_t from, int64_t to); /* revisions in a part */
 
 /* ---- request IDs ---- */
 
-#define KV_REQUEST_ID_TEXT 64
+#define KV_REQUEST_ID_TEXT  64
+#define KV_REQUEST_ID_BYTES 41 /* of Command.request_id */
 
 /* Issues an ID at the applied position. Returns false before CLUSTER_VERSION_6. */
 bool kv_request_id_new(const struct kv *kv, uint64_t random,
@@ -303,10 +304,14 @@ bool kv_request_id_new(const struct kv *kv, uint64_t random,
 
 /* Converts an issued ID, with any suffix, into its form in a command. Returns false if it
  * is malformed. */
-bool kv_request_id_parse(const char *text, Kvd__Command__RequestId *out);
+bool kv_request_id_parse(const char *text, uint8_t out[KV_REQUEST_ID_BYTES]);
 
 /* Adds a part of the request to the ID's fingerprint. */
-void kv_request_id_cover(Kvd__Command__RequestId *id, struct slice part);
+void kv_request_id_cover(uint8_t id[KV_REQUEST_ID_BYTES], struct slice part);
+
+/* Marks a grant whose lease ID the member chose. If that is taken, the member proposes
+ * another, so "lease already exists" must not become the request's result. */
+void kv_request_id_set_picks_lease(uint8_t id[KV_REQUEST_ID_BYTES]);
 
 /* For tests: results take at most so many bytes; 0: LIMIT_REQUEST_LOG_BYTES. All members
  * need the same value. */

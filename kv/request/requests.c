@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/bytes.h"
 #include "api/decode.h"
 #include "api/encode.h"
 #include "base/check.h"
@@ -18,6 +19,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "kv/kv_private.h"
+#include "kv/request/request_id.h"
 
 #define FLOOR_FACTOR UINT64_C(0x9e3779b97f4a7c15)
 #define SMALL_REPLY  512
@@ -57,6 +59,13 @@ static const struct {
      &kvd__v1__force_release_response__descriptor},
 };
 
+/* A command with a request ID, while it is applied. */
+struct attempt {
+    const Kvd__Command__Command *cmd;
+    struct request_id id;
+    struct slice user; /* with its NUL */
+};
+
 /* A member that lags may still name a user after authentication was disabled. */
 static struct slice user_of(const struct kv *kv, const Kvd__Command__Command *cmd)
 {
@@ -94,18 +103,18 @@ static void make_room(struct kv *kv, size_t bytes)
 /* ---- the first attempt ---- */
 
 /* A position from a lost or foreign history says nothing about this one. */
-static bool is_new(const struct kv *kv, const Kvd__Command__RequestId *id)
+static bool is_new(const struct kv *kv, const struct request_id *id)
 {
     return id->index >= kv->requests.floor && id->index < kv->meta.applied_index &&
            timelines_have_index(&kv->lineage.timelines, id->timeline, id->index);
 }
 
-static void record(struct kv *kv, const Kvd__Command__Command *cmd, enum result_kind kind,
+static void record(struct kv *kv, const struct attempt *attempt, enum result_kind kind,
                    struct slice result)
 {
-    const Kvd__Command__RequestId *id = cmd->request_id;
-    struct slice user = user_of(kv, cmd);
-    struct request_record record = {.digest = {id->digest_low, id->digest_high},
+    const struct request_id *id = &attempt->id;
+    struct slice user = attempt->user;
+    struct request_record record = {.digest = {id->digest[0], id->digest[1]},
                                     .fingerprint = id->fingerprint,
                                     .index = kv->meta.applied_index,
                                     .cluster_ms = kv->meta.cluster_ms,
@@ -121,7 +130,7 @@ static void record(struct kv *kv, const Kvd__Command__Command *cmd, enum result_
 }
 
 /* reply is NULL if it was too large to build. */
-static void record_reply(struct kv *kv, const Kvd__Command__Command *cmd,
+static void record_reply(struct kv *kv, const struct attempt *attempt,
                          const ProtobufCMessage *reply)
 {
     uint8_t small[SMALL_REPLY];
@@ -130,19 +139,20 @@ static void record_reply(struct kv *kv, const Kvd__Command__Command *cmd,
     size_t size;
 
     if (reply != NULL && api_encode(reply, small, sizeof(small), &bytes)) {
-        record(kv, cmd, RESULT_REPLY, bytes);
+        record(kv, attempt, RESULT_REPLY, bytes);
         return;
     }
     size = reply != NULL ? protobuf_c_message_get_packed_size(reply) : SIZE_MAX;
     if (size > LIMIT_REQUEST_REPLY) {
-        record(kv, cmd, RESULT_NOT_KEPT, slice_str(""));
+        record(kv, attempt, RESULT_NOT_KEPT, slice_str(""));
         return;
     }
     large = arena_alloc(&kv->request_scratch, size);
-    record(kv, cmd, RESULT_REPLY, slice_of(large, protobuf_c_message_pack(reply, large)));
+    record(kv, attempt, RESULT_REPLY,
+           slice_of(large, protobuf_c_message_pack(reply, large)));
 }
 
-static enum api_status execute_first(struct kv *kv, const Kvd__Command__Command *cmd,
+static enum api_status execute_first(struct kv *kv, const struct attempt *attempt,
                                      command_cb execute, struct reply *reply,
                                      ProtobufCMessage **out)
 {
@@ -152,11 +162,11 @@ static enum api_status execute_first(struct kv *kv, const Kvd__Command__Command 
     enum api_status status;
 
     unasked.content_left = LIMIT_REQUEST_REPLY;
-    status = execute(kv, cmd, built, &res);
+    status = execute(kv, attempt->cmd, built, &res);
     if (status == API_OK) {
-        record_reply(kv, cmd, built->too_large ? NULL : res);
-    } else if (status != API_LEASE_EXIST || !cmd->request_id->picks_lease) {
-        record(kv, cmd, RESULT_ERROR, slice_str(api_status_text(status)));
+        record_reply(kv, attempt, built->too_large ? NULL : res);
+    } else if (status != API_LEASE_EXIST || !attempt->id.picks_lease) {
+        record(kv, attempt, RESULT_ERROR, slice_str(api_status_text(status)));
     }
     *out = built == reply ? res : NULL;
     return status;
@@ -165,15 +175,14 @@ static enum api_status execute_first(struct kv *kv, const Kvd__Command__Command 
 /* ---- later attempts ---- */
 
 /* Finds the record of this ID and user; result is its body after the name. */
-static bool find(struct kv *kv, const Kvd__Command__Command *cmd,
+static bool find(struct kv *kv, const struct attempt *attempt,
                  struct request_record *record, struct slice *result)
 {
     const struct request_log *log = &kv->requests.log;
-    const uint64_t digest[] = {cmd->request_id->digest_low, cmd->request_id->digest_high};
+    struct slice user = attempt->user;
 
-    for (bool found = request_log_find(log, digest, record); found;
+    for (bool found = request_log_find(log, attempt->id.digest, record); found;
          found = request_log_find_next(log, record)) {
-        struct slice user = user_of(kv, cmd);
         uint8_t *body;
 
         arena_reset(&kv->request_scratch);
@@ -241,17 +250,21 @@ enum api_status requests_apply(struct kv *kv, const Kvd__Command__Command *cmd,
                                command_cb execute, struct reply *reply,
                                ProtobufCMessage **out)
 {
+    struct attempt attempt = {.cmd = cmd, .user = user_of(kv, cmd)};
     struct request_record record;
     struct slice result;
     enum api_status status;
 
+    if (!request_id_decode(api_slice(cmd->request_id), &attempt.id)) {
+        return API_BAD_REQUEST_ID;
+    }
     kv->request_scratch.max = SIZE_MAX; /* struct reply has the limits */
-    if (find(kv, cmd, &record, &result)) {
-        status = record.fingerprint == cmd->request_id->fingerprint
+    if (find(kv, &attempt, &record, &result)) {
+        status = record.fingerprint == attempt.id.fingerprint
                      ? replay(cmd, result, reply->arena, out)
                      : API_REQUEST_ID_REUSED;
-    } else if (is_new(kv, cmd->request_id)) {
-        status = execute_first(kv, cmd, execute, reply, out);
+    } else if (is_new(kv, &attempt.id)) {
+        status = execute_first(kv, &attempt, execute, reply, out);
     } else {
         status = API_REQUEST_ID_EXPIRED;
     }

@@ -170,7 +170,7 @@ static bool is_too_large(const struct proposals *m, const struct proposal *op)
     bare.epoch = 0;
     bare.sequence = 0;
     bare.client = NULL;
-    bare.request_id = NULL;
+    bare.request_id.len = 0;
     return protobuf_c_message_get_packed_size(&bare.base) + ETCD_HEADER >
            m->options.request_max;
 }

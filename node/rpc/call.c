@@ -239,7 +239,7 @@ static void call_message(struct call *call, struct slice message)
         return;
     }
     call->request = dispatch_decode(call, message);
-    if (call->command.request_id != NULL && call->request != NULL) {
+    if (call->command.request_id.len > 0 && call->request != NULL) {
         request_id_cover(call, message);
     }
 }

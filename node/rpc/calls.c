@@ -166,7 +166,7 @@ static bool wants_leader(const struct call *call)
 
 static bool can_retry_elsewhere(const struct call *call)
 {
-    return call->proposing && call->has_leader && call->command.request_id != NULL;
+    return call->proposing && call->has_leader && call->command.request_id.len > 0;
 }
 
 void calls_fail_retryable(struct calls *calls)

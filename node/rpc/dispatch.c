@@ -178,7 +178,7 @@ void dispatch_start(struct call *call)
         start_when_served(call);
     } else if ((method->flags & RPC_DATA) != 0 && state_check_stops(&node->state_check)) {
         call_fail(call, API_CORRUPT);
-    } else if (call->command.request_id != NULL &&
+    } else if (call->command.request_id.len > 0 &&
                kv_cluster_version(node->kv) < CLUSTER_VERSION_6) {
         call_fail(call, API_NEEDS_VERSION_6); /* an earlier kvd would ignore the ID */
     } else {

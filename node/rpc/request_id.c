@@ -30,7 +30,7 @@ static const bool takes_id[RPC_NMETHODS] = {
 enum api_status request_id_take(struct call *call, const struct wire_metadata *metadata)
 {
     enum rpc_need needs = rpc_get(call->method)->needs;
-    Kvd__Command__RequestId *id;
+    uint8_t *id;
 
     /* etcd's Go client authenticates with the metadata of the write that it retries. */
     if (!takes_id[call->method]) {
@@ -38,7 +38,7 @@ enum api_status request_id_take(struct call *call, const struct wire_metadata *m
                    ? API_REQUEST_ID_UNUSED
                    : API_OK;
     }
-    id = arena_alloc(&call->arena, sizeof(*id));
+    id = arena_alloc(&call->arena, KV_REQUEST_ID_BYTES);
     if (!kv_request_id_parse(metadata->request_id, id)) {
         return API_BAD_REQUEST_ID;
     }
@@ -46,7 +46,7 @@ enum api_status request_id_take(struct call *call, const struct wire_metadata *m
     if (metadata->fence != NULL) {
         kv_request_id_cover(id, slice_str(metadata->fence));
     }
-    call->command.request_id = id;
+    call->command.request_id = (ProtobufCBinaryData){KV_REQUEST_ID_BYTES, id};
     return API_OK;
 }
 
@@ -59,7 +59,7 @@ void request_id_cover(struct call *call, struct slice message)
         message = slice_str(
             ((Etcdserverpb__AuthUserChangePasswordRequest *)call->request)->name);
     }
-    kv_request_id_cover(call->command.request_id, message);
+    kv_request_id_cover(call->command.request_id.data, message);
 }
 
 /* No ReadIndex is needed: an old position only makes the ID expire sooner. */

@@ -65,8 +65,8 @@ void rpc_lease_grant(struct call *call)
     }
     req->id =
         chosen ? req->id : cluster_clock_free_id(&node->next_lease, node->env, node->kv);
-    if (call->command.request_id != NULL) {
-        call->command.request_id->picks_lease = !chosen;
+    if (call->command.request_id.len > 0 && !chosen) {
+        kv_request_id_set_picks_lease(call->command.request_id.data);
     }
     call_propose(call, call->request, chosen ? call_answer : granted_free_id);
 }

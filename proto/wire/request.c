@@ -264,9 +264,11 @@ void request_init(struct request *request, size_t size_max)
     request->fence.max = size_max;
     buf_clear(&request->fence);
     buf_trim(&request->fence, TEXT_KEEP);
-    request->md.request_id = NULL;
-    buf_clear(&request->request_id);
-    buf_trim(&request->request_id, TEXT_KEEP);
+    if (request->md.request_id != NULL) {
+        request->md.request_id = NULL;
+        buf_clear(&request->request_id);
+        buf_trim(&request->request_id, TEXT_KEEP);
+    }
     web_clear(&request->web, size_max);
     request->size = 0;
     request->size_max = size_max;

@@ -55,12 +55,12 @@ static void apply(struct fixture *to, struct slice payload,
 static enum api_status run_once(const char *id, int request_case, void *request)
 {
     Kvd__Command__Command *command = command_new(&fx, request_case, request);
-    Kvd__Command__RequestId parsed;
+    uint8_t parsed[KV_REQUEST_ID_BYTES];
     struct slice payload;
 
     if (id != NULL) {
-        cr_assert(kv_request_id_parse(id, &parsed));
-        command->request_id = &parsed;
+        cr_assert(kv_request_id_parse(id, parsed));
+        command->request_id = (ProtobufCBinaryData){sizeof(parsed), parsed};
     }
     payload = batch_of(&fx, &command, 1);
     apply(&fx, payload, &(struct kv_waiters){fixture_find, fixture_applied, &fx});
@@ -112,14 +112,14 @@ Test(requests, a_member_may_try_another_lease_id_of_its_own_choice)
     Kvd__Command__Command *command =
         command_new(&fx, KVD__COMMAND__COMMAND__REQUEST_LEASE_GRANT, &grant);
     const struct kv_waiters waiters = {fixture_find, fixture_applied, &fx};
-    Kvd__Command__RequestId id;
+    uint8_t id[KV_REQUEST_ID_BYTES];
 
     grant.ttl = 60;
     grant.id = 1;
     apply(&fx, batch_of(&fx, &command, 1), &waiters);
-    cr_assert(kv_request_id_parse(new_id(), &id));
-    id.picks_lease = true;
-    command->request_id = &id;
+    cr_assert(kv_request_id_parse(new_id(), id));
+    kv_request_id_set_picks_lease(id);
+    command->request_id = (ProtobufCBinaryData){sizeof(id), id};
 
     apply(&fx, batch_of(&fx, &command, 1), &waiters);
     cr_assert_eq(fx.status, API_LEASE_EXIST);
@@ -217,14 +217,14 @@ Test(requests, an_id_from_a_lost_history_is_never_applied)
     Kvd__Command__Command *command =
         command_new(&fx, KVD__COMMAND__COMMAND__REQUEST_PUT, put_new(&fx, "k", "v"));
     char text[KV_REQUEST_ID_TEXT];
-    Kvd__Command__RequestId id;
+    uint8_t id[KV_REQUEST_ID_BYTES];
 
     for (int i = 0; i < 3; i++) {
         put(&other, "lost", "v");
     }
     cr_assert(kv_request_id_new(other.kv, 1, text));
-    cr_assert(kv_request_id_parse(text, &id));
-    command->request_id = &id;
+    cr_assert(kv_request_id_parse(text, id));
+    command->request_id = (ProtobufCBinaryData){sizeof(id), id};
 
     for (uint64_t i = 0; i < 6; i++) {
         const struct kv_entry entry = {.index = kv_applied_index(fx.kv) + 1,
