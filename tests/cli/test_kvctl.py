@@ -17,6 +17,7 @@ import os
 import pty
 import random
 import re
+import select
 import shutil
 import signal
 import socket
@@ -712,9 +713,24 @@ class Connections(Case):
         self.assertEqual(self.out("get", BASE + "/f", "-w", "raw"), b"1")
 
     def test_a_lost_answer_leaves_the_outcome_of_a_write_open(self):
+        relay = self.port(Relay(ENDPOINTS.split(",")[0], answers_until=b"lost-answer"))
+        self.fails(OUTCOME, "may or may not have been applied", "--command-timeout", "2s",
+                   "put", BASE + "/s", "lost-answer", endpoints=relay.endpoint)
+
+    def test_a_write_whose_answer_was_lost_is_retried_and_applied_once(self):
+        if os.path.basename(os.environ.get("SERVER", "")) != "kvd":
+            self.skipTest("needs kvd as SERVER")
+        relay = self.port(Relay(ENDPOINTS.split(",")[0], answers_until=b"lost-answer"))
+        self.out("--command-timeout", "30s", "put", BASE + "/once", "lost-answer",
+                 endpoints=relay.endpoint + "," + ENDPOINTS)
+        self.assertEqual(json.loads(self.out("get", BASE + "/once", "-w", "json"))
+                         ["kvs"][0]["version"], 1)
+
+    def test_a_write_is_not_sent_to_a_server_that_stopped_answering(self):
         relay = self.port(Relay(ENDPOINTS.split(",")[0]))
-        self.fails(OUTCOME, "may or may not have been applied", "--command-timeout", "700ms",
-                   "put", BASE + "/s", "1", endpoints=relay.endpoint)
+        self.fails(CONNECTION, "no answer in time", "--command-timeout", "700ms",
+                   "put", BASE + "/unsent", "1", endpoints=relay.endpoint)
+        self.assertEqual(self.out("get", BASE + "/unsent"), b"")
 
     def test_a_lost_answer_to_a_read_is_a_timeout(self):
         relay = self.port(Relay(ENDPOINTS.split(",")[0]))
@@ -733,9 +749,11 @@ class Connections(Case):
 
 
 class Relay:
-    """Forwards the handshake to a server, and then only what goes towards it."""
+    """Forwards the handshake to a server, and then only what goes towards it. With answers_until,
+    it also forwards answers until the client has sent those bytes."""
 
-    def __init__(self, endpoint):
+    def __init__(self, endpoint, answers_until=b""):
+        self.answers_until = answers_until
         host, port = endpoint.split("//")[-1].rsplit(":", 1)
         self.socket = socket.create_server(("127.0.0.1", 0))
         self.endpoint = "127.0.0.1:%d" % self.socket.getsockname()[1]
@@ -747,8 +765,15 @@ class Relay:
         with peer, socket.create_connection(self.target) as upstream:
             upstream.sendall(peer.recv(65536))
             peer.sendall(upstream.recv(65536))
-            while data := peer.recv(65536):
-                upstream.sendall(data)
+            sent = b""
+            while True:
+                sources = [peer] if self.answers_until in sent else [peer, upstream]
+                source = select.select(sources, [], [])[0][0]
+                data = source.recv(65536)
+                if not data:
+                    return
+                sent += data if source is peer else b""
+                (upstream if source is peer else peer).sendall(data)
 
     def close(self):
         self.socket.close()
