@@ -125,8 +125,8 @@ def simulations(effort):
     found = [
         Suite("sim/node", [sim, "node", "--seeds", NODE_SEEDS[effort],
                            "--also", ",".join(NODE_SEEDS_FOUND)], limit),
-        Suite("sim/producers", [sim, "node", "--producers", "--seeds", PRODUCER_SEEDS[effort]],
-              limit),
+        Suite("sim/producers", [sim, "node", "--producers", "--seeds", PRODUCER_SEEDS[effort],
+                                "--also", "168"], limit),
         Suite("sim/raftlog", [sim, "raftlog", "--seeds", RAFTLOG_SEEDS[effort]], limit),
         Suite("sim/scripts", [sim, "raftlog", "--scripts"], limit),
         Suite("sim/rare-paths", [sim, "all", "--from", "1001", "--seeds", RARE_PATH_SEEDS], 900,

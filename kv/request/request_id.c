@@ -59,16 +59,32 @@ static size_t read_hex(const char **text, uint64_t *out)
     return n;
 }
 
+/* This depends only on the timeline's first Raft entry. The timeline's own ID derives
+ * from the state hash, so a member with a wrong hash would go on to apply different
+ * writes. */
+uint64_t request_id_timeline(const struct timelines *list, uint64_t index)
+{
+    const struct timeline *line = timelines_of_index(list, index);
+    uint64_t words[4];
+
+    if (line == NULL) {
+        return 0;
+    }
+    words[0] = htole64(line->index);
+    words[1] = htole64(line->term);
+    words[2] = htole64(line->cluster_ms);
+    words[3] = htole64((uint64_t)line->wall_ms);
+    return XXH3_64bits(words, sizeof(words)) | 1;
+}
+
 bool kv_request_id_new(const struct kv *kv, uint64_t random, char out[KV_REQUEST_ID_TEXT])
 {
     uint64_t index = kv_applied_index(kv);
-    const struct timeline *line = timelines_of_index(kv_timelines(kv), index);
+    uint64_t timeline = request_id_timeline(kv_timelines(kv), index);
 
-    if (line != NULL) {
-        snprintf(out, KV_REQUEST_ID_TEXT, "%016" PRIx64 "-%" PRIx64 "-%016" PRIx64,
-                 line->id, index, random);
-    }
-    return line != NULL;
+    snprintf(out, KV_REQUEST_ID_TEXT, "%016" PRIx64 "-%" PRIx64 "-%016" PRIx64, timeline,
+             index, random);
+    return timeline != 0;
 }
 
 bool kv_request_id_parse(const char *text, uint8_t out[KV_REQUEST_ID_BYTES])

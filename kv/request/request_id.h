@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "api/timeline.h"
 #include "base/slice.h"
 
 struct request_id {
@@ -14,6 +15,10 @@ struct request_id {
     uint64_t index;
     bool picks_lease; /* see kv_request_id_set_picks_lease */
 };
+
+/* The value of `timeline` in an ID that this history issued at an index; 0 if the index
+ * precedes its timelines. */
+uint64_t request_id_timeline(const struct timelines *list, uint64_t index);
 
 /* Returns false if the bytes have the wrong length. */
 bool request_id_decode(struct slice bytes, struct request_id *out);

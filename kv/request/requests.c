@@ -106,7 +106,8 @@ static void make_room(struct kv *kv, size_t bytes)
 static bool is_new(const struct kv *kv, const struct request_id *id)
 {
     return id->index >= kv->requests.floor && id->index < kv->meta.applied_index &&
-           timelines_have_index(&kv->lineage.timelines, id->timeline, id->index);
+           id->timeline != 0 &&
+           id->timeline == request_id_timeline(kv_timelines(kv), id->index);
 }
 
 static void record(struct kv *kv, const struct attempt *attempt, enum result_kind kind,

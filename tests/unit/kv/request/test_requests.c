@@ -238,6 +238,22 @@ Test(requests, an_id_from_a_lost_history_is_never_applied)
     }
 }
 
+Test(requests, a_member_with_a_wrong_state_hash_accepts_the_same_ids)
+{
+    char ours[KV_REQUEST_ID_TEXT];
+    char theirs[KV_REQUEST_ID_TEXT];
+
+    other.kv->meta.state_sum ^= 1;
+    fx.wall_ms = other.wall_ms = 60000; /* a clock step begins a timeline */
+    put(&fx, "k", "v");
+    put(&other, "k", "v");
+
+    cr_assert_eq(kv_timelines(fx.kv)->n, 2);
+    cr_assert(kv_request_id_new(fx.kv, 1, ours) &&
+              kv_request_id_new(other.kv, 1, theirs));
+    cr_assert_str_eq(ours, theirs);
+}
+
 Test(requests, a_damaged_table_is_found_at_open)
 {
     static const char *const harms[] = {

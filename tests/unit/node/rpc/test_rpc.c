@@ -67,7 +67,8 @@ Test(rpc, every_method_of_every_service_has_its_row)
 Test(rpc, every_row_says_what_its_callers_need)
 {
     static const enum rpc_id open[] = {RPC_Auth_AuthStatus, RPC_Auth_Authenticate,
-                                       RPC_Health_Check, RPC_Health_Watch};
+                                       RPC_History_NewRequestID, RPC_Health_Check,
+                                       RPC_Health_Watch};
 
     for (enum rpc_id id = 0; id < RPC_NMETHODS; id++) {
         const struct rpc_method *row = rpc_get(id);
