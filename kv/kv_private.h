@@ -17,6 +17,7 @@
 #include "kv/member.h"
 #include "kv/pause.h"
 #include "kv/quota/quotas.h"
+#include "kv/request/requests.h"
 #include "kv/rescan.h"
 #include "kv/setback.h"
 #include "kv/sqlite/cold.h"
@@ -57,6 +58,8 @@ struct kv {
     const Kvd__Command__Client *client; /* of the command being applied; or NULL */
     struct ending ending;               /* why keys go that go now */
     struct arena command;               /* the command being applied */
+    struct arena request_scratch;       /* its result, if it has a request ID */
+    size_t request_bytes;               /* see kv_set_request_bytes */
     struct applying applying;
     struct row_cache rows; /* of this state */
     struct watches watches;
@@ -83,6 +86,7 @@ struct kv {
     struct setback setback; /* of the rows that were read or written here */
     struct alarms_raised alarms;
     struct lineage lineage;
+    struct requests requests;
     struct auth auth;
     struct compact compact;
     struct rescan rescan;

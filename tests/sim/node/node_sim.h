@@ -17,6 +17,7 @@ struct node_sim_options {
     bool forgets_sync; /* see sim_disk_forget_sync */
     bool changes;      /* members come and go in every seed */
     bool quotas;       /* the bulk writers set and delete quotas on their keys */
+    bool producers;    /* clients that write with request IDs take part */
     enum services_mix mix;
     bool verbose;
 };
