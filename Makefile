@@ -62,11 +62,11 @@ THIRD    = $(RAFT) -luv -lsqlite3 -lprotobuf-c -lnghttp2 -lllhttp -lssl -lcrypto
 
 PROTOS  := $(wildcard proto/api/*.proto)
 GEN_C   := $(PROTOS:proto/api/%.proto=$(B)/gen/%.pb-c.c)
-GEN_H   := $(GEN_C:.c=.h)
+GEN_H   := $(GEN_C:.c=.h) $(B)/gen/node/gateway/own_paths.def
 
 # A library per folder, in link order: a library uses those to its right.
 SRC_base    := $(wildcard proto/base/*.c)
-SRC_api     := $(wildcard proto/api/*.c) $(GEN_C)
+SRC_api     := $(wildcard proto/api/*.c) $(GEN_C) $(B)/gen/schema_bytes.c
 SRC_wire    := $(wildcard proto/wire/*.c)
 SRC_raftlog := $(wildcard raftlog/*.c raftlog/*/*.c)
 SRC_kv      := $(wildcard kv/*.c kv/*/*.c)
@@ -142,6 +142,18 @@ $(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h &: proto/api/%.proto
 	@mkdir -p $(B)/gen
 	@$(if $(Q),echo "  PROTO $<")
 	$(Q)$(PROTOC_C) -I proto/api --c_out=$(B)/gen $< 2>$(B)/gen/$*.log || { cat $(B)/gen/$*.log >&2; exit 1; }
+
+# What gRPC reflection serves: the files that declare a service, and their imports.
+$(B)/gen/schema_bytes.c: proto/api/embed-schema $(PROTOS)
+	@mkdir -p $(@D)
+	@$(if $(Q),echo "  EMBED proto/api")
+	$(Q)$(PROTOC_C) -I proto/api --include_imports --descriptor_set_out=$(@D)/schema.pb \
+	    $$(grep -l '^service ' $(PROTOS)) 2>$(@D)/schema.log || { cat $(@D)/schema.log >&2; exit 1; }
+	$(Q)$< $(@D)/schema.pb >$@
+
+$(B)/gen/node/gateway/own_paths.def: node/gateway/own-paths node/rpc/rpc.def
+	@mkdir -p $(@D)
+	$(Q)$^ >$@
 
 $(B)/llhttp/%.o: /usr/share/llhttp/%.c Makefile
 	@mkdir -p $(@D)
@@ -304,6 +316,8 @@ FILL       := sed 's|@PREFIX@|$(PREFIX)|; s|@BINDIR@|$(BINDIR)|; s|@LIBDIR@|$(LI
 install: all $(B)/man/man1/kvctl.1 ## install under PREFIX (default /usr/local), staged in DESTDIR
 	install -D -t $(DESTDIR)$(BINDIR) $(B)/kvd $(B)/kvctl
 	install -D -m 644 -t $(DESTDIR)$(INCLUDEDIR) cli/lib/kvd.h
+	deploy/protos $(DESTDIR)$(INCLUDEDIR)
+	chmod -R u=rwX,go=rX $(DESTDIR)$(INCLUDEDIR)/kvd
 	install -D -m 644 -t $(DESTDIR)$(LIBDIR) $(B)/libkvd.a $(B)/libkvd.so.$(VERSION)
 	ln -sf libkvd.so.$(VERSION) $(DESTDIR)$(LIBDIR)/$(SONAME)
 	ln -sf $(SONAME) $(DESTDIR)$(LIBDIR)/libkvd.so
@@ -324,6 +338,7 @@ install: all $(B)/man/man1/kvctl.1 ## install under PREFIX (default /usr/local),
 	    install -D -m 644 -t $(DESTDIR)$(SYSCONFDIR)/kvd deploy/system/kvd.yaml
 
 INSTALLED := $(addprefix $(BINDIR)/,kvd kvctl) $(INCLUDEDIR)/kvd.h $(LIBDIR)/pkgconfig/kvd.pc \
+             $(INCLUDEDIR)/kvd/v1/*.proto \
              $(addprefix $(LIBDIR)/,libkvd.a libkvd.so $(SONAME) libkvd.so.$(VERSION)) \
              $(addprefix $(DATADIR)/,$(COMPLETIONS) $(patsubst deploy/prometheus/%,kvd/%,$(wildcard deploy/prometheus/*))) \
              $(addprefix $(MANDIR)/,man1/kvctl.1 man1/kvctl-*.1 man5/kvd.yaml.5 man8/kvd.8) \
@@ -442,7 +457,7 @@ compat: all released $(CHAOS_BIN) ## test rolling upgrades and downgrades with e
 	@tests/run --soak --built compat
 
 interop: all ## test with Patroni, Kubernetes, Go, Java, a browser and latest etcd
-	@tests/run --soak --built interop/examples interop/patroni interop/console kubernetes newest govet
+	@tests/run --soak --built interop/examples lib/go lib/python interop/patroni interop/console kubernetes newest govet
 
 cost: $(B)/rel/sim ## compare instruction counts with the baseline [RECORD=1 updates it]
 	@tests/cost/run $(if $(RECORD),--record)

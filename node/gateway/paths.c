@@ -2,12 +2,11 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "diagnosis.pb-c.h"
-#include "history.pb-c.h"
-#include "lock.pb-c.h"
-#include "rpc.pb-c.h"
-#include "v3election.pb-c.h"
-#include "v3lock.pb-c.h"
+
+#define PATH(path, service, method, kind)                                                \
+    extern const ProtobufCServiceDescriptor service##__descriptor;
+#include "node/gateway/paths.def"
+#undef PATH
 
 static const struct gateway_path paths[] = {
 #define PATH(path, service, method, kind)                                                \

@@ -11,6 +11,7 @@
 #include "node/config/version.h"
 #include "node/metrics/process.h"
 #include "node/rpc/rpc.h"
+#include "reflection_alpha.pb-c.h"
 #include "rpc.pb-c.h"
 #include "upgrade.pb-c.h"
 #include "v3election.pb-c.h"

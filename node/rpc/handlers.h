@@ -94,6 +94,9 @@ void rpc_upgrade_finish(struct call *call);
 void rpc_notes(struct call *call);
 void rpc_report(struct call *call);
 
+/* rpc_reflection.c */
+void rpc_reflection(struct call *call);
+
 /* rpc_health.c */
 void rpc_health_check(struct call *call);
 void rpc_health_watch(struct call *call);

@@ -12,6 +12,7 @@
 #include "node/node_parts.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
+#include "reflection_alpha.pb-c.h"
 #include "upgrade.pb-c.h"
 #include "v3election.pb-c.h"
 #include "v3lock.pb-c.h"

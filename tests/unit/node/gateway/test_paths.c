@@ -32,15 +32,17 @@ Test(paths, each_is_a_method_of_its_kind)
     }
 }
 
-Test(paths, every_method_of_etcd_has_one)
+Test(paths, every_method_of_etcd_and_kvd_has_one)
 {
     bool has_path[RPC_NMETHODS] = {[RPC_KV_RangeStream] = true}; /* neither has etcd */
 
     for (size_t i = 0; gateway_path_at(i) != NULL; i++) {
         has_path[method_of(gateway_path_at(i))] = true;
     }
-    for (int id = 0; id <= RPC_Election_Resign; id++) {
-        cr_assert(has_path[id], "%s", rpc_get((enum rpc_id)id)->name);
+    for (int id = 0; id < RPC_NMETHODS; id++) {
+        bool is_standard = strncmp(rpc_service_name((enum rpc_id)id), "grpc.", 5) == 0;
+
+        cr_assert(has_path[id] || is_standard, "%s", rpc_get((enum rpc_id)id)->name);
     }
 }
 

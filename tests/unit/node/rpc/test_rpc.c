@@ -7,6 +7,7 @@
 #include "history.pb-c.h"
 #include "lock.pb-c.h"
 #include "node/rpc/rpc.h"
+#include "reflection_alpha.pb-c.h"
 #include "rpc.pb-c.h"
 #include "upgrade.pb-c.h"
 #include "v3election.pb-c.h"
@@ -26,6 +27,8 @@ static const ProtobufCServiceDescriptor *const services[] = {
     &kvd__v1__upgrade__descriptor,
     &kvd__v1__diagnosis__descriptor,
     &grpc__health__v1__health__descriptor,
+    &grpc__reflection__v1__server_reflection__descriptor,
+    &grpc__reflection__v1alpha__server_reflection__descriptor,
 };
 
 /* Two services are called Lock; a row says KvdLock for ours. */
@@ -66,8 +69,12 @@ Test(rpc, every_method_of_every_service_has_its_row)
 /* Deny by default: what is open while auth is on is written here, too. */
 Test(rpc, every_row_says_what_its_callers_need)
 {
-    static const enum rpc_id open[] = {RPC_Auth_AuthStatus, RPC_Auth_Authenticate,
-                                       RPC_Health_Check, RPC_Health_Watch};
+    static const enum rpc_id open[] = {RPC_Auth_AuthStatus,
+                                       RPC_Auth_Authenticate,
+                                       RPC_Health_Check,
+                                       RPC_Health_Watch,
+                                       RPC_ServerReflection_ServerReflectionInfo,
+                                       RPC_AlphaServerReflection_ServerReflectionInfo};
 
     for (enum rpc_id id = 0; id < RPC_NMETHODS; id++) {
         const struct rpc_method *row = rpc_get(id);
@@ -79,8 +86,8 @@ Test(rpc, every_row_says_what_its_callers_need)
         cr_assert(row->needs >= RPC_NEEDS_NOTHING && row->needs <= RPC_NEEDS_EACH, "%s",
                   row->name);
         cr_assert_eq(row->needs == RPC_NEEDS_NOTHING, is_open, "%s", row->name);
-        cr_assert_eq(row->needs == RPC_NEEDS_EACH, row->kind == RPC_BIDI, "%s",
-                     row->name);
+        cr_assert_eq(row->needs == RPC_NEEDS_EACH, row->kind == RPC_BIDI && !is_open,
+                     "%s", row->name);
     }
 }
 
