@@ -531,6 +531,20 @@ KVD_API int kvd_lock_acquire(struct kvd_client *client, struct kvd_bytes name,
                              const struct kvd_lock_options *options,
                              struct kvd_lock **out, struct kvd_error *err);
 
+/* For event loops. kvd_lock_start returns at once. The descriptor becomes readable when
+ * the result is ready, also soon after a cancel; only poll it. kvd_lock_finish waits for
+ * the result, returns what kvd_lock_acquire would, and frees pending and the descriptor.
+ * Call it exactly once, also after a cancel, which may come too late to prevent a grant.
+ * The lost callback can run before it. KVD_SYSTEM: no thread or descriptor is left. */
+struct kvd_pending;
+KVD_API int kvd_lock_start(struct kvd_client *client, struct kvd_bytes name,
+                           const struct kvd_lock_options *options,
+                           struct kvd_pending **out, struct kvd_error *err);
+KVD_API int kvd_pending_fd(const struct kvd_pending *pending);
+KVD_API void kvd_pending_cancel(struct kvd_pending *pending);
+KVD_API int kvd_lock_finish(struct kvd_pending *pending, struct kvd_lock **out,
+                            struct kvd_error *err);
+
 KVD_API int64_t kvd_lock_token(const struct kvd_lock *lock);
 KVD_API struct kvd_fence kvd_lock_fence(const struct kvd_lock *lock);
 KVD_API struct kvd_bytes kvd_lock_key(const struct kvd_lock *lock);

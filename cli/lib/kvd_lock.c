@@ -22,6 +22,7 @@ struct kvd_lock {
     char hold[HOLD_MAX + 1];
     int64_t revision;
     uint64_t cluster;
+    struct kvd_client *scope; /* closed with the lock; or NULL */
 };
 
 /* ---- who we are, for people ---- */
@@ -221,6 +222,11 @@ int kvd_lock_acquire(struct kvd_client *client, struct kvd_bytes name,
     return rc;
 }
 
+void kvd_lock_give_scope(struct kvd_lock *lock)
+{
+    lock->scope = lock->claim.part.client;
+}
+
 /* ---- use ---- */
 
 int64_t kvd_lock_token(const struct kvd_lock *lock)
@@ -270,6 +276,7 @@ int kvd_lock_release(struct kvd_lock *lock, struct kvd_error *err)
     outside = claim_disarm(&lock->claim);
     rc = release_hold(lock, err);
     claim_close(&lock->claim, NULL);
+    kvd_close(lock->scope);
     if (outside) {
         free_lock(lock);
     }

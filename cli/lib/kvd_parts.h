@@ -129,6 +129,9 @@ void kvd_identify(struct kvd_identity *out);
 
 uint64_t kvd_lock_cluster(const struct kvd_lock *lock); /* its id */
 
+/* The lock takes over the scope that it was acquired with, and closes it on release. */
+void kvd_lock_give_scope(struct kvd_lock *lock);
+
 /* A warning that is told at most once, by the thread for warnings. */
 struct kvd_warning {
     struct dispatch_job job; /* private, as all of it */

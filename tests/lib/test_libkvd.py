@@ -111,7 +111,7 @@ def setUpModule():
     for name in CHAPTERS:
         compile_program(os.path.join(TESTS, "lib", name + ".c"), program(name))
     if SOURCES == ROOT:
-        for name in ("abi", "ending", "releases"):
+        for name in ("abi", "ending", "pending", "releases"):
             compile_program(os.path.join(TESTS, "lib", name + ".c"), program(name))
 
 
@@ -268,6 +268,10 @@ class Examples(unittest.TestCase):
         done = finish(start("ending", self.endpoints, str(ENDINGS)))
 
         self.assertGreater(int(done.split()[0]), ENDINGS)
+
+    @unittest.skipIf(SOURCES != ROOT, "the released library cannot do that")
+    def test_one_thread_waits_for_many_locks(self):
+        finish(start("pending", self.endpoints))
 
     def test_a_paused_holder_cannot_write_any_more(self):
         slow = start("fenced", self.endpoints, "paused", "balance", "1000", "20")
