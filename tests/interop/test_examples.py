@@ -11,11 +11,13 @@ import subprocess
 import threading
 import time
 import unittest
+import urllib.request
 
 import etcdctl  # noqa: F401  (makes the cluster library importable)
 import kvctl
+import ports
 import report
-from cluster import ROOT, Cluster
+from cluster import ROOT, Cluster, eventually
 
 LIMIT_SECONDS = 60
 BUILD_SECONDS = 900
@@ -114,17 +116,55 @@ class Examples:
         self.assertIn("nothing was written", " ".join(late.lines))
         self.assertEqual(kvctl.must(members, "get", "/result", "-w", "raw"), "done")
 
-    def test_following_a_release(self):
-        folder = os.path.join(self.cluster.folder, "conf")
-        os.makedirs(os.path.join(folder, "sub"))
-        follower = self.start("follow", "/app")
-        follower.await_line("no release yet")
-        for release, text in (("v1", "one"), ("v2", "three")):
-            with open(os.path.join(folder, "sub", "name"), "w", encoding="ascii") as file:
-                file.write(text)
-            kvctl.must([self.member], "import", folder, "--prefix", "/app", "--release-id", release)
-            follower.await_line("release /app/releases/%s/" % release)
-            follower.await_line("sub/name %d bytes" % len(text))
+
+class Sidecar(unittest.TestCase):
+    def test_the_application_follows_releases(self):
+        with Cluster("examples-sidecar", size=1) as cluster:
+            members = cluster.start_and_wait().members
+            source = os.path.join(cluster.folder, "source")
+            shared = os.path.join(cluster.folder, "config")
+            os.mkdir(source)
+            os.mkdir(shared)
+            port = str(ports.take())
+
+            def release(name, text):
+                with open(os.path.join(source, "app.json"), "w", encoding="ascii") as file:
+                    file.write(text)
+                kvctl.must(members, "import", source, "--prefix", "/app", "--release-id", name)
+
+            def greeting():
+                with urllib.request.urlopen("http://127.0.0.1:" + port, timeout=10) as reply:
+                    return reply.read().decode().strip()
+
+            def await_greeting(text):
+                eventually("the greeting is " + text, lambda: greeting() == text, LIMIT_SECONDS)
+
+            def await_message(text):
+                eventually("the sidecar prints " + text,
+                           lambda: text in "\n".join(sidecar.lines), LIMIT_SECONDS)
+
+            release("v1", '{"greeting": "one"}')
+            folder = os.path.join(ROOT, "examples", "sidecar")
+            app = Running(["/usr/bin/python3", folder + "/app.py", shared + "/conf", port])
+            self.addCleanup(app.close)
+            sidecar = Running(["env", "PATH=%s/build:%s" % (ROOT, os.environ["PATH"]),
+                               "KVCTL_ENDPOINTS=" + members[0].endpoint, folder + "/sidecar.sh",
+                               shared + "/conf", port, "--name", "web1", "--debounce", "10ms"])
+            self.addCleanup(sidecar.close)
+            await_greeting("one")
+
+            kvctl.must(members, "put", "/app/current", "/app/releases/missing/")
+            await_message("missing")
+            release("invalid", '{"greting": "typo"}')
+            await_message("422")
+            self.assertEqual(greeting(), "one")
+
+            members[0].kill()
+            cluster.start_and_wait()
+            release("v2", '{"greeting": "two"}')
+            await_greeting("two")
+            kvctl.must(members, "put", "/app/current@web1", "/app/releases/v1/")
+            await_greeting("one")
 
 
 class Python(Examples, unittest.TestCase):
