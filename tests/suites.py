@@ -40,6 +40,7 @@ CHAOS_SHORT = "power-cut-all,kill-all,cut-leader,lose-state,disk-full+crash-at,"
               "member-replace+power-cut"
 CHAOS_DELAY = "delay-transfer,delay-transfer,delay-replace"
 CHAOS_MINUTES = "60"
+QUEUE_FAULTS = {"check": "5", "soak": "100"}
 
 # Of each fuzz target; in check without libFuzzer, see tests/fuzz/mutate.c.
 FUZZ_MS = "500"
@@ -87,7 +88,7 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 SECOND_STAGE = (
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
     "cluster/hostile", "cluster/recovery", "cluster/runbooks", "cluster/space",
-    "cluster/watch_streams", "interop/mirror", "lint",
+    "cluster/watch_streams", "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
 
@@ -154,7 +155,10 @@ def chaos(effort):
     run = path("tests/chaos/run")
     found = [Suite("chaos/short", [run, "--seed", "11", "--size", "3", "--plan", CHAOS_SHORT], 240),
              Suite("chaos/delay", [run, "--seed", "4", "--size", "3", "--plan", CHAOS_DELAY], 300,
-                   long=True)]
+                   long=True),
+             script("chaos/queue", "tests/chaos/test_queue.py", 900 if effort == "check" else 3600,
+                    variables={"FAULTS": QUEUE_FAULTS[effort]}, long=True,
+                    needs=["build/libkvd.so", "build/libkvd.so.0"])]
     if effort == "soak":
         found += [
             Suite("chaos/long", [run, "--minutes", CHAOS_MINUTES], 5400, alone=True),
@@ -195,7 +199,8 @@ def clients(effort):
     variables = dict(DIFFERENTIAL[effort], SERVER=path("build/kvd"), LANGUAGES=LANGUAGES[effort],
                      MIRROR_SECONDS=MIRROR_SECONDS[effort], LONG=LONG[effort])
     limit = 300 if effort == "check" else 3600
-    return [script(short(source), source, limit, variables=variables)
+    limits = {"lib/go": max(limit, 900)}  # it may have to compile etcd's client
+    return [script(short(source), source, limits.get(short(source), limit), variables=variables)
             for folder in ("interop", "cli", "lib")
             for source in sources("tests/%s/test_*.py" % folder)]
 
@@ -258,8 +263,7 @@ def repository(effort):
     return [
         Suite("lint", [path("tests/lint")], 1800 if long else 900,
               variables={"PATHS": "1"} if long else {}),
-        Suite("govet", [path("tests/lint"), "--go", "." if long else "examples"],
-              1800 if long else 900, long=True),
+        Suite("govet", [path("tests/lint"), "--go", "."], 1800 if long else 900, long=True),
         Suite("layers", [path("tests/layers")], 60),
         Suite("style", [path("tests/style")], 120),
         Suite("symbols", [path("tests/symbols")], 60),

@@ -1,0 +1,63 @@
+package kvd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+)
+
+// kv is the gRPC client below a clientv3.KV.
+type kv struct {
+	pb.KVClient // for Compact, and for methods that later etcd versions add
+	client      *Client
+	fence       *Lock // or nil
+}
+
+func newKV(c *Client, fence *Lock) *kv {
+	return &kv{pb.NewKVClient(c.etcd.ActiveConnection()), c, fence}
+}
+
+func (k *kv) Range(ctx context.Context, req *pb.RangeRequest, opts ...grpc.CallOption) (*pb.RangeResponse, error) {
+	res := new(pb.RangeResponse)
+	return res, k.client.read(ctx, "/etcdserverpb.KV/Range", req, res, opts...)
+}
+
+func (k *kv) Put(ctx context.Context, req *pb.PutRequest, opts ...grpc.CallOption) (*pb.PutResponse, error) {
+	res := new(pb.PutResponse)
+	return res, k.write(ctx, "/etcdserverpb.KV/Put", req, res, opts)
+}
+
+func (k *kv) DeleteRange(ctx context.Context, req *pb.DeleteRangeRequest, opts ...grpc.CallOption) (*pb.DeleteRangeResponse, error) {
+	res := new(pb.DeleteRangeResponse)
+	return res, k.write(ctx, "/etcdserverpb.KV/DeleteRange", req, res, opts)
+}
+
+func (k *kv) Txn(ctx context.Context, req *pb.TxnRequest, opts ...grpc.CallOption) (*pb.TxnResponse, error) {
+	res := new(pb.TxnResponse)
+	return res, k.write(ctx, "/etcdserverpb.KV/Txn", req, res, opts)
+}
+
+func (k *kv) write(ctx context.Context, method string, req, res any, opts []grpc.CallOption) error {
+	if k.fence == nil {
+		return k.client.write(ctx, method, req, res, opts...)
+	}
+	fence := fmt.Sprintf("%s:%d", url.PathEscape(k.fence.name), k.fence.token)
+	err := k.client.write(metadata.AppendToOutgoingContext(ctx, "kvd-fence", fence), method, req, res, opts...)
+	if err == nil {
+		return nil
+	}
+	if begins(err, "kvd: the lock is not held with this token") {
+		k.fence.lose("the cluster rejected its fencing token")
+		return k.fence.lost("nothing was written")
+	}
+	// A caller that passed the lock's context learns why that context ended.
+	if cause := context.Cause(ctx); errors.Is(err, context.Canceled) && errors.Is(cause, ErrLockLost) {
+		return cause
+	}
+	return err
+}

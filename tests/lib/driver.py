@@ -1,0 +1,53 @@
+#!/usr/bin/python3
+"""Runs commands through the Python package, one JSON object per line (see drivers.py)."""
+
+import json
+import os
+import sys
+
+import kvd
+
+ERRORS = {kvd.LockBusy: "busy", kvd.LockLost: "lost", kvd.UnknownOutcome: "unknown",
+          kvd.ReplyLost: "applied", kvd.Unavailable: "timeout"}
+
+
+def run(client, locks, op, key="", value="", lock="", timeout=60, **options):
+    keys = locks[lock] if lock and op != "lock" else client
+    if op == "lock":
+        locks[lock] = client.lock(key, **options)
+        return locks[lock].token
+    if op == "unlock":
+        return keys.release()
+    if op == "lost":
+        return keys.lost.wait(timeout)
+    if op == "get":
+        found = keys.get(key, timeout=timeout)
+        return found and found.value.decode()
+    if op == "put":
+        return keys.put(key, value, timeout=timeout)
+    if op == "delete":
+        return keys.delete(key, timeout=timeout)
+    assert op == "create", op
+    done = keys.txn([kvd.Compare(key, "version", "==", 0)], [kvd.Put(key, value)], timeout=timeout)
+    return done.revision if done.succeeded else 0
+
+
+def main():
+    endpoints, user, pki = sys.argv[1:]
+    options = {"user": user, "password": user} if user else {}
+    if pki:
+        options["ca_file"] = os.path.join(pki, "ca.crt")
+        options["cert_file"] = os.path.join(pki, "root.crt")
+        options["key_file"] = os.path.join(pki, "root.key")
+    locks = {}
+    with kvd.Client(endpoints, timeout=60, **options) as client:
+        for line in sys.stdin:
+            try:
+                answer = {"result": run(client, locks, **json.loads(line))}
+            except (kvd.Error, ValueError) as error:
+                answer = {"error": ERRORS.get(type(error), "rejected"), "text": str(error)}
+            print(json.dumps(answer), flush=True)
+
+
+if __name__ == "__main__":
+    main()

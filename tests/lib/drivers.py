@@ -1,0 +1,70 @@
+"""Programs that run commands through a client library, so that one test serves all languages.
+
+A driver takes ENDPOINTS USER PKI as arguments; the user's password is the name. It reads one JSON
+command per line, and prints {"result": ...} or {"error": KIND, "text": ...} for each.
+"""
+
+import json
+import os
+import queue
+import shutil
+import subprocess
+import sys
+import threading
+import unittest
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+ROOT = os.path.dirname(os.path.dirname(HERE))
+BUILT = os.path.join(ROOT, "build", "drivers", os.environ.get("SUITE", "by-hand"))
+PYTHON_PATH = os.path.join(ROOT, "cli", "python")
+PYTHON = ["env", "PYTHONPATH=" + PYTHON_PATH, sys.executable, os.path.join(HERE, "driver.py")]
+GO = [os.path.join(BUILT, "driver-go")]
+ANSWER_SECONDS = 150
+
+
+def build_go():
+    """Downloads the dependencies of the package if they are not cached."""
+    if shutil.which("go") is None:
+        raise unittest.SkipTest("Go is not installed")
+    subprocess.run(["go", "build", "-ldflags=-s -w", "-o", GO[0], os.path.join(HERE, "driver.go")],
+                   cwd=os.path.join(ROOT, "cli", "go"), check=True)
+
+
+class Failed(Exception):
+    def __init__(self, kind, text):
+        super().__init__("%s: %s" % (kind, text))
+
+
+class Driver:
+    def __init__(self, command, endpoints, user="", pki=""):
+        self.process = subprocess.Popen(
+            ["setpriv", "--pdeathsig", "KILL", *command, ",".join(endpoints), user, pki],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.answers = queue.SimpleQueue()
+        self.reader = threading.Thread(target=self.read, daemon=True)
+        self.reader.start()
+
+    def read(self):
+        for line in self.process.stdout:
+            self.answers.put(json.loads(line))
+        self.answers.put({"error": "exit", "text": "the driver has exited"})
+
+    def send(self, op, key="", **fields):
+        print(json.dumps(dict(fields, op=op, key=key)), file=self.process.stdin, flush=True)
+
+    def receive(self):
+        answer = self.answers.get(timeout=ANSWER_SECONDS)
+        if "error" in answer:
+            raise Failed(answer["error"], answer["text"])
+        return answer["result"]
+
+    def __call__(self, op, key="", **fields):
+        self.send(op, key, **fields)
+        return self.receive()
+
+    def close(self):
+        self.process.kill()
+        self.process.wait()
+        self.reader.join()
+        self.process.stdin.close()
+        self.process.stdout.close()

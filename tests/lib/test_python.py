@@ -1,0 +1,106 @@
+#!/usr/bin/python3
+"""The Python package. With LONG it is also installed from a git URL, which needs pip."""
+
+import os
+import subprocess
+import sys
+import tempfile
+import threading
+import unittest
+
+import drivers
+import packages  # makes the cluster library importable
+import report
+from cluster import eventually
+
+sys.path.insert(0, drivers.PYTHON_PATH)
+
+import kvd  # noqa: E402
+
+
+class Python(packages.Behavior, unittest.TestCase):
+    command = drivers.PYTHON
+
+    def client(self):
+        client = kvd.Client([member.endpoint for member in self.members], timeout=60)
+        self.addCleanup(client.close)
+        return client
+
+    def run_example(self, python, **variables):
+        program = packages.manual_example("python").replace("127.0.0.1:2379",
+                                                            self.members[0].endpoint)
+        self.assertLess(len(program.splitlines()), 10)
+        self.client().delete("counter")
+        subprocess.run([python, "-c", program], env=dict(os.environ, **variables), check=True)
+        self.assertEqual(self.client().get("counter").value, b"1")
+
+    def test_the_example_of_the_manual(self):
+        self.run_example(sys.executable, PYTHONPATH=drivers.PYTHON_PATH)
+
+    @unittest.skipUnless(os.environ.get("LONG"), "for make soak")
+    def test_installation_from_a_git_url(self):
+        with tempfile.TemporaryDirectory() as folder:
+            url = packages.git_repository(folder + "/kvd", "cli/python")
+            subprocess.run([sys.executable, "-m", "venv", folder + "/env"], check=True)
+            subprocess.run([folder + "/env/bin/pip", "install", "-q",
+                            "git+%s#subdirectory=cli/python" % url], check=True)
+            self.run_example(folder + "/env/bin/python")
+
+    def test_keys_and_transactions_agree_with_an_etcd_client_in_the_same_process(self):
+        client, other = self.client(), self.members[0].client
+        keys = [b"\xfe", b"\xfe\xff", b"\xfe\xff\xff", b"\xff", b"\xff\xff\0"]
+        for size, key in enumerate(keys):
+            client.put(key, b"\0\xff" * 20**size)
+        for prefix in keys:
+            self.assertEqual([kv.key for kv in client.get_prefix(prefix)],
+                             [key for key in keys if key.startswith(prefix)])
+        for key in keys:
+            stored = other.get(key)
+            self.assertEqual(client.get(key), kvd.KeyValue(
+                key, stored.value, stored.create_revision, stored.mod_revision, 1, 0))
+
+        found = client.get(b"\xfe")
+        true = [kvd.Compare(found.key, "value", "==", found.value),
+                kvd.Compare(found.key, "mod_revision", "<", found.mod_revision + 1),
+                kvd.Compare(found.key, "create_revision", ">", -1),
+                kvd.Compare(found.key, "lease", "!=", 1)]
+        branches = ([kvd.Get(found.key), kvd.Delete(b"\xfe", prefix=True)], [kvd.Put("else", "é")])
+        self.assertEqual(client.txn(true, *branches).results,
+                         [kvd.Result([found]), kvd.Result([], 3)])
+        self.assertFalse(client.txn(true, *branches).succeeded)
+        self.assertEqual(other.get(b"else").value.decode(), "é")
+
+    def test_a_with_statement_releases_and_reports_a_loss(self):
+        client = self.client()
+        with self.assertRaises(KeyError), client.lock("with"):
+            raise KeyError()
+        with self.assertRaises(kvd.LockLost), client.lock("with", wait=0) as lock:
+            self.force_release("with", lock.token)
+        eventually("the threads of the locks have exited", lambda: not any(
+            thread.name.startswith("kvd-") for thread in threading.enumerate()))
+
+    def test_closing_the_client_ends_its_waits_and_locks(self):
+        client = self.client()
+        lock = client.lock("closed")
+        closer = threading.Thread(target=lambda: (self.await_queue("closed", 2), client.close()))
+        closer.start()
+        with self.assertRaisesRegex(kvd.LockLost, "closed"):
+            client.lock("closed")
+        closer.join()
+        self.assertTrue(lock.lost.is_set())
+        with self.assertRaisesRegex(kvd.Unavailable, "closed"):
+            client.get("key")
+
+    def test_invalid_arguments_are_reported(self):
+        for endpoints in ("", [], "host", "host:0", "a:1,,b:1", "unix://a:1", "a:1/path"):
+            self.assertRaises(ValueError, kvd.Client, endpoints)
+        for options in ({"user": "a"}, {"key_file": "a"}, {"timeout": 0}, {"ca_file": "a"}):
+            self.assertRaises(ValueError, kvd.Client, "http://" + packages.DEAD, **options)
+        client = self.client()
+        self.assertRaises(TypeError, client.put, "key", 1)
+        self.assertRaises(TypeError, client.txn, [kvd.Compare("key", "value", "==", 1)])
+        self.assertRaises(ValueError, client.txn, [kvd.Compare("key", "version", "=", 1)])
+
+
+if __name__ == "__main__":
+    report.main()
