@@ -4,6 +4,7 @@ A driver takes ENDPOINTS USER PKI as arguments; the user's password is the name.
 command per line, and prints {"result": ...} or {"error": KIND, "text": ...} for each.
 """
 
+import contextlib
 import json
 import os
 import queue
@@ -66,5 +67,6 @@ class Driver:
         self.process.kill()
         self.process.wait()
         self.reader.join()
-        self.process.stdin.close()
+        with contextlib.suppress(BrokenPipeError):
+            self.process.stdin.close()
         self.process.stdout.close()

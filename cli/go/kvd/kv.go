@@ -8,7 +8,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 )
 
 // kv is the gRPC client below a clientv3.KV.
@@ -44,10 +43,10 @@ func (k *kv) Txn(ctx context.Context, req *pb.TxnRequest, opts ...grpc.CallOptio
 
 func (k *kv) write(ctx context.Context, method string, req, res any, opts []grpc.CallOption) error {
 	if k.fence == nil {
-		return k.client.write(ctx, method, req, res, opts...)
+		return k.client.write(ctx, method, "", req, res, opts)
 	}
 	fence := fmt.Sprintf("%s:%d", url.PathEscape(k.fence.name), k.fence.token)
-	err := k.client.write(metadata.AppendToOutgoingContext(ctx, "kvd-fence", fence), method, req, res, opts...)
+	err := k.client.write(ctx, method, fence, req, res, opts)
 	if err == nil {
 		return nil
 	}

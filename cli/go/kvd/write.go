@@ -30,6 +30,7 @@ func (m *member) newRequestID(ctx context.Context) (string, error) {
 	if time.Since(fetched) > requestIDAge {
 		var res wrapperspb.StringValue
 		fetched = time.Now()
+		ctx = metadata.NewOutgoingContext(ctx, nil) // the caller's is meant for the write
 		err := m.invoke(ctx, "/kvd.v1.History/NewRequestID", &emptypb.Empty{}, &res)
 		if err != nil && status.Code(err) != codes.Unimplemented && !begins(err, oldCluster) {
 			return "", err
@@ -61,8 +62,19 @@ func isResult(err error) bool {
 	return begins(err, "etcdserver: key not found")
 }
 
-// write applies a request at most once, by the retry rules of docs/idempotency.md.
-func (c *Client) write(ctx context.Context, method string, req, res any, opts ...grpc.CallOption) error {
+// headers is the metadata of exactly one call. Metadata in a context would also be sent with the
+// login that clientv3 performs within the call.
+type headers map[string]string
+
+func (h headers) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return h, nil
+}
+
+func (headers) RequireTransportSecurity() bool { return false }
+
+// write applies a request at most once, by the retry rules of docs/idempotency.md. fence may be
+// empty.
+func (c *Client) write(ctx context.Context, method, fence string, req, res any, opts []grpc.CallOption) error {
 	var id string
 	var inDoubt, applied bool
 	err := c.retry(ctx, defaultPatience, func(a attempt) error {
@@ -79,11 +91,16 @@ func (c *Client) write(ctx context.Context, method string, req, res any, opts ..
 			return status.Error(codes.Unavailable, "the member does not support request IDs")
 		}
 		callCtx := a.unlimited // without an ID there is no second attempt
+		sent := headers{}
 		if id != "" {
-			callCtx = metadata.AppendToOutgoingContext(a.ctx, "kvd-request-id", id)
+			callCtx, sent["kvd-request-id"] = a.ctx, id
+		}
+		if fence != "" {
+			sent["kvd-fence"] = fence
 		}
 		var reached peer.Peer // stays empty if the request was not sent
-		err = a.invoke(callCtx, method, req, res, append(slices.Clip(opts), grpc.Peer(&reached))...)
+		err = a.invoke(callCtx, method, req, res,
+			append(slices.Clip(opts), grpc.Peer(&reached), grpc.PerRPCCredentials(sent))...)
 		switch code := statusOf(err).Code(); {
 		case err == nil:
 		case code == codes.AlreadyExists || begins(err, "kvd: the reply is larger"):
