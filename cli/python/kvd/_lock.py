@@ -158,7 +158,7 @@ class Lock(Keys):
                     request + encode((7, -1 if left == math.inf else math.ceil(left * 1000))),
                     metadata=attempt.metadata)
                 self._acquires[member].add_done_callback(
-                    lambda _: self._cluster.uses(member) and woken.set())
+                    lambda _: woken.set() if self._cluster.uses(member) else None)
             with self._interruptible(member, woken.set):
                 if not self._acquires[member].done():
                     woken.wait(None if deadline == math.inf else deadline - now())
