@@ -317,6 +317,7 @@ static int read_number(struct reader *r, const ProtobufCFieldDescriptor *field,
         *(uint32_t *)out = (uint32_t)natural;
         return 0;
     case PROTOBUF_C_TYPE_UINT64:
+    case PROTOBUF_C_TYPE_FIXED64:
         return read_unsigned(text, UINT64_MAX, out)
                    ? 0
                    : refuse(r, field, "an unsigned 64-bit integer");

@@ -64,6 +64,7 @@ static inline void make_value(struct maker *m, const ProtobufCFieldDescriptor *f
         break;
     case PROTOBUF_C_TYPE_INT64:
     case PROTOBUF_C_TYPE_UINT64:
+    case PROTOBUF_C_TYPE_FIXED64:
         *(uint64_t *)out = number % 5 == 0 ? ~number : number;
         break;
     default:

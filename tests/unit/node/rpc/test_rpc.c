@@ -71,6 +71,7 @@ Test(rpc, every_row_says_what_its_callers_need)
 {
     static const enum rpc_id open[] = {RPC_Auth_AuthStatus,
                                        RPC_Auth_Authenticate,
+                                       RPC_History_NewRequestID,
                                        RPC_Health_Check,
                                        RPC_Health_Watch,
                                        RPC_ServerReflection_ServerReflectionInfo,
