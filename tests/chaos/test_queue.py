@@ -21,6 +21,7 @@ sys.path[:0] = [os.path.join(TESTS, "cluster"), os.path.join(TESTS, "lib")]
 
 import drivers  # noqa: E402
 import kvctl  # noqa: E402
+import packages  # noqa: E402
 import report  # noqa: E402
 from client import Client  # noqa: E402
 from cluster import ROOT, Cluster, Member, eventually  # noqa: E402
@@ -86,6 +87,7 @@ class Queue(unittest.TestCase):
         self.cluster = PlacedCluster("queue", options={"--insecure-peers": None})
         self.addCleanup(self.cluster.close)
         self.members = self.cluster.start_and_wait().members
+        packages.await_request_ids(self.members)
         self.stop = threading.Event()
         self.addCleanup(self.stop.set)
         self.producers = []

@@ -41,6 +41,13 @@ def git_repository(folder, package):
     return "file://" + folder
 
 
+def await_request_ids(members):
+    """A new member may not have applied the cluster version yet."""
+    for member in members:
+        with Api(member.endpoint) as api:
+            eventually("request IDs are supported", lambda: api.call("kvd.v1.History/NewRequestID"))
+
+
 class ReplyDropper:
     """A proxy to one member. Once a request contains the marker, it forwards no more replies."""
 
@@ -87,6 +94,7 @@ class Behavior:
         cls.cluster = Cluster("packages")
         cls.addClassCleanup(cls.cluster.close)
         cls.members = cls.cluster.start_and_wait().members
+        await_request_ids(cls.members)
 
     def driver(self, endpoints=None, **options):
         endpoints = endpoints or [DEAD] + [member.endpoint for member in self.members]
@@ -132,8 +140,9 @@ class Behavior:
             with self.fails("busy: .*alice"):
                 second("lock", "one", lock="a", wait=wait)
             self.await_queue("one", 1)
-        self.assertEqual(kvctl.run(self.members, "lock", "one", "--try", "--", "true").returncode,
-                         121)
+        tried = kvctl.run(self.members, "--command-timeout=60s", "lock", "one", "--try", "--",
+                          "true")
+        self.assertEqual(tried.returncode, 121, tried.stderr)
 
         second.send("lock", "one", lock="a")
         waiter = self.await_queue("one", 2)[1]
