@@ -102,6 +102,9 @@ void rpc_report(struct call *call);
 void rpc_disk_usage(struct call *call);
 void rpc_top(struct call *call);
 
+/* rpc_reflection.c */
+void rpc_reflection(struct call *call);
+
 /* rpc_health.c */
 void rpc_health_check(struct call *call);
 void rpc_health_watch(struct call *call);
