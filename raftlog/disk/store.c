@@ -22,7 +22,6 @@
 #include "raftlog/disk/layout.h"
 #include "raftlog/disk/record.h"
 #include "raftlog/disk/recover.h"
-#include "raftlog/disk/spare.h"
 #include "raftlog/disk/vote.h"
 #include "raftlog/disk/writer.h"
 
@@ -74,7 +73,6 @@ struct store {
 
     struct layout layout;
     struct cache cache;
-    struct spare spare;
     uint64_t segment_bytes;
     uint64_t tail_size; /* that the last segment has at least */
     uint64_t stored;
@@ -100,7 +98,6 @@ static void fatal(struct store *store, const struct err *err)
 {
     if (!store->dead) {
         store->dead = true;
-        spare_stop(&store->spare);
         env_fatal(store->env, err->text);
     }
 }
@@ -236,8 +233,6 @@ static void batch_done(struct env_job *job)
     if (store->flush_wanted) {
         submit(store);
     }
-    spare_want(&store->spare,
-               2 * layout_end(layout_tail(&store->layout)) + LIMIT_SPARE_STEP);
     if (moved) {
         store->stored_cb(store->owner);
     }
@@ -330,7 +325,6 @@ int store_open(struct store **out, struct env *env, const char *dir, store_cb st
                            .configuration_index = state->config_index});
     store->stored = layout_last(&store->layout);
     store->tail_size = store->segment_bytes;
-    spare_init(&store->spare, env, store->log_dir, store->segment_bytes);
     *out = store;
     return 0;
 
@@ -352,7 +346,7 @@ bool store_is_dead(const struct store *store)
 
 bool store_idle(const struct store *store)
 {
-    return !store->on_lane && !store->ballot_job.on_lane && !store->spare.busy;
+    return !store->on_lane && !store->ballot_job.on_lane;
 }
 
 static void stop_reading(struct store *store)
@@ -374,7 +368,6 @@ void store_close(struct store *store)
         batch_clear(&store->batches[i]);
         free(store->batches[i].steps);
     }
-    spare_close(&store->spare);
     writer_close(&store->writer);
     cache_close(&store->cache);
     layout_close(&store->layout);
@@ -471,7 +464,6 @@ static void roll(struct store *store, uint64_t first, uint64_t size, bool after_
     };
     step->roll.size = u64_max(store->segment_bytes, SEGMENT_HEADER_SIZE + size);
     store->tail_size = step->roll.size;
-    step->roll.made_ahead = spare_take(&store->spare, &step->roll.spare);
     layout_roll(&store->layout, &step->roll.header);
     store->place = 0;
 }
@@ -569,9 +561,6 @@ void store_flush(struct store *store)
 {
     if (store->dead) {
         return;
-    }
-    if (store->spare.wanted == 0) { /* not in store_open: it may be closed at once */
-        spare_want(&store->spare, LIMIT_SPARE_STEP);
     }
     submit_ballot(store);
     if (store->writing != NULL) {

@@ -12,7 +12,7 @@
  *
  * Files: DIR/log/<first index, 20 digits>.log (segment.h, record.h) and DIR/vote
  * (vote.h), little endian, checksummed, with a format version: a newer one is refused and
- * nothing is touched. Segments are filled with zeros ahead (spare.h).
+ * nothing is touched.
  *
  * A torn record is dropped only where it can be an unfinished write: at the end of the
  * last segment, with a sector of it missing and nothing behind it that was ever durable.

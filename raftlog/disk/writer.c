@@ -11,13 +11,13 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 
-#define BLOCK_SIZE 4096      /* of the file system, at most */
-#define ZEROS      (1 * MIB) /* written behind the end of a segment not made ahead */
+#define BLOCK_SIZE  4096        /* of the file system, at most */
+#define ZEROS       (256 * KIB) /* written ahead at a time */
+#define SMALL_BYTES (16 * KIB)  /* of a write that is worth writing zeros for ... */
+#define SMALL_RUN   16          /* ... if so many come in a row */
+#define SPARE_NAME  "spare.0"   /* of a new segment until its header is durable */
 
-char *writer_spare_path(const char *log_dir, uint64_t number)
-{
-    return mem_printf("%s/spare.%llu", log_dir, (unsigned long long)number);
-}
+static const uint8_t zeros[BLOCK_SIZE];
 
 void writer_init(struct writer *writer, struct env *env, struct vote *vote,
                  const char *log_dir)
@@ -76,7 +76,6 @@ static int sync_file(struct writer *writer, struct files_tally *tally, struct er
 static int grow(struct writer *writer, uint64_t size, struct files_tally *tally,
                 struct err *err)
 {
-    static const uint8_t zeros[BLOCK_SIZE];
     struct disk *disk = writer->env->disk;
     int64_t now = disk->ops->size(writer->file);
     uint64_t rest;
@@ -101,17 +100,20 @@ static int grow(struct writer *writer, uint64_t size, struct files_tally *tally,
     return rc < 0 ? rc : sync_file(writer, tally, err);
 }
 
-/* To write where blocks are only allocated changes metadata, which doubles the time of
- * the sync. So now and then a sync takes zeros along, and those that follow are quick. */
+/* Writing to blocks that are only allocated changes metadata, which doubles the time of a
+ * small sync. So now and then a sync takes zeros along, and those that follow are quick.
+ * Large writes would gain little and be written twice.
+ *
+ * One block per call: Linux caches a larger write as one unit (a folio), and counts all
+ * of it as written each time that a record changes a part of it. */
 static int write_zeros(struct writer *writer, uint64_t from, struct err *err)
 {
-    static const uint8_t zeros[64 * KIB];
     int64_t size = writer->env->disk->ops->size(writer->file);
     uint64_t end = size < 0 ? 0 : u64_min((uint64_t)size, from + ZEROS);
     int rc = 0;
 
     for (uint64_t at = from; rc == 0 && at < end;) {
-        size_t len = (size_t)u64_min(end - at, sizeof(zeros));
+        size_t len = (size_t)u64_min(end - at, BLOCK_SIZE - at % BLOCK_SIZE);
 
         rc = files_write(writer->env->disk, writer->file, writer->path, zeros, len, at,
                          err);
@@ -133,7 +135,10 @@ static int run_write(struct writer *writer, const struct step *step, struct err 
     rc = files_write(writer->env->disk, writer->file, writer->path, step->write.bytes,
                      step->write.len, step->write.offset, err);
     FAILPOINT(LOG_WRITTEN);
-    return rc == 0 && end > writer->zeroed ? write_zeros(writer, end, err) : rc;
+    writer->n_small = step->write.len < SMALL_BYTES ? writer->n_small + 1 : 0;
+    return rc == 0 && end > writer->zeroed && writer->n_small >= SMALL_RUN
+               ? write_zeros(writer, end, err)
+               : rc;
 }
 
 /* A file with a header, durable under its spare name. Where there is no room for it, what
@@ -145,7 +150,7 @@ static int make_segment(struct writer *writer, const struct step *step, const ch
     struct disk *disk = writer->env->disk;
     struct disk_file *file = NULL;
     uint8_t header[SEGMENT_HEADER_SIZE];
-    int rc = disk->ops->open(disk, path, step->roll.made_ahead ? 0 : DISK_CREATE, &file);
+    int rc = disk->ops->open(disk, path, DISK_CREATE, &file);
 
     if (rc < 0) {
         return files_fail(err, rc, "open", path);
@@ -162,7 +167,7 @@ static int make_segment(struct writer *writer, const struct step *step, const ch
     }
     if (rc < 0) {
         disk->ops->close(file);
-        if (rc == ERR_FULL && !step->roll.made_ahead) {
+        if (rc == ERR_FULL) {
             disk->ops->unlink(disk, path);
         }
         return rc;
@@ -176,7 +181,7 @@ static int run_roll(struct writer *writer, const struct step *step,
 {
     struct disk *disk = writer->env->disk;
     struct disk_file *file = NULL;
-    char *from = writer_spare_path(writer->log_dir, step->roll.spare);
+    char *from = mem_printf("%s/" SPARE_NAME, writer->log_dir);
     char *to = segment_path(writer->log_dir, step->roll.header.first);
     int rc = 0;
 
@@ -189,7 +194,6 @@ static int run_roll(struct writer *writer, const struct step *step,
     if (rc == 0) {
         FAILPOINT(LOG_ROLL_MADE);
         take(writer, file, step->roll.header.first);
-        writer->zeroed = step->roll.made_ahead ? UINT64_MAX : 0;
         rc = disk->ops->rename(disk, from, to);
         rc = rc < 0 ? files_fail(err, rc, "rename", from) : 0;
     }

@@ -60,9 +60,7 @@ struct step {
         } write;
         struct {
             struct segment_header header;
-            uint64_t size;   /* bytes to have at least */
-            uint64_t spare;  /* number of a file made ahead, or of one to make */
-            bool made_ahead; /* it is there, zeroed and durable */
+            uint64_t size; /* bytes to have at least */
         } roll;
         struct {
             uint64_t segment;
@@ -83,11 +81,9 @@ struct writer {
     uint64_t segment;
     char *path;
     uint64_t zeroed; /* up to here zeros were written, not only allocated */
+    size_t n_small;  /* writes in a row that were small */
     bool dirty;
 };
-
-/* The path of a file made ahead; the caller frees it. */
-char *writer_spare_path(const char *log_dir, uint64_t number);
 
 void writer_init(struct writer *writer, struct env *env, struct vote *vote,
                  const char *log_dir);

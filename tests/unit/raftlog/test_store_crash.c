@@ -299,8 +299,7 @@ static bool interrupted(uint64_t seed, uint64_t calls, bool power, int error)
     return struck;
 }
 
-/* Some calls fail without harm, those of the segment made ahead: so a script that got
- * through is not yet the end. */
+/* Some calls fail without harm, so a script that got through is not yet the end. */
 static void interrupt_everywhere(bool power, int error)
 {
     unsigned through = 0;

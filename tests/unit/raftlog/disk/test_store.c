@@ -383,7 +383,7 @@ Test(store, failed_sync_ends_the_member_and_nothing_is_tried_again)
     uint64_t calls;
 
     rig_settle(&rig);
-    rig_append_stored(&rig, 1, 1, 1); /* zeros behind it as well */
+    rig_append_stored(&rig, 1, 1, 1);
     rig_append(&rig, 2, 1);
     sim_disk_fail_after(rig.sim, 1, -EIO);
     store_flush(rig.store);
@@ -524,18 +524,30 @@ Test(store, failed_vote_ends_the_member)
     cr_assert(strstr(rig.fatal, RIG_DIR "/vote") != NULL, "%s", rig.fatal);
 }
 
-Test(store, failure_to_make_a_segment_ahead_does_no_harm)
+/* Calls to the disk for one more entry of this size. */
+static uint64_t calls_for(uint64_t index, size_t payload_len)
 {
-    reopen();
-    sim_disk_fail_after(rig.sim, 0, -ENOSPC); /* the first call is for the next segment */
-    store_flush(rig.store);
-    rig_settle(&rig);
-    rig.payload_len = 3000;
-    for (uint64_t index = 1; index <= 100; index++) {
-        rig_append_stored(&rig, index, index, 1);
+    uint64_t before = sim_disk_calls(rig.sim);
+
+    rig.payload_len = payload_len;
+    rig_append_stored(&rig, index, index, 1);
+    return sim_disk_calls(rig.sim) - before;
+}
+
+Test(store, zeros_are_written_ahead_only_after_a_run_of_small_writes)
+{
+    const uint64_t write_and_sync = 2;
+    uint64_t index = 1;
+    int n_zeroed = 0;
+
+    for (int i = 0; i < 20; i++) {
+        cr_assert_eq(calls_for(index++, i == 10 ? 20 * KIB : 40), write_and_sync);
+    }
+    for (int i = 0; i < 20; i++) {
+        n_zeroed += calls_for(index++, 40) > write_and_sync;
     }
 
-    cr_assert_str_empty(rig.fatal);
+    cr_assert_eq(n_zeroed, 1);
 }
 
 Test(store, short_reads_and_writes_do_no_harm)
