@@ -28,6 +28,7 @@
 #include "kv/lock/lock_apply.h"
 #include "kv/member_apply.h"
 #include "kv/txn.h"
+#include "kv/work.h"
 #include "kv/write.h"
 
 #define TAG_COMMANDS 0x0a /* field 1 of Batch, length-delimited */
@@ -64,6 +65,9 @@ static enum api_status apply_delete(struct kv *kv, const Kvd__Command__Command *
 
     if (status == API_OK) {
         status = fence_check(kv, cmd->delete_range->fence);
+    }
+    if (status == API_OK) {
+        status = work_check(kv, &cmd->delete_range->base);
     }
     if (status == API_OK) {
         *out = (ProtobufCMessage *)write_delete(&write, cmd->delete_range, reply);

@@ -225,11 +225,21 @@ static bool one_holds(struct kv *kv, const struct group *group, int64_t revision
         } else if (verdict == VERDICT_JUDGED) {
             key = skip_judged(kv, &span, judged_by(group, key_name(key)), &place);
         } else {
-            key = index_next(&kv->index, &span, &place);
+            key = index_next_at(&kv->index, &span, revision, &place);
         }
     }
     return found || (compare->target != ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE &&
                      result_is(compare, order_of(compare, &none, (struct slice){0})));
+}
+
+bool compare_repeats_reads(const Etcdserverpb__TxnRequest *req, size_t i)
+{
+    const Etcdserverpb__Compare *compare = req->compare[i];
+    const Etcdserverpb__Compare *before = i % GROUP > 0 ? req->compare[i - 1] : NULL;
+
+    return before != NULL && shares_reads(before) && shares_reads(compare) &&
+           slice_eq(api_slice(before->key), api_slice(compare->key)) &&
+           slice_eq(api_slice(before->range_end), api_slice(compare->range_end));
 }
 
 bool compares_hold(struct kv *kv, const Etcdserverpb__TxnRequest *req, int64_t revision,

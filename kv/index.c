@@ -328,6 +328,36 @@ struct key *index_next(const struct index *index, const struct span *span,
     return within(span, place_settle(index, place));
 }
 
+struct key *index_next_at(const struct index *index, const struct span *span, int64_t rev,
+                          struct index_place *place)
+{
+    unsigned level = 0;
+
+    if (span->single) {
+        return NULL;
+    }
+    place->slot[0]++;
+    while (level < index->height) {
+        struct index_node *node = place->node[level];
+        unsigned slot = place->slot[level];
+
+        if (slot >= node->n) {
+            if (++level < index->height) {
+                place->slot[level]++;
+            }
+        } else if (level == 0) {
+            return within(span, node->key[slot]);
+        } else if (inner_of(node)->live[slot] == 0 &&
+                   inner_of(node)->rev_max[slot] <= rev) {
+            place->slot[level]++;
+        } else {
+            place->node[--level] = inner_of(node)->child[slot];
+            place->slot[level] = 0;
+        }
+    }
+    return NULL;
+}
+
 /* ---- change ---- */
 
 /* Cuts the full child of a slot in two; the parent has room. A name that comes in at the
@@ -454,6 +484,7 @@ struct key *index_add(struct index *index, struct index_place *place, struct sli
         index_insert(index, key);
     }
     index->n_keys++;
+    index->name_max = name.len > index->name_max ? name.len : index->name_max;
     index->n_live += key_is_live(key);
     return key;
 }

@@ -27,7 +27,8 @@ struct index {
     uint64_t n_keys;
     uint64_t n_live;
     uint64_t n_versions;
-    size_t bytes; /* of memory */
+    size_t bytes;    /* of memory */
+    size_t name_max; /* no name is longer */
 };
 
 /* A place in the tree: a slot on each level, the leaf at [0]. Valid until a key is added
@@ -60,6 +61,10 @@ struct key *index_first(const struct index *index, const struct span *span,
                         struct slice from, struct index_place *place);
 struct key *index_next(const struct index *index, const struct span *span,
                        struct index_place *place);
+
+/* As index_next, but may skip keys that were deleted at or before rev and stayed so. */
+struct key *index_next_at(const struct index *index, const struct span *span, int64_t rev,
+                          struct index_place *place);
 
 /* Adds to *count the keys of span, from `from` on, that live at rev. Looks at about
  * budget single keys; when that does not suffice, returns the first key not counted, to

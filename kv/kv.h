@@ -228,6 +228,10 @@ bool kv_txn_is_serializable(const Etcdserverpb__TxnRequest *req);
 /* A put is in it, in whichever branch. */
 bool kv_txn_puts(const Etcdserverpb__TxnRequest *req);
 
+/* What a Put, DeleteRange or Txn request would cost on the current state (kv/work.h).
+ * Usually too high. 0: it reads nothing. */
+uint64_t kv_estimate_work(struct kv *kv, const ProtobufCMessage *request);
+
 /* ---- reads: of the applied state ---- */
 
 /* Short reads at once: one page (LIMIT_RANGE_WALK keys visited, LIMIT_RANGE_FETCH values

@@ -297,7 +297,7 @@ static bool walk(struct range_scan *scan, struct scan_page *page)
             scan->count = 0;
             return true;
         }
-        key = index_next(&scan->base.kv->index, &scan->span, &place);
+        key = index_next_at(&scan->base.kv->index, &scan->span, scan->rev, &place);
     }
     scan->phase = SCAN_SORT;
     return true;
@@ -637,6 +637,13 @@ enum api_status range_check_revision(struct kv *kv, int64_t revision)
         return API_COMPACTED;
     }
     return API_OK;
+}
+
+bool range_is_in_key_order(const Etcdserverpb__RangeRequest *req)
+{
+    return req->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY &&
+           req->sort_order != ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND &&
+           !has_filters(req);
 }
 
 bool range_always_fit(struct kv *kv, uint64_t n, const struct reply *reply)

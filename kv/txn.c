@@ -1,10 +1,10 @@
 /* Transactions.
  *
- * Happy path, in etcd's order: the txn's fence, which is ours; the compares of the txn
- * and of all nested txns on the path taken are judged on the state before; then every op
- * on the path is checked, and one that cannot be done fails the whole; then the ops run
- * in order, all writes at one new revision, reads seeing the writes before them. Nesting
- * is as deep as a decoded message can be. */
+ * Happy path, in etcd's order: the txn's fence and the work limit, which are ours; the
+ * compares of the txn and of all nested txns on the path taken are judged on the state
+ * before; then every op on the path is checked, and one that cannot be done fails the
+ * whole; then the ops run in order, all writes at one new revision, reads seeing the
+ * writes before them. Nesting is as deep as a decoded message can be. */
 #include "kv/txn.h"
 
 #include <stdlib.h>
@@ -18,6 +18,7 @@
 #include "kv/lock/fence.h"
 #include "kv/range.h"
 #include "kv/scan.h"
+#include "kv/work.h"
 #include "kv/write.h"
 
 #define READ_TRIES 3 /* of a read-only txn that compactions overtake */
@@ -283,6 +284,9 @@ enum api_status txn_apply(struct kv *kv, const Etcdserverpb__TxnRequest *req,
 
     if (status == API_OK) {
         status = fence_check(kv, req->fence);
+    }
+    if (status == API_OK) {
+        status = work_check(kv, &req->base);
     }
     if (status == API_OK) {
         status = run_all(&txn, req, out);

@@ -192,7 +192,8 @@ Etcdserverpb__DeleteRangeResponse *write_delete(
         n = 0;
     }
     for (struct key *key = index_first(&kv->index, &span, span.from, &place);
-         key != NULL && !kv->dead; key = index_next(&kv->index, &span, &place)) {
+         key != NULL && !kv->dead;
+         key = index_next_at(&kv->index, &span, write->rev, &place)) {
         struct row row = {.prev = key->seq, .key = key_name(key)};
 
         pause_here(kv);

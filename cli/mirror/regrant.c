@@ -58,25 +58,32 @@ static int note_keys(struct regrant *re, struct mirror_lease *lease, struct err 
     return 0;
 }
 
-/* Hangs all keys on their leases, or on none. */
+/* Hangs all keys on their leases, or on none. Large values need smaller transactions. */
 static int hang(struct regrant *re, bool on, struct err *err)
 {
+    size_t ops = re->m->limits.ops;
     size_t at = 0;
     int rc = 0;
 
     while (rc == 0 && at < re->n) {
         struct kvd_txn *txn = kvd_txn_new();
-        size_t end = at + re->m->limits.ops < re->n ? at + re->m->limits.ops : re->n;
+        size_t end = at + ops < re->n ? at + ops : re->n;
 
-        for (; at < end; at++) {
-            struct kvd_put_options options = {.lease = on ? re->keys[at].lease->id : 0,
+        for (size_t i = at; i < end; i++) {
+            struct kvd_put_options options = {.lease = on ? re->keys[i].lease->id : 0,
                                               .ignore_value = true};
 
-            kvd_txn_put(txn, KVD_THEN, bytes_of_slice(re->keys[at].key), kvd_str(""),
+            kvd_txn_put(txn, KVD_THEN, bytes_of_slice(re->keys[i].key), kvd_str(""),
                         &options);
         }
         rc = state_commit(re->m, txn, NULL, err);
         kvd_txn_free(txn);
+        if (rc == SIDE_TOO_BIG && end - at > 1) {
+            ops = (end - at) / 2;
+            rc = 0;
+        } else {
+            at = end;
+        }
     }
     return rc;
 }

@@ -30,6 +30,7 @@ static bool says(const char *text, enum api_status status)
 static bool is_too_big(const char *text)
 {
     return says(text, API_TOO_MANY_OPS) || says(text, API_REQUEST_TOO_LARGE) ||
+           says(text, API_TOO_MUCH_WORK) ||
            strstr(text, "received message larger than max") != NULL;
 }
 

@@ -27,6 +27,7 @@
 static_assert((BUCKETS & (BUCKETS - 1)) == 0, "sequences map to buckets by masking");
 
 static const unsigned proposals_next[MACHINE_NSTATES] = {
+    [MACHINE_HELD] = 1u << MACHINE_QUEUED | 1u << MACHINE_DECIDED,
     [MACHINE_QUEUED] =
         1u << MACHINE_PROPOSED | 1u << MACHINE_FORWARDED | 1u << MACHINE_DECIDED,
     [MACHINE_PROPOSED] = 1u << MACHINE_QUEUED | 1u << MACHINE_DECIDED,
@@ -50,6 +51,7 @@ struct proposals *proposals_open(const struct proposals_options *options)
     list_init(&m->forwarded);
     list_init(&m->decided);
     list_init(&m->ages);
+    pacing_init(&m->pacing);
     batch_init(&m->batch);
     arena_init(&m->arena, LIMIT_CALL_ARENA);
     return m;
@@ -83,6 +85,7 @@ static struct list *place_of(struct proposals *m, enum proposal_state state)
         return &m->forwarded;
     case MACHINE_DECIDED:
         return &m->decided;
+    case MACHINE_HELD:
     case MACHINE_NSTATES:
         break;
     }
@@ -112,6 +115,10 @@ void proposals_decide(struct proposals *m, struct proposal *op, enum api_status 
     m->bytes -= op->size;
     if (status == API_TOO_MANY_REQUESTS) {
         limits_refuse(&m->options.metrics->limits, LIMIT_KIND_COMMANDS);
+    }
+    if (op->work != 0) {
+        pacing_decided(m, op);
+        op->work = 0;
     }
     op->status = status;
     op->response = response;
@@ -185,7 +192,7 @@ void proposals_submit(struct proposals *m, struct proposal *op)
     command->epoch = m->options.epoch;
     command->sequence = ++m->last_sequence;
     op->size = protobuf_c_message_get_packed_size(&command->base);
-    op->state = MACHINE_QUEUED;
+    op->state = op->work != 0 ? MACHINE_HELD : MACHINE_QUEUED;
     m->submitted = true;
     op->started_ms = env_mono_ms(m->options.env);
     op->term = 0;
@@ -196,7 +203,8 @@ void proposals_submit(struct proposals *m, struct proposal *op)
     *bucket = op;
     m->n_ops++;
     m->bytes += op->size;
-    list_add_tail(&m->queued, &op->place);
+    list_add_tail(op->work != 0 ? &pacing_class_of(&m->pacing, op)->held : &m->queued,
+                  &op->place);
     want_sent(m, op->started_ms + op->max_delay_ms);
     list_add_tail(&m->ages, &op->age);
     status = is_too_large(m, op)                                ? API_REQUEST_TOO_LARGE
@@ -206,6 +214,8 @@ void proposals_submit(struct proposals *m, struct proposal *op)
     if (status != API_OK) {
         metrics_add(m->options.metrics, METRIC_PROPOSALS_FAILED, 1);
         proposals_decide(m, op, status, NULL);
+    } else if (op->work != 0) {
+        pacing_release(m, op->started_ms); /* so that it keeps its place, if it may */
     }
 }
 
@@ -335,6 +345,7 @@ void proposals_propose(struct proposals *m, uint64_t now_ms)
     raftlog_get_status(m->options.log, &log);
     note_leader(m, log.leader, log.term, now_ms);
     m->submitted = false;
+    pacing_release(m, now_ms);
     look_for_lag(m, &log);
     if (m->hold_until_ms <= now_ms) {
         m->hold_until_ms = 0;
@@ -542,6 +553,9 @@ enum api_status proposals_why_late(const struct proposals *m, const struct propo
     uint64_t leaderless_ms = 2 * (uint64_t)m->options.election_ms;
     uint64_t up_ms = peers_up_since(m->options.peers, m->leader);
 
+    if (op->state == MACHINE_HELD) {
+        return API_TOO_MANY_REQUESTS;
+    }
     if (op->started_ms < m->leader_since_ms &&
         op->started_ms + leaderless_ms > m->leader_since_ms) {
         return API_TIMEOUT_LEADER_FAIL;
@@ -595,7 +609,7 @@ void proposals_woke(struct proposals *m, uint64_t now_ms)
 
 void proposals_withdraw(struct proposals *m, struct proposal *op)
 {
-    if (op->state == MACHINE_QUEUED) {
+    if (op->state == MACHINE_QUEUED || op->state == MACHINE_HELD) {
         metrics_add(m->options.metrics, METRIC_PROPOSALS_FAILED, 1);
         proposals_decide(m, op, API_CANCELED, NULL);
     }
@@ -687,6 +701,7 @@ uint64_t proposals_deadline_ms(const struct proposals *m)
     }
     if (!list_empty(&m->ages)) {
         deadline = late_ms(m, container_of(m->ages.next, struct proposal, age));
+        deadline = u64_min(deadline, pacing_deadline_ms(&m->pacing));
     }
     if (m->patient && m->send_by_ms < deadline) {
         deadline = m->send_by_ms;

@@ -34,12 +34,15 @@
 
 struct proposals;
 
-/*   QUEUED <--> FORWARDED      to the leader, and back when it is lost for certain
+/*   HELD                       a command with work starts here: see pacing.h
+ *     v
+ *   QUEUED <--> FORWARDED      to the leader, and back when it is lost for certain
  *     |  ^          |
  *     |  +-> PROPOSED          likewise, in this member's log
  *     v        v    v
  *        DECIDED               outcome known; done runs next */
 enum proposal_state {
+    MACHINE_HELD,
     MACHINE_QUEUED,
     MACHINE_PROPOSED,
     MACHINE_FORWARDED,
@@ -48,7 +51,7 @@ enum proposal_state {
 };
 
 /* A command on its way. The caller owns it; the machine owns everything but the first
- * four fields from submit until done, and the command too. */
+ * five fields from submit until done, and the command too. */
 struct proposal {
     Kvd__Command__Command *command; /* request and client are set */
     struct arena *arena;            /* the response goes here */
@@ -56,6 +59,7 @@ struct proposal {
     /* Nobody waits for it sooner than this after its submit: until then it is only sent
      * along with others. 0: it is sent at once. */
     uint64_t max_delay_ms;
+    uint64_t work; /* kv_estimate_work; 0: it is not paced. Reset when it is decided. */
     enum proposal_state state;
     uint64_t started_ms;
     uint64_t term;        /* in which it was submitted; 0: in any, see resubmit.c */

@@ -3,6 +3,7 @@
 #define KVD_NODE_PROPOSE_PROPOSALS_PRIVATE_H
 
 #include "node/propose/batch.h"
+#include "node/propose/pacing.h"
 #include "node/propose/proposals.h"
 
 struct proposals {
@@ -19,9 +20,10 @@ struct proposals {
     struct list forwarded; /* sent to the leader */
     struct list decided;   /* done runs next */
     struct list ages;      /* all but decided, oldest first */
-    struct batch batch;    /* of this turn */
-    struct arena arena;    /* of one forwarded command */
-    uint64_t leader;       /* as of the last turn */
+    struct pacing pacing;
+    struct batch batch; /* of this turn */
+    struct arena arena; /* of one forwarded command */
+    uint64_t leader;    /* as of the last turn */
     uint64_t leader_since_ms;
     uint64_t hold_until_ms; /* the leader refused: forward nothing until then; or 0 */
     uint64_t applied_term;  /* of the last entry applied here */

@@ -334,6 +334,7 @@ static void note_limit(struct limits *limits, enum api_status status)
         {API_REQUEST_TOO_LARGE, LIMIT_KIND_REQUEST_BYTES},
         {API_RESPONSE_TOO_LARGE, LIMIT_KIND_REPLY_BYTES},
         {API_TOO_MANY_OPS, LIMIT_KIND_OPERATIONS},
+        {API_TOO_MUCH_WORK, LIMIT_KIND_WORK},
         {API_NO_SPACE, LIMIT_KIND_SPACE},
         {API_AUTH_FAILED, LIMIT_KIND_WRONG_PASSWORD},
     };

@@ -83,6 +83,9 @@ void rpc_put(struct call *call)
         call_fail(call, status);
         return;
     }
+    if (req->prev_kv || req->ignore_value) {
+        call->op.work = kv_estimate_work(node->kv, call->request);
+    }
     call_propose(call, call->request, call_answer);
 }
 
@@ -99,6 +102,7 @@ void rpc_delete_range(struct call *call)
         call_fail(call, status);
         return;
     }
+    call->op.work = kv_estimate_work(call->node->kv, call->request);
     call_propose(call, call->request, call_answer);
 }
 
@@ -127,6 +131,7 @@ void rpc_txn(struct call *call)
         }
         return;
     }
+    call->op.work = kv_estimate_work(node->kv, call->request);
     call_propose(call, call->request, call_answer);
 }
 

@@ -19,7 +19,8 @@ enum cluster_version {
     /* State: users record the revision of their password. Peer protocol: forwarded
      * commands carry the term. */
     CLUSTER_VERSION_5 = 5,
-    /* State: timelines, advancing the revision, and the read-only alarm. */
+    /* State: timelines, advancing the revision, the read-only alarm, and the work limit.
+     */
     CLUSTER_VERSION_6 = 6,
 
     CLUSTER_VERSION_FIRST = CLUSTER_VERSION_4,

@@ -17,6 +17,12 @@
 #define LIMIT_RESPONSE_BYTES   (512 * MIB)  /* one reply */
 #define LIMIT_HEADER_BYTES     (16 * KIB)   /* header list of one HTTP/2 stream */
 
+/* Stored data that a write reads or copies (kv/work.h). Part of cluster version 6. */
+#define LIMIT_WORK_BYTES    (128 * MIB)
+#define WORK_READ_BYTES     KIB /* for each key that is read, beside its name and value */
+#define WORK_COMPARE_BYTES  64  /* for each key of a range whose numbers are compared */
+#define WORK_REWRITE_FACTOR 8   /* for a value that ignore_value stores again */
+
 /* Connections. */
 #define LIMIT_CONNECTIONS      16384 /* of clients */
 #define LIMIT_CONNECTIONS_LOW  1000  /* allowed by less than this, it is said */
@@ -75,7 +81,6 @@
 #define LIMIT_LOG_CACHE         (8 * MIB)   /* recent entries kept in memory */
 #define LIMIT_SEGMENT_BYTES     (64 * MIB)  /* one log file */
 #define LIMIT_SEGMENT_MIN       (16 * KIB)  /* one on a disk with little room */
-#define LIMIT_SPARE_STEP        (1 * MIB)   /* zeros written ahead in one go */
 #define LIMIT_LOG_WINDOW        (256 * KIB) /* one block of the log's cache */
 #define LIMIT_LOG_GATHER        (512 * MIB) /* appended and not yet on disk */
 #define LIMIT_LOG_RETRY_MS      100         /* between tries to write on a full disk */

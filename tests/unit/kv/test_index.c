@@ -343,3 +343,44 @@ Test(index, finds_names_that_begin_or_end_like_others)
     cr_expect_null(index_first(&index, &all, all.from, &place));
     index_close(&index);
 }
+
+/* The keys of a walk at rev: how many it visits, and how many of them live. */
+static uint64_t walk_at(const struct index *index, int64_t rev, uint64_t *n_live)
+{
+    struct span all = {.from = slice_str("!"), .unbounded = true};
+    struct index_place place;
+    uint64_t n = 0;
+
+    *n_live = 0;
+    for (struct key *key = index_first(index, &all, all.from, &place); key != NULL;
+         key = index_next_at(index, &all, rev, &place)) {
+        *n_live += key_is_live_at(key, rev);
+        n++;
+    }
+    return n;
+}
+
+Test(index, a_walk_skips_runs_of_deleted_keys_but_no_key_that_lives_at_its_revision)
+{
+    enum { N = 20000, KEPT = 5000 };
+    struct index index;
+    uint64_t n_live;
+    char name[16];
+
+    index_open(&index);
+    for (int i = 0; i < N; i++) {
+        snprintf(name, sizeof(name), "k%05d", i);
+        add(&index, name, 2);
+        if (i % KEPT != KEPT / 2) {
+            kill(&index, name, i < N / 2 ? 3 : 4);
+        }
+    }
+
+    cr_expect_leq(walk_at(&index, 4, &n_live), (N / KEPT + 1) * INDEX_SLOTS);
+    cr_expect_eq(n_live, N / KEPT);
+    walk_at(&index, 3, &n_live);
+    cr_expect_eq(n_live, N / 2 + N / KEPT / 2);
+    walk_at(&index, 2, &n_live);
+    cr_expect_eq(n_live, N);
+    index_close(&index);
+}

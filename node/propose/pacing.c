@@ -1,0 +1,93 @@
+/* Each class holds commands of up to an eighth of the work of the next one, and may have
+ * CLASS_BYTES submitted, or one command. Except for the lightest, a class then rests for
+ * as long as its command took to apply, which leaves half of the time to other clients.
+ * Nothing can fail; a command that is held for too long is rejected in proposals.c. */
+#include "node/propose/pacing.h"
+
+#include "base/minmax.h"
+#include "node/propose/proposals_private.h"
+
+#define RATIO       8
+#define CLASS_BYTES (LIMIT_WORK_BYTES / RATIO)
+
+void pacing_init(struct pacing *pacing)
+{
+    for (size_t i = 0; i < PACING_CLASSES; i++) {
+        pacing->classes[i] = (struct pacing_class){0};
+        list_init(&pacing->classes[i].held);
+    }
+}
+
+struct pacing_class *pacing_class_of(struct pacing *pacing, const struct proposal *op)
+{
+    size_t i = PACING_CLASSES - 1;
+
+    for (uint64_t below = CLASS_BYTES; i > 0 && op->work <= below; below /= RATIO) {
+        i--;
+    }
+    return &pacing->classes[i];
+}
+
+/* The first held command, if there is room for it. */
+static struct proposal *find_next(const struct pacing_class *class)
+{
+    struct proposal *op;
+
+    if (list_empty(&class->held)) {
+        return NULL;
+    }
+    op = container_of(class->held.next, struct proposal, place);
+    return class->submitted == 0 || class->submitted + op->work <= CLASS_BYTES ? op
+                                                                               : NULL;
+}
+
+/* Its timeout starts again. If it expired right after the release, the next command would
+ * follow at once while this one is still in the log. */
+static void release(struct proposals *m, struct proposal *op, uint64_t now_ms)
+{
+    op->started_ms = u64_max(op->started_ms, now_ms);
+    list_del(&op->age);
+    list_add_tail(&m->ages, &op->age);
+    proposals_move(m, op, MACHINE_QUEUED);
+    m->send_by_ms = 0;
+}
+
+void pacing_release(struct proposals *m, uint64_t now_ms)
+{
+    for (size_t i = 0; i < PACING_CLASSES; i++) {
+        struct pacing_class *class = &m->pacing.classes[i];
+        struct proposal *op;
+
+        while ((op = find_next(class)) != NULL && now_ms >= class->resume_ms) {
+            class->submitted += op->work;
+            release(m, op, now_ms);
+        }
+    }
+}
+
+void pacing_decided(struct proposals *m, const struct proposal *op)
+{
+    struct pacing_class *class = pacing_class_of(&m->pacing, op);
+
+    if (op->state == MACHINE_HELD) {
+        return;
+    }
+    class->submitted -= op->work;
+    if (op->applying_ms != 0 && class != &m->pacing.classes[0]) {
+        uint64_t now_ms = env_mono_ms(m->options.env);
+
+        class->resume_ms = now_ms + (now_ms - op->applying_ms);
+    }
+}
+
+uint64_t pacing_deadline_ms(const struct pacing *pacing)
+{
+    uint64_t deadline_ms = UINT64_MAX;
+
+    for (size_t i = 0; i < PACING_CLASSES; i++) {
+        if (find_next(&pacing->classes[i]) != NULL) {
+            deadline_ms = u64_min(deadline_ms, pacing->classes[i].resume_ms);
+        }
+    }
+    return deadline_ms;
+}

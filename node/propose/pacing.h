@@ -1,0 +1,41 @@
+/* Paces commands that read or copy much stored data (kv/work.h).
+ *
+ * The work limit bounds one command, but a lease renewal waits for all commands before it
+ * in the Raft log. A member therefore submits only a bounded amount of work at a time,
+ * and holds further commands back. They wait in classes by size, so that a flood of heavy
+ * ones does not hold up light ones. Commands without work are never held. */
+#ifndef KVD_NODE_PROPOSE_PACING_H
+#define KVD_NODE_PROPOSE_PACING_H
+
+#include <stdint.h>
+
+#include "base/list.h"
+
+#define PACING_CLASSES 4
+
+struct proposal;
+struct proposals;
+
+struct pacing_class {
+    struct list held;   /* in order of arrival */
+    uint64_t submitted; /* work that was released and is not decided */
+    uint64_t resume_ms; /* nothing is released before */
+};
+
+struct pacing {
+    struct pacing_class classes[PACING_CLASSES];
+};
+
+void pacing_init(struct pacing *pacing);
+
+struct pacing_class *pacing_class_of(struct pacing *pacing, const struct proposal *op);
+
+/* Queues the held commands whose turn has come. */
+void pacing_release(struct proposals *m, uint64_t now_ms);
+
+/* A command with work is about to be decided. */
+void pacing_decided(struct proposals *m, const struct proposal *op);
+
+uint64_t pacing_deadline_ms(const struct pacing *pacing);
+
+#endif
