@@ -18,7 +18,9 @@ void wheel_add(struct wheel *wheel, struct wheel_timer *timer, uint64_t due_ms)
     timer->due_ms = due_ms;
     tick = tick < wheel->tick ? wheel->tick : tick; /* overdue: found at once */
     list_add_tail(&wheel->slots[tick % WHEEL_SLOTS], &timer->link);
-    wheel->n++;
+    if (wheel->n++ == 0 || due_ms < wheel->first_ms) {
+        wheel->first_ms = due_ms;
+    }
 }
 
 void wheel_remove(struct wheel *wheel, struct wheel_timer *timer)
@@ -28,6 +30,23 @@ void wheel_remove(struct wheel *wheel, struct wheel_timer *timer)
         CHECK(wheel->n > 0);
         wheel->n--;
     }
+}
+
+static uint64_t find_first_ms(const struct wheel *wheel)
+{
+    for (uint64_t i = 0; i < WHEEL_SLOTS; i++) {
+        uint64_t deadline = UINT64_MAX;
+
+        LIST_FOREACH (pos, &wheel->slots[(wheel->tick + i) % WHEEL_SLOTS]) {
+            uint64_t due = container_of(pos, struct wheel_timer, link)->due_ms;
+
+            deadline = due < deadline ? due : deadline;
+        }
+        if (deadline < (wheel->tick + i + 1) * WHEEL_TICK_MS) {
+            return deadline;
+        }
+    }
+    return (wheel->tick + WHEEL_SLOTS) * WHEEL_TICK_MS;
 }
 
 struct wheel_timer *wheel_take(struct wheel *wheel, uint64_t now_ms)
@@ -51,6 +70,8 @@ struct wheel_timer *wheel_take(struct wheel *wheel, uint64_t now_ms)
             }
         }
         if (wheel->tick >= now) {
+            wheel->first_ms =
+                wheel->first_ms > now_ms ? wheel->first_ms : find_first_ms(wheel);
             return NULL;
         }
         wheel->tick++;
@@ -59,20 +80,5 @@ struct wheel_timer *wheel_take(struct wheel *wheel, uint64_t now_ms)
 
 uint64_t wheel_deadline_ms(const struct wheel *wheel)
 {
-    if (wheel->n == 0) {
-        return UINT64_MAX;
-    }
-    for (uint64_t i = 0; i < WHEEL_SLOTS; i++) {
-        uint64_t deadline = UINT64_MAX;
-
-        LIST_FOREACH (pos, &wheel->slots[(wheel->tick + i) % WHEEL_SLOTS]) {
-            uint64_t due = container_of(pos, struct wheel_timer, link)->due_ms;
-
-            deadline = due < deadline ? due : deadline;
-        }
-        if (deadline < (wheel->tick + i + 1) * WHEEL_TICK_MS) {
-            return deadline;
-        }
-    }
-    return (wheel->tick + WHEEL_SLOTS) * WHEEL_TICK_MS;
+    return wheel->n > 0 ? wheel->first_ms : UINT64_MAX;
 }

@@ -20,6 +20,7 @@ struct wheel_timer {
 struct wheel {
     struct list slots[WHEEL_SLOTS]; /* private */
     uint64_t tick;                  /* private: up to here nothing is due */
+    uint64_t first_ms;              /* private: no timer is due before */
     size_t n;                       /* timers running */
 };
 
@@ -34,7 +35,7 @@ void wheel_remove(struct wheel *wheel, struct wheel_timer *timer);
 struct wheel_timer *wheel_take(struct wheel *wheel, uint64_t now_ms);
 
 /* When wheel_take will find one, at the latest; UINT64_MAX when none runs. May be early
- * for timers beyond the wheel's span. */
+ * for timers beyond the wheel's span, and after a timer was removed. */
 uint64_t wheel_deadline_ms(const struct wheel *wheel);
 
 #endif
