@@ -24,13 +24,6 @@ static bool is_alone(const struct node *node, uint64_t now_ms)
            now_ms >= node->leaderless_since_ms + elections * node->config->election_ms;
 }
 
-/* The announcement is refused, for want of room, say; reads need none. */
-static bool is_held_up(const struct node *node)
-{
-    return publisher_was_refused(&node->publisher) && node->status.leader != 0 &&
-           kv_applied_index(node->kv) >= node->status.commit_index;
-}
-
 /* Whether this member has served from this state before: the state holds its
  * announcement, has not been reset since, and includes everything that the member
  * acknowledged. */
@@ -47,6 +40,16 @@ static bool is_whole(const struct node *node)
         }
     }
     return false;
+}
+
+/* The announcement is rejected, for example by a full disk, or cannot be written to the
+ * Raft log. Reads need no disk space. */
+static bool is_held_up(const struct node *node)
+{
+    return (publisher_was_refused(&node->publisher) ||
+            (node->status.waits_for_room && is_whole(node))) &&
+           node->status.leader != 0 &&
+           kv_applied_index(node->kv) >= node->status.commit_index;
 }
 
 /* ---- telling ---- */

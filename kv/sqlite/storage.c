@@ -79,9 +79,14 @@ uint64_t kv_deadline_ms(const struct kv *kv)
 bool kv_may_begin(const struct kv *kv)
 {
     const struct tail *tail = &kv->storage->tail;
+    size_t largest = 0;
 
-    /* The first batch does not count, so that one large delete holds up nobody. */
-    return tail->first == NULL || tail->bytes - tail->first->bytes < LIMIT_TAIL_BYTES;
+    /* The largest batch does not count, so that one large delete holds up nobody. */
+    for (const struct tail_batch *batch = tail->first; batch != NULL;
+         batch = batch->next) {
+        largest = u64_max(largest, batch->bytes);
+    }
+    return tail->bytes - largest < LIMIT_TAIL_BYTES;
 }
 
 /* ---- a task ---- */

@@ -1,6 +1,8 @@
 /* Whom a member lets in that has not caught up, or nobody to catch up with. */
 #include "node/readiness.h"
 
+#include <errno.h>
+
 #include "health.pb-c.h"
 #include "tests/unit/node/watches.h"
 
@@ -327,4 +329,34 @@ Test(readiness, members_that_all_slept_keep_their_leader)
             }
         }
     }
+}
+
+static void one(void)
+{
+    open_watches(1);
+}
+
+TestSuite(readiness_of_one, .init = one, .fini = close_watches, .timeout = 60);
+
+static ssize_t write_nothing(struct disk_file *file, const void *bytes, size_t len,
+                             uint64_t offset)
+{
+    return -ENOSPC;
+}
+
+/* It leads at once, and announces itself before it has looked at its disk. */
+Test(readiness_of_one, serves_reads_although_its_log_has_no_room_for_an_entry)
+{
+    cr_assert_eq(put("k", "v"), GRPC_OK);
+    kill_all();
+    start_member(1);
+    members[1].disk.space = 0;
+    members[1].disk.ops.write = write_nothing;
+    run_ms(500);
+
+    cr_assert(members[1].node->status.waits_for_room);
+    connect_to(1);
+    cr_assert_eq(get("k", true), GRPC_OK, "%s", answer_text);
+    cr_expect_eq(got()->n_kvs, 1);
+    members[1].disk.ops.write = disk_posix()->ops->write;
 }

@@ -132,6 +132,19 @@ Test(storage, a_stalled_thread_stops_new_entries_and_each_batch_lets_some_go_on)
     cr_expect(kv_may_begin(fx.kv));
 }
 
+/* As when a member replays its log on a full disk, and must get to its end to serve. */
+Test(storage, one_large_change_behind_a_stalled_batch_stops_no_entries)
+{
+    char *value = arena_zero(&fx.arena, LIMIT_TAIL_BYTES + 1);
+
+    put(&fx, "small", "1");
+    kv_upkeep(fx.kv);
+    put(&fx, "large", memset(value, 'v', LIMIT_TAIL_BYTES));
+
+    cr_assert_neq(fx.kv->storage->tail.first, fx.kv->storage->tail.last);
+    cr_expect(kv_may_begin(fx.kv));
+}
+
 Test(storage, the_wal_stays_short_under_steady_writes)
 {
     for (int i = 0; i < 300; i++) {
