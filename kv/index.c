@@ -18,6 +18,7 @@
 
 #define MERGE_MAX     (INDEX_SLOTS * 3 / 4) /* neighbours that fit in this are merged */
 #define MALLOC_HEADER 8
+#define AHEAD         4 /* keys, by which a walk prefetches */
 
 struct index_node {
     uint32_t n;
@@ -346,6 +347,10 @@ struct key *index_next_at(const struct index *index, const struct span *span, in
                 place->slot[level]++;
             }
         } else if (level == 0) {
+            if (slot + AHEAD < node->n) {
+                __builtin_prefetch(node->key[slot + AHEAD]);
+                __builtin_prefetch(node->key[slot + AHEAD]->bytes);
+            }
             return within(span, node->key[slot]);
         } else if (inner_of(node)->live[slot] == 0 &&
                    inner_of(node)->rev_max[slot] <= rev) {

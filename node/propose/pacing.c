@@ -1,6 +1,9 @@
 /* Each class holds commands of up to an eighth of the work of the next one, and may have
  * CLASS_BYTES submitted, or one command. Except for the lightest, a class then rests for
- * as long as its command took to apply, which leaves half of the time to other clients.
+ * longer than its command took to apply, which leaves most of the time to other clients.
+ * The heaviest also rests after the long commands of other members. Rests are random, so
+ * that members take turns.
+ *
  * Nothing can fail; a command that is held for too long is rejected in proposals.c. */
 #include "node/propose/pacing.h"
 
@@ -9,6 +12,7 @@
 
 #define RATIO       8
 #define CLASS_BYTES (LIMIT_WORK_BYTES / RATIO)
+#define TOOK_MS_MAX 1000 /* so that a rest is much shorter than the request timeout */
 
 void pacing_init(struct pacing *pacing)
 {
@@ -65,6 +69,22 @@ void pacing_release(struct proposals *m, uint64_t now_ms)
     }
 }
 
+static void rest(struct proposals *m, struct pacing_class *class, uint64_t began_ms)
+{
+    struct env *env = m->options.env;
+    uint64_t now_ms = env_mono_ms(env);
+    uint64_t took_ms = u64_min(now_ms - began_ms, TOOK_MS_MAX);
+
+    if (took_ms > 0) {
+        class->resume_ms = now_ms + took_ms + env_random_u64(env) % took_ms;
+    }
+}
+
+void pacing_busy(struct proposals *m)
+{
+    rest(m, &m->pacing.classes[PACING_CLASSES - 1], m->entry_ms);
+}
+
 void pacing_decided(struct proposals *m, const struct proposal *op)
 {
     struct pacing_class *class = pacing_class_of(&m->pacing, op);
@@ -74,9 +94,7 @@ void pacing_decided(struct proposals *m, const struct proposal *op)
     }
     class->submitted -= op->work;
     if (op->applying_ms != 0 && class != &m->pacing.classes[0]) {
-        uint64_t now_ms = env_mono_ms(m->options.env);
-
-        class->resume_ms = now_ms + (now_ms - op->applying_ms);
+        rest(m, class, op->applying_ms);
     }
 }
 

@@ -33,6 +33,9 @@ struct pacing_class *pacing_class_of(struct pacing *pacing, const struct proposa
 /* Queues the held commands whose turn has come. */
 void pacing_release(struct proposals *m, uint64_t now_ms);
 
+/* A long command, from any member, has paused and will continue. */
+void pacing_busy(struct proposals *m);
+
 /* A command with work is about to be decided. */
 void pacing_decided(struct proposals *m, const struct proposal *op);
 

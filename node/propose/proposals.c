@@ -511,6 +511,9 @@ bool proposals_apply(struct proposals *m, uint64_t last, uint64_t now_ms)
     if (index != 0) {
         raftlog_applied(m->options.log, index);
     }
+    if (m->unfinished && !kv_is_whole(m->options.kv)) {
+        pacing_busy(m);
+    }
     if (m->unfinished && now_ms >= m->entry_ms + LONG_MS) {
         m->busy_ms = now_ms;
     }

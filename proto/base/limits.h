@@ -20,7 +20,7 @@
 /* Stored data that a write reads or copies (kv/work.h). Part of cluster version 6. */
 #define LIMIT_WORK_BYTES    (128 * MIB)
 #define WORK_READ_BYTES     KIB /* for each key that is read, beside its name and value */
-#define WORK_COMPARE_BYTES  64  /* for each key of a range whose numbers are compared */
+#define WORK_COMPARE_BYTES  128 /* for each key of a range whose numbers are compared */
 #define WORK_REWRITE_FACTOR 8   /* for a value that ignore_value stores again */
 
 /* Connections. */

@@ -1,5 +1,6 @@
 /* A flood of heavy transactions takes turns with other clients. */
 #include "api/bytes.h"
+#include "node/propose/proposals_private.h"
 #include "tests/unit/node/leases.h"
 
 #define N_FLOOD 6
@@ -123,6 +124,21 @@ Test(pacing, a_light_write_passes_a_flood_of_heavy_ones)
     run_ms(1000);
     cr_expect_eq(count_answers(GRPC_OK), N_FLOOD);
     cr_expect_eq(heavy_applied(), N_FLOOD);
+}
+
+Test(pacing, heavy_commands_rest_after_a_long_command_of_another_member)
+{
+    struct proposals *proposals = members[follower].node->proposals;
+    uint64_t now_ms = env_mono_ms(members[follower].node->env);
+
+    proposals->entry_ms = now_ms - 500;
+    pacing_busy(proposals);
+    flood();
+    run_ms(450);
+
+    cr_expect_eq(count_answers(GRPC_OK), 0);
+    run_ms(1000);
+    cr_expect_eq(count_answers(GRPC_OK), N_FLOOD);
 }
 
 /* Those that were submitted have an unknown outcome. */
