@@ -21,6 +21,10 @@ class LoadFailed(Exception):
     pass
 
 
+class Unsupported(Exception):
+    """The server lacks what a workload measures."""
+
+
 # ---- the machine ------------------------------------------------------------------------
 
 

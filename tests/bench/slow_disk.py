@@ -10,6 +10,8 @@ import tempfile
 import threading
 import time
 
+from etcd3 import etcdrpc
+
 import cluster
 import measure
 from client import Client, Failed
@@ -27,6 +29,7 @@ SETTLE_SECONDS = 3
 LIMIT_SECONDS = 120
 PAUSE_SECONDS = 0.002  # between puts
 RARE_SECONDS = 2.7     # the same, where members are to be idle
+LEASE_TTL = 5
 MEMORY = "/dev/shm"    # of the machine's own disk nothing shall be seen, if there is room
 MEMORY_BYTES = 8 << 30
 
@@ -94,6 +97,12 @@ def large_values(members):
         client.put(b"large/%d" % number, os.urandom(LARGE), timeout=30)
 
 
+def busy(members):
+    cold_range(members)
+    fill(members.members, 20000, 1, 2048, clients=64, streams=1)
+    compaction(members)
+
+
 def scattered(members):
     fill(members.members)
     scatter(members.members)
@@ -146,6 +155,35 @@ class Puts(threading.Thread):
         return self.took
 
 
+class Holder(threading.Thread):
+    """Renews a lease as a lock holder does. It is lost if a whole TTL passes without a reply."""
+
+    def __init__(self, member):
+        super().__init__(daemon=True)
+        self.renew = member.client.channel.stream_stream(
+            "/etcdserverpb.Lease/LeaseKeepAlive", etcdrpc.LeaseKeepAliveRequest.SerializeToString,
+            etcdrpc.LeaseKeepAliveResponse.FromString)
+        self.lease = member.client.call("Lease/LeaseGrant",
+                                        etcdrpc.LeaseGrantRequest(TTL=LEASE_TTL)).ID
+        self.stopping = threading.Event()
+        self.kept = False
+        self.start()
+
+    def run(self):
+        while not self.stopping.is_set():
+            self.stopping.wait(LEASE_TTL / 3)
+            reply, = self.renew(iter([etcdrpc.LeaseKeepAliveRequest(ID=self.lease)]),
+                                timeout=LEASE_TTL * 2 / 3)
+            if reply.TTL <= 0:
+                return
+        self.kept = True
+
+    def finish(self):
+        self.stopping.set()
+        self.join()
+        return self.kept
+
+
 def longest_waits(told):
     """Of the loop of any member for its disk: milliseconds by the call and the kind of file."""
     found = {}
@@ -183,7 +221,7 @@ class SlowCluster(cluster.Cluster):
         return glob.glob(os.path.join(self.data, "*.waits"))
 
 
-def case(prepare, act, cache_mib=1024, pause=PAUSE_SECONDS):
+def case(prepare, act, cache_mib=1024, pause=PAUSE_SECONDS, leased=False):
     def run(_, program, arguments):
         with SlowCluster(program, cache_mib) as members:
             members.start_and_wait()
@@ -195,6 +233,7 @@ def case(prepare, act, cache_mib=1024, pause=PAUSE_SECONDS):
                 os.truncate(path, 0)
             pages = measure.turns([leader])
             writer = Puts(leader, pause)
+            holder = Holder(leader) if leased else None
             pauses = measure.Pauses()
             began = time.monotonic()
             act(members)
@@ -206,6 +245,8 @@ def case(prepare, act, cache_mib=1024, pause=PAUSE_SECONDS):
             figures = {"longest turn, ms": measure.longest_turn(pages, measure.turns([leader])),
                        "longest put, ms": puts[-1] * 1e3,
                        "leader kept": float(kept), "seconds": took, **paused}
+            if leased:
+                figures["lease kept"] = float(holder.finish())
             for name, ms in longest_waits(members.told()).items():
                 figures["the loop waited for " + name] = ms
         return {"done": len(puts), "errors": writer.failed, "per_second": len(puts) / took,
@@ -216,3 +257,4 @@ def case(prepare, act, cache_mib=1024, pause=PAUSE_SECONDS):
 
 
 SLOW_DISK = [(name, case(prepare, act, **more)) for name, prepare, act, more in CASES]
+BUSY_SLOW_DISK = case(lambda members: fill(members.members), busy, cache_mib=32, leased=True)

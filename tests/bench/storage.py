@@ -1,4 +1,4 @@
-"""Large reads, and what writes cost the disk. Each workload needs a cluster of its own."""
+"""Large reads, and what writes cost the disk. Most workloads need a cluster of their own."""
 
 import os
 import random
@@ -57,7 +57,10 @@ def fill_shuffled(member, keys, size):
 
 def listing(keys, size, streamed=False):
     """curl receives and discards the reply: Python's gRPC would take far longer than the server."""
-    def run(_, members, arguments):
+    def run(system, members, arguments):
+        version = members[0].client.status().version
+        if streamed and system == "etcd" and list(map(int, version.split(".")[:2])) < [3, 7]:
+            raise measure.Unsupported("etcd %s lacks RangeStream" % version)
         fill_shuffled(members[0], keys, size)
         request = etcdrpc.RangeRequest(key=b"list/", range_end=prefix_end(b"list/"))
         payload = request.SerializeToString()
@@ -104,7 +107,9 @@ def uniform(mode):
     """Over so many keys that no cache of the server holds their values."""
     def run(_, members, arguments):
         keys = ["--keys", str(arguments.reseed_keys), "--value-size", str(arguments.value_size)]
-        Load(members, "fill", keys + ["--connections", "6", "--streams", "64"]).result()
+        there = members[0].client.prefix(b"bench/", count_only=True, timeout=LIMIT_SECONDS).count
+        if there < arguments.reseed_keys:
+            Load(members, "fill", keys + ["--connections", "16", "--streams", "64"]).result()
         return Load(members, mode, keys + ["--seconds", str(arguments.seconds),
                                            "--warm-up", str(arguments.warm_up)]).result()
     return run
@@ -128,6 +133,9 @@ def held_locks(_, members, arguments):
         time.sleep(max(0, due - time.monotonic()))
         return reply.TTL > 0
 
+    # Forces the checkpoint of the initial keys, which would count as 18 GB a day.
+    for member in members:
+        member.client.raw("Maintenance/Defragment", b"")
     repeat(members, arguments.warm_up, call)
     before, began = written_bytes(members), time.monotonic()
     result = repeat(members, LOCK_SECONDS, call)
@@ -136,16 +144,19 @@ def held_locks(_, members, arguments):
     return result
 
 
-# Name, workload, and the only system that runs it. Released versions of etcd lack RangeStream.
+# etcd would need more than a minute to store these keys.
+MILLION = {"cluster": "million", "system": "kvd", "released": True}
+
+# Name, workload, and further arguments of workloads.Workload. etcd does not store keep-alives.
 STORAGE = (
-    ("list 20,000 x 4 KiB", listing(20000, 4096), None),
-    ("stream 20,000 x 4 KiB", listing(20000, 4096, streamed=True), "kvd"),
-    ("list 50,000 x 256 B", listing(50000, 256), None),
-    ("get 1 MiB, 4", large_gets, None),
-    ("put 100 KiB, 16", puts(100 << 10, 16), None),
-    ("put 4 KiB, 64", puts(4096, 64), None),
-    ("put 256 B, 64 x 16", puts(256, 64, 16), None),
-    ("put, a million keys", uniform("put"), None),
-    ("get, a million keys", uniform("range"), None),
-    ("30 locks held", held_locks, None),
+    ("list 20,000 x 4 KiB", listing(20000, 4096), {}),
+    ("stream 20,000 x 4 KiB", listing(20000, 4096, streamed=True), {}),
+    ("list 50,000 x 256 B", listing(50000, 256), {}),
+    ("get 1 MiB, 4", large_gets, {}),
+    ("put 100 KiB, 16", puts(100 << 10, 16), {}),
+    ("put 4 KiB, 64", puts(4096, 64), {}),
+    ("put 256 B, 64 x 16", puts(256, 64, 16), {}),
+    ("get, a million keys", uniform("range"), MILLION),
+    ("put, a million keys", uniform("put"), MILLION),
+    ("30 locks held", held_locks, {"system": "kvd"}),
 )

@@ -16,7 +16,7 @@ from endurance import full_load
 from failover import hand_over, kill, leader_changes
 from handshakes import handshakes
 from measure import Load
-from slow_disk import SLOW_DISK
+from slow_disk import BUSY_SLOW_DISK, SLOW_DISK
 from storage import STORAGE
 
 # Time for leases to be granted before they end together.
@@ -254,10 +254,11 @@ def backups(_, members, arguments):
 
 class Workload:
     """fresh: on a cluster of its own; alone: it makes that itself, of the program. secure: on one
-    over TLS. beside: the workload that the other system runs."""
+    over TLS. beside: the workload that the other system runs. cluster: fresh workloads with the
+    same one share it. released: the released kvd runs it too."""
 
     def __init__(self, name, run, fresh=False, alone=False, secure=False, system=None,
-                 beside=None):
+                 beside=None, cluster=None, released=False):
         self.name = name
         self.run = run
         self.fresh = fresh
@@ -265,6 +266,11 @@ class Workload:
         self.secure = secure
         self.system = system
         self.beside = beside or name
+        self.cluster = cluster or name
+        self.released = released
+
+    def runs_on(self, system):
+        return self.released if system == "released" else self.system in (None, system)
 
 
 WORKLOADS = (
@@ -308,5 +314,9 @@ WORKLOADS = (
     Workload("reseed a member", reseed, fresh=True, system="kvd"),
     Workload("back up and restore", backups, fresh=True, system="kvd"),
     Workload("full load", full_load, fresh=True, system="kvd"),
-    *(Workload("storage: " + name, run, fresh=True, system=only) for name, run, only in STORAGE),
+    *(Workload("storage: " + name, run, fresh=True, **more) for name, run, more in STORAGE),
+    *(Workload("storage: " + name, plain(*load), fresh=True, cluster="small", released=True)
+      for name, load in (("small put, 1 at a time", ("put", "--connections", "1")),
+                         ("small put, 64", ("put",)), ("small get, 64", ("range",)))),
+    Workload("storage: slow disk", BUSY_SLOW_DISK, alone=True, system="kvd"),
 ) + tuple(Workload("slow disk: " + name, run, alone=True, system="kvd") for name, run in SLOW_DISK)
