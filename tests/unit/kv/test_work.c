@@ -198,12 +198,12 @@ static Etcdserverpb__RequestOp *draw_op(void)
     switch (draw(6)) {
     case 0:
         op = op_put(&fx, key, value_of(draw(2) * draw(3000)));
-        op->request_put->prev_kv = draw(2);
+        op->request_put->prev_kv = draw(2) == 0;
         op->request_put->ignore_value = op->request_put->value.len == 0;
         return op;
     case 1:
         op = op_delete(&fx, key, end);
-        op->request_delete_range->prev_kv = draw(2);
+        op->request_delete_range->prev_kv = draw(2) == 0;
         return op;
     case 2:
         return nested(draw(2) ? compare_value(&fx, key, GREATER, "")
