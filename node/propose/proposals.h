@@ -34,12 +34,15 @@
 
 struct proposals;
 
-/*   QUEUED <--> FORWARDED      to the leader, and back when it is lost for certain
+/*   HELD                       a command with work starts here: see pacing.h
+ *     v
+ *   QUEUED <--> FORWARDED      to the leader, and back when it is lost for certain
  *     |  ^          |
  *     |  +-> PROPOSED          likewise, in this member's log
  *     v        v    v
  *        DECIDED               outcome known; done runs next */
 enum proposal_state {
+    MACHINE_HELD,
     MACHINE_QUEUED,
     MACHINE_PROPOSED,
     MACHINE_FORWARDED,
@@ -58,6 +61,7 @@ struct proposal {
     uint64_t max_delay_ms;
     void (*applying)(struct proposal *op); /* before the response is built; may be NULL */
     bool over_share; /* its user has too many commands pending: it is rejected */
+    uint64_t work;   /* kv_estimate_work; 0: it is not paced. Reset when it is decided. */
     enum proposal_state state;
     uint64_t started_ms;
     uint64_t term;        /* in which it was submitted; 0: in any, see resubmit.c */
