@@ -276,7 +276,8 @@ static bool walk(struct range_scan *scan, struct scan_page *page)
 
     while (key != NULL) {
         pause_here(scan->base.kv);
-        if (scan->n * sizeof(struct match) + scan->held > reply_room(&scan->reply)) {
+        if (scan->n * sizeof(struct match) + scan->held >
+            (scan->reply.is_recorded ? LIMIT_RESPONSE_BYTES : reply_room(&scan->reply))) {
             scan->reply.too_large = true;
         }
         if (!scan_page_has_room(page) || scan->reply.too_large) {

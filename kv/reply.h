@@ -18,6 +18,7 @@ struct reply {
     struct arena *arena; /* NULL: nobody waits */
     size_t bytes_left;   /* until the reply is longer than one may be */
     bool too_large;
+    bool is_recorded; /* for a request ID: only its own size may make it too large */
 };
 
 struct reply reply_for(struct arena *arena);

@@ -3,8 +3,8 @@
  * of enum api_status.
  *
  * Records are replicated state, so every member builds the reply, not only the one that
- * has the client. Whether a reply is kept depends on its encoded size alone. That holds
- * as long as a waiter's arena takes every reply of up to LIMIT_REQUEST_REPLY bytes. */
+ * has the client. Whether a reply is kept depends on its encoded size alone, and never
+ * on the memory that the waiting client may use. */
 #include "kv/request/requests.h"
 
 #include <stdlib.h>
@@ -24,6 +24,10 @@
 #define FLOOR_FACTOR UINT64_C(0x9e3779b97f4a7c15)
 #define SMALL_REPLY  512
 #define SCRATCH_KEEP (16 * KIB)
+
+/* Holds every reply that is kept: no message takes 64 times its encoded size in memory.
+ */
+#define REPLY_MEMORY (64 * LIMIT_REQUEST_REPLY)
 
 /* Stored values; never change them. */
 enum result_kind { RESULT_REPLY = 1, RESULT_ERROR = 2, RESULT_NOT_KEPT = 3 };
@@ -159,17 +163,21 @@ static enum api_status execute_first(struct kv *kv, const struct attempt *attemp
 {
     struct reply unasked = reply_for(&kv->request_scratch);
     struct reply *built = reply->arena != NULL ? reply : &unasked;
+    size_t room = built == reply ? reply->bytes_left : 0;
+    size_t lent = room < REPLY_MEMORY ? REPLY_MEMORY - room : 0;
     ProtobufCMessage *res = NULL;
     enum api_status status;
 
-    unasked.content_left = LIMIT_REQUEST_REPLY;
+    built->bytes_left = room + lent;
+    built->is_recorded = true;
     status = execute(kv, attempt->cmd, built, &res);
     if (status == API_OK) {
         record_reply(kv, attempt, built->too_large ? NULL : res);
     } else if (status != API_LEASE_EXIST || !attempt->id.picks_lease) {
         record(kv, attempt, RESULT_ERROR, slice_str(api_status_text(status)));
     }
-    *out = built == reply ? res : NULL;
+    built->too_large |= built->bytes_left < lent;
+    *out = built == reply && !reply->too_large ? res : NULL;
     return status;
 }
 
