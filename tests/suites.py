@@ -91,10 +91,9 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
-    "cluster/flow", "cluster/hostile", "cluster/key_rotation", "cluster/recovery", "cluster/runbooks",
-    "cluster/sharing",
-    "cluster/space",
-    "cluster/watch_streams", "interop/mirror", "lib/go", "lib/python", "lint",
+    "cluster/flow", "cluster/hostile", "cluster/key_rotation", "cluster/recovery",
+    "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
+    "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
 

@@ -177,7 +177,7 @@ static enum exit_code store(struct job *job, struct err *err)
     if (code != EXIT_OK) {
         err_prefix(err, err->code,
                    "incomplete after %" PRIu64
-                   " of %zu keys; the command can be repeated",
+                   " of %zu keys; the command can be repeated once the cause is fixed",
                    job->done, job->n);
         return code;
     }
@@ -267,7 +267,8 @@ const struct command command_load = {
         "(exit code 3), or if a key has another value or needs a lease that does\n"
         "not exist (exit code 4). Lock and election entries are always skipped.\n\n"
         "Up to 128 keys and 1.5 MiB are written atomically. A larger file takes\n"
-        "several transactions; if the command is interrupted, repeat it.\n\n"
+        "several transactions; if the command is interrupted, repeat it. --dry-run\n"
+        "does not check write permission or quotas.\n\n"
         "Examples:\n"
         "  kvctl load .env --prefix /app --dry-run\n"
         "  consul kv export app/ | kvctl load - --prefix /\n"

@@ -187,6 +187,10 @@ static enum exit_code run_set(struct session *session, const void *values,
         return EXIT_ARGUMENTS;
     }
     request.prefix = binary_of(slice_str(args[0]));
+    if (request.prefix.len > 0 && request.prefix.data[request.prefix.len - 1] == '*') {
+        fprintf(stderr, "Warning: a prefix has no wildcards; this quota covers only keys "
+                        "that contain the \"*\". Omit it to cover all keys.\n");
+    }
     rc = session_call(session, &client_set_quota, &request.base, &res, err);
     if (rc == 0) {
         print_quotas(&session->printer, res->header, &res->quota, res->quota != NULL);

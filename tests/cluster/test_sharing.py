@@ -80,6 +80,8 @@ class Sharing(unittest.TestCase):
             kvctl.must([member], "quota", "delete", "/a/")
             member.client.put(b"/a/3", LARGE)
             self.assert_fails(member, "no quota has exactly this prefix", "quota", "delete", "/a/")
+            self.assertIn("no wildcards",
+                          kvctl.run([member], "quota", "set", "/b/*", "--keys", "1").stderr)
             self.assert_fails(member, "specify --bytes", "quota", "set", "/a/")
             for size in ("0", "-1", "1.5GB", "10M", "", "99999999999GiB"):
                 self.assert_fails(member, "--bytes", "quota", "set", "/a/", "--bytes=" + size)

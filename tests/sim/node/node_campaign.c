@@ -79,6 +79,22 @@ static void print_usage(void)
     fputs("\n", stderr);
 }
 
+static bool choose_plant(struct campaign *campaign, const char *name)
+{
+    for (size_t i = 0; i < ARRAY_LEN(plants); i++) {
+        if (strcmp(name, plants[i].name) == 0) {
+            campaign->planted = true;
+            campaign->options.log_plants = plants[i].log_plants;
+            campaign->options.kv_plants = plants[i].kv_plants;
+            campaign->options.mix = plants[i].mix;
+            campaign->options.forgets_sync = plants[i].forgets_sync;
+            campaign->options.changes |= plants[i].changes;
+            campaign->options.producers |= plants[i].producers;
+        }
+    }
+    return campaign->planted;
+}
+
 static bool parse(struct campaign *campaign, int argc, char **argv)
 {
     static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
@@ -125,18 +141,7 @@ static bool parse(struct campaign *campaign, int argc, char **argv)
             campaign->options.verbose = true;
             break;
         case 'p':
-            for (size_t i = 0; i < ARRAY_LEN(plants); i++) {
-                if (strcmp(optarg, plants[i].name) == 0) {
-                    campaign->planted = true;
-                    campaign->options.log_plants = plants[i].log_plants;
-                    campaign->options.kv_plants = plants[i].kv_plants;
-                    campaign->options.mix = plants[i].mix;
-                    campaign->options.forgets_sync = plants[i].forgets_sync;
-                    campaign->options.changes |= plants[i].changes;
-                    campaign->options.producers |= plants[i].producers;
-                }
-            }
-            if (!campaign->planted) {
+            if (!choose_plant(campaign, optarg)) {
                 return false;
             }
             break;
