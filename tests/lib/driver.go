@@ -8,6 +8,7 @@ import (
 	"io"
 	"log"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -96,6 +97,10 @@ func run(client *kvd.Client, c command) (any, error) {
 			return 0, err
 		}
 		return res.Header.Revision, nil
+	case "rewrite": // the response contains the value eight times
+		ops := slices.Repeat([]clientv3.Op{clientv3.OpGet(c.Key)}, 8)
+		_, err := keys.Txn(ctx).Then(append(ops, clientv3.OpPut(c.Key, c.Value))...).Commit()
+		return nil, err
 	}
 	panic("unknown command " + c.Op)
 }

@@ -27,6 +27,9 @@ def run(client, locks, op, key="", value="", lock="", timeout=60, **options):
         return keys.put(key, value, timeout=timeout)
     if op == "delete":
         return keys.delete(key, timeout=timeout)
+    if op == "rewrite":  # the response contains the value eight times
+        operations = [kvd.Get(key)] * 8 + [kvd.Put(key, value)]
+        return keys.txn(success=operations, timeout=timeout).revision
     assert op == "create", op
     done = keys.txn([kvd.Compare(key, "version", "==", 0)], [kvd.Put(key, value)], timeout=timeout)
     return done.revision if done.succeeded else 0

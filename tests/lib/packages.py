@@ -91,7 +91,7 @@ class Behavior:
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster("packages")
+        cls.cluster = Cluster("packages", options={"--max-response-bytes": str(8 << 20)})
         cls.addClassCleanup(cls.cluster.close)
         cls.members = cls.cluster.start_and_wait().members
         await_request_ids(cls.members)
@@ -250,6 +250,14 @@ class Behavior:
         driver = self.lose_reply(member, lambda: not reader.get(b"retried-put"), "delete",
                                  "retried-put", others=others)
         self.assertEqual(driver.receive(), 1)
+
+    def test_a_write_whose_response_is_dropped_is_reported_as_applied(self):
+        driver = self.driver()
+        driver("put", "large", value="v" * 1_200_000)
+        with self.fails("applied"):
+            driver("rewrite", "large", value="small")
+        stored = self.members[0].client.get(b"large")
+        self.assertEqual((stored.version, stored.value), (2, b"small"))
 
     def test_a_timeout_is_an_unknown_outcome_only_if_the_write_was_sent(self):
         with self.fails("timeout"):

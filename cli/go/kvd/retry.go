@@ -33,6 +33,7 @@ var temporaryRejections = []string{
 	overloaded, oldCluster, "etcdserver: no leader", "etcdserver: not leader",
 	"etcdserver: rpc not supported for learner", "etcdserver: corrupt cluster",
 	"kvd: this member is fetching the state", "kvd: the disk is full",
+	"kvd: this member cannot load the keys",
 }
 
 func statusOf(err error) *status.Status {

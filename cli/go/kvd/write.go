@@ -20,6 +20,9 @@ import (
 // requestIDAge is the time for which new request IDs are derived from the same one.
 const requestIDAge = 5 * time.Second
 
+// replyDropped begins the errors of a write that was applied. Earlier kvd versions send the second.
+var replyDropped = []string{"kvd: the write was applied", "kvd: the reply is larger"}
+
 var errNotRetried = errors.New("kvd: not retried, because the cluster does not support request IDs")
 
 // newRequestID returns an unused ID, or an empty string if the member does not support them.
@@ -103,7 +106,7 @@ func (c *Client) write(ctx context.Context, method, fence string, req, res any, 
 			append(slices.Clip(opts), grpc.Peer(&reached), grpc.PerRPCCredentials(sent))...)
 		switch code := statusOf(err).Code(); {
 		case err == nil:
-		case code == codes.AlreadyExists || begins(err, "kvd: the reply is larger"):
+		case code == codes.AlreadyExists || begins(err, replyDropped...):
 			applied = true
 		case begins(err, "grpc: received message larger"):
 			inDoubt = true // the text is the same for the server's limit and for the client's

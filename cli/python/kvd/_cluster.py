@@ -43,6 +43,8 @@ _NOT_APPLIED = (
     "kvd: this member is fetching the state", "kvd: the disk is full",
     "failed to connect to all addresses", "DNS resolution failed",
 )
+# The write was applied. Earlier kvd versions send the second message.
+_REPLY_DROPPED = ("kvd: the write was applied", "kvd: the reply is larger")
 _LOGIN_NEEDED = ("etcdserver: invalid auth token", "etcdserver: revision of auth store is old",
                  "etcdserver: user name is empty")
 _FROM_SERVER = ("etcdserver:", "kvd:", "auth:", "grpc:")
@@ -140,8 +142,7 @@ class _Write:
         try:
             return attempt.call(self.method, self.request, metadata)
         except Failure as failure:
-            if failure.code == Code.ALREADY_EXISTS or \
-                    failure.message.startswith("kvd: the reply is larger"):
+            if failure.code == Code.ALREADY_EXISTS or failure.message.startswith(_REPLY_DROPPED):
                 raise ReplyLost(failure.message) from None
             if failure.in_doubt and not self.request_id:
                 raise UnknownOutcome(f"{failure}; the cluster does not support request IDs, "
