@@ -390,6 +390,13 @@ static bool choose_id(struct call *call)
     return true;
 }
 
+/* A member gives up the hold of an Acquire at the call's deadline. One that was paused or
+ * cut off would do so after the client has left it and received the grant elsewhere. */
+static int64_t timeout_to_send(const struct client_method *method, int64_t left_ms)
+{
+    return method == &client_lock_acquire ? -1 : left_ms;
+}
+
 static void send_request(struct call *call, struct link *link, int64_t left_ms)
 {
     const struct client_method *method = call->request->method;
@@ -397,7 +404,7 @@ static void send_request(struct call *call, struct link *link, int64_t left_ms)
     buf_clear(call->reply);
     call->stream.request_id = !call->asks && call->id[0] != '\0' ? call->id : NULL;
     if (!stream_start(&call->stream, link, call->asks ? REQUEST_IDS_PATH : method->path,
-                      left_ms, !method->repeatable)) {
+                      timeout_to_send(method, left_ms), !method->repeatable)) {
         io_leave(call->io, link);
         io_want(call->io, &call->want);
         return;

@@ -62,6 +62,7 @@ struct script_server {
     bool issues_ids; /* else NewRequestID is unimplemented, as in etcd */
     size_t n_issued;
     char ids[SCRIPT_IDS][LIMIT_REQUEST_ID + 1]; /* of the first calls; "": none */
+    int64_t timeout_ns;                         /* of the last call; -1: none */
     size_t step;
     bool hang_up; /* after what is queued */
     bool mute;    /* nothing more is sent */
@@ -93,6 +94,7 @@ static void script_called(void *owner, struct wire_call *call,
     if (s->n_calls < SCRIPT_IDS && md->request_id != NULL) {
         snprintf(s->ids[s->n_calls], sizeof(s->ids[0]), "%s", md->request_id);
     }
+    s->timeout_ns = md->timeout_ns;
     s->n_calls += !script_asks_id(call);
 }
 

@@ -5,6 +5,7 @@
 
 #include "cli/lib/client.h"
 #include "cli/lib/socket.h"
+#include "lock.pb-c.h"
 #include "rpc.pb-c.h"
 #include "script_server.h"
 #include "tests/unit/time_limit.h"
@@ -691,4 +692,28 @@ Test(client, a_write_in_doubt_stays_unknown_when_later_attempts_are_rejected)
     script_stop(&a);
     /* On a stalled machine, the deadline can pass before the first attempt. */
     cr_assert(rc == ERR_UNKNOWN || (rc == ERR_TIMEOUT && a.n_calls == 0), "%s", err.text);
+}
+
+/* At the deadline, a member that was paused would release the hold that another member
+ * has granted since. */
+Test(client, the_deadline_of_an_acquire_is_not_sent)
+{
+    Kvd__V1__AcquireRequest request = KVD__V1__ACQUIRE_REQUEST__INIT;
+    Kvd__V1__AcquireResponse *res;
+    struct client *client;
+
+    script_start(&a, SCRIPT({SCRIPT_HANG_UP}));
+    script_start(&b, SCRIPT({SCRIPT_ANSWER}));
+    client = client_of(a.port, b.port);
+
+    cr_assert_eq(
+        client_call(client, &client_lock_acquire, &request.base, &arena, &res, &err), 0,
+        "%s", err.text);
+    cr_assert_eq(get(client), 0, "%s", err.text);
+
+    finish(client);
+    script_stop(&a);
+    script_stop(&b);
+    cr_assert_eq(a.timeout_ns, -1);
+    cr_assert_gt(b.timeout_ns, 0);
 }
