@@ -106,6 +106,29 @@ Test(requests, an_error_is_replayed_after_its_cause_is_gone)
                  API_KEY_NOT_FOUND);
 }
 
+Test(requests, a_quota_neither_rejects_a_replay_nor_admits_a_rejected_write_later)
+{
+    Kvd__V1__SetQuotaRequest quota = KVD__V1__SET_QUOTA_REQUEST__INIT;
+    const char *applied = new_id();
+    const char *rejected = new_id();
+
+    quota.prefix = bytes_of(&fx, "q/");
+    quota.keys_limit_case = KVD__V1__SET_QUOTA_REQUEST__KEYS_LIMIT_MAX_KEYS;
+    quota.max_keys = 1;
+    cr_assert_eq(run_once(NULL, KVD__COMMAND__COMMAND__REQUEST_SET_QUOTA, &quota),
+                 API_OK);
+    cr_assert_eq(put_once(applied, "q/a", "v"), API_OK);
+    cr_assert_eq(put_once(rejected, "q/b", "v"), API_PREFIX_QUOTA);
+    cr_assert_eq(run_once(NULL, KVD__COMMAND__COMMAND__REQUEST_DELETE_RANGE,
+                          delete_new(&fx, "q/a", NULL)),
+                 API_OK);
+
+    cr_assert_eq(put_once(rejected, "q/b", "v"), API_PREFIX_QUOTA);
+    cr_assert_eq(put_once(new_id(), "q/b", "v"), API_OK);
+    cr_assert_eq(put_once(applied, "q/a", "v"), API_OK);
+    expect(&fx, "put @2");
+}
+
 Test(requests, a_member_may_try_another_lease_id_of_its_own_choice)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
