@@ -126,11 +126,12 @@ class Tls(unittest.TestCase):
         member = cluster.members[0]
         with SecureClient(member.endpoint, cluster.pki, name=None) as client:
             with self.assertRaises(Failed):
-                client.get(b"key", timeout=2)
-        with socket.create_connection(("127.0.0.1", member.client_port), 5) as plain:
+                client.get(b"key", timeout=60)
+        with socket.create_connection(("127.0.0.1", member.client_port), 60) as plain:
             plain.sendall(b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n")
             self.assertIn(b"this port requires TLS", plain.recv(1000))
-        self.assertIn("did not return a certificate", member.log_text())
+        eventually("the log's thread has written the reason",
+                   lambda: "did not return a certificate" in member.log_text())
 
     def check_certificates(self, cluster):
         """Those of no use are refused on both ports; a good one for clients is none of a
