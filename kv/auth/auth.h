@@ -53,6 +53,9 @@ bool kv_auth_find_user(const struct kv *kv, const char *name, struct kv_auth_use
 bool kv_auth_is_admin(const struct kv *kv, const char *user);
 bool kv_auth_has_role(const struct kv *kv, const char *user, const char *role);
 
+/* The number of leases that a user owns; 0 while lease ownership is off. */
+size_t kv_auth_leases_owned(const struct kv *kv, const char *user);
+
 /* ---- what the Auth service answers ----
  * In the arena; headers carry the revision only. Who may ask is the caller's matter. */
 enum api_status kv_auth_status(const struct kv *kv, struct arena *arena,

@@ -17,6 +17,11 @@
 
 #define HEAP_WIDTH 4
 
+struct owner {
+    struct map_link link; /* its hash is the owner */
+    size_t n_leases;      /* never 0 */
+};
+
 void leases_open(struct leases *leases)
 {
     *leases = (struct leases){
@@ -25,6 +30,48 @@ void leases_open(struct leases *leases)
         .first_row = 1,
     };
     leases->buckets = mem_zero(sizeof(leases->buckets[0]));
+}
+
+static struct owner *find_owner(const struct leases *leases, uint64_t id)
+{
+    struct map_link *link = map_first(&leases->owners, id);
+
+    return link != NULL ? container_of(link, struct owner, link) : NULL;
+}
+
+static void count_owned(struct leases *leases, const struct lease *lease)
+{
+    struct owner *owner = find_owner(leases, lease->owner);
+
+    if (owner == NULL) {
+        owner = mem_zero(sizeof(*owner));
+        map_add(&leases->owners, &owner->link, lease->owner);
+    }
+    owner->n_leases++;
+    leases->n_owned++;
+}
+
+static void uncount_owned(struct leases *leases, const struct lease *lease)
+{
+    struct owner *owner;
+
+    if (lease->owner == 0) {
+        return;
+    }
+    owner = find_owner(leases, lease->owner);
+    CHECK(owner != NULL);
+    leases->n_owned--;
+    if (--owner->n_leases == 0) {
+        map_remove(&leases->owners, &owner->link);
+        free(owner);
+    }
+}
+
+size_t lease_count_owned(const struct kv *kv, uint64_t owner)
+{
+    const struct owner *found = find_owner(&kv->leases, owner);
+
+    return found != NULL ? found->n_leases : 0;
 }
 
 static void lease_free(struct lease *lease)
@@ -36,8 +83,10 @@ static void lease_free(struct lease *lease)
 void leases_close(struct leases *leases)
 {
     for (size_t i = 0; i < leases->n; i++) {
+        uncount_owned(leases, leases->heap[i].lease);
         lease_free(leases->heap[i].lease);
     }
+    map_close(&leases->owners);
     free(leases->buckets);
     free(leases->heap);
     free(leases->changed);
@@ -249,9 +298,10 @@ void lease_set_deadline(struct kv *kv, struct lease *lease, uint64_t deadline_ms
 void lease_set_owner(struct kv *kv, struct lease *lease, uint64_t owner)
 {
     CHECK(owner != 0);
-    kv->leases.n_owned += lease->owner == 0;
+    uncount_owned(&kv->leases, lease);
     kv->meta.lease_sum -= hash_lease(lease);
     lease->owner = owner;
+    count_owned(&kv->leases, lease);
     kv->meta.lease_sum += hash_lease(lease);
     lease_changed(kv, lease);
 }
@@ -272,7 +322,7 @@ void lease_remove(struct kv *kv, struct lease *lease)
         heap_settle(leases, lease->place, last);
     }
     kv->meta.lease_sum -= hash_lease(lease);
-    leases->n_owned -= lease->owner != 0;
+    uncount_owned(leases, lease);
     forget_change(leases, lease);
     if (lease->row != 0) {
         leases->removed = grow(leases->removed, &leases->removed_room, leases->n_removed,

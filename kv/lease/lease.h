@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/map.h"
 #include "kv/key.h"
 
 struct kv;
@@ -44,6 +45,7 @@ struct leases {
     size_t heap_room;
     size_t n;
     size_t n_owned;         /* of these, with an owner */
+    struct map owners;      /* how many each owner has */
     struct lease **changed; /* to be written with the batch */
     size_t n_changed;
     size_t changed_room;
@@ -72,6 +74,9 @@ bool lease_lives(const struct kv *kv, int64_t id);
 
 /* The next one to be due, or NULL. */
 struct lease *lease_first(const struct kv *kv);
+
+/* Includes those that are due. */
+size_t lease_count_owned(const struct kv *kv, uint64_t owner);
 
 /* ---- changed ---- */
 

@@ -4,6 +4,7 @@
 
 #include <xxhash.h>
 
+#include "kv/auth/auth.h"
 #include "kv/kv_private.h"
 #include "kv/sqlite/hash.h"
 
@@ -68,20 +69,26 @@ bool kv_lease_ownership(const struct kv *kv)
 /* ---- owners ---- */
 
 /* Never 0. */
-static uint64_t owner_of(const struct auth_item *user)
+static uint64_t owner_of(struct slice name)
 {
-    return XXH3_64bits(user->name.ptr, user->name.len) | 1;
+    return XXH3_64bits(name.ptr, name.len) | 1;
 }
 
 void lease_owner_assign(struct kv *kv, struct lease *lease)
 {
     if (kv->ownership.enabled && kv->auth.acting != NULL) {
-        lease_set_owner(kv, lease, owner_of(kv->auth.acting));
+        lease_set_owner(kv, lease, owner_of(kv->auth.acting->name));
     }
+}
+
+size_t kv_auth_leases_owned(const struct kv *kv, const char *user)
+{
+    return kv->ownership.enabled ? lease_count_owned(kv, owner_of(slice_str(user))) : 0;
 }
 
 bool lease_owner_allows(const struct kv *kv, const struct lease *lease,
                         const struct auth_item *user)
 {
-    return lease->owner == 0 || !kv->ownership.enabled || lease->owner == owner_of(user);
+    return lease->owner == 0 || !kv->ownership.enabled ||
+           lease->owner == owner_of(user->name);
 }

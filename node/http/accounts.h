@@ -23,7 +23,8 @@ struct account {
     size_t n_watchers;
     size_t watched_bytes; /* of their keys */
     size_t n_commands;    /* that wait for the Raft log */
-    struct list flows;    /* its connections, oldest first */
+    size_t command_bytes;
+    struct list flows; /* its connections, oldest first */
     size_t n_flows;
     struct list long_reads;  /* of which only the first proceeds */
     struct map_link by_user; /* private, as below */

@@ -6,6 +6,7 @@
 #include "node/node_parts.h"
 #include "node/propose/cluster_clock.h"
 #include "node/rpc/calls.h"
+#include "node/rpc/handlers.h"
 
 #define LEASE_TTL 60 /* seconds, of a lease that the member grants */
 
@@ -155,6 +156,9 @@ void etcd_lock_enter(struct call *call, const struct etcd_lock_type *type,
 {
     struct etcd_lock *etcd_lock = arena_zero(&call->arena, sizeof(*etcd_lock));
 
+    if (lease == 0 && !rpc_lease_admit(call)) {
+        return;
+    }
     etcd_lock->call = call;
     etcd_lock->type = type;
     etcd_lock->name = name;

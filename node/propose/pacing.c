@@ -13,6 +13,9 @@
 #define RATIO       8
 #define CLASS_BYTES (LIMIT_WORK_BYTES / RATIO)
 #define TOOK_MS_MAX 1000 /* so that a rest is much shorter than the request timeout */
+#define SIZE_WEIGHT 7    /* so that a backlog has two requests of 1 MiB submitted */
+#define BACKLOG     0    /* indexes of the classes that never rest */
+#define LIGHTEST    1
 
 void pacing_init(struct pacing *pacing)
 {
@@ -22,14 +25,27 @@ void pacing_init(struct pacing *pacing)
     }
 }
 
-struct pacing_class *pacing_class_of(struct pacing *pacing, const struct proposal *op)
+static size_t class_for(uint64_t work)
 {
     size_t i = PACING_CLASSES - 1;
 
-    for (uint64_t below = CLASS_BYTES; i > 0 && op->work <= below; below /= RATIO) {
+    for (uint64_t below = CLASS_BYTES; i > LIGHTEST && work <= below; below /= RATIO) {
         i--;
     }
-    return &pacing->classes[i];
+    return i;
+}
+
+void pacing_weigh(struct proposal *op)
+{
+    if (op->in_backlog) {
+        op->in_backlog = class_for(op->work) == LIGHTEST; /* heavier ones must rest */
+        op->work += SIZE_WEIGHT * op->size;
+    }
+}
+
+struct pacing_class *pacing_class_of(struct pacing *pacing, const struct proposal *op)
+{
+    return &pacing->classes[op->in_backlog ? BACKLOG : class_for(op->work)];
 }
 
 /* The first held command, if there is room for it. */
@@ -93,7 +109,7 @@ void pacing_decided(struct proposals *m, const struct proposal *op)
         return;
     }
     class->submitted -= op->work;
-    if (op->applying_ms != 0 && class != &m->pacing.classes[0]) {
+    if (op->applying_ms != 0 && class > &m->pacing.classes[LIGHTEST]) {
         rest(m, class, op->applying_ms);
     }
 }

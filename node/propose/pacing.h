@@ -3,15 +3,20 @@
  * The work limit bounds one command, but a lease renewal waits for all commands before it
  * in the Raft log. A member therefore submits only a bounded amount of work at a time,
  * and holds further commands back. They wait in classes by size, so that a flood of heavy
- * ones does not hold up light ones. Commands without work are never held. */
+ * ones does not hold up light ones. Commands without work are never held.
+ *
+ * The size of a request also counts as work once its user has PACING_USER_BYTES pending.
+ * Such a backlog has its own class, so it delays no user who writes less. */
 #ifndef KVD_NODE_PROPOSE_PACING_H
 #define KVD_NODE_PROPOSE_PACING_H
 
 #include <stdint.h>
 
+#include "base/limits.h"
 #include "base/list.h"
 
-#define PACING_CLASSES 4
+#define PACING_CLASSES    5
+#define PACING_USER_BYTES (2 * MIB)
 
 struct proposal;
 struct proposals;
@@ -27,6 +32,9 @@ struct pacing {
 };
 
 void pacing_init(struct pacing *pacing);
+
+/* Adds the encoded size of a command in a backlog to its work. */
+void pacing_weigh(struct proposal *op);
 
 struct pacing_class *pacing_class_of(struct pacing *pacing, const struct proposal *op);
 

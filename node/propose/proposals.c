@@ -193,6 +193,7 @@ void proposals_submit(struct proposals *m, struct proposal *op)
     command->epoch = m->options.epoch;
     command->sequence = ++m->last_sequence;
     op->size = protobuf_c_message_get_packed_size(&command->base);
+    pacing_weigh(op);
     op->state = op->work != 0 ? MACHINE_HELD : MACHINE_QUEUED;
     m->submitted = true;
     op->started_ms = env_mono_ms(m->options.env);
@@ -728,6 +729,11 @@ uint64_t proposals_deadline_ms(const struct proposals *m)
 size_t proposals_pending(const struct proposals *m)
 {
     return m->n_ops;
+}
+
+size_t proposals_pending_bytes(const struct proposals *m)
+{
+    return m->bytes;
 }
 
 void proposals_close(struct proposals *m)

@@ -61,6 +61,7 @@ struct proposal {
     uint64_t max_delay_ms;
     void (*applying)(struct proposal *op); /* before the response is built; may be NULL */
     bool over_share; /* its user has too many commands pending: it is rejected */
+    bool in_backlog; /* its user has PACING_USER_BYTES pending: it is paced */
     uint64_t work;   /* kv_estimate_work; 0: it is not paced. Reset when it is decided. */
     enum proposal_state state;
     uint64_t started_ms;
@@ -159,5 +160,6 @@ uint64_t proposals_timeout_ms(const struct proposals *m);
 uint64_t proposals_busy_ms(const struct proposals *m);
 uint64_t proposals_deadline_ms(const struct proposals *m);
 size_t proposals_pending(const struct proposals *m);
+size_t proposals_pending_bytes(const struct proposals *m);
 
 #endif

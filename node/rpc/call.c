@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "node/node_parts.h"
 #include "node/propose/own_command.h"
+#include "node/propose/pacing.h"
 #include "node/rpc/audit_call.h"
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
@@ -456,6 +457,7 @@ static void on_applied(struct proposal *op, enum api_status status,
 
     call->proposing = false;
     call->account->n_commands--;
+    call->account->command_bytes -= op->size;
     call->is_applied = status == API_OK || status == API_RESPONSE_TOO_LARGE;
     call->arena.reply_max = call->node->calls.response_max;
     call->times.ready_ms = op->applying_ms;
@@ -469,6 +471,14 @@ static void on_applied(struct proposal *op, enum api_status status,
         call->applied(call, status, response);
     }
     call_drop(call);
+}
+
+static bool has_share(const struct account *account, const struct proposals *proposals)
+{
+    return account_may_grow(account, account->n_commands, proposals_pending(proposals),
+                            LIMIT_PENDING_CALLS) &&
+           account_may_grow(account, account->command_bytes,
+                            proposals_pending_bytes(proposals), LIMIT_PENDING_BYTES);
 }
 
 void call_propose(struct call *call, ProtobufCMessage *request,
@@ -485,9 +495,9 @@ void call_propose_delayed(struct call *call, ProtobufCMessage *request,
 {
     struct account *account = call_account(call);
 
-    call->op.over_share =
-        !account_may_grow(account, account->n_commands++,
-                          proposals_pending(call->node->proposals), LIMIT_PENDING_CALLS);
+    call->op.over_share = !has_share(account, call->node->proposals);
+    call->op.in_backlog =
+        account->user != NULL && account->command_bytes >= PACING_USER_BYTES;
     command_set_request(&call->command, request);
     authz_fill(call, &call->arena, &call->client);
     call->command.client = &call->client;
@@ -506,6 +516,8 @@ void call_propose_delayed(struct call *call, ProtobufCMessage *request,
     call->holds++;
     call->proposing = true;
     proposals_submit(call->node->proposals, &call->op);
+    account->n_commands++;
+    account->command_bytes += call->op.size;
     if (call->deadline_ms <= env_mono_ms(call->node->env)) {
         call_end_late(call);
     }

@@ -2,6 +2,8 @@
 #ifndef KVD_NODE_RPC_HANDLERS_H
 #define KVD_NODE_RPC_HANDLERS_H
 
+#include <stdbool.h>
+
 struct call;
 
 /* rpc.c */
@@ -22,6 +24,8 @@ void rpc_lease_grant(struct call *call);
 void rpc_lease_keep_alive(struct call *call);
 void rpc_lease_time_to_live(struct call *call);
 void rpc_lease_leases(struct call *call);
+/* False: the user owns too many leases to get another, and the call has failed. */
+bool rpc_lease_admit(struct call *call);
 
 /* rpc_cluster.c */
 void rpc_member_list(struct call *call);

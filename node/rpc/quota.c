@@ -23,6 +23,10 @@
  * less, in small puts with a lease. */
 #define GRACE_SHARE 16
 
+/* A user's leases get the same shares. Each counts as more than it takes on disk or in
+ * memory. */
+#define OWNED_LEASE_BYTES 256
+
 /* ---- what requests need ---- */
 
 static struct quota_need judge(size_t bytes, bool leased)
@@ -129,6 +133,15 @@ Kvd__Command__QuotaSpace *quota_space(const struct quota *quota, const struct kv
         space->grace_bytes = (uint64_t)i64_min(max, reserve) / GRACE_SHARE;
     }
     return space;
+}
+
+size_t quota_leases_max(const struct quota *quota, const struct kv_stats *stats)
+{
+    int64_t max = quota->config->quota_bytes;
+    int64_t bytes = i64_max(max - stats->db_bytes_in_use, 0) / HISTORY_SHARE +
+                    i64_min(max, (int64_t)LIMIT_QUOTA_RESERVE) / GRACE_SHARE;
+
+    return max == 0 ? SIZE_MAX : (size_t)i64_max(bytes / OWNED_LEASE_BYTES, 1);
 }
 
 void quota_look(struct quota *quota, const struct kv_stats *stats)

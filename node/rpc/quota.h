@@ -48,6 +48,9 @@ enum api_status quota_ask(struct quota *quota, const struct kv_stats *stats,
 Kvd__Command__QuotaSpace *quota_space(const struct quota *quota, const struct kv *kv,
                                       const struct kv_stats *stats, struct arena *arena);
 
+/* How many leases one user may own, given this member's free space. At least 1. */
+size_t quota_leases_max(const struct quota *quota, const struct kv_stats *stats);
+
 /* Raises or clears the alarm. Call once per loop iteration. */
 void quota_look(struct quota *quota, const struct kv_stats *stats);
 bool quota_is_exceeded(const struct quota *quota);

@@ -4,10 +4,12 @@
  * behind a read gate, on any member. A keep-alive that comes too late is answered with
  * TTL 0; when it cannot be said whether a lease was renewed, the stream ends with the
  * reason and the client asks another member. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "kv/auth/auth.h"
 #include "kv/kv.h"
 #include "node/config/config.h"
 #include "node/node_parts.h"
@@ -44,6 +46,27 @@ static void granted_free_id(struct call *call, enum api_status status,
     }
 }
 
+bool rpc_lease_admit(struct call *call)
+{
+    struct node *node = call->node;
+    size_t max = quota_leases_max(&node->quota, &node->upkeep.stats);
+    size_t owned = kv_auth_is_admin(node->kv, call->user) || call->user == NULL
+                       ? 0
+                       : kv_auth_leases_owned(node->kv, call->user);
+    char text[160];
+
+    if (owned < max) {
+        return true;
+    }
+    limits_refuse(&node->metrics.limits, LIMIT_KIND_SPACE);
+    (void)snprintf(text, sizeof(text),
+                   "kvd: too many leases: this user owns %zu, and the free space allows "
+                   "%zu; revoke leases or free space",
+                   owned, max);
+    call_fail_text(call, GRPC_RESOURCE_EXHAUSTED, text);
+    return false;
+}
+
 void rpc_lease_grant(struct call *call)
 {
     Etcdserverpb__LeaseGrantRequest *req =
@@ -58,6 +81,9 @@ void rpc_lease_grant(struct call *call)
     }
     if (status != API_OK) {
         call_fail(call, status);
+        return;
+    }
+    if (!rpc_lease_admit(call)) {
         return;
     }
     if (req->ttl < ttl_min(node->config)) {

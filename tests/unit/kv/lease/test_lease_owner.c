@@ -141,6 +141,23 @@ Test(lease_owner, owners_survive_the_rewriting_of_lease_rows_which_stay_bounded)
     }
 }
 
+Test(lease_owner, the_leases_of_each_owner_are_counted)
+{
+    grant_to("ann", 1);
+    set_ownership(true);
+    grant_to("ann", 2);
+    grant_to("ann", 3);
+    grant_to("bob", 4);
+    cr_expect_eq(kv_auth_leases_owned(fx.kv, "ann"), 2);
+    cr_expect_eq(run_revoke(&fx, 4), API_OK);
+
+    fixture_reopen(&fx);
+    cr_expect_eq(kv_auth_leases_owned(fx.kv, "ann"), 2);
+    cr_expect_eq(kv_auth_leases_owned(fx.kv, "bob"), 0);
+    set_ownership(false);
+    cr_expect_eq(kv_auth_leases_owned(fx.kv, "ann"), 0);
+}
+
 Test(lease_owner, the_setting_needs_cluster_version_6)
 {
     fixture_close(&fx);
