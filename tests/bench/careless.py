@@ -74,12 +74,15 @@ class Team:
             threading.Thread(target=run, args=(channel,), daemon=True).start()
 
     def transactions(self):
-        """The put sends the sorted reads through the Raft log, so every member runs them."""
-        newest = etcdrpc.RequestOp(request_range=etcdrpc.RangeRequest(
-            limit=1, keys_only=True, sort_target="MOD", sort_order="DESCEND", **DATA))
+        """The put sends the sorted reads through the Raft log, so every member runs them. One
+        read is within kvd's work limit and is paced; 127 exceed it and are rejected."""
+        largest = etcdrpc.RequestOp(request_range=etcdrpc.RangeRequest(
+            limit=1, keys_only=True, sort_target="VALUE", sort_order="DESCEND", **DATA))
         put = etcdrpc.RequestOp(request_put=etcdrpc.PutRequest(key=PREFIX + b"done"))
-        request = etcdrpc.TxnRequest(success=[newest] * (TXN_OPS - 1) + [put])
-        self.repeat(3, "Txn", lambda: request)
+        allowed = etcdrpc.TxnRequest(success=[largest, put])
+        excessive = etcdrpc.TxnRequest(success=[largest] * (TXN_OPS - 1) + [put])
+        self.repeat(3, "Txn", lambda: allowed)
+        self.repeat(3, "Txn", lambda: excessive)
 
     def watches(self):
         """curl creates them: Python's gRPC would need longer than the measurement."""

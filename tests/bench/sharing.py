@@ -25,6 +25,8 @@ from cluster import Cluster
 from wire import find, message
 
 MEMORY_MIB = 512
+# What kvd derives from a cgroup with that limit.
+CAPPED = {"--max-response-bytes": "128MiB", "--max-user-calls": "16384"}
 STORE_BYTES = 256 << 20
 QUOTA = ("--bytes", str(64 << 20), "--keys", "100000")
 DATA_KEYS = 32768
@@ -237,6 +239,7 @@ def sharing(kind, with_data=False):
     def run(system, program, arguments):
         options = {"--bcrypt-cost": "4", "--quota-backend-bytes": str(STORE_BYTES)}
         is_kvd, seconds = system == "kvd", 2 * arguments.seconds
+        options.update(CAPPED if is_kvd else {})
         with Cluster("sharing", arguments.members, options, program) as cluster:
             members = cluster.start_and_wait().members
             if is_kvd:
