@@ -26,6 +26,7 @@ WATCH = "etcdserverpb.Watch/Watch"
 PREFIX, PREFIX_END = b"w/", b"w0"
 KEYS = [b"w/%02d" % number for number in range(30)]
 VALUE_BYTES, LARGE_VALUE_BYTES = 1000, 30000
+RING_MIB = 16  # LIMIT_WATCH_RING
 WRITERS = 3
 PACE_SECONDS = 0.01
 PROGRESS_SECONDS = 0.3
@@ -182,6 +183,13 @@ class WatchStreams(unittest.TestCase):
                    lambda: sum(writer.writes for writer in writers) >= goal,
                    NEW_LEADER_SECONDS)
 
+    def overrun_ring(self, client):
+        """A watcher survives a compaction while its events are in the member's ring. The random
+        writes may or may not displace them; these, with their previous values, always do."""
+        for _ in range(RING_MIB // 2 + 1):
+            client.put(PREFIX + b"!large", bytes(1 << 20), timeout=60)
+        client.delete(PREFIX + b"!large")
+
     def stop(self, writers):
         for writer in writers:
             writer.stopping.set()
@@ -226,6 +234,7 @@ class WatchStreams(unittest.TestCase):
                 one.awake.clear()
             self.wait_writes(writers, 300)
             slow[0].awake.set()
+            self.overrun_ring(clients[0])
             for _ in range(2):
                 self.wait_writes(writers, 150)
                 revision = current_revision(clients[0])
@@ -234,6 +243,8 @@ class WatchStreams(unittest.TestCase):
                 for writer in writers:
                     writer.paused = True
                 history.read_to(clients, revision)
+                eventually("those who read have passed revision %d" % revision, lambda: all(
+                    one.seen.next > revision for one in self.watchers[:10]), CATCH_UP_SECONDS)
                 for writer in writers:
                     writer.paused = False
                 cluster.members[1].client.compact(revision)
