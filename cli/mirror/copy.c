@@ -19,6 +19,8 @@ struct copy {
     struct lines lines;
     struct arena arena; /* of one key */
     uint64_t written;
+    uint64_t n_visited;
+    uint64_t n_pages; /* of the source, when it was last confirmed */
 };
 
 struct copy_job {
@@ -126,9 +128,13 @@ static int visit(void *owner, const Mvccpb__KeyValue *from, const Mvccpb__KeyVal
     int rc = 0;
 
     m->report.compared += from != NULL;
-    if (m->report.compared % KEYS_PER_TICK == 0) {
+    if (++copy->n_visited % KEYS_PER_TICK == 0) {
         rc = pool_failed(m->pool) != 0 ? pool_wait(m->pool, err) : mirror_tick(m, err);
-        rc = rc == 0 ? continuity_confirm(m, 0, err) : rc;
+    }
+    if (rc == 0 && copy->n_pages != m->from.n_pages) {
+        /* A page from a replaced source would delete the remaining keys. */
+        copy->n_pages = m->from.n_pages;
+        rc = continuity_confirm(m, INT64_MAX, err);
     }
     return rc == 0 ? compare(copy, from, to, err) : rc;
 }

@@ -41,6 +41,7 @@ static int turn_page(struct cursor *c, struct err *err)
     int rc = pages_next(&c->pages, &c->page, err);
 
     c->at = 0;
+    c->side->n_pages += c->page != NULL;
     if (rc != 0) {
         rc = side_page_code(rc, err);
         return err_prefix(err, rc, "%s", c->side->role);

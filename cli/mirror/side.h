@@ -32,6 +32,7 @@ struct side {
     uint64_t cluster; /* cluster ID; this and the next two are from the last response */
     uint64_t member;
     int64_t revision;
+    uint64_t n_pages; /* that diff_run has read */
 };
 
 /* The session must be configured and must outlive the side. */

@@ -4,10 +4,13 @@
 With SECONDS more than 0 the sides are also written to and killed for so long.
 """
 
+import contextlib
 import os
 import random
+import select
 import shutil
 import signal
+import socket
 import subprocess
 import threading
 import time
@@ -147,6 +150,40 @@ class Writers:
         self.over.set()
         for thread in self.threads:
             thread.join()
+
+
+class Switch:
+    """An address that leads to one side until a client sends the marker, then to another."""
+
+    def __init__(self, first, marker, second):
+        self.side, self.marker, self.second = first, marker, second
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.url = "http://127.0.0.1:%d" % self.listener.getsockname()[1]
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        with self.listener, contextlib.suppress(OSError):
+            while True:
+                client, _ = self.listener.accept()
+                threading.Thread(target=self.relay, args=(client,), daemon=True).start()
+
+    def relay(self, client):
+        side, sent = self.side, b""
+        host, port = side.member.client_url.split("//")[1].split(":")
+        with client, contextlib.suppress(OSError), \
+                socket.create_connection((host, int(port))) as server:
+            while True:
+                sender = select.select([client, server], [], [])[0][0]
+                data = sender.recv(65536)
+                sent += data if sender is client else b""
+                if self.marker in sent:
+                    self.side = self.second
+                if not data or side is not self.side:
+                    return
+                (server if sender is client else client).sendall(data)
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
 
 
 class Mirror:
@@ -417,6 +454,36 @@ class FromEtcd(unittest.TestCase):
                 self.expect_divergence(mirror, kept)
         with Mirror(source, target, "--replace") as mirror:
             mirror.wait_equal()
+
+    def test_another_history_in_the_middle_of_a_copy_deletes_nothing(self):
+        source, target = self.sides
+        rebuilt = Side(self.id().split(".", 1)[1] + "-rebuilt", self.servers[0])
+        self.addCleanup(rebuilt.close)
+        rebuilt.cluster.wait_ready()
+        for side in self.sides:
+            side.puts([(b"k/%03d" % number, b"") for number in range(100)])
+        while rebuilt.revision() <= source.revision():
+            rebuilt.put(b"a")
+        kept = target.keys()
+        switch = Switch(source, b"k/063\0", rebuilt)  # where the second page begins
+        self.addCleanup(switch.close)
+        done = kvctl.run([target.member], "mirror", "--from", switch.url, "--once", "--replace")
+        self.assertIs(switch.side, rebuilt, done.stderr)
+        self.assertEqual(len(target.keys()), len(kept), done.stderr)
+        self.assertEqual(done.returncode, 4, done.stderr)
+
+    def test_a_cutover_moves_a_lease_with_large_values(self):
+        """Together they exceed the work limit of one transaction."""
+        source, target = self.sides
+        lease = source.grant(300)
+        for number in range(17):
+            source.put(b"large/%d" % number, bytes([number]) * (1 << 20), lease)
+        with Mirror(source, target) as mirror:
+            eventually("all are copied", lambda: len(target.ttl(lease).keys) == 17, 120)
+            self.assertGreater(target.ttl(lease).grantedTTL, 300)
+            self.must(mirror, "mirror cutover")
+            self.assertEqual(target.ttl(lease).grantedTTL, 300)
+            self.assertEqual(len(target.ttl(lease).keys), 17)
 
     def test_no_delete_is_lost_after_a_cutover(self):
         source, target = self.sides
