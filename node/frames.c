@@ -13,6 +13,9 @@ void frames_hear(struct node *node, uint64_t from, const struct link_frame *fram
     } else if (frame->type == LINK_STATE_HASH) {
         const Kvd__Peer__StateHash *point = message;
 
+        if (point->applied_index == 0) {
+            state_check_emptied(&node->state_check, from);
+        }
         state_check_receive(&node->state_check, from, point->vote_index,
                             point->vote_hash);
         state_check_receive(&node->state_check, from, point->applied_index, point->hash);

@@ -156,6 +156,15 @@ void state_check_receive(struct state_check *d, uint64_t from, uint64_t index,
     }
 }
 
+void state_check_emptied(struct state_check *d, uint64_t from)
+{
+    const struct member *member = membership_find(d->members, from);
+
+    if (member != NULL && d->verdicts[member->place] != DIVERGE_AGREES) {
+        state_check_forget(d, 1u << member->place);
+    }
+}
+
 uint64_t state_check_heard(const struct state_check *d, const struct member *member)
 {
     unsigned n = d->n_votes[member->place];

@@ -59,6 +59,10 @@ void state_check_record(struct state_check *d, uint64_t index, uint64_t hash);
 void state_check_receive(struct state_check *d, uint64_t from, uint64_t index,
                          uint64_t hash);
 
+/* The member has no state, because its database was deleted. If the old one differed,
+ * that no longer keeps this member from serving and from sending it a snapshot. */
+void state_check_emptied(struct state_check *d, uint64_t from);
+
 /* The applied index that the member last reported, or 0 if unknown. */
 uint64_t state_check_heard(const struct state_check *d, const struct member *member);
 

@@ -335,3 +335,27 @@ Test(snapshot_install, a_kill_at_any_moment_of_it_is_harmless, .timeout = 120)
     assert_has(number, PAIRS - 1);
     assert_equal();
 }
+
+/* The procedure of docs/data-corruption.md, when the log no longer begins at entry 1. */
+Test(snapshot_install, deleting_the_wrong_database_ends_a_tie)
+{
+    uint32_t good = leader_number();
+    uint32_t bad = follower();
+    uint32_t absent = 6 - good - bad;
+
+    kill_member(absent);
+    put_some(good, 0);
+    kv_set_plants(members[bad].node->kv, KV_PLANT_LOSES_NEXT);
+    cr_assert_eq(put("lost", "value"), GRPC_OK, "%s", answer_text);
+    run_ms(15000);
+    cr_assert(state_check_stops(&members[good].node->state_check));
+
+    kill_member(bad);
+    lose_database(bad);
+    start_member(bad);
+    run_ms(15000);
+    cr_assert_eq(fetches(bad), 1);
+    start_member(absent);
+    run_ms(15000);
+    assert_equal();
+}
