@@ -162,4 +162,8 @@ bool node_member_rot(struct node_member *member, struct sim_rng *rng);
  * clients still read correct data. At most once per cluster; false if it did not. */
 bool node_member_diverge(struct node_member *member);
 
+/* Acts as the operator if no majority can outvote the diverged member: deletes its
+ * database, as docs/data-corruption.md says. Otherwise does nothing. */
+void node_cluster_break_tie(struct node_cluster *cluster);
+
 #endif

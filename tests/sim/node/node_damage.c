@@ -53,15 +53,11 @@ static struct state_files list_files(struct node_member *member)
     return files;
 }
 
-bool node_member_lose_state(struct node_member *member)
+static bool delete_state(struct node_member *member)
 {
     struct disk *disk = sim_disk_as_disk(member->disk);
-    struct state_files files;
+    struct state_files files = list_files(member);
 
-    if (!may_harm(member)) {
-        return false;
-    }
-    files = list_files(member);
     for (size_t i = 0; i < files.n; i++) {
         char *path = mem_printf("%s/%s", member->config.data_dir, files.names[i]);
 
@@ -71,6 +67,11 @@ bool node_member_lose_state(struct node_member *member)
     disk->ops->sync_dir(disk, member->config.data_dir);
     member->harmed |= files.n > 0;
     return files.n > 0;
+}
+
+bool node_member_lose_state(struct node_member *member)
+{
+    return may_harm(member) && delete_state(member);
 }
 
 bool node_member_rot(struct node_member *member, struct sim_rng *rng)
@@ -114,4 +115,38 @@ bool node_member_diverge(struct node_member *member)
     sim_rpc_expect_corruption(true);
     member->diverged = member->harmed = member->rotten = true;
     return true;
+}
+
+/* Some members need a snapshot, and all others have stopped serving and refuse one. */
+static bool is_tied(const struct node_cluster *cluster)
+{
+    bool is_needed = false;
+
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        const struct node_member *member = &cluster->members[i];
+
+        if (!node_member_is_up(member)) {
+            return false;
+        }
+        if (node_member_needs_snapshot(member)) {
+            is_needed = true;
+        } else if (!state_check_stops(&member->node->state_check)) {
+            return false;
+        }
+    }
+    return is_needed;
+}
+
+void node_cluster_break_tie(struct node_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        struct node_member *member = &cluster->members[i];
+
+        if (member->diverged && member->harmed && is_tied(cluster) &&
+            kv_applied_index(member->node->kv) > 0) {
+            node_member_kill(member, false, false);
+            delete_state(member);
+            node_member_start(member);
+        }
+    }
 }

@@ -229,11 +229,22 @@ void swarm_start(struct swarm *swarm, struct nemesis *nemesis)
     }
 }
 
+static void on_operator(void *owner, uint64_t number)
+{
+    struct swarm *swarm = owner;
+
+    node_cluster_break_tie(swarm->nemesis->cluster);
+    after(swarm, 2 * SIM_S, on_operator, number);
+}
+
 void swarm_end(struct swarm *swarm)
 {
     swarm->active = false;
     delay_links(swarm, 0);
     for (uint32_t i = 0; i < swarm->nemesis->cluster->n_members; i++) {
         member_at(swarm, i)->stalled_until = 0;
+        if (member_at(swarm, i)->diverged) {
+            after(swarm, 2 * SIM_S, on_operator, 0);
+        }
     }
 }
