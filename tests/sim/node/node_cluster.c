@@ -318,6 +318,8 @@ static void configure(struct node_member *member)
 
     config_defaults(config);
     config->progress_ms = PROGRESS_MS;
+    /* Also a new cluster waits, if faults let a write overtake its first raise. */
+    config->upgrade_hold_ms = 1000;
     set_text(&config->audit_log, mem_strdup("off"));
     config->bcrypt_cost = PASSWORD_COST_MIN;
     set_text(&config->name, mem_printf("m%u", number));
