@@ -170,6 +170,22 @@ static enum step read_varint(struct slice bytes, size_t left, size_t *len,
     return STEP_MALFORMED;
 }
 
+static enum step read_fixed64(struct slice bytes, size_t left, size_t *len,
+                              uint64_t *value)
+{
+    if (*len + sizeof(*value) > left) {
+        return STEP_MALFORMED;
+    }
+    if (*len + sizeof(*value) > bytes.len) {
+        return STEP_NEEDS_INPUT;
+    }
+    *value = 0;
+    for (unsigned i = 0; i < sizeof(*value); i++) {
+        *value |= (uint64_t)bytes.ptr[(*len)++] << 8 * i;
+    }
+    return STEP_DONE;
+}
+
 static void advance(struct json_writer *w, struct slice *bytes, size_t len)
 {
     w->at += len;
@@ -246,9 +262,11 @@ static enum step convert_field(struct json_writer *w, struct slice *bytes)
     uint64_t tag;
     uint64_t value = 0;
     enum step step = read_varint(*bytes, level->end - w->at, &len, &tag);
+    bool is_fixed = (tag & 7) == PROTOBUF_C_WIRE_TYPE_64BIT;
 
     if (step == STEP_DONE) {
-        step = read_varint(*bytes, level->end - w->at, &len, &value);
+        step = is_fixed ? read_fixed64(*bytes, level->end - w->at, &len, &value)
+                        : read_varint(*bytes, level->end - w->at, &len, &value);
     }
     if (step != STEP_DONE) {
         return step;
@@ -258,7 +276,7 @@ static enum step convert_field(struct json_writer *w, struct slice *bytes)
     if ((tag & 7) == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED) {
         return begin_delimited(w, field, value);
     }
-    if ((tag & 7) != PROTOBUF_C_WIRE_TYPE_VARINT ||
+    if (((tag & 7) != PROTOBUF_C_WIRE_TYPE_VARINT && !is_fixed) ||
         (field != NULL && !is_number(field))) {
         return STEP_MALFORMED;
     }
