@@ -45,6 +45,22 @@ static void add_leaving(const struct node *node, uint64_t id, struct membership 
     }
 }
 
+/* After a snapshot install, the log learns the configuration only from the leader, and
+ * the state may already list that leader as removed. Until then nobody is dropped. */
+static void add_possibly_leaving(const struct node *node, struct membership *next)
+{
+    const struct raftlog_configuration *now = raftlog_configuration(node->log);
+    struct slice bytes;
+    uint64_t index;
+
+    kv_configuration(node->kv, &bytes, &index);
+    for (size_t i = 0; index > now->index && i < node->members.n; i++) {
+        if (membership_find(next, node->members.items[i].id) == NULL) {
+            add_leaving(node, node->members.items[i].id, next);
+        }
+    }
+}
+
 /* Who votes is what consensus says, not what shall be. */
 static void add_roles(const struct node *node, struct membership *next)
 {
@@ -55,6 +71,7 @@ static void add_roles(const struct node *node, struct membership *next)
             add_leaving(node, now->members[i].id, next);
         }
     }
+    add_possibly_leaving(node, next);
     for (size_t i = 0; i < next->n && now->n > 0; i++) {
         const struct raftlog_member *member = raftlog_find_member(now, next->items[i].id);
 
