@@ -82,7 +82,8 @@ static void prepare_next(struct range_stream *stream,
                          const Etcdserverpb__RangeResponse *reply)
 {
     stream->sent += (int64_t)reply->n_kvs;
-    stream->keys = i64_min(2 * stream->keys, PART_KEYS);
+    /* Large values fill a part early; the keys found beyond it would be found again. */
+    stream->keys = i64_min(2 * i64_max((int64_t)reply->n_kvs, FIRST_KEYS), PART_KEYS);
     go_on_behind(stream, api_slice(reply->kvs[reply->n_kvs - 1]->key));
     if (stream->limit > 0) {
         stream->limit -= (int64_t)reply->n_kvs;
