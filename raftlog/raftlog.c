@@ -93,6 +93,7 @@ static int continue_alone(struct raftlog *log, const struct raftlog_options *opt
     bytes = member_encode(&self, 1);
     entry.index++;
     entry.term = store_term(log->store);
+    entry.wall_ms = env_wall_ms(log->env); /* the new history begins now */
     entry.type = RAFTLOG_CHANGE;
     entry.payload = slice_of(bytes.base, bytes.len);
     store_append(log->store, &entry);

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Two of three members are lost for ever: the survivor goes on as a cluster of its own."""
 
+import shutil
 import subprocess
 import unittest
 
@@ -55,6 +56,22 @@ class LostMajority(unittest.TestCase):
             best.client.put(b"after", b"all")
             self.assertEqual(len(best.client.call(
                 "Cluster/MemberList", etcdrpc.MemberListRequest()).members), 1)
+
+    def test_forcing_the_same_data_twice_repeats_no_revision(self):
+        with Cluster("lost-twice", size=1) as cluster:
+            member = cluster.start_and_wait().members[0]
+            member.terminate()
+            shutil.copytree(member.data_dir, member.data_dir + ".copy")
+            last = 0
+            for _ in range(2):
+                shutil.rmtree(member.data_dir)
+                shutil.copytree(member.data_dir + ".copy", member.data_dir)
+                self.assertEqual(force(cluster, member).returncode, 0)
+                cluster.start_and_wait()
+                revision = cluster.wait_writable(member)
+                self.assertGreater(revision, last)
+                last = revision
+                member.terminate()
 
     def test_an_empty_directory_makes_no_cluster(self):
         with Cluster("lost-all", size=1) as cluster:
