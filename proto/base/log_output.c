@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -17,7 +18,8 @@
 #include "base/log.h"
 #include "base/thread.h"
 
-#define FLUSH_SECONDS 1
+#define FLUSH_SECONDS   1
+#define FAILURE_SECONDS 10 /* the last line is the only record of why kvd exited */
 
 struct lines {
     size_t len;
@@ -146,7 +148,7 @@ void log_output(struct slice line)
     pthread_mutex_unlock(&lock);
 }
 
-void log_output_flush(void)
+static void flush(int seconds)
 {
     struct timespec until;
 
@@ -154,7 +156,7 @@ void log_output_flush(void)
         return;
     }
     clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += FLUSH_SECONDS;
+    until.tv_sec += seconds;
     pthread_mutex_lock(&lock);
     while ((gathering->len > 0 || writing) &&
            pthread_cond_timedwait(&changed, &lock, &until) != ETIMEDOUT) {
@@ -162,9 +164,14 @@ void log_output_flush(void)
     pthread_mutex_unlock(&lock);
 }
 
+void log_output_flush(void)
+{
+    flush(FLUSH_SECONDS);
+}
+
 void log_output_exit(int status)
 {
-    log_output_flush();
+    flush(status == EXIT_FAILURE ? FAILURE_SECONDS : FLUSH_SECONDS);
     _exit(status);
 }
 
