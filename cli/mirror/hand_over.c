@@ -19,7 +19,7 @@ static bool has_way_back(struct mirror *m)
     struct err err;
     bool is;
 
-    return source_mirrors_target(m, &is, &err) == 0 && is;
+    return source_mirrors_target(m, m->cutover.source_revision, &is, &err) == 0 && is;
 }
 
 /* deletes is NULL if the source rejects them, or was declared lost. */

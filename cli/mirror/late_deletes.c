@@ -21,14 +21,14 @@ int late_deletes_open(struct mirror *m, struct kvd_watch **out, struct err *err)
 }
 
 /* A mirror writes its position before anything else. */
-int source_mirrors_target(struct mirror *m, bool *is, struct err *err)
+int source_mirrors_target(struct mirror *m, int64_t since, bool *is, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     struct slice state = scope_own(OWN_STATE, m->scope.from, &arena);
     const Mvccpb__KeyValue *kv;
     int rc = side_look(&m->from, state, &arena, &kv, err);
 
-    *is = rc == 0 && kv != NULL && kv->mod_revision > m->cutover.source_revision;
+    *is = rc == 0 && kv != NULL && kv->mod_revision > since;
     arena_close(&arena);
     return rc;
 }
@@ -80,7 +80,8 @@ static int apply_events(struct mirror *m, const struct kvd_news *news, struct er
     bool reversed = false;
     int rc = alarm_is_up(&m->from, 0, &frozen, err);
 
-    rc = rc == 0 ? source_mirrors_target(m, &reversed, err) : rc;
+    rc = rc == 0 ? source_mirrors_target(m, m->cutover.source_revision, &reversed, err)
+                 : rc;
     for (size_t i = 0; rc == 0 && frozen && !reversed && i < news->n_events; i++) {
         struct slice key =
             slice_of(news->events[i].kv.key.ptr, news->events[i].kv.key.len);

@@ -13,7 +13,8 @@ int late_deletes_open(struct mirror *m, struct kvd_watch **out, struct err *err)
 int late_deletes_apply(struct mirror *m, struct kvd_watch *watch, int64_t wait_ms,
                        struct err *err);
 
-/* Sets *is to whether the source has become a mirror of the target. */
-int source_mirrors_target(struct mirror *m, bool *is, struct err *err);
+/* Sets *is to whether the source has become a mirror of the target after its revision
+ * `since`. */
+int source_mirrors_target(struct mirror *m, int64_t since, bool *is, struct err *err);
 
 #endif

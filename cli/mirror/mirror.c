@@ -9,6 +9,7 @@
 
 #include "cli/lib/socket.h"
 #include "cli/mirror/continuity.h"
+#include "cli/mirror/late_deletes.h"
 #include "cli/mirror/state.h"
 
 #define THREADS        8
@@ -213,16 +214,35 @@ static int do_without_source(struct mirror *m, int failure, struct err *err)
     return failure;
 }
 
+/* A cutover in reverse deletes this mirror's state. A mirror that missed both cutovers
+ * must not mistake that for the start of another migration. */
+static int was_reversed(struct mirror *m, bool *was, struct err *err)
+{
+    *was = m->mark_revision == 0 && m->handed_over;
+    return m->mark_revision == 0 && !*was && m->last_position != 0
+               ? source_mirrors_target(m, m->last_position, was, err)
+               : 0;
+}
+
 static int attempt(struct mirror *m, struct err *err)
 {
-    int rc = mirror_meet(m, err);
+    bool reversed;
+    int rc;
 
+    m->last_position = m->mark_revision != 0 ? m->mark.revision : m->last_position;
+    rc = mirror_meet(m, err);
     if (rc != 0) {
         return do_without_source(m, rc, err);
     }
     m->met = true;
-    if (m->mark_revision == 0 && m->handed_over) { /* by a cutover in reverse */
-        report_say(&m->report, "The target no longer has this mirror's state; exiting.");
+    rc = was_reversed(m, &reversed, err);
+    if (rc != 0) {
+        return rc;
+    }
+    if (reversed) {
+        report_say(
+            &m->report,
+            "The target no longer has this mirror's state; this mirror is exiting.");
         return 0;
     }
     m->checked &= m->mark_revision != 0;

@@ -38,6 +38,7 @@ struct mirror {
     struct mark mark;
     int64_t mark_revision;  /* mod revision of the mark; 0: none */
     int64_t state_revision; /* of the target, when the mark was read */
+    int64_t last_position;  /* source revision of the last mark that was seen */
     struct cutover cutover;
     int64_t cutover_revision; /* mod revision of cutover; 0: none */
     bool intact;              /* OWN_INTACT existed */

@@ -340,6 +340,22 @@ class FromEtcd(unittest.TestCase):
             with self.assertRaises(Failed):
                 target.put(b"k/3", b"late")
 
+    def test_a_mirror_that_missed_both_cutovers_exits(self):
+        source, target = self.sides
+        source.put(b"k", b"1")
+        with Mirror(source, target) as mirror:
+            mirror.wait_equal()
+            self.must(mirror, "mirror cutover")
+            mirror.process.send_signal(signal.SIGSTOP)
+            with Mirror(target, source) as back:
+                target.put(b"k", b"2")
+                back.wait_equal()
+                self.must(back, "mirror cutover")
+            mirror.process.send_signal(signal.SIGCONT)
+            self.assertEqual(mirror.process.wait(60), 0, mirror.log())
+        with self.assertRaises(Failed):
+            target.put(b"k", b"late")
+
     def test_a_lost_site(self):
         source, target = self.sides
         source.puts([(b"k/%d" % i, b"%d" % i) for i in range(50)])
