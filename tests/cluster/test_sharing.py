@@ -122,15 +122,19 @@ class Sharing(unittest.TestCase):
             member = cluster.start_and_wait().members[0]
             member.client.timeout = 60
             lease = grant(member)
+            value = b"v" * 1450000  # a second copy does not fit
+            member.client.put(b"other", b"v" * 1300000)
             revision = member.client.call("KV/Put", etcdrpc.PutRequest(
-                key=b"e/%x" % lease, value=LARGE, lease=lease)).header.revision
+                key=b"e/%x" % lease, value=value, lease=lease)).header.revision
             again = etcdrpc.PutRequest(key=b"e/%x" % lease, ignore_value=True, lease=lease)
             leader = message((1, "e"), (2, again.key), (3, revision), (4, lease))
 
-            refusal = self.first_refusal(lambda _: member.client.call("KV/Put", again), 10)
+            eventually("the member has measured its size", lambda: metric(
+                member, "etcd_mvcc_db_total_size_in_use_in_bytes") > 2750000)
+            refusal = self.first_refusal(lambda _: member.client.call("KV/Put", again), 1)
             self.assertIn("database space exceeded", refusal.text)
             with self.assertRaisesRegex(Exception, "database space exceeded"):
-                call(member, "/v3electionpb.Election/Proclaim", message((1, leader), (2, LARGE)))
+                call(member, "/v3electionpb.Election/Proclaim", message((1, leader), (2, value)))
             kvctl.must([member], "lock", "/b/job", "--", "true")
 
     def assert_enforced(self, member: Member, lease: str) -> None:

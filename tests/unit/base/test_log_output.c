@@ -103,7 +103,7 @@ Test(log_output, nobody_waits_for_who_does_not_read)
 }
 
 /* Outside the suite above, so that no thread runs during the fork. */
-Test(log_exit, a_failure_outlasts_a_short_stall_of_the_output, .timeout = 60)
+Test(log_exit, a_failure_outlasts_a_short_stall_of_the_output, .timeout = 20)
 {
     enum { N = 400 }; /* more than the pipe takes, less than memory does */
     static char bytes[N * 200];
