@@ -74,7 +74,7 @@ static int apply_delete(struct mirror *m, struct slice key, struct err *err)
 }
 
 /* A source that accepts puts again has been given another use, or was rebuilt. */
-static int apply_events(struct mirror *m, const struct kvd_news *news, struct err *err)
+static int source_is_retired(struct mirror *m, bool *is, struct err *err)
 {
     bool frozen = false;
     bool reversed = false;
@@ -82,7 +82,15 @@ static int apply_events(struct mirror *m, const struct kvd_news *news, struct er
 
     rc = rc == 0 ? source_mirrors_target(m, m->cutover.source_revision, &reversed, err)
                  : rc;
-    for (size_t i = 0; rc == 0 && frozen && !reversed && i < news->n_events; i++) {
+    *is = rc == 0 && frozen && !reversed;
+    return rc;
+}
+
+static int apply_events(struct mirror *m, const struct kvd_news *news, struct err *err)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < news->n_events; i++) {
         struct slice key =
             slice_of(news->events[i].kv.key.ptr, news->events[i].kv.key.len);
 
@@ -99,6 +107,7 @@ int late_deletes_apply(struct mirror *m, struct kvd_watch *watch, int64_t wait_m
 {
     const struct kvd_news *news;
     struct kvd_error why;
+    bool retired;
     int rc;
 
     while ((rc = kvd_watch_next(watch, wait_ms, &news, &why)) == 0) {
@@ -115,8 +124,9 @@ int late_deletes_apply(struct mirror *m, struct kvd_watch *watch, int64_t wait_m
         if (news->kind != KVD_NEWS_EVENTS) {
             return 0;
         }
-        rc = apply_events(m, news, err);
-        if (rc != 0) {
+        rc = source_is_retired(m, &retired, err);
+        rc = retired ? apply_events(m, news, err) : rc;
+        if (rc != 0 || !retired) { /* the events of a source in use never end */
             return rc;
         }
     }

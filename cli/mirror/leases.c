@@ -360,6 +360,17 @@ int mirror_leases_renew(struct mirror *m, struct err *err)
     return rc;
 }
 
+void mirror_leases_make_due(struct mirror_leases *leases)
+{
+    struct map_link *link = NULL;
+
+    while ((link = map_walk(&leases->by_id, link)) != NULL) {
+        struct mirror_lease *lease = container_of(link, struct mirror_lease, link);
+
+        lease->renewed_ms = clock_ms() - lease->there_s * 1000;
+    }
+}
+
 int mirror_leases_mark_intact(struct mirror *m, struct err *err)
 {
     struct kvd_put_options options = {0};

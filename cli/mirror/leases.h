@@ -61,6 +61,9 @@ int mirror_leases_look(struct mirror *m, struct err *err);
  * only, which also deleted its keys. */
 int mirror_leases_renew(struct mirror *m, struct err *err);
 
+/* Makes the next renewal cover every lease, so that it finds those the target lost. */
+void mirror_leases_make_due(struct mirror_leases *leases);
+
 /* Writes OWN_INTACT. While that key exists, the target has lost no lease. */
 int mirror_leases_mark_intact(struct mirror *m, struct err *err);
 int mirror_leases_unmark_intact(struct mirror *m, struct err *err);

@@ -161,6 +161,7 @@ int mirror_meet(struct mirror *m, struct err *err)
 
 static int claim(struct mirror *m, struct err *err)
 {
+    bool had_state = m->mark_revision != 0;
     int rc;
 
     if (state_is_claimed(m)) {
@@ -168,8 +169,10 @@ static int claim(struct mirror *m, struct err *err)
     }
     state_release(m);
     rc = state_claim(m, err);
-    return rc == 0 ? mirror_meet(m, err)
-                   : rc; /* another one may have written until now */
+    rc = rc == 0 ? mirror_meet(m, err) : rc; /* another one may have written until now */
+    return rc == 0 && had_state && m->mark_revision == 0
+               ? err_set(err, ERR_STALE, "it was deleted at the target")
+               : rc;
 }
 
 /* Leases of the kind that is wanted now, and a state that says so. */
@@ -190,6 +193,9 @@ static int settle_leases(struct mirror *m, struct err *err)
     if (rc == 0) {
         rc = own_ttl ? mirror_leases_unmark_intact(m, err)
                      : mirror_leases_mark_intact(m, err);
+    }
+    if (own_ttl) { /* a cutover must not wait minutes for a lost lease to be noticed */
+        mirror_leases_make_due(&m->leases);
     }
     m->kept = rc == 0;
     return rc;

@@ -356,6 +356,32 @@ class FromEtcd(unittest.TestCase):
         with self.assertRaises(Failed):
             target.put(b"k", b"late")
 
+    def test_a_mirror_exits_although_its_former_source_is_busy(self):
+        source, target = self.sides
+        source.put(b"lock", lease=source.grant(600))
+        with Mirror(source, target) as mirror:
+            mirror.wait_equal()
+            self.must(mirror, "mirror cutover")
+            eventually("the handover", lambda: "The target is independent" in mirror.log())
+            time.sleep(0.1)  # most likely it now waits for events
+            mirror.process.send_signal(signal.SIGSTOP)
+            with Mirror(target, source) as back:
+                back.wait_equal()
+                self.must(back, "mirror cutover")
+            with Writers(source, number=1):
+                mirror.process.send_signal(signal.SIGCONT)
+                self.assertEqual(mirror.process.wait(60), 0, mirror.log())
+
+    def test_a_cutover_replaces_a_lease_that_the_target_lost(self):
+        source, target = self.sides
+        lease = source.grant(3600)
+        with Mirror(source, target) as mirror:
+            mirror.wait_equal()
+            eventually("the lease is copied", lambda: target.ttl(lease).TTL > 0)
+            target.api.call(LEASE + "LeaseRevoke", ID=lease)
+            self.must(mirror, "mirror cutover")
+            self.assertEqual(target.ttl(lease).grantedTTL, 3600)
+
     def test_a_lost_site(self):
         source, target = self.sides
         source.puts([(b"k/%d" % i, b"%d" % i) for i in range(50)])

@@ -226,7 +226,10 @@ class Moving(unittest.TestCase):
         program.wait_written()
         self.check(goes_to, program)
         for earlier in self.mirrors:  # the way there had not ended when the way back began
-            said = earlier.communicate(timeout=SECONDS)[0]
+            try:
+                said = earlier.communicate(timeout=SECONDS)[0]
+            except subprocess.TimeoutExpired as running:
+                self.fail("the first mirror has not exited:\n%s" % running.output)
             self.assertEqual(earlier.returncode, 0, said)
             self.assertIn("this mirror is exiting", said)
         self.mirrors.append(mirror)
