@@ -14,6 +14,7 @@
 #include "cli/cmd/recover.h"
 #include "cli/cmd/scratch_dir.h"
 #include "cli/command.h"
+#include "cli/input.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
 #include "node/backup/backup_read.h"
@@ -30,6 +31,7 @@ struct options {
     const char *to_prefix;
     bool overwrite;
     bool dry_run;
+    bool yes;
 };
 
 #define FIELD(name) offsetof(struct options, name)
@@ -47,6 +49,8 @@ static const struct option_spec specs[] = {
      "also replace keys that now have another value"},
     {"dry-run", 0, OPTION_FLAG, FIELD(dry_run), NULL,
      "list the changes without applying them"},
+    {"yes", 0, OPTION_FLAG, FIELD(yes), NULL,
+     "do not ask for confirmation before overwriting all keys"},
 };
 
 static const struct {
@@ -251,6 +255,15 @@ static const char *usage_error(const struct options *options)
                                                           : NULL;
 }
 
+/* An empty prefix is often a shell variable that was not set. */
+static bool is_confirmed(const struct options *options, const char *prefix)
+{
+    const char *target = options->to_prefix != NULL ? options->to_prefix : prefix;
+
+    return target[0] != '\0' || !options->overwrite || options->dry_run || options->yes ||
+           input_confirm("This can overwrite every key in the cluster.");
+}
+
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
@@ -271,6 +284,11 @@ static enum exit_code run(struct session *session, const void *values, const cha
     (void)n_args;
     if (usage_error(options) != NULL) {
         return command_fail(err, EXIT_ARGUMENTS, "%s", usage_error(options));
+    }
+    if (!is_confirmed(options, args[0])) {
+        return command_fail(
+            err, EXIT_ARGUMENTS,
+            "an empty prefix can overwrite every key in the cluster; confirm with --yes");
     }
     code = session_kvd(session, &job.recover.client, err);
     code =

@@ -30,7 +30,7 @@ class Recover(unittest.TestCase):
     def recover(self, *arguments):
         done = subprocess.run(kvctl.command([self.member], "recover", *arguments), timeout=60,
                               env=dict(environment(), TMPDIR=self.scratch), text=True,
-                              capture_output=True, check=False)
+                              stdin=subprocess.DEVNULL, capture_output=True, check=False)
         self.assertEqual(os.listdir(self.scratch), [], "a copy of the backup was left behind")
         return done
 
@@ -46,6 +46,15 @@ class Recover(unittest.TestCase):
         """Returns the revision of the backup."""
         kvctl.must([self.member], "snapshot", "save", self.backup)
         return self.client.status().header.revision
+
+    def test_overwriting_every_key_needs_confirmation(self):
+        self.start()
+        self.client.put(b"k", b"old")
+        self.client.put(b"k", b"new")
+        everything = ("", "--rev", "2", "--overwrite")
+        self.assertIn("--yes", self.recover(*everything).stderr)
+        self.assertEqual(self.state(), {b"k": b"new"})
+        self.assertEqual(self.counts(*everything, "--yes")["overwritten"], 1)
 
     def test_random_changes_are_recovered_as_the_model_predicts(self):
         self.start({"--max-txn-ops": "20"})
