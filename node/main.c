@@ -29,6 +29,7 @@
 #include "node/config/discovery.h"
 #include "node/config/version.h"
 #include "node/datadir/identity.h"
+#include "node/etcd_name.h"
 #include "node/node.h"
 #include "node/os/env_uv.h"
 #include "node/os/hardening.h"
@@ -48,6 +49,7 @@ struct daemon {
     int argc; /* kept to read the configuration again */
     char **argv;
     struct config config;
+    struct etcd_name etcd;
     struct env_uv *uv;
     struct env *env;
     struct tls *tls; /* NULL: no URL is https */
@@ -95,6 +97,10 @@ static void load(struct env_job *job)
     struct daemon *daemon = container_of(job, struct daemon, load);
 
     daemon->load_rc = node_load(daemon->node, &daemon->load_err);
+    if (daemon->load_rc == 0) {
+        daemon->load_rc =
+            etcd_name_opened(&daemon->etcd, &daemon->config, &daemon->load_err);
+    }
 }
 
 static void on_loaded(struct env_job *job)
@@ -132,10 +138,27 @@ static void say_ready(struct daemon *daemon)
     }
 }
 
-/* --force-new-cluster is a step, not a way to run. */
+/* Under the name etcd, the member keeps running. It writes the mark on the event loop, so
+ * that no member can join first. */
+static void continue_forced(struct daemon *daemon)
+{
+    struct err err;
+
+    if (etcd_name_forced(&daemon->config, &err) != 0) {
+        cannot_start(&err);
+        log_output_exit(EXIT_FAILURE);
+    }
+    log_warn("cluster-forced-running",
+             "this member is now a single-member cluster and keeps running; remove "
+             "--force-new-cluster, which later starts ignore");
+}
+
+/* Under the name kvd, --force-new-cluster is a step, not a way to run. */
 static void end_forced(struct daemon *daemon)
 {
-    if (daemon->config.force_new_cluster) {
+    if (daemon->config.force_new_cluster && daemon->etcd.used) {
+        continue_forced(daemon);
+    } else if (daemon->config.force_new_cluster) {
         log_warn("cluster-forced-done",
                  "this member is now a single-member cluster; start it without "
                  "--force-new-cluster, then add new members with kvctl member add");
@@ -412,11 +435,15 @@ int main(int argc, char **argv)
     if (backup_process_is(argc, argv)) {
         return failpoint_open(&err) == 0 ? backup_process_run() : EXIT_CONFIG;
     }
-    if (failpoint_listed(argc, argv)) {
+    etcd_name_init(&daemon.etcd, argv[0]);
+    if (failpoint_listed(argc, argv) ||
+        etcd_name_print_version(&daemon.etcd, argc, argv)) {
         return EXIT_SUCCESS;
     }
     if (config_parse(&daemon.config, argc, argv, environ, &verdict, &err) != 0 ||
         failpoint_open(&err) != 0 ||
+        (verdict != CONFIG_PRINTED &&
+         etcd_name_configure(&daemon.etcd, &daemon.config, &err) != 0) ||
         (verdict == CONFIG_CHECKED && check_files(&daemon.config, &err) != 0)) {
         fprintf(stderr, "kvd: %s\n", err.text);
         config_tell_more(&daemon.config, stderr);

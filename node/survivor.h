@@ -7,7 +7,8 @@
  * between these steps leaves a member without a quorum; running the same command again
  * completes the change. Every entry in the log is treated as committed, because other
  * members may have acknowledged it. The member exits after applying them, so the next
- * start is a normal one and a forgotten option cannot remove members that join later. */
+ * start is a normal one and a forgotten option cannot remove members that join later.
+ * Under the name etcd it keeps running; see etcd_name.h. */
 #ifndef KVD_NODE_SURVIVOR_H
 #define KVD_NODE_SURVIVOR_H
 
