@@ -10,9 +10,12 @@
 #include "base/mem.h"
 #include "cli/command_find.h"
 #include "cli/context.h"
+#include "cli/etcd_names.h"
 #include "cli/help.h"
 #include "cli/print/terminal.h"
 #include "cli/secret.h"
+
+static const char *etcd_name; /* "etcdctl", "etcdutl", or NULL when run as kvctl */
 
 /* kvctl help [COMMAND | TOPIC] */
 static enum exit_code run_help(const char **words, size_t n, struct err *err)
@@ -38,6 +41,7 @@ static enum exit_code run_command(struct session *session, const struct command 
                                   .n = settings_n_specs,
                                   .values = &session->settings,
                                   .given = &session->from_environment};
+    size_t first = etcd_name != NULL ? 1 : 0; /* etcd's names ignore KVCTL_* */
     void *options;
     struct settings usual;
     const char **args;
@@ -47,8 +51,8 @@ static enum exit_code run_command(struct session *session, const struct command 
         command_take_child(words, &n, &session->arena, &session->child, err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    if (option_read_env(&global, prefixes, ARRAY_LEN(prefixes), &session->arena, err) !=
-        0) {
+    if (option_read_env(&global, prefixes + first, ARRAY_LEN(prefixes) - first,
+                        &session->arena, err) != 0) {
         return EXIT_ARGUMENTS;
     }
     usual = session->settings;
@@ -63,7 +67,12 @@ static enum exit_code run_command(struct session *session, const struct command 
     }
     session_put_typed_first(session, &usual);
     session->offline = command->offline;
-    if (!command->offline && context_select(session, err) != 0) {
+    if (etcd_name != NULL) {
+        etcd_names_adapt(session, command);
+    }
+    /* A script for etcdctl must not reach the cluster of kvctl's current context. */
+    if (!command->offline && (etcd_name == NULL || session->settings.context != NULL) &&
+        context_select(session, err) != 0) {
         return err->code == ERR_NOT_FOUND ? EXIT_ARGUMENTS : EXIT_INPUT;
     }
     if (session_configure(session, err) != 0 ||
@@ -78,7 +87,9 @@ static enum exit_code run_command(struct session *session, const struct command 
         session->printer.out = stdout;
     }
     secret_hide(session->settings.password, words, n); /* all of them were copied */
-    return command->run(session, options, args, n_args, err);
+    return etcd_name != NULL
+               ? etcd_names_run(etcd_name, session, command, options, args, n_args, err)
+               : command->run(session, options, args, n_args, err);
 }
 
 static enum exit_code run(struct session *session, const char **words, size_t n,
@@ -87,6 +98,9 @@ static enum exit_code run(struct session *session, const char **words, size_t n,
     const struct command *command;
     const char *unknown;
 
+    if (etcd_name != NULL && etcd_names_begin(session, words, &n, err) != 0) {
+        return EXIT_ERROR;
+    }
     command = command_take(words, &n, &unknown);
     if (command != NULL) {
         return run_command(session, command, words, n, err);
@@ -120,6 +134,7 @@ int main(int argc, char **argv)
     prctl(PR_SET_DUMPABLE, 0); /* passwords and keys: no core file, no tracing */
     setlocale(LC_CTYPE, "");
     signal(SIGPIPE, SIG_DFL);
+    etcd_name = etcd_names_find(argv[0]);
     session_open(&session);
     code = run(&session, (const char **)argv + 1, (size_t)argc - 1, &err);
     session_close(&session);

@@ -153,7 +153,9 @@ static enum exit_code run_defrag(struct session *session, const void *values,
                          err);
         client_close(client);
         if (rc == 0) {
-            fprintf(session->printer.out, "Finished defragmenting %s\n",
+            fprintf(session->printer.out,
+                    session->printer.etcd ? "Finished defragmenting etcd member[%s]\n"
+                                          : "Finished defragmenting %s\n",
                     endpoints.list[i].text);
         }
     }
@@ -280,6 +282,9 @@ static enum exit_code run_health(struct session *session, const void *values,
         client_close(client);
     }
     print_healths(&session->printer, list, endpoints.n);
+    if (unhealthy > 0 && session->printer.etcd) {
+        return command_fail(err, EXIT_ERROR, "unhealthy cluster");
+    }
     if (unhealthy > 0) {
         return command_fail(err, EXIT_ERROR, "unhealthy cluster: %zu of %zu endpoints",
                             unhealthy, endpoints.n);

@@ -2,6 +2,7 @@
  * output. Members are identified by name or ID. */
 #include <inttypes.h>
 
+#include "api/status.h"
 #include "cli/cmd/member.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
@@ -95,6 +96,8 @@ static enum exit_code run_remove(struct session *session, const void *values,
     }
     if (rc == 0) {
         say_done(session, "removed from", id, res);
+    } else if (rc == ERR_NOT_FOUND && session->printer.etcd) {
+        err_prefix(err, rc, "%s", api_status_text(API_MEMBER_NOT_FOUND));
     }
     return exit_code_of(rc);
 }

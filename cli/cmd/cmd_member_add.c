@@ -11,6 +11,7 @@
 #include "cli/cmd/member.h"
 #include "cli/command.h"
 #include "cli/lib/socket.h"
+#include "cli/print/print_etcd.h"
 
 #define POLL_MS 100
 
@@ -128,7 +129,8 @@ static enum exit_code run_add(struct session *session, const void *values,
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    if (member_print_list(session, res->header, res->members, res->n_members)) {
+    if (print_etcd_member_add(&session->printer, args[0], options->peer_urls, res) ||
+        member_print_list(session, res->header, res->members, res->n_members)) {
         return EXIT_OK;
     }
     fprintf(

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "cli/print/print_etcd.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
 
@@ -81,22 +82,30 @@ void print_txn(struct printer *p, const Etcdserverpb__TxnResponse *res)
 
 void print_members(struct printer *p, const Etcdserverpb__MemberListResponse *res)
 {
-    ops_of(p)->members(p, res);
+    if (!print_etcd_members(p, res)) {
+        ops_of(p)->members(p, res);
+    }
 }
 
 void print_statuses(struct printer *p, const struct endpoint_status *list, size_t n)
 {
-    ops_of(p)->statuses(p, list, n);
+    if (!print_etcd_statuses(p, list, n)) {
+        ops_of(p)->statuses(p, list, n);
+    }
 }
 
 void print_healths(struct printer *p, const struct endpoint_health *list, size_t n)
 {
-    ops_of(p)->healths(p, list, n);
+    if (!print_etcd_healths(p, list, n)) {
+        ops_of(p)->healths(p, list, n);
+    }
 }
 
 void print_backup(struct printer *p, const struct backup_status *backup)
 {
-    ops_of(p)->backup(p, backup);
+    if (!print_etcd_backup(p, backup)) {
+        ops_of(p)->backup(p, backup);
+    }
 }
 
 void print_watch(struct printer *p, const Etcdserverpb__WatchResponse *res)

@@ -30,6 +30,7 @@ struct printer {
     bool hex;                     /* keys and values as \x61 */
     bool value_only;              /* simple: no keys */
     bool count_only;              /* simple, table: the count instead of pairs */
+    bool etcd;                    /* run as etcdctl or etcdutl; see print_etcd.h */
     struct json json;             /* private */
     bool in_kvs;                  /* private: json, inside an array that comes in pages */
     struct libscols_table *table; /* private: a range in progress */
@@ -65,6 +66,8 @@ void print_put(struct printer *p, const Etcdserverpb__PutResponse *res);
 void print_del(struct printer *p, const Etcdserverpb__DeleteRangeResponse *res);
 void print_txn(struct printer *p, const Etcdserverpb__TxnResponse *res);
 void print_members(struct printer *p, const Etcdserverpb__MemberListResponse *res);
+/* The reply to member add as etcdctl's JSON object. */
+void print_json_member_add(struct printer *p, const Etcdserverpb__MemberAddResponse *res);
 void print_statuses(struct printer *p, const struct endpoint_status *list, size_t n);
 void print_healths(struct printer *p, const struct endpoint_health *list, size_t n);
 

@@ -1,5 +1,7 @@
 /* json and json-base64: etcdctl's objects. Fields that are zero, false or empty are left
  * out, as there. */
+#include <inttypes.h>
+
 #include "base/utf8.h"
 #include "cli/print/key_range.h"
 #include "cli/print/print_lock.h"
@@ -280,28 +282,68 @@ static void json_txn(struct printer *p, const Etcdserverpb__TxnResponse *res)
     end_document(p);
 }
 
+/* With --hex, etcdctl prints the IDs of a member list as hexadecimal strings. */
+static void write_hex_id(struct json *j, const char *name, uint64_t id)
+{
+    char text[sizeof(id) * 2 + 1];
+
+    snprintf(text, sizeof(text), "%" PRIx64, id);
+    opt_text(j, name, text);
+}
+
+static void write_member(struct json *j, const Etcdserverpb__Member *m, bool hex)
+{
+    json_open_object(j);
+    if (hex) {
+        write_hex_id(j, "ID", m->id);
+    } else {
+        opt_id(j, "ID", "member_hex", m->id);
+    }
+    opt_text(j, "name", m->name);
+    opt_texts(j, "peerURLs", m->peerurls, m->n_peerurls);
+    opt_texts(j, "clientURLs", m->clienturls, m->n_clienturls);
+    opt_bool(j, "isLearner", m->islearner);
+    json_close_object(j);
+}
+
+static void write_members(struct json *j, Etcdserverpb__Member *const *members, size_t n,
+                          bool hex)
+{
+    json_name(j, "members");
+    json_open_array(j);
+    for (size_t i = 0; i < n; i++) {
+        write_member(j, members[i], hex);
+    }
+    json_close_array(j);
+}
+
 static void json_members(struct printer *p, const Etcdserverpb__MemberListResponse *res)
 {
     struct json *j = &p->json;
+    bool hex = p->etcd && p->hex && res->header != NULL;
 
     json_open_object(j);
-    print_json_header(j, res->header);
-    json_name(j, "members");
-    json_open_array(j);
-    for (size_t i = 0; i < res->n_members; i++) {
-        const Etcdserverpb__Member *m = res->members[i];
-
+    if (hex) {
+        json_name(j, "header");
         json_open_object(j);
-        opt_id(j, "ID", "member_hex", m->id);
-        opt_text(j, "name", m->name);
-        opt_texts(j, "peerURLs", m->peerurls, m->n_peerurls);
-        opt_texts(j, "clientURLs", m->clienturls, m->n_clienturls);
-        opt_bool(j, "isLearner", m->islearner);
+        write_hex_id(j, "cluster_id", res->header->cluster_id);
+        write_hex_id(j, "member_id", res->header->member_id);
+        opt_uint(j, "raft_term", res->header->raft_term);
         json_close_object(j);
+    } else {
+        print_json_header(j, res->header);
     }
-    json_close_array(j);
-    json_close_object(j);
-    end_document(p);
+    write_members(j, res->members, res->n_members, hex);
+    print_json_close(p);
+}
+
+void print_json_member_add(struct printer *p, const Etcdserverpb__MemberAddResponse *res)
+{
+    print_json_open(p, res->header);
+    json_name(&p->json, "member");
+    write_member(&p->json, res->member, false);
+    write_members(&p->json, res->members, res->n_members, false);
+    print_json_close(p);
 }
 
 static void write_status(struct json *j, const Etcdserverpb__StatusResponse *s)
