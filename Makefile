@@ -306,6 +306,8 @@ INCLUDEDIR ?= $(PREFIX)/include
 DATADIR    ?= $(PREFIX)/share
 MANDIR     ?= $(DATADIR)/man
 SYSTEMDIR  ?= $(PREFIX)/lib
+# Links named etcd, etcdctl and etcdutl; not on PATH, so they hide no real etcd.
+ETCDDIR    ?= $(PREFIX)/lib/kvd/bin
 SYSCONFDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),/etc,$(PREFIX)/etc)
 COMPLETIONS := bash-completion/completions/kvctl zsh/site-functions/_kvctl \
                fish/vendor_completions.d/kvctl.fish
@@ -315,6 +317,10 @@ FILL       := sed 's|@PREFIX@|$(PREFIX)|; s|@BINDIR@|$(BINDIR)|; s|@LIBDIR@|$(LI
 .PHONY: install uninstall dist deb tarball deb-test arm64
 install: all $(B)/man/man1/kvctl.1 ## install under PREFIX (default /usr/local), staged in DESTDIR
 	install -D -t $(DESTDIR)$(BINDIR) $(B)/kvd $(B)/kvctl
+	install -d $(DESTDIR)$(ETCDDIR)
+	ln -sfr $(DESTDIR)$(BINDIR)/kvd $(DESTDIR)$(ETCDDIR)/etcd
+	ln -sfr $(DESTDIR)$(BINDIR)/kvctl $(DESTDIR)$(ETCDDIR)/etcdctl
+	ln -sfr $(DESTDIR)$(BINDIR)/kvctl $(DESTDIR)$(ETCDDIR)/etcdutl
 	install -D -m 644 -t $(DESTDIR)$(INCLUDEDIR) cli/lib/kvd.h
 	deploy/protos $(DESTDIR)$(INCLUDEDIR)
 	chmod -R u=rwX,go=rX $(DESTDIR)$(INCLUDEDIR)/kvd
@@ -338,7 +344,7 @@ install: all $(B)/man/man1/kvctl.1 ## install under PREFIX (default /usr/local),
 	    install -D -m 644 -t $(DESTDIR)$(SYSCONFDIR)/kvd deploy/system/kvd.yaml
 
 INSTALLED := $(addprefix $(BINDIR)/,kvd kvctl) $(INCLUDEDIR)/kvd.h $(LIBDIR)/pkgconfig/kvd.pc \
-             $(INCLUDEDIR)/kvd/v1/*.proto \
+             $(INCLUDEDIR)/kvd/v1/*.proto $(addprefix $(ETCDDIR)/,etcd etcdctl etcdutl) \
              $(addprefix $(LIBDIR)/,libkvd.a libkvd.so $(SONAME) libkvd.so.$(VERSION)) \
              $(addprefix $(DATADIR)/,$(COMPLETIONS) $(patsubst deploy/prometheus/%,kvd/%,$(wildcard deploy/prometheus/*))) \
              $(addprefix $(MANDIR)/,man1/kvctl.1 man1/kvctl-*.1 man5/kvd.yaml.5 man8/kvd.8) \

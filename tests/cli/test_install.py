@@ -57,6 +57,13 @@ class Installed(unittest.TestCase):
         self.assertEqual(shown.returncode, 0, shown.stdout)
         return shown.stdout
 
+    def test_etcd_names_are_relative_links_outside_the_path(self):
+        self.assertEqual(files(self.path("usr/bin")), {"kvd", "kvctl"})
+        for name in ("etcd", "etcdctl", "etcdutl"):
+            link = self.path("usr/lib/kvd/bin", name)
+            self.assertFalse(os.path.isabs(os.readlink(link)))
+            self.assertRegex(run(link, "--version").stdout, r"\A%s [Vv]ersion: 3\." % name)
+
     def test_each_command_has_a_page(self):
         pages = files(self.path("usr/share/man/man1"))
         overview = run(self.path("usr/bin/kvctl"), "help").stdout.split("\nGlobal options")[0]
