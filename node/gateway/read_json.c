@@ -11,7 +11,6 @@
 #include "node/gateway/read_json.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <stdlib.h>
 
 #include <openssl/evp.h>
@@ -19,9 +18,11 @@
 #include "api/field_size.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/utf8.h"
+#include "node/gateway/integer.h"
 
-#define DEPTH_MAX (3 * LIMIT_MESSAGE_DEPTH) /* a message may stand in a list */
-#define SHORT_MAX 64                        /* bytes of a number, or a name in an enum */
+#define DEPTH_MAX  (3 * LIMIT_MESSAGE_DEPTH) /* a message may stand in a list */
+#define FIELDS_MAX 64                        /* of a message: each has a bit in a mask */
 
 struct reader {
     struct slice left;
@@ -36,6 +37,7 @@ struct reader {
 struct token {
     bool in_quotes;
     struct slice text; /* followed by a quote or a NUL byte, if it was in quotes */
+    struct slice raw;  /* as it was sent */
 };
 
 /* ---- errors ---- */
@@ -154,8 +156,8 @@ static bool read_code(struct slice *text, char **out)
 {
     int code = read_hex(*text);
 
-    if (code <= 0 || code >> 10 == 0xdc00 >> 10) {
-        return false; /* no text of the API has a NUL byte */
+    if (code < 0 || code >> 10 == 0xdc00 >> 10) {
+        return false;
     }
     skip(text, 4);
     if (code >> 10 == 0xd800 >> 10) {
@@ -242,14 +244,19 @@ static int read_token(struct reader *r, struct token *out)
     size_t len = 0;
 
     out->in_quotes = is_next(r, '"');
+    out->raw = r->left;
     if (out->in_quotes) {
-        return read_string(r, &out->text);
+        int rc = read_string(r, &out->text);
+
+        out->raw.len -= r->left.len;
+        return rc;
     }
     while (len < r->left.len && (isalnum(r->left.ptr[len]) || r->left.ptr[len] == '+' ||
                                  r->left.ptr[len] == '-' || r->left.ptr[len] == '.')) {
         len++;
     }
     out->text = slice_of(r->left.ptr, len);
+    out->raw = out->text;
     if (len == 0) {
         return not_json(r);
     }
@@ -264,61 +271,32 @@ static bool is_word(const struct token *token, const char *word)
 
 /* ---- values ---- */
 
-/* As a C string; an empty one if it is longer than any that is meant. */
-static void copy_short(const struct token *token, char out[SHORT_MAX])
-{
-    size_t len = token->text.len < SHORT_MAX ? token->text.len : 0;
-
-    memcpy(out, token->text.ptr, len);
-    out[len] = '\0';
-}
-
-/* A number that came plain or as text. */
-static bool read_signed(const char *text, int64_t min, int64_t max, int64_t *out)
-{
-    char *end;
-
-    errno = 0;
-    *out = strtoll(text, &end, 10);
-    return (isdigit(text[0]) || text[0] == '-') && errno == 0 && *end == '\0' &&
-           *out >= min && *out <= max;
-}
-
-static bool read_unsigned(const char *text, uint64_t max, uint64_t *out)
-{
-    char *end;
-
-    errno = 0;
-    *out = strtoull(text, &end, 10);
-    return isdigit(text[0]) && errno == 0 && *end == '\0' && *out <= max;
-}
-
 static int read_number(struct reader *r, const ProtobufCFieldDescriptor *field,
-                       const char *text, void *out)
+                       struct slice text, void *out)
 {
     int64_t number;
     uint64_t natural;
 
     switch (field->type) {
     case PROTOBUF_C_TYPE_INT32:
-        if (!read_signed(text, INT32_MIN, INT32_MAX, &number)) {
+        if (!json_parse_signed(text, INT32_MAX, &number)) {
             return refuse(r, field, "a 32-bit integer");
         }
         *(int32_t *)out = (int32_t)number;
         return 0;
     case PROTOBUF_C_TYPE_INT64:
-        return read_signed(text, INT64_MIN, INT64_MAX, out)
+        return json_parse_signed(text, INT64_MAX, out)
                    ? 0
                    : refuse(r, field, "a 64-bit integer");
     case PROTOBUF_C_TYPE_UINT32:
-        if (!read_unsigned(text, UINT32_MAX, &natural)) {
+        if (!json_parse_unsigned(text, UINT32_MAX, &natural)) {
             return refuse(r, field, "an unsigned 32-bit integer");
         }
         *(uint32_t *)out = (uint32_t)natural;
         return 0;
     case PROTOBUF_C_TYPE_UINT64:
     case PROTOBUF_C_TYPE_FIXED64:
-        return read_unsigned(text, UINT64_MAX, out)
+        return json_parse_unsigned(text, UINT64_MAX, out)
                    ? 0
                    : refuse(r, field, "an unsigned 64-bit integer");
     default:
@@ -326,21 +304,59 @@ static int read_number(struct reader *r, const ProtobufCFieldDescriptor *field,
     }
 }
 
-static int read_enum(struct reader *r, const ProtobufCFieldDescriptor *field,
-                     const struct token *token, const char *text, int *out)
+static bool find_enum(const ProtobufCEnumDescriptor *type, struct slice name,
+                      int64_t *out)
 {
-    const ProtobufCEnumValue *known =
-        token->in_quotes
-            ? protobuf_c_enum_descriptor_get_value_by_name(field->descriptor, text)
-            : NULL;
-    int64_t number = known != NULL ? known->value : 0;
+    for (unsigned i = 0; i < type->n_values; i++) {
+        if (slice_eq(name, slice_str(type->values[i].name))) {
+            *out = type->values[i].value;
+            return true;
+        }
+    }
+    return false;
+}
 
-    if (known == NULL &&
-        (token->in_quotes || !read_signed(text, INT32_MIN, INT32_MAX, &number))) {
+/* Current etcd ignores an unknown name, which turns a misspelled comparison into EQUAL.
+ */
+static int read_enum(struct reader *r, const ProtobufCFieldDescriptor *field,
+                     const struct token *token, int *out)
+{
+    int64_t number;
+
+    if (token->in_quotes ? !find_enum(field->descriptor, token->text, &number)
+                         : !json_parse_signed(token->text, INT32_MAX, &number)) {
         return refuse(r, field, "a valid enum name or number");
     }
     *out = (int)number;
     return 0;
+}
+
+static bool has_byte(struct slice text, char byte)
+{
+    return memchr(text.ptr, byte, text.len) != NULL;
+}
+
+static bool has_line_break(struct slice text)
+{
+    return has_byte(text, '\n') || has_byte(text, '\r');
+}
+
+/* base64(1) and MIME encoders wrap their output. Returns false if memory is exhausted. */
+static bool drop_line_breaks(struct reader *r, struct slice *text)
+{
+    uint8_t *copy = arena_try(r->arena, text->len + 1);
+    size_t len = 0;
+
+    if (copy == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < text->len; i++) {
+        copy[len] = text->ptr[i];
+        len += text->ptr[i] != '\n' && text->ptr[i] != '\r';
+    }
+    copy[len] = '\0';
+    *text = slice_of(copy, len);
+    return true;
 }
 
 /* With the alphabet and the end that the decoder wants. */
@@ -366,8 +382,8 @@ static const char *plain_base64(struct reader *r, const char *text, size_t n_let
 
 /* RFC 4648, section 4, or section 5 (for URLs); the "=" at the end may be missing. So do
  * newer versions of etcd take it. */
-static int read_bytes(struct reader *r, const ProtobufCFieldDescriptor *field,
-                      const struct token *token, ProtobufCBinaryData *out)
+static int decode_base64(struct reader *r, const ProtobufCFieldDescriptor *field,
+                         const struct token *token, ProtobufCBinaryData *out)
 {
     static const char alphabet[] =
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/-_";
@@ -395,11 +411,26 @@ static int read_bytes(struct reader *r, const ProtobufCFieldDescriptor *field,
     return 0;
 }
 
+static int read_bytes(struct reader *r, const ProtobufCFieldDescriptor *field,
+                      struct token token, ProtobufCBinaryData *out)
+{
+    bool escaped = token.in_quotes && token.raw.len != token.text.len + 2;
+
+    if (escaped && has_line_break(token.text) && !has_line_break(token.raw) &&
+        !drop_line_breaks(r, &token.text)) {
+        return no_memory(r);
+    }
+    return decode_base64(r, field, &token, out);
+}
+
 static int read_text(struct reader *r, const ProtobufCFieldDescriptor *field,
                      const struct token *token, char **out)
 {
-    if (!token->in_quotes || memchr(token->text.ptr, 0, token->text.len) != NULL) {
+    if (!token->in_quotes) {
         return refuse(r, field, "text");
+    }
+    if (has_byte(token->text, '\0') || !utf8_valid(token->text)) {
+        return refuse(r, field, "text in UTF-8 without NUL characters");
     }
     *out = arena_try(r->arena, token->text.len + 1);
     if (*out == NULL) {
@@ -413,9 +444,6 @@ static int read_text(struct reader *r, const ProtobufCFieldDescriptor *field,
 static int read_scalar(struct reader *r, const ProtobufCFieldDescriptor *field,
                        const struct token *token, void *out)
 {
-    char text[SHORT_MAX];
-
-    copy_short(token, text);
     switch (field->type) {
     case PROTOBUF_C_TYPE_BOOL:
         *(protobuf_c_boolean *)out = is_word(token, "true");
@@ -423,15 +451,15 @@ static int read_scalar(struct reader *r, const ProtobufCFieldDescriptor *field,
                    ? 0
                    : refuse(r, field, "true or false");
     case PROTOBUF_C_TYPE_ENUM:
-        return read_enum(r, field, token, text, out);
+        return read_enum(r, field, token, out);
     case PROTOBUF_C_TYPE_STRING:
         return read_text(r, field, token, out);
     case PROTOBUF_C_TYPE_BYTES:
-        return read_bytes(r, field, token, out);
+        return read_bytes(r, field, *token, out);
     case PROTOBUF_C_TYPE_MESSAGE:
         return refuse(r, field, "an object");
     default:
-        return read_number(r, field, text, out);
+        return read_number(r, field, token->text, out);
     }
 }
 
@@ -555,8 +583,39 @@ static const ProtobufCFieldDescriptor *find_field(const ProtobufCMessageDescript
     return NULL;
 }
 
+/* Selects a member of a oneof. A second one would silently replace the first. */
+static int select_member(struct reader *r, const ProtobufCMessageDescriptor *type,
+                         const ProtobufCFieldDescriptor *field, char *message)
+{
+    uint32_t *selected = (uint32_t *)(message + field->quantifier_offset);
+
+    if (*selected != 0) {
+        return err_set(r->err, ERR_INVALID,
+                       "kvd: %s: cannot be combined with %s in one %s", field->name,
+                       protobuf_c_message_descriptor_get_field(type, *selected)->name,
+                       type->short_name);
+    }
+    *selected = field->id;
+    return 0;
+}
+
+static int mark_seen(struct reader *r, const ProtobufCMessageDescriptor *type,
+                     const ProtobufCFieldDescriptor *field, uint64_t *seen)
+{
+    uint64_t bit;
+
+    CHECK(type->n_fields <= FIELDS_MAX);
+    bit = UINT64_C(1) << (field - type->fields);
+    if ((*seen & bit) != 0) {
+        return err_set(r->err, ERR_INVALID, "kvd: %s: duplicate field in %s", field->name,
+                       type->short_name);
+    }
+    *seen |= bit;
+    return 0;
+}
+
 static int read_member(struct reader *r, const ProtobufCMessageDescriptor *type,
-                       char *message)
+                       char *message, uint64_t *seen)
 {
     const ProtobufCFieldDescriptor *field;
     struct slice name;
@@ -576,6 +635,10 @@ static int read_member(struct reader *r, const ProtobufCMessageDescriptor *type,
             "not %s",
             type->short_name);
     }
+    rc = field != NULL ? mark_seen(r, type, field, seen) : 0;
+    if (rc != 0) {
+        return rc;
+    }
     if (field == NULL || is_next(r, 'n')) { /* null */
         return pass_over(r);
     }
@@ -583,15 +646,16 @@ static int read_member(struct reader *r, const ProtobufCMessageDescriptor *type,
         return read_list(r, field, message);
     }
     if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
-        *(uint32_t *)(message + field->quantifier_offset) = field->id;
+        rc = select_member(r, type, field, message);
     }
-    return read_value(r, field, message + field->offset);
+    return rc != 0 ? rc : read_value(r, field, message + field->offset);
 }
 
 static int read_object(struct reader *r, const ProtobufCMessageDescriptor *type,
                        ProtobufCMessage **out)
 {
     ProtobufCMessage *message = NULL;
+    uint64_t seen = 0;
     int rc = enter(r, '{');
 
     if (rc == 0 && type != NULL) {
@@ -604,7 +668,7 @@ static int read_object(struct reader *r, const ProtobufCMessageDescriptor *type,
     }
     if (rc == 0 && !is_next(r, '}')) {
         do {
-            rc = read_member(r, type, (char *)message);
+            rc = read_member(r, type, (char *)message, &seen);
         } while (rc == 0 && take(r, ','));
     }
     return rc != 0 ? rc : leave(r, '}');

@@ -1,6 +1,7 @@
 /* Parses JSON into messages by descriptor, following the protobuf JSON mapping: field
  * names as declared or in lowerCamelCase, bytes in base64, numbers bare or quoted, enums
- * by name or number. Nulls and unknown fields are ignored. */
+ * by name or number. Nulls and unknown fields are ignored. A duplicate field and a second
+ * member of a oneof are errors. */
 #ifndef KVD_NODE_GATEWAY_READ_JSON_H
 #define KVD_NODE_GATEWAY_READ_JSON_H
 

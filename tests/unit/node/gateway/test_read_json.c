@@ -93,6 +93,25 @@ Test(read_json, numbers_come_plain_or_as_text_and_enums_by_name_or_number)
     cr_assert_eq(((const Etcdserverpb__MemberRemoveRequest *)member)->id, UINT64_MAX);
 }
 
+Test(read_json, integers_with_fraction_or_exponent_are_exact)
+{
+    cr_expect_eq(read_range("{\"limit\":9.223372036854775807e18}")->limit, INT64_MAX);
+    cr_expect_eq(read_range("{\"limit\":-92233720368547758080E-1}")->limit, INT64_MIN);
+    cr_expect_eq(read_range("{\"limit\":\"0.000000000000000000006e+22\"}")->limit, 60);
+    cr_expect_eq(read_range("{\"limit\":-0.0e99999999999999999999}")->limit, 0);
+}
+
+Test(read_json, a_oneof_has_one_member_besides_nulls)
+{
+    const ProtobufCMessageDescriptor *op = &etcdserverpb__request_op__descriptor;
+
+    cr_expect_not_null(read(op, "{\"request_put\":null,\"request_range\":{}}"));
+    cr_expect_null(read(op, "{\"request_put\":{},\"request_range\":{}}"));
+    cr_expect_str_eq(
+        err.text,
+        "kvd: request_range: cannot be combined with request_put in one RequestOp");
+}
+
 Test(read_json, names_come_in_both_ways_and_what_is_unknown_or_null_is_passed_over)
 {
     const Etcdserverpb__RangeRequest *range =
@@ -130,6 +149,14 @@ Test(read_json, what_does_not_fit_is_refused_with_its_field)
         {"{\"limit\":\"\"}", "limit"},
         {"{\"limit\":9223372036854775808}", "limit"},
         {"{\"limit\":true}", "limit"},
+        {"{\"limit\":\"1\\u0000\"}", "limit"},
+        {"{\"limit\":1e99999999999999999999}", "limit"},
+        {"{\"limit\":1e-99999999999999999999}", "limit"},
+        {"{\"limit\":-9223372036854775809}", "limit"},
+        {"{\"limit\":null,\"limit\":1}", "limit: duplicate field"},
+        {"{\"keysOnly\":true,\"keys_only\":true}", "keys_only: duplicate field"},
+        {"{\"sort_order\":\"ASCEND\\u0000\"}", "sort_order"},
+        {"{\"key\":\"YQ==\\u0000\"}", "key"},
         {"{\"sort_order\":\"UP\"}", "sort_order"},
         {"{\"sort_order\":\"2\"}", "sort_order"},
         {"{\"serializable\":1}", "serializable"},
