@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/check.h"
 #include "base/limits.h"
@@ -16,6 +17,7 @@ static const char *const known[NHEADERS] = {
     [HEADER_ORIGIN] = "origin",
     [HEADER_HOST] = "host",
     [HEADER_IF_NONE_MATCH] = "if-none-match",
+    [HEADER_TRANSFER_ENCODING] = "transfer-encoding",
 };
 
 void headers_init(struct headers *headers)
@@ -86,7 +88,7 @@ void headers_add_value(struct headers *headers, struct slice piece)
         headers->in_name = false;
         headers->current = find(headers->name);
         headers->in_metadata = begin_metadata(headers, headers->name);
-        if (headers->current != NHEADERS && headers_have(headers, headers->current)) {
+        if (headers->current != NHEADERS && headers->counts[headers->current]++ > 0) {
             CHECK(buf_append(&headers->values[headers->current], ", ", 2) == 0);
         }
     }
@@ -98,14 +100,27 @@ void headers_add_value(struct headers *headers, struct slice piece)
     }
 }
 
-bool headers_have(const struct headers *headers, enum header which)
+size_t headers_count(const struct headers *headers, enum header which)
 {
-    return buf_len(&headers->values[which]) > 0;
+    return headers->counts[which];
 }
 
 struct slice headers_get(const struct headers *headers, enum header which)
 {
-    return buf_slice(&headers->values[which]);
+    struct slice value = buf_slice(&headers->values[which]);
+
+    while (value.len > 0 && isblank(value.ptr[value.len - 1])) {
+        value.len--;
+    }
+    return value;
+}
+
+bool headers_equal(const struct headers *headers, enum header which, const char *token)
+{
+    struct slice value = headers_get(headers, which);
+
+    return value.len == strlen(token) &&
+           strncasecmp((const char *)value.ptr, token, value.len) == 0;
 }
 
 const char *const *headers_metadata(struct headers *headers)

@@ -11,6 +11,7 @@ enum header {
     HEADER_ORIGIN,
     HEADER_HOST,
     HEADER_IF_NONE_MATCH,
+    HEADER_TRANSFER_ENCODING,
     NHEADERS,
 };
 
@@ -21,6 +22,7 @@ struct headers {
     char name[64];
     size_t name_len;
     struct buf values[NHEADERS];
+    size_t counts[NHEADERS];
     struct buf metadata; /* name, NUL, value, NUL, ... in the order of arrival */
     size_t n_metadata;
     const char **list; /* owned: what headers_metadata returned */
@@ -35,10 +37,15 @@ void headers_clear(struct headers *headers);
 void headers_add_name(struct headers *headers, struct slice piece);
 void headers_add_value(struct headers *headers, struct slice piece);
 
-bool headers_have(const struct headers *headers, enum header which);
+/* How often the header was sent, with or without a value. */
+size_t headers_count(const struct headers *headers, enum header which);
 
-/* Returns an empty value if the header is absent. Valid until the headers change. */
+/* Returns the value without trailing white space, or an empty one if the header is
+ * absent. Repeated headers are joined with commas. Valid until the headers change. */
 struct slice headers_get(const struct headers *headers, enum header which);
+
+/* Compares the value with a token, ignoring case. */
+bool headers_equal(const struct headers *headers, enum header which, const char *token);
 
 /* For wire_accept, once per request: every header that gRPC would take as metadata, named
  * with or without grpc-gateway's prefix "Grpc-Metadata-". Empty and repeated headers are

@@ -21,6 +21,7 @@
 #include "base/mem.h"
 #include "node/gateway/gateway.h"
 #include "node/http/headers.h"
+#include "node/http/target.h"
 
 struct http1 {
     llhttp_t parser;
@@ -34,10 +35,13 @@ struct http1 {
     /* the request under way */
     char target[LIMIT_HTTP1_TARGET];
     size_t target_len;
+    struct target resolved; /* once the headers are complete */
+    const char *allowed;    /* the methods of that target */
     size_t header_bytes;
     size_t body_bytes;
     bool in_request; /* its first byte has come */
     bool in_body;    /* what looks like headers now are trailers */
+    bool at_line_start;
     bool keep_alive;
     bool is_head;
     uint64_t since_ms; /* its begin; without one, the last sign of the client */
@@ -83,6 +87,7 @@ static const char *reason_of(int status)
         {501, "Not Implemented"},
         {503, "Service Unavailable"},
         {504, "Gateway Timeout"},
+        {505, "HTTP Version Not Supported"},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(reasons); i++) {
@@ -105,24 +110,32 @@ static void put_bytes(struct http1 *http1, struct slice bytes)
     CHECK(buf_append(&http1->output, bytes.ptr, bytes.len) == 0);
 }
 
-/* Behind put_status and further headers. */
-static void put_body(struct http1 *http1, int status, struct slice body, bool is_head,
-                     bool keep_alive)
+static bool is_version_1_0(const struct http1 *http1)
 {
-    buf_printf(&http1->output, "Content-Length: %zu\r\n", body.len);
-    if (status == 405) {
-        buf_printf(&http1->output, "Allow: %s\r\n",
-                   http1->path != NULL ? "POST" : "GET, HEAD");
+    return http1->parser.http_minor == 0;
+}
+
+/* Behind put_status and further headers. */
+static void put_body(struct http1 *http1, int status, struct slice body, bool keep_alive)
+{
+    if (status != 304) { /* it would have to be the length of the omitted body */
+        buf_printf(&http1->output, "Content-Length: %zu\r\n", body.len);
     }
-    buf_printf(&http1->output, keep_alive ? "\r\n" : "Connection: close\r\n\r\n");
-    if (!is_head) {
+    if (status == 405 || (status == 200 && http1->parser.method == HTTP_OPTIONS)) {
+        buf_printf(&http1->output, "Allow: %s, OPTIONS\r\n", http1->allowed);
+    }
+    if (!keep_alive || is_version_1_0(http1)) {
+        buf_printf(&http1->output, "Connection: %s\r\n",
+                   keep_alive ? "keep-alive" : "close");
+    }
+    buf_printf(&http1->output, "\r\n");
+    if (!http1->is_head) {
         put_bytes(http1, body);
     }
     http1->closing = http1->closing || !keep_alive;
 }
 
-static void put_page(struct http1 *http1, const struct page *page, bool is_head,
-                     bool keep_alive)
+static void put_page(struct http1 *http1, const struct page *page, bool keep_alive)
 {
     put_status(http1, page->status, page->type);
     if (page->etag != NULL) {
@@ -131,7 +144,7 @@ static void put_page(struct http1 *http1, const struct page *page, bool is_head,
     if (page->headers != NULL) {
         buf_printf(&http1->output, "%s", page->headers);
     }
-    put_body(http1, page->status, buf_slice(&page->body), is_head, keep_alive);
+    put_body(http1, page->status, buf_slice(&page->body), keep_alive);
 }
 
 void page_render_error(int status, const char *text, struct page *out)
@@ -147,7 +160,7 @@ static void refuse(struct http1 *http1, int status, const char *text)
     struct page page = {.body = BUF_INIT(PAGE_BYTES_MAX)};
 
     page_render_error(status, text, &page);
-    put_page(http1, &page, false, false);
+    put_page(http1, &page, false);
     buf_close(&page.body);
 }
 
@@ -156,8 +169,8 @@ static struct page_request request_of(const struct http1 *http1)
     unsigned method = http1->parser.method;
 
     return (struct page_request){
-        .is_get = method == HTTP_GET || method == HTTP_HEAD,
-        .target = slice_of(http1->target, http1->target_len),
+        .is_get = method == HTTP_GET || method == HTTP_HEAD || method == HTTP_OPTIONS,
+        .target = http1->resolved.path,
         .known = headers_get(&http1->headers, HEADER_IF_NONE_MATCH),
     };
 }
@@ -168,7 +181,11 @@ static void answer(struct http1 *http1, bool read_ok)
     struct page_request request = request_of(http1);
 
     http1->pages->render(http1->node, &request, read_ok, &page);
-    put_page(http1, &page, http1->is_head, http1->keep_alive);
+    if (http1->parser.method == HTTP_OPTIONS && page.status < 400) {
+        buf_close(&page.body);
+        page = (struct page){.status = 200, .type = "text/plain; charset=utf-8"};
+    }
+    put_page(http1, &page, http1->keep_alive);
     buf_close(&page.body);
 }
 
@@ -177,7 +194,7 @@ static void answer(struct http1 *http1, bool read_ok)
 /* HTTP/1.0 knows no chunks: the end of the connection is that of the answer. */
 static bool has_chunks(const struct http1 *http1)
 {
-    return http1->parser.http_minor > 0;
+    return !is_version_1_0(http1);
 }
 
 static void put_piece(struct http1 *http1, struct slice json)
@@ -220,8 +237,7 @@ static bool take_replies(struct http1 *http1, size_t max, uint64_t now_ms)
             break;
         case GATEWAY_ANSWER:
             put_status(http1, reply.status, "application/json");
-            put_body(http1, reply.status, buf_slice(&reply.json), false,
-                     http1->keep_alive);
+            put_body(http1, reply.status, buf_slice(&reply.json), http1->keep_alive);
             end_call(http1, now_ms);
             break;
         case GATEWAY_PIECE:
@@ -267,6 +283,7 @@ static int on_message_begin(llhttp_t *parser)
     headers_clear(&http1->headers);
     http1->in_request = true;
     http1->in_body = false;
+    http1->is_head = false;
     return 0;
 }
 
@@ -274,6 +291,7 @@ static int on_url(llhttp_t *parser, const char *at, size_t len)
 {
     struct http1 *http1 = http1_of(parser);
 
+    http1->is_head = parser->method == HTTP_HEAD;
     if (parser->method == HTTP_PRI) { /* as HTTP/2 begins, but it went on otherwise */
         refuse(http1, 400, "Bad Request");
         return -1;
@@ -324,11 +342,20 @@ static bool is_welcome(const struct http1 *http1)
 {
     const struct web_call call = {
         .origin = headers_get(&http1->headers, HEADER_ORIGIN),
-        .host = headers_get(&http1->headers, HEADER_HOST),
+        .host = http1->resolved.host,
         .path = http1->path,
     };
 
     return call.origin.len == 0 || http1->pages->takes_call(http1->node, &call);
+}
+
+/* An HTTP/1.0 client would take an interim response for the final one. */
+static void invite_body(struct http1 *http1)
+{
+    if (!is_version_1_0(http1) &&
+        headers_equal(&http1->headers, HEADER_EXPECT, "100-continue")) {
+        buf_printf(&http1->output, "HTTP/1.1 100 Continue\r\n\r\n");
+    }
 }
 
 /* A request for the gateway: its body is the call's. */
@@ -337,7 +364,6 @@ static int begin_call(struct http1 *http1)
     const llhttp_t *parser = &http1->parser;
     bool says_length = (parser->flags & F_CONTENT_LENGTH) != 0;
 
-    http1->keep_alive = llhttp_should_keep_alive(parser);
     if (parser->method != HTTP_POST) {
         refuse(http1, 405, "Method Not Allowed");
         return -1;
@@ -347,9 +373,7 @@ static int begin_call(struct http1 *http1)
         return -1;
     }
     gateway_begin(http1->gateway, http1->path, says_length ? parser->content_length : 0);
-    if (headers_have(&http1->headers, HEADER_EXPECT)) {
-        buf_printf(&http1->output, "HTTP/1.1 100 Continue\r\n\r\n");
-    }
+    invite_body(http1);
     return 0;
 }
 
@@ -370,12 +394,58 @@ static int take_body(struct http1 *http1, struct slice bytes)
     return 0;
 }
 
-/* HTTP/1.0 has no chunks: who passed this on may have seen another end (RFC 9112, 6.1).
- */
-static bool has_doubtful_end(const llhttp_t *parser)
+/* Returns false after rejecting a request whose end a proxy may have seen elsewhere
+ * (RFC 9112, section 6.1). */
+static bool check_framing(struct http1 *http1)
 {
-    return (parser->flags & F_TRANSFER_ENCODING) != 0 &&
-           (parser->http_major != 1 || parser->http_minor == 0);
+    bool chunked = (http1->parser.flags & F_CHUNKED) != 0;
+
+    if (http1->parser.http_major != 1) {
+        refuse(http1, 505, "HTTP Version Not Supported");
+        return false;
+    }
+    if (!chunked && headers_count(&http1->headers, HEADER_TRANSFER_ENCODING) == 0) {
+        return true;
+    }
+    if (!chunked || is_version_1_0(http1)) {
+        refuse(http1, 400, "Bad Request: invalid Transfer-Encoding");
+        return false;
+    }
+    if (!headers_equal(&http1->headers, HEADER_TRANSFER_ENCODING, "chunked")) {
+        refuse(http1, 501, "Not Implemented: the only transfer coding is chunked");
+        return false;
+    }
+    return true;
+}
+
+/* Returns false after rejecting the request. A missing Host header is tolerated, because
+ * handwritten health checks omit it. */
+static bool route(struct http1 *http1)
+{
+    struct slice text = slice_of(http1->target, http1->target_len);
+    bool is_options = http1->parser.method == HTTP_OPTIONS;
+
+    if (is_options && slice_eq(text, slice_str("*"))) {
+        text = slice_str("/");
+    }
+    if (headers_count(&http1->headers, HEADER_HOST) > 1 ||
+        !target_parse(text, headers_get(&http1->headers, HEADER_HOST),
+                      &http1->resolved)) {
+        refuse(http1, 400, "Bad Request: invalid request target or Host header");
+        return false;
+    }
+    if (http1->gateway != NULL) {
+        http1->path = gateway_find(http1->resolved.path);
+    }
+    http1->allowed = http1->path != NULL ? "POST" : "GET, HEAD";
+    /* Load balancers check health with OPTIONS. It gets the status of GET, or the
+     * member's readiness where GET would not report any. */
+    if (is_options &&
+        (http1->path != NULL || slice_eq(http1->resolved.path, slice_str("/")))) {
+        http1->path = NULL;
+        http1->resolved.path = slice_str("/readyz");
+    }
+    return true;
 }
 
 static int on_headers_complete(llhttp_t *parser)
@@ -384,22 +454,22 @@ static int on_headers_complete(llhttp_t *parser)
     bool has_body = parser->flags & F_CHUNKED ||
                     (parser->flags & F_CONTENT_LENGTH && parser->content_length > 0);
 
-    if (has_doubtful_end(parser)) {
-        refuse(http1, 400, "Bad Request");
+    if (!check_framing(http1) || !route(http1)) {
         return -1;
     }
     parser->upgrade = 0; /* no other protocol is offered: the request counts as it is */
     http1->in_body = true;
-    http1->is_head = parser->method == HTTP_HEAD;
     http1->body_bytes = 0;
-    if (http1->gateway != NULL) {
-        http1->path = gateway_find(slice_of(http1->target, http1->target_len));
-    }
+    http1->keep_alive =
+        llhttp_should_keep_alive(parser) && (parser->flags & F_CONNECTION_CLOSE) == 0;
     if (http1->path != NULL) {
         return begin_call(http1);
     }
-    http1->keep_alive = llhttp_should_keep_alive(parser);
-    if (!has_body || request_of(http1).is_get) {
+    if (!has_body) {
+        return 0;
+    }
+    if (request_of(http1).is_get) {
+        invite_body(http1);
         return 0;
     }
     http1->keep_alive = false;
@@ -452,21 +522,49 @@ static bool is_blocked(const struct http1 *http1)
            buf_len(&http1->output) > 0;
 }
 
+/* Some versions of llhttp accept folded lines and empty names, which proxies interpret in
+ * different ways (RFC 9112, section 5.2). To detect them, the head of a request is parsed
+ * line by line. Returns the part of bytes to parse next, or nothing after a rejection. */
+static struct slice next_part(struct http1 *http1, struct slice bytes)
+{
+    const uint8_t *end;
+
+    if (http1->in_request && http1->in_body) {
+        return bytes;
+    }
+    if (http1->in_request && http1->at_line_start &&
+        (bytes.ptr[0] == ' ' || bytes.ptr[0] == '\t' || bytes.ptr[0] == ':')) {
+        refuse(http1, 400, "Bad Request: a header line does not begin with a name");
+        return slice_of(bytes.ptr, 0);
+    }
+    end = memchr(bytes.ptr, '\n', bytes.len);
+    http1->at_line_start = end != NULL;
+    return end != NULL ? slice_of(bytes.ptr, (size_t)(end + 1 - bytes.ptr)) : bytes;
+}
+
 /* Parses until the bytes end or the next request has to wait; returns how many it took.
  */
 static size_t parse(struct http1 *http1, struct slice bytes, uint64_t now_ms)
 {
-    const char *text = (const char *)bytes.ptr;
-    enum llhttp_errno error;
+    enum llhttp_errno error = HPE_OK;
+    size_t taken = 0;
 
     if (!http1->in_request) {
         http1->since_ms = now_ms;
     }
     http1->now_ms = now_ms;
-    error = llhttp_execute(&http1->parser, text, bytes.len);
-    if (error == HPE_PAUSED) {
-        size_t taken = (size_t)(llhttp_get_error_pos(&http1->parser) - text);
+    while (error == HPE_OK && taken < bytes.len) {
+        struct slice part =
+            next_part(http1, slice_of(bytes.ptr + taken, bytes.len - taken));
 
+        if (part.len == 0) {
+            return bytes.len;
+        }
+        error = llhttp_execute(&http1->parser, (const char *)part.ptr, part.len);
+        taken += part.len;
+    }
+    if (error == HPE_PAUSED) {
+        taken = (size_t)(llhttp_get_error_pos(&http1->parser) - (const char *)bytes.ptr);
         llhttp_resume(&http1->parser);
         return taken;
     }

@@ -24,9 +24,9 @@ struct gateway_path;
 
 #define PAGE_BYTES_MAX (1 * MIB)
 
-/* A target is path and query as they came in the request line; it is borrowed. */
+/* The target is the path and the query; it is borrowed. */
 struct page_request {
-    bool is_get; /* or HEAD; another method is refused */
+    bool is_get; /* or HEAD or OPTIONS; another method is refused */
     struct slice target;
     struct slice known; /* If-None-Match: what the client has of it */
 };

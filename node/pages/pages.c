@@ -1,7 +1,7 @@
 /* The pages: a table of paths, and the query behind them.
  *
- * What can fail: a path that is not there (404) and a method that is not GET or HEAD
- * (405); the page itself always renders. */
+ * What can fail: a path that is not there (404) and a method that is not GET, HEAD or
+ * OPTIONS (405); the page itself always renders. */
 #include "node/pages/pages.h"
 
 #include <string.h>

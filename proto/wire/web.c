@@ -75,7 +75,9 @@ static void add(struct web_request *web, struct buf *to, struct slice text)
 
 void web_take_target(struct web_request *web, struct slice target)
 {
-    web->malformed |= !is_word(target, "");
+    /* As HTTP/1 text, an absolute URL would override :authority (RFC 9113, 8.3.1). */
+    web->malformed |= !is_word(target, "") ||
+                      (target.ptr[0] != '/' && !slice_eq(target, slice_str("*")));
     add(web, &web->target, target);
 }
 
@@ -107,13 +109,27 @@ static bool is_about_transfer(struct slice name)
     return false;
 }
 
+/* A Host field may repeat :authority, which precedes all other fields. */
+static bool repeats_authority(const struct web_request *web, struct slice name,
+                              struct slice value)
+{
+    static const char start[] = "host: ";
+    struct slice fields = buf_slice(&web->fields);
+    size_t len = sizeof(start) - 1;
+
+    return slice_eq(name, slice_str("host")) && fields.len > len + value.len &&
+           memcmp(fields.ptr, start, len) == 0 &&
+           slice_eq(slice_of(fields.ptr + len, value.len), value) &&
+           fields.ptr[len + value.len] == '\r';
+}
+
 void web_take_field(struct web_request *web, struct slice name, struct slice value)
 {
     if (slice_eq(name, slice_str("content-length"))) {
         take_length(web, value);
         return;
     }
-    if (is_about_transfer(name)) {
+    if (is_about_transfer(name) || repeats_authority(web, name, value)) {
         return;
     }
     for (size_t i = 0; i < value.len; i++) {

@@ -42,6 +42,21 @@ Test(web, a_page_is_asked_for_and_answered)
     raw_close(raw);
 }
 
+Test(web, a_host_field_is_dropped_only_if_it_repeats_the_authority)
+{
+    struct raw *raw = raw_open();
+    struct buf block = block_of("GET", "/health");
+
+    block_text(&block, "host", "kvd1:2379");
+    block_text(&block, "host", "kvd1");
+    ask(raw, &block, END_STREAM);
+
+    cr_assert_str_eq(raw->web,
+                     "GET /health HTTP/1.0\r\nhost: kvd1:2379\r\naccept: */*\r\n"
+                     "host: kvd1\r\n|body 0|whole|");
+    raw_close(raw);
+}
+
 Test(web, a_body_has_the_length_that_was_said)
 {
     static const struct {
@@ -83,6 +98,7 @@ Test(web, bytes_that_would_split_the_text_reset_the_stream)
     static const char *const rows[][2] = {
         {":path", "/health HTTP/1.1\r\nx: y"},
         {":path", "/a b"},
+        {":path", "http://localhost/health"},
         {":method", "GET /other"},
         {"x-any", "1\r\norigin: none"},
         {"x any", "1"},

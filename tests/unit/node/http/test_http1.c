@@ -11,6 +11,7 @@
 #include "node/gateway/gateway.h"
 #include "node/pages/health.h"
 #include "node/pages/pages.h"
+#include "node/pages/web_calls.h"
 
 /* ---- a node that knows only its health ---- */
 
@@ -69,8 +70,15 @@ static void render(struct node *of, const struct page_request *request, bool rea
     page_render(request, &health, &metrics, read_ok, page);
 }
 
+static bool takes_call(struct node *of, const struct web_call *call)
+{
+    static const struct config config = {.console = true};
+
+    return web_calls_allow(&config, call);
+}
+
 static const struct http1_pages pages = {needs_read, node_probe, node_probe_cancel,
-                                         render};
+                                         render, takes_call};
 
 static void on_ready(void *owner)
 {
@@ -203,7 +211,7 @@ Test(http1, other_methods_are_405)
     feed("POST /health HTTP/1.1\r\nContent-Length: 5\r\n\r\nhello" GET_VERSION);
 
     cr_assert_not_null(strstr(collected(), "HTTP/1.1 405 Method Not Allowed"));
-    cr_assert_not_null(strstr(collected(), "Allow: GET, HEAD\r\n"));
+    cr_assert_not_null(strstr(collected(), "Allow: GET, HEAD, OPTIONS\r\n"));
     cr_assert_eq(count(collected(), "HTTP/1.1 "), 1);
     cr_assert(http1_done(http1));
 }
@@ -258,6 +266,11 @@ Test(http1, a_request_with_a_doubtful_end_is_refused)
         "1.1\r\nTransfer-Encoding: chunked, identity\r\n\r\n0\r\n\r\n",
         "1.1\r\nTransfer-Encoding: xchunked\r\n\r\n0\r\n\r\n",
         "1.1\r\nTransfer-Encoding:\vchunked\r\n\r\n0\r\n\r\n",
+        "1.1\r\nTransfer-Encoding:\r\nContent-Length: 4\r\n\r\nbody",
+        "1.1\r\nTransfer-Encoding:\r\n chunked\r\n\r\n0\r\n\r\n",
+        "1.1\r\nContent-Length:\r\n\t4\r\n\r\nbody",
+        "1.1\r\nX: a\r\n Content-Length: 4\r\n\r\nbody",
+        "1.1\r\nX: a\r\n: b\r\n\r\n",
         "1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         "1.1\r\nTransfer-Encoding: chunked\r\n\r\n0x1\r\na\r\n0\r\n\r\n",
         "1.1\r\nTransfer-Encoding: chunked\r\n\r\n1 \r\na\r\n0\r\n\r\n",
@@ -291,7 +304,7 @@ static void on_half_closed(void *owner, struct wire_call *call)
     wire_finish(call, 0, NULL);
 }
 
-Test(http1, what_comes_behind_a_body_is_no_header)
+static void reopen_with_gateway(void)
 {
     static const struct wire_limits limits = {.message_bytes = 64 * KIB,
                                               .header_bytes = LIMIT_HEADER_BYTES,
@@ -303,10 +316,139 @@ Test(http1, what_comes_behind_a_body_is_no_header)
     http1_close(http1);
     http1 = http1_open(&pages, &node, gateway_open(&limits, &events, NULL), on_ready,
                        &node, now_ms);
+    buf_clear(&out);
+}
+
+Test(http1, what_comes_behind_a_body_is_no_header)
+{
+    reopen_with_gateway();
     feed("POST /v3/kv/range HTTP/1.1\r\nAuthorization: mine\r\n"
          "Transfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n"
          "Grpc-Metadata-Token: another\r\n\r\n");
     cr_assert_str_eq(called_with, "mine", "%s %s", called_with, collected());
+}
+
+/* The status codes of all responses to a request and a following GET /version. In the
+ * request, "|" stands for CRLF. */
+static const char *statuses(const char *request, size_t piece_len)
+{
+    static char codes[64];
+    struct buf bytes = BUF_INIT(KIB);
+    const char *at;
+
+    for (at = request; *at != '\0'; at++) {
+        cr_assert_eq(buf_append(&bytes, *at == '|' ? "\r\n" : at, *at == '|' ? 2 : 1), 0);
+    }
+    cr_assert_eq(buf_append(&bytes, GET_VERSION, strlen(GET_VERSION)), 0);
+    reopen_with_gateway();
+    while (buf_len(&bytes) > 0) {
+        size_t len = buf_len(&bytes) < piece_len ? buf_len(&bytes) : piece_len;
+
+        http1_feed(http1, slice_of(buf_slice(&bytes).ptr, len), now_ms);
+        buf_consume(&bytes, len);
+    }
+    buf_close(&bytes);
+    codes[0] = '\0';
+    for (at = collected(); (at = strstr(at, "HTTP/1.1 ")) != NULL; at++) {
+        strncat(codes, at + strlen("HTTP/1.1 "), 4);
+    }
+    return codes;
+}
+
+#define CALL(target, headers)                                                            \
+    "POST " target "/v3/kv/range HTTP/1.1|" headers "|Content-Length: 2||{}"
+
+Test(http1, request_forms_follow_rfc_9112_in_pieces_of_any_size)
+{
+    static const char *const rows[][2] = {
+        {"GET http://a/version HTTP/1.1|Host: b||", "200 200 "},
+        {"GET HTTPS://[::1]:2379/livez?verbose HTTP/1.0||", "200 "},
+        {"GET http://a?/version HTTP/1.1|Host: a||", "404 200 "},
+        {"GET http://user@a/version HTTP/1.1|Host: a||", "400 "},
+        {"GET http:///version HTTP/1.1|Host: a||", "400 "},
+        {"GET http://:80/version HTTP/1.1|Host: a||", "400 "},
+        {"GET ftp://a/version HTTP/1.1|Host: a||", "400 "},
+        {"GET * HTTP/1.1|Host: a||", "400 "},
+        {"CONNECT a:80 HTTP/1.1|Host: a||", "400 "},
+        {"GET /version HTTP/1.1|Host: a|Host: a||", "400 "},
+        {"GET /version HTTP/1.1|Host:|Host: a||", "400 "},
+        {"GET /version HTTP/1.1|Host: a b||", "400 "},
+        {"GET /version HTTP/1.1|Host: a/b||", "400 "},
+        {"GET /version HTTP/1.1|Host: a| b||", "400 "},
+        {"GET /version HTTP/1.1|Host:||", "200 200 "},
+        {"||GET /version HTTP/1.1|Host: \ta \t||", "200 200 "},
+        {"GET /version HTTP/2.0||", "505 "},
+        {"GET /version HTTP/0.9||", "505 "},
+        {"GET /version HTTP/1.0|Connection: Keep-Alive||", "200 200 "},
+        {"GET /version HTTP/1.0|Connection: keep-alive, close||", "200 "},
+        {"GET /version HTTP/1.1|Transfer-Encoding: gzip, chunked||0||", "501 "},
+        {"GET /version HTTP/1.1|Transfer-Encoding: Chunked||3| ||0||", "200 200 "},
+        {"GET /version HTTP/1.1|Expect: 100-continue|Content-Length: 1|| ",
+         "100 200 200 "},
+        {CALL("", "Expect: 100-Continue "), "100 200 200 "},
+        {CALL("", "Expect: other"), "200 200 "},
+        {"POST /v3/kv/range HTTP/1.0|Expect: 100-continue|Content-Length: 2||{}", "200 "},
+        {CALL("http://a", "Host: a"), "200 200 "},
+        /* The origin check sees the host that the request is addressed to. */
+        {CALL("", "Host: localhost |Origin: http://localhost "), "200 200 "},
+        {CALL("http://localhost", "Host: a|Origin: http://localhost"), "200 200 "},
+        {CALL("http://localhost", "Host: a|Origin: http://a"), "403 "},
+        {CALL("https://localhost", "Host: a|Origin: https://a"), "403 "},
+        {CALL("http://a", "Host: localhost|Origin: http://localhost"), "403 "},
+        {CALL("http://a", "Host: localhost|Origin: http://a"), "403 "},
+        {CALL("https://a", "Host: a|Origin: http://a"), "403 "},
+        {"POST http://localhost/v3/kv/put HTTP/1.1|Origin: http://localhost||", "403 "},
+    };
+    static const size_t piece_lens[] = {1, 2, 7, KIB};
+
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        for (size_t k = 0; k < ARRAY_LEN(piece_lens); k++) {
+            const char *codes = statuses(rows[i][0], piece_lens[k]);
+
+            cr_expect_str_eq(codes, rows[i][1], "%s in pieces of %zu: %s", rows[i][0],
+                             piece_lens[k], codes);
+        }
+    }
+}
+
+Test(http1, keep_alive_is_confirmed_to_version_1_0)
+{
+    feed("GET /version HTTP/1.0\r\nConnection: keep-alive\r\n\r\n");
+
+    cr_assert_not_null(strstr(collected(), "\r\nConnection: keep-alive\r\n"));
+    cr_assert(!http1_done(http1));
+}
+
+Test(http1, a_rejected_head_request_gets_no_body)
+{
+    cr_assert_str_eq(statuses("HEAD /v3/kv/range HTTP/1.1||", KIB), "405 ");
+
+    cr_assert_str_eq(strstr(collected(), "\r\n\r\n"), "\r\n\r\n");
+}
+
+Test(http1, options_succeeds_only_if_the_member_is_ready)
+{
+    static const char *const requests[] = {
+        "OPTIONS / HTTP/1.0\r\n\r\n",
+        "OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n",
+        "OPTIONS http://a HTTP/1.1\r\nHost: a\r\n\r\n",
+        "OPTIONS /health HTTP/1.0\r\n\r\n",
+        "OPTIONS /readyz HTTP/1.0\r\nContent-Length: 1\r\n\r\nx",
+        "OPTIONS /v3/kv/put HTTP/1.1\r\nHost: a\r\nOrigin: https://b\r\n\r\n",
+    };
+
+    for (size_t i = 0; i < 2 * ARRAY_LEN(requests); i++) {
+        bool ready = i % 2 == 0;
+
+        reopen_with_gateway();
+        feed(requests[i / 2]);
+        probe_ends(ready);
+
+        cr_expect_eq(count(collected(), ready ? "HTTP/1.1 200 " : "HTTP/1.1 503 "), 1,
+                     "%s", requests[i / 2]);
+        cr_expect_eq(count(collected(), "Content-Length: 0\r\nAllow: "), ready);
+        cr_expect_null(strstr(collected(), "Access-Control"));
+    }
 }
 
 Test(http1, headers_are_bounded)
