@@ -113,21 +113,23 @@ void metrics_handling(struct metrics *m, unsigned method, uint64_t ns)
     add_times(&m->handling[method], 1, ns);
 }
 
+struct metric_peer *metrics_peer(struct metrics *m, uint64_t member)
+{
+    struct metric_peer *peer = &m->peers[0];
+
+    for (size_t i = 1; i < LIMIT_MEMBERS && peer->member != member; i++) {
+        if (m->peers[i].member == member || m->peers[i].used_at < peer->used_at) {
+            peer = &m->peers[i];
+        }
+    }
+    if (peer->member != member) {
+        *peer = (struct metric_peer){.member = member};
+    }
+    peer->used_at = ++m->peer_lookups;
+    return peer;
+}
+
 void metrics_round_trip(struct metrics *m, uint64_t member, uint64_t ns)
 {
-    struct metric_round_trips *place = &m->round_trips[0];
-
-    for (size_t i = 0; i < LIMIT_MEMBERS; i++) {
-        struct metric_round_trips *one = &m->round_trips[i];
-
-        if (one->member == member) {
-            place = one;
-            break;
-        }
-        place = one->member == 0 && place->member != 0 ? one : place;
-    }
-    if (place->member != member) {
-        *place = (struct metric_round_trips){.member = member};
-    }
-    add_times(&place->times, ns > 0, ns);
+    add_times(&metrics_peer(m, member)->round_trips, ns > 0, ns);
 }

@@ -86,10 +86,14 @@ struct metric_expiry {
     int64_t at_s;       /* seconds since 1970 */
 };
 
-/* Of the connection to another member, as its TCP measures them. */
-struct metric_round_trips {
-    uint64_t member;
-    struct metric_histogram times;
+/* The traffic with another member. */
+struct metric_peer {
+    uint64_t member;  /* 0: the slot is free */
+    uint64_t used_at; /* private: metrics.peer_lookups at the last lookup */
+    uint64_t sent_bytes;
+    uint64_t received_bytes;
+    uint64_t send_failures;
+    struct metric_histogram round_trips; /* as TCP measures them */
 };
 
 #define METRIC_EXPIRIES_MAX 8
@@ -98,9 +102,11 @@ struct metric_round_trips {
 struct metrics {
     uint64_t counters[METRIC_NMETRICS];
     struct metric_histogram times[METRIC_NTIMES];
+    uint64_t started[METRIC_METHODS];
     uint64_t handled[METRIC_METHODS][GRPC_NCODES];
     struct metric_histogram handling[METRIC_METHODS]; /* of calls with one request */
-    struct metric_round_trips round_trips[LIMIT_MEMBERS];
+    struct metric_peer peers[LIMIT_MEMBERS];
+    uint64_t peer_lookups; /* private to metrics_peer */
     struct metric_expiry expiries[METRIC_EXPIRIES_MAX];
     size_t n_expiries;
     struct limits limits;
@@ -127,13 +133,24 @@ void metrics_turn(struct metrics *m, uint64_t ns);
 /* Called once a turn: fsyncs that ended since the last call go to METRIC_TIME_FSYNC. */
 void metrics_watch_log(struct metrics *m, const struct raftlog_status *status);
 
+/* A call of this method, an enum rpc_id, began. Exactly one metrics_handled follows:
+ * dashboards show the difference as the number of open streams. */
+static inline void metrics_started(struct metrics *m, unsigned method)
+{
+    m->started[method]++;
+}
+
 /* A call of this method, an enum rpc_id, ended with this gRPC code. */
 void metrics_handled(struct metrics *m, unsigned method, int grpc_code);
 
 /* It took so long since its only request was here. */
 void metrics_handling(struct metrics *m, unsigned method, uint64_t ns);
 
-/* 0 ns: not known. A member that left gives its place to one that came. */
+/* The counters of a member. A new member replaces the least recently used one, which has
+ * left the cluster: metrics_round_trip is called for the others every second. */
+struct metric_peer *metrics_peer(struct metrics *m, uint64_t member);
+
+/* 0 ns: not known. */
 void metrics_round_trip(struct metrics *m, uint64_t member, uint64_t ns);
 
 #endif

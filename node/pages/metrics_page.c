@@ -57,6 +57,8 @@ static const struct row rows[] = {
      ROW_BOOL, HEALTH(has_leader)},
     {"etcd_server_is_leader", "gauge", "Whether this member is the leader (1 or 0).",
      ROW_IS_LEADER, 0},
+    {"etcd_server_is_learner", "gauge", "Whether this member is a learner (1 or 0).",
+     ROW_BOOL, HEALTH(learner)},
     {"etcd_server_leader_changes_seen_total", "counter",
      "Leader changes seen by this member.", ROW_COUNTER, METRIC_LEADER_CHANGES},
     {"etcd_server_proposals_committed_total", "gauge",
@@ -429,10 +431,47 @@ static void add_round_trips(struct buf *out, const struct metrics *m)
     for (size_t i = 0; i < LIMIT_MEMBERS; i++) {
         char label[32];
 
-        if (m->round_trips[i].member != 0) {
+        if (m->peers[i].member != 0) {
             (void)snprintf(label, sizeof(label), "To=\"%" PRIx64 "\",",
-                           m->round_trips[i].member);
-            add_times(out, name, label, &m->round_trips[i].times);
+                           m->peers[i].member);
+            add_times(out, name, label, &m->peers[i].round_trips);
+        }
+    }
+}
+
+/* ---- traffic with other members ---- */
+
+#define PEER(field) ROW_U64, offsetof(struct metric_peer, field)
+
+static const struct row peer_rows[] = {
+    {"etcd_network_peer_sent_bytes_total", "counter",
+     "Bytes sent to another member, excluding snapshots (label To: member ID).",
+     PEER(sent_bytes)},
+    {"etcd_network_peer_received_bytes_total", "counter",
+     "Bytes received from another member, excluding snapshots (label From: member ID).",
+     PEER(received_bytes)},
+    {"etcd_network_peer_sent_failures_total", "counter",
+     "Messages dropped because another member was unreachable or too slow (label To: "
+     "member ID).",
+     PEER(send_failures)},
+};
+
+static void add_peers(struct buf *out, const struct metrics *m, uint64_t own_id)
+{
+    for (size_t i = 0; i < ARRAY_LEN(peer_rows); i++) {
+        const struct row *row = &peer_rows[i];
+        bool is_inbound = row->place == offsetof(struct metric_peer, received_bytes);
+
+        add_head(out, row->name, row->type, row->help);
+        for (size_t k = 0; k < LIMIT_MEMBERS; k++) {
+            const struct metric_peer *peer = &m->peers[k];
+            const void *value = (const char *)peer + row->place;
+
+            if (peer->member != 0 && peer->member != own_id) {
+                buf_printf(out, "%s{%s=\"%" PRIx64 "\"} %" PRIu64 "\n", row->name,
+                           is_inbound ? "From" : "To", peer->member,
+                           *(const uint64_t *)value);
+            }
         }
     }
 }
@@ -472,6 +511,20 @@ static const struct {
 };
 #undef RPC_SERVICE
 #undef RPC_METHOD
+
+static void add_started(struct buf *out, const struct metrics *m)
+{
+    static const char name[] = "grpc_server_started_total";
+
+    add_head(out, name, "counter", "RPCs started on this member, by method.");
+    for (size_t i = 0; i < RPC_NMETHODS; i++) {
+        buf_printf(out,
+                   "%s{grpc_method=\"%s\",grpc_service=\"%s\",grpc_type=\"%s\"} %" PRIu64
+                   "\n",
+                   name, methods[i].name, services[methods[i].service]->name,
+                   methods[i].type, m->started[i]);
+    }
+}
 
 /* All codes from the start: an alert looks for growth, and the first error is some. */
 static void add_calls(struct buf *out, const struct metrics *m)
@@ -638,8 +691,10 @@ void metrics_page_render(const struct metrics *m, const struct health *health,
     }
     add_limits(out, &facts);
     add_quotas(out, health);
+    add_started(out, m);
     add_calls(out, m);
     add_handling(out, m);
     add_round_trips(out, m);
+    add_peers(out, m, health->member_id);
     add_expiries(out, m);
 }

@@ -166,6 +166,25 @@ Test(metrics_page, durations_of_calls_are_told_by_method)
     cr_expect_null(strstr(page, "handling_seconds_count{grpc_method=\"Range\""));
 }
 
+Test(metrics_page, a_new_member_replaces_the_counters_of_one_that_left)
+{
+    for (uint64_t member = 1; member <= LIMIT_MEMBERS; member++) {
+        metrics_peer(&metrics, member)->sent_bytes += 10;
+    }
+
+    for (int second = 0; second < 2; second++) {
+        for (uint64_t member = 1; member <= LIMIT_MEMBERS + 1; member++) {
+            if (member != 5) {
+                metrics_peer(&metrics, member)->sent_bytes++;
+            }
+        }
+    }
+
+    cr_expect(has_line("etcd_network_peer_sent_bytes_total{To=\"1\"} 12"));
+    cr_expect(has_line("etcd_network_peer_sent_bytes_total{To=\"a\"} 2"));
+    cr_expect_null(strstr(page, "To=\"5\""));
+}
+
 Test(metrics_page, round_trips_are_told_by_member)
 {
     for (uint64_t member = 1; member <= LIMIT_MEMBERS + 1; member++) {
