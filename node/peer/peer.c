@@ -190,10 +190,14 @@ void peers_receive(struct peers *peers, uint64_t now_ms)
 static bool gather(struct peers *peers, uint64_t to, struct slice frame)
 {
     struct peer *peer = find(peers, to);
+    bool queued = peer != NULL && peer->dial.state == DIAL_UP &&
+                  peers_backlog(peers, to) + frame.len <= LIMIT_PEER_BACKLOG &&
+                  buf_append(&peer->dial.out, frame.ptr, frame.len) == 0;
 
-    return peer != NULL && peer->dial.state == DIAL_UP &&
-           peers_backlog(peers, to) + frame.len <= LIMIT_PEER_BACKLOG &&
-           buf_append(&peer->dial.out, frame.ptr, frame.len) == 0;
+    if (!queued && peer != NULL) {
+        metrics_peer(peers->options.metrics, to)->send_failures++;
+    }
+    return queued;
 }
 
 void peers_send(struct peers *peers, uint64_t to, struct slice frame)

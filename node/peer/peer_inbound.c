@@ -32,6 +32,10 @@ static void on_received(void *owner, struct slice bytes)
     struct inlink *link = owner;
 
     metrics_add(link->peers->options.metrics, METRIC_PEER_BYTES_RECEIVED, bytes.len);
+    if (link->peer != NULL) {
+        metrics_peer(link->peers->options.metrics, link->peer->id)->received_bytes +=
+            bytes.len;
+    }
     if (link->peer == NULL && buf_len(&link->in) + bytes.len > LIMIT_PEER_HELLO) {
         link->ended = true; /* who says hello waits for the answer */
         return;

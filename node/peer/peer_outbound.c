@@ -227,6 +227,8 @@ void dial_flush(struct dial *dial, uint64_t now_ms)
         FAILPOINT(PEER_SEND);
         metrics_add(dial->peers->options.metrics, METRIC_PEER_BYTES_SENT,
                     buf_len(&dial->out));
+        metrics_peer(dial->peers->options.metrics, dial->peer->id)->sent_bytes +=
+            buf_len(&dial->out);
         dial_net(dial)->ops->write(dial->stream, buf_slice(&dial->out));
         buf_clear(&dial->out);
         buf_trim(&dial->out, LIMIT_CHUNK_BYTES);

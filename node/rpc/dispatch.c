@@ -62,6 +62,7 @@ bool dispatch_headers(struct call *call, const struct wire_metadata *metadata)
         call_fail_text(call, GRPC_UNIMPLEMENTED, unknown);
         return false;
     }
+    metrics_started(&call->node->metrics, call->method);
     method = rpc_get(call->method);
     if (method->flags & RPC_SECRET) {
         call->secret = true;
