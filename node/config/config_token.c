@@ -1,37 +1,24 @@
 #include "node/config/config_token.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/duration.h"
 #include "base/mem.h"
 
 #define TTL_S     300 /* as etcd's */
 #define TTL_S_MAX (365 * 24 * 3600)
 
-/* As Go writes it: 10m, 1h30m, 300s. */
+/* Rounded down to seconds, so that no token outlives the configured time. */
 static bool parse_ttl(const char *text, uint32_t *out)
 {
-    uint64_t total = 0;
+    double ms;
 
-    while (*text != '\0') {
-        uint64_t n = 0;
-        const char *at = text;
-
-        while (isdigit((unsigned char)*at) && n <= TTL_S_MAX) {
-            n = n * 10 + (uint64_t)(*at++ - '0');
-        }
-        if (at == text || (*at != 's' && *at != 'm' && *at != 'h')) {
-            return false;
-        }
-        total += n * (*at == 'h' ? 3600 : *at == 'm' ? 60 : 1);
-        if (total > TTL_S_MAX) {
-            return false;
-        }
-        text = at + 1;
+    if (!duration_read(text, &ms) || ms < 1000 || ms > TTL_S_MAX * 1000.0) {
+        return false;
     }
-    *out = (uint32_t)total;
-    return total > 0;
+    *out = (uint32_t)(ms / 1000);
+    return true;
 }
 
 static int set_text(char **to, const char *name, const char *text, struct err *err)
@@ -75,8 +62,8 @@ static int parse_pair(struct config_token *token, char *pair, struct err *err)
     return parse_ttl(value, &token->ttl_s)
                ? 0
                : err_set(err, ERR_INVALID,
-                         "ttl=%s: must be a duration of at most a year, such as 300s, 5m "
-                         "or 1h30m",
+                         "ttl=%s: must be a duration of at least 1s and at most a year, "
+                         "such as 300s, 5m or 1h30m",
                          value);
 }
 

@@ -1,66 +1,109 @@
+/* A duration is an optional sign, then 0 or a sequence of decimal numbers with units.
+ * Integer arithmetic keeps 2.3s from becoming 2299 ms. */
 #include "base/duration.h"
 
-#include <ctype.h>
 #include <stdint.h>
 #include <string.h>
 
 #include "base/mem.h"
 
-/* Digits, at most 18; false: there are none, or more. */
-static bool take_digits(const char **text, uint64_t *out, uint64_t *scale)
-{
-    const char *from = *text;
+#define DIGITS    "0123456789"
+#define NS_PER_MS UINT64_C(1000000)
 
-    *out = 0;
-    *scale = 1;
-    for (; isdigit((unsigned char)**text); (*text)++) {
-        *out = *out * 10 + (uint64_t)(**text - '0');
-        *scale *= 10;
-    }
-    return *text > from && *text - from <= 18;
-}
+struct total {
+    double ms; /* always a whole number */
+    uint64_t ns;
+};
 
-static bool take_unit(const char **text, double *ms)
+/* Returns the unit in nanoseconds, or 0 if there is none. */
+static uint64_t take_unit(const char **text)
 {
     static const struct {
         const char *name;
-        double ms;
-    } units[] = {{"ms", 1},  {"us", 1e-3}, {"ns", 1e-6},
-                 {"s", 1e3}, {"m", 6e4},   {"h", 3.6e6}};
+        uint64_t ns;
+    } units[] = {
+        {"ns", 1},
+        {"us", 1000},
+        {"\xc2\xb5s", 1000}, /* micro sign */
+        {"\xce\xbcs", 1000}, /* Greek mu */
+        {"ms", NS_PER_MS},
+        {"s", 1000 * NS_PER_MS},
+        {"m", 60000 * NS_PER_MS},
+        {"h", 3600000 * NS_PER_MS},
+    };
 
     for (size_t i = 0; i < ARRAY_LEN(units); i++) {
         if (strncmp(*text, units[i].name, strlen(units[i].name)) == 0) {
             *text += strlen(units[i].name);
-            *ms = units[i].ms;
-            return true;
+            return units[i].ns;
         }
     }
-    return false;
+    return 0;
+}
+
+static bool add_whole(struct total *total, const char *digits, size_t len,
+                      uint64_t unit_ns)
+{
+    uint64_t n = 0;
+    uint64_t ms;
+
+    for (size_t i = 0; i < len; i++) {
+        if (n > (UINT64_MAX - 9) / 10) {
+            return false;
+        }
+        n = n * 10 + (uint64_t)(digits[i] - '0');
+    }
+    if (unit_ns >= NS_PER_MS) {
+        ms = unit_ns / NS_PER_MS;
+        total->ms += (double)n * (double)ms;
+    } else {
+        ms = n / (NS_PER_MS / unit_ns);
+        total->ms += (double)ms;
+        total->ns += n % (NS_PER_MS / unit_ns) * unit_ns;
+    }
+    return true;
+}
+
+static uint64_t fraction_ns(const char *digits, size_t len, uint64_t unit_ns)
+{
+    uint64_t ns = 0;
+
+    while (len > 0) {
+        ns = (ns + (uint64_t)(digits[--len] - '0') * unit_ns) / 10;
+    }
+    return ns;
+}
+
+static bool take_term(const char **text, struct total *total)
+{
+    const char *whole = *text;
+    size_t whole_len = strspn(whole, DIGITS);
+    const char *fraction = whole + whole_len + (whole[whole_len] == '.');
+    size_t fraction_len = strspn(fraction, DIGITS);
+    uint64_t unit_ns;
+
+    *text = fraction + fraction_len;
+    unit_ns = take_unit(text);
+    if (whole_len + fraction_len == 0 || unit_ns == 0) {
+        return false;
+    }
+    total->ns += fraction_ns(fraction, fraction_len, unit_ns);
+    return add_whole(total, whole, whole_len, unit_ns);
 }
 
 bool duration_read(const char *text, double *ms)
 {
-    *ms = 0;
-    do {
-        uint64_t whole;
-        uint64_t part = 0;
-        uint64_t scale = 1;
-        double unit;
+    bool negative = text[0] == '-';
+    struct total total = {0};
 
-        if (!take_digits(&text, &whole, &scale)) {
-            return false;
-        }
-        scale = 1;
-        if (*text == '.') {
-            text++;
-            if (!take_digits(&text, &part, &scale)) {
+    text += negative || text[0] == '+';
+    if (strcmp(text, "0") != 0) {
+        do {
+            if (!take_term(&text, &total)) {
                 return false;
             }
-        }
-        if (!take_unit(&text, &unit)) {
-            return false;
-        }
-        *ms += ((double)whole + (double)part / (double)scale) * unit;
-    } while (*text != '\0');
-    return true;
+        } while (*text != '\0');
+    }
+    *ms = total.ms + (double)total.ns / (double)NS_PER_MS;
+    return !negative || *ms == 0;
 }

@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
-/* Accepts numbers that each have a unit (ns, us, ms, s, m, h). Returns false for anything
- * else. */
+/* Accepts every duration of Go's time.ParseDuration that is not negative, and longer ones
+ * than Go's 292 years. Returns false for anything else. */
 bool duration_read(const char *text, double *ms);
 
 #endif

@@ -58,7 +58,7 @@ Test(config_retention, anything_else_is_refused_with_what_would_be_right)
         {"periodic", "-1", "a duration, such as 24h"},
         {"periodic", "", "a duration, such as 24h"},
         {"periodic", "1h ", "a duration, such as 24h"},
-        {"periodic", "1.h", "a duration, such as 24h"},
+        {"periodic", ".h", "a duration, such as 24h"},
         {"periodic", "5ns", "from 1s"},
         {"periodic", "99999999999", "to 1000 years"},
         {"periodic", "99999999999999999999", "a duration, such as 24h"},
