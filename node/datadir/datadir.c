@@ -11,33 +11,10 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "node/datadir/atomic_file.h"
+#include "node/datadir/contents.h"
 #include "node/datadir/replaced.h"
 
 /* ---- judging, before anything is touched ---- */
-
-struct census {
-    bool etcd;    /* has etcd's member/ */
-    bool foreign; /* has anything that an unfinished first start does not leave */
-};
-
-static bool count_name(void *owner, const char *name)
-{
-    static const char *const harmless[] = {"LOCK", "IDENTITY.tmp", "MEMBERS",
-                                           "MEMBERS.tmp"};
-    struct census *census = owner;
-
-    for (size_t i = 0; i < ARRAY_LEN(harmless); i++) {
-        if (strcmp(name, harmless[i]) == 0) {
-            return true;
-        }
-    }
-    if (datadir_ignores(name) || replaced_is(name)) {
-        return true;
-    }
-    census->foreign = true;
-    census->etcd = census->etcd || strcmp(name, "member") == 0;
-    return true;
-}
 
 bool datadir_ignores(const char *name)
 {
@@ -67,25 +44,11 @@ static int64_t space_near(struct disk *disk, const char *path)
 
 int datadir_judge_new(struct disk *disk, const char *path, struct err *err)
 {
-    struct census census = {0};
+    int rc = contents_judge_new(disk, path, err);
     int64_t space;
-    int rc;
 
-    rc = disk->ops->list(disk, path, count_name, &census);
-    if (rc < 0 && rc != -ENOENT) {
-        return atomic_file_error(err, rc, "read directory", path);
-    }
-    if (census.etcd) {
-        return err_set(
-            err, ERR_INVALID,
-            "%s contains etcd data, which kvd cannot read; choose an empty --data-dir",
-            path);
-    }
-    if (census.foreign) {
-        return err_set(err, ERR_INVALID,
-                       "%s is not empty and is not a kvd data directory (no IDENTITY); "
-                       "choose an empty --data-dir",
-                       path);
+    if (rc != 0) {
+        return rc;
     }
     space = space_near(disk, path);
     if (space < 0) {

@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "node/datadir/atomic_file.h"
-#include "node/datadir/datadir.h"
+#include "node/datadir/contents.h"
 
 #define NAME     "RETIRED"
 #define FOLDER   "replaced-"
@@ -115,7 +115,7 @@ static bool find_rest(void *owner, const char *name)
             return true;
         }
     }
-    return datadir_ignores(name) || replaced_is(name) || find_first(owner, name);
+    return !contents_is_own(name) || find_first(owner, name);
 }
 
 static int move_one(struct disk *disk, const char *dir, const char *to, const char *name)

@@ -193,11 +193,8 @@ class Refusals(unittest.TestCase):
             file.write("mine")
         self.refused([re.escape(self.member.data_dir)])
 
-    def test_a_directory_with_files_of_somebody_else(self):
-        os.makedirs(self.member.data_dir)
-        with open(os.path.join(self.member.data_dir, "thesis.tex"), "w",
-                  encoding="ascii") as file:
-            file.write("mine")
+    def test_the_parent_of_a_data_directory(self):
+        os.makedirs(os.path.join(self.member.data_dir, "default", "member"))
         self.refused([r"not empty", r"--data-dir"])
 
     def test_a_directory_where_it_may_not_write(self):

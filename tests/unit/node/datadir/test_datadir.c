@@ -131,14 +131,37 @@ Test(datadir, anothers_directory_is_refused_and_not_touched)
     cr_assert_eq(n_files("/a/data"), before);
 }
 
-Test(datadir, a_directory_with_other_files_is_refused_and_not_touched)
+Test(datadir, files_of_an_installer_are_left_alone)
 {
-    disk->ops->mkdir(disk, "/photos");
-    touch("/photos/cat.jpg");
+    disk->ops->mkdir(disk, "/db");
+    disk->ops->mkdir(disk, "/db/certs");
+    touch("/db/config");
+    touch("/db/etcd.pid");
 
-    cr_assert_eq(open_as("/photos", 0xc, 0x1), ERR_INVALID);
-    cr_assert_not_null(strstr(err.text, "is not empty"));
-    cr_assert_eq(n_files("/photos"), 1);
+    cr_assert_eq(open_as("/db", 0xc, 0x1), 0, "%s", err.text);
+    cr_assert_eq(datadir_look(&dir, "config", &err), 0);
+}
+
+Test(datadir, data_that_a_new_member_would_hide_is_refused_and_not_touched)
+{
+    static const char *const data[] = {
+        "vote", "state-7.db-wal", "CURRENT",       "RESTORING",      "log",
+        "wal",  "snap",           "0000-0000.wal", "inner/IDENTITY", "inner/member"};
+
+    disk->ops->mkdir(disk, "/db");
+    disk->ops->mkdir(disk, "/db/inner");
+    touch("/db/config");
+    for (size_t i = 0; i < sizeof(data) / sizeof(data[0]); i++) {
+        char path[64];
+        int before;
+
+        snprintf(path, sizeof(path), "/db/%s", data[i]);
+        touch(path);
+        before = n_files("/db");
+        cr_assert_eq(open_as("/db", 0xc, 0x1), ERR_INVALID, "%s", data[i]);
+        cr_assert_eq(n_files("/db"), before);
+        disk->ops->unlink(disk, path);
+    }
 }
 
 Test(datadir, what_file_systems_leave_is_no_matter)

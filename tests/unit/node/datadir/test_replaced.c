@@ -69,6 +69,7 @@ Test(replaced, what_it_holds_is_set_aside_whole_and_removed_later)
 {
     make("IDENTITY");
     make("LOCK");
+    make("config");
     disk->ops->mkdir(disk, path_of("log"));
     make("log/1");
     replaced_retire(disk, small.dir, ERR_STALE, "why", &err);
@@ -76,6 +77,7 @@ Test(replaced, what_it_holds_is_set_aside_whole_and_removed_later)
     cr_assert_eq(replaced_set_aside(disk, small.dir, &err), 0, "%s", err.text);
     cr_expect_eq(replaced_judge(disk, small.dir, &err), 0);
     cr_expect(exists("LOCK"));
+    cr_expect(exists("config"));
     cr_expect_not(exists("IDENTITY"));
     cr_expect(exists("replaced-1/IDENTITY"));
     cr_expect(exists("replaced-1/log/1"));
