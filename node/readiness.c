@@ -107,6 +107,9 @@ void readiness_turn(struct node *node, uint64_t now_ms)
         (readiness->settled || is_held_up(node) || (alone && is_whole(node)))) {
         readiness->state = true;
         node_move(node, NODE_SERVING);
+        /* Testcontainers waits for this field of etcd's log. */
+        log_info("grpc-status", "grpc service status changed",
+                 LOG_TEXT("status", "SERVING"));
     }
     if (!readiness->grpc &&
         (readiness->state || alone || node->status.needs_state != 0)) {

@@ -19,6 +19,7 @@
 #include "node/config/config_value.h"
 #include "node/config/options.h"
 #include "node/config/settings.h"
+#include "node/config/settings_etcd.h"
 #include "node/config/version.h"
 
 /* ---- one option ---- */
@@ -72,6 +73,7 @@ static int apply_all(struct config *config, struct err *err)
     struct settings *settings = config->settings;
     struct err fault;
 
+    settings_adapt_etcd(settings);
     for (size_t i = 0; i < options_count(); i++) {
         if (apply_option(config, options_at(i), &settings->items[i], &fault) != 0) {
             settings_fault(settings, &fault);
@@ -145,6 +147,13 @@ void config_tell_more(const struct config *config, FILE *out)
     for (size_t i = 1; i < settings->n_faults; i++) {
         fprintf(out, "kvd: %s\n", settings->faults[i]);
     }
+    for (size_t i = 0; i < options_count(); i++) {
+        const struct setting *setting = &settings->items[i];
+
+        if (setting->notice != NULL) {
+            fprintf(out, "kvd: %s: %s\n", setting->where, setting->notice);
+        }
+    }
     for (size_t i = 0; i < settings->n_unknown; i++) {
         fprintf(out, "kvd: environment variable %s is ignored: no such option\n",
                 settings->unknown[i]);
@@ -189,6 +198,7 @@ void config_close(struct config *config)
     free(config->cipher_suites);
     free(config->retention);
     free(config->retention_mode);
+    free(config->log_outputs);
     free(config->audit_log);
     free(config->backup_dir);
     free(config->backup_pipe);
@@ -225,6 +235,9 @@ void config_log(const struct config *config)
 
         if (setting->text != NULL && option->kind == OPTION_FOREIGN) {
             log_idle(option, setting);
+        } else if (setting->notice != NULL) {
+            log_warn("setting", setting->notice, LOG_TEXT("option", option->flag),
+                     LOG_TEXT("value", setting->text), LOG_TEXT("from", setting->where));
         } else if (setting->text != NULL) {
             log_info("setting", "setting", LOG_TEXT("option", option->flag),
                      LOG_TEXT("value", setting->text), LOG_TEXT("from", setting->where));

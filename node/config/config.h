@@ -120,6 +120,7 @@ struct config {
     uint32_t min_password; /* characters of new ones; 0: any */
     enum log_level log_level;
     enum log_format log_format;
+    char *log_outputs;         /* comma-separated; see base/log_targets.h */
     uint32_t slow_ms;          /* --warning-unary-request-duration; 0: nothing is slow */
     char *audit_log;           /* a path with a slash, "stderr" or "off" */
     struct settings *settings; /* private: for config_log; NULL after config_defaults */

@@ -4,11 +4,14 @@
 #include <arpa/inet.h>
 #include <inttypes.h>
 #include <netinet/in.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/address.h"
 #include "base/check.h"
 #include "base/log.h"
+#include "base/log_targets.h"
 #include "base/mem.h"
 #include "base/utf8.h"
 #include "node/config/config_deployment.h"
@@ -217,12 +220,29 @@ static void warn_deleting_sync(const char *command)
     }
 }
 
+/* etcd and kvd have different default data directories. */
+static void warn_etcd_default_dir(const struct config *config)
+{
+    char *ours = mem_printf("%s.kvd", config->name);
+    char *etcds = mem_printf("%s.etcd/member", config->name);
+
+    if (strcmp(config->data_dir, ours) == 0 && access(etcds, F_OK) == 0) {
+        log_warn("etcd-data-ignored",
+                 "etcd's default data directory exists, but kvd does not read it; "
+                 "migrate the data with an etcd snapshot",
+                 LOG_TEXT("path", etcds), LOG_TEXT("data_dir", ours));
+    }
+    free(ours);
+    free(etcds);
+}
+
 void config_warn(const struct config *config)
 {
     warn_wildcard("--" CLIENT_URLS, &config->advertise_client);
     warn_wildcard("--" PEER_URLS, &config->advertise_peer);
     config_tls_warn(config);
     warn_deleting_sync(config->backup_sync);
+    warn_etcd_default_dir(config);
 }
 
 static int check_peers_differ(const struct config *config, struct err *err)
@@ -319,6 +339,27 @@ static int check_audit(const struct config *config, struct err *err)
     return 0;
 }
 
+static int check_log_outputs(const struct config *config, struct err *err)
+{
+    if (config->log_outputs != NULL && strlen(config->log_outputs) >= LIMIT_BACKUP_TEXT) {
+        return err_set(err, ERR_TOO_BIG, "--log-outputs: longer than %d bytes",
+                       (int)LIMIT_BACKUP_TEXT - 1);
+    }
+    return log_targets_check(config->log_outputs, err);
+}
+
+/* A watch event holds a value and its predecessor. */
+static int check_sizes(const struct config *config, struct err *err)
+{
+    if (config_response_max(config) < 2 * config->max_request_bytes) {
+        return err_set(err, ERR_INVALID,
+                       "--max-response-bytes=%" PRIu64 ": must be at least twice "
+                       "--max-request-bytes, that is %" PRIu64,
+                       config->max_response_bytes, 2 * config->max_request_bytes);
+    }
+    return 0;
+}
+
 /* They are handed to the process that makes backups. */
 static int check_backup(const struct config *config, struct err *err)
 {
@@ -349,7 +390,8 @@ int config_check(const struct config *config, struct err *err)
     static int (*const checks[])(const struct config *config, struct err *err) = {
         check_name,       check_times,        check_listen_urls,       check_ports_apart,
         check_advertised, check_peers_differ, config_tls_check,        check_audit,
-        check_discovery,  check_backup,       config_deployment_check,
+        check_discovery,  check_backup,       config_deployment_check, check_log_outputs,
+        check_sizes,
     };
     int rc = 0;
 

@@ -13,41 +13,10 @@
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/mem.h"
+#include "node/config/config_number.h"
 #include "node/config/config_token.h"
 
 /* ---- numbers ---- */
-
-struct unit {
-    const char *name;
-    uint64_t factor;
-};
-
-static const struct unit plain_units[] = {{"", 1}, {NULL, 0}};
-static const struct unit size_units[] = {
-    {"", 1}, {"KiB", KIB}, {"MiB", MIB}, {"GiB", GIB}, {NULL, 0}};
-
-/* Digits and a unit; false for anything else, also when 64 bits do not hold it. */
-static bool parse_number(const char *text, const struct unit *units, uint64_t *out)
-{
-    uint64_t value = 0;
-    const char *at = text;
-
-    for (; isdigit((unsigned char)*at); at++) {
-        uint64_t digit = (uint64_t)(*at - '0');
-
-        if (value > (UINT64_MAX - digit) / 10) {
-            return false;
-        }
-        value = value * 10 + digit;
-    }
-    for (; at > text && units->name != NULL; units++) {
-        if (strcmp(units->name, at) == 0 && value <= UINT64_MAX / units->factor) {
-            *out = value * units->factor;
-            return true;
-        }
-    }
-    return false;
-}
 
 static int check_bounds(const struct option *option, uint64_t value, uint64_t *out,
                         struct err *err)
@@ -61,14 +30,13 @@ static int check_bounds(const struct option *option, uint64_t value, uint64_t *o
 }
 
 static int parse_bounded(const struct option *option, const char *text,
-                         const struct unit *units, const char *what, uint64_t *out,
-                         struct err *err)
+                         bool (*read)(const char *text, uint64_t *out), const char *what,
+                         uint64_t *out, struct err *err)
 {
     uint64_t value = 0;
 
-    return parse_number(text, units, &value)
-               ? check_bounds(option, value, out, err)
-               : err_set(err, ERR_INVALID, "not a %s", what);
+    return read(text, &value) ? check_bounds(option, value, out, err)
+                              : err_set(err, ERR_INVALID, "not a %s", what);
 }
 
 static int parse_ms(struct config *config, const struct option *option, void *field,
@@ -79,7 +47,7 @@ static int parse_ms(struct config *config, const struct option *option, void *fi
     int rc;
 
     (void)config;
-    if (!parse_number(text, plain_units, &value)) {
+    if (!config_number(text, &value)) {
         if (!duration_read(text, &ms)) {
             return err_set(
                 err, ERR_INVALID,
@@ -98,7 +66,7 @@ static int parse_u32(struct config *config, const struct option *option, void *f
                      const char *text, struct err *err)
 {
     uint64_t value = 0;
-    int rc = parse_bounded(option, text, plain_units, "number", &value, err);
+    int rc = parse_bounded(option, text, config_number, "number", &value, err);
 
     (void)config;
     if (rc == 0) {
@@ -111,7 +79,7 @@ static int parse_u64(struct config *config, const struct option *option, void *f
                      const char *text, struct err *err)
 {
     (void)config;
-    return parse_bounded(option, text, size_units,
+    return parse_bounded(option, text, config_size,
                          "number; use bytes (1572864) or a unit (2MiB)", field, err);
 }
 
@@ -124,14 +92,14 @@ static int parse_quota(struct config *config, const struct option *option, void 
     int rc;
 
     (void)config;
-    if (text[0] == '-' && parse_number(text + 1, size_units, &none)) {
+    if (text[0] == '-' && config_size(text + 1, &none)) {
         *(int64_t *)field = 0;
         return 0;
     }
-    rc = parse_bounded(option, text, size_units, "size; use bytes or a unit (8GiB)",
+    rc = parse_bounded(option, text, config_size, "size; use bytes or a unit (8GiB)",
                        &value, err);
     if (rc == 0 && value == 0) {
-        CHECK(parse_number(option->fallback, size_units, &value));
+        CHECK(config_size(option->fallback, &value));
     }
     if (rc == 0) {
         *(int64_t *)field = (int64_t)value;
@@ -365,11 +333,15 @@ static int each_word(const char *text, int (*add)(void *to, char *word, struct e
     int rc = 0;
 
     while (rc == 0 && (word = strsep(&rest, ",")) != NULL) {
+        size_t len = strlen(word);
+
+        while (len > 0 && isspace((unsigned char)word[len - 1])) {
+            word[--len] = '\0';
+        }
         while (isspace((unsigned char)*word)) {
             word++;
         }
-        rc = *word != '\0' ? add(to, word, err)
-                           : err_set(err, ERR_INVALID, "the list has an empty item");
+        rc = add(to, word, err);
     }
     free(copy);
     return rc;
@@ -377,7 +349,17 @@ static int each_word(const char *text, int (*add)(void *to, char *word, struct e
 
 static int add_url(void *to, char *word, struct err *err)
 {
-    return config_urls_add(to, word, err);
+    struct config_urls *urls = to;
+
+    if (word[0] == '\0') {
+        return err_set(err, ERR_INVALID, "the list has an empty item");
+    }
+    for (size_t i = 0; i < urls->n; i++) {
+        if (strcmp(urls->items[i].text, word) == 0) {
+            return 0; /* templates repeat 127.0.0.1, and etcd accepts that */
+        }
+    }
+    return config_urls_add(urls, word, err);
 }
 
 static int parse_urls(struct config *config, const struct option *option, void *field,
@@ -446,6 +428,9 @@ static int add_peer(void *to, char *word, struct err *err)
     char *equals = strchr(word, '=');
     struct config_peer *peer;
 
+    if (word[0] == '\0') {
+        return 0; /* templates leave a trailing comma, and etcd accepts that */
+    }
     if (equals == NULL || equals == word) {
         return err_set(err, ERR_INVALID,
                        "%s: a member must have the form name=http://host:port", word);
@@ -464,9 +449,14 @@ static int add_peer(void *to, char *word, struct err *err)
 static int parse_peers(struct config *config, const struct option *option, void *field,
                        const char *text, struct err *err)
 {
+    int rc = each_word(text, add_peer, config, err);
+
     (void)option;
     (void)field;
-    return each_word(text, add_peer, config, err);
+    /* Otherwise a failed template would start each member as its own cluster. */
+    return rc == 0 && config->n_peers == 0
+               ? err_set(err, ERR_INVALID, "the list has no members")
+               : rc;
 }
 
 /* ---- by kind ---- */

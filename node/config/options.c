@@ -138,8 +138,10 @@ bool options_harmless(const struct option *option, const char *text)
         return true;
     }
     while (*text != '\0') {
-        size_t len = strcspn(text, ",");
+        size_t len;
 
+        text += strspn(text, " ");
+        len = strcspn(text, ",");
         if (!is_listed(option->harmless, text, len)) {
             return false;
         }

@@ -53,7 +53,7 @@ struct option {
     const char *now;      /* OPTION_RENAMED: the new name */
 };
 
-#define OPTIONS_MAX 200
+#define OPTIONS_MAX 256
 
 size_t options_count(void);
 const struct option *options_at(size_t i);

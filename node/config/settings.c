@@ -111,6 +111,13 @@ static int read_flags(struct settings *settings, int argc, char **argv, struct e
 {
     int rc = 0;
 
+    if (argc > 1 &&
+        (strcmp(argv[1], "grpc-proxy") == 0 || strcmp(argv[1], "gateway") == 0)) {
+        return err_set(err, ERR_UNSUPPORTED,
+                       "%s: kvd does not support this etcd command; connect clients to "
+                       "the members directly, or through a TCP load balancer",
+                       argv[1]);
+    }
     for (int i = 1; rc == 0 && i < argc; i++) {
         if (argv[i][0] != '-' || argv[i][1] == '\0') {
             return err_set(
@@ -224,6 +231,7 @@ void settings_close(struct settings *settings)
         free(settings->items[i].text);
         free(settings->items[i].where);
         free(settings->items[i].displaced);
+        free(settings->items[i].notice);
     }
     for (size_t i = 0; i < settings->n_unknown; i++) {
         free(settings->unknown[i]);

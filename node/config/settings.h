@@ -25,6 +25,8 @@ struct setting {
     char *displaced; /* the deployment default that it takes precedence over; or NULL */
     char *text;      /* NULL: nobody set it */
     char *where;     /* "--name", "KVD_NAME" or "kvd.conf:3: name" */
+    bool unquoted;   /* a plain scalar of the file */
+    char *notice;    /* why the text differs from what was written; or NULL */
 };
 
 struct settings {

@@ -23,12 +23,15 @@ struct yaml_file {
     const char *path;
     yaml_document_t document;
     bool seen[OPTIONS_MAX]; /* by option */
+    size_t n_merges;        /* so far; aliases can form a cycle */
+    bool merging;           /* a key that was seen already is overridden, not repeated */
     bool is_yaml;           /* some of it was read */
 };
 
 /* ---- sections ---- */
 
-#define PREFIXES 2
+#define PREFIXES   2
+#define MERGES_MAX 64
 
 static const struct section {
     const char *name;
@@ -77,14 +80,29 @@ static void fault(const struct yaml_file *file, const yaml_node_t *node, const c
     settings_fault(file->settings, &err);
 }
 
+static bool is_plain(const yaml_node_t *node)
+{
+    return node->type == YAML_SCALAR_NODE &&
+           node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
+}
+
 /* Without quotes these say that there is none. */
 static bool is_null(const yaml_node_t *node)
 {
     const char *text = (const char *)node->data.scalar.value;
 
     return node->data.scalar.length == 0 ||
-           (node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
-            (strcmp(text, "~") == 0 || strcmp(text, "null") == 0));
+           (is_plain(node) && (strcmp(text, "~") == 0 || strcmp(text, "null") == 0));
+}
+
+/* Null and NULL, too, unless the option could take them as a name or a path. */
+static bool is_unset(size_t option, const yaml_node_t *node)
+{
+    enum option_kind kind = options_at(option)->kind;
+    const char *text = (const char *)node->data.scalar.value;
+
+    return is_plain(node) && kind != OPTION_TEXT && kind != OPTION_FILE &&
+           (strcmp(text, "Null") == 0 || strcmp(text, "NULL") == 0);
 }
 
 /* A text, or a list of them with commas between; false: it is something else. */
@@ -124,7 +142,7 @@ static bool text_of(struct yaml_file *file, size_t option, const yaml_node_t *no
         buf_append(out, "{...}", 5);
         return true;
     }
-    return value_of(file, node, out);
+    return is_unset(option, node) || value_of(file, node, out);
 }
 
 static void put_value(struct yaml_file *file, size_t option, const yaml_node_t *key,
@@ -134,7 +152,9 @@ static void put_value(struct yaml_file *file, size_t option, const yaml_node_t *
     struct buf text = BUF_INIT(SETTINGS_FILE_MAX * 2);
 
     if (file->seen[option]) {
-        fault(file, key, name, "is set more than once");
+        if (!file->merging) {
+            fault(file, key, name, "is set more than once");
+        }
     } else if (!text_of(file, option, value, &text)) {
         fault(file, value, name, "must be a string or a list of strings");
     } else if (buf_len(&text) > 0) {
@@ -142,8 +162,10 @@ static void put_value(struct yaml_file *file, size_t option, const yaml_node_t *
             mem_printf("%s:%zu: %s", file->path, key->start_mark.line + 1, name);
 
         buf_append(&text, "", 1);
-        settings_put(file->settings, option, SETTING_FILE, where,
-                     (const char *)buf_slice(&text).ptr);
+        if (settings_put(file->settings, option, SETTING_FILE, where,
+                         (const char *)buf_slice(&text).ptr)) {
+            file->settings->items[option].unquoted = is_plain(value);
+        }
         free(where);
     }
     file->seen[option] = true;
@@ -201,12 +223,52 @@ static void read_pair(struct yaml_file *file, const struct section *section,
     }
 }
 
+static bool is_merge_key(struct yaml_file *file, const yaml_node_pair_t *pair)
+{
+    const yaml_node_t *key = yaml_document_get_node(&file->document, pair->key);
+
+    return is_plain(key) && strcmp((const char *)key->data.scalar.value, "<<") == 0;
+}
+
+/* The value of YAML 1.1's merge key: a mapping, or a list of them. */
+static void merge(struct yaml_file *file, const struct section *section,
+                  yaml_node_item_t id)
+{
+    const yaml_node_t *node = yaml_document_get_node(&file->document, id);
+    bool was_merging = file->merging;
+
+    file->merging = true;
+    if (++file->n_merges > MERGES_MAX) {
+        fault(file, node, "<<", "merges too many mappings");
+    } else if (node->type == YAML_MAPPING_NODE) {
+        read_mapping(file, section, node);
+    } else if (node->type == YAML_SEQUENCE_NODE) {
+        for (const yaml_node_item_t *item = node->data.sequence.items.start;
+             item < node->data.sequence.items.top; item++) {
+            merge(file, section, *item);
+        }
+    } else {
+        fault(file, node, "<<", "must refer to a mapping");
+    }
+    file->merging = was_merging;
+}
+
+/* A mapping's own keys take precedence over merged ones, wherever they stand. */
 static void read_mapping(struct yaml_file *file, const struct section *section,
                          const yaml_node_t *mapping)
 {
-    for (const yaml_node_pair_t *pair = mapping->data.mapping.pairs.start;
-         pair < mapping->data.mapping.pairs.top; pair++) {
-        read_pair(file, section, pair);
+    const yaml_node_pair_t *start = mapping->data.mapping.pairs.start;
+    const yaml_node_pair_t *end = mapping->data.mapping.pairs.top;
+
+    for (const yaml_node_pair_t *pair = start; pair < end; pair++) {
+        if (!is_merge_key(file, pair)) {
+            read_pair(file, section, pair);
+        }
+    }
+    for (const yaml_node_pair_t *pair = start; pair < end; pair++) {
+        if (is_merge_key(file, pair)) {
+            merge(file, section, pair->value);
+        }
     }
 }
 

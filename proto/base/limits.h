@@ -9,6 +9,8 @@
 
 /* Requests. */
 #define LIMIT_REQUEST_BYTES    (1536 * KIB) /* --max-request-bytes */
+#define LIMIT_REQUEST_MAX      (10 * MIB)   /* the highest value of that option */
+#define LIMIT_REQUEST_MAX_V5   (3584 * KIB) /* the same before cluster version 6 */
 #define LIMIT_REQUEST_OVERHEAD (512 * KIB)  /* gRPC message = request bytes + this */
 #define LIMIT_TXN_OPS          128          /* --max-txn-ops */
 #define LIMIT_MESSAGE_DEPTH    130          /* nesting of one protobuf message */
@@ -72,22 +74,22 @@
 #define TLS_LOOK_MS        1000        /* between looks at the files */
 
 /* The log. */
-#define LIMIT_ENTRY_BYTES       (4 * MIB)   /* payload of one log entry */
-#define LIMIT_BATCH_BYTES       (1 * MIB)   /* a turn's commands are split above this */
-#define LIMIT_UNCOMMITTED_BYTES (64 * MIB)  /* proposals are refused above this */
-#define LIMIT_RESERVED_BYTES    (16 * MIB)  /* above that, for lease renewals only */
-#define LIMIT_APPLY_LAG         5000        /* committed - applied entries; as above */
-#define LIMIT_PENDING_CALLS     65536       /* calls waiting for the log */
-#define LIMIT_PENDING_BYTES     (64 * MIB)  /* of commands waiting for the log */
-#define LIMIT_LOG_CACHE         (8 * MIB)   /* recent entries kept in memory */
-#define LIMIT_SEGMENT_BYTES     (64 * MIB)  /* one log file */
-#define LIMIT_SEGMENT_MIN       (16 * KIB)  /* one on a disk with little room */
-#define LIMIT_LOG_WINDOW        (256 * KIB) /* one block of the log's cache */
-#define LIMIT_LOG_GATHER        (512 * MIB) /* appended and not yet on disk */
-#define LIMIT_LOG_RETRY_MS      100         /* between tries to write on a full disk */
-#define LIMIT_LOG_STEPS         65536       /* writes and cuts of one batch */
-#define LIMIT_ANCHOR_CONFIG     4000        /* encoded configuration in the vote file */
-#define LIMIT_CHUNK_BYTES       (1 * MIB)   /* entries in one AppendEntries */
+#define LIMIT_ENTRY_BYTES       (10752 * KIB) /* payload of one log entry */
+#define LIMIT_BATCH_BYTES       (1 * MIB)     /* a turn's commands are split above this */
+#define LIMIT_UNCOMMITTED_BYTES (64 * MIB)    /* proposals are refused above this */
+#define LIMIT_RESERVED_BYTES    (16 * MIB)    /* above that, for lease renewals only */
+#define LIMIT_APPLY_LAG         5000          /* committed - applied entries; as above */
+#define LIMIT_PENDING_CALLS     65536         /* calls waiting for the log */
+#define LIMIT_PENDING_BYTES     (64 * MIB)    /* of commands waiting for the log */
+#define LIMIT_LOG_CACHE         (8 * MIB)     /* recent entries kept in memory */
+#define LIMIT_SEGMENT_BYTES     (64 * MIB)    /* one log file */
+#define LIMIT_SEGMENT_MIN       (16 * KIB)    /* one on a disk with little room */
+#define LIMIT_LOG_WINDOW        (256 * KIB)   /* one block of the log's cache */
+#define LIMIT_LOG_GATHER        (512 * MIB)   /* appended and not yet on disk */
+#define LIMIT_LOG_RETRY_MS      100           /* between tries to write on a full disk */
+#define LIMIT_LOG_STEPS         65536         /* writes and cuts of one batch */
+#define LIMIT_ANCHOR_CONFIG     4000          /* encoded configuration in the vote file */
+#define LIMIT_CHUNK_BYTES       (1 * MIB)     /* entries in one AppendEntries */
 #define LIMIT_CHUNK_ENTRIES     1024
 #define LIMIT_INFLIGHT_ENTRIES  4096       /* to one follower */
 #define LIMIT_INFLIGHT_BYTES    (16 * MIB) /* the same, in bytes */
@@ -101,8 +103,8 @@
 #define LIMIT_LOG_HOLD_ENTRIES  1000000    /* kept while a member lacks them ... */
 #define LIMIT_LOG_HOLD_BYTES    (512 * MIB) /* ... or so many bytes, whichever is less */
 #define LIMIT_LOG_HOLD_STREAM   (8 * GIB)   /* the same while one fetches the state */
-#define LIMIT_PEER_FRAME        (8 * MIB)
-#define LIMIT_PEER_BACKLOG      (16 * MIB) /* unsent bytes to one member */
+#define LIMIT_PEER_FRAME        (11 * MIB)
+#define LIMIT_PEER_BACKLOG      (16 * MIB) /* unsent to one member, plus one frame */
 #define LIMIT_MEMBERS           9
 #define LIMIT_QUOTAS            200 /* on prefixes, as api/status.def says */
 #define LIMIT_QUOTA_PREFIX      128 /* bytes, as api/status.def says */
@@ -238,6 +240,7 @@
 
 /* Lines of the log. */
 #define LIMIT_STDERR_BYTES (256 * KIB) /* that wait to be written */
+#define LIMIT_LOG_OUTPUTS  8           /* destinations in --log-outputs */
 
 /* The audit. */
 #define LIMIT_TOP_SAMPLES  4     /* concurrent samples of kvctl top on one member */

@@ -4,7 +4,6 @@
 #include "base/log_output.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -16,6 +15,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/log_targets.h"
 #include "base/thread.h"
 
 #define FLUSH_SECONDS   1
@@ -35,32 +35,23 @@ static bool writing; /* the other one */
 static uint64_t untold;
 static atomic_uint_fast64_t lost;
 
-/* False: nobody can be told. */
-static bool write_all(const void *bytes, size_t len)
+/* Lines that a full disk rejects are only counted: a warning could not be written. */
+static void write_all(const void *bytes, size_t len)
 {
-    const char *at = bytes;
+    const char *text = bytes;
 
-    while (len > 0) {
-        ssize_t n = write(STDERR_FILENO, at, len);
-
-        if (n < 0 && errno == EAGAIN) {
-            poll(&(struct pollfd){.fd = STDERR_FILENO, .events = POLLOUT}, 1, -1);
-        } else if (n < 0 && errno != EINTR) {
-            return false;
+    if (!log_targets_write(slice_of(bytes, len))) {
+        for (size_t i = 0; i < len; i++) {
+            atomic_fetch_add(&lost, text[i] == '\n');
         }
-        n = n < 0 ? 0 : n;
-        at += n;
-        len -= (size_t)n;
     }
-    return true;
 }
 
 static void write_lines(const struct lines *lines)
 {
     size_t at = 0;
-    bool can = true;
 
-    while (at < lines->len && can) {
+    while (at < lines->len) {
         size_t len = lines->len - at;
         const char *end;
 
@@ -68,7 +59,7 @@ static void write_lines(const struct lines *lines)
             end = memrchr(lines->bytes + at, '\n', LOG_LINE_MAX);
             len = (size_t)(end + 1 - (lines->bytes + at));
         }
-        can = write_all(lines->bytes + at, len);
+        write_all(lines->bytes + at, len);
         at += len;
     }
 }
@@ -139,7 +130,7 @@ void log_output_start(void)
 void log_output(struct slice line)
 {
     if (!started) {
-        (void)write_all(line.ptr, line.len);
+        write_all(line.ptr, line.len);
         return;
     }
     pthread_mutex_lock(&lock);

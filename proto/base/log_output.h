@@ -1,5 +1,5 @@
-/* Nonblocking output of the server log to stderr, which may be an unread pipe or a file
- * on a hung disk.
+/* Nonblocking output of the server log to its destinations (log_targets.h), which may be
+ * unread pipes or files on a hung disk.
  *
  * Lines are buffered in memory and written in order by a thread. Once LIMIT_STDERR_BYTES
  * are pending, new lines are dropped and a later line reports how many. Any thread. */

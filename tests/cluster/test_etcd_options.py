@@ -3,15 +3,38 @@
 option (etcd_options.txt) does what it did, or says why it does nothing, or what to do instead."""
 
 import os
+import re
 import subprocess
 import tempfile
 import unittest
 
 import report
-from cluster import ROOT, SERVER, Cluster, is_kvd
+from cluster import ROOT, SERVER, Cluster, eventually, is_kvd, reference_etcd
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 SAMPLE = os.path.join(HERE, "etcd.conf.yml")
+# Options that restrict access or configure TLS, except those for connections that kvd never makes.
+SECURITY = re.compile(r"(?!discovery-|client-cert-file|client-key-file|self-signed)"
+                      r".*(tls|cert|key-file|ca-file|crl|cipher|auth|bcrypt|cors|whitelist|-san-)")
+# The keys of etcd 3.7's configuration file that are not named after a flag.
+TLS_KEYS = ("cert-file", "key-file", "client-cert-file", "client-key-file", "client-cert-auth",
+            "trusted-ca-file", "auto-tls", "allowed-hostname", "skip-client-san-verification")
+SECTIONS = {"client-transport-security": TLS_KEYS,
+            "peer-transport-security": TLS_KEYS + ("allowed-cn",),
+            "socket-options": ("reuse-port", "reuse-address")}
+# As k3s and RKE2 write it.
+RKE2 = """election-timeout: 5000
+experimental-initial-corrupt-check: true
+experimental-watch-progress-notify-interval: 5000000000
+heartbeat-interval: 500
+log-outputs:
+- stderr
+logger: zap
+snapshot-count: 10000
+socket-options:
+  reuse-address: true
+  reuse-port: true
+"""
 
 
 def options():
@@ -31,8 +54,55 @@ def check(*arguments, **variables):
     return done.stdout if done.returncode else ""
 
 
+def check_file(text):
+    with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:
+        file.write(text)
+        file.flush()
+        return check("--config-file", file.name)
+
+
+def help_of(program):
+    return subprocess.run([program, "--help"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True, timeout=60, check=False, env={}).stdout
+
+
+def flags_in(text):
+    return set(re.findall(r"^\s+--([a-z0-9-]+)", text, re.MULTILINE))
+
+
 @unittest.skipUnless(is_kvd(), "SERVER is not kvd")
 class EtcdOptions(unittest.TestCase):
+    def test_the_table_has_every_option_of_the_real_etcd(self):
+        text = help_of(reference_etcd())
+        flags = flags_in(text) - {"config-file", "help", "version"}
+        self.assertGreater(len(flags), 70)
+        self.assertEqual(flags - {name for name, _, _, _ in options()}, set())
+        gates = re.findall(r"^\s+(\w+)=true\|false .*default=(\w+)", text, re.MULTILINE)
+        self.assertEqual(check("--feature-gates=" + ",".join(map("=".join, gates))), "")
+
+    def test_a_security_option_is_applied_or_rejected(self):
+        applied = flags_in(help_of(SERVER))
+        security = [(name, other) for name, _, _, other in options() if SECURITY.match(name)]
+        self.assertGreater(len(security), 25)
+        for name, other in security:
+            if name not in applied:
+                self.assertIn("does not support", check("--%s=%s" % (name, other)), name)
+
+    def test_every_key_of_the_sections_of_a_file_is_known(self):
+        self.assertEqual(check_file("".join(
+            section + ":\n" + "".join("  %s:\n" % key for key in keys)
+            for section, keys in SECTIONS.items())), "")
+
+    def test_the_file_of_rke2(self):
+        self.assertEqual(check_file(RKE2), "")
+
+    def test_the_proxy_commands_are_rejected_by_name(self):
+        for command in ("grpc-proxy", "gateway"):
+            done = subprocess.run([SERVER, command, "start"], capture_output=True, text=True,
+                                  timeout=20, check=False, env={})
+            self.assertEqual(done.returncode, 2)
+            self.assertIn(command + ": kvd does not support", done.stderr)
+
     def test_a_start_that_spells_out_every_default(self):
         self.assertEqual(check(*("--%s=%s" % (name, default)
                                  for name, _, default, _ in options())), "")
@@ -73,7 +143,8 @@ class EtcdOptions(unittest.TestCase):
         with Cluster("etcd-options", size=1, options={"--config-file": SAMPLE}) as cluster:
             cluster.start_and_wait()
             cluster.members[0].client.put(b"key", b"value")
-            self.assertIn("why", cluster.members[0].log_text())
+            eventually("it logs why options have no effect, and that it serves", lambda: all(
+                text in cluster.members[0].log_text() for text in ("why", '"status":"SERVING"')))
 
 
 if __name__ == "__main__":

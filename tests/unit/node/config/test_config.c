@@ -265,7 +265,7 @@ Test(config, wrong_values_say_what_would_be_right)
     refused("--log-level=loud", "=loud", "debug, info, warn or error");
     refused("--audit-log=none", "=none", "stderr, off or a file path");
     refused("--max-txn-ops=-1", "--max-txn-ops=-1", "not a number");
-    refused("--max-request-bytes=1GiB", "--max-request-bytes=1GiB", "from 1024 to");
+    refused("--max-request-bytes=100", "--max-request-bytes=100", "from 1024 to");
     refused("--name=", "--name=", "must not be empty");
     refused("--name=a=b", "--name=a=b", "equal");
 }
@@ -289,7 +289,8 @@ Test(config, urls_are_checked)
     refused("--listen-client-urls=http://::1:2379", "brackets", "[::1]:2379");
     refused("--listen-client-urls=http://example.org:1", "example.org", "IP address");
     refused("--listen-client-urls=http://127.0.0.1:1,", "list", "empty item");
-    refused("--listen-client-urls=http://1.1.1.1:1,http://1.1.1.1:1", "1.1.1.1", "twice");
+    parse_ok("--listen-client-urls=http://1.1.1.1:1,http://1.1.1.1:1");
+    cr_assert_eq(config.listen_client.n, 1);
     refused("--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls",
             "cannot advertise a wildcard");
     parse_ok("--listen-client-urls=http://0.0.0.0:2379 "
@@ -662,12 +663,12 @@ Test(config, progress_of_watchers_is_told_every_ten_minutes_unless_asked_otherwi
     cr_assert_eq(config.progress_ms, 3600000);
     parse_ok("--watch-progress-notify-interval 100ms");
     cr_assert_eq(config.progress_ms, 100);
-    refused("--watch-progress-notify-interval 99ms", "watch-progress-notify-interval",
+    refused("--watch-progress-notify-interval 99", "watch-progress-notify-interval",
             "from 100");
     parse_ok("--experimental-watch-progress-notify-interval 1s");
     cr_assert_eq(config.progress_ms, 1000);
-    refused("--experimental-watch-progress-notify-interval 99ms",
-            "--experimental-watch-progress-notify-interval=99ms", "from 100");
+    refused("--experimental-watch-progress-notify-interval 99",
+            "--experimental-watch-progress-notify-interval=99", "from 100");
     cr_assert_eq(parse_in("", "ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL=2s"), 0);
     cr_assert_eq(config.progress_ms, 2000);
 }
