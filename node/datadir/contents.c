@@ -23,7 +23,7 @@ static const char *const own_names[] = {
 };
 
 static const char *const own_patterns[] = {
-    "state-[0-9]*.db*", "damaged-[0-9]*.db*", DATADIR_COPY "*",
+    "state-[0-9]*.db*", "damaged-[0-9]*.db*", (DATADIR_COPY "*"),
     "restoring.*",      "NOTES-got*",         "NOTES-lost*",
 };
 

@@ -17,7 +17,7 @@ static struct err err;
 
 static int parse(const char *argument)
 {
-    char *argv[] = {"kvd", (char *)argument, NULL};
+    char *argv[] = {(char *)"kvd", (char *)argument, NULL};
     char *environment[] = {NULL};
     enum config_verdict verdict;
 
