@@ -13,6 +13,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "base/log_targets.h"
 #include "base/mem.h"
 #include "node/node_parts.h"
 
@@ -50,6 +51,7 @@ static void write_setup(const struct node *node, struct backup_setup *setup)
     put_text(setup->pipe, config->backup_pipe);
     put_text(setup->pipe_back, config->backup_pipe_back);
     put_text(setup->sync, config->backup_sync);
+    put_text(setup->log_outputs, config->log_outputs);
 }
 
 static int start(pid_t *pid, int theirs)
@@ -66,6 +68,7 @@ static int start(pid_t *pid, int theirs)
     posix_spawnattr_setflags(&how, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
     posix_spawn_file_actions_init(&files);
     posix_spawn_file_actions_adddup2(&files, theirs, BACKUP_LINK);
+    posix_spawn_file_actions_adddup2(&files, log_targets_stream(), STDERR_FILENO);
     posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
     posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
     rc = posix_spawn(pid, "/proc/self/exe", &files, &how, (char *const *)argv, environ);

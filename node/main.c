@@ -19,6 +19,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/log_output.h"
+#include "base/log_targets.h"
 #include "base/minmax.h"
 #include "node/auth/issuers.h"
 #include "node/auth/token_signer.h"
@@ -28,6 +29,7 @@
 #include "node/config/config_tls.h"
 #include "node/config/discovery.h"
 #include "node/config/version.h"
+#include "node/datadir/contents.h"
 #include "node/datadir/identity.h"
 #include "node/node.h"
 #include "node/os/env_uv.h"
@@ -330,7 +332,9 @@ static int begin(struct daemon *daemon, struct err *err)
         rc = node_begin(&daemon->node, &daemon->config, daemon->env, err);
     }
     if (rc == 0) {
-        hardening_directory(daemon->config.data_dir);
+        if (!contents_warn_shared(disk_posix(), daemon->config.data_dir)) {
+            hardening_directory(daemon->config.data_dir);
+        }
         if (daemon->tls != NULL) {
             tls_measure(daemon->tls, node_metrics(daemon->node));
         }
@@ -376,7 +380,9 @@ static int check_files(const struct config *config, struct err *err)
     if (rc == 0) {
         rc = tls_check(config, err);
     }
-
+    if (rc == 0) {
+        rc = log_targets_check_files(config->log_outputs, err);
+    }
     if (rc == 0 && config->token.sign_method != NULL) {
         rc = signer_open(&signer, &config->token, err);
     }
@@ -417,6 +423,8 @@ int main(int argc, char **argv)
     }
     if (config_parse(&daemon.config, argc, argv, environ, &verdict, &err) != 0 ||
         failpoint_open(&err) != 0 ||
+        (verdict == CONFIG_RUN && !verifies &&
+         log_targets_open(daemon.config.log_outputs, &err) != 0) ||
         (verdict == CONFIG_CHECKED && check_files(&daemon.config, &err) != 0)) {
         fprintf(stderr, "kvd: %s\n", err.text);
         config_tell_more(&daemon.config, stderr);

@@ -92,6 +92,7 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 SECOND_STAGE = (
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
     "cluster/flow", "cluster/hostile", "cluster/key_rotation", "cluster/recovery",
+    "cluster/large_requests", "cluster/other_files",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )

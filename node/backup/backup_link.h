@@ -29,6 +29,7 @@ struct backup_setup {
     char pipe[LIMIT_BACKUP_TEXT]; /* or "" */
     char pipe_back[LIMIT_BACKUP_TEXT];
     char sync[LIMIT_BACKUP_TEXT];
+    char log_outputs[LIMIT_BACKUP_TEXT];
     uint64_t cluster;
     uint64_t member;
     uint64_t store;

@@ -29,6 +29,7 @@
 #include "base/check.h"
 #include "base/disk_posix.h"
 #include "base/log.h"
+#include "base/log_targets.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "node/backup/backup_archiver.h"
@@ -747,6 +748,7 @@ int backup_process_run(void)
     signal(SIGTERM, SIG_IGN); /* it ends after the member, whose last entries it has */
     signal(SIGINT, SIG_IGN);
     log_setup(setup->log_level, setup->log_format);
+    (void)log_targets_open_in_child(setup->log_outputs, NULL); /* or else stderr */
     process->disk = disk_posix();
     process->report.news.on = true;
     find_folder(process);

@@ -309,8 +309,8 @@ static const struct row rows[] = {
     {"process_max_fds", "gauge", "Maximum number of open file descriptors.",
      ROW_PROCESS_U64, PROCESS(open_files_max)},
     {"kvd_log_lines_lost_total", "counter",
-     "Server log lines dropped because stderr was not being read.", ROW_PROCESS_U64,
-     PROCESS(log_lines_lost)},
+     "Server log lines dropped because the log output was blocked or full.",
+     ROW_PROCESS_U64, PROCESS(log_lines_lost)},
 };
 
 static void add_head(struct buf *out, const char *name, const char *type,

@@ -192,7 +192,7 @@ static bool gather(struct peers *peers, uint64_t to, struct slice frame)
     struct peer *peer = find(peers, to);
 
     return peer != NULL && peer->dial.state == DIAL_UP &&
-           peers_backlog(peers, to) + frame.len <= LIMIT_PEER_BACKLOG &&
+           peers_backlog(peers, to) < LIMIT_PEER_BACKLOG &&
            buf_append(&peer->dial.out, frame.ptr, frame.len) == 0;
 }
 

@@ -94,7 +94,7 @@ void peers_follow(struct peers *peers);
 void peers_receive(struct peers *peers, uint64_t now_ms);
 
 /* Gathers a complete frame for the next flush; dropped without a connection, or when
- * LIMIT_PEER_BACKLOG would be passed. */
+ * LIMIT_PEER_BACKLOG is reached. */
 void peers_send(struct peers *peers, uint64_t to, struct slice frame);
 
 /* The same, encoding it; false when it was dropped. */

@@ -121,7 +121,7 @@ void dial_init(struct dial *dial, struct peers *peers, struct peer *peer)
         .peer = peer,
         .state = DIAL_WAITING,
         .in = BUF_INIT(LIMIT_PEER_HELLO),
-        .out = BUF_INIT(LIMIT_PEER_BACKLOG),
+        .out = BUF_INIT(LIMIT_PEER_BACKLOG + LIMIT_PEER_FRAME),
         .backoff_ms = BACKOFF_MIN_MS,
     };
 }

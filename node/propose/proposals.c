@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "api/cluster_version.h"
 #include "base/check.h"
 #include "base/failpoint.h"
 #include "base/injected.h"
@@ -164,13 +165,23 @@ static void want_sent(struct proposals *m, uint64_t by_ms)
     m->send_by_ms = by_ms < m->send_by_ms ? by_ms : m->send_by_ms;
 }
 
+/* Members that do not support cluster version 6 reject entries above 4 MiB. The applied
+ * version is committed, so from 6 on no member and no later leader is one of those. */
+static size_t request_max(const struct proposals *m)
+{
+    bool capped = m->options.request_max > LIMIT_REQUEST_MAX_V5 &&
+                  kv_cluster_version(m->options.kv) < CLUSTER_VERSION_6;
+
+    return capped ? LIMIT_REQUEST_MAX_V5 : m->options.request_max;
+}
+
 /* Measured as etcd does, so that both take the same values: what a command of kvd tells
  * of who asks does not count. */
 static bool is_too_large(const struct proposals *m, const struct proposal *op)
 {
     Kvd__Command__Command bare = *op->command;
 
-    if (op->size <= m->options.request_max) {
+    if (op->size <= request_max(m)) {
         return false;
     }
     bare.origin = 0;
@@ -178,8 +189,7 @@ static bool is_too_large(const struct proposals *m, const struct proposal *op)
     bare.sequence = 0;
     bare.client = NULL;
     bare.request_id.len = 0;
-    return protobuf_c_message_get_packed_size(&bare.base) + ETCD_HEADER >
-           m->options.request_max;
+    return protobuf_c_message_get_packed_size(&bare.base) + ETCD_HEADER > request_max(m);
 }
 
 void proposals_submit(struct proposals *m, struct proposal *op)

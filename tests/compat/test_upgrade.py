@@ -16,6 +16,7 @@ import unittest
 
 from versions import VersionedCluster  # puts the modules of other folders within reach
 import report
+from client import Refused
 from cluster import ROOT, SERVER, eventually
 from crew import Crew
 from group import check_equal
@@ -93,11 +94,37 @@ class Upgrade(unittest.TestCase):
         crew.resume()
         self.end(crew)
 
-    def finish(self, cluster):
+    def test_large_requests_wait_until_no_member_can_be_the_released_version(self):
+        cluster = self.enterContext(VersionedCluster("upgrade-large", server=OLD))
+        cluster.start_and_wait()
+        cluster.wait_writable(cluster.members[0])
+        cluster.extra["--max-request-bytes"] = str(10 << 20)
+        for member in cluster.members:
+            self.stop(member)
+            member.client.close()
+            member.server = SERVER
+            cluster.start(member)
+            cluster.wait_ready(member)
+            member.client.connect()
+            with self.assertRaisesRegex(Refused, "request is too large"):
+                member.client.put(b"large", bytes(4 << 20), 60)
+            self.replicate(cluster, member, (3584 << 10) - 100)
+        self.finish(cluster, ())
+        self.replicate(cluster, cluster.members[0], (10 << 20) - 100)
+
+    def replicate(self, cluster, through, size):
+        key = b"%s/%d" % (through.name.encode(), size)
+        eventually("%d bytes are accepted" % size,
+                   lambda: through.client.put(key, bytes(size), 60), 120)
+        for member in cluster.members:
+            eventually("%s has them" % member.name,
+                       lambda m=member: len(m.client.get(key, timeout=60).value) == size, 120)
+
+    def finish(self, cluster, user=("--user", ADMIN)):
         """From now on the state holds what the released version does not know."""
         ended = subprocess.run(
             [os.path.join(ROOT, "build/kvctl"), "--endpoints", cluster.members[0].endpoint,
-             "--user", ADMIN, "upgrade", "finish"],
+             *user, "upgrade", "finish"],
             capture_output=True, text=True, timeout=30, check=False)
         self.assertEqual(ended.returncode, 0, ended.stderr)
         for member in cluster.members:
