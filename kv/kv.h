@@ -592,7 +592,8 @@ struct kv_restore {
     const struct kv_member *members; /* of the new cluster: ids, names, peer URLs */
     size_t n_members;
     struct slice configuration; /* of consensus: these members */
-    int64_t bump; /* added to the revision; 0: the first entry advances it */
+    int64_t bump;        /* added to the revision; 0: the first entry advances it */
+    bool keeps_revision; /* and the history, because no later revision was ever issued */
 };
 
 /* The state becomes that of a new cluster: other members, revisions that were never

@@ -4,7 +4,8 @@
  * deterministic. Numbers that clients saw after the backup was taken must not be reused.
  * The auth revision jumps ahead here. The revision, and with it the fencing tokens, jumps
  * by the given amount, or else at the new cluster's first entry (lineage.c). Earlier
- * history is marked compacted, so a lagging watcher learns that it missed events. */
+ * history is marked compacted, so a lagging watcher learns that it missed events.
+ * Both are omitted if the operator knows that the old cluster ended with this state. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -30,12 +31,16 @@ static void put_members(struct kv *kv, const struct kv_restore *how)
     members_configure(kv, kv->meta.applied_index, how->configuration);
 }
 
-static void move_on(struct kv *kv, int64_t bump)
+static void move_on(struct kv *kv, const struct kv_restore *how)
 {
-    lineage_restored(kv, bump == 0);
-    kv->meta.revision += bump != 0 ? bump : 1;
+    int64_t bump = how->bump;
+
+    lineage_restored(kv, bump == 0 && !how->keeps_revision);
     kv->meta.auth_revision += (uint64_t)(bump != 0 ? bump : KV_REVISION_MARGIN);
-    CHECK(compact_apply(kv, kv->meta.revision) == API_OK);
+    if (!how->keeps_revision) {
+        kv->meta.revision += bump != 0 ? bump : 1;
+        CHECK(compact_apply(kv, kv->meta.revision) == API_OK);
+    }
     auth_void_tokens(kv);
     requests_expire_before(kv, kv->meta.applied_index + 1);
     lease_restart_all(kv);
@@ -55,7 +60,7 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
     }
     kv->meta.version = CLUSTER_VERSION_MAX;
     put_members(kv, how);
-    move_on(kv, how->bump);
+    move_on(kv, how);
     quotas_rewrite(kv);
     lease_ownership_rewrite(kv);
     kv_commit(kv);

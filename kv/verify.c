@@ -3,13 +3,13 @@
  * does not grow with it; leases, users and members are loaded.
  *
  * On failure err identifies the row, by key and revision if it has them. */
-#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
+#include "kv/key_text.h"
 #include "kv/kv_private.h"
 #include "kv/lease/lease_store.h"
 #include "kv/sqlite/damage.h"
@@ -18,29 +18,12 @@
 #include "kv/sqlite/schema.h"
 #include "kv/sqlite/still.h"
 
-#define KEY_SHOWN    64
-#define KEY_TEXT_MAX (4 * KEY_SHOWN + 4)
-
 struct reading {
     struct kv *kv;
     struct still still;
     const struct kv_verify *how;
     uint64_t sum;
 };
-
-static const char *show_key(struct slice key, char out[KEY_TEXT_MAX])
-{
-    size_t len = 0;
-
-    for (size_t i = 0; i < key.len && i < KEY_SHOWN; i++) {
-        bool plain = isprint(key.ptr[i]) && key.ptr[i] != '"' && key.ptr[i] != '\\';
-
-        len += (size_t)snprintf(out + len, KEY_TEXT_MAX - len, plain ? "%c" : "\\x%02x",
-                                key.ptr[i]);
-    }
-    strcpy(out + len, key.len > KEY_SHOWN ? "..." : "");
-    return out;
-}
 
 static int open_still(struct reading *reading, struct err *err)
 {
@@ -109,13 +92,13 @@ static int check_row(const struct reading *reading, const struct row *row, bool 
         return err_set(err, ERR_CORRUPT,
                        "row %" PRId64 " (key \"%s\", revision %" PRId64
                        ") does not match its checksum",
-                       row->seq, show_key(row->key, key), row->rev);
+                       row->seq, key_text(row->key, key), row->rev);
     }
     if (row->rev < before->rev || row->rev > meta->revision || row->seq > meta->seq) {
         return err_set(err, ERR_CORRUPT,
                        "row %" PRId64 " (key \"%s\") has revision %" PRId64
                        ", which is out of sequence",
-                       row->seq, show_key(row->key, key), row->rev);
+                       row->seq, key_text(row->key, key), row->rev);
     }
     return 0;
 }

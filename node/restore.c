@@ -43,10 +43,12 @@ struct restore {
     struct env env;
     struct config config;
     int64_t bump;
+    bool keeps_revision;
     uint64_t joins;
     char *path; /* of the backup, then of the state */
     struct disk_file *lock;
     bool marked; /* what is there is ours */
+    bool is_new; /* the directory did not exist */
     struct err fatal;
 };
 
@@ -108,6 +110,7 @@ static int judge(struct restore *restore, struct err *err)
                         : !census.marked        ? census.own
                                                 : "";
 
+    restore->is_new = rc == -ENOENT;
     if (rc < 0 && rc != -ENOENT) {
         return atomic_file_error(err, rc, "read directory", dir);
     }
@@ -206,6 +209,7 @@ int restore_begin(struct restore **out, const struct restore_options *options,
 
     env_blocking_init(&restore->env);
     restore->bump = options->bump;
+    restore->keeps_revision = options->keeps_revision;
     restore->joins = options->joins;
     if ((rc = read_options(&restore->config, options, err)) != 0 ||
         (rc = judge(restore, err)) != 0 ||
@@ -257,8 +261,10 @@ static int change_state(struct restore *restore, struct kv *kv,
     const char *urls[LIMIT_MEMBERS][CONFIG_URLS_MAX];
     struct raftlog_voter voters[LIMIT_MEMBERS];
     struct buf configuration = BUF_INIT(MIB);
-    struct kv_restore how = {
-        .members = rows, .n_members = members->n, .bump = restore->bump};
+    struct kv_restore how = {.members = rows,
+                             .n_members = members->n,
+                             .bump = restore->bump,
+                             .keeps_revision = restore->keeps_revision};
     int rc;
 
     for (size_t i = 0; i < members->n; i++) {
@@ -436,6 +442,26 @@ int restore_finish(struct restore *restore, const struct backup_about *about,
     return rc;
 }
 
+int restore_finish_etcd(struct restore *restore, const struct etcd_snapshot *snapshot,
+                        struct etcd_contents *contents, struct restore_result *out,
+                        struct err *err)
+{
+    const struct kv_imported *state = &contents->state;
+    struct backup_about about;
+    int rc;
+
+    disk_of(restore)->ops->unlink(disk_of(restore), restore->path);
+    rc = etcd_snapshot_read(snapshot, &restore->env, restore->path, contents, err);
+    if (rc != 0) {
+        return rc;
+    }
+    about = (struct backup_about){.index = state->index,
+                                  .term = state->term,
+                                  .revision = state->revision,
+                                  .hash = state->hash};
+    return restore_finish(restore, &about, NULL, out, err);
+}
+
 void restore_close(struct restore *restore)
 {
     if (restore == NULL) {
@@ -443,6 +469,10 @@ void restore_close(struct restore *restore)
     }
     if (restore->marked) {
         clear(restore);
+    }
+    if (restore->marked && restore->is_new) {
+        remove_file(restore, "LOCK");
+        disk_of(restore)->ops->unlink(disk_of(restore), restore->config.data_dir);
     }
     if (restore->lock != NULL) {
         disk_of(restore)->ops->close(restore->lock);

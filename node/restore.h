@@ -15,6 +15,7 @@
 #include "api/backup.h"
 #include "base/err.h"
 #include "node/backup/backup_replay.h"
+#include "node/backup/etcd_snapshot.h"
 
 struct restore;
 
@@ -25,8 +26,9 @@ struct restore_options {
     const char *initial_cluster;
     const char *initial_cluster_token;
     const char *initial_advertise_peer_urls;
-    int64_t bump;   /* added to the backup's revision; 0: advance it at the first start */
-    uint64_t joins; /* required ID of the new cluster, or 0 */
+    int64_t bump; /* added to the backup's revision; 0: advance it at the first start */
+    bool keeps_revision; /* and the history, instead of either */
+    uint64_t joins;      /* required ID of the new cluster, or 0 */
 };
 
 struct restore_result {
@@ -51,7 +53,13 @@ int restore_finish(struct restore *restore, const struct backup_about *about,
                    const struct backup_replay *replay, struct restore_result *out,
                    struct err *err);
 
-/* Removes an unfinished restore. Accepts NULL. */
+/* Instead of restore_finish: converts an etcd snapshot. If the caller wrote that to
+ * restore_path, it is removed and read through its descriptor. */
+int restore_finish_etcd(struct restore *restore, const struct etcd_snapshot *snapshot,
+                        struct etcd_contents *contents, struct restore_result *out,
+                        struct err *err);
+
+/* Removes an unfinished restore, and its directory if that was new. Accepts NULL. */
 void restore_close(struct restore *restore);
 
 #endif

@@ -1,7 +1,8 @@
 /* kvctl snapshot restore: creates the data directory for a member of a new cluster.
  *
  * Selects the files needed to reach the recovery target, copies the backup (through a
- * command, if one is given) and verifies its checksum. node/restore.h does the rest. */
+ * command, if one is given) and verifies its checksum. node/restore.h does the rest. An
+ * etcd snapshot is converted instead of copied. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -14,12 +15,13 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "cli/cmd/etcd_file.h"
 #include "cli/cmd/moment.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
 #include "node/backup/backup_check.h"
-#include "node/backup/backup_pipe.h"
 #include "node/backup/backup_folders.h"
+#include "node/backup/backup_pipe.h"
 #include "node/backup/backup_plan.h"
 #include "node/restore.h"
 
@@ -31,6 +33,10 @@ struct options {
     int64_t to_revision;
     const char *to_time;
     bool allow_gap;
+    bool skip_hash_check;
+    bool mark_compacted;
+    const char *wal_dir;
+    int64_t memory_map_size;
 };
 
 #define FIELD(name) offsetof(struct options, restore.name)
@@ -47,6 +53,10 @@ static const struct option_spec specs[] = {
      "URLS", "peer URLs of this member"},
     {"bump-revision", 0, OPTION_NUMBER, FIELD(bump), "N",
      "advance the revision by N instead of to the Unix time in microseconds"},
+    {"mark-compacted", 0, OPTION_FLAG, offsetof(struct options, mark_compacted), NULL,
+     "mark the history as compacted; always done when the revision advances"},
+    {"skip-hash-check", 0, OPTION_FLAG, offsetof(struct options, skip_hash_check), NULL,
+     "accept an etcd snapshot whose SHA-256 is missing or wrong"},
     {"pipe", 0, OPTION_TEXT, offsetof(struct options, pipe), "COMMAND",
      "pipe each file through this shell command, for example to decrypt it"},
     {"to-revision", 0, OPTION_NUMBER, offsetof(struct options, to_revision), "N",
@@ -55,6 +65,11 @@ static const struct option_spec specs[] = {
      "restore to this time: 2h (ago), 15:30 or \"2026-12-18 15:30\""},
     {"allow-gap", 0, OPTION_FLAG, offsetof(struct options, allow_gap), NULL,
      "accept an older state if archive files are missing or damaged"},
+    {"wal-dir", 0, OPTION_TEXT, offsetof(struct options, wal_dir), "DIR",
+     "ignored with a warning: the Raft log is in the data directory"},
+    {"initial-memory-map-size", 0, OPTION_NUMBER,
+     offsetof(struct options, memory_map_size), "BYTES",
+     "ignored: kvd does not map its database into memory"},
 };
 
 #define NO_BUMP INT64_MIN
@@ -139,7 +154,8 @@ static void *check(void *arg)
     return NULL;
 }
 
-/* What a command makes of it must be there before it can be checked. */
+/* What a command makes of it must be there before it can be checked. An etcd snapshot is
+ * checked later. */
 static int copy_and_check(const char *command, int from, int to, const char *path,
                           struct backup_about *about, struct err *err)
 {
@@ -151,7 +167,7 @@ static int copy_and_check(const char *command, int from, int to, const char *pat
 
     if (beside) {
         pthread_join(thread, NULL);
-    } else if (rc == 0) {
+    } else if (rc == 0 && !etcd_snapshot_detect(to)) {
         check(&checking);
     }
     if (checking.rc != 0 && rc == 0) {
@@ -161,29 +177,48 @@ static int copy_and_check(const char *command, int from, int to, const char *pat
     return rc;
 }
 
-/* The backup is where it is restored from, and whole. */
+/* Copies a kvd backup to the target and checks it. For an etcd snapshot, sets *etcd to a
+ * descriptor of it instead, which the caller closes. */
 static int fetch(const char *path, const char *command, const char *target,
-                 struct backup_about *about, struct err *err)
+                 struct backup_about *about, int *etcd, struct err *err)
 {
     int from = open(path, O_RDONLY | O_CLOEXEC);
-    int to = open(target, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    int rc = 0;
+    int to;
+    int rc;
 
     if (from < 0) {
-        rc = err_set(err, ERR_INVALID, "%s: %s", path, strerror(errno));
-    } else if (to < 0) {
-        rc = err_set(err, ERR_IO, "create %s: %s", target, strerror(errno));
+        return err_set(err, ERR_INVALID, "%s: %s", path, strerror(errno));
     }
-    if (rc == 0) {
-        rc = copy_and_check(command, from, to, path, about, err);
+    if (command == NULL && etcd_snapshot_detect(from)) {
+        *etcd = from;
+        return 0;
     }
-    if (from >= 0) {
-        close(from);
-    }
-    if (to >= 0) {
+    to = open(target, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    rc = to >= 0 ? copy_and_check(command, from, to, path, about, err)
+                 : err_set(err, ERR_IO, "create %s: %s", target, strerror(errno));
+    if (rc == 0 && etcd_snapshot_detect(to)) {
+        *etcd = to;
+    } else if (to >= 0) {
         close(to);
     }
+    close(from);
     return rc;
+}
+
+static void report_member(const struct options *options,
+                          const struct restore_result *result)
+{
+    fprintf(stderr, "Member %s, cluster size %zu. ", result->name, result->n_members);
+    if (options->restore.bump == NO_BUMP) {
+        fprintf(stderr, "The revision advances when the cluster starts.\n");
+    } else {
+        fprintf(
+            stderr,
+            "Revisions continue from %" PRId64 "\n"
+            "Fencing tokens repeat if the lost cluster, or an earlier restore, passed "
+            "that revision. Omit --bump-revision to rule that out.\n",
+            result->revision);
+    }
 }
 
 static void report(struct session *session, const struct options *options,
@@ -203,17 +238,30 @@ static void report(struct session *session, const struct options *options,
                 "%s, into %s\n",
                 result->reached, taken, result->data_dir);
     }
-    fprintf(stderr, "Member %s, cluster size %zu. ", result->name, result->n_members);
-    if (options->restore.bump == NO_BUMP) {
-        fprintf(stderr, "The revision advances when the cluster starts.\n");
-    } else {
-        fprintf(
-            stderr,
-            "Revisions continue from %" PRId64 "\n"
-            "Fencing tokens repeat if the lost cluster, or an earlier restore, passed "
-            "that revision. Omit --bump-revision to rule that out.\n",
-            result->revision);
+    report_member(options, result);
+}
+
+static int finish_etcd(struct session *session, const struct options *options,
+                       struct restore *restore, int fd, const char *path, struct err *err)
+{
+    const struct etcd_snapshot snapshot = etcd_file(fd, path, options->skip_hash_check);
+    struct etcd_contents contents;
+    const struct kv_imported *state = &contents.state;
+    struct restore_result result;
+    int rc = restore_finish_etcd(restore, &snapshot, &contents, &result, err);
+
+    if (rc != 0) {
+        return rc;
     }
+    fprintf(session->printer.out,
+            "Restored revision %" PRId64 " of an etcd snapshot, %" PRIu64
+            " keys, into %s\n",
+            state->revision, state->keys, result.data_dir);
+    fprintf(stderr, "Leases: %zu. Users: %zu. Roles: %zu. Authentication is %s.\n",
+            state->leases, state->users, state->roles,
+            state->auth_enabled ? "enabled" : "disabled");
+    report_member(options, &result);
+    return 0;
 }
 
 /* ---- where to ---- */
@@ -263,6 +311,17 @@ static int plan_in_folder(struct backup_plan *out, const char *path,
     return backup_plan_make(out, path, goal, err);
 }
 
+static bool is_etcd_snapshot(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    bool found = fd >= 0 && etcd_snapshot_detect(fd);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return found;
+}
+
 /* A file alone is restored as it is; with a goal, what its folder has behind it, too. */
 static int plan(const char *path, struct backup_goal *goal, struct backup_plan *out,
                 struct err *err)
@@ -283,6 +342,12 @@ static int plan(const char *path, struct backup_goal *goal, struct backup_plan *
         out->state = mem_strdup(path);
         return 0;
     }
+    if (is_etcd_snapshot(path)) {
+        return err_set(err, ERR_INVALID,
+                       "%s is an etcd snapshot, which has no archived log; omit "
+                       "--to-revision and --to-time",
+                       path);
+    }
     goal->state = slash != NULL ? slash + 1 : path;
     folder = slash != NULL ? mem_printf("%.*s", (int)(slash - path) + 1, path)
                            : mem_strdup(".");
@@ -301,23 +366,33 @@ static int apply_plan(struct session *session, const struct options *options,
     struct backup_about about;
     struct restore *restore;
     const char *command;
+    int etcd = -1;
     int rc = choose_pipe(from, options->pipe, &command, err);
 
+    how.keeps_revision = how.bump == 0;
     how.bump = how.bump == NO_BUMP ? 0 : how.bump;
     how.joins = from->joins;
     rc = rc == 0 ? restore_begin(&restore, &how, err) : rc;
     if (rc != 0) {
         return rc;
     }
-    rc = fetch(from->state, command, restore_path(restore), &about, err);
-    if (rc == 0) {
+    rc = fetch(from->state, command, restore_path(restore), &about, &etcd, err);
+    if (etcd >= 0) {
+        rc = from->name.index == 0
+                 ? finish_etcd(session, options, restore, etcd, from->state, err)
+                 : err_set(err, ERR_INVALID, "%s is not a kvd backup", from->state);
+        close(etcd);
+    } else if (rc == 0 && how.keeps_revision) {
+        rc = err_set(err, ERR_INVALID,
+                     "--bump-revision must be at least 1, except for an etcd snapshot");
+    } else if (rc == 0) {
         replay.cluster = about.cluster;
         rc = restore_finish(restore, &about, &replay, &result, err);
         *replay.failed = rc == ERR_CORRUPT ? from->state : *replay.failed;
     } else if (rc == ERR_INVALID) {
         *replay.failed = from->state;
     }
-    if (rc == 0 && !replay.trial) {
+    if (rc == 0 && etcd < 0 && !replay.trial) {
         report(session, options, &about, &result);
         fputs(from->notes != NULL ? from->notes : "", stderr);
     }
@@ -408,8 +483,16 @@ static enum exit_code run(struct session *session, const void *values, const cha
             err, EXIT_ARGUMENTS,
             "specify either --to-revision (at least 1) or --to-time, not both");
     }
-    if (options->restore.bump <= 0 && options->restore.bump != NO_BUMP) {
+    if (options->restore.bump < 0 && options->restore.bump != NO_BUMP) {
         return command_fail(err, EXIT_INPUT, "--bump-revision must be at least 1");
+    }
+    if (options->restore.bump == 0 && options->mark_compacted) {
+        return command_fail(err, EXIT_INPUT,
+                            "--bump-revision must be at least 1 with --mark-compacted");
+    }
+    if (options->wal_dir != NULL && options->wal_dir[0] != '\0') {
+        fprintf(stderr, "Warning: --wal-dir is ignored: kvd keeps its Raft log in the "
+                        "data directory.\n");
     }
     if (options->to_time != NULL &&
         moment_parse(options->to_time, moment_now_ms(), &goal.at_ms, err) != 0) {
@@ -435,6 +518,9 @@ const struct command command_snapshot_restore = {
         "recovery, the state at --to-revision or --to-time. It verifies the\n"
         "result, and uses other members' files in place of missing or damaged\n"
         "ones. If none lead to that state, it fails.\n\n"
+        "FILE can also be a snapshot of etcd 3.4 to 3.7. If no client used etcd\n"
+        "after the snapshot, --bump-revision 0 keeps its revision and history.\n"
+        "kvd's own backups are always verified, even with --skip-hash-check.\n\n"
         "Examples:\n"
         "  kvctl snapshot restore /backup/kvd.db --data-dir /var/lib/kvd\n"
         "  kvctl snapshot restore /backup --to-time \"2026-12-18 14:05\" --data-dir "

@@ -208,6 +208,15 @@ int storage_open(struct kv *kv, struct err *err)
                           err);
 }
 
+void storage_begin_after(struct kv *kv, int64_t seq)
+{
+    struct storage *s = kv->storage;
+
+    CHECK(kv->meta.seq == 0 && s->tail.first == NULL);
+    kv->meta.seq = s->tail.seq = seq;
+    s->state.stored.meta.seq = s->writer.state.stored.meta.seq = seq;
+}
+
 void storage_commit(struct kv *kv)
 {
     struct tail_point point = point_of(kv);

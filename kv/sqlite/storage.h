@@ -43,6 +43,9 @@ int storage_open(struct kv *kv, struct err *err);
  * Other connections must be closed. After an error the files are as after a crash. */
 int storage_close(struct kv *kv, struct err *err);
 
+/* For an empty store: rows up to seq count as removed by compaction. */
+void storage_begin_after(struct kv *kv, int64_t seq);
+
 /* What was added to the tail belongs to complete entries. */
 void storage_commit(struct kv *kv);
 

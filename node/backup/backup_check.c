@@ -18,7 +18,7 @@
 
 #define END_SIZE (BACKUP_ABOUT_SIZE + BACKUP_SHA_SIZE)
 
-static int read_at(int fd, const char *path, void *bytes, size_t len, uint64_t offset,
+int backup_read_at(int fd, const char *path, void *bytes, size_t len, uint64_t offset,
                    struct err *err)
 {
     size_t done = 0;
@@ -50,8 +50,7 @@ static const struct {
     const char *what;
 } strangers[] = {
     {16, "\xed\xda\x0c\xed", 4,
-     "an etcd snapshot, which kvd cannot read; copy from a running etcd with kvctl "
-     "mirror instead"},
+     "an etcd snapshot; convert it with kvctl snapshot restore first"},
     {0, "age-encryption.org/", 19,
      "encrypted; pass the decryption command to snapshot restore with --pipe"},
     {0, "-----BEGIN AGE", 14,
@@ -84,7 +83,7 @@ static int check_end(int fd, const char *path, uint64_t size, struct backup_abou
                      struct err *err)
 {
     uint8_t text[BACKUP_ABOUT_SIZE];
-    int rc = read_at(fd, path, text, sizeof(text), size - END_SIZE, err);
+    int rc = backup_read_at(fd, path, text, sizeof(text), size - END_SIZE, err);
 
     if (rc != 0) {
         return rc;
@@ -113,7 +112,7 @@ static int check_blocks(int fd, const char *path, const struct backup_about *abo
 {
     for (uint64_t at = 0; at < about->size; at += BACKUP_BLOCK) {
         size_t len = (size_t)u64_min(BACKUP_BLOCK, about->size - at);
-        int rc = read_at(fd, path, block, len, at, err);
+        int rc = backup_read_at(fd, path, block, len, at, err);
 
         if (rc != 0) {
             return rc;
@@ -136,7 +135,7 @@ static int check_all(int fd, const char *path, const struct backup_about *about,
     uint8_t *block = mem_alloc(BACKUP_BLOCK);
     EVP_MD_CTX *sha = EVP_MD_CTX_new();
     uint8_t found[EVP_MAX_MD_SIZE];
-    int rc = read_at(fd, path, rest, rest_size, about->size, err);
+    int rc = backup_read_at(fd, path, rest, rest_size, about->size, err);
 
     CHECK(sha != NULL && EVP_DigestInit_ex(sha, EVP_sha256(), NULL) == 1);
     if (rc == 0) {
@@ -168,8 +167,8 @@ int backup_check(int fd, const char *path, struct backup_about *out, struct err 
     if (!S_ISREG(file.st_mode)) {
         return err_set(err, ERR_INVALID, "%s is not a regular file", path);
     }
-    rc = read_at(fd, path, start, (size_t)u64_min(sizeof(start), (uint64_t)file.st_size),
-                 0, err);
+    rc = backup_read_at(fd, path, start,
+                        (size_t)u64_min(sizeof(start), (uint64_t)file.st_size), 0, err);
     if (rc == 0) {
         rc = check_start(path, start, err);
     }

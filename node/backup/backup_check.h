@@ -9,4 +9,8 @@
  * ERR_IO. */
 int backup_check(int fd, const char *path, struct backup_about *out, struct err *err);
 
+/* Reads exactly len bytes, or returns ERR_IO with path in the message. */
+int backup_read_at(int fd, const char *path, void *bytes, size_t len, uint64_t offset,
+                   struct err *err);
+
 #endif
