@@ -22,6 +22,7 @@ struct moment {
     int64_t seq;  /* rows from here on are looked at; -1: it is not known from where on */
     int64_t last; /* revision of the last change up to the time; 0: none was seen */
     int64_t next; /* of the first one after it */
+    bool is_untimed; /* the last change has no time: it was imported from etcd */
     struct reply reply;
 };
 
@@ -55,6 +56,7 @@ static bool look(struct moment *moment, struct kv *kv)
             moment->next = row.rev;
         } else {
             moment->last = row.rev;
+            moment->is_untimed = row.author.at_ms == 0;
         }
         moment->seq = row.seq + 1;
     }
@@ -66,12 +68,17 @@ static bool look(struct moment *moment, struct kv *kv)
 static enum api_status judge(const struct moment *moment, int64_t *revision)
 {
     const struct kv *kv = moment->base.kv;
+    const struct timelines *list = kv_timelines(kv);
     int64_t compacted = kv->meta.compact_revision;
 
     *revision = moment->next > 0 ? moment->next - 1 : kv->meta.revision;
     *revision = *revision < moment->until ? *revision : moment->until;
     if (kv->dead) {
         return API_CORRUPT;
+    }
+    /* Such a change is known to exist only since the cluster began. */
+    if (moment->is_untimed && list->n > 0 && moment->at_ms < list->items[0].wall_ms) {
+        return API_COMPACTED;
     }
     return *revision < compacted ||
                    (*revision == compacted && moment->last != compacted &&

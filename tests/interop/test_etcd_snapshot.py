@@ -423,6 +423,8 @@ class Files(Case):
         self.assertEqual([(one.key, one.permType) for one in
                           call(client, "Auth/RoleGet", role="r").perm], [(b"b", 2)])
         self.assert_refused("compacted", client.everything, revision=4)
+        read = KVCTL, "--endpoints", client.endpoint, "get", "old", "--at"
+        self.assertIn("does not reach back", run(*read, "2h").stderr, "etcd records no times")
         client.put(b"after", b"")
         self.assertEqual([event.kv.key for event in events(client, 5, 9)], [b"leased", b"after"])
 
