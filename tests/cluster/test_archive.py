@@ -242,7 +242,7 @@ class Archive(unittest.TestCase):
                 self.assertEqual(refused.returncode, 3, refused.stderr)
                 self.assertIn(text, refused.stderr)
                 self.assertIn(path, refused.stderr)
-                self.assertNotIn("IDENTITY", os.listdir(member.data_dir))
+                self.assertFalse(os.path.exists(member.data_dir))
             for goal in ("--to-revision=%d" % (revision + 1), "--to-time=2020-01-01 00:00"):
                 refused = restore(cluster, member, folder, goal)
                 self.assertEqual(refused.returncode, 4)

@@ -284,7 +284,7 @@ class Backup(unittest.TestCase):
                 refused = try_restore(cluster, path)
                 self.assertEqual(refused.returncode, 3, refused.stderr)
                 self.assertIn(text, refused.stderr)
-                self.assertNotIn("IDENTITY", os.listdir(member.data_dir))
+                self.assertFalse(os.path.exists(member.data_dir))
             with open(path, "wb") as file:
                 file.write(whole)
             self.assertEqual(try_restore(cluster, path, "--pipe", "cat").returncode, 0)
