@@ -93,7 +93,7 @@ SECOND_STAGE = (
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
     "cluster/flow", "cluster/hostile", "cluster/key_rotation", "cluster/recovery",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
-    "interop/mirror", "lib/go", "lib/python", "lint",
+    "interop/etcd_snapshot", "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
 
@@ -216,8 +216,8 @@ def clients(effort):
 
 def newest(effort):
     """The same comparisons with the newest etcd of its makers, which takes Go and a network."""
-    names = ("alarms", "auth", "json_gateway", "leases", "lock_service", "moving",
-             "random_requests", "same_answers", "watch") if effort == "soak" else ()
+    names = ("alarms", "auth", "etcd_snapshot", "json_gateway", "leases", "lock_service",
+             "moving", "random_requests", "same_answers", "watch") if effort == "soak" else ()
     return [script("newest/" + name, "tests/interop/test_%s.py" % name, 3600,
                    variables={"ETCD": "newest", "SEEDS": "4", "CALLS": "2500", "LONG": "1",
                               "SERVER": path("build/kvd")})

@@ -201,7 +201,7 @@ void moment_text(int64_t at_ms, char out[MOMENT_TEXT_MAX])
     time_t at_s = (time_t)(at_ms / 1000);
     struct tm utc;
 
-    if (gmtime_r(&at_s, &utc) == NULL ||
+    if (at_ms < 0 || gmtime_r(&at_s, &utc) == NULL ||
         strftime(out, MOMENT_TEXT_MAX, "%Y-%m-%dT%H:%M:%SZ", &utc) == 0) {
         snprintf(out, MOMENT_TEXT_MAX, "unknown");
     }
