@@ -94,7 +94,7 @@ SECOND_STAGE = (
     "cluster/flow", "cluster/hostile", "cluster/key_rotation", "cluster/recovery",
     "cluster/large_requests", "cluster/other_files",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
-    "cluster/proxies", "interop/json_mapping",
+    "cluster/proxies", "interop/etcd_snapshot", "interop/json_mapping",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
@@ -218,8 +218,9 @@ def clients(effort):
 
 def newest(effort):
     """The same comparisons with the newest etcd of its makers, which takes Go and a network."""
-    names = ("alarms", "auth", "json_gateway", "json_mapping", "leases", "lock_service", "moving",
-             "random_requests", "same_answers", "watch") if effort == "soak" else ()
+    names = ("alarms", "auth", "etcd_snapshot", "json_gateway", "json_mapping", "leases",
+             "lock_service", "moving", "random_requests", "same_answers",
+             "watch") if effort == "soak" else ()
     return [script("newest/" + name, "tests/interop/test_%s.py" % name, 3600,
                    variables={"ETCD": "newest", "SEEDS": "4", "CALLS": "2500", "LONG": "1",
                               "SERVER": path("build/kvd")})
