@@ -7,7 +7,6 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -18,8 +17,7 @@
 #include "base/log_targets.h"
 #include "base/thread.h"
 
-#define FLUSH_SECONDS   1
-#define FAILURE_SECONDS 10 /* the last line is the only record of why kvd exited */
+#define FLUSH_SECONDS 1
 
 struct lines {
     size_t len;
@@ -139,7 +137,7 @@ void log_output(struct slice line)
     pthread_mutex_unlock(&lock);
 }
 
-static void flush(int seconds)
+void log_output_flush(void)
 {
     struct timespec until;
 
@@ -147,7 +145,7 @@ static void flush(int seconds)
         return;
     }
     clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += seconds;
+    until.tv_sec += FLUSH_SECONDS;
     pthread_mutex_lock(&lock);
     while ((gathering->len > 0 || writing) &&
            pthread_cond_timedwait(&changed, &lock, &until) != ETIMEDOUT) {
@@ -155,14 +153,9 @@ static void flush(int seconds)
     pthread_mutex_unlock(&lock);
 }
 
-void log_output_flush(void)
-{
-    flush(FLUSH_SECONDS);
-}
-
 void log_output_exit(int status)
 {
-    flush(status == EXIT_FAILURE ? FAILURE_SECONDS : FLUSH_SECONDS);
+    log_output_flush();
     _exit(status);
 }
 

@@ -20,7 +20,7 @@ void log_output(struct slice line);
  * stderr directly. */
 void log_output_flush(void);
 
-/* Flushes, for up to ten seconds after a failure, then calls _exit. */
+/* Flushes, then calls _exit. */
 _Noreturn void log_output_exit(int status);
 
 /* The number of lines dropped so far. */

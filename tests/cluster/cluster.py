@@ -32,6 +32,8 @@ def environment():
     """Ours, without settings that were meant for another server."""
     kept = {name: value for name, value in os.environ.items()
             if not name.startswith(("ETCD_", "KVD_", "ETCDCTL_", "KVCTL_"))}
+    # Without this, libfaketime ends every timed wait on the monotonic clock at once.
+    kept["FAKETIME_FORCE_MONOTONIC_FIX"] = "0"
     return dict(kept, KVCTL_CONTEXTS_FILE=os.path.join(WORK, "no-contexts.json"))
 
 

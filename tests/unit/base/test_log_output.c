@@ -6,7 +6,6 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -100,33 +99,4 @@ Test(log_output, nobody_waits_for_who_does_not_read)
         n_lines++;
     }
     cr_expect_eq(n_lines + lost, LINES + 1, "the one that tells it, too");
-}
-
-/* Outside the suite above, so that no thread runs during the fork. */
-Test(log_exit, a_failure_outlasts_a_short_stall_of_the_output, .timeout = 20)
-{
-    enum { N = 400 }; /* more than the pipe takes, less than memory does */
-    static char bytes[N * 200];
-    size_t len = 0;
-    int ends[2];
-    pid_t child;
-    ssize_t n;
-
-    cr_assert_eq(pipe(ends), 0);
-    child = fork();
-    if (child == 0) {
-        dup2(ends[1], STDERR_FILENO);
-        log_output_start();
-        for (int i = 0; i < N; i++) {
-            say(i);
-        }
-        log_output_exit(1);
-    }
-    close(ends[1]);
-    usleep(1500 * 1000);
-    while ((n = read(ends[0], bytes + len, sizeof(bytes) - len)) > 0) {
-        len += (size_t)n;
-    }
-    cr_assert_eq(waitpid(child, NULL, 0), child);
-    cr_assert_eq(len, sizeof(bytes));
 }
