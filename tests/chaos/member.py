@@ -116,7 +116,8 @@ class Member:
         if self.has_clock:
             preloaded += FAKETIME[:1]
             found.update({"FAKETIME_TIMESTAMP_FILE": self.clock_path,
-                          "FAKETIME_CACHE_DURATION": "1", "FAKETIME_DONT_FAKE_MONOTONIC": "1"})
+                          "FAKETIME_CACHE_DURATION": "1", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+                          "FAKETIME_FORCE_MONOTONIC_FIX": "0"})  # or timed waits end at once
         if preloaded:
             found["LD_PRELOAD"] = ":".join(preloaded)
         return found
