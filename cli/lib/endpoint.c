@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/address.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/srv.h"
@@ -44,7 +45,39 @@ static bool port_valid(const char *port)
     return *port >= '0' && *port <= '9' && *end == '\0' && value > 0 && value <= 65535;
 }
 
-int endpoint_parse(const char *text, struct endpoint *out, struct err *err)
+/* The authority also identifies an endpoint, so it holds the whole path. */
+static void encode_path(struct endpoint *ep)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyz"
+                                "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._";
+    size_t len = 0;
+
+    _Static_assert(sizeof(ep->authority) >= 3 * (size_t)ADDRESS_PATH_MAX,
+                   "any path fits");
+    for (const char *c = ep->host; *c != '\0'; c++) {
+        len += (size_t)snprintf(ep->authority + len, sizeof(ep->authority) - len,
+                                strchr(plain, *c) != NULL ? "%c" : "%%%02X", *c);
+    }
+}
+
+static int parse_socket(const char *text, const char *path, bool tls,
+                        struct endpoint *out, struct err *err)
+{
+    struct address address;
+    struct err why;
+
+    if (address_parse_path(&address, path, &why) != 0) {
+        return refuse(text, why.text, err);
+    }
+    *out = (struct endpoint){.scheme = tls ? ENDPOINT_HTTPS : ENDPOINT_BARE};
+    snprintf(out->text, sizeof(out->text), "%s", text);
+    snprintf(out->host, sizeof(out->host), "%s", address.host);
+    snprintf(out->name, sizeof(out->name), "%s", address.name);
+    encode_path(out);
+    return 0;
+}
+
+static int parse_host_port(const char *text, struct endpoint *out, struct err *err)
 {
     struct endpoint ep = {0};
     const char *at = skip_scheme(text, &ep.scheme);
@@ -52,18 +85,13 @@ int endpoint_parse(const char *text, struct endpoint *out, struct err *err)
     const char *port;
     size_t len;
 
-    if (strlen(text) >= sizeof(ep.text)) {
-        return refuse("(too long)", "an address must not exceed 299 characters", err);
-    }
-    if (strchr(text, '@') != NULL) {
-        return refuse("(with a user)",
-                      "an endpoint must not contain a user name or password", err);
-    }
     if (at == NULL) {
-        return refuse(text, "only http://, https:// and plain host:port are supported",
-                      err);
+        return refuse(
+            text,
+            "only http://, https://, unix://, unixs:// and plain host:port are supported",
+            err);
     }
-    strcpy(ep.text, text);
+    snprintf(ep.text, sizeof(ep.text), "%s", text);
     if (*at == '[') {
         host_end = strchr(++at, ']');
         if (host_end == NULL ||
@@ -83,6 +111,7 @@ int endpoint_parse(const char *text, struct endpoint *out, struct err *err)
         return refuse(text, "expected host:port", err);
     }
     memcpy(ep.host, at, len);
+    memcpy(ep.name, at, len);
     port = *port == ':' ? port + 1 : port;
     len = strcspn(port, "/");
     if (port[len] == '/' && port[len + 1] != '\0') {
@@ -99,6 +128,22 @@ int endpoint_parse(const char *text, struct endpoint *out, struct err *err)
              strchr(ep.host, ':') != NULL ? "[%s]:%s" : "%s:%s", ep.host, ep.port);
     *out = ep;
     return 0;
+}
+
+int endpoint_parse(const char *text, struct endpoint *out, struct err *err)
+{
+    bool tls = false;
+    const char *path = address_find_path(text, &tls);
+
+    if (strlen(text) >= sizeof(out->text)) {
+        return refuse("(too long)", "an address must not exceed 299 characters", err);
+    }
+    if (strchr(text, '@') != NULL && (path == NULL || path[0] != '/')) {
+        return refuse("(with a user)",
+                      "an endpoint must not contain a user name or password", err);
+    }
+    return path != NULL ? parse_socket(text, path, tls, out, err)
+                        : parse_host_port(text, out, err);
 }
 
 int endpoint_parse_list(const char *list, struct endpoint *out, size_t max,

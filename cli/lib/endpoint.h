@@ -1,5 +1,5 @@
 /* Addresses of servers as users write them: host:port, http://host:port, [::1]:2379,
- * https://host:port. */
+ * https://host:port, unix:///path, unixs:///path. */
 #ifndef KVD_LIB_ENDPOINT_H
 #define KVD_LIB_ENDPOINT_H
 
@@ -12,17 +12,18 @@
 #define ENDPOINT_PORT     "2379"
 
 enum endpoint_scheme {
-    ENDPOINT_BARE, /* none was written: the options of TLS decide */
+    ENDPOINT_BARE, /* none was written, or unix: the TLS options decide */
     ENDPOINT_HTTP,
-    ENDPOINT_HTTPS,
+    ENDPOINT_HTTPS, /* or unixs */
 };
 
 struct endpoint {
     enum endpoint_scheme scheme;
     char text[ENDPOINT_TEXT_MAX]; /* as the user wrote it: for messages */
-    char host[256];               /* name or address, without brackets */
-    char port[8];
-    char authority[272]; /* host:port, for the :authority header */
+    char host[256];      /* name or address without brackets, or a Unix socket's path */
+    char port[8];        /* empty for a Unix socket */
+    char name[256];      /* that the server's certificate must list */
+    char authority[328]; /* for the :authority header: host:port or the encoded path */
 };
 
 int endpoint_parse(const char *text, struct endpoint *out, struct err *err);

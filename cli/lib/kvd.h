@@ -172,9 +172,9 @@ struct kvd_options {
     void *trace_owner; /* trace is called from any thread, one call at a time, and must
                         * not call the library */
 
-    /* TLS. Endpoints with https:// use it, those with http:// do not, those without
-     * either do when one of the files is named here, or tls is true. Files are PEM, and
-     * are read again before a connection when they have changed. */
+    /* TLS. Endpoints with https:// or unixs:// use it and those with http:// do not.
+     * host:port and unix:///path use it if one of the files is named here or tls is true.
+     * Files are PEM, and are read again before a connection when they have changed. */
     bool tls;
     bool insecure_skip_verify; /* take any certificate of any server: for tests only */
     bool fixed_endpoints;  /* not TLS: only these, no members that the cluster names */

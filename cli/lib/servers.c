@@ -101,6 +101,7 @@ static bool is_of_use(const struct servers *servers, const struct endpoint *from
                       const struct endpoint *ep)
 {
     return ep->scheme == (servers->tls ? ENDPOINT_HTTPS : ENDPOINT_HTTP) &&
+           ep->port[0] != '\0' && /* a socket's path may be another host's */
            !is_wildcard(ep->host) && (!is_loopback(ep->host) || is_loopback(from->host));
 }
 

@@ -340,17 +340,17 @@ SSL *tls_session(const struct tls *tls, const struct endpoint *ep,
 {
     SSL *ssl = SSL_new(tls->context);
     struct in6_addr address;
-    bool is_address = inet_pton(AF_INET, ep->host, &address) == 1 ||
-                      inet_pton(AF_INET6, ep->host, &address) == 1;
+    bool is_address = inet_pton(AF_INET, ep->name, &address) == 1 ||
+                      inet_pton(AF_INET6, ep->name, &address) == 1;
 
     CHECK(ssl != NULL);
     /* Names are those of the extension for them; a subject is no name of a host. */
     SSL_set_hostflags(ssl, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS |
                                X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
     if (is_address) {
-        CHECK(X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), ep->host) == 1);
+        CHECK(X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), ep->name) == 1);
     } else {
-        expect_name(ssl, ep->host);
+        expect_name(ssl, ep->name);
     }
     SSL_set_connect_state(ssl);
     *judgement = (struct tls_judgement){

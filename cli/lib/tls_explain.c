@@ -121,7 +121,7 @@ static void explain_issuer(const X509 *cert, const struct tls_judgement *judgeme
 static void explain_host(const X509 *cert, const struct tls_judgement *judgement,
                          struct err *err)
 {
-    const char *host = judgement->ep->host;
+    const char *host = judgement->ep->name;
     struct in6_addr address;
     char hosts[NAMES_TEXT];
 

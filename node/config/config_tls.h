@@ -5,6 +5,9 @@
 #include "base/err.h"
 #include "node/config/config.h"
 
+/* Decides whether --auto-tls and --peer-auto-tls take effect, and names their files. */
+void config_tls_derive(struct config *config);
+
 /* Does not look into the files. err names the option and what would be right. */
 int config_tls_check(const struct config *config, struct err *err);
 
@@ -12,9 +15,13 @@ int config_tls_check(const struct config *config, struct err *err);
 void config_tls_warn(const struct config *config);
 
 /* One that is alone may have peer URLs in clear beyond this machine: it does not listen
- * there. For one that is not, they are an error that names the first one. */
-int config_check_peers_in_clear(const struct config *config, struct err *err);
+ * there. It may also use port 0. For one that is not, both are errors that name the URL.
+ */
+int config_check_peers(const struct config *config, struct err *err);
 bool config_hears_peers_at(const struct config *config, const struct config_url *url);
+
+/* A peer URL of this member with port 0, which rules out other members; or NULL. */
+const struct config_url *config_find_any_peer_port(const struct config *config);
 
 /* Some URL of this member, or of one that it dials, is https. */
 bool config_tls_for_clients(const struct config *config);

@@ -26,6 +26,7 @@
 #include "base/mem.h"
 #include "node/os/net_uv.h"
 #include "node/os/stream_uv.h"
+#include "node/os/unix_socket.h"
 
 #define REST_MS        200   /* without descriptors, until the next attempt */
 #define REST_LOG_MS    60000 /* the trouble is logged at most so often */
@@ -41,6 +42,7 @@ struct socket {
 struct listener {
     struct socket sockets[ADDRESSES_MAX];
     size_t n_sockets; /* that are not closed yet */
+    struct unix_socket file;
     struct net_uv *net;
     struct list link; /* in net->listeners */
     void (*accept)(void *owner, struct stream *stream);
@@ -226,7 +228,8 @@ static int bind_all(const char *address, const struct addrinfo *found, int *fds,
 }
 
 /* The name of a listening address is looked up once, at start, so this may block. */
-static int bind_address(const char *address, int *fds, struct err *err)
+static int bind_address(const char *address, int *fds, struct unix_socket *file,
+                        struct err *err)
 {
     static const struct addrinfo hints = {
         .ai_socktype = SOCK_STREAM,
@@ -239,6 +242,14 @@ static int bind_address(const char *address, int *fds, struct err *err)
     rc = address_parse(&parsed, address, err);
     if (rc != 0) {
         return err_prefix(err, rc, "listen on %s", address);
+    }
+    if (address_is_unix(&parsed)) {
+        fds[0] = unix_socket_open(file, parsed.host, LISTEN_WAITING, err);
+        return fds[0] >= 0 ? 1 : err_prefix(err, fds[0], "listen on %s", address);
+    }
+    /* Each address of localhost would get a different port. */
+    if (address_has_any_port(&parsed) && strcmp(parsed.host, "localhost") == 0) {
+        snprintf(parsed.host, sizeof(parsed.host), "127.0.0.1");
     }
     rc = getaddrinfo(parsed.host, parsed.port, &hints, &found);
     if (rc != 0) {
@@ -260,8 +271,10 @@ static void say_where(const struct listener *listener)
 
         getsockname(listener->sockets[i].fd, (struct sockaddr *)&at, &len);
         address_format(address, (struct sockaddr *)&at);
-        log_info("listening", "listening", LOG_TEXT("address", address),
-                 LOG_TEXT("of", listener->address));
+        log_info(
+            "listening", "listening",
+            LOG_TEXT("address", at.ss_family == AF_UNIX ? listener->address : address),
+            LOG_TEXT("of", listener->address));
     }
 }
 
@@ -271,15 +284,17 @@ int listen_uv_open(struct net *net, const char *address, enum net_security secur
 {
     struct net_uv *uv = container_of(net, struct net_uv, net);
     struct listener *listener;
+    struct unix_socket file = {0};
     int fds[ADDRESSES_MAX];
     int n;
 
     CHECK(security == NET_PLAIN);
-    n = bind_address(address, fds, err);
+    n = bind_address(address, fds, &file, err);
     if (n < 0) {
         return n;
     }
     listener = mem_zero(sizeof(*listener));
+    listener->file = file;
     listener->net = uv;
     listener->accept = accept;
     listener->owner = owner;
@@ -353,6 +368,7 @@ void listen_uv_close(struct listener *listener)
 {
     listener->paused = true;
     list_del(&listener->link);
+    unix_socket_close(&listener->file);
     for (size_t i = 0; i < listener->n_sockets; i++) {
         uv_close((uv_handle_t *)&listener->sockets[i].poll, on_closed);
         close(listener->sockets[i].fd);

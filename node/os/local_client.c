@@ -1,5 +1,6 @@
 /* Asks the kernel for the owner of the socket whose addresses mirror those of the
- * connection (sock_diag(7)). This is one hash lookup and does not block. */
+ * connection (sock_diag(7)). This is one hash lookup and does not block. A Unix socket
+ * carries its client's credentials. */
 #include "node/os/local_client.h"
 
 #include <linux/inet_diag.h>
@@ -7,6 +8,7 @@
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdint.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -56,6 +58,39 @@ static bool ask_kernel(const struct query *query, struct answer *answer)
     return found;
 }
 
+static bool is_privileged(uid_t user)
+{
+    return user == 0 || user == geteuid();
+}
+
+/* Zero if unknown, as before Linux 5.14. */
+static uint64_t namespace_of(int fd)
+{
+    uint64_t cookie = 0;
+    socklen_t len = sizeof(cookie);
+
+    return getsockopt(fd, SOL_SOCKET, SO_NETNS_COOKIE, &cookie, &len) == 0 ? cookie : 0;
+}
+
+/* Root in a container that has only the socket mounted cannot read the data directory.
+ * The kernel creates an accepted Unix socket in the client's network namespace. */
+static bool unix_client_is_privileged(int fd)
+{
+    int own = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    struct ucred client;
+    socklen_t len = sizeof(client);
+    uint64_t own_namespace;
+
+    if (own < 0) {
+        return false;
+    }
+    own_namespace = namespace_of(own);
+    close(own);
+    return own_namespace != 0 && own_namespace == namespace_of(fd) &&
+           getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &client, &len) == 0 &&
+           is_privileged(client.uid);
+}
+
 bool local_client_is_privileged(int fd)
 {
     union socket_address own = {.v6 = {0}};
@@ -71,8 +106,13 @@ bool local_client_is_privileged(int fd)
                  .id.idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}},
     };
 
-    if (getsockname(fd, &own.any, &own_len) != 0 ||
-        getpeername(fd, &client.any, &client_len) != 0 ||
+    if (getsockname(fd, &own.any, &own_len) != 0) {
+        return false;
+    }
+    if (own.any.sa_family == AF_UNIX) {
+        return unix_client_is_privileged(fd);
+    }
+    if (getpeername(fd, &client.any, &client_len) != 0 ||
         (own.any.sa_family != AF_INET && own.any.sa_family != AF_INET6)) {
         return false;
     }
@@ -81,6 +121,5 @@ bool local_client_is_privileged(int fd)
     copy_address(&own, query.body.id.idiag_dst, &query.body.id.idiag_dport);
     /* The lookup also finds listening sockets, and closed ones, which report user 0. */
     return ask_kernel(&query, &answer) && answer.body.idiag_state == TCP_ESTABLISHED &&
-           answer.body.idiag_inode != 0 &&
-           (answer.body.idiag_uid == 0 || answer.body.idiag_uid == geteuid());
+           answer.body.idiag_inode != 0 && is_privileged(answer.body.idiag_uid);
 }

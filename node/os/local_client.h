@@ -1,4 +1,4 @@
-/* Identifies TCP clients that run on this machine with access to the data directory. */
+/* Identifies clients that run on this machine with access to the data directory. */
 #ifndef KVD_NODE_OS_LOCAL_CLIENT_H
 #define KVD_NODE_OS_LOCAL_CLIENT_H
 

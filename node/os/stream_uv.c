@@ -1,4 +1,5 @@
-/* TCP connections.
+/* TCP and Unix socket connections. uv_tcp_open accepts any stream socket, and the TCP
+ * options have no effect on a Unix socket.
  *
  * Happy path: an accepted stream is attached, or a dialed one is told as opened; what
  * arrives goes to received out of the shared buffer; stream_uv_write tries the socket

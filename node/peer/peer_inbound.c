@@ -147,7 +147,7 @@ static int check_certificate(struct inlink *link, const struct config_urls *urls
                              struct err *err)
 {
     const struct net_ops *net = inlink_net(link)->ops;
-    struct address address = {.host = "nothing"};
+    struct address address = {.name = "nothing"};
     const char *name;
 
     if (net->peer_is == NULL) {
@@ -155,7 +155,7 @@ static int check_certificate(struct inlink *link, const struct config_urls *urls
     }
     for (size_t i = 0; i < urls->n; i++) {
         CHECK(address_parse(&address, urls->items[i].address, NULL) == 0);
-        if (net->peer_is(link->stream, address.host)) {
+        if (net->peer_is(link->stream, address.name)) {
             return 0;
         }
     }
@@ -163,7 +163,7 @@ static int check_certificate(struct inlink *link, const struct config_urls *urls
     return err_set(err, ERR_INVALID,
                    "the certificate (common name %s) is not valid for %s, the member's "
                    "peer address; add it to the subject alternative names",
-                   name != NULL ? name : "missing", address.host);
+                   name != NULL ? name : "missing", address.name);
 }
 
 static int read_urls(const Kvd__Peer__Hello *hello, struct config_urls *out,
@@ -268,7 +268,7 @@ static int check_double(const struct peers *peers, const Kvd__Peer__Hello *hello
             return err_set(
                 err, ERR_BUSY,
                 "member %016" PRIx64 " is already running at %s: do not start a second "
-                                     "process on a copy of its data directory",
+                "process on a copy of its data directory",
                 hello->from, inlink_net(first)->ops->peer_address(first->stream));
         }
     }

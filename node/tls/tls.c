@@ -102,8 +102,9 @@ bool tls_wanted(const struct config *config)
 int tls_check(const struct config *config, struct err *err)
 {
     const bool wanted[] = {
-        [NET_TLS_CLIENT] = config_tls_for_clients(config),
-        [NET_TLS_PEER] = config_tls_for_peers(config),
+        [NET_TLS_CLIENT] =
+            config_tls_for_clients(config) && !config->client_tls.self_signed,
+        [NET_TLS_PEER] = config_tls_for_peers(config) && !config->peer_tls.self_signed,
     };
     int rc = 0;
 

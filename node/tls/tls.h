@@ -20,7 +20,8 @@ struct tls;
 /* Some URL of the config is https; otherwise tls_open is not needed. */
 bool tls_wanted(const struct config *config);
 
-/* Reads the files that the config needs, as tls_open would, and keeps nothing. */
+/* Reads the files that the config needs, as tls_open would, and keeps nothing. Skips
+ * self-signed certificates, which only a start generates. */
 int tls_check(const struct config *config, struct err *err);
 
 /* On top of env->net. config and env must outlive it. err names the file. */

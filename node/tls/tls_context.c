@@ -27,7 +27,9 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "node/config/tls_ciphers.h"
+#include "node/tls/tls_allowed.h"
 #include "node/tls/tls_cert.h"
+#include "node/tls/tls_self_signed.h"
 #include "node/tls/tls_verify_cache.h"
 
 enum { FILE_CERT, FILE_KEY, FILE_CA, FILE_CRL };
@@ -38,6 +40,7 @@ static const unsigned char session_context[] = "kvd client";
 /* All that is being loaded. */
 struct load {
     const struct config *config;
+    const struct config_tls *options; /* of this side */
     enum net_security side;
     struct tls_context_file files[TLS_TERMS_FILES];
     struct tls_context *out;
@@ -60,6 +63,10 @@ void tls_context_files(const struct config *config, enum net_security side,
         peer ? "peer-trusted-ca-file" : "trusted-ca-file", tls->trusted_ca_file};
     out[FILE_CRL] = (struct tls_context_file){peer ? "peer-crl-file" : "client-crl-file",
                                               tls->crl_file};
+    if (tls->self_signed) {
+        out[FILE_CERT].option = peer ? "peer-auto-tls" : "auto-tls";
+        out[FILE_KEY].option = out[FILE_CERT].option;
+    }
 }
 
 /* As ALPN writes them: each behind its length, the preferred one first. Some clients of
@@ -235,12 +242,12 @@ static int check_hosts(const struct load *load, X509 *cert, struct err *err)
 
     for (size_t i = 0; load->side == NET_TLS_PEER && i < urls->n; i++) {
         CHECK(address_parse(&address, urls->items[i].address, NULL) == 0);
-        if (urls->items[i].tls && !tls_cert_is_for(cert, address.host)) {
+        if (urls->items[i].tls && !tls_cert_is_for(cert, address.name)) {
             return err_set(
                 err, ERR_INVALID,
                 "--%s=%s: the certificate is not valid for %s, which is in "
                 "--initial-advertise-peer-urls; add it to the subject alternative names",
-                load->files[FILE_CERT].option, load->files[FILE_CERT].path, address.host);
+                load->files[FILE_CERT].option, load->files[FILE_CERT].path, address.name);
         }
     }
     return 0;
@@ -249,6 +256,7 @@ static int check_hosts(const struct load *load, X509 *cert, struct err *err)
 static int load_certs(struct load *load, struct err *err)
 {
     const struct tls_context_file *file = &load->files[FILE_CERT];
+    struct tls_end end;
     X509 *own;
     int rc = read_certs(file, load->chain, err);
 
@@ -256,7 +264,11 @@ static int load_certs(struct load *load, struct err *err)
         return rc;
     }
     own = sk_X509_value(load->chain, 0);
-    note_expiry(load, FILE_CERT, tls_end_of(load->chain));
+    end = tls_end_of(load->chain);
+    if (load->options->self_signed) {
+        end.warn_s = end.at_s - TLS_SELF_SIGNED_RENEW_S / 2; /* renewal keeps failing */
+    }
+    note_expiry(load, FILE_CERT, end);
     rc = check_times(file, own, err);
     if (rc == 0) {
         rc = check_purpose(load, own, err);
@@ -309,6 +321,7 @@ static int load_authorities(struct load *load, struct err *err)
     if (rc == 0) {
         load->store = X509_STORE_new();
         CHECK(load->store != NULL);
+        tls_allowed_attach(load->store, load->options);
         /* As in etcd, each certificate of the file is trusted for itself. */
         X509_STORE_set_flags(load->store, X509_V_FLAG_PARTIAL_CHAIN);
         for (int i = 0; i < sk_X509_num(certs); i++) {
@@ -380,7 +393,7 @@ static int on_verify(int ok, X509_STORE_CTX *store)
         X509_STORE_CTX_set_error(store, X509_V_OK);
         return 1;
     }
-    return ok;
+    return ok && (X509_STORE_CTX_get_error_depth(store) > 0 || tls_allowed_verify(store));
 }
 
 /* Who offers protocols, but none of ours, has come to the wrong port. */
@@ -525,12 +538,14 @@ int tls_context_load(struct tls_context *out, const struct config *config,
     struct tls_context made = {0};
     struct load load = {
         .config = config,
+        .options = side == NET_TLS_PEER ? &config->peer_tls : &config->client_tls,
         .side = side,
         .out = &made,
         .chain = sk_X509_new_null(),
     };
     int rc;
 
+    made.self_signed = load.options->self_signed;
     tls_context_files(config, side, load.files);
     rc = load_all(&load, err);
     sk_X509_pop_free(load.chain, X509_free);

@@ -23,7 +23,8 @@ struct tls_expiry {
 struct tls_context {
     SSL_CTX *accepting;
     SSL_CTX *dialling; /* NULL for clients: they dial, not we */
-    struct tls_expiry expiries[TLS_TERMS_FILES];
+    bool self_signed;  /* for peers, this also means that nobody is verified */
+    struct tls_expiry expiries[TLS_TERMS_FILES]; /* the certificate's is first */
     size_t n_expiries;
 };
 

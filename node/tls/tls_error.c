@@ -11,7 +11,10 @@ const char *tls_error_text(const SSL *ssl)
 
     if (ERR_GET_REASON(error) == SSL_R_CERTIFICATE_VERIFY_FAILED &&
         verdict != X509_V_OK) {
-        return X509_verify_cert_error_string(verdict);
+        return verdict == X509_V_ERR_APPLICATION_VERIFICATION
+                   ? "the certificate has no name that the allowed-cn or "
+                     "allowed-hostname option lists"
+                   : X509_verify_cert_error_string(verdict);
     }
     reason = ERR_reason_error_string(error);
     return reason != NULL ? reason : "no reason given";

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "node/config/config_tls.h"
+#include "node/tls/tls_self_signed.h"
 
 #define DAY_S  86400
 #define DAY_MS (DAY_S * UINT64_C(1000))
@@ -62,6 +63,17 @@ static void warn_expiries(struct tls_reload *sides, uint64_t now_ms)
     }
 }
 
+/* Reloading renews a self-signed certificate. This is tried once a day. */
+static void renew_if_due(struct tls_reload_side *side, uint64_t now_ms)
+{
+    if (side->terms.self_signed && now_ms >= side->renew_ms &&
+        side->terms.expiries[0].end.at_s - env_wall_ms(side->sides->env) / 1000 <=
+            TLS_SELF_SIGNED_RENEW_S) {
+        side->renew_ms = now_ms + DAY_MS;
+        side->due = true;
+    }
+}
+
 /* ---- changes ---- */
 
 /* Marks the files as they are; true when one was changed. */
@@ -86,7 +98,11 @@ static void read_again(struct env_job *job)
 {
     struct tls_reload_side *side = container_of(job, struct tls_reload_side, job);
 
-    side->rc = tls_context_load(&side->fresh, side->config, side->security, &side->err);
+    side->rc = tls_self_signed_update(side->config, side->security, &side->err);
+    if (side->rc == 0) {
+        side->rc =
+            tls_context_load(&side->fresh, side->config, side->security, &side->err);
+    }
 }
 
 static void say_trouble(struct tls_reload_side *side)
@@ -151,7 +167,8 @@ int tls_reload_open(struct tls_reload *sides, const struct config *config,
         side->config = config;
         side->sides = sides;
         side->job = (struct env_job){.run = read_again, .done = on_read};
-        if (side->used) {
+        rc = tls_self_signed_update(config, side->security, err);
+        if (rc == 0 && side->used) {
             look_at_files(side);
             rc = tls_context_load(&side->terms, config, side->security, err);
         }
@@ -198,6 +215,7 @@ void tls_reload_tick(struct tls_reload *sides, uint64_t now_ms)
             side->due = true;
             side->doubted = false;
         }
+        renew_if_due(side, now_ms);
         if (look && side->due) {
             side->due = false;
             side->working = true;

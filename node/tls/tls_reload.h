@@ -23,8 +23,9 @@ struct tls_reload_side {
     uint64_t n_reads; /* of its files: other terms have another number */
     struct tls_context terms;
     struct file_mark marks[TLS_TERMS_FILES];
-    bool due;     /* to be read again */
-    bool doubted; /* what was read was of no use; when it still is, that is logged */
+    uint64_t renew_ms; /* no renewal of a self-signed certificate before this time */
+    bool due;          /* to be read again */
+    bool doubted;      /* what was read was of no use; when it still is, that is logged */
     char said[ERR_TEXT_MAX]; /* the trouble that was logged last */
     /* The job that reads again. */
     const struct config *config;

@@ -563,11 +563,11 @@ static void expect_host(SSL *ssl, const char *address)
     struct address parsed;
 
     CHECK(address_parse(&parsed, address, NULL) == 0);
-    parsed.host[tls_cert_name_len(parsed.host)] = '\0';
-    if (X509_VERIFY_PARAM_set1_ip_asc(param, parsed.host) != 1) {
+    parsed.name[tls_cert_name_len(parsed.name)] = '\0';
+    if (X509_VERIFY_PARAM_set1_ip_asc(param, parsed.name) != 1) {
         X509_VERIFY_PARAM_set_hostflags(param, tls_cert_host_flags());
-        CHECK(X509_VERIFY_PARAM_set1_host(param, parsed.host, 0) == 1);
-        CHECK(SSL_set_tlsext_host_name(ssl, parsed.host) == 1);
+        CHECK(X509_VERIFY_PARAM_set1_host(param, parsed.name, 0) == 1);
+        CHECK(SSL_set_tlsext_host_name(ssl, parsed.name) == 1);
     }
     ERR_clear_error();
 }
@@ -771,7 +771,11 @@ bool tls_stream_peer_is(struct stream *s, const char *host)
 {
     X509 *cert = s->ssl != NULL ? SSL_get0_peer_certificate(s->ssl) : NULL;
 
-    return s->ssl == NULL || (cert != NULL && tls_cert_is_for(cert, host));
+    if (s->ssl == NULL || (s->security == NET_TLS_PEER &&
+                           tls_reload_get(&s->tls->sides, s->security)->self_signed)) {
+        return true;
+    }
+    return cert != NULL && tls_cert_is_for(cert, host);
 }
 
 bool tls_stream_peer_is_privileged(struct stream *s)

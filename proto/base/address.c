@@ -45,7 +45,7 @@ static bool port_is_valid(const char *port)
         }
         value = value * 10 + (unsigned)(*c - '0');
     }
-    return value >= 1 && value <= PORT_MAX;
+    return value <= PORT_MAX;
 }
 
 /* Addresses are announced to the cluster, where text must be UTF-8. */
@@ -59,7 +59,7 @@ static bool host_is_plain(const char *host, size_t len)
     return true;
 }
 
-int address_parse(struct address *out, const char *text, struct err *err)
+static int parse_host_port(struct address *out, const char *text, struct err *err)
 {
     const char *host = NULL;
     size_t host_len = 0;
@@ -69,7 +69,7 @@ int address_parse(struct address *out, const char *text, struct err *err)
         return err_set(err, ERR_INVALID, "the port is missing; use host:port");
     }
     if (!port_is_valid(port)) {
-        return err_set(err, ERR_INVALID, "the port must be a number from 1 to 65535");
+        return err_set(err, ERR_INVALID, "the port must be a number from 0 to 65535");
     }
     if (host_len == 0) {
         return err_set(err, ERR_INVALID,
@@ -90,7 +90,69 @@ int address_parse(struct address *out, const char *text, struct err *err)
     memcpy(out->host, host, host_len);
     out->host[host_len] = '\0';
     memcpy(out->port, port, strlen(port) + 1);
+    memcpy(out->name, out->host, host_len + 1);
     return 0;
+}
+
+int address_parse(struct address *out, const char *text, struct err *err)
+{
+    return strncmp(text, ADDRESS_UNIX, strlen(ADDRESS_UNIX)) == 0
+               ? address_parse_path(out, text + strlen(ADDRESS_UNIX), err)
+               : parse_host_port(out, text, err);
+}
+
+const char *address_find_path(const char *url, bool *tls)
+{
+    bool secure = strncmp(url, "unixs:", 6) == 0;
+    const char *rest;
+
+    if (!secure && strncmp(url, "unix:", 5) != 0) {
+        return NULL;
+    }
+    rest = strchr(url, ':') + 1;
+    if (port_is_valid(rest)) {
+        return NULL;
+    }
+    *tls = secure;
+    return strncmp(rest, "//", 2) == 0 ? rest + 2 : rest;
+}
+
+int address_parse_path(struct address *out, const char *path, struct err *err)
+{
+    const char *slash = strrchr(path, '/');
+    const char *file = slash != NULL ? slash + 1 : path;
+    size_t len = strlen(path);
+
+    if (file[0] == '\0' || file[0] == ':') {
+        return err_set(err, ERR_INVALID,
+                       "the socket's file name is missing; use unix:///path/name");
+    }
+    if (len >= ADDRESS_PATH_MAX) {
+        return err_set(err, ERR_INVALID,
+                       "the socket's path is longer than %d bytes; use a shorter or a "
+                       "relative path",
+                       ADDRESS_PATH_MAX - 1);
+    }
+    /* Other programs would read these characters as URL syntax, and use another file. */
+    if (!host_is_plain(path, len) || strpbrk(path, "%?#,") != NULL) {
+        return err_set(err, ERR_INVALID,
+                       "the socket's path must be ASCII without spaces, commas, %%, ? "
+                       "and #");
+    }
+    memcpy(out->host, path, len + 1);
+    out->port[0] = '\0';
+    snprintf(out->name, sizeof(out->name), "%.*s", (int)strcspn(file, ":"), file);
+    return 0;
+}
+
+bool address_is_unix(const struct address *address)
+{
+    return address->port[0] == '\0';
+}
+
+bool address_has_any_port(const struct address *address)
+{
+    return !address_is_unix(address) && address->port[strspn(address->port, "0")] == '\0';
 }
 
 void address_format(char out[ADDRESS_TEXT_MAX], const struct sockaddr *from)
@@ -98,7 +160,9 @@ void address_format(char out[ADDRESS_TEXT_MAX], const struct sockaddr *from)
     char host[INET6_ADDRSTRLEN] = "";
     const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)from;
 
-    if (from->sa_family == AF_INET) {
+    if (from->sa_family == AF_UNIX) {
+        snprintf(out, ADDRESS_TEXT_MAX, "unix:0");
+    } else if (from->sa_family == AF_INET) {
         const struct sockaddr_in *in = (const struct sockaddr_in *)from;
 
         inet_ntop(AF_INET, &in->sin_addr, host, sizeof(host));

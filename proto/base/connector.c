@@ -15,9 +15,11 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/address.h"
+#include "base/check.h"
 #include "base/lookup.h"
 #include "base/mem.h"
 
@@ -25,6 +27,7 @@
 
 struct target {
     struct sockaddr_storage address;
+    socklen_t len;
     int fd; /* -1: not tried yet, or failed */
 };
 
@@ -57,7 +60,7 @@ static void add_target(struct connector *c, const struct sockaddr *address, sock
         (address->sa_family != AF_INET && address->sa_family != AF_INET6)) {
         return;
     }
-    *target = (struct target){.fd = -1};
+    *target = (struct target){.len = len, .fd = -1};
     memcpy(&target->address, address, len);
     if (address->sa_family == AF_INET) {
         ((struct sockaddr_in *)&target->address)->sin_port = c->port;
@@ -126,15 +129,18 @@ static void take_answer(struct connector *c, int64_t now_ms)
 static void target_failed(struct connector *c, struct target *target, int error,
                           int64_t now_ms)
 {
+    /* A server removes its Unix socket when it stops. */
+    bool refused = error == ECONNREFUSED || error == ENOENT;
+
     if (target->fd >= 0) {
         close(target->fd);
         target->fd = -1;
     }
     c->next_ms = now_ms;
-    c->refused = c->refused && error == ECONNREFUSED;
+    c->refused = c->refused && refused;
     if (c->failed.code == 0) {
         err_set(&c->failed, ERR_NETWORK, "connect: %s%s", strerror(error),
-                error == ECONNREFUSED ? "; is the server running there?" : "");
+                refused ? "; is the server running there?" : "");
     }
 }
 
@@ -151,8 +157,6 @@ static void try_next(struct connector *c, int64_t now_ms)
     uint32_t which = (uint32_t)c->n_tried++;
     struct target *target = &c->targets[which];
     const struct sockaddr *address = (const struct sockaddr *)&target->address;
-    socklen_t len = address->sa_family == AF_INET ? sizeof(struct sockaddr_in)
-                                                  : sizeof(struct sockaddr_in6);
 
     target->fd =
         socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -161,7 +165,7 @@ static void try_next(struct connector *c, int64_t now_ms)
         return;
     }
     setsockopt(target->fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
-    if ((connect(target->fd, address, len) != 0 && errno != EINPROGRESS) ||
+    if ((connect(target->fd, address, target->len) != 0 && errno != EINPROGRESS) ||
         !watch(c, target->fd, EPOLLOUT, which)) {
         target_failed(c, target, errno, now_ms);
         return;
@@ -203,6 +207,17 @@ static int take_connected(struct connector *c, int64_t now_ms)
 }
 
 /* ---- the whole ---- */
+
+static void add_path(struct connector *c)
+{
+    struct sockaddr_un to = {.sun_family = AF_UNIX};
+    struct target *target = &c->targets[c->n_targets++];
+
+    CHECK(strlen(c->host) < sizeof(to.sun_path));
+    memcpy(to.sun_path, c->host, strlen(c->host) + 1);
+    *target = (struct target){.len = sizeof(to), .fd = -1};
+    memcpy(&target->address, &to, sizeof(to));
+}
 
 static bool resolve_numeric(struct connector *c)
 {
@@ -252,6 +267,8 @@ struct connector *connector_open(const char *host, const char *port, int64_t dea
     if (c->epoll < 0) {
         err_set(&c->failed, ERR_NETWORK, "connect: %s", strerror(errno));
         c->refused = false;
+    } else if (port[0] == '\0') {
+        add_path(c);
     } else if (!resolve_numeric(c)) {
         resolve_name(c);
     }

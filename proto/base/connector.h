@@ -17,9 +17,10 @@
 
 struct connector;
 
-/* host is a name or an address without brackets, and port is numeric. Times are
- * milliseconds on any one clock. lookup_ms limits how long a lookup may delay the report
- * that the last working address has failed. */
+/* host is a name or an address without brackets, and port is numeric. With an empty port,
+ * host is the path of a Unix socket. Times are milliseconds on any one clock. lookup_ms
+ * limits how long a lookup may delay the report that the last working address has failed.
+ */
 struct connector *connector_open(const char *host, const char *port, int64_t deadline_ms,
                                  int64_t lookup_ms);
 

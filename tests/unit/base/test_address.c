@@ -37,12 +37,16 @@ Test(address, what_is_missing_is_named)
         {"[::1:2379", "port is missing"},
         {":2379", "host is missing"},
         {"[]:2379", "host is missing"},
-        {"a:0", "1 to 65535"},
-        {"a:65536", "1 to 65535"},
-        {"a:", "1 to 65535"},
-        {"a:-1", "1 to 65535"},
-        {"a:1x", "1 to 65535"},
-        {"a:100000", "1 to 65535"},
+        {"unix://", "file name is missing"},
+        {"unix:///run/", "file name is missing"},
+        {"unix://:1", "file name is missing"},
+        {"unix://a b", "without spaces"},
+        {"unix://a%20b", "without spaces"},
+        {"a:65536", "0 to 65535"},
+        {"a:", "0 to 65535"},
+        {"a:-1", "0 to 65535"},
+        {"a:1x", "0 to 65535"},
+        {"a:100000", "0 to 65535"},
         {"::1:2379", "brackets"},
     };
 
@@ -79,4 +83,19 @@ Test(address, socket_addresses_are_shown)
     inet_pton(AF_INET6, "::ffff:10.1.2.3", &in6.sin6_addr);
     address_format(text, (struct sockaddr *)&in6);
     cr_assert_str_eq(text, "10.1.2.3:81");
+}
+
+Test(address, a_socket_path_must_fit_into_sun_path)
+{
+    char path[ADDRESS_PATH_MAX + 1] = "";
+    struct address unix_address;
+
+    memset(path, 'a', ADDRESS_PATH_MAX - 1);
+    cr_assert_eq(address_parse_path(&unix_address, path, NULL), 0);
+    cr_assert_str_eq(unix_address.host, path);
+    cr_assert(address_is_unix(&unix_address));
+    cr_assert(!address_has_any_port(&unix_address));
+
+    path[ADDRESS_PATH_MAX - 1] = 'a';
+    cr_assert_eq(address_parse_path(&unix_address, path, NULL), ERR_INVALID);
 }

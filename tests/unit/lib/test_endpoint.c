@@ -42,11 +42,35 @@ Test(endpoint, the_scheme_is_kept)
     cr_assert_eq(scheme_of("https://node1:1"), ENDPOINT_HTTPS);
 }
 
+Test(endpoint, unix_sockets_are_spelled_as_in_etcd)
+{
+    static const struct {
+        const char *text, *path, *name, *authority;
+        enum endpoint_scheme scheme;
+    } cases[] = {
+        {"unix:///run/a@b", "/run/a@b", "a@b", "%2Frun%2Fa%40b", ENDPOINT_BARE},
+        {"unix:/a", "/a", "a", "%2Fa", ENDPOINT_BARE},
+        {"unix:a.sock", "a.sock", "a.sock", "a.sock", ENDPOINT_BARE},
+        {"unixs://d/m1:2379", "d/m1:2379", "m1", "d%2Fm1%3A2379", ENDPOINT_HTTPS},
+        {"unix:2379", "unix", "unix", "unix:2379", ENDPOINT_BARE}, /* a host */
+    };
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct endpoint ep;
+
+        cr_assert_eq(endpoint_parse(cases[i].text, &ep, NULL), 0, "%s", cases[i].text);
+        cr_assert_str_eq(ep.host, cases[i].path);
+        cr_assert_str_eq(ep.name, cases[i].name);
+        cr_assert_str_eq(ep.authority, cases[i].authority);
+        cr_assert_eq(ep.scheme, cases[i].scheme);
+    }
+}
+
 Test(endpoint, others_are_refused_with_a_reason)
 {
     static const char *const wrong[] = {
         "",         "http://",  ":2379",           "host:0",         "host:65536",
-        "host:x",   "host:12x", "httpsx://host:1", "unix:///x",      "host/path",
+        "host:x",   "host:12x", "httpsx://host:1", "unix:///x/",     "host/path",
         "::1:2379", "[::1",     "[::1]x:1",        "host:999999999",
     };
 
