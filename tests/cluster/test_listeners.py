@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Unix sockets and port 0, with kvctl, etcdctl and a gRPC client."""
 
-import json
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -189,8 +189,7 @@ class Listeners(unittest.TestCase):
                           "--listen-client-urls": "http://localhost:0",
                           "--listen-peer-urls": "http://127.0.0.1:0"})
             eventually("it is ready", lambda: '"ready"' in member.log_text())
-            bound = [line["address"] for line in map(json.loads, member.log_text().splitlines())
-                     if line.get("of") == "localhost:0"]
+            bound = re.findall(r'"address":"([^"]+)","of":"localhost:0"', member.log_text())
             self.assertEqual(len(bound), 1)
             member.client.close()
             member.client = Client(bound[0])
