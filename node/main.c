@@ -22,6 +22,7 @@
 #include "base/minmax.h"
 #include "node/auth/issuers.h"
 #include "node/auth/token_signer.h"
+#include "node/auto_tls.h"
 #include "node/backup/backup_process.h"
 #include "node/config/config.h"
 #include "node/config/config_check.h"
@@ -287,10 +288,10 @@ static void fit_to_memory(struct config *config)
 /* From here on the net of the environment knows TLS, where a URL asks for it. */
 static int put_on_tls(struct daemon *daemon, struct err *err)
 {
-    int rc = 0;
+    int rc = auto_tls_prepare(&daemon->config, disk_posix(), err);
 
     config_warn(&daemon->config);
-    if (tls_wanted(&daemon->config)) {
+    if (rc == 0 && tls_wanted(&daemon->config)) {
         rc = tls_open(&daemon->tls, &daemon->config, daemon->env, err);
     }
     if (daemon->tls != NULL) {

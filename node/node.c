@@ -514,7 +514,7 @@ int node_begin(struct node **out, const struct config *config, struct env *env,
     calls_init(&node->calls, config, env_mono_ms(env)); /* connections charge its pools */
     rc = find_members(node, err);
     if (rc == 0 && (node->joins || node->members.n > 1)) {
-        rc = config_check_peers_in_clear(config, err);
+        rc = config_check_peers(config, err);
     }
     if (rc == 0) {
         rc = authn_open(&node->authn, config, env, err);

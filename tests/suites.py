@@ -93,6 +93,7 @@ SECOND_STAGE = (
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
     "cluster/flow", "cluster/hostile", "cluster/key_rotation", "cluster/recovery",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
+    "cluster/listeners", "cluster/tls_options",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 

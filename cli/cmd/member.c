@@ -163,8 +163,13 @@ static void print_client_urls(FILE *out, const char *peer_urls,
     const char *host = strstr(peer_urls, "://");
     const char *end;
 
+    if (strncmp(peer_urls, "unix", 4) == 0) {
+        fputs("      --listen-client-urls unix://PATH \\\n", out);
+        return;
+    }
     for (size_t i = 0; i < n; i++) {
         if (members[i]->n_clienturls > 0 &&
+            strncmp(members[i]->clienturls[0], "unix", 4) != 0 &&
             strrchr(members[i]->clienturls[0], ':') != NULL) {
             port = strrchr(members[i]->clienturls[0], ':') + 1;
             scheme =

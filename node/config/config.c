@@ -167,6 +167,8 @@ static void tls_close(struct config_tls *tls)
     free(tls->key_file);
     free(tls->trusted_ca_file);
     free(tls->crl_file);
+    free(tls->allowed_cn);
+    free(tls->allowed_hostname);
 }
 
 void config_close(struct config *config)

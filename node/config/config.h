@@ -17,9 +17,9 @@
 #define CONFIG_URLS_MAX 8
 
 struct config_url {
-    char *text;    /* as given: http://host:port or https://host:port */
-    char *address; /* host:port, IPv6 in brackets */
-    bool tls;      /* https */
+    char *text;    /* as given */
+    char *address; /* host:port with IPv6 in brackets, or unix://path */
+    bool tls;      /* https or unixs */
 };
 
 struct config_urls {
@@ -39,7 +39,11 @@ struct config_tls {
     char *key_file;
     char *trusted_ca_file;
     char *crl_file;
+    char *allowed_cn; /* comma-separated; NULL: any */
+    char *allowed_hostname;
     bool client_cert_auth;
+    bool auto_tls;
+    bool self_signed; /* auto_tls is in effect: kvd writes cert_file and key_file */
 };
 
 enum config_tls_version { CONFIG_TLS_ANY, CONFIG_TLS_1_2, CONFIG_TLS_1_3 };
@@ -108,6 +112,7 @@ struct config {
     char *backup_sync;      /* the one that takes them elsewhere, or NULL */
     struct config_tls client_tls;
     struct config_tls peer_tls;
+    uint32_t self_signed_years;
     enum config_tls_version tls_min;
     enum config_tls_version tls_max;
     char *cipher_suites; /* names between commas; NULL: OpenSSL's choice */

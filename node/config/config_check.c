@@ -13,6 +13,7 @@
 #include "base/utf8.h"
 #include "node/config/config_deployment.h"
 #include "node/config/config_tls.h"
+#include "node/config/config_url.h"
 #include "node/config/config_value.h"
 
 #define CLIENT_URLS "advertise-client-urls"
@@ -56,6 +57,7 @@ void config_derive(struct config *config)
 
         config_urls_copy(&self->urls, &config->advertise_peer);
     }
+    config_tls_derive(config);
 }
 
 /* ---- what contradicts ---- */
@@ -104,8 +106,8 @@ static int check_listen(const char *flag, const struct config_urls *urls, struct
         struct in6_addr in6;
         struct in_addr in;
 
-        if (strcmp(host, "localhost") != 0 && inet_pton(AF_INET, host, &in) != 1 &&
-            inet_pton(AF_INET6, host, &in6) != 1) {
+        if (!address_is_unix(&parsed) && strcmp(host, "localhost") != 0 &&
+            inet_pton(AF_INET, host, &in) != 1 && inet_pton(AF_INET6, host, &in6) != 1) {
             return err_set(
                 err, ERR_INVALID,
                 "--%s=%s: listen on an IP address of this host, or on 0.0.0.0 for all "
@@ -139,7 +141,8 @@ static int check_ports_apart(const struct config *config, struct err *err)
         for (size_t j = 0; j < config->listen_peer.n; j++) {
             const struct config_url *url = &config->listen_peer.items[j];
 
-            if (strcmp(config->listen_client.items[i].address, url->address) == 0) {
+            if (strcmp(config->listen_client.items[i].address, url->address) == 0 &&
+                !config_url_has_any_port(url)) {
                 return err_set(err, ERR_INVALID,
                                "--listen-peer-urls=%s: --listen-client-urls uses the "
                                "same address; clients and peers need different ports",

@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/address.h"
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/mem.h"
 #include "node/config/config_token.h"
+#include "node/config/config_url.h"
 
 /* ---- numbers ---- */
 
@@ -264,55 +264,12 @@ static int parse_tls(struct config *config, const struct option *option, void *f
 
 /* ---- URLs ---- */
 
-/* What stands behind the scheme; NULL for one that kvd does not speak. */
-static const char *url_address(const char *text, bool *tls)
-{
-    *tls = strncmp(text, "https://", 8) == 0;
-    if (*tls) {
-        return text + 8;
-    }
-    return strncmp(text, "http://", 7) == 0 ? text + 7 : NULL;
-}
-
-static int url_check(const char *text, struct err *err)
-{
-    struct address address;
-    bool tls;
-    const char *at = url_address(text, &tls);
-    int rc;
-
-    if (strchr(text, '@') != NULL) { /* what stands before it is not for the log */
-        return err_set(
-            err, ERR_INVALID,
-            "a URL must not contain a user name or password; use http://host:port");
-    }
-    if (strncmp(text, "unix", 4) == 0) {
-        return err_set(err, ERR_INVALID,
-                       "%s: unix sockets are not supported; use http://127.0.0.1:port "
-                       "for local access only",
-                       text);
-    }
-    if (at == NULL) {
-        return err_set(
-            err, ERR_INVALID,
-            "%s: a URL must have the form http://host:port or https://host:port", text);
-    }
-    if (strpbrk(at, "/?#") != NULL) {
-        return err_set(
-            err, ERR_INVALID,
-            "%s: a URL must not have a path, query or fragment after http://host:port",
-            text);
-    }
-    rc = address_parse(&address, at, err);
-    return rc != 0 ? err_prefix(err, rc, "%s", text) : 0;
-}
-
 int config_urls_add(struct config_urls *urls, const char *text, struct err *err)
 {
     size_t at = 0;
     bool tls;
-    const char *address = url_address(text, &tls);
-    int rc = url_check(text, err);
+    char address[CONFIG_URL_ADDRESS_MAX];
+    int rc = config_url_parse(text, address, &tls, err);
 
     if (rc != 0) {
         return rc;

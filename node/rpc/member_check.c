@@ -63,6 +63,9 @@ enum api_status member_check_add(const struct node *node, bool learner)
     if (hears_nobody(node->config)) {
         return API_PEERS_IN_CLEAR;
     }
+    if (config_find_any_peer_port(node->config) != NULL) {
+        return API_PEER_PORT_ZERO;
+    }
     if (!node->config->strict_reconfig || (voters.n == 1 && voters.started == 1)) {
         return API_OK;
     }

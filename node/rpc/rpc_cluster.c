@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "api/cluster_version.h"
+#include "node/config/config_url.h"
 #include "node/config/config_value.h"
 #include "node/datadir/identity.h"
 #include "node/node_parts.h"
@@ -108,10 +109,15 @@ static bool may_change(struct call *call, enum api_status status)
     return status == API_OK;
 }
 
-/* Sorted, as etcd keeps them. False: one of them is none, or there are too many. */
-static bool parse_urls(char *const *texts, size_t n, struct config_urls *out)
+/* Sorted, as etcd keeps them. False: one of them is none, or there are too many. Members
+ * that lack cluster version 6 cannot connect to a Unix socket. */
+static bool parse_urls(const struct call *call, char *const *texts, size_t n,
+                       struct config_urls *out)
 {
-    return n > 0 && config_urls_add_all(out, texts, n, NULL) == 0;
+    return n > 0 && config_urls_add_all(out, texts, n, NULL) == 0 &&
+           config_url_find(out, config_url_has_any_port) == NULL &&
+           (kv_cluster_version(call->node->kv) >= CLUSTER_VERSION_6 ||
+            config_url_find(out, config_url_is_unix) == NULL);
 }
 
 static void reply_added(struct call *call)
@@ -157,7 +163,7 @@ void rpc_member_add(struct call *call)
     const Etcdserverpb__MemberAddRequest *req =
         (const Etcdserverpb__MemberAddRequest *)call->request;
     struct config_urls urls = {0};
-    bool valid = parse_urls(req->peerurls, req->n_peerurls, &urls);
+    bool valid = parse_urls(call, req->peerurls, req->n_peerurls, &urls);
 
     if (may_change(call, valid ? member_check_add(call->node, req->islearner)
                                : API_MEMBER_BAD_URLS)) {
@@ -213,7 +219,7 @@ void rpc_member_update(struct call *call)
         (const Etcdserverpb__MemberUpdateRequest *)call->request;
     Kvd__Command__MemberUpdate *command = arena_alloc(&call->arena, sizeof(*command));
     struct config_urls urls = {0};
-    bool valid = parse_urls(req->peerurls, req->n_peerurls, &urls);
+    bool valid = parse_urls(call, req->peerurls, req->n_peerurls, &urls);
 
     kvd__command__member_update__init(command);
     command->id = req->id;

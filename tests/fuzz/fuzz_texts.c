@@ -86,7 +86,8 @@ static void small_texts(struct slice bytes)
 
     CHECK(n < 0 ? err.text[0] != '\0' : n <= (int)ARRAY_LEN(list));
     for (int i = 0; i < n; i++) {
-        CHECK(list[i].host[0] != '\0' && list[i].port[0] != '\0');
+        CHECK(list[i].host[0] != '\0' && list[i].name[0] != '\0');
+        CHECK(list[i].port[0] != '\0' || strncmp(list[i].text, "unix", 4) == 0);
     }
     if (duration_parse(text, &ms, &err) == 0) {
         CHECK(ms >= 0);

@@ -283,7 +283,7 @@ Test(config, urls_are_checked)
             "https://host:port");
     refused("--listen-client-urls=127.0.0.1:1", "127.0.0.1:1", "http://host:port");
     refused("--listen-client-urls=http://127.0.0.1", "http://127.0.0.1", "port");
-    refused("--listen-client-urls=http://127.0.0.1:0", ":0", "1 to 65535");
+    refused("--listen-client-urls=http://127.0.0.1:65536", ":65536", "0 to 65535");
     refused("--listen-client-urls=http://127.0.0.1:1/", "/", "must not have a path");
     refused("--listen-client-urls=http://:2379", "host is missing", "0.0.0.0");
     refused("--listen-client-urls=http://::1:2379", "brackets", "[::1]:2379");
@@ -335,19 +335,16 @@ Test(config, members_come_from_dns_or_from_the_command_line)
 
 Test(config, what_kvd_lacks_is_refused_by_name)
 {
-    refused("--peer-cert-allowed-cn=x", "--peer-cert-allowed-cn=x",
-            "kvd " KVD_VERSION " does not support additional restrictions");
-    refused("--auto-tls", "--auto-tls=true", "kvctl cert init");
+    refused("--wal-dir=x", "--wal-dir=x",
+            "kvd " KVD_VERSION " does not support a separate");
     refused("--discovery=http://x", "--discovery", "discovery");
     refused("--enable-v2=yes", "--enable-v2=yes", "true or false");
     parse_ok("--feature-gates=CompactHashCheck=true,SetMemberLocalAddr=false");
     refused("--feature-gates=CompactHashCheck=true,SetMemberLocalAddr=true",
             "--feature-gates", "remove it");
     refused("--feature-gates=CompactHash=true", "--feature-gates", "remove it");
-    refused("--listen-client-urls=unix:///run/kvd.sock", "unix sockets",
-            "http://127.0.0.1:port");
-    cr_assert_neq(parse_in("", "ETCD_PEER_AUTO_TLS=true"), 0);
-    cr_assert_not_null(strstr(error.text, "ETCD_PEER_AUTO_TLS=true"), "%s", error.text);
+    cr_assert_neq(parse_in("", "ETCD_MEMORY_MLOCK=true"), 0);
+    cr_assert_not_null(strstr(error.text, "ETCD_MEMORY_MLOCK=true"), "%s", error.text);
 }
 
 /* ---- TLS ---- */
