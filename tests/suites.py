@@ -95,6 +95,7 @@ SECOND_STAGE = (
     "cluster/large_requests", "cluster/other_files",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
     "cluster/proxies", "interop/etcd_snapshot", "interop/json_mapping",
+    "cluster/listeners", "cluster/tls_options",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
