@@ -21,6 +21,28 @@ bool config_deployment_sets(const struct config *config, const char *flag)
            setting_of(config, flag)->source == SETTING_DEPLOYMENT;
 }
 
+static bool is_listed(const struct config *config, const struct config_url *url)
+{
+    for (size_t i = 0; i < config->n_peers; i++) {
+        for (size_t k = 0; k < config->peers[i].urls.n; k++) {
+            if (strcmp(config->peers[i].urls.items[k].address, url->address) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+bool config_deployment_is_extra_member(const struct config *config)
+{
+    for (size_t i = 0; i < config->advertise_peer.n; i++) {
+        if (is_listed(config, &config->advertise_peer.items[i])) {
+            return false;
+        }
+    }
+    return config->rejoin && config->advertise_peer_given;
+}
+
 static int check_listener(const struct config *config, struct err *err)
 {
     if (!config_deployment_sets(config, "listen-client-urls") ||

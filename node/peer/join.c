@@ -161,6 +161,7 @@ static int listen_for_answer(struct join *join, struct err *err)
     if (rc > 0) {
         const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
 
+        join->responder = url_of(join->config, join->next)->text;
         rc = hello_refusal(hello, err);
         rc = rc == 0 ? take_members(join, hello, err) : rc;
         rc = rc == 0 ? 1 : rc;
@@ -204,6 +205,7 @@ static void ask_next(struct join *join, uint64_t now_ms)
     join->due_ms = now_ms;
     if (url_of(join->config, join->next) == NULL) {
         join->next = 0;
+        join->n_rounds++;
         join->due_ms = now_ms + join->pause_ms;
         if (join->pause_ms > QUIET_MS) {
             say(join);
@@ -224,9 +226,12 @@ bool join_continue(struct join *join, uint64_t now_ms)
     if (join->stream != NULL) {
         rc = listen_for_answer(join, &err);
         if (rc == 0 && (join->ended || now_ms >= join->due_ms)) {
-            rc = err_set(&err, ERR_NETWORK, "%s is not responding%s",
+            rc = err_set(&err, ERR_NETWORK, "%s is not responding%s%s",
                          url_of(join->config, join->next)->text,
-                         join->opened ? "" : ": is kvd running there?");
+                         join->opened ? "" : ": is kvd running there?",
+                         join->replaces && join->responder == NULL
+                             ? " (a cluster that has never run needs kvd bootstrap)"
+                             : "");
         }
     }
     if (rc > 0) {
@@ -241,6 +246,16 @@ bool join_continue(struct join *join, uint64_t now_ms)
         ask(join, now_ms);
     }
     return false;
+}
+
+const char *join_responder(const struct join *join)
+{
+    return join->responder;
+}
+
+size_t join_rounds(const struct join *join)
+{
+    return join->n_rounds;
 }
 
 void join_take(struct join *join, struct membership *out)

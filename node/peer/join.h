@@ -20,9 +20,11 @@
 struct join {
     struct env *env; /* private from here on */
     const struct config *config;
-    uint64_t epoch; /* random; identifies retries */
-    bool replaces;  /* replaces a member that lost its data */
-    size_t next;    /* next URL of --initial-cluster to ask */
+    uint64_t epoch;        /* random; identifies retries */
+    bool replaces;         /* replaces a member that lost its data */
+    size_t next;           /* next URL of --initial-cluster to ask */
+    size_t n_rounds;       /* finished passes over all URLs */
+    const char *responder; /* the URL that last responded; NULL: none */
     struct stream *stream;
     bool opened;
     bool ended;
@@ -42,6 +44,13 @@ int join_begin(struct join *join, const struct config *config, struct env *env,
 
 /* Returns true once the response has arrived. */
 bool join_continue(struct join *join, uint64_t now_ms);
+
+/* The URL at which a member has accepted or refused a request, or NULL. A member that is
+ * itself waiting to join does not respond. */
+const char *join_responder(const struct join *join);
+
+/* How often a request to every URL has been refused or has failed. */
+size_t join_rounds(const struct join *join);
 
 /* Moves out the member list, with the cluster ID and this member's ID. */
 void join_take(struct join *join, struct membership *out);
