@@ -17,12 +17,16 @@ RUN apt-get update \
     && adduser --system --group --uid 379 --home /var/lib/kvd --no-create-home kvd \
     && apt-get install -y --no-install-recommends /packages/*.deb \
     && rm -rf /packages /var/lib/apt/lists/*
+COPY --from=build /kvd/deploy/container/kvd-health /usr/local/bin/
+# The last directory has the names etcd, etcdctl and etcdutl, for scripts that expect them.
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/lib/kvd/bin
 # Defaults only: flags, KVD_* and ETCD_* variables and a configuration file take precedence.
 ENV KVD_DEFAULT_DATA_DIR=/var/lib/kvd
 ENV KVD_DEFAULT_LISTEN_CLIENT_URLS=http://0.0.0.0:2379
 ENV KVD_DEFAULT_ADVERTISE_CLIENT_URLS=http://127.0.0.1:2379
+ENV KVD_DEFAULT_LISTEN_METRICS_URLS=http://127.0.0.1:2381
 VOLUME /var/lib/kvd
 EXPOSE 2379 2380
 USER 379:379
-HEALTHCHECK --start-period=60s CMD ["kvctl", "endpoint", "health"]
+HEALTHCHECK --start-period=60s CMD ["/usr/local/bin/kvd-health"]
 ENTRYPOINT ["kvd"]

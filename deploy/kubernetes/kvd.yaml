@@ -1,12 +1,8 @@
 # Three members with TLS, each with its own node and volume, in the namespace kvd.
 #
-# First create the namespace and a secret with the certificates:
-#   kubectl create namespace kvd
-#   kvctl cert init certs --members kvd-0,kvd-1,kvd-2 --hosts \
-#       kvd,kvd.kvd,kvd.kvd.svc,kvd-0.members.kvd.svc,kvd-1.members.kvd.svc,kvd-2.members.kvd.svc
-#   mkdir mine && mv certs/ca.key certs/root.* mine   # keep these out of the secret
-#   kubectl --namespace kvd create secret generic kvd-certs --from-file certs
-#   kubectl apply -f kvd.yaml
+# A pod never creates a cluster: with an empty volume, it waits to join one. After the first apply,
+# run kvd bootstrap once in each pod. See "Kubernetes" in docs/install.md for these commands, the
+# certificates, scaling and recovery.
 
 apiVersion: v1
 kind: Service
@@ -43,7 +39,7 @@ data:
     listen-client-urls: https://0.0.0.0:2379
     listen-peer-urls: https://0.0.0.0:2380
     listen-metrics-urls: http://0.0.0.0:2381
-    initial-cluster:
+    initial-cluster:  # the members that are bootstrapped, and that an empty pod joins through
       - kvd-0=https://kvd-0.members.kvd.svc:2380
       - kvd-1=https://kvd-1.members.kvd.svc:2380
       - kvd-2=https://kvd-2.members.kvd.svc:2380
@@ -72,13 +68,15 @@ metadata:
   labels: {app: kvd}
 spec:
   serviceName: members
-  replicas: 3
+  replicas: 3  # run kvctl member add or member remove for each pod that you add or remove
   podManagementPolicy: Parallel  # no member is ready until there is a quorum
   selector:
     matchLabels: {app: kvd}
   template:
     metadata:
-      labels: {app: kvd}
+      labels:
+        app: kvd
+        job: kvd  # becomes the job label in Prometheus, which the alerting rules select
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "2381"
@@ -107,7 +105,11 @@ spec:
             - name: NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            # Per-pod settings. These are defaults: the configuration file takes precedence.
+            # These are defaults: the configuration file takes precedence.
+            - name: KVD_DEFAULT_INITIAL_CLUSTER_STATE  # never create a cluster
+              value: existing
+            - name: KVD_DEFAULT_REJOIN  # after a lost volume, replace this pod's former member
+              value: "true"
             - name: KVD_DEFAULT_NAME
               value: $(NAME)
             - name: KVD_DEFAULT_DATA_DIR
@@ -117,13 +119,13 @@ spec:
             - name: KVD_DEFAULT_INITIAL_ADVERTISE_PEER_URLS
               value: https://$(NAME).members.kvd.svc:2380
             - name: KVD_DEFAULT_CERT_FILE
-              value: /certs/$(NAME).crt
+              value: /certs/member.crt
             - name: KVD_DEFAULT_KEY_FILE
-              value: /certs/$(NAME).key
+              value: /certs/member.key
             - name: KVD_DEFAULT_PEER_CERT_FILE
-              value: /certs/$(NAME).crt
+              value: /certs/member.crt
             - name: KVD_DEFAULT_PEER_KEY_FILE
-              value: /certs/$(NAME).key
+              value: /certs/member.key
           ports:
             - {name: clients, containerPort: 2379}
             - {name: peers, containerPort: 2380}

@@ -1,5 +1,6 @@
 # Prometheus alerting rules for kvd. Critical alerts need immediate action; warnings can wait.
 # In prometheus.yml, add rule_files: [alerts.yml] and name the scrape job kvd.
+# On Kubernetes, the pod label job: kvd takes the place of that name; see docs/monitoring.md.
 groups:
   - name: kvd
     rules:
@@ -24,6 +25,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is unreachable"
           description: "Start or replace the member. See docs/membership.md."
+      - alert: KvdNotScraped
+        expr: absent(up{job="kvd"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "No target has the label job=kvd, so the other kvd alerts cannot fire"
+          description: "Start kvd, or correct the scrape configuration. See docs/monitoring.md."
       - alert: KvdStoreFull
         expr: kvd_quota_exceeded{job="kvd"} == 1 or kvd_disk_full{job="kvd"} == 1
         labels: {severity: critical}

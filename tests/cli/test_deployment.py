@@ -3,6 +3,7 @@
 operator's configuration takes precedence, and a container finds its existing data.
 
 kvd runs here with the variables that those files set, moved to a test directory and loopback.
+tests/cluster/test_containers.py runs the manifest and the Compose file in namespaces.
 """
 
 import os
@@ -10,7 +11,6 @@ import re
 import subprocess
 import sys
 import tempfile
-import textwrap
 import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
@@ -30,7 +30,6 @@ def deployed(name):
 
 
 IMAGE = dict(re.findall(r"^ENV (\w+)=(\S+)$", deployed("container/Dockerfile"), re.M))
-MANIFEST = deployed("kubernetes/kvd.yaml")
 
 
 class Case(unittest.TestCase):
@@ -75,6 +74,7 @@ class Image(Case):
         self.variables = {
             name: re.sub(r"[\d.]+:2379", self.address, value).replace(
                 "/var/lib/kvd", self.path("volume")) for name, value in IMAGE.items()}
+        self.variables["KVD_DEFAULT_LISTEN_METRICS_URLS"] = "http://127.0.0.1:%d" % ports.take()
 
     def start(self, *arguments, **variables):
         return self.spawn([self.peer, *arguments], {**self.variables, **variables})
@@ -136,34 +136,44 @@ class Image(Case):
         self.assertFalse(os.path.exists(self.path("mine")))
 
 
-class Kubernetes(Case):
-    PODS = ("kvd-0", "kvd-1", "kvd-2")
+class Bootstrap(Case):
+    def setUp(self):
+        super().setUp()
+        self.client = ("--endpoints", "127.0.0.1:%d" % ports.take())
+        self.peer = "http://127.0.0.1:%d" % ports.take()
+        self.other = "http://127.0.0.1:%d" % ports.take()
+        self.options = ["--name=a", "--data-dir=data", "--rejoin", "--listen-peer-urls", self.peer,
+                        "--listen-client-urls=http://" + self.client[1]]
 
-    def localized(self, text, pod):
-        text = text.replace("$(NAME)", pod).replace("0.0.0.0", pod + ".members.kvd.svc")
-        text = re.sub(r"(kvd-\d)\.members\.kvd\.svc:(\d+)",
-                      lambda found: "127.0.0.1:%d" % self.ports[found[1], found[2]], text)
-        return text.replace("/var/lib/kvd", self.path(pod)).replace("/certs", self.path("c"))
+    def assert_exits(self, status, text, *arguments):
+        ended = subprocess.run([SERVER, *arguments], cwd=self.directory, env={}, text=True,
+                               capture_output=True, timeout=LIMIT_SECONDS, check=False)
+        self.assertIn(text, ended.stdout + ended.stderr)
+        self.assertEqual(ended.returncode, status)
 
-    def test_the_members_form_a_cluster_and_follow_the_config_map(self):
-        self.assertEqual(re.findall(r"(?:args|command):(.*)", MANIFEST),
-                         [" [--config-file=/config/kvd.yaml]"])
-        self.ports = {(pod, port): ports.take()
-                      for pod in self.PODS for port in ("2379", "2380", "2381")}
-        self.kvctl("cert", "init", "c", "--members", ",".join(self.PODS))
-        shared = textwrap.dedent(re.search(r"kvd\.yaml: \|\n(.*?)^---", MANIFEST, re.M | re.S)[1])
-        variables = {**IMAGE, **dict(re.findall(r"- name: (\w+)\n +value: (\S+)", MANIFEST))}
+    def test_a_single_member_is_bootstrapped_once(self):
+        self.assert_exits(0, "data is initialized", "bootstrap", *self.options)
+        self.assert_exits(1, "already belongs to a cluster", "bootstrap", *self.options)
 
-        for pod, added in zip(self.PODS, ("", "", "data-dir: mine\n")):
-            os.mkdir(self.path(pod))
-            self.spawn([self.configuration(self.localized(shared + added, pod), pod + ".yaml")],
-                       {name: self.localized(value, pod) for name, value in variables.items()})
+        self.spawn(self.options, {})
+        self.await_health(*self.client)
 
-        for pod in self.PODS:
-            self.await_health("--endpoints", "https://127.0.0.1:%d" % self.ports[pod, "2379"],
-                              "--cacert", "c/ca.crt", "--cert", "c/root.crt", "--key", "c/root.key")
-        for data in ("kvd-0/data", "kvd-1/data", "mine"):
-            self.assertTrue(os.path.exists(self.path(data + "/IDENTITY")), data)
+    def test_mistakes_leave_nothing_behind(self):
+        extra = ["--initial-advertise-peer-urls", self.peer, "--initial-cluster=b=" + self.other]
+        self.assert_exits(EXIT_CONFIG, "does not list this member", "bootstrap", *self.options,
+                          *extra)
+        self.assert_exits(EXIT_CONFIG, "the same URLs", "bootstrap", *self.options,
+                          "--initial-cluster=a=" + self.other)
+        self.assertEqual(os.listdir(self.directory), [])
+
+    def test_only_a_rejoining_member_with_its_own_url_may_be_unlisted(self):
+        check = ["--check-config", *self.options, "--initial-cluster=b=" + self.other]
+        own = "--initial-advertise-peer-urls=" + self.peer
+        self.assert_exits(0, "is valid", *check, own)
+        self.assert_exits(EXIT_CONFIG, "is missing", *check)
+        self.assert_exits(EXIT_CONFIG, "is missing", *check, own, "--rejoin=false")
+        self.assert_exits(EXIT_CONFIG, "is missing", *check,
+                          "--initial-advertise-peer-urls=" + self.other)
 
 
 class Files(unittest.TestCase):

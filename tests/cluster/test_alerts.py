@@ -22,7 +22,10 @@ QUOTA = 1 << 20
 CONFIG = """
 global: {scrape_interval: 1s, evaluation_interval: 1s}
 rule_files: [alerts.yml]
-scrape_configs: [{job_name: kvd, static_configs: [{targets: [%s]}]}]
+scrape_configs:  # as on Kubernetes, where the job label comes from the manifest's pod label
+  - job_name: kubernetes-pods
+    static_configs: [{targets: [%s], labels: {__meta_kubernetes_pod_label_job: %s}}]
+    relabel_configs: [{action: labelmap, regex: __meta_kubernetes_pod_label_(.+)}]
 """
 
 
@@ -41,8 +44,9 @@ class Prometheus:
         self.folder = tempfile.TemporaryDirectory()
         self.address = "127.0.0.1:%d" % ports.take()
         self.write("alerts.yml", re.sub(r"\n +for: .*", "", text_of("alerts.yml")))
+        job = re.search(r"^ +job: (\w+)", text_of("../kubernetes/kvd.yaml"), re.MULTILINE)[1]
         self.write("prometheus.yml",
-                   CONFIG % ", ".join('"%s"' % member.endpoint for member in members))
+                   CONFIG % (", ".join('"%s"' % member.endpoint for member in members), job))
         self.process = subprocess.Popen(
             WRAPPER + [program, "--config.file", self.path("prometheus.yml"),
                        "--storage.tsdb.path", self.path("data"),

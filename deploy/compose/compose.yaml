@@ -1,0 +1,71 @@
+# Three members with TLS on one machine, each with its own volume.
+#
+# A container never creates a cluster: with an empty volume, it waits to join one. Before the first
+# start, run the bootstrap command once for each member. See "Docker Compose" in docs/install.md.
+
+name: kvd
+
+x-member: &member
+  image: kvd  # built from deploy/container/Dockerfile
+  pull_policy: never
+  restart: unless-stopped
+  stop_grace_period: 60s
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  secrets: [ca.crt, member.crt, member.key]
+
+x-settings: &settings
+  KVD_INITIAL_CLUSTER: kvd-0=https://kvd-0:2380,kvd-1=https://kvd-1:2380,kvd-2=https://kvd-2:2380
+  KVD_INITIAL_CLUSTER_TOKEN: kvd
+  KVD_INITIAL_CLUSTER_STATE: existing  # never create a cluster
+  KVD_REJOIN: "true"  # after a lost volume, replace this container's former member
+  KVD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
+  KVD_LISTEN_PEER_URLS: https://0.0.0.0:2380
+  KVD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
+  KVD_CERT_FILE: /run/secrets/member.crt
+  KVD_KEY_FILE: /run/secrets/member.key
+  KVD_TRUSTED_CA_FILE: /run/secrets/ca.crt
+  KVD_CLIENT_CERT_AUTH: "true"
+  KVD_PEER_CERT_FILE: /run/secrets/member.crt
+  KVD_PEER_KEY_FILE: /run/secrets/member.key
+  KVD_PEER_TRUSTED_CA_FILE: /run/secrets/ca.crt
+
+services:
+  kvd-0:
+    <<: *member
+    environment:
+      <<: *settings
+      KVD_NAME: kvd-0
+      KVD_ADVERTISE_CLIENT_URLS: https://kvd-0:2379
+      KVD_INITIAL_ADVERTISE_PEER_URLS: https://kvd-0:2380
+    ports: ["127.0.0.1:23790:2379"]
+    volumes: ["data-0:/var/lib/kvd"]
+  kvd-1:
+    <<: *member
+    environment:
+      <<: *settings
+      KVD_NAME: kvd-1
+      KVD_ADVERTISE_CLIENT_URLS: https://kvd-1:2379
+      KVD_INITIAL_ADVERTISE_PEER_URLS: https://kvd-1:2380
+    ports: ["127.0.0.1:23791:2379"]
+    volumes: ["data-1:/var/lib/kvd"]
+  kvd-2:
+    <<: *member
+    environment:
+      <<: *settings
+      KVD_NAME: kvd-2
+      KVD_ADVERTISE_CLIENT_URLS: https://kvd-2:2379
+      KVD_INITIAL_ADVERTISE_PEER_URLS: https://kvd-2:2380
+    ports: ["127.0.0.1:23792:2379"]
+    volumes: ["data-2:/var/lib/kvd"]
+
+volumes:
+  data-0:
+  data-1:
+  data-2:
+
+secrets:
+  ca.crt: {file: certs/ca.crt}
+  member.crt: {file: certs/member.crt}
+  member.key: {file: certs/member.key}
