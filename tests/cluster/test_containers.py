@@ -70,6 +70,19 @@ class Case(unittest.TestCase):
         self.must("auth", "enable")
         self.check(*THREE)
 
+    def add(self, name):
+        """The cluster refuses for some seconds after a member has connected. After a forced
+        recovery, a member is already listed if the survivor's log held its replacement."""
+        url = "https://%s:2380" % self.engine[name].host
+        self.wait(name + " is added", lambda: url in self.must("member", "list") or
+                  self.must("member", "add", name, "--peer-urls", url))
+
+    def rebuild_around_the_survivor(self):
+        self.engine.endpoint = "kvd-2"
+        self.add("kvd-0")
+        self.add("kvd-1")
+        self.check(*THREE)
+
     def await_live(self, *names):
         for name in names:
             container = self.engine[name]
@@ -126,11 +139,6 @@ class Kubernetes(Case):
         for name in THREE:
             self.assertNotIn("start-failed", self.engine[name].log())
 
-    def add(self, name):
-        """The cluster refuses for some seconds after a member has connected."""
-        url = "https://%s:2380" % self.engine[name].host
-        self.wait(name + " is added", lambda: self.must("member", "add", name, "--peer-urls", url))
-
     def test_scaling(self):
         scale, add = containers.documented("kvctl member add kvd-3")
         self.engine.simulate(scale)
@@ -177,12 +185,7 @@ class Kubernetes(Case):
         self.wait("forced", lambda: "cluster-forced-done" in self.engine["kvd-2"].log())
         files["kvd.yaml"] = usual
         self.engine.restart(*THREE)
-        self.engine.endpoint = "kvd-2"
-        self.check("kvd-2")
-        self.add("kvd-0")
-        self.check("kvd-0", "kvd-2")
-        self.add("kvd-1")
-        self.check(*THREE)
+        self.rebuild_around_the_survivor()
 
         self.must("snapshot", "save", "backup.db")
         self.lose(*THREE)
@@ -219,8 +222,7 @@ class Compose(Case):
         forced = self.engine.simulate(force.split())
         self.assertEqual(forced.returncode, 0, forced)
         self.engine.start("kvd-2")
-        self.engine.endpoint = "kvd-2"
-        self.check("kvd-2")
+        self.rebuild_around_the_survivor()
 
     def test_the_health_check_of_a_single_container(self):
         self.use(containers.Compose())
