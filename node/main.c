@@ -23,6 +23,7 @@
 #include "node/auth/issuers.h"
 #include "node/auth/token_signer.h"
 #include "node/backup/backup_process.h"
+#include "node/bootstrap.h"
 #include "node/config/config.h"
 #include "node/config/config_check.h"
 #include "node/config/config_tls.h"
@@ -390,9 +391,9 @@ static int check_files(const struct config *config, struct err *err)
 }
 
 /* kvd verify --data-dir DIR: the word goes, and the options are those of a start. */
-static bool takes_verify(int *argc, char **argv)
+static bool takes_command(const char *word, int *argc, char **argv)
 {
-    if (*argc < 2 || strcmp(argv[1], "verify") != 0) {
+    if (*argc < 2 || strcmp(argv[1], word) != 0) {
         return false;
     }
     memmove(&argv[1], &argv[2], (size_t)(*argc - 1) * sizeof(argv[0]));
@@ -402,7 +403,8 @@ static bool takes_verify(int *argc, char **argv)
 
 int main(int argc, char **argv)
 {
-    bool verifies = takes_verify(&argc, argv);
+    bool verifies = takes_command("verify", &argc, argv);
+    bool bootstraps = !verifies && takes_command("bootstrap", &argc, argv);
     struct daemon daemon = {.argc = argc, .argv = argv};
     enum config_verdict verdict;
     struct err err;
@@ -423,6 +425,8 @@ int main(int argc, char **argv)
         status = EXIT_CONFIG;
     } else if (verdict == CONFIG_RUN && verifies) {
         status = verify_run(disk_posix(), daemon.config.data_dir);
+    } else if (verdict == CONFIG_RUN && bootstraps) {
+        status = bootstrap_run(&daemon.config);
     } else if (verdict == CONFIG_CHECKED) {
         config_tell_more(&daemon.config, stderr);
         puts("the configuration is valid");

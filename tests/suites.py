@@ -90,6 +90,7 @@ CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
+    "cluster/containers", "cluster/unit_filters",
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
     "cluster/flow", "cluster/hostile", "cluster/key_rotation", "cluster/recovery",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
@@ -153,7 +154,8 @@ def clusters(effort):
                  "FLOOD_SECONDS": FLOOD_SECONDS[effort], "LEADERS": LEADERS[effort],
                  "LONG": LONG[effort], "DRILLS": DRILLS[effort]}
     limits = {name: max(limit, 900)
-              for name in ("cluster/drills", "cluster/recovery", "cluster/runbooks")}
+              for name in ("cluster/containers", "cluster/drills", "cluster/recovery",
+                           "cluster/runbooks")}
     return [script(short(source), source, limits.get(short(source), limit), variables=variables,
                    alone=short(source) == "cluster/floods")
             for source in sources("tests/cluster/test_*.py")]

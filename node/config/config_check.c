@@ -272,6 +272,9 @@ int config_check_cluster(const struct config *config, struct err *err)
 {
     const struct config_peer *self = find_self(config);
 
+    if (self == NULL && config_deployment_is_extra_member(config)) {
+        return 0;
+    }
     if (self == NULL) {
         return err_set(err, ERR_INVALID,
                        "--initial-cluster: this member's --name=%s is missing; add "
