@@ -5,8 +5,8 @@
  * database verifies all rows.
  *
  * Member and cluster IDs derive from the peer URLs and the cluster token, as usual, and
- * also from the state. Members restored from different states therefore reject each
- * other, as do the members of the original cluster. */
+ * also from the state and the revision bump. Members restored to different states
+ * therefore reject each other, as do the members of the original cluster. */
 #include "node/restore.h"
 
 #include <errno.h>
@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/buf.h"
 #include "base/check.h"
@@ -48,7 +49,10 @@ struct restore {
     char *path; /* of the backup, then of the state */
     struct disk_file *lock;
     bool marked; /* what is there is ours */
-    bool is_new; /* the directory did not exist */
+    bool finished;
+    bool made_lock;
+    char **made; /* the directories that this restore created, outermost first */
+    size_t n_made;
     struct err fatal;
 };
 
@@ -110,7 +114,6 @@ static int judge(struct restore *restore, struct err *err)
                         : !census.marked        ? census.own
                                                 : "";
 
-    restore->is_new = rc == -ENOENT;
     if (rc < 0 && rc != -ENOENT) {
         return atomic_file_error(err, rc, "read directory", dir);
     }
@@ -121,12 +124,41 @@ static int judge(struct restore *restore, struct err *err)
                                       dir, found);
 }
 
+static bool is_missing(const char *path)
+{
+    return access(path, F_OK) != 0 && errno == ENOENT;
+}
+
+/* One level at a time, to know which directories a failed restore must remove. */
+static int make_directory(struct restore *restore, struct err *err)
+{
+    const char *dir = restore->config.data_dir;
+    int rc = 0;
+
+    restore->made = mem_zero((strlen(dir) + 1) * sizeof(*restore->made));
+    for (const char *end = dir; rc == 0 && *end != '\0';) {
+        char *path;
+
+        end += 1 + strcspn(end + 1, "/");
+        path = mem_printf("%.*s", (int)(end - dir), dir);
+        if (is_missing(path)) {
+            restore->made[restore->n_made++] = path;
+            rc = datadir_make(disk_of(restore), path, err);
+        } else {
+            free(path);
+        }
+    }
+    return rc;
+}
+
 static int lock_directory(struct restore *restore, struct err *err)
 {
     const char *dir = restore->config.data_dir;
     char *path = mem_printf("%s/LOCK", dir);
+    bool missing = is_missing(path);
     int rc = disk_of(restore)->ops->lock(disk_of(restore), path, &restore->lock);
 
+    restore->made_lock = missing && rc == 0;
     if (rc == -EWOULDBLOCK) {
         rc = err_set(err, ERR_BUSY, "%s is in use by another process", dir);
     } else if (rc < 0) {
@@ -211,10 +243,12 @@ int restore_begin(struct restore **out, const struct restore_options *options,
     restore->bump = options->bump;
     restore->keeps_revision = options->keeps_revision;
     restore->joins = options->joins;
+    /* Only the check under the lock permits mark to delete files: until then another
+     * process can write there, and a path such as new/../old does not resolve. */
     if ((rc = read_options(&restore->config, options, err)) != 0 ||
-        (rc = judge(restore, err)) != 0 ||
-        (rc = datadir_make(disk_of(restore), restore->config.data_dir, err)) != 0 ||
-        (rc = lock_directory(restore, err)) != 0 || (rc = mark(restore, err)) != 0) {
+        (rc = judge(restore, err)) != 0 || (rc = make_directory(restore, err)) != 0 ||
+        (rc = lock_directory(restore, err)) != 0 || (rc = judge(restore, err)) != 0 ||
+        (rc = mark(restore, err)) != 0) {
         restore_close(restore);
         return rc;
     }
@@ -236,11 +270,15 @@ static int find_members(struct restore *restore, const struct backup_about *of,
                         struct membership *out, struct err *err)
 {
     char *given = restore->config.cluster_token;
+    char bump[32] = "";
     int rc;
 
+    if (restore->bump != 0 || restore->keeps_revision) {
+        snprintf(bump, sizeof(bump), "+%" PRId64, restore->bump);
+    }
     restore->config.cluster_token =
-        mem_printf("%s/%016" PRIx64 "-%" PRIu64 "-%016" PRIx64, given, of->cluster,
-                   of->index, of->hash);
+        mem_printf("%s/%016" PRIx64 "-%" PRIu64 "-%016" PRIx64 "%s", given, of->cluster,
+                   of->index, of->hash, bump);
     rc = membership_init(out, &restore->config, err);
     free(restore->config.cluster_token);
     restore->config.cluster_token = given;
@@ -319,6 +357,7 @@ static int work_on_state(struct restore *restore, struct kv *kv,
             err, ERR_EXISTS,
             "cluster %016" PRIx64 " is waiting for this member, but was restored "
             "with other options: repeat its --initial-cluster, token and target. "
+            "Use the same --bump-revision. "
             "To restore that cluster's own backups, specify one of its directories",
             restore->joins);
     }
@@ -432,6 +471,7 @@ int restore_finish(struct restore *restore, const struct backup_about *about,
     }
     if (rc == 0) {
         restore->marked = false;
+        restore->finished = true;
         remove_file(restore, MARK);
         out->data_dir = restore->config.data_dir;
         out->name = restore->config.name;
@@ -470,10 +510,18 @@ void restore_close(struct restore *restore)
     if (restore->marked) {
         clear(restore);
     }
-    if (restore->marked && restore->is_new) {
+    if (restore->made_lock && !restore->finished) {
         remove_file(restore, "LOCK");
-        disk_of(restore)->ops->unlink(disk_of(restore), restore->config.data_dir);
     }
+    while (restore->n_made > 0) {
+        char *path = restore->made[--restore->n_made];
+
+        if (!restore->finished) {
+            rmdir(path);
+        }
+        free(path);
+    }
+    free((void *)restore->made);
     if (restore->lock != NULL) {
         disk_of(restore)->ops->close(restore->lock);
     }

@@ -59,7 +59,7 @@ int restore_finish_etcd(struct restore *restore, const struct etcd_snapshot *sna
                         struct etcd_contents *contents, struct restore_result *out,
                         struct err *err);
 
-/* Removes an unfinished restore, and its directory if that was new. Accepts NULL. */
+/* Removes an unfinished restore, and the directories that it created. Accepts NULL. */
 void restore_close(struct restore *restore);
 
 #endif

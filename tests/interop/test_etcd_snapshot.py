@@ -428,6 +428,38 @@ class Files(Case):
         client.put(b"after", b"")
         self.assertEqual([event.kv.key for event in events(client, 5, 9)], [b"leased", b"after"])
 
+    def test_failed_restore_leaves_the_directories_as_they_were(self):
+        def tree():
+            return sorted((top, sorted(files)) for top, _, files in os.walk(self.folder))
+
+        self.write(four_keys().snapshot())
+        must(KVCTL, "snapshot", "restore", self.file, "--data-dir", self.target)
+        self.write(four_keys().snapshot().replace(b"xxx", b"xyx", 1))
+        os.mkdir(os.path.join(self.folder, "empty"))
+        os.symlink("nowhere", os.path.join(self.folder, "link"))
+        before = tree()
+
+        for target, text in (("new/../data", "is not empty"), ("new/../empty", "SHA-256"),
+                             ("new/deep/er/", "SHA-256"), ("empty", "SHA-256"), ("link", "LOCK")):
+            ended = run(KVCTL, "snapshot", "restore", self.file, "--data-dir",
+                        os.path.join(self.folder, target))
+            self.assertEqual(tree(), before, target)
+            self.assertNotEqual(ended.returncode, 0)
+            self.assertIn(text, ended.stderr)
+
+    def test_different_revision_bumps_give_different_clusters(self):
+        def cluster_id(*options):
+            must(KVCTL, "snapshot", "restore", self.file, "--data-dir", self.target, *options)
+            with open(os.path.join(self.target, "IDENTITY"), encoding="ascii") as identity:
+                found = re.search(r"^cluster (\w+)", identity.read(), re.MULTILINE)[1]
+            shutil.rmtree(self.target)
+            return found
+
+        self.write(four_keys().snapshot())
+        found = [cluster_id("--bump-revision", bump) for bump in ("0", "1", "2")] + [cluster_id()]
+
+        self.assertEqual(len(set(found)), 4, found)
+
     def test_options(self):
         self.write(four_keys().snapshot())
         restore = KVCTL, "snapshot", "restore", "--data-dir", self.target
