@@ -28,7 +28,7 @@ static bool is_data_dir(const char *dir)
     return false;
 }
 
-static char *default_dir(const char *name)
+char *etcd_layout_default(const char *name)
 {
     char *etcd = mem_printf("%s.etcd", name);
     char *kvd = mem_printf("%s.kvd", name);
@@ -40,7 +40,7 @@ static char *default_dir(const char *name)
 
 int etcd_layout_find(char **out, const char *dir, const char *name, struct err *err)
 {
-    char *top = dir != NULL ? mem_strdup(dir) : default_dir(name);
+    char *top = dir != NULL ? mem_strdup(dir) : etcd_layout_default(name);
     char *member = mem_printf("%s/member", top);
     bool direct = is_data_dir(top);
     int rc = 0;

@@ -10,9 +10,13 @@
 
 #include "base/err.h"
 
-/* Sets *out, which the caller frees, to the data directory for --data-dir DIR. If dir is
- * NULL, it defaults to NAME.etcd, or to NAME.kvd if only that exists. Returns ERR_INVALID
- * if DIR has etcd's files, or files of two members. Changes nothing on disk. */
+/* The default of --data-dir: NAME.etcd, or NAME.kvd if only that exists. The caller frees
+ * it. */
+char *etcd_layout_default(const char *name);
+
+/* Sets *out, which the caller frees, to the data directory for --data-dir DIR, or for the
+ * default if dir is NULL. Returns ERR_INVALID if DIR has etcd's files, or files of two
+ * members. Changes nothing on disk. */
 int etcd_layout_find(char **out, const char *dir, const char *name, struct err *err);
 
 /* Whether DIR/NAME exists. */

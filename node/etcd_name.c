@@ -8,6 +8,7 @@
 #include "base/disk_posix.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "node/config/config_tls.h"
 #include "node/config/settings.h"
 #include "node/config/version.h"
 #include "node/datadir/atomic_file.h"
@@ -60,6 +61,26 @@ static int check_not_nested(const char *dir, struct err *err)
                : 0;
 }
 
+static void forget_self_signed(struct config_tls *tls)
+{
+    if (tls->self_signed) {
+        free(tls->cert_file);
+        free(tls->key_file);
+        tls->cert_file = NULL;
+        tls->key_file = NULL;
+    }
+}
+
+/* The paths of self-signed certificates were derived from kvd's default. */
+static void use_default_dir(struct config *config)
+{
+    free(config->data_dir);
+    config->data_dir = etcd_layout_default(config->name);
+    forget_self_signed(&config->client_tls);
+    forget_self_signed(&config->peer_tls);
+    config_tls_derive(config);
+}
+
 int etcd_name_configure(struct etcd_name *name, struct config *config, struct err *err)
 {
     const char *given;
@@ -70,8 +91,10 @@ int etcd_name_configure(struct etcd_name *name, struct config *config, struct er
         return check_not_nested(config->data_dir, err);
     }
     given = config->settings->items[options_find("data-dir")].text;
-    rc = etcd_layout_find(&dir, given != NULL && *given != '\0' ? config->data_dir : NULL,
-                          config->name, err);
+    if (given == NULL || *given == '\0') {
+        use_default_dir(config);
+    }
+    rc = etcd_layout_find(&dir, config->data_dir, config->name, err);
     if (rc != 0) {
         return rc;
     }

@@ -279,6 +279,24 @@ class Restore(unittest.TestCase):
             self.assertIn("contains etcd data", refused_start(members, member))
 
 
+class AutoTls(unittest.TestCase):
+    def test_certificates_are_where_etcd_keeps_them(self):
+        with Cluster("etcd-names-auto-tls", 1, server=ETCD) as members:
+            member = members.members[0]
+            member.wrapper = ["env", "--chdir", members.folder]
+            options = members.options_of(member)
+            del options["--data-dir"]
+            options["--listen-client-urls"] += ",https://127.0.0.1:%d" % ports.take()
+            options["--auto-tls"] = None
+
+            for top, extra in ("m1.etcd", {}), ("given", {"--data-dir": "given/"}):
+                member.start({**options, **extra})
+                members.wait_ready()
+                self.assertEqual(member.terminate(), 0)
+                self.assertEqual(sorted(os.listdir(os.path.join(members.folder, top))),
+                                 ["fixtures", "member"])
+
+
 class ForceNewCluster(unittest.TestCase):
     def test_it_keeps_running_and_takes_effect_once(self):
         with Cluster("etcd-names-force", 2, server=ETCD) as members:
