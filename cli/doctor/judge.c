@@ -128,8 +128,8 @@ static void judge_answer(const struct judging *judging, const struct source *sou
     }
     if (port == NULL &&
         strstr(source->err.text, "handshake: no answer in time") != NULL) {
-        port = "the server accepts connections but does not respond: it is suspended "
-               "or overloaded";
+        port = "the server accepts connections but does not respond: it is suspended, "
+               "overloaded or waiting to join a cluster";
     }
     if (port == NULL && strstr(source->err.text, "TLS handshake") != NULL) {
         findings_add(judging->out, FINDING_TLS, mem_printf("%s", source->err.text));

@@ -365,8 +365,9 @@ static int link_greet(struct link *link, int64_t now_ms)
                    ? 0
                    : err_set(
                          &link->err, ERR_TIMEOUT,
-                         "HTTP/2 handshake: no answer in time; the server may be hung, "
-                         "or the port may use TLS (use https://) or HTTP/1");
+                         "HTTP/2 handshake: no answer in time; the server may be hung "
+                         "or waiting to join a cluster, or the port may use TLS (use "
+                         "https://) or HTTP/1");
     }
     if (memcmp(link->in + TYPE_AT, settings, sizeof(settings)) != 0) {
         return not_http2(link);
