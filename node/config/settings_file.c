@@ -145,6 +145,26 @@ static bool text_of(struct yaml_file *file, size_t option, const yaml_node_t *no
     return is_unset(option, node) || value_of(file, node, out);
 }
 
+/* List items are joined with commas, so the item "a,b" would admit the names a and b. */
+static bool splits_allowed_name(struct yaml_file *file, size_t option,
+                                const yaml_node_t *node)
+{
+    if (node->type != YAML_SEQUENCE_NODE ||
+        strstr(options_at(option)->flag, "-cert-allowed-") == NULL) {
+        return false;
+    }
+    for (const yaml_node_item_t *id = node->data.sequence.items.start;
+         id < node->data.sequence.items.top; id++) {
+        const yaml_node_t *item = yaml_document_get_node(&file->document, *id);
+
+        if (item->type == YAML_SCALAR_NODE &&
+            strchr((const char *)item->data.scalar.value, ',') != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void put_value(struct yaml_file *file, size_t option, const yaml_node_t *key,
                       const yaml_node_t *value)
 {
@@ -155,6 +175,8 @@ static void put_value(struct yaml_file *file, size_t option, const yaml_node_t *
         if (!file->merging) {
             fault(file, key, name, "is set more than once");
         }
+    } else if (splits_allowed_name(file, option, value)) {
+        fault(file, value, name, "must not list a name that contains a comma");
     } else if (!text_of(file, option, value, &text)) {
         fault(file, value, name, "must be a string or a list of strings");
     } else if (buf_len(&text) > 0) {

@@ -29,6 +29,7 @@ def run(*command, **variables):
 
 def context_of(ca_file, own=None, version=ssl.TLSVersion.TLSv1_3):
     context = ssl.create_default_context(cafile=ca_file)
+    context.verify_flags |= ssl.VERIFY_X509_STRICT  # the default from Python 3.13 on
     context.maximum_version = version
     if own:
         context.load_cert_chain(own + ".crt", own + ".key")
@@ -176,7 +177,7 @@ class AllowedNames(unittest.TestCase):
             member.client = secure.SecureClient(member.endpoint, cluster.pki, "web")
             cluster.start_and_wait()
             self.check_clients(cluster, member, "web", ["db", "root", "api.test"])
-            self.assertIn(NOT_ALLOWED, member.log_text())
+            eventually("the reason is logged", lambda: NOT_ALLOWED in member.log_text())
 
             # A certificate that is itself in the CA file takes a shorter path through OpenSSL.
             with open(os.path.join(member.files, "ca.crt"), "ab") as trusted:
@@ -242,6 +243,14 @@ class Rejected(unittest.TestCase):
             done = run(SERVER, "--check-config", *options.split())
             self.assertNotEqual(done.returncode, 0, options)
             self.assertIn(reason, done.stderr, options)
+
+    def test_a_listed_name_is_not_split_at_a_comma(self):
+        with tempfile.NamedTemporaryFile("w", encoding="ascii") as file:
+            file.write('client-transport-security: {allowed-cn: ["example,admin"]}\n')
+            file.flush()
+            done = run(SERVER, "--check-config", "--config-file", file.name)
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("contains a comma", done.stderr)
 
 
 if __name__ == "__main__":
