@@ -27,6 +27,7 @@
 #define YEAR_DAYS  365
 #define FILE_MODE  0600
 #define DIR_MODE   0700
+#define DIR_LEVELS 2 /* fixtures/client or fixtures/peer */
 
 /* ---- files ---- */
 
@@ -49,20 +50,16 @@ static int open_existing(const char *path, BIO **out, struct err *err)
     return 0;
 }
 
-/* Creates the directories between the data directory and the file. */
-static int make_directories(const char *data_dir, const char *path, struct err *err)
+/* Creates the last levels of directories above the file. */
+static int make_directories(const char *path, int levels, struct err *err)
 {
-    int rc = 0;
+    char *directory = mem_printf("%.*s", (int)(strrchr(path, '/') - path), path);
+    int rc = levels > 1 ? make_directories(directory, levels - 1, err) : 0;
 
-    for (const char *slash = strchr(path + strlen(data_dir) + 1, '/');
-         rc == 0 && slash != NULL; slash = strchr(slash + 1, '/')) {
-        char *directory = mem_printf("%.*s", (int)(slash - path), path);
-
-        if (mkdir(directory, DIR_MODE) != 0 && errno != EEXIST) {
-            rc = file_failed("create directory", directory, err);
-        }
-        free(directory);
+    if (rc == 0 && mkdir(directory, DIR_MODE) != 0 && errno != EEXIST) {
+        rc = file_failed("create directory", directory, err);
     }
+    free(directory);
     return rc;
 }
 
@@ -286,7 +283,7 @@ int tls_self_signed_update(const struct config *config, enum net_security side,
     if (!tls->self_signed) {
         return 0;
     }
-    rc = make_directories(config->data_dir, tls->key_file, &why);
+    rc = make_directories(tls->key_file, DIR_LEVELS, &why);
     if (rc == 0) {
         rc = update_key(tls->key_file, &key, &why);
     }
