@@ -363,15 +363,15 @@ static int open_log(struct node *node, struct err *err)
     };
 
     struct buf alone = BUF_INIT(MIB);
-    int rc;
+    int rc = 0;
 
     kv_configuration(node->kv, &options.installed.configuration,
                      &options.installed.configuration_index);
     if (node->config->force_new_cluster) {
-        survivor_command(node, &alone);
+        rc = survivor_command(node, &alone, err);
         options.alone = buf_slice(&alone);
     }
-    rc = raftlog_open(&node->log, &options, err);
+    rc = rc == 0 ? raftlog_open(&node->log, &options, err) : rc;
     buf_close(&alone);
     return rc == 0 ? commit_mark_open(&node->commit_mark, node->env, &node->dir,
                                       node->log, err)

@@ -1,11 +1,14 @@
 #!/usr/bin/python3
 """Two of three members are lost for ever: the survivor goes on as a cluster of its own."""
 
+import glob
+import os
 import shutil
 import subprocess
 import unittest
 
 import kvctl
+import ports
 import report
 from client import etcdrpc
 from cluster import Cluster, eventually, is_kvd
@@ -15,8 +18,22 @@ def force(cluster, member):
     """One run with --force-new-cluster, which ends by itself."""
     command = [member.server, "--force-new-cluster"]
     for option, value in cluster.options_of(member).items():
-        command += [option, value]
+        command += [option] if value is None else [option, value]
     return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+
+def save_database(member):
+    """Of a stopped member. Returns a function that puts it back, which leaves all later entries
+    of the Raft log unapplied."""
+    (path,) = glob.glob(os.path.join(member.data_dir, "state-*.db"))
+    saved = shutil.copy(path, member.data_dir + ".db")
+
+    def put_back():
+        for file in glob.glob(path + "*"):
+            os.remove(file)
+        shutil.copy(saved, path)
+
+    return put_back
 
 
 @unittest.skipUnless(is_kvd(), "etcd does it another way")
@@ -72,6 +89,48 @@ class LostMajority(unittest.TestCase):
                 self.assertGreater(revision, last)
                 last = revision
                 member.terminate()
+
+    def test_a_member_that_only_the_log_adds_is_removed(self):
+        with Cluster("lost-pending", size=1) as cluster:
+            member = cluster.start_and_wait().members[0]
+            self.assertEqual(member.terminate(), 0)
+            put_back = save_database(member)
+            cluster.start_and_wait()
+            member.client.put(b"key", b"value")
+            member.client.call("Cluster/MemberAdd", etcdrpc.MemberAddRequest(
+                peerURLs=["http://127.0.0.1:%d" % ports.take()]))
+            self.assertEqual(member.terminate(), 0)
+            put_back()
+
+            forced = force(cluster, member)
+
+            self.assertEqual(forced.returncode, 0, forced.stderr[-2000:])
+            cluster.start_and_wait()
+            self.assertEqual(member.client.get(b"key").value, b"value")
+            members = member.client.call("Cluster/MemberList", etcdrpc.MemberListRequest())
+            self.assertEqual([one.name for one in members.members], [member.name])
+
+    def test_a_survivor_whose_log_removes_it_is_refused(self):
+        options = {"--strict-reconfig-check=false": None}
+        with Cluster("lost-removed", size=2, options=options) as cluster:
+            member, other = cluster.start_and_wait().members
+            cluster.wait_writable(member)
+            self.assertEqual(member.terminate(), 0)
+            put_back = save_database(member)
+            cluster.start(member)
+            cluster.wait_ready(member)
+            request = etcdrpc.MemberRemoveRequest(ID=member.client.status().header.member_id)
+            eventually("it is removed", lambda: member.process.poll() is not None or
+                       other.client.call("Cluster/MemberRemove", request), pause=0.2)
+            member.process.wait(60)
+            other.kill()
+            put_back()
+            os.remove(os.path.join(member.data_dir, "RETIRED"))
+
+            forced = force(cluster, member)
+
+            self.assertEqual(forced.returncode, 1, forced.stderr[-2000:])
+            self.assertIn("removes this member", forced.stderr)
 
     def test_an_empty_directory_makes_no_cluster(self):
         with Cluster("lost-all", size=1) as cluster:
