@@ -17,15 +17,18 @@
 
 /* Each may also exist as NAME.tmp. */
 static const char *const own_names[] = {
-    "BACKUPS", "COMMITTED", "CURRENT",   "FORCED", "IDENTITY",    "LOCK",
-    "MEMBERS", "NOTES",     "NOTES.old", "PEERS",  "PEER_STARTS", "RESTORING",
-    "RETIRED", "STARTS",    "log",       "vote",   "vote.new",
+    "BACKUPS",       "COMMITTED",  "CURRENT",        "FORCED",    "IDENTITY",
+    "LOCK",          "MEMBERS",    "NOTES",          "NOTES.old", "NOTES-got",
+    "NOTES-got.old", "NOTES-lost", "NOTES-lost.old", "PEERS",     "PEER_STARTS",
+    "RESTORING",     "RETIRED",    "STARTS",         "log",       "vote",
+    "vote.new",
 };
 
-static const char *const own_patterns[] = {
-    "state-[0-9]*.db*", "damaged-[0-9]*.db*", (DATADIR_COPY "*"),
-    "restoring.*",      "NOTES-got*",         "NOTES-lost*",
-};
+static const char *const databases[] = {DATADIR_COPY, (DATADIR_COPY "-backup"),
+                                        "restoring.db"};
+
+/* Each is followed by a number and ".db". */
+static const char *const numbered_databases[] = {"state-", "damaged-", "differs-"};
 
 /* What an interrupted first start leaves. */
 static const char *const leftovers[] = {"LOCK", "IDENTITY.tmp", "MEMBERS", "MEMBERS.tmp"};
@@ -42,6 +45,46 @@ struct census {
     char other[NAME_MAX + 1];
 };
 
+/* The files of one database. An operator's state-1.db.bak is not among them. */
+static bool is_database_ending(const char *ending)
+{
+    static const char *const endings[] = {"", "-wal", "-shm", "-journal", "-damaged"};
+
+    for (size_t i = 0; i < ARRAY_LEN(endings); i++) {
+        if (strcmp(ending, endings[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* What follows the prefix, or NULL. */
+static const char *after(const char *name, const char *prefix)
+{
+    return strncmp(name, prefix, strlen(prefix)) == 0 ? name + strlen(prefix) : NULL;
+}
+
+static bool is_database(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_LEN(databases); i++) {
+        const char *ending = after(name, databases[i]);
+
+        if (ending != NULL && is_database_ending(ending)) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < ARRAY_LEN(numbered_databases); i++) {
+        const char *number = after(name, numbered_databases[i]);
+        size_t n_digits = number != NULL ? strspn(number, "0123456789") : 0;
+        const char *ending = n_digits > 0 ? after(number + n_digits, ".db") : NULL;
+
+        if (ending != NULL && is_database_ending(ending)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool contents_is_own(const char *name)
 {
     for (size_t i = 0; i < ARRAY_LEN(own_names); i++) {
@@ -52,12 +95,7 @@ bool contents_is_own(const char *name)
             return true;
         }
     }
-    for (size_t i = 0; i < ARRAY_LEN(own_patterns); i++) {
-        if (fnmatch(own_patterns[i], name, 0) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return is_database(name);
 }
 
 static bool is_leftover(const char *name)

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "node/datadir/atomic_file.h"
+#include "node/datadir/contents.h"
 #include "node/datadir/datadir.h"
 #include "node/datadir/discard.h"
 
@@ -103,6 +104,9 @@ static bool look_at(void *owner, const char *name)
     unsigned number = number_in(name, "state-");
     unsigned damaged = number_in(name, "damaged-");
 
+    if (!contents_is_own(name)) {
+        return true;
+    }
     search->highest = number > search->highest ? number : search->highest;
     search->highest = damaged > search->highest ? damaged : search->highest;
     search->damaged = damaged > search->damaged ? damaged : search->damaged;

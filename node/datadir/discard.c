@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "node/datadir/contents.h"
 #include "node/datadir/datadir.h"
 #include "node/datadir/replaced.h"
 
@@ -42,7 +43,8 @@ static bool find_kept(void *owner, const char *name)
 {
     char *found = owner;
 
-    if (strncmp(name, KEPT, strlen(KEPT)) == 0 && strlen(name) < NAME_SIZE) {
+    if (strncmp(name, KEPT, strlen(KEPT)) == 0 && contents_is_own(name) &&
+        strlen(name) < NAME_SIZE) {
         strcpy(found, name);
     }
     return true;

@@ -64,9 +64,11 @@ class DataDirectory(unittest.TestCase):
             first, second, member = cluster.members
             os.mkdir(member.data_dir)
             os.chmod(member.data_dir, 0o750)
-            config = os.path.join(member.data_dir, "config")
-            with open(config, "w", encoding="utf-8") as file:
-                file.write("mine")
+            others = [os.path.join(member.data_dir, name) for name in (
+                "config", "state-1.db.bak", "state-9.db.gz", "copy.db.sh", "restoring.md")]
+            for path in others:
+                with open(path, "w", encoding="utf-8") as file:
+                    file.write("mine")
             cluster.start_and_wait()
             cluster.wait_writable(first)
             cluster.wait_equal()
@@ -77,12 +79,14 @@ class DataDirectory(unittest.TestCase):
             eventually("it has rejoined", lambda: kvctl.has_vote(member), 120)
             eventually("its old files are removed", lambda: not any(
                 name.startswith("replaced-") for name in os.listdir(member.data_dir)), 120)
-            self.assertEqual(read(config), "mine")
+            self.assertEqual({read(path) for path in others}, {"mine"})
             self.assertEqual(os.stat(member.data_dir).st_mode & 0o777, 0o750)
             self.assertIn('"event":"data-dir-shared"', member.log_text())
 
             # A member recognizes every file that it has created.
             self.assertEqual(second.terminate(), 0)
+            with open(os.path.join(second.data_dir, "differs-1.db"), "wb"):
+                pass
             cluster.start(second)
             cluster.wait_ready(second)
             self.assertNotIn("data-dir-shared", second.log_text())

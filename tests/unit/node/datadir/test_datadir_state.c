@@ -106,6 +106,8 @@ Test(datadir_state, what_current_does_not_name_goes_at_the_next_start)
 
     touch("/d/state-1.db-wal");
     touch("/d/state-of-mind");
+    touch("/d/state-2.db.bak");
+    touch("/d/copy.db.gz");
     for (size_t i = 0; i < ARRAY_LEN(left); i++) {
         char path[64];
 
@@ -119,6 +121,7 @@ Test(datadir_state, what_current_does_not_name_goes_at_the_next_start)
     }
     cr_assert(exists("state-1.db") && exists("state-1.db-wal"));
     cr_assert(exists("vote") && exists("state-of-mind"));
+    cr_assert(exists("state-2.db.bak") && exists("copy.db.gz"));
     cr_assert_gt(datadir_next_state(&dir), 10, "a number was used twice");
 }
 
