@@ -8,8 +8,10 @@
 #include <stdlib.h>
 
 #include "base/disk_posix.h"
+#include "node/auto_tls.h"
 #include "node/config/config_check.h"
 #include "node/datadir/datadir.h"
+#include "node/datadir/replaced.h"
 #include "node/os/env_uv.h"
 #include "node/peer/join.h"
 #include "node/peer/roster.h"
@@ -91,11 +93,29 @@ static void on_hangup(void *owner)
     on_stop(owner, SIGHUP);
 }
 
+static bool find_replaced(void *owner, const char *name)
+{
+    bool *found = owner;
+
+    *found = *found || replaced_is(name);
+    return !*found;
+}
+
+/* A member that waits to rejoin has no identity, but it keeps its former data, which a
+ * new cluster would delete. */
 static int check_directory(const char *path, struct err *err)
 {
     struct identity id;
+    bool rejoins = false;
     int rc = identity_load(&id, disk_posix(), path, err);
 
+    disk_posix()->ops->list(disk_posix(), path, find_replaced, &rejoins);
+    if (rc == ERR_NOT_FOUND && rejoins) {
+        return err_set(err, ERR_REFUSED,
+                       "%s holds data that --rejoin moved to a replaced-* directory, so "
+                       "the cluster already exists; nothing was changed",
+                       path);
+    }
     if (rc == 0) {
         return err_set(err, ERR_REFUSED,
                        "%s already belongs to a cluster; nothing was changed", path);
@@ -125,7 +145,8 @@ static int open_network(struct bootstrap *bootstrap)
         return rc;
     }
     bootstrap->env = env_uv_env(bootstrap->uv);
-    if (tls_wanted(bootstrap->config)) {
+    rc = auto_tls_prepare(bootstrap->config, disk_posix(), &bootstrap->err);
+    if (rc == 0 && tls_wanted(bootstrap->config)) {
         rc =
             tls_open(&bootstrap->tls, bootstrap->config, bootstrap->env, &bootstrap->err);
     }

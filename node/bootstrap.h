@@ -9,8 +9,8 @@
 
 #include "node/config/config.h"
 
-/* Prints the result and returns the exit code. Changes nothing if the data directory is
- * not empty or a member in --initial-cluster responds. Listens on no port, so it can run
+/* Prints the result and returns the exit code. Changes nothing if the data directory
+ * holds data or a member in --initial-cluster responds. Listens on no port, so it can run
  * beside a kvd that waits to join. */
 int bootstrap_run(const struct config *config);
 

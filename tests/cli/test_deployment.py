@@ -158,6 +158,16 @@ class Bootstrap(Case):
         self.spawn(self.options, {})
         self.await_health(*self.client)
 
+    def test_data_that_a_rejoin_set_aside_prevents_a_bootstrap(self):
+        data = os.path.join(self.directory, "data")
+        os.makedirs(os.path.join(data, "replaced-1"))
+        self.assert_exits(1, "the cluster already exists", "bootstrap", *self.options)
+        self.assertEqual(os.listdir(data), ["replaced-1"])
+
+    def test_automatic_certificates_need_no_existing_directory(self):
+        self.options[self.options.index(self.peer)] = self.peer.replace("http:", "https:")
+        self.assert_exits(0, "data is initialized", "bootstrap", *self.options, "--peer-auto-tls")
+
     def test_mistakes_leave_nothing_behind(self):
         extra = ["--initial-advertise-peer-urls", self.peer, "--initial-cluster=b=" + self.other]
         self.assert_exits(EXIT_CONFIG, "does not list this member", "bootstrap", *self.options,
