@@ -4,6 +4,8 @@ scaling and recovery, by the commands of docs/install.md. See containers.py for 
 
 The invariant: no loss of volumes yields a cluster that accepts writes without the acknowledged
 data, unless the operator asks for it.
+
+Without LONG, both engines create a cluster, and Kubernetes loses two volumes once.
 """
 
 import itertools
@@ -20,6 +22,8 @@ THREE = ("kvd-0", "kvd-1", "kvd-2")
 LONG = bool(os.environ.get("LONG"))
 LOSSES = [lost for size in (3, 2, 1) for lost in itertools.combinations(THREE, size)]
 BOOTSTRAP = "kubectl -n kvd exec $pod -- kvd bootstrap"
+
+long_only = unittest.skipUnless(LONG, "only in soak")
 
 
 class Case(unittest.TestCase):
@@ -71,14 +75,15 @@ class Case(unittest.TestCase):
         self.check(*THREE)
 
     def add(self, name):
-        """The cluster refuses for some seconds after a member has connected. After a forced
-        recovery, a member is already listed if the survivor's log held its replacement."""
+        """The cluster refuses for some seconds after a member has connected. A request that
+        fails during a leader change can still have added the member."""
         url = "https://%s:2380" % self.engine[name].host
         self.wait(name + " is added", lambda: url in self.must("member", "list") or
                   self.must("member", "add", name, "--peer-urls", url))
 
     def rebuild_around_the_survivor(self):
         self.engine.endpoint = "kvd-2"
+        self.await_voters("kvd-2")
         self.add("kvd-0")
         self.add("kvd-1")
         self.check(*THREE)
@@ -134,11 +139,12 @@ class Kubernetes(Case):
         self.enable_authentication()
 
     def test_no_loss_of_volumes_yields_an_empty_cluster(self):
-        for lost in LOSSES if LONG else (THREE, ("kvd-0", "kvd-1"), ("kvd-0",)):
+        for lost in LOSSES if LONG else [("kvd-0", "kvd-1")]:
             self.lose_with_the_others_late(lost)
         for name in THREE:
             self.assertNotIn("start-failed", self.engine[name].log())
 
+    @long_only
     def test_scaling(self):
         scale, add = containers.documented("kvctl member add kvd-3")
         self.engine.simulate(scale)
@@ -156,10 +162,6 @@ class Kubernetes(Case):
         self.engine.simulate(scale)
         self.check(*THREE)
 
-        if LONG:
-            self.grow_to_five()
-
-    def grow_to_five(self):
         self.engine.scale(5)  # kvd-3 has its old volume
         self.add("kvd-3")
         self.check(*THREE, "kvd-3")
@@ -168,6 +170,7 @@ class Kubernetes(Case):
         self.lose("kvd-0", "kvd-4")
         self.check(*THREE, "kvd-3", "kvd-4")
 
+    @long_only
     def test_recovery_from_a_survivor_and_from_a_backup(self):
         self.lose("kvd-0", "kvd-1")
         self.wait("the survivor refuses", lambda: "being replaced" in self.engine["kvd-0"].log())
@@ -208,12 +211,18 @@ class Monitoring(Case):
 
 
 class Compose(Case):
-    def test_bootstrap_restart_and_lost_volumes(self):
+    def test_bootstrap(self):
+        self.use(containers.Compose())
+        self.engine.follow("docker compose up")
+        self.check(*THREE)
+
+    @long_only
+    def test_restart_and_lost_volumes(self):
         self.use(containers.Compose())
         self.engine.follow("docker compose up")
         self.enable_authentication()
 
-        for lost in LOSSES if LONG else (("kvd-1", "kvd-2"),):
+        for lost in LOSSES:
             self.lose_with_the_others_late(lost)
 
         self.lose("kvd-0", "kvd-1")
