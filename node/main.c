@@ -303,8 +303,11 @@ static void fit_to_memory(struct config *config)
     uint64_t n_calls = limit / (32 * KIB);
 
     if (config->max_response_bytes == 0) {
+        /* A watch event holds a value and its predecessor. */
+        uint64_t least = u64_max(8 * MIB, 2 * config->max_request_bytes);
+
         config->max_response_bytes =
-            u64_min(u64_max(limit / 4, 8 * MIB), LIMIT_RESPONSE_BYTES);
+            u64_min(u64_max(limit / 4, least), LIMIT_RESPONSE_BYTES);
     }
     if (config->max_user_calls == 0 && n_calls <= UINT32_MAX) {
         config->max_user_calls = (uint32_t)n_calls;

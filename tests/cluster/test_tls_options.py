@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Self-signed certificates and the lists of allowed names."""
 
+import contextlib
 import os
 import signal
 import socket
@@ -136,6 +137,22 @@ class SelfSigned(unittest.TestCase):
                           ask(member.tls_port, context_of(member.cert_file, pki + "/root"))[0])
             with self.assertRaises(OSError):
                 ask(member.tls_port, context_of(member.cert_file, None, ssl.TLSVersion.TLSv1_2))
+
+    def test_a_new_directory_works_under_the_name_etcd_and_with_bootstrap(self):
+        options = {"--auto-tls": None, "--listen-client-urls": "https://127.0.0.1:0",
+                   "--listen-peer-urls": "http://127.0.0.1:0"}
+        with Cluster("auto-tls-names", size=1) as cluster, contextlib.chdir(cluster.folder):
+            member = cluster.members[0]
+            member.server = os.path.abspath("etcd")
+            os.symlink(SERVER, member.server)
+            member.start(options)
+            eventually("it is ready", lambda: '"ready"' in member.log_text())
+            done = run(SERVER, "bootstrap", "--data-dir", "new/data",
+                       *(word for pair in options.items() for word in pair if word))
+
+            self.assertEqual(done.returncode, 0, done.stderr)
+            for directory in ("default.etcd", "new/data"):
+                self.assertTrue(os.path.exists(directory + "/fixtures/client/cert.pem"))
 
     def test_nothing_is_written_by_a_check_or_into_the_directory_of_etcd(self):
         with tempfile.TemporaryDirectory() as directory:
