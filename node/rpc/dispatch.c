@@ -163,6 +163,21 @@ static bool is_for_voters(const struct call *call)
     return !serves && node_is_learner(call->node);
 }
 
+/* A client reopens its streams as soon as the leader's process dies, and etcd's client
+ * does not retry them after "no leader". They therefore get the time of an election. */
+static bool misses_leader(const struct call *call)
+{
+    const struct node *node = call->node;
+    uint64_t since_ms = node->leaderless_since_ms;
+
+    if (!call->has_leader || node->status.leader != 0) {
+        return false;
+    }
+    return !call->is_stream ||
+           (since_ms != UINT64_MAX &&
+            env_mono_ms(node->env) >= since_ms + node->config->election_ms);
+}
+
 void dispatch_start(struct call *call)
 {
     const struct rpc_method *method = rpc_get(call->method);
@@ -173,7 +188,7 @@ void dispatch_start(struct call *call)
         call_fail(call, API_NO_STATE);
     } else if (is_for_voters(call)) {
         call_fail(call, API_NOT_FOR_LEARNER);
-    } else if (call->has_leader && node->status.leader == 0) {
+    } else if (misses_leader(call)) {
         call_fail(call, API_NO_LEADER);
     } else if (!serves) {
         start_when_served(call);

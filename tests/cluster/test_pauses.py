@@ -121,6 +121,27 @@ class Pauses(unittest.TestCase):
                 self.assertEqual(patient.read(NEW_LEADER_SECONDS).events[0].kv.key, b"k")
                 patient.cancel()
 
+    def test_a_stream_that_wants_a_leader_can_begin_during_an_election(self):
+        """etcd's client gives up a watch that it cannot resume because of "no leader"."""
+        with Cluster("pause-election") as cluster:
+            cluster.start_and_wait()
+            first, *others = cluster.members
+            first.terminate()
+            cluster.wait_writable(others[0])
+            first.start(dict(cluster.options_of(first), **{"--election-timeout": "30000"}))
+            cluster.wait_writable(first)
+            for member in others:
+                member.kill()
+            eventually("it has no leader", lambda: first.client.status().leader == 0)
+            with Api(first.endpoint) as api:
+                watch = api.stream("etcdserverpb.Watch/Watch", (("hasleader", "true"),))
+                watch.send(create_request=dict(key=b"k"))
+                self.assertTrue(watch.read(NEW_LEADER_SECONDS).created)
+                cluster.start(*others)
+                cluster.wait_writable(others[0], b"k")
+                self.assertEqual(watch.read(NEW_LEADER_SECONDS).events[0].kv.key, b"k")
+                watch.cancel()
+
     def test_what_clients_had_with_a_member_outlives_its_sleep(self):
         """Watches, locks and leases stay, and what was asked meanwhile is answered."""
         with Cluster("pause-clients") as cluster:
