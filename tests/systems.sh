@@ -61,12 +61,22 @@ boot() {
     room=$1 seconds=$2
     shift 2
     # A systemd that is told to leave cgroups of version 1 would rather not start.
-    timeout -k 10 "$seconds" systemd-nspawn -q --register=no --keep-unit -D "$room" "$@" \
+    # Each container gets a cgroup of its own below ours, or their services would share cgroups.
+    # shellcheck disable=SC2016 # the shell inside expands them
+    sh -euc '
+        v2=$(sed -n "s/^0:://p" /proc/self/cgroup)
+        v1=$(sed -n "s/^[0-9]*:name=systemd://p" /proc/self/cgroup)
+        for ours in "/sys/fs/cgroup$v2" "/sys/fs/cgroup/unified$v2" "/sys/fs/cgroup/systemd$v1"; do
+            [ -e "$ours/cgroup.procs" ] || continue
+            mkdir -p "$ours/kvd-test-$$"
+            echo $$ >"$ours/kvd-test-$$/cgroup.procs"
+        done
+        exec "$@"' sh \
+        timeout -k 10 "$seconds" systemd-nspawn -q --register=no --keep-unit -D "$room" "$@" \
         -E SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 -b </dev/null
 }
 
 # What booted systems leave of cgroups; those in use stay.
 forget_cgroups() {
-    find /sys/fs/cgroup -depth -type d \( -path '*/payload*' -o -path '*/supervisor*' \) \
-        -exec rmdir {} \; 2>/dev/null || true
+    find /sys/fs/cgroup -depth -type d -path '*/kvd-test-*' -exec rmdir {} \; 2>/dev/null || true
 }

@@ -20,7 +20,7 @@ MANY = 12000
 SECONDS = 30
 # What the console itself asks for, or the browser says when a member is gone.
 HARMLESS = ("net::ERR_CONNECTION_REFUSED", "net::ERR_CONNECTION_RESET", "net::ERR_INCOMPLETE",
-            "net::ERR_EMPTY_RESPONSE")
+            "net::ERR_EMPTY_RESPONSE", "net::ERR_SOCKET_NOT_CONNECTED")
 
 fetches = unittest.skipUnless(os.environ.get("LONG"), "for make interop: fetches a browser")
 
