@@ -573,6 +573,10 @@ void kv_copy_end(struct kv *kv);
  * kv_open, but makes no file, and looks at what only the whole of a copy can show. */
 int kv_open_copy(struct kv **out, const struct kv_options *options, struct err *err);
 
+/* False if kv has a later revision, compaction or time than fresh, which is possible only
+ * after a divergence. Watches and scans cannot continue in such a state. */
+bool kv_can_replace(const struct kv *kv, const struct kv *fresh);
+
 /* kv goes on with the state of fresh, which must not be behind its own; both are idle and
  * not in a batch. Watches go on from the history of the new state, or end where that was
  * compacted (watch_pull tells); so do scans (kv_scan_step). The old state is in fresh

@@ -46,6 +46,13 @@ static void keep_counts(struct kv *kv, const struct kv *old)
     kv->members.changes += old->members.changes + 1;
 }
 
+bool kv_can_replace(const struct kv *kv, const struct kv *fresh)
+{
+    return fresh->meta.cluster_ms >= kv->meta.cluster_ms &&
+           fresh->meta.revision >= kv->meta.revision &&
+           fresh->meta.compact_revision >= kv->meta.compact_revision;
+}
+
 static void check_exchange(const struct kv *kv, const struct kv *fresh)
 {
     CHECK(!kv->in_batch && !fresh->in_batch);
@@ -54,9 +61,7 @@ static void check_exchange(const struct kv *kv, const struct kv *fresh)
     CHECK(!fresh->dead && fresh->watches.n == 0);
     CHECK(fresh->meta.applied_index >= kv->meta.applied_index);
     CHECK(fresh->meta.applied_term >= kv->meta.applied_term);
-    CHECK(fresh->meta.cluster_ms >= kv->meta.cluster_ms);
-    CHECK(fresh->meta.revision >= kv->meta.revision);
-    CHECK(fresh->meta.compact_revision >= kv->meta.compact_revision);
+    CHECK(kv_can_replace(kv, fresh));
 }
 
 void kv_replace(struct kv *kv, struct kv *fresh)

@@ -190,6 +190,23 @@ static void look_anew(struct node *node)
     node->env->ops->wake(node->env);
 }
 
+/* A state that diverged to a later revision cannot be replaced in a running member. The
+ * next start opens the snapshot, without watches or scans of the old state. */
+static int switch_files(struct node *node, const struct kv *fresh, unsigned number,
+                        const struct fetch_begin *of, const char *old_path,
+                        struct err *err)
+{
+    int rc = datadir_switch(&node->dir, number, of->index, of->term, err);
+
+    if (rc != 0 || kv_can_replace(node->kv, fresh)) {
+        return rc;
+    }
+    discard_keep_files(node->env->disk, old_path);
+    return err_set(err, ERR_STALE,
+                   "this member had diverged and was ahead of the majority's state, "
+                   "which it has now stored; start this member again to resume");
+}
+
 static void replace(struct node *node, const struct fetch_begin *of)
 {
     struct snapshot_install *snapshot_install = &node->snapshot_install;
@@ -200,7 +217,7 @@ static void replace(struct node *node, const struct fetch_begin *of)
         .index = of->index, .term = of->term, .cluster_ms = kv_cluster_ms(fresh)};
     struct err err;
 
-    if (datadir_switch(&node->dir, number, of->index, of->term, &err) != 0) {
+    if (switch_files(node, fresh, number, of, old_path, &err) != 0) {
         node->dead = true;
         env_fatal(node->env, err.text);
         kv_close(fresh);

@@ -52,7 +52,7 @@ static bool find_kept(void *owner, const char *name)
 
 /* The database first, so that its -wal is never missed beside it. What cannot be kept is
  * removed: this member serves again, and needs the room. */
-static void keep(struct disk *disk, const char *path)
+void discard_keep_files(struct disk *disk, const char *path)
 {
     static const char *const endings[] = {"", "-wal"};
     const char *name = strrchr(path, '/') + 1;
@@ -125,7 +125,7 @@ void discard(struct discards *discards, struct kv *kv, const char *path)
 
 void discard_but_keep(struct discards *discards, struct kv *kv, const char *path)
 {
-    submit(discards, kv, path, keep);
+    submit(discards, kv, path, discard_keep_files);
 }
 
 void discard_replaced(struct discards *discards, const char *dir)

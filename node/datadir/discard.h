@@ -32,4 +32,7 @@ bool discards_idle(const struct discards *discards);
 /* Removes a database and what SQLite keeps beside it, at once. */
 void discard_files(struct disk *disk, const char *path);
 
+/* Renames the files as discard_but_keep does, at once. */
+void discard_keep_files(struct disk *disk, const char *path);
+
 #endif

@@ -4,9 +4,11 @@
 import glob
 import json
 import os
+import pathlib
 import subprocess
 import unittest
 
+import kvctl
 import ports
 import report
 from cluster import eventually
@@ -56,6 +58,31 @@ class Reseed(unittest.TestCase):
         with Breakable("reseed-leader") as cluster:
             cluster.start_and_wait()
             self.check_reseed(cluster, cluster.leader())
+
+    def test_a_member_with_too_high_a_revision_exits_and_resumes_after_a_restart(self):
+        with Breakable("reseed-ahead") as cluster:
+            ahead = cluster.start_and_wait().followers()[0]
+            majority = [member for member in cluster.members if member is not ahead]
+            kvctl.must(cluster.members, "upgrade", "finish")
+            cluster.wait_writable(ahead)
+            cluster.wait_equal()
+            for member in majority:
+                cluster.arm(member, "apply-lose=error:EIO")
+                eventually("the failpoint is armed", lambda m=member: events(m, "failpoints"))
+
+            ahead.client.put(b"only-here", b"1", RESEED_SECONDS)
+
+            self.assertEqual(ahead.process.wait(RESEED_SECONDS), 1, ahead.log_tail())
+            self.assertIn("start this member again", ahead.log_tail())
+            for member in majority:
+                cluster.arm(member, "")
+            cluster.start(ahead)
+            cluster.wait_writable(ahead, b"again")
+            cluster.wait_equal()
+            self.assertIsNone(ahead.client.get(b"only-here"))
+            kept, = glob.glob(os.path.join(ahead.data_dir, "differs-*.db"))
+            stored = b"".join(pathlib.Path(path).read_bytes() for path in glob.glob(kept + "*"))
+            self.assertTrue(b"only-here" in stored)
 
 
 if __name__ == "__main__":
