@@ -145,9 +145,10 @@ static bool text_of(struct yaml_file *file, size_t option, const yaml_node_t *no
     return is_unset(option, node) || value_of(file, node, out);
 }
 
-/* List items are joined with commas, so the item "a,b" would admit the names a and b. */
-static bool splits_allowed_name(struct yaml_file *file, size_t option,
-                                const yaml_node_t *node)
+/* List items are joined with commas, so the item "a,b" would admit the names a and b, and
+ * a single empty item would admit every name. */
+static bool widens_allowed_names(struct yaml_file *file, size_t option,
+                                 const yaml_node_t *node)
 {
     if (node->type != YAML_SEQUENCE_NODE ||
         strstr(options_at(option)->flag, "-cert-allowed-") == NULL) {
@@ -158,7 +159,8 @@ static bool splits_allowed_name(struct yaml_file *file, size_t option,
         const yaml_node_t *item = yaml_document_get_node(&file->document, *id);
 
         if (item->type == YAML_SCALAR_NODE &&
-            strchr((const char *)item->data.scalar.value, ',') != NULL) {
+            (is_null(item) ||
+             strchr((const char *)item->data.scalar.value, ',') != NULL)) {
             return true;
         }
     }
@@ -175,8 +177,9 @@ static void put_value(struct yaml_file *file, size_t option, const yaml_node_t *
         if (!file->merging) {
             fault(file, key, name, "is set more than once");
         }
-    } else if (splits_allowed_name(file, option, value)) {
-        fault(file, value, name, "must not list a name that contains a comma");
+    } else if (widens_allowed_names(file, option, value)) {
+        fault(file, value, name,
+              "must not list a name that is empty or contains a comma");
     } else if (!text_of(file, option, value, &text)) {
         fault(file, value, name, "must be a string or a list of strings");
     } else if (buf_len(&text) > 0) {

@@ -261,13 +261,15 @@ class Rejected(unittest.TestCase):
             self.assertNotEqual(done.returncode, 0, options)
             self.assertIn(reason, done.stderr, options)
 
-    def test_a_listed_name_is_not_split_at_a_comma(self):
-        with tempfile.NamedTemporaryFile("w", encoding="ascii") as file:
-            file.write('client-transport-security: {allowed-cn: ["example,admin"]}\n')
-            file.flush()
-            done = run(SERVER, "--check-config", "--config-file", file.name)
-        self.assertNotEqual(done.returncode, 0)
-        self.assertIn("contains a comma", done.stderr)
+    def test_a_list_in_a_file_admits_only_the_listed_names(self):
+        for key in ("allowed-cn", "allowed-hostname"):
+            for names in ('["example,admin"]', '[""]', "[~]", "\n  -"):
+                with tempfile.NamedTemporaryFile("w", encoding="ascii") as file:
+                    file.write("client-transport-security:\n  %s: %s\n" % (key, names))
+                    file.flush()
+                    done = run(SERVER, "--check-config", "--config-file", file.name)
+                self.assertNotEqual(done.returncode, 0, names)
+                self.assertIn("is empty or contains a comma", done.stderr)
 
 
 if __name__ == "__main__":
