@@ -10,7 +10,6 @@
 #include <openssl/pem.h>
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -19,15 +18,16 @@
 
 #include "base/address.h"
 #include "base/check.h"
+#include "base/disk_posix.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "node/datadir/atomic_file.h"
+#include "node/datadir/datadir.h"
 #include "node/tls/tls_cert.h"
 
 #define BACKDATE_S 3600 /* for clients whose clocks are behind */
 #define YEAR_DAYS  365
 #define FILE_MODE  0600
-#define DIR_MODE   0700
-#define DIR_LEVELS 2 /* fixtures/client or fixtures/peer */
 
 /* ---- files ---- */
 
@@ -50,44 +50,27 @@ static int open_existing(const char *path, BIO **out, struct err *err)
     return 0;
 }
 
-/* Creates the last levels of directories above the file. */
-static int make_directories(const char *path, int levels, struct err *err)
-{
-    char *directory = mem_printf("%.*s", (int)(strrchr(path, '/') - path), path);
-    int rc = levels > 1 ? make_directories(directory, levels - 1, err) : 0;
-
-    if (rc == 0 && mkdir(directory, DIR_MODE) != 0 && errno != EEXIST) {
-        rc = file_failed("create directory", directory, err);
-    }
-    free(directory);
-    return rc;
-}
-
 /* Writes the certificate, or the key if cert is NULL. */
 static int replace_file(const char *path, const X509 *cert, const EVP_PKEY *key,
                         struct err *err)
 {
-    char *temporary = mem_printf("%s.tmp", path);
-    BIO *bio = NULL;
-    bool written = false;
-    int rc = 0;
-    int fd;
+    const char *slash = strrchr(path, '/');
+    char *directory = mem_printf("%.*s", (int)(slash - path), path);
+    BIO *pem = BIO_new(BIO_s_secmem());
+    char *text;
+    int rc = datadir_make(disk_posix(), directory, err);
 
-    unlink(temporary);
-    fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
-    if (fd >= 0) {
-        bio = BIO_new_fd(fd, BIO_CLOSE);
-        CHECK(bio != NULL);
-        written = cert != NULL ? PEM_write_bio_X509(bio, cert) == 1
-                               : PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL,
-                                                          NULL) == 1;
+    CHECK(pem != NULL);
+    CHECK((cert != NULL
+               ? PEM_write_bio_X509(pem, cert)
+               : PEM_write_bio_PrivateKey(pem, key, NULL, NULL, 0, NULL, NULL)) == 1);
+    CHECK(BIO_write(pem, "", 1) == 1);
+    BIO_get_mem_data(pem, &text);
+    if (rc == 0) {
+        rc = atomic_file_replace(disk_posix(), directory, slash + 1, text, err);
     }
-    if (!written || fsync(fd) != 0 || rename(temporary, path) != 0) {
-        rc = file_failed("write", path, err);
-        unlink(temporary);
-    }
-    BIO_free(bio);
-    free(temporary);
+    BIO_free(pem);
+    free(directory);
     return rc;
 }
 
@@ -283,10 +266,7 @@ int tls_self_signed_update(const struct config *config, enum net_security side,
     if (!tls->self_signed) {
         return 0;
     }
-    rc = make_directories(tls->key_file, DIR_LEVELS, &why);
-    if (rc == 0) {
-        rc = update_key(tls->key_file, &key, &why);
-    }
+    rc = update_key(tls->key_file, &key, &why);
     if (rc == 0) {
         rc = update_cert(config, side, tls->cert_file, key, &why);
     }
