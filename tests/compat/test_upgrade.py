@@ -112,6 +112,28 @@ class Upgrade(unittest.TestCase):
         self.finish(cluster, ())
         self.replicate(cluster, cluster.members[0], (10 << 20) - 100)
 
+    def test_a_peer_socket_waits_until_the_upgrade_is_finished(self):
+        cluster = self.enterContext(VersionedCluster("upgrade-socket", server=OLD))
+        upgraded = cluster.start_and_wait().members[0]
+        cluster.wait_writable(upgraded)
+
+        def add():
+            return subprocess.run(
+                [os.path.join(ROOT, "build/kvctl"), "--endpoints", upgraded.endpoint, "member",
+                 "add", "m4", "--learner", "--peer-urls", "unix://m4:2380"],
+                capture_output=True, text=True, timeout=30, check=False)
+
+        for member in cluster.members:
+            self.stop(member)
+            member.client.close()
+            member.server = SERVER
+            cluster.start(member)
+            cluster.wait_ready(member)
+            member.client.connect()
+            self.assertIn("member URLs are invalid", add().stderr)
+        self.finish(cluster, ())
+        eventually("the learner is added", lambda: add().returncode == 0)
+
     def replicate(self, cluster, through, size):
         key = b"%s/%d" % (through.name.encode(), size)
         eventually("%d bytes are accepted" % size,
