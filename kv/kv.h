@@ -574,7 +574,7 @@ void kv_copy_end(struct kv *kv);
 int kv_open_copy(struct kv **out, const struct kv_options *options, struct err *err);
 
 /* False if kv has a later revision, compaction or time than fresh, which is possible only
- * after a divergence. Watches and scans cannot continue in such a state. */
+ * after a divergence. Scans could not continue in fresh. */
 bool kv_can_replace(const struct kv *kv, const struct kv *fresh);
 
 /* kv goes on with the state of fresh, which must not be behind its own; both are idle and

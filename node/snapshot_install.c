@@ -190,8 +190,8 @@ static void look_anew(struct node *node)
     node->env->ops->wake(node->env);
 }
 
-/* A state that diverged to a later revision cannot be replaced in a running member. The
- * next start opens the snapshot, without watches or scans of the old state. */
+/* A state that diverged to a later revision cannot be replaced in a running member: scans
+ * and waiting calls hold its revisions. The next start opens the snapshot. */
 static int switch_files(struct node *node, const struct kv *fresh, unsigned number,
                         const struct fetch_begin *of, const char *old_path,
                         struct err *err)

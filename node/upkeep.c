@@ -53,11 +53,13 @@ static void on_durable(void *owner, uint64_t applied)
     raftlog_durable(node->log, applied);
 }
 
+/* A diverged database is kept for diagnosis, so it must hold every applied entry. */
 static void make_durable(struct node *node)
 {
     struct upkeep *upkeep = &node->upkeep;
     uint64_t entries = kv_applied_index(node->kv) - upkeep->durable_index;
     bool due = entries >= node->config->snapshot_count ||
+               (entries > 0 && reseed_wants_state(&node->reseed)) ||
                (entries > 0 &&
                 node->status.log_bytes > upkeep->durable_log_bytes + LIMIT_SEGMENT_BYTES);
 

@@ -82,6 +82,7 @@ void discard_keep_files(struct disk *disk, const char *path)
         free(to);
     }
     discard_files(disk, path);
+    disk->ops->sync_dir(disk, dir);
     free(dir);
 }
 

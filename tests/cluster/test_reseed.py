@@ -1,10 +1,11 @@
 #!/usr/bin/python3
 """A member that loses an entry takes over the state of the others, while clients write."""
 
+import contextlib
 import glob
 import json
 import os
-import pathlib
+import sqlite3
 import subprocess
 import unittest
 
@@ -23,6 +24,15 @@ def events(member, name):
     lines = [json.loads(line) for line in member.log_text().splitlines()
              if '"event":"%s"' % name in line]
     return lines
+
+
+def kept_index(member):
+    """The last entry that the member's diverged database has applied."""
+    eventually("the old files are renamed",
+               lambda: len(glob.glob(os.path.join(member.data_dir, "state-*.db-wal"))) == 1)
+    kept, = glob.glob(os.path.join(member.data_dir, "differs-*.db"))
+    with contextlib.closing(sqlite3.connect(kept)) as database:
+        return database.execute("SELECT applied_index FROM meta").fetchone()[0]
 
 
 class Reseed(unittest.TestCase):
@@ -44,6 +54,7 @@ class Reseed(unittest.TestCase):
         self.assertRegex(told[0]["first_revisions"], r"^\d+")
         eventually("its own is kept",
                    lambda: len(glob.glob(os.path.join(bad.data_dir, "differs-*.db"))) == 1)
+        self.assertGreaterEqual(kept_index(bad), told[0]["index"])
         compared = subprocess.run(
             [KVCTL, "--endpoints", bad.endpoint, "endpoint", "hashkv", "--cluster"],
             capture_output=True, text=True, timeout=60, check=False)
@@ -80,9 +91,7 @@ class Reseed(unittest.TestCase):
             cluster.wait_writable(ahead, b"again")
             cluster.wait_equal()
             self.assertIsNone(ahead.client.get(b"only-here"))
-            kept, = glob.glob(os.path.join(ahead.data_dir, "differs-*.db"))
-            stored = b"".join(pathlib.Path(path).read_bytes() for path in glob.glob(kept + "*"))
-            self.assertTrue(b"only-here" in stored)
+            self.assertGreaterEqual(kept_index(ahead), events(ahead, "state-outvoted")[0]["index"])
 
 
 if __name__ == "__main__":
