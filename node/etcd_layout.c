@@ -3,7 +3,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/disk_posix.h"
 #include "base/mem.h"
+#include "node/datadir/contents.h"
 
 bool etcd_layout_has(const char *dir, const char *name)
 {
@@ -14,25 +16,17 @@ bool etcd_layout_has(const char *dir, const char *name)
     return found;
 }
 
-/* Also true of a damaged or unfinished one, which must not be mistaken for empty. */
 static bool is_data_dir(const char *dir)
 {
-    static const char *const names[] = {"IDENTITY", "CURRENT", "RESTORING",
-                                        "RETIRED",  "STARTS",  "vote"};
-
-    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-        if (etcd_layout_has(dir, names[i])) {
-            return true;
-        }
-    }
-    return false;
+    return contents_has_member(disk_posix(), dir);
 }
 
 char *etcd_layout_default(const char *name)
 {
     char *etcd = mem_printf("%s.etcd", name);
     char *kvd = mem_printf("%s.kvd", name);
-    bool keeps_kvd = access(etcd, F_OK) != 0 && is_data_dir(kvd);
+    bool keeps_kvd =
+        is_data_dir(kvd) && !is_data_dir(etcd) && !etcd_layout_has(etcd, "member");
 
     free(keeps_kvd ? etcd : kvd);
     return keeps_kvd ? kvd : etcd;

@@ -10,8 +10,8 @@
 
 #include "base/err.h"
 
-/* The default of --data-dir: NAME.etcd, or NAME.kvd if only that exists. The caller frees
- * it. */
+/* The default of --data-dir: NAME.etcd, or NAME.kvd if only that holds data. The caller
+ * frees it. */
 char *etcd_layout_default(const char *name);
 
 /* Sets *out, which the caller frees, to the data directory for --data-dir DIR, or for the

@@ -30,6 +30,10 @@ static const char *const databases[] = {DATADIR_COPY, (DATADIR_COPY "-backup"),
 /* Each is followed by a number and ".db". */
 static const char *const numbered_databases[] = {"state-", "damaged-", "differs-"};
 
+/* Unlike "log" or "NOTES", these are unlikely to belong to another program. */
+static const char *const distinctive[] = {"COMMITTED", "CURRENT", "IDENTITY", "RESTORING",
+                                          "RETIRED",   "STARTS",  "vote"};
+
 /* What an interrupted first start leaves. */
 static const char *const leftovers[] = {"LOCK", "IDENTITY.tmp", "MEMBERS", "MEMBERS.tmp"};
 
@@ -45,17 +49,22 @@ struct census {
     char other[NAME_MAX + 1];
 };
 
+static bool is_among(const char *name, const char *const *names, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (strcmp(name, names[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The files of one database. An operator's state-1.db.bak is not among them. */
 static bool is_database_ending(const char *ending)
 {
     static const char *const endings[] = {"", "-wal", "-shm", "-journal", "-damaged"};
 
-    for (size_t i = 0; i < ARRAY_LEN(endings); i++) {
-        if (strcmp(ending, endings[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return is_among(ending, endings, ARRAY_LEN(endings));
 }
 
 /* What follows the prefix, or NULL. */
@@ -98,14 +107,21 @@ bool contents_is_own(const char *name)
     return is_database(name);
 }
 
-static bool is_leftover(const char *name)
+static bool find_distinctive(void *owner, const char *name)
 {
-    for (size_t i = 0; i < ARRAY_LEN(leftovers); i++) {
-        if (strcmp(name, leftovers[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
+    bool *found = owner;
+
+    *found = *found || is_among(name, distinctive, ARRAY_LEN(distinctive)) ||
+             is_database(name);
+    return !*found;
+}
+
+bool contents_has_member(struct disk *disk, const char *dir)
+{
+    bool found = false;
+
+    disk->ops->list(disk, dir, find_distinctive, &found);
+    return found;
 }
 
 static bool is_other(const char *name)
@@ -147,7 +163,8 @@ static bool count_name(void *owner, const char *name)
 
     if (is_etcd(name)) {
         snprintf(census->etcd, sizeof(census->etcd), "%s", name);
-    } else if (contents_is_own(name) && !is_leftover(name)) {
+    } else if (contents_is_own(name) &&
+               !is_among(name, leftovers, ARRAY_LEN(leftovers))) {
         snprintf(census->own, sizeof(census->own), "%s", name);
     } else if (is_other(name) && may_hold_member(census, name)) {
         snprintf(census->nested, sizeof(census->nested), "%s", name);

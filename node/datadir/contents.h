@@ -11,6 +11,9 @@
 /* Whether a member stores its data under this name. */
 bool contents_is_own(const char *name);
 
+/* Whether this is a member's data directory, even a damaged or unfinished one. */
+bool contents_has_member(struct disk *disk, const char *dir);
+
 /* The directory has no IDENTITY. ERR_INVALID if a new member there would hide data:
  * etcd's, part of a kvd member's, or either in a subdirectory. */
 int contents_judge_new(struct disk *disk, const char *dir, struct err *err);

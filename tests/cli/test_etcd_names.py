@@ -278,6 +278,32 @@ class Restore(unittest.TestCase):
             os.mkdir(os.path.join(member.data_dir, "member", "wal"))
             self.assertIn("contains etcd data", refused_start(members, member))
 
+    def test_a_damaged_directory_is_not_taken_for_an_empty_one(self):
+        with Cluster("etcd-names-damaged", 1) as members:
+            member = members.start_and_wait().members[0]
+            member.terminate()
+            for name in "IDENTITY", "CURRENT", "STARTS", "vote":
+                os.remove(os.path.join(member.data_dir, name))
+
+            self.assertIn("no IDENTITY", refused_start(members, member, ETCD))
+
+    def test_an_empty_default_directory_does_not_hide_the_default_of_kvd(self):
+        with Cluster("etcd-names-default", 1) as members:
+            member = members.members[0]
+            member.wrapper = ["env", "--chdir", members.folder]
+            options = members.options_of(member)
+            del options["--data-dir"]
+            member.start(options)
+            members.wait_writable(member, b"kept")
+            member.terminate()
+            os.mkdir(os.path.join(members.folder, "m1.etcd"))
+
+            member.server = ETCD
+            member.start(options)
+
+            members.wait_writable(member)
+            self.assertTrue(member.client.get(b"kept"))
+
 
 class AutoTls(unittest.TestCase):
     def test_certificates_are_where_etcd_keeps_them(self):
