@@ -60,6 +60,11 @@ static int choose_endpoints(struct session *session,
     *out = (struct endpoints){
         .list = arena_alloc(&session->arena, LIMIT_ENDPOINTS * sizeof(struct endpoint))};
     for (size_t m = 0; m < res->n_members; m++) {
+        if (res->members[m]->n_clienturls == 0) {
+            fprintf(stderr,
+                    "warning: skipping member %" PRIx64 ", which has not started\n",
+                    res->members[m]->id);
+        }
         for (size_t u = 0; u < res->members[m]->n_clienturls; u++) {
             if (out->n == LIMIT_ENDPOINTS) {
                 return err_set(err, ERR_TOO_BIG,

@@ -34,6 +34,9 @@ static const struct {
     [FINDING_MEMBER] =
         {"member-unreachable",
          "Check that the member is running, then check its server log and any firewall."},
+    [FINDING_UNSTARTED] =
+        {"member-unstarted",
+         "Start the member and check its server log, or run kvctl member remove."},
     [FINDING_APART] =
         {"members-apart",
          "Members must be able to reach each other's peer URLs: check the network and "

@@ -311,6 +311,24 @@ static void judge_peers(const struct judging *judging, const struct source *sour
     }
 }
 
+/* Such a member advertises no client URL, so it is not among the sources. */
+static void judge_unstarted(const struct judging *judging)
+{
+    const Etcdserverpb__MemberListResponse *list = judging->sources->members;
+
+    for (size_t i = 0; list != NULL && i < list->n_members; i++) {
+        const Etcdserverpb__Member *member = list->members[i];
+
+        if (member->name[0] == '\0' && !answers(judging->sources, member->id)) {
+            findings_add(
+                judging->out, FINDING_UNSTARTED,
+                mem_printf("member %" PRIx64 " (%s) has never joined the cluster",
+                           member->id,
+                           member->n_peerurls > 0 ? member->peerurls[0] : "no peer URL"));
+        }
+    }
+}
+
 static int compare_clocks(const void *a, const void *b)
 {
     int64_t x = *(const int64_t *)a;
@@ -560,6 +578,7 @@ void checkup_judge(const struct sources *sources, int64_t now_ms, struct finding
     for (size_t i = 0; i < sources->n; i++) {
         judge_source(&judging, &sources->items[i]);
     }
+    judge_unstarted(&judging);
     judge_clocks(&judging);
     judge_backups(&judging);
     judge_versions(&judging);
