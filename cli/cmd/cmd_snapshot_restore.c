@@ -212,12 +212,12 @@ static void report_member(const struct options *options,
     if (options->restore.bump == NO_BUMP) {
         fprintf(stderr, "The revision advances when the cluster starts.\n");
     } else {
-        fprintf(
-            stderr,
-            "Revisions continue from %" PRId64 "\n"
-            "Fencing tokens repeat if the lost cluster, or an earlier restore, passed "
-            "that revision. Omit --bump-revision to rule that out.\n",
-            result->revision);
+        fprintf(stderr,
+                "Revisions continue from %" PRId64 "\n"
+                "Fencing tokens repeat if the original cluster, or an earlier restore, "
+                "passed that revision. If unsure, restore every member without "
+                "--bump-revision.\n",
+                result->revision);
     }
 }
 

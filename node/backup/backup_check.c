@@ -74,8 +74,10 @@ static int check_start(const char *path, const uint8_t start[32], struct err *er
     }
     return memcmp(start, sqlite, sizeof(sqlite)) == 0
                ? 0
-               : err_set(err, ERR_INVALID,
-                         "%s is not a kvd backup (detected at offset 0)", path);
+               : err_set(
+                     err, ERR_INVALID,
+                     "%s is not a kvd backup or an etcd snapshot (detected at offset 0)",
+                     path);
 }
 
 /* Its end is not there, or is not what was written. */

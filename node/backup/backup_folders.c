@@ -110,7 +110,11 @@ int backup_folders_read(struct backup_folder **out, size_t *n, const char *path,
     }
     *out = list.items;
     *n = list.n;
-    return *n > 0 ? 0 : err_set(err, ERR_NOT_FOUND, "%s contains no kvd backup", path);
+    return *n > 0 ? 0
+                  : err_set(err, ERR_NOT_FOUND,
+                            "%s contains no kvd backup; to restore etcd's data, specify "
+                            "a snapshot file",
+                            path);
 }
 
 void backup_folders_close(struct backup_folder *folders, size_t n)

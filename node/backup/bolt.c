@@ -140,7 +140,7 @@ int bolt_read_meta(struct bolt *out, int fd, uint64_t size, struct err *err)
     if (newest.n_pages > size / newest.page_size) {
         return err_set(err, ERR_INVALID,
                        "truncated at offset %" PRIu64 ": the database has %" PRIu64
-                       " pages of %" PRIu32 " bytes",
+                       " pages of %" PRIu32 " bytes; use another copy",
                        size, newest.n_pages, newest.page_size);
     }
     *out = newest;

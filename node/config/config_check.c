@@ -298,6 +298,14 @@ int config_check_cluster(const struct config *config, struct err *err)
     if (self == NULL && config_deployment_is_extra_member(config)) {
         return 0;
     }
+    for (size_t i = 0; self == NULL && i < config->n_peers; i++) {
+        if (same_urls(&config->peers[i].urls, &config->advertise_peer)) {
+            return err_set(err, ERR_INVALID,
+                           "--initial-cluster: this member's --name=%s is missing, and "
+                           "its peer URL belongs to %s; did you mean --name=%s?",
+                           config->name, config->peers[i].name, config->peers[i].name);
+        }
+    }
     if (self == NULL) {
         return err_set(err, ERR_INVALID,
                        "--initial-cluster: this member's --name=%s is missing; add "

@@ -46,7 +46,8 @@ int join_begin(struct join *join, const struct config *config, struct env *env,
         return err_set(
             err, ERR_INVALID,
             "%s has no data, and --initial-cluster lists no other member to join "
-            "through; specify a running member, as in --initial-cluster=NAME=URL%s",
+            "through; correct --data-dir, or specify a running member, as in "
+            "--initial-cluster=NAME=URL%s",
             config->data_dir,
             replaces ? ""
                      : ", or start a new cluster with "

@@ -185,7 +185,8 @@ int hello_judge(const struct hello_self *self, const Kvd__Peer__Hello *hello,
             "member %016" PRIx64 " belongs to cluster %016" PRIx64 ", member %016" PRIx64
             " to cluster %016" PRIx64
             "; members that bootstrap a cluster together need the same --initial-cluster "
-            "and --initial-cluster-token; a member that joins later needs an empty data "
+            "and --initial-cluster-token, and restored members also the same backup and "
+            "--bump-revision; a member that joins later needs an empty data "
             "directory and --initial-cluster-state=existing",
             hello->from, hello->cluster_id, m->self, m->cluster_id);
     }

@@ -231,13 +231,14 @@ int roster_recall(struct membership *out, const struct identity *id,
 {
     struct membership m = {0};
     int rc = load(&m, disk, config->data_dir, err);
+    bool damaged = rc == ERR_CORRUPT;
 
-    if (rc == ERR_CORRUPT) {
+    if (damaged) {
         log_warn("members-damaged", "the MEMBERS file is damaged; recreating it",
                  LOG_TEXT("damage", err->text));
         membership_close(&m);
     }
-    if (rc == ERR_CORRUPT || (rc == ERR_NOT_FOUND && is_founder(id))) {
+    if (damaged || (rc == ERR_NOT_FOUND && is_founder(id))) {
         membership_add(&m, id->member_id, config->name, &config->advertise_peer);
         rc = 0;
     } else if (rc == ERR_NOT_FOUND) {
@@ -253,6 +254,13 @@ int roster_recall(struct membership *out, const struct identity *id,
     if (rc != 0) {
         membership_close(&m);
         return rc;
+    }
+    if (!damaged && m.n == 1 && config->n_peers > 1) {
+        log_warn("initial-cluster-ignored",
+                 "the data directory belongs to a single-member cluster, but "
+                 "--initial-cluster lists several members; to restore those as one "
+                 "cluster, pass the same list to every snapshot restore",
+                 LOG_TEXT("data_dir", config->data_dir));
     }
     *out = m;
     return 0;

@@ -460,6 +460,39 @@ class Files(Case):
 
         self.assertEqual(len(set(found)), 4, found)
 
+    def restore_with(self, cluster, member, *options):
+        must(KVCTL, "snapshot", "restore", self.file, "--data-dir", member.data_dir, "--name",
+             member.name, "--initial-advertise-peer-urls", member.peer_url, *options)
+        cluster.start(member)
+
+    def test_a_member_that_was_restored_with_another_bump_is_reported(self):
+        self.write(four_keys().snapshot())
+        cluster = self.cluster("bump", 3, SERVER)
+        first, second, odd = cluster.members
+        for member, bump in (first, "0"), (second, "0"), (odd, "1"):
+            self.restore_with(cluster, member, "--bump-revision", bump,
+                              "--initial-cluster", cluster.initial_cluster())
+        client = KVCTL, "--endpoints", first.endpoint
+        eventually("two members have started",
+                   lambda: must(*client, "member", "list").stdout.count(", started") == 2)
+
+        eventually("the log names the cause", lambda: "and --bump-revision" in odd.log_text())
+        doctor = run(*client, "doctor")
+        self.assertEqual(doctor.returncode, 1)
+        self.assertIn("(%s) has never joined" % odd.peer_url, " ".join(doctor.stdout.split()))
+        self.assertIn("which has not started",
+                      run(*client, "endpoint", "health", "--cluster").stderr)
+        self.assertNotIn('"initial-cluster-ignored"', first.log_text())
+
+    def test_a_member_that_was_restored_without_the_member_list_warns(self):
+        self.write(four_keys().snapshot())
+        cluster = self.cluster("alone", 3, SERVER)
+        member = cluster.members[0]
+
+        self.restore_with(cluster, member)
+
+        eventually("it warns", lambda: '"initial-cluster-ignored"' in member.log_text())
+
     def test_options(self):
         self.write(four_keys().snapshot())
         restore = KVCTL, "snapshot", "restore", "--data-dir", self.target

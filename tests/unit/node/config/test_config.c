@@ -313,6 +313,8 @@ Test(config, cluster_is_checked)
 {
     refused_at_first_start("--name c --initial-cluster=a=http://127.0.0.1:1", "--name=c",
                            "add c=http://127.0.0.1:2380");
+    refused_at_first_start("--name c --initial-cluster=a=http://127.0.0.1:2380",
+                           "--name=c", "did you mean --name=a?");
     refused_at_first_start("--name a --initial-cluster=a=http://127.0.0.1:1",
                            "a=http://127.0.0.1:1", "--initial-advertise-peer-urls");
     refused("--initial-cluster=default=http://127.0.0.1:2380,b=http://127.0.0.1:2380",
