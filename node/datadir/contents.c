@@ -112,7 +112,7 @@ static bool find_distinctive(void *owner, const char *name)
     bool *found = owner;
 
     *found = *found || is_among(name, distinctive, ARRAY_LEN(distinctive)) ||
-             is_database(name);
+             (after(name, "state-") != NULL && is_database(name));
     return !*found;
 }
 
