@@ -267,16 +267,19 @@ static void a_watch_tells_what_was_asked_for(void)
     struct kvd_watch_options options = {
         .start_revision = revision, .prev_kv = true, .no_puts = true};
     const struct kvd_news *news;
+    struct kvd_result *deleted;
     struct kvd_watch *watch;
 
     EXPECT(kvd_watch_open(client, kvd_prefix("watch/"), &options, &watch, &err) == 0);
     put("watch/b", "2");
-    EXPECT(delete (kvd_key("watch/a")) == 1);
+    EXPECT(kvd_delete(client, kvd_key("watch/a"), NULL, &deleted, &err) == 0);
+    EXPECT(deleted->count == 1);
     EXPECT(kvd_watch_next(watch, INT64_MAX, &news, &err) == 0);
     EXPECT(news->kind == KVD_NEWS_EVENTS && news->n_events == 1);
     EXPECT(news->events[0].deleted && same(news->events[0].kv.key, "watch/a"));
     EXPECT(news->events[0].prev != NULL && same(news->events[0].prev->value, "1"));
-    EXPECT(kvd_watch_revision(watch) == revision + 2);
+    EXPECT(kvd_watch_revision(watch) == deleted->revision);
+    kvd_result_free(deleted);
     EXPECT_FAILURE(KVD_TIMEOUT, kvd_watch_next(watch, 0, &news, &err));
     kvd_watch_close(watch);
 }
