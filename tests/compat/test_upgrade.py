@@ -14,7 +14,7 @@ import subprocess
 import time
 import unittest
 
-from versions import VersionedCluster  # puts the modules of other folders within reach
+from versions import FIRST_RELEASE, VersionedCluster  # also extends the module path
 import report
 from client import Refused
 from cluster import ROOT, SERVER, eventually
@@ -116,6 +116,7 @@ class Upgrade(unittest.TestCase):
         cluster = self.enterContext(VersionedCluster("upgrade-socket", server=OLD))
         upgraded = cluster.start_and_wait().members[0]
         cluster.wait_writable(upgraded)
+        reason = "members cannot change" if FIRST_RELEASE in RELEASED else "URLs are invalid"
 
         def add():
             return subprocess.run(
@@ -130,7 +131,7 @@ class Upgrade(unittest.TestCase):
             cluster.start(member)
             cluster.wait_ready(member)
             member.client.connect()
-            self.assertIn("member URLs are invalid", add().stderr)
+            self.assertIn(reason, add().stderr)
         self.finish(cluster, ())
         eventually("the learner is added", lambda: add().returncode == 0)
 
