@@ -83,6 +83,7 @@ struct range_scan {
     Mvccpb__KeyValue **kvs;  /* of the response, made from the matches */
     Mvccpb__KeyValue *pairs; /* to which kvs point, if fetched out of order */
     size_t n_kvs;
+    struct scan_page page; /* for the next step */
 };
 
 /* ---- matches ---- */
@@ -515,11 +516,11 @@ static bool fetch(struct range_scan *scan, struct scan_page *page)
             scan->n_ordered += WINDOW;
         }
         prefetch_matches(scan);
-        page->walk--;
         if (!fetch_pair(scan, place_of(scan, scan->n_kvs), page)) {
             ask_ahead(scan, scan->n_kvs);
             return false;
         }
+        page->walk--;
     }
     scan->phase = SCAN_FINISHED;
     return true;
@@ -538,7 +539,7 @@ static bool run_page(struct range_scan *scan, struct scan_page *page)
         if (phases[scan->phase](scan, page)) {
             continue;
         }
-        if (scan->part && scan->n_kvs > 0) {
+        if (scan->part && scan->n_kvs > 0 && !scan_page_has_room(page)) {
             return true;
         }
         keep_names(scan);
@@ -547,15 +548,18 @@ static bool run_page(struct range_scan *scan, struct scan_page *page)
     return true;
 }
 
-/* The same, without waiting for the disk. */
+/* The same, without waiting for the disk. A part resumes its page after a deferred read,
+ * so that its size does not depend on timing. */
 static bool run_short_page(struct range_scan *scan)
 {
-    struct scan_page page = SCAN_PAGE;
     bool ends;
 
     cold_begin(scan->base.kv);
-    ends = run_page(scan, &page);
+    ends = run_page(scan, &scan->page);
     scan->base.awaits = cold_end(scan->base.kv);
+    if (!scan->part || scan->base.awaits == 0) {
+        scan->page = SCAN_PAGE;
+    }
     return ends;
 }
 
@@ -576,6 +580,7 @@ static struct range_scan scan_begin(struct kv *kv, const Etcdserverpb__RangeRequ
         .header_rev = view,
         .phase = req->count_only ? SCAN_COUNT : SCAN_WALK,
         .sorted = !by_key || descends,
+        .page = SCAN_PAGE,
     };
 
     /* A target without an order: etcd cuts in key order before it sorts what is left,

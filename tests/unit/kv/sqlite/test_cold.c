@@ -97,6 +97,33 @@ Test(cold, range_waits_in_the_background)
     cr_expect_lt(n_waits, N_KEYS / 30, "rows are asked for together: %d waits", n_waits);
 }
 
+/* A slow disk, or a busy processor that looks like one, must not move chunk boundaries.
+ */
+Test(cold, part_ends_only_at_its_limit_or_a_full_page)
+{
+    static const int limits[] = {10, 40, 130, N_KEYS};
+
+    for (size_t i = 0; i < ARRAY_LEN(limits); i++) {
+        Etcdserverpb__RangeRequest *req = range_new(&fx, "k", "l");
+        Etcdserverpb__RangeResponse *response = NULL;
+        struct kv_scan *scan = NULL;
+        size_t bytes = 0;
+        int expected = 0;
+
+        while (expected < limits[i] && bytes < LIMIT_RANGE_BYTES) {
+            bytes += value_bytes(expected++);
+        }
+        req->limit = limits[i];
+        cr_assert_eq(kv_range_part(fx.kv, req, &fx.arena, &response, &scan), API_OK);
+        if (scan != NULL) {
+            finish(scan, (ProtobufCMessage **)&response);
+        }
+        cr_expect_eq(response->n_kvs, (size_t)expected, "limit %d: %zu keys, not %d",
+                     limits[i], response->n_kvs, expected);
+        cr_expect(response->more);
+    }
+}
+
 Test(cold, range_by_value_counts_each_key_once)
 {
     Etcdserverpb__RangeRequest *req = range_new(&fx, "k", "l");
