@@ -4,9 +4,9 @@
  * is compacted away meanwhile. */
 #include "cli/pages.h"
 
-#include "api/status.h"
 #include "base/limits.h"
 #include "base/minmax.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/key_range.h"
 
 #define PAGE_KEYS_FIRST 64
@@ -79,9 +79,8 @@ static void adapt_size(struct pages *pages)
 static bool is_too_large(int rc, const struct err *err)
 {
     return rc == ERR_TOO_BIG ||
-           (rc == ERR_REFUSED &&
-            (strstr(err->text, api_status_text(API_RESPONSE_TOO_LARGE)) != NULL ||
-             strstr(err->text, api_status_text(API_RESPONSE_OVER_LIMIT)) != NULL));
+           (rc == ERR_REFUSED && (refusal_in(err->text) == REFUSAL_RESPONSE_TOO_LARGE ||
+                                  refusal_in(err->text) == REFUSAL_RESPONSE_OVER_LIMIT));
 }
 
 static int ask(struct pages *pages, Etcdserverpb__RangeResponse **res, struct err *err)

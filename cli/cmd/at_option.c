@@ -1,10 +1,8 @@
 #include "cli/cmd/at_option.h"
 
-#include <string.h>
-
-#include "api/status.h"
 #include "cli/cmd/moment.h"
 #include "cli/command.h"
+#include "cli/lib/refusal.h"
 #include "cli/need_kvd.h"
 #include "history.pb-c.h"
 
@@ -31,7 +29,7 @@ enum exit_code at_option_take(struct session *session, const char *at, int64_t *
         *rev = reply->revision;
     } else if (rc == ERR_REFUSED) {
         rc = need_kvd(session, "--at", err);
-        if (strstr(err->text, api_status_text(API_COMPACTED)) != NULL) {
+        if (refusal_in(err->text) == REFUSAL_COMPACTED) {
             err_set(err, rc,
                     "--at %s: the retained history does not reach back to that time", at);
         }

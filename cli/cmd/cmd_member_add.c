@@ -7,9 +7,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "api/status.h"
 #include "cli/cmd/member.h"
 #include "cli/command.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "cli/print/print_etcd.h"
 
@@ -201,11 +201,6 @@ static int await_start(struct session *session, uint64_t id, struct err *err)
     }
 }
 
-static bool is_status(const struct err *err, enum api_status status)
-{
-    return strstr(err->text, api_status_text(status)) != NULL;
-}
-
 /* The leader refuses until the learner has caught up. If an interrupted run left the
  * promotion pending, the server waits for it; "not a learner" means that it is done. */
 static int await_promotion(struct session *session, uint64_t id, struct err *err)
@@ -218,8 +213,9 @@ static int await_promotion(struct session *session, uint64_t id, struct err *err
     for (;;) {
         int rc = session_call(session, &client_member_promote, &request.base, &res, err);
 
-        if (rc == 0 || !is_status(err, API_LEARNER_NOT_READY)) {
-            return rc != 0 && is_status(err, API_MEMBER_NOT_LEARNER) ? 0 : rc;
+        if (rc == 0 || refusal_in(err->text) != REFUSAL_LEARNER_NOT_READY) {
+            return rc != 0 && refusal_in(err->text) == REFUSAL_MEMBER_NOT_LEARNER ? 0
+                                                                                  : rc;
         }
         pause_a_little();
     }

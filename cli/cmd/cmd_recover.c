@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/status.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/minmax.h"
@@ -15,6 +14,7 @@
 #include "cli/cmd/scratch_dir.h"
 #include "cli/command.h"
 #include "cli/input.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
 #include "node/backup/backup_read.h"
@@ -141,7 +141,7 @@ static int read_page(struct job *job, const Etcdserverpb__RangeRequest *request,
     }
     rc = client_call(session_client(job->session), &client_range, &request->base, arena,
                      out, err);
-    if (rc != 0 && strstr(err->text, api_status_text(API_COMPACTED)) != NULL) {
+    if (rc != 0 && refusal_in(err->text) == REFUSAL_COMPACTED) {
         return err_set(err, KVD_COMPACTED,
                        "revision %" PRId64
                        " is compacted; recover from a backup with --from",

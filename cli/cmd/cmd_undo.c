@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/status.h"
 #include "base/mem.h"
 #include "cli/cmd/undo.h"
 #include "cli/command.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
 #include "cli/release/diff.h"
 #include "cli/requests.h"
@@ -174,7 +174,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     undo_close(&undo);
     if (rc == KVD_REFUSED && n_args == 1 &&
-        strstr(err->text, api_status_text(API_PERMISSION_DENIED)) != NULL) {
+        refusal_in(err->text) == REFUSAL_PERMISSION_DENIED) {
         err_set(err, rc,
                 "no permission to read all keys; specify a range, such as kvctl undo %s "
                 "--prefix /app/",

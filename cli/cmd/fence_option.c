@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "api/status.h"
+#include "cli/lib/refusal.h"
 #include "cli/need_kvd.h"
 #include "cli/option.h"
 
@@ -50,8 +50,7 @@ int fence_check_server(struct session *session, const Kvd__V1__Fence *fence,
 
 enum exit_code fence_exit_code(int rc, const struct err *err)
 {
-    bool fenced =
-        rc == ERR_REFUSED && strstr(err->text, api_status_text(API_FENCED)) != NULL;
+    bool fenced = rc == ERR_REFUSED && refusal_in(err->text) == REFUSAL_FENCED;
 
     return fenced ? EXIT_FENCED : exit_code_of(rc);
 }

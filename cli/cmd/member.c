@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/status.h"
 #include "base/buf.h"
 #include "cli/lib/client.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/print_ops.h"
 
 int member_list(struct session *session, bool linearizable,
@@ -131,7 +131,7 @@ int member_resume_removal(struct session *session, const char *text, uint64_t *i
         *id = 0; /* no member has it */
     }
     rc = member_remove(session, *id, res, &failure);
-    if (rc != 0 && strstr(failure.text, api_status_text(API_MEMBER_NOT_FOUND)) != NULL) {
+    if (rc != 0 && refusal_in(failure.text) == REFUSAL_MEMBER_NOT_FOUND) {
         return ERR_NOT_FOUND;
     }
     return rc != 0 ? err_set(err, rc, "%s", failure.text) : 0;

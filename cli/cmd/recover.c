@@ -8,10 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/status.h"
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "base/slice.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
 #include "cli/txn/txn_build.h"
 
@@ -174,15 +174,6 @@ static size_t batch_size(const struct recover *recover, const struct recover_key
     return max;
 }
 
-static bool is_too_large(int rc, const struct kvd_error *error)
-{
-    return rc == KVD_TOO_BIG ||
-           (rc == KVD_REFUSED &&
-            strstr(error->text, "message larger than max") != NULL) ||
-           (rc == KVD_INVALID &&
-            strstr(error->text, api_status_text(API_TOO_MANY_OPS)) != NULL);
-}
-
 int recover_keys(struct recover *recover, const struct recover_key *keys, size_t n,
                  struct err *err)
 {
@@ -197,7 +188,7 @@ int recover_keys(struct recover *recover, const struct recover_key *keys, size_t
         if (rc == 0) {
             at += count;
             tries = 0;
-        } else if (count > 1 && is_too_large(rc, &error)) {
+        } else if (count > 1 && refusal_txn_too_large(rc, error.text)) {
             recover->batch_max = count / 2;
         } else if (!transient || ++tries == TRIES) {
             char *key = plain_text(slice_from(keys[at].key), 100);

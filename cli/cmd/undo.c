@@ -7,10 +7,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "api/status.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
 #include "cli/txn/txn_build.h"
 
@@ -243,14 +243,6 @@ static int read_pairs(struct undo *undo, struct batch *batch, size_t from, size_
     return 0;
 }
 
-static bool is_too_large(int rc, const struct err *err)
-{
-    return rc == KVD_TOO_BIG ||
-           (rc == KVD_REFUSED && strstr(err->text, "message larger than max") != NULL) ||
-           (rc == KVD_INVALID &&
-            strstr(err->text, api_status_text(API_TOO_MANY_OPS)) != NULL);
-}
-
 /* As many keys from `first` on as a transaction holds. */
 static int batch_read(struct undo *undo, size_t first, struct batch *batch,
                       struct err *err)
@@ -271,7 +263,8 @@ static int batch_read(struct undo *undo, size_t first, struct batch *batch,
         if (rc != 0) {
             batch_close(batch);
         }
-    } while (is_too_large(rc, err) && undo->ops_max > 1 && (undo->ops_max /= 2));
+    } while (refusal_txn_too_large(rc, err->text) && undo->ops_max > 1 &&
+             (undo->ops_max /= 2));
     return rc;
 }
 
@@ -463,7 +456,7 @@ int undo_do(struct undo *undo, struct err *err)
         at += settled;
         tries = settled > 0 ? 0 : tries + 1;
         undo->lease = 0; /* it may end meanwhile */
-        if (is_too_large(rc, err) && undo->ops_max > 1) {
+        if (refusal_txn_too_large(rc, err->text) && undo->ops_max > 1) {
             undo->ops_max /= 2;
             rc = 0;
         } else if ((rc == KVD_NOT_FOUND || rc == KVD_UNKNOWN) && tries < TRIES) {

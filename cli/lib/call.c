@@ -73,6 +73,14 @@ static bool outcome_open(int code)
            code == GRPC_CANCELLED || code == GRPC_INTERNAL;
 }
 
+static bool not_taken(enum refusal refusal)
+{
+    return refusal == REFUSAL_NO_LEADER || refusal == REFUSAL_NOT_LEADER ||
+           refusal == REFUSAL_NOT_FOR_LEARNER || refusal == REFUSAL_NO_STATE ||
+           refusal == REFUSAL_DISK_FULL || refusal == REFUSAL_TOKEN_KEYS_UNAVAILABLE ||
+           refusal == REFUSAL_UNHEALTHY || refusal == REFUSAL_STREAM_REFUSED;
+}
+
 static enum verdict judge(bool repeatable, const struct stream_end *end, bool has_login)
 {
     bool may_be_applied = !repeatable && end->sent;
@@ -83,7 +91,7 @@ static enum verdict judge(bool repeatable, const struct stream_end *end, bool ha
     if (end->grpc_code == GRPC_OK) {
         return VERDICT_DONE;
     }
-    if (refusal_of(end->text).not_taken || (has_login && login_is_void(end->text))) {
+    if (not_taken(refusal_of(end->text)) || (has_login && login_is_void(end->text))) {
         return VERDICT_RETRY;
     }
     if (end->retry_ms > 0) {
@@ -289,7 +297,7 @@ static void on_message(struct stream *stream, struct slice bytes)
 /* What a person reads of a refusal. */
 static void explain_refusal(struct call *call, const struct stream_end *end)
 {
-    const char *advice = refusal_of(end->text).advice;
+    const char *advice = refusal_advice(refusal_of(end->text));
 
     err_set(&call->err, ERR_REFUSED, "%s: %s: %s (%s)%s%s", call->where,
             call->request->method->name, end->text, grpc_code_name(end->grpc_code),

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/password_file.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 
 #define TIMEOUT_MS      5000
@@ -64,22 +65,16 @@ _Static_assert(
 
 static int code_of_status(int status, const char *text)
 {
-    static const struct {
-        enum api_status status;
-        int code;
-    } known[] = {
-        {API_COMPACTED, KVD_COMPACTED},
-        {API_REQUEST_TOO_LARGE, KVD_TOO_BIG},
-        {API_RESPONSE_TOO_LARGE, KVD_TOO_BIG},
-        {API_RESPONSE_OVER_LIMIT, KVD_TOO_BIG},
-    };
+    enum refusal refusal = refusal_of(text);
 
-    for (size_t i = 0; i < ARRAY_LEN(known); i++) {
-        if (strcmp(text, api_status_text(known[i].status)) == 0) {
-            return known[i].code;
-        }
+    if (refusal == REFUSAL_COMPACTED) {
+        return KVD_COMPACTED;
     }
-    if (strcmp(text, "etcdserver: lease already exists") == 0) {
+    if (refusal == REFUSAL_REQUEST_TOO_LARGE || refusal == REFUSAL_RESPONSE_TOO_LARGE ||
+        refusal == REFUSAL_RESPONSE_OVER_LIMIT) {
+        return KVD_TOO_BIG;
+    }
+    if (refusal == REFUSAL_LEASE_EXIST) {
         return KVD_EXISTS;
     }
     switch (status) {

@@ -1,15 +1,38 @@
-/* Classifies server errors: whether a retry is safe, and which hint to show. */
+/* Classifies a server's error into an enum. No other client code compares error texts. */
 #ifndef KVD_LIB_REFUSAL_H
 #define KVD_LIB_REFUSAL_H
 
 #include <stdbool.h>
 
-struct refusal {
-    bool not_taken;     /* the write was not accepted; safe to retry elsewhere */
-    const char *advice; /* a hint for the user, or NULL */
+/* REFUSAL_OK means that there is no server error. */
+enum refusal {
+#define API_STATUS(name, code, text) REFUSAL_##name,
+#include "api/status.def"
+#undef API_STATUS
+    REFUSAL_ELECTION_NO_LEADER,  /* the election has no candidate */
+    REFUSAL_ELECTION_NOT_LEADER, /* the candidate does not lead the election */
+    REFUSAL_SESSION_EXPIRED,     /* the key of a Lock call is gone */
+    REFUSAL_DEADLOCK,            /* the wait for a lock would never end */
+    REFUSAL_MESSAGE_TOO_LARGE,   /* gRPC's limit on the size of a request */
+    REFUSAL_LEADER_CHANGED,      /* etcd dropped a read */
+    REFUSAL_STREAM_REFUSED,      /* the server did not look at the request */
+    REFUSAL_OTHER,               /* a text that this client does not know */
 };
 
-/* text must match the server's message exactly. */
-struct refusal refusal_of(const char *text);
+/* Classifies the server's own text: a gRPC status message or a watch's cancel reason. The
+ * gRPC code is ignored, because the Lock and Election services send all as Unknown. */
+enum refusal refusal_of(const char *text);
+
+/* Classifies the text of a struct err or struct kvd_error. libkvd reports a server error
+ * as "Method: text (Code)" or "Watch: reason"; callers may have added prefixes, and
+ * remarks after a semicolon. A server text anywhere else, as in a key, does not count. */
+enum refusal refusal_in(const char *message);
+
+/* Whether a failed transaction may succeed when it is split. rc is an ERR_ or KVD_ code,
+ * and message is as for refusal_in. */
+bool refusal_txn_too_large(int rc, const char *message);
+
+/* A hint for the user, or NULL. */
+const char *refusal_advice(enum refusal refusal);
 
 #endif

@@ -93,9 +93,6 @@ struct storing {
  * ERR_EXISTS: there are keys already. */
 int import_store(struct storing *storing, struct err *err);
 
-/* Does the server refuse the request for its size, or for its number of operations? */
-bool import_too_large(int rc, const struct err *err);
-
 /* Deletes files and note, if no pointer was changed after rev. */
 int import_delete(struct import *import, struct slice release, int64_t rev, bool *done,
                   struct err *err);

@@ -12,6 +12,7 @@
 
 #include "base/minmax.h"
 #include "cli/files/copy_mark.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/key_range.h"
 #include "cli/print/quote.h"
 
@@ -57,7 +58,9 @@ static int store_at_once(struct import_plan *plan, bool *done, int64_t *revision
     }
     rc = switching_send(&plan->switching, import->session, &txn, revision, err);
     *done = rc == 0;
-    return import_too_large(rc, err) || switching_denied(rc, import->session) ? 0 : rc;
+    return refusal_txn_too_large(rc, err->text) || switching_denied(rc, import->session)
+               ? 0
+               : rc;
 }
 
 /* Deletes what an import that failed has left, unless another one of the same files has

@@ -9,8 +9,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "api/status.h"
 #include "base/mem.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/key_range.h"
 #include "cli/print/progress.h"
 
@@ -50,14 +50,6 @@ static struct place *places_of(const struct tree *tree)
     }
     qsort(places, tree->n, sizeof(*places), large_first);
     return places;
-}
-
-bool import_too_large(int rc, const struct err *err)
-{
-    return rc == ERR_REFUSED &&
-           (strstr(err->text, api_status_text(API_REQUEST_TOO_LARGE)) != NULL ||
-            strstr(err->text, api_status_text(API_TOO_MANY_OPS)) != NULL ||
-            strstr(err->text, "received message larger than max") != NULL);
 }
 
 /* Puts of the next files: as many as fit, and at least one. */
@@ -155,7 +147,7 @@ static int store_batch(struct batches *b, struct err *err)
     begin(b, &txn);
     rc = fill(b, &txn, &n, err);
     rc = rc == 0 ? send(b->storing, &txn, err) : rc;
-    if (import_too_large(rc, err)) {
+    if (refusal_txn_too_large(rc, err->text)) {
         b->ops_max = txn.request.n_success / 2;
         b->bytes_max = txn.bytes / 2;
         rc = n > 1 ? 0 : file_too_large(b, err);
