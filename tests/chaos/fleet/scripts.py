@@ -1,0 +1,133 @@
+"""Clients that keep a lease alive, and scripts that start while a member is bad."""
+
+import asyncio
+from typing import Any, Optional
+
+from client import etcdrpc
+
+from .checks import ACT_SECONDS, TTL_SECONDS, require, until
+from .locks import revoke
+from .row import Host, Row, Step
+
+NOT_FOUND = 4  # exit code
+
+
+class Registrations(Row):
+    """Each host keeps the key PREFIX/HOST alive, which must never vanish. With own_lease the
+    command creates the lease and the key; otherwise it gets the lease in $LEASE."""
+
+    def __init__(self, name: str, command: str, prefix: str, own_lease: bool,
+                 **options: Any) -> None:
+        super().__init__(name, command, **options)
+        self.prefix = prefix
+        self.own_lease = own_lease
+        self.registered: dict[Host, Any] = {}
+        self.revoked: Optional[Host] = None
+
+    def on_exit(self, host: Host, code: int) -> None:
+        if host is not self.revoked:
+            super().on_exit(host, code)
+        require(self.own_lease or code == NOT_FOUND, host.name,
+                "exited with code %d after its lease was revoked" % code)
+
+    async def key(self, host: Host) -> Any:
+        return await self.site.call(lambda client: client.get((self.prefix + host.name).encode()))
+
+    async def register(self, host: Host) -> None:
+        if self.own_lease:
+            host.start()
+        else:
+            grant = etcdrpc.LeaseGrantRequest(TTL=TTL_SECONDS)
+            lease = (await self.site.call(lambda client: client.call("Lease/LeaseGrant", grant))).ID
+            put = etcdrpc.PutRequest(key=(self.prefix + host.name).encode(), lease=lease)
+            await self.site.call(lambda client: client.call("KV/Put", put))
+            host.start(LEASE="%x" % lease)
+        await until(host.name, "registers", lambda: self.key(host), pause=0.2)
+        self.registered[host] = await self.key(host)
+
+    async def prepare(self) -> None:
+        for host in self.hosts:
+            if host.process is None:
+                await self.register(host)
+            require(await self.key(host) == self.registered[host], host.name, "was deregistered")
+
+    async def await_renewal(self, host: Host) -> None:
+        """A renewal shows as a rise of the remaining TTL."""
+        request = etcdrpc.LeaseTimeToLiveRequest(ID=self.registered[host].lease)
+        lowest = TTL_SECONDS
+
+        async def renewed() -> bool:
+            nonlocal lowest
+            left = (await self.site.call(
+                lambda client: client.call("Lease/LeaseTimeToLive", request))).TTL
+            require(left >= 0, host.name, "was deregistered: its lease has expired")
+            lowest = min(lowest, left)
+            return left > lowest
+
+        await until(host.name, "renews its lease", renewed, pause=0.3)
+
+    async def change(self, step: Step) -> None:
+        revokes = self.choice.random() < 0.2 and step.hold_seconds > TTL_SECONDS / 2
+        await self.site.await_quorum()
+        await asyncio.gather(*map(self.await_renewal, self.hosts))
+        if revokes:
+            host = self.revoked = self.choice.choice(self.hosts)
+            host.note("test: revoke")
+            await revoke(self.site, self.registered[host].lease)
+            await until(host.name, "notices that its lease is gone", lambda: host.process is None)
+            self.revoked = None
+        self.acts += 1
+
+    async def recover(self) -> None:
+        await asyncio.gather(*map(self.await_renewal, self.hosts))
+
+
+class Scripts(Row):
+    """Started on every host at once during each fault. All must succeed, at least one must do
+    its work, and no two may do it at the same time. The work prints "start HOST" and "end HOST",
+    unless it is a recipe that leaves a result in the cluster."""
+
+    shares_output = True
+
+    def __init__(self, name: str, command: str, seconds: float,
+                 result: Optional[tuple[str, str]] = None, **options: Any) -> None:
+        super().__init__(name, command, discovers=False, **options)
+        self.seconds = seconds  # that the work takes
+        self.result = result  # key and value
+        self.working: Optional[str] = None
+        self.runs = 0
+
+    def target(self, role: str) -> Optional[Host]:
+        return None
+
+    def on_line(self, host: Host, line: str) -> None:
+        word, _, name = line.partition(" ")
+        if word == "start":
+            require(self.working is None, name,
+                    "two jobs under one lock: started while %s ran" % self.working)
+            self.working = name
+        elif word == "end":
+            self.working = None
+            self.runs += 1
+
+    def on_exit(self, host: Host, code: int) -> None:
+        require(code == 0, host.name, "failed with code %d" % code)
+
+    async def prepare(self) -> None:
+        if self.result:
+            await self.site.put(self.result[0], "not run")
+
+    async def change(self, step: Step) -> None:
+        runs = self.runs
+        for host in self.hosts:
+            host.start()
+        await self.site.await_quorum()
+        await until(self.name, "the script ends on every host",
+                    lambda: not any(host.process for host in self.hosts),
+                    self.seconds + ACT_SECONDS)
+        if self.result:
+            found = [kv.value.decode() for kv in await self.site.read(self.result[0])]
+            require(found == [self.result[1]], self.name, "succeeded, but left %s" % found)
+        else:
+            require(self.runs > runs, self.name, "no host ran the job although the lock was free")
+        self.acts += 1

@@ -1,0 +1,258 @@
+"""The cluster under test, and its operator.
+
+Four machines have a network namespace and a tmpfs each; three of them are voters. Time is
+compressed: the history is compacted every two seconds, auth tokens last seconds, and the
+certificates of members and clients expire unless they are renewed.
+
+The operator has a long-lived certificate and uses only members that no fault affects, so what it
+reads is the truth that clients are compared with.
+"""
+
+import asyncio
+import contextlib
+import os
+import shutil
+import subprocess
+import threading
+import time
+from typing import Any, Callable, Optional
+
+import cluster
+import secure
+import world
+from client import Failed, op_put, value_is
+from pace import PACE
+
+from .checks import SETUP_SECONDS, require, until
+
+MACHINES = 4
+STANDBY = "m9"  # the target of the mirror: a cluster of one member
+DISK_BYTES = 512 << 20
+COMPACT_SECONDS = 2
+TOKEN_SECONDS = 4
+CERTIFICATE_SECONDS = 30
+RENEW_SECONDS = 8
+DAY_SECONDS = 86400
+CALL_SECONDS = 1
+USER, PASSWORD = "app", "secret"
+# The common name of the first is a user. The second only opens connections for password logins.
+CLIENT_CERTIFICATES = (USER, "host")
+
+
+class Machine(secure.SecureMember):
+    def __init__(self, name: str, folder: str, server: str) -> None:
+        self.place = world.Place(name, "10.99.0." + name[1:])
+        self.place.make()
+        super().__init__(name, folder, server)
+        self.wrapper = self.place.inside(self.wrapper)
+        self.files = self.pki
+        self.calling = threading.Lock()
+        self.disk = os.path.join(folder, name)
+        self.data_dir = os.path.join(self.disk, "data")
+        os.mkdir(self.disk)
+        world.command("mount", "-t", "tmpfs", "-o", "size=%d" % DISK_BYTES, "tmpfs", self.disk)
+        self.client = secure.SecureClient(self.endpoint, self.pki, timeout=CALL_SECONDS)
+
+    @property
+    def endpoint(self) -> str:
+        return "%s:%d" % (self.place.address, world.CLIENT_PORT)
+
+    @property
+    def peer_url(self) -> str:
+        return "https://%s:%d" % (self.place.address, world.PEER_PORT)
+
+    def resize_disk(self, size: int) -> None:
+        world.command("mount", "-o", "remount,size=%d" % size, self.disk)
+
+    def erase(self) -> None:
+        self.kill()
+        shutil.rmtree(self.data_dir)
+
+
+class Site:
+    def __init__(self, folder: str, signed_tokens: bool) -> None:
+        self.folder = folder
+        self.programs = os.path.join(folder, "bin")
+        self.pki = os.path.join(folder, "pki")
+        self.signed_tokens = signed_tokens
+        self.restores = 0
+        self.renewals = 0
+        self.compactions = 0
+        self.compacted = 0  # the highest revision that a compaction was requested for
+        self.revisions: list[tuple[float, int]] = []  # time and revision, at each compaction
+        self.keeps_history = False
+        self.compacting = asyncio.Lock()
+        self.began = time.monotonic()
+        self.journal = open(os.path.join(folder, "journal"), "w", encoding="utf-8", buffering=1)
+        self.create_certificates()
+        server = os.path.join(self.programs, "kvd")
+        self.machines = [Machine("m%d" % (i + 1), folder, server) for i in range(MACHINES)]
+        self.standby = Machine(STANDBY, folder, server)
+        self.voters = self.machines[:-1]
+        self.impaired: list[Machine] = []  # by the current fault
+
+    @property
+    def spare(self) -> Machine:
+        return next(one for one in self.machines if one not in self.voters)
+
+    @property
+    def healthy(self) -> list[Machine]:
+        return [one for one in self.voters if one not in self.impaired]
+
+    def note(self, subject: str, text: str) -> None:
+        print("%s %7.2f %s: %s" % (time.strftime("%T"), time.monotonic() - self.began, subject,
+                                   text), file=self.journal)
+
+    # ---- certificates ----
+
+    def x509(self, options: str, environment: Optional[dict[str, str]] = None) -> None:
+        subprocess.run(["openssl", "x509", "-copy_extensions", "copy", *options.split()],
+                       cwd=self.pki, env=environment, check=True, capture_output=True)
+
+    def create_certificates(self) -> None:
+        hosts = ",".join("10.99.0.%d" % number for number in range(1, 10))
+        secure.cert("init", self.pki, "--members", "own", "--hosts", hosts, days=-2)
+        for name in CLIENT_CERTIFICATES:
+            secure.cert("client", self.pki, name)
+        for name in ("own", *CLIENT_CERTIFICATES):
+            self.x509("-x509toreq -in {0}.crt -key {0}.key -out {0}.csr".format(name))
+        with open(os.path.join(self.pki, "token.key"), "w", encoding="ascii") as file:
+            file.write(os.urandom(32).hex())
+        self.renew_certificates()
+
+    def renew_certificates(self) -> None:
+        """Signs each for one day, with a clock that is almost a day behind. The keys stay, so that
+        a program that starts meanwhile finds a matching pair."""
+        clock = dict(secure.shifted(-1), FAKETIME="%+d" % (CERTIFICATE_SECONDS - DAY_SECONDS))
+        for name in ("own", *CLIENT_CERTIFICATES):
+            self.x509("-req -in %s.csr -CA ca.crt -CAkey ca.key -days 1 -out new.crt" % name, clock)
+            os.rename(os.path.join(self.pki, "new.crt"), os.path.join(self.pki, name + ".crt"))
+
+    async def keep_renewing(self) -> None:
+        while True:
+            await asyncio.sleep(RENEW_SECONDS)
+            await asyncio.to_thread(self.renew_certificates)
+            self.renewals += 1
+
+    # ---- members ----
+
+    @staticmethod
+    def initial_cluster(members: list[Machine]) -> str:
+        return ",".join("%s=%s" % (one.name, one.peer_url) for one in members)
+
+    def start(self, machine: Machine, joins: bool = False) -> None:
+        members = [machine] if machine is self.standby else \
+            [one for one in self.machines if one is machine or one in self.voters]
+        options = machine.options(self.initial_cluster(members), "fleet-%d" % self.restores)
+        options.update({"--initial-cluster-state": "existing" if joins else "new",
+                        "--strict-reconfig-check=false": None, "--client-cert-auth": None,
+                        "--bcrypt-cost": "4", "--auth-token-ttl": str(TOKEN_SECONDS)})
+        if self.signed_tokens:
+            options["--auth-token"] = "jwt,sign-method=HS256,priv-key=%s/token.key,ttl=%ds" % (
+                self.pki, TOKEN_SECONDS)
+        machine.start(options)
+
+    async def open(self) -> None:
+        for machine in (*self.voters, self.standby):
+            self.start(machine)
+        await self.await_serving(*self.voters, self.standby)
+        for line in ("user add root --no-password", "user grant-role root root",
+                     "user add %s:%s" % (USER, PASSWORD), "role add apps",
+                     "role grant-permission apps readwrite --prefix ",
+                     "user grant-role %s apps" % USER, "auth enable"):
+            await self.kvctl(*line.split(" "))
+
+    async def await_serving(self, *machines: Machine, serializable: bool = False) -> None:
+        for machine in machines:
+            async def serves() -> bool:
+                require(machine.running(), "cluster", machine.name + " has exited")
+                with contextlib.suppress(Failed):
+                    await asyncio.to_thread(self.call_on, machine,
+                                            lambda client: client.get(b"ready", serializable))
+                    return True
+                return False
+
+            await until("cluster", machine.name + " serves reads", serves, SETUP_SECONDS, 0.1)
+
+    def close(self) -> None:
+        for machine in (*self.machines, self.standby):
+            machine.close(keep=True)
+            world.command("umount", "--lazy", machine.disk)
+        self.journal.close()
+
+    # ---- the operator ----
+
+    def environment(self, machines: list[Machine], certificate: str) -> dict[str, str]:
+        return dict(cluster.environment(),
+                    PATH=self.programs + os.pathsep + os.environ["PATH"],
+                    KVCTL_ENDPOINTS=",".join(one.client_url for one in machines),
+                    KVCTL_CACERT=os.path.join(self.pki, "ca.crt"),
+                    KVCTL_CERT=os.path.join(self.pki, certificate + ".crt"),
+                    KVCTL_KEY=os.path.join(self.pki, certificate + ".key"))
+
+    async def kvctl(self, *words: str) -> str:
+        done = await asyncio.to_thread(
+            subprocess.run, ["kvctl", "--fixed-endpoints", "--command-timeout", "20s", *words],
+            env=self.environment(self.healthy, "root"), stdin=subprocess.DEVNULL, text=True,
+            capture_output=True, timeout=2 * SETUP_SECONDS, check=False)
+        require(done.returncode == 0, "cluster", "kvctl %s exited with code %d: %s" % (
+            " ".join(words), done.returncode, done.stderr.strip()))
+        return done.stdout
+
+    @staticmethod
+    def call_on(machine: Machine, action: Callable[[Any], Any]) -> Any:
+        """Clients reconnect by closing their channel, so they serve one thread at a time."""
+        with machine.calling:
+            return action(machine.client)
+
+    async def call(self, action: Callable[[Any], Any], on: Optional[Machine] = None) -> Any:
+        """Repeats an idempotent call until a healthy member serves it."""
+        deadline = PACE.clock() + SETUP_SECONDS
+        while True:
+            try:
+                return await asyncio.to_thread(self.call_on, on or self.healthy[0], action)
+            except Failed as error:
+                require(PACE.clock() < deadline, "cluster", "a healthy member fails: %s" % error)
+            await asyncio.sleep(0.1)
+
+    async def put(self, key: str, value: str) -> None:
+        """Writes a new value exactly once."""
+        pair = key.encode(), value.encode()
+        await self.call(lambda client: client.txn([value_is(*pair)], [], [op_put(*pair)]))
+
+    async def read(self, prefix: str, on: Optional[Machine] = None) -> list[Any]:
+        return list((await self.call(lambda client: client.prefix(prefix.encode()), on)).kvs)
+
+    async def await_quorum(self) -> None:
+        await self.call(lambda client: client.get(b"ready"))
+
+    async def leader(self) -> Machine:
+        while True:
+            for machine in self.healthy:
+                status = await self.call(lambda client: client.status(), machine)
+                if status.leader == status.header.member_id:
+                    return machine
+            await self.await_quorum()
+
+    # ---- compaction ----
+
+    async def keep_compacting(self) -> None:
+        """Keeps one period of history; with keeps_history, drops only one revision each time."""
+        while True:
+            await asyncio.sleep(COMPACT_SECONDS)
+            async with self.compacting:
+                now = await self.call(lambda client: client.put(b"/clock", b"tick"))
+                previous = self.revisions[-1][1] if self.revisions else 0
+                self.revisions.append((PACE.clock(), now))
+                target = min(self.compacted + 1, previous) if self.keeps_history else previous
+                if target > self.compacted:
+                    self.compacted = target
+                    with contextlib.suppress(Failed):  # the next one makes up for it
+                        await asyncio.to_thread(self.call_on, self.healthy[0],
+                                                lambda client: client.compact(target))
+                        self.compactions += 1
+
+    def has_compacted(self, moment: float) -> bool:
+        """Whether a revision that was written after this time may have been compacted."""
+        return self.compacted > max((revision for when, revision in self.revisions
+                                     if when <= moment), default=0)

@@ -1,0 +1,195 @@
+#!/usr/bin/python3
+"""Runs every long-running client at once against members with TLS and authentication, injects one
+fault after another, and checks safety and liveness. rows() lists the clients.
+
+A fault hits a member that a client uses, and lasts until every client has acted on a change.
+
+    SEED=7 FAULTS=100    the order of faults and changes; by default each kind of fault once
+    PLAN=pause:standby:finish,restore    these faults instead: KIND[:TARGET[:ACTION]]
+    CLIENTS=lock,watch   only these rows
+    COMPACT=0            no compaction
+    BUILD=DIR            the directory of kvd, kvctl and libkvd.so; SERVER and KVCTL override it
+
+Needs root for network namespaces. A failed run keeps its files under build/chaos/.
+"""
+
+import asyncio
+import fcntl
+import os
+import random
+import shutil
+import subprocess
+import sys
+import time
+
+import world
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
+
+import secure  # noqa: E402
+from cluster import ROOT  # noqa: E402
+from fleet import faults  # noqa: E402
+from fleet.checks import Violation  # noqa: E402
+from fleet.followers import Mirror, Rollout, Watchers  # noqa: E402
+from fleet.locks import Contest, Listeners  # noqa: E402
+from fleet.row import Row, edit, recipe  # noqa: E402
+from fleet.run import Fault, Run, draw_plan, parse_plan  # noqa: E402
+from fleet.scripts import Registrations, Scripts  # noqa: E402
+from pace import PACE  # noqa: E402
+
+FLEET = os.path.join(HERE, "fleet")
+BUILD = os.environ.get("BUILD", os.path.join(ROOT, "build"))
+GO_HOLDER = os.path.join(ROOT, "build", "drivers", "holder-go")
+SETTINGS = ("SEED", "FAULTS", "PLAN", "CLIENTS", "COMPACT", "BUILD", "SERVER", "KVCTL")
+
+MIRROR = """source=(--from "$KVCTL_ENDPOINTS" --from-cacert "$KVCTL_CACERT"
+    --from-cert "$KVCTL_CERT" --from-key "$KVCTL_KEY" ${KVCTL_USER:+--from-user "$KVCTL_USER"})
+export KVCTL_FROM_PASSWORD=$KVCTL_PASSWORD
+unset KVCTL_USER KVCTL_PASSWORD
+KVCTL_ENDPOINTS=$STANDBY exec kvctl mirror "${source[@]}" """
+
+
+def rows() -> list[Row]:
+    """Each command runs in bash, with the name of its row in $ROW and its own in $HOST."""
+    elect, listen = recipe("Run a singleton service with failover").splitlines()
+    cron = edit(recipe("Run a cron job on one host at a time"), r"^(\S+ ){5}", "")
+    report = """sh -c 'echo start $HOST; sleep 0.5; echo end $HOST'"""
+    singleton = Contest("elect", "exec " + edit(elect, r"-- .*", "-- job.sh"), lock="scheduler")
+    campaign = Contest("c-campaign", "exec library campaign $ROW", library=True)
+    return [
+        Contest("lock", "exec kvctl lock $ROW -- job.sh"),
+        Contest("semaphore", "exec kvctl lock $ROW --slots 2 -- job.sh", slots=2, hosts=4),
+        singleton,
+        Listeners("listen", "exec " + listen, singleton),
+        Watchers("watch", "exec kvctl watch /$ROW/key"),
+        Watchers("idle-watch", "exec kvctl watch /$ROW/key --state key.state", every=3),
+        Watchers("reread", "exec kvctl watch --prefix /$ROW/ --on-compacted reread", exact=False),
+        Rollout("reload", "exec kvctl reload --prefix /$ROW --into conf --name $HOST --at-most 1 "
+                "--debounce 100ms --settle 500ms -- app.sh", at_most=1),
+        Mirror("mirror", MIRROR),
+        Registrations("keep-alive", "exec kvctl lease keep-alive $LEASE", "/alive/",
+                      own_lease=False),
+        Registrations("service", recipe("Service discovery") + "wait", "/services/web/",
+                      own_lease=True, discovers=False),
+        Watchers("consumer", edit(recipe("Service discovery", 1), r"\nkvctl watch",
+                                  " >/dev/null\nexec kvctl watch"), key="/services/web/probe",
+                 before="PUT /services/web/probe "),
+        Scripts("cron", edit(cron, "/usr/local/bin/report", report), seconds=0.5),
+        Scripts("deploy", recipe("Protect a deployment with a fenced lock"), seconds=5, hosts=1,
+                result=("/prod/state", "done")),
+        Contest("c-lock", "exec library lock $ROW", library=True),
+        campaign,
+        Listeners("c-observe", "exec library observe c-campaign", campaign),
+        Watchers("c-cache", "exec library cache /$ROW/", exact=False),
+        Rollout("c-config", "exec library config /$ROW"),
+        Contest("go", "exec holder-go", library=True, discovers=False, needs="go"),
+        Contest("python", "PYTHONPATH=%s/cli/python exec holder.py" % ROOT, library=True,
+                discovers=False),
+    ]
+
+
+def choose_rows() -> list[Row]:
+    known = {row.name: row for row in rows()}
+    names = os.environ.get("CLIENTS", ",".join(known)).split(",")
+    for name in names:
+        if name not in known:
+            raise ValueError("CLIENTS: %r is not one of %s" % (name, " ".join(known)))
+    chosen = [known[name] for name in names]
+    elections = [row.election for row in chosen if isinstance(row, Listeners)]
+    return [row for row in known.values() if row in chosen + elections]
+
+
+def choose_plan(seed: int) -> list[Fault]:
+    if "PLAN" in os.environ:
+        return parse_plan(os.environ["PLAN"])
+    count = os.environ.get("FAULTS", str(len(faults.KINDS)))
+    if not count.isdigit() or int(count) < 1:
+        raise ValueError("FAULTS: %r is not a positive number" % count)
+    return draw_plan(seed, int(count))
+
+
+def install(programs: str, with_go: bool) -> None:
+    """Copies the programs, so that a build during the run does not change them."""
+    os.makedirs(programs)
+    sources = {"kvd": os.environ.get("SERVER", BUILD + "/kvd"),
+               "kvctl": os.environ.get("KVCTL", BUILD + "/kvctl"),
+               "libkvd.so.0": BUILD + "/libkvd.so"}
+    sources.update({name: os.path.join(FLEET, name) for name in ("job.sh", "app.sh", "holder.py")})
+    if with_go:
+        sources["holder-go"] = GO_HOLDER
+    for name, source in sources.items():
+        shutil.copy(source, os.path.join(programs, name))
+    subprocess.run(["cc", "-std=c11", "-D_DEFAULT_SOURCE", "-Wall", "-Wextra", "-Werror",
+                    "-I", ROOT + "/cli/lib", "-o", programs + "/library", FLEET + "/library.c",
+                    programs + "/libkvd.so.0", "-Wl,-rpath," + programs], check=True)
+    with open(programs + "/hostname", "w", encoding="ascii") as file:
+        file.write('#!/bin/sh\necho "$HOST"\n')
+    os.chmod(programs + "/hostname", 0o755)
+    secure.KVCTL = programs + "/kvctl"
+
+
+def reap_orphans() -> None:
+    """Returns in a child. The first process of the namespace stays behind as its init."""
+    child = os.fork()
+    while child != 0:
+        pid, status = os.wait()
+        if pid == child:
+            os._exit(0 if status == 0 else 1)
+
+
+def report_failure(run: Run, violation: Violation) -> None:
+    print("FAILED with seed %d: %s" % (run.seed, run.current))
+    print("  %s: %s" % (violation.subject, violation))
+    for line in run.evidence:
+        print("    " + line)
+    if PACE.lost > 0:
+        print("  the machine stalled for %.1f s in total" % PACE.lost)
+    print("  journal and logs: " + run.folder)
+    print("  again: %s tests/chaos/test_clients.py" % " ".join(
+        "%s=%s" % (name, os.environ[name]) for name in SETTINGS if name in os.environ))
+
+
+def main() -> int:
+    try:
+        seed = int(os.environ.setdefault("SEED", str(random.randrange(1000000))))
+        plan, chosen = choose_plan(seed), choose_rows()
+    except ValueError as error:
+        print(error, file=sys.stderr)
+        return 2
+    skipped = [row for row in chosen if row.needs and not shutil.which(row.needs)]
+    chosen = [row for row in chosen if row not in skipped]
+    with_go = any(row.needs == "go" for row in chosen)
+    try:
+        if not chosen:
+            raise world.Impossible("%s is not installed" % skipped[0].needs)
+        if with_go and world.INSIDE not in os.environ:  # there is no network inside
+            subprocess.run(["go", "build", "-ldflags=-s -w", "-o", GO_HOLDER, FLEET + "/holder.go"],
+                           cwd=os.path.join(ROOT, "cli", "go"), check=True)
+        world.enter()
+    except world.Impossible as error:
+        print("skipped: %s\n0 passed, 0 failed, %d skipped" % (error, len(chosen + skipped)))
+        return 0
+    reap_orphans()
+    print("SEED=%d" % seed, flush=True)
+    for row in skipped:
+        print("skipped: %s is not installed" % row.needs)
+    folder = os.path.join(ROOT, "build", "chaos", "clients-%d-%s" % (seed, time.strftime("%H%M%S")))
+    install(os.path.join(folder, "bin"), with_go)
+    world.make_hub()
+    run = Run(folder, seed, chosen, compacts=os.environ.get("COMPACT") != "0")
+    with open(os.path.join(folder, "lock"), "w", encoding="ascii") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # for tests/chaos/clean
+        try:
+            asyncio.run(run.run(plan))
+        except Violation as violation:
+            report_failure(run, violation)
+            print("0 passed, 1 failed, %d skipped" % len(skipped))
+            return 1
+    shutil.rmtree(folder, ignore_errors=True)  # clients may still be writing
+    print("%s\n%d passed, 0 failed, %d skipped" % (run.summary(), len(chosen), len(skipped)))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
