@@ -26,6 +26,7 @@ BRISK_QUIET = (0, 0.1)
 BRISK_HOLD = (0, 0.2)
 BRISK_CHECK = 20  # harms between two comparisons of the members
 BRISK_ROUND = 200  # members hit in one round
+TOKEN_SECONDS = 3
 TOLD_FAULTS = 8
 TOLD_LINES = 6
 
@@ -154,12 +155,22 @@ class Round:
         self.has_users = random.Random("%s/%d users" % (seed, number)).random() < 0.4
         if self.has_users:
             self.options["--bcrypt-cost"] = "4"  # clients sign in all the time
+            self.options.update(self.short_tokens(random.Random("%s/%d tokens" % (seed, number))))
         self.group = Group(self.folder, size, programs.server, self.options,
                            has_clock=self.choice.random() < 0.4,
                            planted=dict(pair.split("=", 1) for pair in arguments.set))
         self.setting = Setting(self.group, hub, failpoints, programs.proxy, self.has_users)
         self.crew = None
         self.began = time.monotonic()
+
+    def short_tokens(self, choice):
+        """Options for auth tokens that expire many times in a round: simple or signed ones."""
+        if choice.random() < 0.5:
+            return {"--auth-token-ttl": str(TOKEN_SECONDS)}
+        key = os.path.join(self.folder, "token.key")
+        with open(key, "w", encoding="ascii") as file:
+            file.write(os.urandom(32).hex())
+        return {"--auth-token": "jwt,sign-method=HS256,priv-key=%s,ttl=%ds" % (key, TOKEN_SECONDS)}
 
     def begin(self):
         for machine in self.group.machines:

@@ -287,7 +287,7 @@ int main(int argc, char **argv)
                                 .report_ms = 10000,
                                 .rate = 500,
                                 .timeout_ms = 1500,
-                                .compact_ms = 15000,
+                                .compact_ms = 2000,
                                 .n_kv = 16,
                                 .n_leases = 6,
                                 .n_locks = 8,
