@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"kvd.invalid/kvd.git/cli/go/kvd"
 )
@@ -22,6 +23,7 @@ import (
 type command struct {
 	Op, Key, Value, Lock, Owner string
 	Shared                      bool
+	Count                       int
 	Slots                       *int
 	Wait                        *float64
 	TTL, Timeout                float64
@@ -63,6 +65,15 @@ func run(client *kvd.Client, c command) (any, error) {
 		}
 		locks[c.Lock] = lock
 		return lock.Token(), nil
+	case "crowd": // waiters in the background, which pass the lock on
+		for range c.Count {
+			go func() {
+				lock, err := acquire(context.Background(), client, c)
+				must(err)
+				must(lock.Unlock())
+			}()
+		}
+		return nil, nil
 	case "unlock":
 		return nil, locks[c.Lock].Unlock()
 	case "lost":
@@ -127,6 +138,9 @@ func main() {
 	endpoints, user, pki := os.Args[1], os.Args[2], os.Args[3]
 	config := clientv3.Config{Endpoints: strings.Split(endpoints, ","), Username: user,
 		Password: user, Logger: zap.NewNop()}
+	if os.Getenv("BLOCKING_DIAL") != "" {
+		config.DialOptions = []grpc.DialOption{grpc.WithBlock()}
+	}
 	var err error
 	if pki != "" {
 		config.TLS, err = transport.TLSInfo{TrustedCAFile: pki + "/ca.crt",

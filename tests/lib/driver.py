@@ -4,6 +4,7 @@
 import json
 import os
 import sys
+import threading
 
 import kvd
 
@@ -16,6 +17,11 @@ def run(client, locks, op, key="", value="", lock="", timeout=60, **options):
     if op == "lock":
         locks[lock] = client.lock(key, **options)
         return locks[lock].token
+    if op == "crowd":  # waiters in the background, which pass the lock on
+        for _ in range(options.pop("count")):
+            threading.Thread(target=lambda: client.lock(key, **options).release(),
+                             daemon=True).start()
+        return None
     if op == "unlock":
         return keys.release()
     if op == "lost":

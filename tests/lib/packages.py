@@ -91,7 +91,9 @@ class Behavior:
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster("packages", options={"--max-response-bytes": str(8 << 20)})
+        # A client skips a wildcard URL, so it cannot discover a way around a test's proxy.
+        cls.cluster = Cluster("packages", options={"--max-response-bytes": str(8 << 20),
+                                                   "--advertise-client-urls": "http://0.0.0.0:1"})
         cls.addClassCleanup(cls.cluster.close)
         cls.members = cls.cluster.start_and_wait().members
         await_request_ids(cls.members)
@@ -237,6 +239,16 @@ class Behavior:
             self.cluster.wait_writable(follower)
         waiter("put", "suspended-result", value="held", lock="a")
         waiter("unlock", lock="a")
+
+    def test_a_release_whose_reply_is_lost_is_not_a_loss(self):
+        proxy = ReplyDropper(self.members[0], "never sent")
+        self.addCleanup(proxy.close)
+        driver = self.driver([proxy.endpoint, self.members[1].endpoint])
+        driver("lock", "released", lock="a", ttl=6)
+        self.assertFalse(driver("lost", lock="a", timeout=2.5))  # a renewal has connected
+        proxy.seen.set()
+        driver("unlock", lock="a")
+        self.await_queue("released", 0)
 
     def test_a_write_whose_reply_is_lost_is_applied_once(self):
         member, reader = self.members[0], self.members[1].client

@@ -8,6 +8,8 @@ import unittest
 
 import drivers
 import packages  # makes the cluster library importable
+import package_errors
+import package_faults
 import report
 
 PROGRAM = """package main
@@ -40,6 +42,13 @@ def setUpModule():
 class Go(packages.Behavior, unittest.TestCase):
     command = drivers.GO
 
+    def test_a_blocking_dial_does_not_prevent_failover(self):
+        driver = drivers.Driver(["env", "BLOCKING_DIAL=1", *self.command],
+                                [packages.DEAD, self.members[0].endpoint])
+        self.addCleanup(driver.close)
+        driver("lock", "blocking", lock="a")
+        driver("unlock", lock="a")
+
     @unittest.skipUnless(os.environ.get("LONG"), "for make soak")
     def test_the_example_of_the_manual_is_installed_from_a_git_url(self):
         example = packages.manual_example("go")
@@ -57,6 +66,15 @@ class Go(packages.Behavior, unittest.TestCase):
                           ["run", ".", self.members[0].endpoint]):
                 subprocess.run(["go", *words], cwd=folder + "/app", env=environment, check=True)
         self.assertEqual(self.members[0].client.get(b"app/version").value, b"42")
+
+
+class GoFaults(package_faults.Faults, unittest.TestCase):
+    command = drivers.GO
+
+
+class GoErrors(package_errors.Errors, unittest.TestCase):
+    command = drivers.GO
+    table = "cli/go/kvd/failure.go"
 
 
 if __name__ == "__main__":

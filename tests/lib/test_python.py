@@ -10,6 +10,8 @@ import unittest
 
 import drivers
 import packages  # makes the cluster library importable
+import package_errors
+import package_faults
 import report
 from cluster import eventually
 
@@ -100,6 +102,15 @@ class Python(packages.Behavior, unittest.TestCase):
         self.assertRaises(TypeError, client.put, "key", 1)
         self.assertRaises(TypeError, client.txn, [kvd.Compare("key", "value", "==", 1)])
         self.assertRaises(ValueError, client.txn, [kvd.Compare("key", "version", "=", 1)])
+
+
+class PythonFaults(package_faults.Faults, unittest.TestCase):
+    command = drivers.PYTHON
+
+
+class PythonErrors(package_errors.Errors, unittest.TestCase):
+    command = drivers.PYTHON
+    table = "cli/python/kvd/_failure.py"
 
 
 if __name__ == "__main__":

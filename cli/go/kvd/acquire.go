@@ -12,7 +12,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // holdID is unique within a lock's lease, because each lock has a lease of its own.
@@ -102,32 +101,36 @@ func (o lockOptions) request(name string) (acquireRequest, error) {
 	return req, nil
 }
 
-type answer struct {
-	res acquireResponse
-	err error
+// acquireCall is an Acquire call on one member.
+type acquireCall struct {
+	link *link
+	done chan struct{} // closed when res and err are set
+	res  acquireResponse
+	err  error
 }
 
 // await returns the grant. When the client moves to another member, the request is repeated there.
-// The earlier call stays open until the lock is closed, because a member that is only slow would
-// release the hold when it sees a cancellation.
+// The earlier call stays open until the lock is closed, because a kvd 0.3.0 member that is only slow
+// would release the hold when it sees a cancellation.
 func (l *Lock) await(ctx context.Context, req acquireRequest, until time.Time) (*acquireResponse, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(l.held, cancel)()
 
 	var res acquireResponse
-	open := map[*member]chan answer{}
-	err := l.client.retry(ctx, defaultPatience, func(a attempt) error {
-		if open[a.member] == nil {
-			open[a.member] = l.ask(a.member, req, until)
+	calls := map[*member]*acquireCall{}
+	err := l.client.retry(ctx, laneWaits, anyPatience, func(a *attempt) error {
+		call := calls[a.member]
+		if call == nil || !l.client.stillWaits(call) {
+			call = l.ask(a, req, until)
+			calls[a.member] = call
 		}
 		select {
-		case got := <-open[a.member]:
-			delete(open, a.member)
-			res = got.res
-			return got.err
+		case <-call.done:
+			res = call.res
+			return call.err
 		case <-a.ended.Done():
-			return status.Error(codes.Unavailable, "the member is not responding")
+			return failure{kindElsewhere, "the member is not responding"}
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -151,16 +154,28 @@ func (l *Lock) await(ctx context.Context, req acquireRequest, until time.Time) (
 	return nil, fmt.Errorf("%w: %q is held by another client", ErrLockBusy, l.name)
 }
 
-func (l *Lock) ask(m *member, req acquireRequest, until time.Time) chan answer {
+func (c *Client) stillWaits(call *acquireCall) bool {
+	select {
+	case <-call.done: // a new call gets the current answer
+		return false
+	default:
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return !call.link.retired
+	}
+}
+
+func (l *Lock) ask(a *attempt, req acquireRequest, until time.Time) *acquireCall {
 	req.WaitMs = -1
 	if !until.IsZero() {
 		req.WaitMs = int64(math.Ceil(max(time.Until(until), 0).Seconds() * 1000))
 	}
-	done := make(chan answer, 1)
+	call := &acquireCall{link: a.link, done: make(chan struct{})}
+	a.keepsLink = true
 	go func() {
-		var got answer
-		got.err = m.invoke(l.calls, "/kvd.v1.Lock/Acquire", &req, &got.res)
-		done <- got
+		defer l.client.release(call.link)
+		defer close(call.done)
+		call.err = call.link.invoke(l.calls, "/kvd.v1.Lock/Acquire", &req, &call.res)
 	}()
-	return done
+	return call
 }

@@ -13,12 +13,10 @@ package kvd
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc"
 )
 
 // Test for these errors with errors.Is. After any other error, a write was not applied.
@@ -41,23 +39,13 @@ type Client struct {
 	clientv3.KV
 
 	etcd   *clientv3.Client
+	dialer clientv3.Client // a copy of etcd, which dial copies again
 	open   context.Context
 	cancel context.CancelFunc
 
 	mu      sync.Mutex
-	members map[string]*member
-	current *turn  // nil before the first call and after a failure
-	last    string // the endpoint of the latest turn
-}
-
-// member is the connection to one endpoint.
-type member struct {
-	endpoint string
-	conn     *grpc.ClientConn
-
-	mu        sync.Mutex
-	requestID string // empty if the member does not support request IDs
-	fetched   time.Time
+	members members
+	current *turn // nil before the first call and after a failure
 }
 
 // turn is the period in which all calls go to one member. It ends when a call finds the member
@@ -72,7 +60,7 @@ type turn struct {
 // usable for watches and all other calls. Keys are not prefixed by a namespace wrapper of that
 // client; wrap the KV of the new one instead.
 func New(etcd *clientv3.Client) *Client {
-	c := &Client{etcd: etcd, members: map[string]*member{}}
+	c := &Client{etcd: etcd, dialer: *etcd, members: members{all: map[string]*member{}}}
 	c.open, c.cancel = context.WithCancel(etcd.Ctx())
 	c.KV = clientv3.NewKVFromKVClient(newKV(c, nil), etcd)
 	return c
@@ -82,64 +70,34 @@ func New(etcd *clientv3.Client) *Client {
 // and expire with their leases.
 func (c *Client) Close() error {
 	c.cancel()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	var errs []error
-	for _, m := range c.members {
-		errs = append(errs, m.conn.Close())
-	}
-	clear(c.members)
-	return errors.Join(errs...)
+	return nil
 }
 
-// pick returns the current turn, or begins one with the next endpoint.
-func (c *Client) pick() (*turn, error) {
+// pick returns the current turn, or begins one with the next member, and a connection to release
+// later.
+func (c *Client) pick(ln lane) (*turn, *link, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.open.Err() != nil {
-		return nil, ErrClosed
+		return nil, nil, ErrClosed
 	}
-	if c.current != nil {
-		return c.current, nil
-	}
-	endpoints := c.etcd.Endpoints()
-	if len(endpoints) == 0 {
-		return nil, clientv3.ErrNoAvailableEndpoints
-	}
-	endpoints = withoutDuplicates(endpoints)
-	c.last = endpoints[(slices.Index(endpoints, c.last)+1)%len(endpoints)]
-	m := c.members[c.last]
-	if m == nil {
-		conn, err := c.etcd.Dial(c.last)
-		if err != nil {
-			return nil, err
+	if c.current == nil {
+		configured := c.etcd.Endpoints()
+		if len(configured) == 0 {
+			return nil, nil, clientv3.ErrNoAvailableEndpoints
 		}
-		m = &member{endpoint: c.last, conn: conn}
-		c.members[c.last] = m
+		c.current = &turn{member: c.members.next(configured)}
+		c.current.ended, c.current.end = context.WithCancel(context.Background())
 	}
-	m.conn.ResetConnectBackoff()
-	c.current = &turn{member: m}
-	c.current.ended, c.current.end = context.WithCancel(context.Background())
-	return c.current, nil
+	return c.current, c.use(c.current.member, ln), nil
 }
 
 // leave ends a turn, unless another call has ended it already.
 func (c *Client) leave(t *turn) {
-	t.forgetRequestID()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.current == t {
-		c.current = nil
+		c.current, t.greeted = nil, time.Time{}
 		t.end()
 	}
-}
-
-func withoutDuplicates(all []string) []string {
-	var unique []string
-	for _, one := range all {
-		if !slices.Contains(unique, one) {
-			unique = append(unique, one)
-		}
-	}
-	return unique
 }

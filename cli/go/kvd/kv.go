@@ -50,7 +50,7 @@ func (k *kv) write(ctx context.Context, method string, req, res any, opts []grpc
 	if err == nil {
 		return nil
 	}
-	if begins(err, "kvd: the lock is not held with this token") {
+	if classify(err) == kindFenced {
 		k.fence.lose("the cluster rejected its fencing token")
 		return k.fence.lost("nothing was written")
 	}

@@ -15,7 +15,7 @@ import (
 
 const (
 	maxMargin    = 2 * time.Second // by which a loss is reported before the lease can expire
-	cleanupLimit = 2 * time.Second // for revoking a lease, which otherwise expires
+	cleanupLimit = 2 * time.Second // for which a caller waits for the revocation of a lease
 	watchPause   = 100 * time.Millisecond
 )
 
@@ -64,12 +64,17 @@ func (l *Lock) Unlock() error {
 	return l.unlockErr
 }
 
+// upkeep retries a call often enough to reach several members within the TTL.
+func (l *Lock) upkeep(ctx context.Context, operation func(*attempt) error) error {
+	return l.client.retry(ctx, laneUpkeep, l.ttl/6, operation)
+}
+
 func (l *Lock) release() error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.held), l.ttl)
 	defer cancel()
 	var res releaseResponse
 	attempts := 0
-	err := l.client.retry(ctx, defaultPatience, func(a attempt) error {
+	err := l.upkeep(ctx, func(a *attempt) error {
 		attempts++
 		return a.invoke(a.ctx, "/kvd.v1.Lock/Release", &releaseRequest{[]byte(l.name), l.lease, holdID}, &res)
 	})
@@ -79,13 +84,23 @@ func (l *Lock) release() error {
 	return rpctypes.Error(err)
 }
 
-// close revokes the lease, which undoes whatever an interrupted call left behind.
+// close revokes the lease, which undoes whatever an interrupted call left behind. It continues in
+// the background if no member answers soon: until the lease ends, a waiter that gave up would block
+// the queue.
 func (l *Lock) close() {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.held), cleanupLimit)
-	defer cancel()
-	defer l.endCalls()
-	_ = l.client.read(ctx, "/etcdserverpb.Lease/LeaseRevoke", &pb.LeaseRevokeRequest{ID: l.lease},
-		&pb.LeaseRevokeResponse{})
+	go func() {
+		defer l.endCalls()
+		ctx, cancel := context.WithTimeout(l.calls, l.ttl)
+		defer cancel()
+		_ = l.client.retry(ctx, laneUpkeep, cleanupLimit/2, func(a *attempt) error {
+			return a.invoke(a.ctx, "/etcdserverpb.Lease/LeaseRevoke", &pb.LeaseRevokeRequest{ID: l.lease},
+				&pb.LeaseRevokeResponse{})
+		})
+	}()
+	select {
+	case <-l.calls.Done():
+	case <-time.After(cleanupLimit):
+	}
 }
 
 func (l *Lock) lost(reason string) error {
@@ -99,7 +114,7 @@ func (c *Client) newLock(ctx context.Context, name string, ttl time.Duration) (*
 	var res pb.LeaseGrantResponse
 	var sent time.Time
 	req := pb.LeaseGrantRequest{TTL: int64(math.Ceil(ttl.Seconds()))}
-	err := c.retry(ctx, defaultPatience, func(a attempt) error {
+	err := c.retry(ctx, laneCalls, anyPatience, func(a *attempt) error {
 		sent = a.began
 		return a.invoke(a.ctx, "/etcdserverpb.Lease/LeaseGrant", &req, &res)
 	})
@@ -127,7 +142,7 @@ func (l *Lock) keepAlive(sent time.Time) {
 		}
 		var res pb.LeaseKeepAliveResponse
 		ctx, cancel := context.WithDeadline(l.held, sent.Add(l.ttl-min(l.ttl/5, maxMargin)))
-		err := l.client.retry(ctx, min(l.ttl/6, defaultPatience), func(a attempt) error {
+		err := l.upkeep(ctx, func(a *attempt) error {
 			// A stream with one request and one response is a unary call on the wire.
 			sent = a.began
 			return a.invoke(a.ctx, "/etcdserverpb.Lease/LeaseKeepAlive",
@@ -149,9 +164,16 @@ func (l *Lock) keepAlive(sent time.Time) {
 // even a compaction.
 func (l *Lock) watch(key []byte, revision int64) {
 	for l.held.Err() == nil {
-		l.awaitChange(key, revision)
 		var res pb.RangeResponse
-		if err := l.client.read(l.held, "/etcdserverpb.KV/Range", &pb.RangeRequest{Key: key}, &res); err != nil {
+		err := l.client.retry(l.held, laneWaits, anyPatience, func(a *attempt) error {
+			return l.awaitChange(a, key, revision)
+		})
+		if err == nil {
+			err = l.upkeep(l.held, func(a *attempt) error {
+				return a.invoke(a.ctx, "/etcdserverpb.KV/Range", &pb.RangeRequest{Key: key}, &res)
+			})
+		}
+		if err != nil {
 			l.lose("its key could not be watched: " + statusOf(err).Message())
 			return
 		}
@@ -164,25 +186,26 @@ func (l *Lock) watch(key []byte, revision int64) {
 	}
 }
 
-// awaitChange ignores errors, because the read that follows reports or overcomes them.
-func (l *Lock) awaitChange(key []byte, revision int64) {
-	t, err := l.client.pick()
-	if err != nil {
-		return
+// awaitChange ignores the errors of the stream, because the read that follows reports or overcomes
+// them.
+func (l *Lock) awaitChange(a *attempt, key []byte, revision int64) error {
+	if err := a.link.ready(a.ctx); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(l.held))
 	defer cancel()
-	defer context.AfterFunc(t.ended, cancel)()
-	stream, err := pb.NewWatchClient(t.conn).Watch(ctx)
+	defer context.AfterFunc(a.ended, cancel)()
+	stream, err := pb.NewWatchClient(a.link.conn).Watch(ctx)
 	if err != nil {
-		return
+		return nil
 	}
 	err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 		CreateRequest: &pb.WatchCreateRequest{Key: key, StartRevision: revision + 1}}})
 	for err == nil {
 		var res *pb.WatchResponse
 		if res, err = stream.Recv(); err == nil && (res.Canceled || len(res.Events) > 0) {
-			return
+			break
 		}
 	}
+	return nil
 }

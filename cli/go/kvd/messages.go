@@ -1,8 +1,10 @@
 package kvd
 
-// The parts of proto/api/lock.proto that the package uses. The protobuf runtime encodes these
-// structs by their tags and registers nothing, so they cannot conflict with etcd's types or with
-// stubs that the application generates.
+// The parts of proto/api/lock.proto and history.proto that the package uses. The protobuf runtime
+// encodes these structs by their tags and registers nothing, so they cannot conflict with etcd's
+// types or with stubs that the application generates.
+
+import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 const (
 	modeShared = 1
@@ -20,7 +22,8 @@ type lockHold struct {
 }
 
 type responseHeader struct {
-	Revision int64 `protobuf:"varint,3,opt,name=revision,proto3"`
+	ClusterID uint64 `protobuf:"varint,1,opt,name=cluster_id,proto3"`
+	Revision  int64  `protobuf:"varint,3,opt,name=revision,proto3"`
 }
 
 type acquireRequest struct {
@@ -48,7 +51,36 @@ type releaseRequest struct {
 }
 
 type releaseResponse struct {
-	Released bool `protobuf:"varint,2,opt,name=released,proto3"`
+	Header   *responseHeader `protobuf:"bytes,1,opt,name=header,proto3"`
+	Released bool            `protobuf:"varint,2,opt,name=released,proto3"`
+}
+
+type timelines struct {
+	Origin uint64 `protobuf:"fixed64,1,opt,name=origin,proto3"`
+}
+
+type timelinesResponse struct {
+	Timelines *timelines `protobuf:"bytes,2,opt,name=timelines,proto3"`
+}
+
+func (m *timelinesResponse) origin() uint64 {
+	if m.Timelines == nil {
+		return 0
+	}
+	return m.Timelines.Origin
+}
+
+// clusterOf returns the cluster ID in the header of a response, or 0.
+func clusterOf(res any) uint64 {
+	switch res := res.(type) {
+	case interface{ GetHeader() *pb.ResponseHeader }:
+		return res.GetHeader().GetClusterId()
+	case *releaseResponse:
+		if res.Header != nil {
+			return res.Header.ClusterID
+		}
+	}
+	return 0
 }
 
 // gRPC requires these methods of the messages that it sends and receives.
@@ -65,3 +97,7 @@ func (*releaseRequest) ProtoMessage()   {}
 func (m *releaseResponse) Reset()       { *m = releaseResponse{} }
 func (*releaseResponse) String() string { return "ReleaseResponse" }
 func (*releaseResponse) ProtoMessage()  {}
+
+func (m *timelinesResponse) Reset()       { *m = timelinesResponse{} }
+func (*timelinesResponse) String() string { return "ListTimelinesResponse" }
+func (*timelinesResponse) ProtoMessage()  {}

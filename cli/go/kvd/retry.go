@@ -6,106 +6,87 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 const (
 	defaultPatience = 2 * time.Second // for the first attempt; doubles after each timeout
+	anyPatience     = time.Duration(math.MaxInt64 / 2)
 	firstPause      = 10 * time.Millisecond
 	maxPause        = 500 * time.Millisecond
+	triesPerMember  = 3 // after refusals that the same member may overcome
 )
-
-// The beginnings of server messages, which never change (docs/errors.md).
-const (
-	overloaded = "etcdserver: too many requests"
-	oldCluster = "kvd: this operation requires cluster version 6"
-)
-
-var temporaryRejections = []string{
-	overloaded, oldCluster, "etcdserver: no leader", "etcdserver: not leader",
-	"etcdserver: rpc not supported for learner", "etcdserver: corrupt cluster",
-	"kvd: this member is fetching the state", "kvd: the disk is full",
-	"kvd: this member cannot load the keys",
-}
-
-func statusOf(err error) *status.Status {
-	var etcdErr rpctypes.EtcdError
-	if errors.As(err, &etcdErr) {
-		return status.New(etcdErr.Code(), etcdErr.Error())
-	}
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		return status.FromContextError(err)
-	}
-	return status.Convert(err)
-}
-
-func begins(err error, prefixes ...string) bool {
-	message := statusOf(err).Message()
-	return slices.ContainsFunc(prefixes, func(prefix string) bool {
-		return strings.HasPrefix(message, prefix)
-	})
-}
-
-// interrupted reports whether an attempt ended without the cluster's verdict.
-func interrupted(err error) bool {
-	switch statusOf(err).Code() {
-	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
-		return !begins(err, temporaryRejections...)
-	case codes.Unknown, codes.Internal:
-		return !begins(err, "etcdserver:", "kvd:", "auth:", "grpc:")
-	}
-	return false
-}
-
-func temporary(err error) bool {
-	return interrupted(err) || begins(err, temporaryRejections...)
-}
 
 // attempt is one try of an operation on one member.
 type attempt struct {
 	*turn
+	client    *Client
+	link      *link
+	keepsLink bool            // the operation will release it
 	ctx       context.Context // ends when the member has had enough time
 	unlimited context.Context // ends with the operation
 	began     time.Time
 }
 
-// invoke calls a unary method. It fails at once if the member is unreachable.
-func (m *member) invoke(ctx context.Context, method string, req, res any, opts ...grpc.CallOption) error {
-	all := slices.Concat([]grpc.CallOption{grpc.MaxCallRecvMsgSize(math.MaxInt32)}, opts,
-		[]grpc.CallOption{grpc.WaitForReady(false)})
-	return m.conn.Invoke(clientv3.WithRequireLeader(ctx), method, req, res, all...)
+// run retires the connection if it fails.
+func (a *attempt) run(patience time.Duration, operation func(*attempt) error) error {
+	c := a.client
+	ctx, cancel := context.WithTimeout(a.unlimited, patience)
+	defer cancel()
+	defer context.AfterFunc(c.open, cancel)()
+	a.ctx, a.began = ctx, time.Now()
+	err := operation(a)
+	if err == nil || a.unlimited.Err() != nil || !a.link.failed(err) {
+		return err
+	}
+	c.mu.Lock()
+	retired, t := a.link.retire(), c.current
+	c.mu.Unlock()
+	if retired && a.link.lane == laneWaits && t != nil && t.member == a.member {
+		c.leave(t) // the other waits on it are no longer probed
+	}
+	return err
 }
 
 // retry repeats an operation until it succeeds, is rejected, or ctx ends.
-func (c *Client) retry(ctx context.Context, patience time.Duration, operation func(attempt) error) error {
-	last := "none"
-	for pause := firstPause; ctx.Err() == nil; pause = min(2*pause, maxPause) {
-		t, err := c.pick()
+func (c *Client) retry(ctx context.Context, ln lane, maxPatience time.Duration, operation func(*attempt) error) error {
+	last, patience := "none", defaultPatience
+	for failures, pause := 1, firstPause; ctx.Err() == nil; failures, pause = failures+1, min(2*pause, maxPause) {
+		t, l, err := c.pick(ln)
 		if err != nil {
 			return err
 		}
-		limited, cancel := context.WithTimeout(ctx, patience)
-		stop := context.AfterFunc(c.open, cancel)
-		err = operation(attempt{t, limited, ctx, time.Now()})
-		stop()
-		cancel()
-		if err == nil || !temporary(err) {
+		a := &attempt{client: c, turn: t, link: l, unlimited: ctx}
+		err = a.run(min(patience, maxPatience), func(a *attempt) error {
+			if ln != laneUpkeep { // under overload a member still serves renewals, but not a greeting
+				if _, err := a.greet(a.began.Add(-greetingAge)); err != nil {
+					return err
+				}
+			}
+			return operation(a)
+		})
+		if !a.keepsLink {
+			c.release(l)
+		}
+		if err == nil {
+			return nil
+		}
+		final, moveOn := c.judge(t.member, err, failures)
+		if final && c.open.Err() == nil {
 			return err
+		}
+		// A short deadline must also leave a silent member, but the end of a wait is no failure.
+		if moveOn && (ctx.Err() == nil || ln != laneWaits && errors.Is(ctx.Err(), context.DeadlineExceeded)) {
+			c.leave(t)
 		}
 		last = t.endpoint + ": " + statusOf(err).Message()
 		if statusOf(err).Code() == codes.DeadlineExceeded {
-			patience *= 2
-		}
-		if !begins(err, overloaded) && !errors.Is(ctx.Err(), context.Canceled) {
-			c.leave(t)
+			patience = min(2*patience, maxPatience)
+		} else if ln == laneWaits { // a long wait must not accumulate patience
+			patience = defaultPatience
 		}
 		select {
 		case <-time.After(pause/2 + rand.N(pause/2)):
@@ -115,9 +96,26 @@ func (c *Client) retry(ctx context.Context, patience time.Duration, operation fu
 	return fmt.Errorf("kvd: %w; last error: %s", ctx.Err(), last)
 }
 
+// judge decides whether there is another attempt, and whether it goes to another member.
+func (c *Client) judge(m *member, err error, failures int) (final, moveOn bool) {
+	switch k := classify(err); {
+	case ofMember(err):
+		return false, true
+	case k == kindAgain || k == kindLogin && c.etcd.Username != "":
+		return false, failures%triesPerMember == 0
+	case k == kindCredentials || k == kindLogin:
+		// An unrelated cluster rejects the credentials before it can be recognized.
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		stranger := c.members.clusterID != 0 && m.id == 0
+		return !stranger, stranger
+	}
+	return true, false
+}
+
 // read calls a method that is safe to repeat.
 func (c *Client) read(ctx context.Context, method string, req, res any, opts ...grpc.CallOption) error {
-	return c.retry(ctx, defaultPatience, func(a attempt) error {
+	return c.retry(ctx, laneCalls, anyPatience, func(a *attempt) error {
 		return a.invoke(a.ctx, method, req, res, opts...)
 	})
 }

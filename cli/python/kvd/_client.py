@@ -1,47 +1,27 @@
 """The entry point: options, connections and locks."""
 
 import math
-import os
-import pathlib
-import re
 import threading
 import weakref
 from typing import Optional, Sequence
 
-import grpc
-
-from ._cluster import Cluster, Member, login_request
+from ._cluster import Cluster, login_request
 from ._keys import Keys
+from ._links import Path, Tls
 from ._lock import Lock
+from ._members import parse
 from ._wire import as_bytes
 
-Path = str | os.PathLike[str]
-
-_ENDPOINT = re.compile(r"(?:(https?)://)?((?:[\w.-]+|\[[\w:.%]+\]):(\d{1,5}))/?")
 _EXCLUSIVE, _SHARED, _SLOTS = range(3)
 _WAIT_MAX = 1e9  # seconds; longer waits are unlimited
-
-
-def _parse(endpoint: str, has_tls_files: bool) -> tuple[str, bool]:
-    """Returns the address, and whether to use TLS."""
-    match = _ENDPOINT.fullmatch(endpoint.strip())
-    if match is None or not 0 < int(match[3]) < 65536:
-        raise ValueError(f"invalid endpoint {endpoint!r}: use HOST:PORT or https://HOST:PORT")
-    if match[1] == "http" and has_tls_files:
-        raise ValueError(f"the endpoint {endpoint!r} is unencrypted, but TLS files are given")
-    return match[2], match[1] == "https" or has_tls_files
-
-
-def _read(path: Optional[Path]) -> Optional[bytes]:
-    return None if path is None else pathlib.Path(path).read_bytes()
 
 
 class Client(Keys):
     """A client of a cluster, safe to share between threads. It connects on the first call.
 
     endpoints lists all members, as a sequence or separated by commas. TLS is used for https://
-    endpoints and if a file is given; key_file defaults to cert_file. timeout is the time in
-    seconds for which a call is retried.
+    endpoints and if a file is given; key_file defaults to cert_file. The files are read again
+    for each new connection. timeout is the time in seconds for which a call is retried.
     """
 
     def __init__(self, endpoints: str | Sequence[str] = "127.0.0.1:2379", *,
@@ -49,7 +29,7 @@ class Client(Keys):
                  ca_file: Optional[Path] = None, cert_file: Optional[Path] = None,
                  key_file: Optional[Path] = None, timeout: float = 30.0) -> None:
         listed = endpoints.split(",") if isinstance(endpoints, str) else endpoints
-        parsed = [_parse(endpoint, bool(ca_file or cert_file)) for endpoint in listed]
+        parsed = [parse(endpoint, bool(ca_file or cert_file)) for endpoint in listed]
         if not parsed:
             raise ValueError("at least one endpoint is required")
         if key_file and not cert_file:
@@ -57,10 +37,8 @@ class Client(Keys):
         if not timeout > 0:
             raise ValueError("timeout must be a positive number of seconds")
         login = login_request(user, password)
-        tls = grpc.ssl_channel_credentials(_read(ca_file), _read(key_file or cert_file),
-                                           _read(cert_file))
-        super().__init__(Cluster([Member(address, tls if secure else None)
-                                  for address, secure in parsed], login, timeout))
+        tls = Tls(ca_file, key_file or cert_file, cert_file)
+        super().__init__(Cluster(parsed, tls, login, timeout))
         self._locks: weakref.WeakSet[Lock] = weakref.WeakSet()
         self._mutex = threading.Lock()
 

@@ -1,7 +1,8 @@
 """Calls to a cluster: authentication, failover and retries.
 
-All calls go to one member until it fails, and then to the next. A write carries a request ID if
-the cluster supports them, and follows the retry rules of docs/idempotency.md.
+All calls go to one member until it fails, and then to the next. Before a member is used, a
+greeting confirms that it has a quorum and belongs to the cluster. A probe does the same for
+each connection with calls that have no timeout.
 """
 
 import contextlib
@@ -9,45 +10,27 @@ import math
 import random
 import threading
 import time
-import uuid
 from typing import Callable, Iterator, Optional, Sequence, TypeVar
 
 import grpc
 
-from ._errors import Rejected, ReplyLost, Unavailable, UnknownOutcome
+from ._errors import Rejected, Unavailable
+from ._failure import Code, Failure, Kind
+from ._links import Lane, Link, Links, Tls
+from ._members import Member, Members
 from ._wire import Message, encode
 
 T = TypeVar("T")
-Metadata = list[tuple[str, str]]
-Code = grpc.StatusCode
 
 PATIENCE = 2.0  # seconds for the first attempt; doubles after each attempt that times out
-_ID_SECONDS = 5.0  # for which new request IDs are derived from the same one
+_GREETING_SECONDS = 5.0  # for which a greeting, and its request ID, are used
+_PROBE_SECONDS = 2.0
 _PAUSE_FIRST, _PAUSE_MAX = 0.01, 0.5
+_TRIES_PER_MEMBER = 3  # after refusals that the same member may overcome
 
-# No pings: when one times out, gRPC cancels the open calls, and a member that was only slow then
-# releases the holds that they waited for. Lease renewals detect a dead member instead.
-_CHANNEL_OPTIONS = [
-    ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.max_reconnect_backoff_ms", 1000),
-    ("grpc.max_receive_message_length", -1),
-    ("grpc.use_local_subchannel_pool", 1),
-]
-
-# The beginnings of messages; those of the server never change (docs/errors.md).
-_OVERLOADED = "etcdserver: too many requests"
-_OLD_CLUSTER = "kvd: this operation requires cluster version 6"
-_NOT_APPLIED = (
-    _OVERLOADED, _OLD_CLUSTER, "etcdserver: no leader", "etcdserver: not leader",
-    "etcdserver: rpc not supported for learner", "etcdserver: corrupt cluster",
-    "kvd: this member is fetching the state", "kvd: the disk is full",
-    "failed to connect to all addresses", "DNS resolution failed",
-)
-# The write was applied. Earlier kvd versions send the second message.
-_REPLY_DROPPED = ("kvd: the write was applied", "kvd: the reply is larger")
-_LOGIN_NEEDED = ("etcdserver: invalid auth token", "etcdserver: revision of auth store is old",
-                 "etcdserver: user name is empty")
-_FROM_SERVER = ("etcdserver:", "kvd:", "auth:", "grpc:")
+_MEMBER_LIST = "/etcdserverpb.Cluster/MemberList"
+_LINEARIZABLE = encode((1, 1))
+_UNRELATED = "the endpoint belongs to another cluster than the one that this client has used"
 
 
 def now() -> float:
@@ -56,161 +39,102 @@ def now() -> float:
     return time.monotonic() if clock is None else time.clock_gettime(clock)
 
 
-class Failure(Exception):
-    """A failed attempt, classified."""
-
-    def __init__(self, code: grpc.StatusCode, message: Optional[str]) -> None:
-        self.code = code
-        self.message = message or code.name
-        super().__init__(self.message)
-        self.not_applied = self.message.startswith(_NOT_APPLIED)
-        interrupted = code in (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED) or (
-            code in (Code.UNKNOWN, Code.INTERNAL) and not self.message.startswith(_FROM_SERVER))
-        self.in_doubt = interrupted and not self.not_applied
-
-    def is_result(self) -> bool:
-        """Whether the cluster stores this error, so that it is also that of earlier attempts."""
-        return self.code in (Code.NOT_FOUND, Code.OUT_OF_RANGE, Code.FAILED_PRECONDITION) or \
-            self.message == "etcdserver: key not found"
-
-
-class Member:
-    def __init__(self, address: str, tls: Optional[grpc.ChannelCredentials]) -> None:
-        self.address = address
-        self.channel = grpc.insecure_channel(address, _CHANNEL_OPTIONS) if tls is None else \
-            grpc.secure_channel(address, tls, _CHANNEL_OPTIONS)
-        self.request_id = ("", -math.inf)  # and when it was fetched; empty: not supported
-
-
 class Attempt:
     """One try of an operation on one member. Its calls raise Failure."""
 
-    def __init__(self, member: Member, token: str, deadline: float, patience: float) -> None:
-        self.member = member
-        self.metadata = [("hasleader", "true")] + ([("token", token)] if token else [])
+    def __init__(self, cluster: "Cluster", turn: int, link: Link, deadline: float,
+                 patience: float) -> None:
+        self.cluster = cluster
+        self.turn = turn
+        self.link = link
+        self.keeps_link = False  # the operation will release it
+        self.member = link.member
+        self.token = ""
         self.began = now()
         self.deadline = deadline  # of the whole operation
         self.limit = min(deadline, self.began + patience)
+
+    def metadata(self) -> list[tuple[str, str]]:
+        return [("hasleader", "true")] + ([("token", self.token)] if self.token else [])
 
     def timeout(self) -> Optional[float]:
         return None if self.limit == math.inf else max(self.limit - now(), 0)
 
     def call(self, method: str, request: bytes, more: Sequence[tuple[str, str]] = ()) -> Message:
+        """Never returns the response of an unrelated cluster."""
+        response = self.unchecked_call(method, request, more)
+        if self.cluster.id() and response.cluster_id() not in (0, self.cluster.id()):
+            try:
+                self.cluster.greet(self)
+                if response.cluster_id() != self.cluster.id():
+                    raise Failure(Code.UNAVAILABLE, _UNRELATED)
+            except Failure as failure:  # the call itself was served
+                raise Failure(failure.code, failure.message, Kind.INTERRUPTED) from None
+        return response
+
+    def unchecked_call(self, method: str, request: bytes,
+                       more: Sequence[tuple[str, str]] = ()) -> Message:
         try:
-            return Message(self.member.channel.unary_unary(method)(
-                request, timeout=self.timeout(), metadata=[*self.metadata, *more]))
+            return Message(self.link.channel.unary_unary(method)(
+                request, timeout=self.timeout(), metadata=[*self.metadata(), *more]))
         except grpc.RpcError as error:
             raise Failure(error.code(), error.details()) from None
 
-    def new_request_id(self) -> str:
-        """Returns an unused ID, or an empty string if this member does not support them."""
-        base, fetched = self.member.request_id
-        if now() - fetched > _ID_SECONDS:
-            try:
-                base = self.call("/kvd.v1.History/NewRequestID", b"").text(1)
-            except Failure as failure:
-                if failure.code != Code.UNIMPLEMENTED and \
-                        not failure.message.startswith(_OLD_CLUSTER):
-                    raise
-                base = ""
-            self.member.request_id = (base, self.began)
-        return base and f"{base}.{uuid.uuid4().hex}"
-
-
-class _Write:
-    """The attempts of one write."""
-
-    def __init__(self, method: str, request: bytes, metadata: Metadata) -> None:
-        self.method = method
-        self.request = request
-        self.metadata = metadata
-        self.request_id = ""
-        self.in_doubt = False  # an attempt may have been applied
-
-    def send(self, attempt: Attempt) -> Message:
-        if self.in_doubt:
-            attempt.member.request_id = ("", -math.inf)
-            if not attempt.new_request_id():
-                raise Failure(Code.UNAVAILABLE, "the member does not support request IDs")
-        else:
-            self.request_id = attempt.new_request_id()
-        metadata = list(self.metadata)
-        if self.request_id:
-            metadata.append(("kvd-request-id", self.request_id))
-        else:
-            attempt.limit = attempt.deadline  # there can be no second attempt
+    def optional_call(self, method: str, request: bytes = b"") -> Message:
         try:
-            return attempt.call(self.method, self.request, metadata)
+            return self.unchecked_call(method, request)
         except Failure as failure:
-            if failure.code == Code.ALREADY_EXISTS or failure.message.startswith(_REPLY_DROPPED):
-                raise ReplyLost(failure.message) from None
-            if failure.in_doubt and not self.request_id:
-                raise UnknownOutcome(f"{failure}; the cluster does not support request IDs, "
-                                     "so the write was not retried") from failure
-            self.in_doubt |= failure.in_doubt
-            if failure.code == Code.ABORTED and self.request_id and not self.in_doubt:
-                failure.not_applied = True  # the ID has expired; the next attempt gets another
-            elif failure.is_result() and not failure.not_applied:
-                self.in_doubt = False
-            raise
+            if not failure.is_unsupported():
+                raise
+        return Message(b"")
 
 
 class Cluster:
-    def __init__(self, members: list[Member], login: Optional[bytes], timeout: float) -> None:
+    def __init__(self, members: Sequence[Member], tls: Tls, login: Optional[bytes],
+                 timeout: float) -> None:
         self.timeout = timeout
         self.closed = threading.Event()
-        self._members = members
+        self.links = Links(tls)
         self._mutex = threading.Lock()
-        self._turn = 0  # counts failovers, and so selects the member in use
+        self._members = Members(members)
+        self._turn = 0  # counts failovers
         self._listeners: list[Callable[[], object]] = []
         self._login = login  # an AuthenticateRequest
         self._token: Optional[str] = None if login else ""  # None: must log in
 
     def close(self) -> None:
         self.closed.set()
-        for member in self._members:
-            member.channel.close()
+        self.links.close()
+
+    def id(self) -> int:
+        return self._members.cluster_id
 
     def deadline(self, timeout: Optional[float]) -> float:
         return now() + (self.timeout if timeout is None else timeout)
 
-    def read(self, method: str, request: bytes, deadline: float) -> Message:
-        """Calls a method that is safe to repeat."""
-        return self.retry(lambda attempt: attempt.call(method, request), deadline)
-
-    def write(self, method: str, request: bytes, metadata: Metadata, deadline: float) -> Message:
-        write = _Write(method, request, metadata)
-        try:
-            return self.retry(write.send, deadline)
-        except (Rejected, Unavailable) as error:
-            if write.in_doubt:
-                raise UnknownOutcome(f"the write may have been applied: {error}") from None
-            raise
-
-    def retry(self, operation: Callable[[Attempt], T], deadline: float,
-              patience: float = PATIENCE, stop: Optional[threading.Event] = None) -> T:
+    def retry(self, operation: Callable[[Attempt], T], deadline: float, lane: Lane = Lane.CALLS,
+              patience_max: float = math.inf, stop: Optional[threading.Event] = None) -> T:
         """Repeats the operation until it succeeds, is rejected or runs out of time."""
-        pause, reason = _PAUSE_FIRST, "no attempt was made"
+        pause, reason, patience, failures = _PAUSE_FIRST, "no attempt was made", PATIENCE, 0
         stop = stop or self.closed
         while now() < deadline and not stop.is_set() and not self.closed.is_set():
-            turn = self._turn
-            member = self._member(turn)
             try:
-                token = self._log_in(member, deadline, patience)
-                return operation(Attempt(member, token, deadline, patience))
-            except Failure as failure:
-                reason = f"{member.address}: {failure}"
-                if self._login and failure.message.startswith(_LOGIN_NEEDED):
-                    self._token = None
-                elif not failure.not_applied and not failure.in_doubt:
-                    raise Rejected(failure.message, failure.code) from None
-                elif failure.message != _OVERLOADED and not stop.is_set():
-                    self._leave(turn)
+                with self._attempt(lane, deadline, min(patience, patience_max)) as attempt:
+                    # Under overload a member still serves renewals, but not a greeting.
+                    if lane is not Lane.UPKEEP and \
+                            now() - attempt.member.greeted > _GREETING_SECONDS:
+                        self.greet(attempt)
+                    return operation(attempt)
+            except _Failed as failed:
+                attempt, failure = failed.attempt, failed.failure
+                reason = f"{attempt.member.address}: {failure}"
+                failures += 1
+                if self._moves_on(attempt.member, failure, failures) and not stop.is_set():
+                    self.leave(attempt.turn)
                 if failure.code == Code.DEADLINE_EXCEEDED:
                     patience *= 2
-            except UnknownOutcome:
-                self._leave(turn)
-                raise
+                elif lane is Lane.WAITS:  # a long wait must not accumulate patience
+                    patience = PATIENCE
             except ValueError:  # what gRPC raises for a closed channel
                 if not self.closed.is_set():
                     raise
@@ -219,48 +143,144 @@ class Cluster:
         raise Unavailable("the client is closed" if self.closed.is_set() else
                           f"no member served the request in time; last error: {reason}")
 
+    def _moves_on(self, member: Member, failure: Failure, failures: int) -> bool:
+        """Whether the next attempt goes to another member. Raises a final rejection."""
+        if failure.of_member():
+            return True
+        if failure.kind is Kind.AGAIN or failure.kind is Kind.LOGIN and self._login:
+            return failures % _TRIES_PER_MEMBER == 0
+        # An unrelated cluster rejects the credentials before it can be recognized.
+        if failure.kind in (Kind.CREDENTIALS, Kind.LOGIN) and self.id() and not member.id:
+            return True
+        raise Rejected(failure.message, failure.code) from None
+
+    def greet(self, attempt: Attempt) -> None:
+        """The request ID is fetched first: only the cluster that issued it applies it."""
+        request_id = attempt.optional_call("/kvd.v1.History/NewRequestID").text(1)
+        listed = attempt.optional_call(_MEMBER_LIST, _LINEARIZABLE)
+        origin = attempt.optional_call("/kvd.v1.History/ListTimelines").message(2).integer(1)
+        with self._mutex:
+            if not self._members.recognize(listed.cluster_id(), origin):
+                raise Failure(Code.UNAVAILABLE, _UNRELATED, Kind.ELSEWHERE)
+            self._members.learn(attempt.member, listed)
+            attempt.member.request_id, attempt.member.greeted = request_id, attempt.began
+            members = self._members.all()
+        self.links.keep_only(members)
+
     @contextlib.contextmanager
-    def on_failover(self, member: Member, listener: Callable[[], object]) -> Iterator[None]:
-        """Calls the listener if the client leaves the member before the block ends."""
+    def on_failover(self, turn: int, listener: Callable[[], object]) -> Iterator[None]:
+        """Calls the listener if the turn ends before the block does."""
         with self._mutex:
             self._listeners.append(listener)
         try:
-            if not self.uses(member):
+            if self._turn != turn:
                 listener()
             yield
         finally:
             with self._mutex:
                 self._listeners.remove(listener)
 
-    def uses(self, member: Member) -> bool:
-        return self._member(self._turn) is member
-
-    def _member(self, turn: int) -> Member:
-        return self._members[turn % len(self._members)]
-
-    def _leave(self, turn: int) -> None:
+    def leave(self, turn: int) -> None:
         """Threads that saw the same member fail cause one failover together."""
-        self._member(turn).request_id = ("", -math.inf)
         with self._mutex:
             if self._turn != turn:
                 return
             self._turn += 1
+            self._members.current.greeted = -math.inf
+            self._members.advance()
             listeners = list(self._listeners)
         for listener in listeners:
             listener()
 
-    def _log_in(self, member: Member, deadline: float, patience: float) -> str:
+    def _current(self) -> tuple[int, Member]:
+        with self._mutex:
+            return self._turn, self._members.current
+
+    @contextlib.contextmanager
+    def _attempt(self, lane: Lane, deadline: float, patience: float) -> Iterator[Attempt]:
+        turn, member = self._current()
+        link, new = self.links.use(member, lane)
+        attempt = Attempt(self, turn, link, deadline, patience)
+        try:
+            if new and lane is Lane.WAITS:
+                threading.Thread(target=self._probe, args=(link,), name="kvd-probe",
+                                 daemon=True).start()
+            self._log_in(attempt)
+            yield attempt
+        except Failure as failure:
+            self._note(attempt, failure)
+            raise _Failed(attempt, failure) from None
+        finally:
+            if not attempt.keeps_link:
+                self.links.release(link)
+
+    def _note(self, attempt: Attempt, failure: Failure) -> None:
+        """Discards the token or the connection that has failed."""
+        if failure.ends_token and self._login and self._token == attempt.token:
+            self._token = None
+        cut_short = failure.code == Code.DEADLINE_EXCEEDED and attempt.limit == attempt.deadline
+        if failure.of_connection and not cut_short and self.links.retire(attempt.link):
+            turn, member = self._current()
+            if attempt.link.lane is Lane.WAITS and member is attempt.member:
+                self.leave(turn)  # the other waits on it are no longer probed
+
+    def _probe(self, link: Link) -> None:
+        """A linearizable read fails where a wait would hang: on a member that is paused, isolated
+        or not applying entries, and on a connection that is dead."""
+        with contextlib.suppress(ValueError):  # the client was closed
+            while not self.closed.wait(_PROBE_SECONDS):
+                self.links.retire(link, users_max=1)
+                if link.retired:
+                    break
+                turn, member = self._current()
+                if member is not link.member:
+                    continue
+                attempt = Attempt(self, turn, link, math.inf, PATIENCE)
+                try:
+                    self._log_in(attempt)
+                    listed = attempt.call(_MEMBER_LIST, _LINEARIZABLE)
+                    with self._mutex:
+                        self._members.learn(member, listed)
+                except Failure as failure:
+                    self._note(attempt, failure)
+                    if failure.of_member():
+                        self.leave(turn)
+        self.links.release(link)
+
+    def _log_in(self, attempt: Attempt) -> None:
         token = self._token
         if token is None:
+            timeout = attempt.timeout()
+            if not attempt.member.login.acquire(timeout=-1 if timeout is None else timeout):
+                raise Failure(Code.DEADLINE_EXCEEDED, "the login timed out", Kind.ELSEWHERE)
             try:
-                token = Attempt(member, "", deadline, max(patience, PATIENCE)).call(
-                    "/etcdserverpb.Auth/Authenticate", self._login or b"").text(2)
-            except Failure as failure:
-                if failure.message != "etcdserver: authentication is not enabled":
-                    raise
-                token = ""
-            self._token = token
+                token = self._token
+                if token is None:
+                    token = self._token = self._authenticate(attempt)
+            finally:
+                attempt.member.login.release()
+        attempt.token = token
+
+    def _authenticate(self, attempt: Attempt) -> str:
+        """A password hash is slow, so it does not count against the time of the attempt."""
+        left = attempt.limit - now()
+        attempt.limit = min(attempt.deadline, now() + max(left, PATIENCE))
+        try:
+            token = attempt.unchecked_call("/etcdserverpb.Auth/Authenticate",
+                                           self._login or b"").text(2)
+        except Failure as failure:
+            if failure.kind is not Kind.AUTH_OFF:
+                raise
+            token = ""
+        attempt.limit = min(attempt.deadline, now() + left)
         return token
+
+
+class _Failed(Exception):
+    def __init__(self, attempt: Attempt, failure: Failure) -> None:
+        super().__init__(failure)
+        self.attempt = attempt
+        self.failure = failure
 
 
 def login_request(user: Optional[str], password: Optional[str]) -> Optional[bytes]:

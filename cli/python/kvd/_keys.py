@@ -5,6 +5,7 @@ from typing import Literal, Optional, Sequence
 
 from ._cluster import Cluster
 from ._wire import Message, as_bytes, encode
+from ._write import write
 
 _KV = "/etcdserverpb.KV/"
 # Compare.CompareTarget and the number of the field that holds the operand.
@@ -139,7 +140,8 @@ class Keys:
             for result in response.messages(3)])
 
     def _read(self, request: bytes, timeout: Optional[float]) -> list[KeyValue]:
-        return _kvs(self._cluster.read(_KV + "Range", request, self._cluster.deadline(timeout)))
+        return _kvs(self._cluster.retry(lambda attempt: attempt.call(_KV + "Range", request),
+                                        self._cluster.deadline(timeout)))
 
     def _write(self, method: str, request: bytes, timeout: Optional[float]) -> Message:
-        return self._cluster.write(method, request, [], self._cluster.deadline(timeout))
+        return write(self._cluster, method, request, [], self._cluster.deadline(timeout))

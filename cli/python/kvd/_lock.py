@@ -11,19 +11,24 @@ import os
 import socket
 import threading
 import urllib.parse
-from typing import Any, Callable, Iterator, Optional
+from typing import Any, Callable, Iterator, Optional, TypeVar
 
 import grpc
 
-from ._cluster import PATIENCE, Attempt, Cluster, Code, Failure, Member, now
+from ._cluster import Attempt, Cluster, now
 from ._errors import Error, LockBusy, LockLost, Rejected, Unavailable
+from ._failure import Code, Failure, Kind
 from ._keys import Keys
+from ._links import Lane, Link
 from ._wire import Message, encode
+from ._write import write
+
+T = TypeVar("T")
 
 _LEASE = "/etcdserverpb.Lease/"
 _HOLD = "python"  # unique within the lock's lease
 _MARGIN_MAX = 2.0  # seconds by which a loss is reported before the lease can expire
-_CLEANUP_SECONDS = 2.0  # for revoking a lease, which otherwise expires
+_CLEANUP_SECONDS = 2.0  # for which a caller waits for the revocation of a lease
 
 
 def _owner(name: Optional[str]) -> bytes:
@@ -57,7 +62,8 @@ class Lock(Keys):
         self._released = False
         self._valid_until = math.inf
         self._interrupt: Callable[[], object] = lambda: None  # ends the wait or the watch
-        self._acquires: dict[Member, Any] = {}  # the Acquire calls that are open
+        self._acquires: list[tuple[Link, Any]] = []  # the Acquire calls that are open
+        self._ttl = 0
 
     def __enter__(self) -> "Lock":
         return self
@@ -91,12 +97,10 @@ class Lock(Keys):
     def _write(self, method: str, request: bytes, timeout: Optional[float]) -> Message:
         fence = f"{urllib.parse.quote(self.name)}:{self.token}"
         try:
-            return self._cluster.write(method, request, [("kvd-fence", fence)],
-                                       self._cluster.deadline(timeout))
-        except Rejected as error:
-            if not error.message.startswith("kvd: the lock is not held with this token"):
-                raise
-        self._lose("the cluster rejected its fencing token")
+            return write(self._cluster, method, request, [("kvd-fence", fence)],
+                         self._cluster.deadline(timeout))
+        except LockLost:
+            self._lose("the cluster rejected its fencing token")
         raise LockLost(f"{self._label} was lost, and nothing was written: {self._reason}")
 
     def _lose(self, reason: str) -> None:
@@ -106,13 +110,13 @@ class Lock(Keys):
         self._interrupt()
 
     @contextlib.contextmanager
-    def _interruptible(self, member: Member, interrupt: Callable[[], object]) -> Iterator[None]:
+    def _interruptible(self, turn: int, interrupt: Callable[[], object]) -> Iterator[None]:
         """For a gRPC call without a timeout: calls interrupt on a loss or a failover."""
         self._interrupt = interrupt
         if self.lost.is_set():
             interrupt()
         try:
-            with self._cluster.on_failover(member, interrupt):
+            with self._cluster.on_failover(turn, interrupt):
                 yield
         except grpc.FutureCancelledError:
             raise Failure(Code.CANCELLED, None) from None
@@ -127,10 +131,10 @@ class Lock(Keys):
         sent, lease = self._cluster.retry(
             lambda attempt: (attempt.began, attempt.call(_LEASE + "LeaseGrant", encode((1, ttl)))),
             self._cluster.deadline(None))
-        self.lease = lease.integer(2)
+        self.lease, self._ttl = lease.integer(2), lease.integer(3)
         try:
-            self._renewed(sent, lease.integer(3))
-            threading.Thread(target=self._keep_alive, args=(sent, lease.integer(3)),
+            self._renewed(sent, self._ttl)
+            threading.Thread(target=self._keep_alive, args=(sent, self._ttl),
                              name="kvd-lease", daemon=True).start()
             granted = self._wait(request + encode((2, self.lease)), wait_until)
             self.token = granted.integer(3)
@@ -144,30 +148,24 @@ class Lock(Keys):
 
     def _wait(self, request: bytes, wait_until: float) -> Message:
         """Returns the grant. After a failover the request is repeated on the next member. The
-        earlier call stays open until the release, because a member that is only slow would
-        release the hold when it sees a cancellation or an expired deadline."""
+        earlier call stays open until the release, because a kvd 0.3.0 member that is only
+        slow would release the hold when it sees a cancellation or an expired deadline."""
         deadline = max(wait_until, now()) + self._cluster.timeout
-        woken = threading.Event()
 
         def ask(attempt: Attempt) -> Message:
-            member = attempt.member
-            woken.clear()
-            if member not in self._acquires:
-                left = max(wait_until - now(), 0)
-                self._acquires[member] = member.channel.unary_unary("/kvd.v1.Lock/Acquire").future(
-                    request + encode((7, -1 if left == math.inf else math.ceil(left * 1000))),
-                    metadata=attempt.metadata)
-                self._acquires[member].add_done_callback(
-                    lambda _: woken.set() if self._cluster.uses(member) else None)
-            with self._interruptible(member, woken.set):
-                if not self._acquires[member].done():
-                    woken.wait(None if deadline == math.inf else deadline - now())
-                if not self._acquires[member].done():
-                    raise Failure(Code.UNAVAILABLE, "the member is not responding")
-                return Message(self._acquires.pop(member).result())
+            link, call = self._ask(attempt, request, wait_until)
+            woken = threading.Event()
+            call.add_done_callback(lambda _: woken.set())
+            with self._interruptible(attempt.turn, woken.set):
+                woken.wait(None if deadline == math.inf else deadline - now())
+                if not call.done():
+                    raise Failure(Code.UNAVAILABLE, "the member is not responding", Kind.ELSEWHERE)
+                self._acquires.remove((link, call))
+                self._cluster.links.release(link)
+                return Message(call.result())
 
         try:
-            response = self._cluster.retry(ask, deadline, stop=self.lost)
+            response = self._cluster.retry(ask, deadline, Lane.WAITS, stop=self.lost)
         except Unavailable:
             self.check()
             raise
@@ -184,6 +182,27 @@ class Lock(Keys):
                 f"{who.text(1)!r} on {who.text(2)!r}" if who.text(1) else "another client"))
         return response
 
+    def _ask(self, attempt: Attempt, request: bytes, wait_until: float) -> tuple[Link, Any]:
+        """Returns the Acquire call that is still open on the member, or a new one."""
+        for link, call in list(self._acquires):
+            if call.done():  # a new call gets the current answer
+                self._acquires.remove((link, call))
+                self._cluster.links.release(link)
+            elif link.member is attempt.member and not link.retired:
+                return link, call
+        left = max(wait_until - now(), 0)
+        call = attempt.link.channel.unary_unary("/kvd.v1.Lock/Acquire").future(
+            request + encode((7, -1 if left == math.inf else math.ceil(left * 1000))),
+            metadata=attempt.metadata())
+        attempt.keeps_link = True
+        self._acquires.append((attempt.link, call))
+        return attempt.link, call
+
+    def _upkeep(self, operation: Callable[[Attempt], T], deadline: float,
+                stop: Optional[threading.Event] = None) -> T:
+        """Retries a call often enough to reach several members within the TTL."""
+        return self._cluster.retry(operation, deadline, Lane.UPKEEP, self._ttl / 6, stop)
+
     def _release_hold(self) -> bool:
         attempts = 0
 
@@ -193,15 +212,28 @@ class Lock(Keys):
             return attempt.call("/kvd.v1.Lock/Release",
                                 encode((1, self.name), (2, self.lease), (3, _HOLD)))
 
-        released = self._cluster.retry(ask, self._cluster.deadline(None)).integer(2)
+        released = self._upkeep(ask, self._cluster.deadline(None)).integer(2)
         return bool(released) or attempts > 1  # an earlier attempt may have released it
 
     def _revoke(self) -> None:
-        with contextlib.suppress(Error):
-            self._cluster.read(_LEASE + "LeaseRevoke", encode((1, self.lease)),
-                               now() + _CLEANUP_SECONDS)
-        for call in self._acquires.values():
-            call.cancel()
+        """Continues in the background if no member answers soon: until the lease ends, a waiter
+        that gave up would block the queue."""
+        def revoke() -> None:
+            with contextlib.suppress(Error):
+                self._cluster.retry(
+                    lambda attempt: attempt.call(_LEASE + "LeaseRevoke", encode((1, self.lease))),
+                    now() + self._ttl, Lane.UPKEEP, _CLEANUP_SECONDS / 2)
+            for link, call in self._acquires:
+                call.cancel()
+                self._cluster.links.release(link)
+
+        thread = threading.Thread(target=revoke, name="kvd-revoke", daemon=True)
+        try:
+            thread.start()
+        except RuntimeError:  # the interpreter is exiting
+            revoke()
+        else:
+            thread.join(_CLEANUP_SECONDS)
 
     # Background threads
 
@@ -218,8 +250,7 @@ class Lock(Keys):
         reason = "its lease has expired or was revoked"
         try:
             while ttl > 0 and not self.lost.wait(max(sent + ttl / 3 - now(), 0)):
-                sent, ttl = self._cluster.retry(renew, self._valid_until, min(ttl / 6, PATIENCE),
-                                                self.lost)
+                sent, ttl = self._upkeep(renew, self._valid_until, self.lost)
                 self._renewed(sent, ttl)
         except Exception as error:
             reason = f"its lease could not be renewed: {error}"
@@ -229,10 +260,10 @@ class Lock(Keys):
         """Reads the key whenever the watch ends or reports anything, even a compaction."""
         def await_change(attempt: Attempt) -> None:
             create = encode((1, encode((1, key), (3, revision + 1))))
-            stream = attempt.member.channel.stream_stream("/etcdserverpb.Watch/Watch")(
-                iter([create]), metadata=attempt.metadata)
+            stream = attempt.link.channel.stream_stream("/etcdserverpb.Watch/Watch")(
+                iter([create]), metadata=attempt.metadata())
             # The read that follows reports or overcomes any error.
-            with contextlib.suppress(Failure), self._interruptible(attempt.member, stream.cancel):
+            with contextlib.suppress(Failure), self._interruptible(attempt.turn, stream.cancel):
                 for encoded in stream:
                     response = Message(encoded)
                     if response.integer(4) or response.messages(11):
@@ -244,8 +275,8 @@ class Lock(Keys):
         reason = "it was released by another client, or its lease ended"
         try:
             while True:
-                self._cluster.retry(await_change, math.inf, stop=self.lost)
-                found = self._cluster.retry(read, math.inf, stop=self.lost)
+                self._cluster.retry(await_change, math.inf, Lane.WAITS, stop=self.lost)
+                found = self._upkeep(read, math.inf, self.lost)
                 revision, held = found.revision(), found.message(2)
                 if (held.integer(2), held.integer(6)) != (self.token, self.lease) or \
                         self.lost.wait(0.1):

@@ -65,7 +65,9 @@ class Message:
                 self._strings.setdefault(number, []).append(encoded[at:at + size])
                 at += size
             elif kind in (_FIXED64, _FIXED32):
-                at += 8 if kind == _FIXED64 else 4
+                size = 8 if kind == _FIXED64 else 4
+                self._integers[number] = int.from_bytes(encoded[at:at + size], "little")
+                at += size
             else:
                 raise ValueError("malformed protobuf message")
         if at > len(encoded):
@@ -80,11 +82,18 @@ class Message:
     def text(self, number: int) -> str:
         return self.binary(number).decode(errors="replace")
 
+    def texts(self, number: int) -> list[str]:
+        return [encoded.decode(errors="replace") for encoded in self._strings.get(number, [])]
+
     def message(self, number: int) -> "Message":
         return Message(self.binary(number))
 
     def messages(self, number: int) -> list["Message"]:
         return [Message(encoded) for encoded in self._strings.get(number, [])]
+
+    def cluster_id(self) -> int:
+        """The cluster ID in the header of a response."""
+        return self.message(1).integer(1)
 
     def revision(self) -> int:
         """The revision in the header of a response."""

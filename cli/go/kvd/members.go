@@ -1,0 +1,125 @@
+package kvd
+
+// Which member to call, and which cluster it must belong to. This file does no I/O, and Client.mu
+// guards its state.
+
+import (
+	"cmp"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+type member struct {
+	endpoint  string
+	id        uint64    // of the member that last answered here; 0: not recognized yet
+	greeted   time.Time // when it last showed that it belongs to the cluster
+	requestID string    // from that time; empty if the member does not support request IDs
+	links     []*link   // that are not retired
+	logins    logins
+}
+
+// members goes in rounds of all configured endpoints and then one discovered member, because
+// discovered addresses may be unreachable from here and must not use up the time of a call.
+type members struct {
+	all        map[string]*member
+	discovered []string
+	last       string
+	rounds     int
+	clusterID  uint64 // 0: not known yet, like the origin
+	origin     uint64
+}
+
+// next returns the member after the last one. configured must not be empty.
+func (ms *members) next(configured []string) *member {
+	configured = withoutDuplicates(configured)
+	at := slices.Index(configured, ms.last)
+	if at == len(configured)-1 && len(ms.discovered) > 0 {
+		ms.last = ms.discovered[ms.rounds%len(ms.discovered)]
+		ms.rounds++
+	} else {
+		ms.last = configured[(at+1)%len(configured)]
+	}
+	if ms.all[ms.last] == nil {
+		ms.all[ms.last] = &member{endpoint: ms.last, logins: logins{slot: make(chan struct{}, 1)}}
+	}
+	return ms.all[ms.last]
+}
+
+// prune forgets and returns the members that are no longer configured, discovered or in use.
+func (ms *members) prune(configured []string) (gone []*member) {
+	for endpoint, m := range ms.all {
+		if endpoint != ms.last && !slices.Contains(configured, endpoint) &&
+			!slices.Contains(ms.discovered, endpoint) {
+			gone = append(gone, m)
+			delete(ms.all, endpoint)
+		}
+	}
+	return gone
+}
+
+// learn replaces the discovered members with the voters that source has listed.
+func (ms *members) learn(configured []string, source *member, tls bool, listed *pb.MemberListResponse) {
+	source.id = listed.GetHeader().GetMemberId()
+	ms.discovered = nil
+	for _, entry := range listed.Members {
+		if entry.IsLearner || slices.ContainsFunc(configured, func(endpoint string) bool {
+			return ms.all[endpoint] != nil && ms.all[endpoint].id == entry.ID
+		}) {
+			continue
+		}
+		for _, endpoint := range entry.ClientURLs {
+			if usable(endpoint, source.endpoint, tls) && !slices.ContainsFunc(configured,
+				func(other string) bool { return address(other) == address(endpoint) }) {
+				ms.discovered = append(ms.discovered, endpoint)
+			}
+		}
+	}
+}
+
+// recognize reports whether this is the first cluster, the same one or its successor. A restore
+// changes the ID and keeps the origin; a cluster that is created again can have the same ID.
+func (ms *members) recognize(clusterID, origin uint64) bool {
+	related := clusterID == 0 || ms.clusterID == 0 || clusterID == ms.clusterID
+	if origin != 0 && ms.origin != 0 {
+		related = origin == ms.origin
+	}
+	if related {
+		ms.clusterID, ms.origin = cmp.Or(clusterID, ms.clusterID), cmp.Or(origin, ms.origin)
+	}
+	return related
+}
+
+// usable rejects a URL that would lead to another host from here, or differs in its use of TLS.
+func usable(endpoint, source string, tls bool) bool {
+	scheme := "http"
+	if tls {
+		scheme = "https"
+	}
+	u, err := url.Parse(endpoint)
+	return err == nil && u.Scheme == scheme && u.Port() != "" && u.Hostname() != "" &&
+		!net.ParseIP(u.Hostname()).IsUnspecified() && (!loopback(endpoint) || loopback(source))
+}
+
+func address(endpoint string) string {
+	return strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(endpoint, "http://"), "https://"), "/")
+}
+
+func loopback(endpoint string) bool {
+	host, _, _ := net.SplitHostPort(address(endpoint))
+	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
+}
+
+func withoutDuplicates(all []string) []string {
+	var unique []string
+	for _, one := range all {
+		if !slices.Contains(unique, one) {
+			unique = append(unique, one)
+		}
+	}
+	return unique
+}

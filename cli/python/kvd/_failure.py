@@ -1,0 +1,91 @@
+"""Classifies a failed attempt. No other module looks at the text of an error."""
+
+import enum
+from typing import Optional
+
+import grpc
+
+Code = grpc.StatusCode
+
+
+class Kind(enum.Enum):
+    REJECTED = enum.auto()  # not applied, and any member would answer the same
+    RESULT = enum.auto()  # a rejection that the cluster stores, so also that of earlier attempts
+    FENCED = enum.auto()  # a result: the lock is not held
+    AUTH_OFF = enum.auto()  # a login is not needed
+    CREDENTIALS = enum.auto()  # rejected, but possibly by another cluster
+    LOGIN = enum.auto()  # not applied; log in again
+    AGAIN = enum.auto()  # not applied; the same member may serve it soon
+    ELSEWHERE = enum.auto()  # not applied; another member may serve it
+    OLD_CLUSTER = enum.auto()  # the same, or the cluster does not support request IDs
+    ID_EXPIRED = enum.auto()  # not applied, and the outcome of earlier attempts is unknown
+    INTERRUPTED = enum.auto()  # possibly applied
+    APPLIED = enum.auto()  # if it was a write, but the response is not available
+
+
+# The beginnings of the server's messages, which never change (proto/api/status.def).
+_KINDS = {
+    "etcdserver: key not found": Kind.RESULT,
+    "kvd: the lock is not held with this token": Kind.FENCED,
+    "etcdserver: authentication is not enabled": Kind.AUTH_OFF,
+    "etcdserver: authentication failed": Kind.CREDENTIALS,
+    "auth: authentication failed": Kind.CREDENTIALS,
+    "etcdserver: invalid auth token": Kind.LOGIN,
+    "etcdserver: user name is empty": Kind.LOGIN,
+    "etcdserver: revision of auth store is old": Kind.AGAIN,
+    "etcdserver: too many requests": Kind.AGAIN,
+    "etcdserver: no leader": Kind.ELSEWHERE,
+    "etcdserver: not leader": Kind.ELSEWHERE,
+    "etcdserver: rpc not supported for learner": Kind.ELSEWHERE,
+    "etcdserver: corrupt cluster": Kind.ELSEWHERE,
+    "kvd: this member is fetching the state": Kind.ELSEWHERE,
+    "kvd: the disk is full": Kind.ELSEWHERE,
+    "kvd: this member cannot load the keys": Kind.ELSEWHERE,
+    "kvd: too many wrong passwords": Kind.ELSEWHERE,
+    "auth: token signing attempted": Kind.ELSEWHERE,
+    "kvd: this operation requires cluster version 6": Kind.OLD_CLUSTER,
+    "kvd: the request ID has expired": Kind.ID_EXPIRED,
+    "kvd: the write was applied": Kind.APPLIED,
+    "kvd: an earlier attempt with this request ID was applied": Kind.APPLIED,
+    "kvd: the reply is larger": Kind.APPLIED,  # what earlier kvd versions send for a write
+}
+_OLD_TOKEN = "etcdserver: revision of auth store is old"
+_FROM_SERVER = ("etcdserver:", "kvd:", "auth:", "grpc:")
+_NOT_SENT = ("failed to connect to all addresses", "DNS resolution failed", "errors resolving")
+
+
+def _classify(code: grpc.StatusCode, message: str) -> Kind:
+    for beginning, kind in _KINDS.items():
+        if message.startswith(beginning):
+            return kind
+    if message.startswith(_NOT_SENT):
+        return Kind.ELSEWHERE
+    if code in (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED) or (
+            code in (Code.UNKNOWN, Code.INTERNAL) and not message.startswith(_FROM_SERVER)):
+        return Kind.INTERRUPTED
+    if code in (Code.NOT_FOUND, Code.OUT_OF_RANGE, Code.FAILED_PRECONDITION):
+        return Kind.RESULT
+    return Kind.REJECTED
+
+
+class Failure(Exception):
+    """A failed attempt. The package gives the kind of the failures that it detects itself."""
+
+    def __init__(self, code: grpc.StatusCode, message: Optional[str],
+                 kind: Optional[Kind] = None) -> None:
+        self.code = code
+        self.message = message or code.name
+        super().__init__(self.message)
+        self.kind = kind or _classify(code, self.message)
+        self.ends_token = self.kind is Kind.LOGIN or self.message == _OLD_TOKEN
+        self.of_connection = kind is None and self.of_member() and \
+            not self.message.startswith(_FROM_SERVER)
+
+    def of_member(self) -> bool:
+        """Whether the client should leave the member."""
+        return self.kind in (Kind.ELSEWHERE, Kind.OLD_CLUSTER, Kind.INTERRUPTED)
+
+    def is_unsupported(self) -> bool:
+        """Whether the server, or a proxy before it, does not offer the method."""
+        return self.kind is Kind.OLD_CLUSTER or \
+            self.code in (Code.UNIMPLEMENTED, Code.PERMISSION_DENIED)

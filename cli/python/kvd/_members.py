@@ -1,0 +1,101 @@
+"""Which member to call, and which cluster it must belong to. This module does no I/O, and its
+caller serializes all access."""
+
+import ipaddress
+import math
+import re
+import threading
+from typing import Optional, Sequence
+
+from ._wire import Message
+
+_ENDPOINT = re.compile(r"(?:(https?)://)?((?:[\w.-]+|\[[\w:.%]+\]):(\d{1,5}))/?")
+
+
+class Member:
+    def __init__(self, address: str, secure: bool) -> None:
+        self.address = address
+        self.secure = secure
+        self.id = 0  # of the member that last answered here; 0: not recognized yet
+        self.greeted = -math.inf  # when it last showed that it belongs to the cluster
+        self.request_id = ""  # from that time; empty: not supported
+        self.login = threading.Lock()  # concurrent calls share one login
+
+
+def parse(endpoint: str, has_tls_files: bool) -> Member:
+    match = _ENDPOINT.fullmatch(endpoint.strip())
+    if match is None or not 0 < int(match[3]) < 65536:
+        raise ValueError(f"invalid endpoint {endpoint!r}: use HOST:PORT or https://HOST:PORT")
+    if match[1] == "http" and has_tls_files:
+        raise ValueError(f"the endpoint {endpoint!r} is unencrypted, but TLS files are given")
+    return Member(match[2], match[1] == "https" or has_tls_files)
+
+
+def _ip(member: Member) -> Optional[ipaddress.IPv4Address | ipaddress.IPv6Address]:
+    host = member.address.rpartition(":")[0].strip("[]")
+    try:
+        ip = ipaddress.ip_address("127.0.0.1" if host.lower() == "localhost" else host)
+    except ValueError:
+        return None
+    return getattr(ip, "ipv4_mapped", None) or ip
+
+
+def _discover(url: str, source: Member) -> Optional[Member]:
+    """Skips a URL that would lead to another host from here, or differs in its use of TLS."""
+    try:
+        member = parse(url, False)
+    except ValueError:
+        return None
+    ip, source_ip = _ip(member), _ip(source)
+    if member.secure != source.secure or ip and (
+            ip.is_unspecified or ip.is_loopback and not (source_ip and source_ip.is_loopback)):
+        return None
+    return member
+
+
+class Members:
+    """A round is all configured endpoints and then one discovered member, because discovered
+    addresses may be unreachable from here and must not use up the time of a call."""
+
+    def __init__(self, configured: Sequence[Member]) -> None:
+        self._configured = list({member.address: member for member in configured}.values())
+        self.current = self._configured[0]
+        self.cluster_id = 0  # 0: not known yet, like the origin
+        self._origin = 0
+        self._discovered: list[Member] = []
+        self._rounds = 0
+
+    def all(self) -> list[Member]:
+        return [self.current, *self._configured, *self._discovered]
+
+    def advance(self) -> None:
+        if self.current not in self._configured:
+            self.current = self._configured[0]
+        elif self.current is self._configured[-1] and self._discovered:
+            self.current = self._discovered[self._rounds % len(self._discovered)]
+            self._rounds += 1
+        else:
+            after = self._configured.index(self.current) + 1
+            self.current = self._configured[after % len(self._configured)]
+
+    def learn(self, source: Member, listed: Message) -> None:
+        """Replaces the discovered members with the voters of a MemberListResponse."""
+        source.id = listed.message(1).integer(2)
+        known = {member.address: member for member in self.all()}
+        reached = {member.id for member in self._configured}
+        found = [_discover(url, source) for entry in listed.messages(2)
+                 if not entry.integer(5) and entry.integer(1) not in reached
+                 for url in entry.texts(4)]
+        members = [known.setdefault(member.address, member) for member in found if member]
+        self._discovered = [member for member in members if member not in self._configured]
+
+    def recognize(self, cluster_id: int, origin: int) -> bool:
+        """Whether this is the first cluster, the same one or its successor. A restore changes
+        the ID and keeps the origin; a cluster that is created again can have the same ID."""
+        if origin and self._origin:
+            related = origin == self._origin
+        else:
+            related = not cluster_id or self.cluster_id in (0, cluster_id)
+        if related:
+            self.cluster_id, self._origin = cluster_id or self.cluster_id, origin or self._origin
+        return related
