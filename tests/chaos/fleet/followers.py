@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import re
+import signal
 from typing import Any, Optional
 
 from pace import PACE
@@ -116,13 +117,16 @@ class Rollout(Row):
         super().__init__(name, command, **options)
         self.at_most = at_most
         self.imported = 0
-        self.current = self.backed_up = ""
+        self.current = ""
+        self.stopping: Optional[Host] = None
         self.runs: dict[str, str] = {}
         self.down: set[str] = set()
 
     def on_line(self, host: Host, line: str) -> None:
         word, name, *release = line.split(" ")
-        if word == "down":
+        if self.stopping and self.stopping.name == name:
+            require(word == "down", name, "starts its program after SIGTERM")
+        elif word == "down":
             self.down.add(name)
             require(self.runs[name] != self.current, name, "restarts although nothing changed")
             require(self.at_most is None or len(self.down) <= self.at_most, name,
@@ -132,6 +136,10 @@ class Rollout(Row):
                     "runs %s instead of %s" % (release, self.current))
             self.down.discard(name)
             self.runs[name] = self.current
+
+    def on_exit(self, host: Host, code: int) -> None:
+        if host is not self.stopping:
+            super().on_exit(host, code)
 
     async def release(self) -> None:
         self.imported += 1
@@ -178,10 +186,23 @@ class Rollout(Row):
         await self.await_rollout()
         self.acts += 1
 
+    async def before_backup(self) -> None:
+        host = self.stopping = self.hosts[-1]
+        host.signal(signal.SIGTERM)
+        await until(host.name, "exits after SIGTERM", lambda: host.process is None)
+        report = "/%s.hosts/%s" % (self.name, host.name)
+        await self.site.call(lambda client: client.delete(report.encode()))
+        del self.runs[host.name]
+        self.stopping = None
+
     async def change_after_backup(self) -> None:
+        """With a new release, the hosts must go back. Without one, only a report is lost."""
         backed_up = self.current
-        await self.release()
+        self.hosts[-1].start()
         await self.await_rollout()
+        if self.choice.random() < 0.5:
+            await self.release()
+            await self.await_rollout()
         self.current = backed_up
 
     async def recover(self) -> None:

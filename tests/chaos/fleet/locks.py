@@ -52,6 +52,7 @@ class Contest(Row):
         self.queue: list[Place] = []
         self.crashed: list[Place] = []  # their jobs outlive kvctl for a moment
         self.leaders: list[Place] = []
+        self.unknown: Place  # the waiter that is not in the backup
 
     # ---- safety ----
 
@@ -200,9 +201,21 @@ class Contest(Row):
                 await self.site.kvctl("lock", "release", self.lock, "--yes", "--reason", action,
                                       "--token", str(place.key.create_revision))
 
+    async def before_backup(self) -> None:
+        await self.end(self.queue[-1], "evict")
+
+    async def change_after_backup(self) -> None:
+        """The lock does not pass on: the manual says to stop the holders in that case."""
+        await self.prepare()
+        self.unknown = self.queue[-1]
+        self.unknown.expected, self.unknown.removed = LOST, True
+
     async def recover(self) -> None:
         """Without a quorum, a client may have given up. Its key then expires."""
-        await asyncio.sleep(RECONNECT_SECONDS)
+        await asyncio.gather(
+            asyncio.sleep(RECONNECT_SECONDS),
+            until(self.unknown.host.name, "notices that the restored cluster lacks its request",
+                  lambda: self.unknown.result is not None))
         self.restoring = False
         await self.settle(TTL_SECONDS + ACT_SECONDS)
 

@@ -166,6 +166,9 @@ class Row:
     async def change(self, step: Step) -> None:
         raise NotImplementedError
 
+    async def before_backup(self) -> None:
+        """Takes a host out, so that the backup has nothing that it publishes later."""
+
     async def change_after_backup(self) -> None:
         """Makes a change that the restore will undo."""
 

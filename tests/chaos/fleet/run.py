@@ -124,8 +124,11 @@ class Run:
     async def prepare(self) -> None:
         quiet_until = PACE.clock() + QUIET_SECONDS
         await together(row.prepare() for row in self.rows)
-        ready = max(quiet_until, *(host.discovers_until for host in self.hosts()))
-        await asyncio.sleep(ready - PACE.clock())
+        await self.await_discovery()
+        await asyncio.sleep(quiet_until - PACE.clock())
+
+    async def await_discovery(self) -> None:
+        await asyncio.sleep(max(host.discovers_until for host in self.hosts()) - PACE.clock())
 
     def hosts(self) -> list[Host]:
         return [host for row in self.rows for host in row.hosts]
@@ -180,6 +183,7 @@ class Run:
     async def restore(self) -> None:
         async def lose() -> None:
             await together(row.change_after_backup() for row in self.rows)
+            await self.await_discovery()
             self.site.note("fault", "the cluster stops")
             for row in self.rows:
                 row.restoring = True
@@ -189,6 +193,7 @@ class Run:
             row.restoring = False
 
         self.site.note("fault", self.current)
+        await together(row.before_backup() for row in self.rows)
         await faults.restore(self.site, lose)
         self.site.note("fault", "the restored cluster serves")
         await together(map(recover, self.rows))
