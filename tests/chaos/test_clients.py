@@ -83,9 +83,8 @@ def rows() -> list[Row]:
         Listeners("c-observe", "exec library observe c-campaign", campaign),
         Watchers("c-cache", "exec library cache /$ROW/", exact=False),
         Rollout("c-config", "exec library config /$ROW"),
-        Contest("go", "exec holder-go", library=True, discovers=False, needs="go"),
-        Contest("python", "PYTHONPATH=%s/cli/python exec holder.py" % ROOT, library=True,
-                discovers=False),
+        Contest("go", "exec holder-go", library=True, needs="go"),
+        Contest("python", "PYTHONPATH=%s/cli/python exec holder.py" % ROOT, library=True),
     ]
 
 

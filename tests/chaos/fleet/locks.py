@@ -7,11 +7,12 @@ with the exit code that kvctl would have, and queues again at the next SIGUSR1.
 
 import asyncio
 import dataclasses
+import math
 import os
 import signal
 from typing import Any, Optional
 
-from client import Refused, etcdrpc
+from client import Client, Refused, etcdrpc
 from pace import PACE
 
 from .checks import ACT_SECONDS, TTL_SECONDS, Violation, require, until
@@ -110,6 +111,10 @@ class Contest(Row):
             super().on_exit(host, code)
         self.on_result(self.place(host), code)
 
+    def describe(self, client: Client) -> list[str]:
+        stored = client.prefix(self.lock.encode() + b"/").kvs
+        return ["tokens in the cluster: %s" % sorted(kv.create_revision for kv in stored)]
+
     # ---- liveness ----
 
     def target(self, role: str) -> Optional[Host]:
@@ -176,13 +181,29 @@ class Contest(Row):
         await self.site.await_quorum()
         seconds = ACT_SECONDS + (TTL_SECONDS if action == "crash" else 0)
         deadline = PACE.clock() + seconds
-        await until(place.host.name, "reports its result after '%s'" % action,
-                    lambda: place.result is not None, seconds)
+
+        async def acted() -> bool:
+            return place.result is not None or action == "evict" and await self.asked_again(place)
+
+        await until(place.host.name, "reports its result after '%s'" % action, acted, seconds, 0.1)
         for one in self.queue[:self.slots]:
             await until(one.host.name, "takes the free lock",
                         lambda: one.pid, seconds, deadline=deadline)
         await self.settle(seconds)
         self.acts += 1
+
+    async def asked_again(self, place: Place) -> bool:
+        """A waiter learns of its removal from its pending call. If the fault has interrupted that
+        call, the repeated one is a new request, which must join the end of the queue."""
+        if not any(end == math.inf for _, end in place.host.faults):
+            return False
+        last = (await self.keys())[-1]
+        if last.key != place.key.key or last == place.key or place.result is not None:
+            return False
+        place.host.note("queued again with token %d" % last.create_revision)
+        place.key, place.expected, place.removed = last, None, False
+        self.queue.sort(key=lambda one: one.key.create_revision)
+        return True
 
     async def apply(self, place: Place, action: str) -> None:
         if action == "finish":

@@ -8,6 +8,7 @@ import subprocess
 import textwrap
 from typing import Optional
 
+from client import Client
 from cluster import ROOT
 from pace import PACE
 
@@ -150,6 +151,10 @@ class Row:
     def target(self, role: str) -> Optional[Host]:
         """The host in this role, whose member a fault is to hit."""
         return self.choice.choice(self.hosts) if role == "any" else None
+
+    def describe(self, client: Client) -> list[str]:
+        """What the cluster has of this row, for the report of a failure."""
+        return []
 
     def on_line(self, host: Host, line: str) -> None:
         pass

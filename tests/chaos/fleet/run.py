@@ -3,6 +3,7 @@
 import asyncio
 import collections
 import concurrent.futures
+import contextlib
 import dataclasses
 import math
 import os
@@ -12,6 +13,7 @@ import time
 from typing import Awaitable, Iterable, Optional
 
 import world
+from client import Failed
 from pace import PACE
 
 from . import faults
@@ -53,6 +55,12 @@ def draw_plan(seed: int, count: int) -> list[Fault]:
     while len(kinds) < count:
         kinds += choice.sample(faults.KINDS, len(faults.KINDS))
     return [Fault(kind) for kind in kinds[:count]]
+
+
+def idle_ms(socket: str) -> int:
+    """The time since a socket last sent data, from its line in the output of ss."""
+    found = re.search(r"\blastsnd:(\d+)", socket)
+    return int(found[1]) if found else 0
 
 
 async def together(work: Iterable[Awaitable[object]]) -> None:
@@ -134,13 +142,14 @@ class Run:
         return [host for row in self.rows for host in row.hosts]
 
     def connections(self) -> dict[Host, list[Machine]]:
-        """The members that each client process is connected to."""
-        members = {machine.endpoint: machine for machine in self.site.voters}
+        """The members that each client process is connected to, the last used one first."""
+        members = {machine.place.address: machine for machine in self.site.voters}
         by_pid = collections.defaultdict(list)
-        for line in world.command("ss", "-Htnp", "state", "established").splitlines():
-            for pid in re.findall(r"pid=(\d+)", line):
-                if line.split()[3] in members:
-                    by_pid[int(pid)].append(members[line.split()[3]])
+        lines = world.command("ss", "-HOtnpi", "state", "established").splitlines()
+        for line in sorted(lines, key=idle_ms):
+            address = re.findall(r"[\d.]+", line.split()[3])[0]  # may be mapped to IPv6
+            for pid in re.findall(r"pid=(\d+)", line) if address in members else ():
+                by_pid[int(pid)].append(members[address])
         return {host: by_pid[host.process.pid] for host in self.hosts() if host.process}
 
     async def aim(self, target: str, used: dict[Host, list[Machine]]) -> tuple[Machine, str]:
@@ -149,7 +158,7 @@ class Run:
         leader = await self.site.leader()
         choice = random.Random(self.choice.random())
         found = [(machine, host) for row in choice.sample(self.rows, len(self.rows))
-                 for host in [row.target(target)] if host for machine in used.get(host, ())]
+                 for host in [row.target(target)] if host for machine in used.get(host, [])[:1]]
         if target == "standby":
             found.sort(key=lambda pair: pair[0] is leader)
         if not found:
@@ -208,6 +217,10 @@ class Run:
         if subject == "cluster":
             return lines + ["%s: %s" % (one.name, line) for one in self.site.machines
                             if one.process for line in one.log_tail().splitlines()]
+        for one in self.rows:
+            if one.name == row:
+                with contextlib.suppress(Failed):
+                    lines += self.site.call_on(self.site.healthy[0], one.describe)
         return lines + ["%s is now connected to: %s" % (
             host.name, " ".join(one.name for one in machines) or "no voter")
             for host, machines in self.connections().items() if host.row.name == row]
