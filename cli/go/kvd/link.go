@@ -26,6 +26,7 @@ const (
 const (
 	maxWaits   = 16 // users of one connection; far below the server's default limit of open calls
 	loginShare = 250 * time.Millisecond
+	maxLogin   = 10 * time.Second // also within a call without a timeout, because others wait for it
 )
 
 type link struct {
@@ -154,6 +155,8 @@ func (a *memberAuth) Authenticate(ctx context.Context, _, _ string) (*clientv3.A
 		return nil, ctx.Err()
 	}
 	if time.Since(a.at) > loginShare {
+		ctx, cancel := context.WithTimeout(ctx, maxLogin)
+		defer cancel()
 		res, err := a.Auth.Authenticate(ctx, a.user.Username, a.user.Password)
 		if err != nil {
 			return nil, err

@@ -39,7 +39,8 @@ class Tls:
     """Reads the files again for each connection, so that renewed certificates are used."""
 
     def __init__(self, ca: Optional[Path], key: Optional[Path], cert: Optional[Path]) -> None:
-        self._paths = [path and pathlib.Path(path).absolute() for path in (ca, key, cert)]
+        self._paths = [None if path is None else pathlib.Path(path).absolute()
+                       for path in (ca, key, cert)]
         self._credentials = self._read()
 
     def _read(self) -> grpc.ChannelCredentials:
