@@ -10,7 +10,7 @@ import shutil
 import packages  # makes the cluster library importable
 import kvctl
 import secure
-from cluster import Cluster, eventually
+from cluster import Cluster, eventually, reference_etcd
 from drivers import Driver, Failed
 
 ROOT_USER = ("--user", "root:root")
@@ -148,6 +148,27 @@ class Faults:
         driver("lock", "after", lock="a")
         driver("put", "key", value="restored", lock="a")
         self.assertEqual(member.client.get(b"key").value, b"restored")
+
+    def test_without_timelines_only_the_last_endpoint_may_change_its_cluster(self):
+        own, other = (Cluster("packages-etcd-" + name, 1, server=reference_etcd())
+                      for name in ("own", "other"))
+        for cluster in (own, other):
+            self.addCleanup(cluster.close)
+            cluster.start()
+        member = own.members[0]
+        own.wait_ready()
+        other.wait_ready()
+        driver = self.driver(member, other.members[0])
+        driver("put", "key", value="own")
+        member.kill()
+        with self.assertRaisesRegex(Failed, "^timeout"):
+            driver("get", "key", timeout=1.5)
+
+        shutil.rmtree(member.data_dir)
+        own.token = "restored"
+        own.start_and_wait()
+        member.client.put(b"key", b"restored")
+        self.assertEqual(driver("get", "key"), "restored")
 
     def test_a_renewed_certificate_is_used_for_the_next_connection(self):
         cluster = self.cluster("renewal", 1, kind=secure.SecureCluster)

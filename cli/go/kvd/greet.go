@@ -51,7 +51,7 @@ func (a *attempt) greet(since time.Time) (string, error) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.members.recognize(listed.GetHeader().GetClusterId(), history.origin()) {
+	if !c.members.recognize(c.etcd.Endpoints(), m, listed.GetHeader().GetClusterId(), history.origin()) {
 		return "", failure{kindElsewhere, unrelated}
 	}
 	c.learn(m, &reached, &listed)

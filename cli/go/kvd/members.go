@@ -32,11 +32,14 @@ type members struct {
 	rounds     int
 	clusterID  uint64 // 0: not known yet, like the origin
 	origin     uint64
+	recognized *member // the latest
+	failovers  int     // since then
 }
 
 // next returns the member after the last one. configured must not be empty.
 func (ms *members) next(configured []string) *member {
 	configured = withoutDuplicates(configured)
+	ms.failovers++
 	at := slices.Index(configured, ms.last)
 	if at == len(configured)-1 && len(ms.discovered) > 0 {
 		ms.last = ms.discovered[ms.rounds%len(ms.discovered)]
@@ -82,14 +85,18 @@ func (ms *members) learn(configured []string, source *member, tls bool, listed *
 }
 
 // recognize reports whether this is the first cluster, the same one or its successor. A restore
-// changes the ID and keeps the origin; a cluster that is created again can have the same ID.
-func (ms *members) recognize(clusterID, origin uint64) bool {
-	related := clusterID == 0 || ms.clusterID == 0 || clusterID == ms.clusterID
-	if origin != 0 && ms.origin != 0 {
-		related = origin == ms.origin
+// changes the ID and keeps the origin; a cluster that is created again can have the same ID. Without
+// an origin, a restore is assumed if no other endpoint has the old cluster.
+func (ms *members) recognize(configured []string, m *member, clusterID, origin uint64) bool {
+	related := origin == ms.origin
+	if ms.origin == 0 || clusterID == 0 {
+		allTried := ms.failovers >= max(len(configured), (len(configured)+1)*len(ms.discovered))
+		related = clusterID == 0 || ms.clusterID == 0 || clusterID == ms.clusterID ||
+			allTried && m == ms.recognized && slices.Contains(configured, m.endpoint)
 	}
 	if related {
 		ms.clusterID, ms.origin = cmp.Or(clusterID, ms.clusterID), cmp.Or(origin, ms.origin)
+		ms.recognized, ms.failovers = m, 0
 	}
 	return related
 }

@@ -160,7 +160,7 @@ class Cluster:
         listed = attempt.optional_call(_MEMBER_LIST, _LINEARIZABLE)
         origin = attempt.optional_call("/kvd.v1.History/ListTimelines").message(2).integer(1)
         with self._mutex:
-            if not self._members.recognize(listed.cluster_id(), origin):
+            if not self._members.recognize(attempt.member, listed.cluster_id(), origin):
                 raise Failure(Code.UNAVAILABLE, _UNRELATED, Kind.ELSEWHERE)
             self._members.learn(attempt.member, listed)
             attempt.member.request_id, attempt.member.greeted = request_id, attempt.began

@@ -64,11 +64,14 @@ class Members:
         self._origin = 0
         self._discovered: list[Member] = []
         self._rounds = 0
+        self._recognized: Optional[Member] = None  # the latest
+        self._failovers = 0  # since then
 
     def all(self) -> list[Member]:
         return [self.current, *self._configured, *self._discovered]
 
     def advance(self) -> None:
+        self._failovers += 1
         if self.current not in self._configured:
             self.current = self._configured[0]
         elif self.current is self._configured[-1] and self._discovered:
@@ -89,13 +92,18 @@ class Members:
         members = [known.setdefault(member.address, member) for member in found if member]
         self._discovered = [member for member in members if member not in self._configured]
 
-    def recognize(self, cluster_id: int, origin: int) -> bool:
+    def recognize(self, member: Member, cluster_id: int, origin: int) -> bool:
         """Whether this is the first cluster, the same one or its successor. A restore changes
-        the ID and keeps the origin; a cluster that is created again can have the same ID."""
-        if origin and self._origin:
+        the ID and keeps the origin; a cluster that is created again can have the same ID. Without
+        an origin, a restore is assumed if no other endpoint has the old cluster."""
+        if self._origin and cluster_id:
             related = origin == self._origin
         else:
-            related = not cluster_id or self.cluster_id in (0, cluster_id)
+            all_tried = self._failovers >= max(len(self._configured),
+                                               (len(self._configured) + 1) * len(self._discovered))
+            related = not cluster_id or self.cluster_id in (0, cluster_id) or (
+                all_tried and member is self._recognized and member in self._configured)
         if related:
             self.cluster_id, self._origin = cluster_id or self.cluster_id, origin or self._origin
+            self._recognized, self._failovers = member, 0
         return related
