@@ -3,7 +3,8 @@
  * members publish.
  *
  * An endpoint that fails is reported on stderr (status) or in its row (health); the
- * others are still printed, and the exit code tells. */
+ * others are still printed, and the exit code tells. Endpoints of another cluster than
+ * the majority's are unhealthy; status and hashkv warn about them. */
 #include <inttypes.h>
 #include <string.h>
 #include <time.h>
@@ -14,6 +15,8 @@
 #include "base/mem.h"
 #include "cli/cmd/member.h"
 #include "cli/command.h"
+#include "cli/lib/refusal.h"
+#include "cli/majority.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
 #include "cli/requests.h"
@@ -36,6 +39,8 @@ static const struct option_spec specs[] = {
 struct endpoints {
     struct endpoint *list;
     size_t n;
+    uint64_t listed_by; /* with --cluster: the cluster whose members they are */
+    struct affiliation *affiliations; /* one for each endpoint, zero until it responds */
 };
 
 /* The client addresses of all members, or those of --endpoints. */
@@ -49,7 +54,7 @@ static int choose_endpoints(struct session *session,
     if (rc != 0) {
         return rc;
     }
-    *out = (struct endpoints){session->endpoints, session->n_endpoints};
+    *out = (struct endpoints){.list = session->endpoints, .n = session->n_endpoints};
     if (!options->cluster) {
         return 0;
     }
@@ -58,7 +63,9 @@ static int choose_endpoints(struct session *session,
         return rc;
     }
     *out = (struct endpoints){
-        .list = arena_alloc(&session->arena, LIMIT_ENDPOINTS * sizeof(struct endpoint))};
+        .list = arena_alloc(&session->arena, (LIMIT_ENDPOINTS + session->n_endpoints) *
+                                                 sizeof(struct endpoint)),
+        .listed_by = res->header != NULL ? res->header->cluster_id : 0};
     for (size_t m = 0; m < res->n_members; m++) {
         if (res->members[m]->n_clienturls == 0) {
             fprintf(stderr,
@@ -83,6 +90,100 @@ static int choose_endpoints(struct session *session,
                                 "no member advertises a client URL; omit --cluster");
 }
 
+/* ---- endpoints of several clusters ---- */
+
+static void note_header(struct affiliation *out,
+                        const Etcdserverpb__ResponseHeader *header)
+{
+    if (header != NULL) {
+        *out = (struct affiliation){.cluster = header->cluster_id,
+                                    .member = header->member_id};
+    }
+}
+
+/* MemberList needs neither a quorum nor a permission. A failure leaves *out as it is. */
+static void ask_affiliation(struct session *session, struct client *client,
+                            struct affiliation *out)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    const Etcdserverpb__MemberListResponse *res;
+    struct err ignored;
+
+    if (client_call(client, &client_member_list, &request.base, &session->arena, &res,
+                    &ignored) == 0) {
+        note_header(out, res->header);
+    }
+}
+
+static bool is_listed(const struct endpoints *endpoints, const struct endpoint *endpoint)
+{
+    for (size_t i = 0; i < endpoints->n; i++) {
+        if (strcmp(endpoints->list[i].authority, endpoint->authority) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Like choose_endpoints. With --cluster, given endpoints of another cluster are added,
+ * because the member list that one of them returned would hide them. */
+static int choose_to_compare(struct session *session,
+                             const struct endpoint_options *options,
+                             struct endpoints *out, struct err *err)
+{
+    int rc = choose_endpoints(session, options, out, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0;
+         out->listed_by != 0 && session->n_endpoints > 1 && i < session->n_endpoints;
+         i++) {
+        struct affiliation found = {0};
+
+        if (!is_listed(out, &session->endpoints[i])) {
+            struct client *client = session_client_of(session, &session->endpoints[i], 1);
+
+            ask_affiliation(session, client, &found);
+            client_close(client);
+        }
+        if (found.cluster != 0 && found.cluster != out->listed_by) {
+            out->list[out->n++] = session->endpoints[i];
+        }
+    }
+    out->affiliations = arena_zero(&session->arena, out->n * sizeof(*out->affiliations));
+    return 0;
+}
+
+/* Returns ERR_REFUSED if endpoint i belongs to another cluster than the majority. */
+static int check_cluster(const struct endpoints *endpoints, size_t i, struct err *err)
+{
+    const struct affiliation *all = endpoints->affiliations;
+    size_t best = majority_find(all, endpoints->n);
+
+    if (all[i].cluster == 0 || all[i].cluster == all[best].cluster) {
+        return 0;
+    }
+    return err_set(err, ERR_REFUSED,
+                   "belongs to another cluster (%016" PRIx64 ") than %s (%016" PRIx64 ")",
+                   all[i].cluster, endpoints->list[best].text, all[best].cluster);
+}
+
+/* Returns whether the endpoints belong to several clusters. */
+static bool warn_of_clusters(const struct endpoints *endpoints)
+{
+    bool several = false;
+    struct err why;
+
+    for (size_t i = 0; i < endpoints->n; i++) {
+        if (check_cluster(endpoints, i, &why) != 0) {
+            fprintf(stderr, "warning: %s %s\n", endpoints->list[i].text, why.text);
+            several = true;
+        }
+    }
+    return several;
+}
+
 /* ---- status ---- */
 
 static enum exit_code run_status(struct session *session, const void *values,
@@ -93,7 +194,7 @@ static enum exit_code run_status(struct session *session, const void *values,
     struct endpoints endpoints;
     size_t n = 0;
     int failed = 0;
-    int rc = choose_endpoints(session, values, &endpoints, err);
+    int rc = choose_to_compare(session, values, &endpoints, err);
 
     (void)args;
     (void)n_args;
@@ -109,6 +210,7 @@ static enum exit_code run_status(struct session *session, const void *values,
                          err);
         if (rc == 0) {
             list[n++] = (struct endpoint_status){endpoints.list[i].text, res};
+            note_header(&endpoints.affiliations[i], res->header);
         } else {
             fprintf(stderr, "Failed to get the status of endpoint %s (%s)\n",
                     endpoints.list[i].text, err->text);
@@ -117,6 +219,7 @@ static enum exit_code run_status(struct session *session, const void *values,
         client_close(client);
     }
     print_statuses(&session->printer, list, n);
+    warn_of_clusters(&endpoints);
     if (failed != 0) {
         return command_fail(err, exit_code_of(failed), "%zu of %zu endpoints failed",
                             endpoints.n - n, endpoints.n);
@@ -130,7 +233,8 @@ const struct command command_endpoint_status = {
     .summary = "show the status of each endpoint",
     .details = "The simple format prints these fields: endpoint, ID, version, database\n"
                "size, is leader, is learner, Raft term, Raft index, Raft applied index,\n"
-               "errors.\n\n"
+               "errors. The errors include the reason why a member cannot serve. kvctl\n"
+               "warns if the endpoints belong to different clusters.\n\n"
                "Example:\n"
                "  kvctl endpoint status --cluster -w table\n",
     .specs = specs,
@@ -195,13 +299,19 @@ static int64_t now_ns(void)
 
 /* What a member without a leader says of itself; one that leads or follows need say no
  * more, nor one that does not tell strangers. */
-static int check_leader(struct session *session, struct client *client, struct err *err)
+static int check_status(struct session *session, struct client *client,
+                        struct affiliation *affiliation, struct err *err)
 {
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
     const Etcdserverpb__StatusResponse *status;
     int rc =
         client_call(client, &client_status, &request.base, &session->arena, &status, err);
 
+    if (rc == 0) {
+        note_header(affiliation, status->header);
+    } else if (rc == ERR_REFUSED) {
+        ask_affiliation(session, client, affiliation);
+    }
     if (rc != 0 || status->leader != 0) {
         return rc == ERR_REFUSED ? 0 : rc;
     }
@@ -217,7 +327,8 @@ static int check_leader(struct session *session, struct client *client, struct e
 
 /* A linearizable read of any key needs a quorum; permission denied is an answer, too.
  * Then the alarms, of which none may be raised. */
-static int check_health(struct session *session, struct client *client, struct err *err)
+static int check_health(struct session *session, struct client *client,
+                        struct affiliation *affiliation, struct err *err)
 {
     Etcdserverpb__RangeRequest read = ETCDSERVERPB__RANGE_REQUEST__INIT;
     Etcdserverpb__AlarmRequest alarms = ETCDSERVERPB__ALARM_REQUEST__INIT;
@@ -226,7 +337,7 @@ static int check_health(struct session *session, struct client *client, struct e
     int rc;
 
     read.key = binary_of(slice_str("health"));
-    rc = check_leader(session, client, err);
+    rc = check_status(session, client, affiliation, err);
     if (rc != 0) {
         return rc;
     }
@@ -260,7 +371,7 @@ static enum exit_code run_health(struct session *session, const void *values,
     struct endpoint_health *list;
     struct endpoints endpoints;
     size_t unhealthy = 0;
-    int rc = choose_endpoints(session, values, &endpoints, err);
+    int rc = choose_to_compare(session, values, &endpoints, err);
 
     (void)args;
     (void)n_args;
@@ -273,7 +384,7 @@ static enum exit_code run_health(struct session *session, const void *values,
         int64_t start_ns = now_ns();
         struct slice why;
 
-        rc = check_health(session, client, err);
+        rc = check_health(session, client, &endpoints.affiliations[i], err);
         why = rc != 0
                   ? arena_dup(&session->arena, slice_of(err->text, strlen(err->text) + 1))
                   : slice_of("", 1);
@@ -283,8 +394,14 @@ static enum exit_code run_health(struct session *session, const void *values,
             .took_ns = now_ns() - start_ns,
             .error = (const char *)why.ptr,
         };
-        unhealthy += rc != 0;
         client_close(client);
+    }
+    for (size_t i = 0; i < endpoints.n; i++) {
+        if (check_cluster(&endpoints, i, err) != 0) {
+            list[i].healthy = false;
+            list[i].error = arena_text(&session->arena, err->text);
+        }
+        unhealthy += !list[i].healthy;
     }
     print_healths(&session->printer, list, endpoints.n);
     if (unhealthy > 0 && session->printer.etcd) {
@@ -301,8 +418,9 @@ const struct command command_endpoint_health = {
     .name = "endpoint health",
     .args = "",
     .summary = "check the health of each endpoint",
-    .details = "An endpoint is healthy if it serves a linearizable read and no alarm is\n"
-               "active. Exits with code 1 if any endpoint is unhealthy.\n\n"
+    .details = "An endpoint is healthy if it serves a linearizable read, no alarm is\n"
+               "active, and it belongs to the same cluster as most other endpoints.\n"
+               "Exits with code 1 if any endpoint is unhealthy.\n\n"
                "Example:\n"
                "  kvctl endpoint health --cluster\n",
     .specs = specs,
@@ -364,8 +482,9 @@ static void write_hashes(struct printer *p, const struct endpoint_hash *list, si
     print_json_close(p);
 }
 
-/* Hashes can be compared where the compact revisions are equal, too. */
-static bool differ(const struct endpoint_hash *list, size_t n)
+/* Hashes can be compared where the compact revisions are equal, too. Between clusters,
+ * another compact revision is not a passing state. */
+static bool differ(const struct endpoint_hash *list, size_t n, bool several_clusters)
 {
     for (size_t i = 1; i < n; i++) {
         const Etcdserverpb__HashKVResponse *one = list[i].res;
@@ -374,7 +493,7 @@ static bool differ(const struct endpoint_hash *list, size_t n)
             const Etcdserverpb__HashKVResponse *other = list[k].res;
 
             if (one->hash != other->hash &&
-                one->compact_revision == other->compact_revision) {
+                (several_clusters || one->compact_revision == other->compact_revision)) {
                 return true;
             }
         }
@@ -397,7 +516,7 @@ static int ask_hash(struct session *session, const struct endpoint *endpoint,
 
         rc = client_ask(client, &call, &session->arena, res, err);
         if (rc != ERR_REFUSED || tries == HASH_TRIES ||
-            strstr(err->text, "is a future revision") == NULL) {
+            refusal_in(err->text) != REFUSAL_FUTURE_REV) {
             break;
         }
         usleep(HASH_PAUSE_US);
@@ -413,9 +532,10 @@ static enum exit_code run_hashkv(struct session *session, const void *values,
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
     struct endpoint_hash *list;
     struct endpoints endpoints;
+    bool several_clusters;
     size_t n = 0;
     int failed = 0;
-    int rc = choose_endpoints(session, values, &endpoints, err);
+    int rc = choose_to_compare(session, values, &endpoints, err);
 
     (void)args;
     (void)n_args;
@@ -428,6 +548,7 @@ static enum exit_code run_hashkv(struct session *session, const void *values,
         rc = ask_hash(session, &endpoints.list[i], &request, &list[n].res, err);
         if (rc == 0) {
             request.revision = list[n].res->hash_revision;
+            note_header(&endpoints.affiliations[i], list[n].res->header);
             list[n++].endpoint = endpoints.list[i].text;
         } else {
             fprintf(stderr, "Failed to get the hash of endpoint %s (%s)\n",
@@ -436,11 +557,12 @@ static enum exit_code run_hashkv(struct session *session, const void *values,
         }
     }
     write_hashes(&session->printer, list, n);
+    several_clusters = warn_of_clusters(&endpoints);
     if (failed != 0) {
         return command_fail(err, exit_code_of(failed), "%zu of %zu endpoints failed",
                             endpoints.n - n, endpoints.n);
     }
-    return differ(list, n)
+    return differ(list, n, several_clusters)
                ? command_fail(err, EXIT_ERROR, "the endpoints hold different data")
                : EXIT_OK;
 }

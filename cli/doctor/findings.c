@@ -17,8 +17,9 @@ static const struct {
     [FINDING_LOGIN] = {"login-refused", "Pass --user NAME and its password. To list the "
                                         "users, run kvctl user list as root."},
     [FINDING_OTHER_CLUSTER] =
-        {"other-cluster", "Remove the endpoint from --endpoints, or check each cluster "
-                          "separately."},
+        {"other-cluster",
+         "Remove it from --endpoints. If it should be a member, save its data, which "
+         "the others lack, and start it with an empty --data-dir."},
     [FINDING_NO_LEADER] =
         {"no-leader", "A majority of the members must be running and connected: start "
                       "the missing members."},

@@ -156,13 +156,14 @@ static void judge_identity(const struct judging *judging, const struct source *s
     if (source->members == NULL || source->members->header == NULL) {
         return;
     }
-    if (source->members->header->cluster_id != first->header->cluster_id) {
-        findings_add(judging->out, FINDING_OTHER_CLUSTER,
-                     mem_printf("%s belongs to another cluster (%016" PRIx64
-                                ") than the first "
-                                "endpoint that responded (%016" PRIx64 ")",
-                                source->urls[0].text, source->members->header->cluster_id,
-                                first->header->cluster_id));
+    if (sources_is_foreign(judging->sources, source)) {
+        findings_add(
+            judging->out, FINDING_OTHER_CLUSTER,
+            mem_printf(
+                "%s belongs to another cluster: it is member %s of cluster %016" PRIx64
+                ", not a member of cluster %016" PRIx64,
+                source->urls[0].text, source->name, source->members->header->cluster_id,
+                first->header->cluster_id));
     } else if (source->expected != 0 && source->id != source->expected) {
         findings_add(judging->out, FINDING_WRONG_URL,
                      mem_printf("%s advertises %s, but %s responds at that URL",
@@ -285,7 +286,8 @@ static void judge_limits(const struct judging *judging, const struct source *sou
 static bool answers(const struct sources *sources, uint64_t id)
 {
     for (size_t i = 0; i < sources->n; i++) {
-        if (sources->items[i].id == id && sources->items[i].rc == 0) {
+        if (sources->items[i].id == id && sources->items[i].rc == 0 &&
+            !sources_is_foreign(sources, &sources->items[i])) {
             return true;
         }
     }

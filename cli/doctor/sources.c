@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/majority.h"
 
 int64_t wall_clock_ms(void)
 {
@@ -107,7 +108,8 @@ static struct source *add(struct sources *sources, struct session *session,
 static bool is_known(const struct sources *sources, uint64_t id)
 {
     for (size_t i = 0; i < sources->n; i++) {
-        if (sources->items[i].id == id) {
+        if (sources->items[i].id == id &&
+            !sources_is_foreign(sources, &sources->items[i])) {
             return true;
         }
     }
@@ -162,6 +164,27 @@ static void name_all(struct sources *sources)
     }
 }
 
+/* Returns the member list of the cluster that most sources belong to, or NULL. */
+static const Etcdserverpb__MemberListResponse *choose_list(const struct sources *sources)
+{
+    struct affiliation *list = mem_zero((sources->n + 1) * sizeof(*list));
+    const Etcdserverpb__MemberListResponse *first = NULL;
+    size_t best;
+
+    for (size_t i = 0; i < sources->n; i++) {
+        const Etcdserverpb__MemberListResponse *res = sources->items[i].members;
+
+        first = first != NULL ? first : res;
+        if (res != NULL && res->header != NULL) {
+            list[i] = (struct affiliation){res->header->cluster_id,
+                                           res->header->member_id, res->n_members};
+        }
+    }
+    best = majority_find(list, sources->n);
+    free(list);
+    return best < sources->n ? sources->items[best].members : first;
+}
+
 void sources_open(struct sources *sources, struct session *session, source_ask_cb ask,
                   void *owner)
 {
@@ -173,9 +196,7 @@ void sources_open(struct sources *sources, struct session *session, source_ask_c
         add(sources, session, &session->endpoints[i], 1)->given = true;
     }
     ask_all(sources->items, sources->n, true, ask, owner);
-    for (size_t i = 0; i < n_given && sources->members == NULL; i++) {
-        sources->members = sources->items[i].members;
-    }
+    sources->members = choose_list(sources);
     if (sources->members != NULL && !session->settings.fixed_endpoints &&
         sources->members->n_members <= LIMIT_ENDPOINTS) {
         add_others(sources, session);
@@ -199,6 +220,13 @@ void sources_close(struct sources *sources)
     }
     free(sources->items);
     *sources = (struct sources){0};
+}
+
+bool sources_is_foreign(const struct sources *sources, const struct source *source)
+{
+    return source->members != NULL && source->members->header != NULL &&
+           sources->members->header != NULL &&
+           source->members->header->cluster_id != sources->members->header->cluster_id;
 }
 
 const char *sources_name(const struct sources *sources, uint64_t id, char text[17])

@@ -30,7 +30,7 @@ typedef void (*source_ask_cb)(void *owner, struct source *source);
 struct sources {
     struct source *items; /* if two are the same member, the first is used */
     size_t n;
-    const Etcdserverpb__MemberListResponse *members; /* first response, or NULL */
+    const Etcdserverpb__MemberListResponse *members; /* see majority.h; or NULL */
 };
 
 /* ask may be NULL. */
@@ -45,6 +45,9 @@ void sources_close(struct sources *sources);
 /* client_call with the source's client and arena. Updates heard_ms on success. */
 int source_call(struct source *source, const struct client_method *method,
                 const ProtobufCMessage *request, void *reply, struct err *err);
+
+/* Does the source belong to another cluster than the one that sources->members lists? */
+bool sources_is_foreign(const struct sources *sources, const struct source *source);
 
 /* Returns the member's name or, if it has none, its ID in hex. */
 const char *sources_name(const struct sources *sources, uint64_t id, char text[17]);
