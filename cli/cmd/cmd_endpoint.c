@@ -257,9 +257,13 @@ static enum exit_code run_defrag(struct session *session, const void *values,
     for (size_t i = 0; rc == 0 && i < endpoints.n; i++) {
         struct client *client = session_client_of(session, &endpoints.list[i], 1);
         const Etcdserverpb__DefragmentResponse *res;
+        struct client_request call = {.method = &client_defragment,
+                                      .message = &request.base,
+                                      .timeout_ms = -1,
+                                      .retry_ms = session->settings.command_timeout_ms,
+                                      .patient = true};
 
-        rc = client_call(client, &client_defragment, &request.base, &session->arena, &res,
-                         err);
+        rc = client_ask(client, &call, &session->arena, &res, err);
         client_close(client);
         if (rc == 0) {
             fprintf(session->printer.out,
@@ -274,12 +278,13 @@ static enum exit_code run_defrag(struct session *session, const void *values,
 const struct command command_defrag = {
     .name = "defrag",
     .args = "",
-    .summary = "defragment etcd members to reclaim disk space",
-    .details = "kvd members reclaim space automatically while serving requests, so the\n"
-               "command returns immediately. An etcd member blocks until it has\n"
-               "finished; defragment one at a time.\n\n"
-               "Example:\n"
-               "  kvctl defrag --cluster\n",
+    .summary = "rewrite members' databases to reclaim disk space",
+    .details =
+        "Rewrites one member's database at a time and waits until it has finished.\n"
+        "A kvd member keeps serving requests, and also does this automatically when\n"
+        "a quarter of its file is unused. An etcd member blocks meanwhile.\n\n"
+        "Example:\n"
+        "  kvctl defrag --cluster\n",
     .output = OUTPUT_TEXT,
     .specs = specs,
     .n_specs = 1,
