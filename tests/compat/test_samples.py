@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Data directories that released versions left, stopped in good order and killed: this version
 goes on with them, and tells clients what that one told them. tests/compat/make-samples made them.
-The same holds for their backups and archived logs, once this version has restored them.
+The same holds for their backups and archived logs, once this version has restored them,
+and for their dump files.
 """
 
 import os
@@ -11,24 +12,22 @@ import tempfile
 import time
 import unittest
 
-from versions import FIRST_RELEASE, RESTORES, SAMPLES, SampledCluster
+from versions import (BEFORE_VERSION_6, FIRST_RELEASE, FIXED_BUMP, RESTORES, SAMPLES,
+                      SampledCluster, describe, load_dump)
 import content
 import report
 from cluster import SERVER
 from kvctl import KVCTL
 from suites import released
 
-# The expected texts contain revisions that result from the default of 58644ef4.
-RELEASED_BUMP = ("--bump-revision", "100000000000")
-
 
 class Samples(unittest.TestCase):
     maxDiff = 2000
 
-    def check(self, cluster, expected):
+    def check(self, cluster, commit, name):
         member = cluster.start_and_wait().members[0]
-        with open(expected, encoding="utf-8") as file:
-            self.assertEqual(content.describe(member.endpoint).splitlines(),
+        with open(os.path.join(SAMPLES, commit, name + ".txt"), encoding="utf-8") as file:
+            self.assertEqual(describe(commit, member.endpoint).splitlines(),
                              file.read().splitlines())
         content.fill_on(member.endpoint, 1)
 
@@ -39,7 +38,7 @@ class Samples(unittest.TestCase):
                 with self.subTest(commit=commit, name=name), \
                         SampledCluster("samples-" + name, SERVER) as cluster:
                     cluster.unpack(path + ".tar.gz")
-                    self.check(cluster, path + ".txt")
+                    self.check(cluster, commit, name)
 
     def test_backups_and_archived_logs_are_restored(self):
         for commit in set(released()) - {FIRST_RELEASE}:
@@ -49,14 +48,22 @@ class Samples(unittest.TestCase):
             for name, source, options in RESTORES:
                 with self.subTest(commit=commit, name=name), \
                         SampledCluster("samples-" + name, SERVER) as cluster:
-                    cluster.restore(KVCTL, os.path.join(backups, source), *options, *RELEASED_BUMP)
-                    self.check(cluster, os.path.join(SAMPLES, commit, name + ".txt"))
+                    cluster.restore(KVCTL, os.path.join(backups, source), *options, *FIXED_BUMP)
+                    self.check(cluster, commit, name)
             with self.subTest(commit=commit), SampledCluster("samples-advanced", SERVER) as cluster:
                 began = time.time()
                 cluster.restore(KVCTL, os.path.join(backups, "archive"))
                 status = content.describe(cluster.start_and_wait().members[0].endpoint)
                 revision = int(re.search(r"header revision: (\d+)", status)[1])
                 self.assertGreater(revision, began * 1e6)
+
+    def test_dump_files_are_loaded(self):
+        for commit in set(released()) - set(BEFORE_VERSION_6):
+            path = os.path.join(SAMPLES, commit, "dump")
+            with self.subTest(commit=commit), SampledCluster("samples-dump", SERVER) as cluster, \
+                    open(path + ".txt", encoding="utf-8") as expected:
+                endpoint = cluster.start_and_wait().members[0].endpoint
+                self.assertEqual(load_dump(KVCTL, path + ".json", endpoint), expected.read())
 
 
 if __name__ == "__main__":

@@ -8,13 +8,15 @@ no event is missed, no lock or lease ends early. RELEASED is the tree of the rel
 """
 
 import argparse
+import json
 import os
 import random
 import subprocess
 import time
 import unittest
 
-from versions import FIRST_RELEASE, VersionedCluster  # also extends the module path
+from versions import BEFORE_VERSION_6, FIRST_RELEASE, VersionedCluster  # extends the module path
+import content6
 import report
 from client import Refused
 from cluster import ROOT, SERVER, eventually
@@ -23,6 +25,7 @@ from group import check_equal
 
 RELEASED = os.environ["RELEASED"]
 OLD = os.path.join(RELEASED, "build", "kvd")
+HAS_VERSION_6 = os.path.basename(os.path.normpath(RELEASED)) not in BEFORE_VERSION_6
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 PROGRAMS = argparse.Namespace(workload=os.path.join(ROOT, "build/rel/chaos/workload"),
                               verify=os.path.join(ROOT, "build/rel/chaos/verify"))
@@ -94,10 +97,16 @@ class Upgrade(unittest.TestCase):
         crew.resume()
         self.end(crew)
 
-    def test_large_requests_wait_until_no_member_can_be_the_released_version(self):
-        cluster = self.enterContext(VersionedCluster("upgrade-large", server=OLD))
+    def start_released(self, name):
+        cluster = self.enterContext(VersionedCluster(name, server=OLD))
         cluster.start_and_wait()
         cluster.wait_writable(cluster.members[0])
+        for member in cluster.members if HAS_VERSION_6 else ():
+            content6.wait_for_version(member.endpoint)
+        return cluster
+
+    def test_large_requests_need_version_6(self):
+        cluster = self.start_released("upgrade-large")
         cluster.extra["--max-request-bytes"] = str(10 << 20)
         for member in cluster.members:
             self.stop(member)
@@ -106,16 +115,18 @@ class Upgrade(unittest.TestCase):
             cluster.start(member)
             cluster.wait_ready(member)
             member.client.connect()
+            if HAS_VERSION_6:
+                self.replicate(cluster, member, 4 << 20)
+                continue
             with self.assertRaisesRegex(Refused, "request is too large"):
                 member.client.put(b"large", bytes(4 << 20), 60)
             self.replicate(cluster, member, (3584 << 10) - 100)
         self.finish(cluster, ())
         self.replicate(cluster, cluster.members[0], (10 << 20) - 100)
 
-    def test_a_peer_socket_waits_until_the_upgrade_is_finished(self):
-        cluster = self.enterContext(VersionedCluster("upgrade-socket", server=OLD))
-        upgraded = cluster.start_and_wait().members[0]
-        cluster.wait_writable(upgraded)
+    def test_a_peer_socket_needs_version_6(self):
+        cluster = self.start_released("upgrade-socket")
+        upgraded = cluster.members[0]
         reason = "members cannot change" if FIRST_RELEASE in RELEASED else "URLs are invalid"
 
         def add():
@@ -131,8 +142,11 @@ class Upgrade(unittest.TestCase):
             cluster.start(member)
             cluster.wait_ready(member)
             member.client.connect()
+            if HAS_VERSION_6:
+                break  # the released members accept it
             self.assertIn(reason, add().stderr)
-        self.finish(cluster, ())
+        else:
+            self.finish(cluster, ())
         eventually("the learner is added", lambda: add().returncode == 0)
 
     def replicate(self, cluster, through, size):
@@ -144,15 +158,20 @@ class Upgrade(unittest.TestCase):
                        lambda m=member: len(m.client.get(key, timeout=60).value) == size, 120)
 
     def finish(self, cluster, user=("--user", ADMIN)):
-        """From now on the state holds what the released version does not know."""
-        ended = subprocess.run(
-            [os.path.join(ROOT, "build/kvctl"), "--endpoints", cluster.members[0].endpoint,
-             *user, "upgrade", "finish"],
-            capture_output=True, text=True, timeout=30, check=False)
-        self.assertEqual(ended.returncode, 0, ended.stderr)
+        """Raises the cluster to this version's highest, which the release may already have."""
+        def upgrade(member, step):
+            ended = subprocess.run(
+                [os.path.join(ROOT, "build/kvctl"), "--endpoints", member.endpoint, *user,
+                 "upgrade", step, "-w", "json"],
+                capture_output=True, text=True, timeout=30, check=False)
+            self.assertEqual(ended.returncode, 0, ended.stderr)
+            return json.loads(ended.stdout)
+
+        highest = max(one["knows"] for one in upgrade(cluster.members[0], "status")["members"])
+        self.assertEqual(upgrade(cluster.members[0], "finish")["version"], highest)
         for member in cluster.members:
             eventually("%s is raised" % member.name,
-                       lambda member=member: "cluster-version-raised" in member.log_text())
+                       lambda member=member: upgrade(member, "status")["version"] == highest)
 
 
 if __name__ == "__main__":

@@ -8,6 +8,9 @@ import sys
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path += [os.path.join(TESTS, "cluster"), os.path.join(TESTS, "chaos"), TESTS]
 
+import content  # noqa: E402
+import content6  # noqa: E402
+from api import Api  # noqa: E402
 from cluster import Cluster, Member, environment, eventually  # noqa: E402
 from member import state_in  # noqa: E402
 
@@ -26,6 +29,24 @@ RESTORES = (
     ("restored-revision", "archive", ("--to-revision", "40")),
 )
 FIRST_RELEASE = "fa6a5a9"  # had no backups, membership changes or alarms
+BEFORE_VERSION_6 = (FIRST_RELEASE, "58644ef4")  # these had no kvctl dump either
+# Restores use the default of 58644ef4, because later defaults depend on the clock.
+FIXED_BUMP = ("--bump-revision", "100000000000")
+
+
+def describe(commit, endpoint):
+    """What clients see of the samples of a release."""
+    return content.describe(endpoint) + (
+        content6.describe(endpoint) if commit not in BEFORE_VERSION_6 else "")
+
+
+def load_dump(kvctl, dump, endpoint):
+    """Loads the file into an empty cluster, and returns its keys and values as text."""
+    subprocess.run([kvctl, "--endpoints", endpoint, "load", dump, "--leased-keys", "permanent"],
+                   capture_output=True, env=environment(), timeout=60, check=True)
+    with Api(endpoint) as api:
+        found = api.call("etcdserverpb.KV/Range", key=b"\0", range_end=b"\0").kvs
+    return "".join("%r %r\n" % (one.key, one.value) for one in found)
 
 
 class VersionedMember(Member):
