@@ -237,7 +237,8 @@ static bool open_client(struct names *names)
 
     set->dial_timeout_ms = DIAL_MS;
     set->command_timeout_ms = ANSWER_MS;
-    return context_select(names->session, &(struct err){0}) == 0 &&
+    return context_select(names->session, CONTEXT_INHERIT | CONTEXT_CURRENT,
+                          &(struct err){0}) == 0 &&
            (set->user == NULL || set->password != NULL || set->password_file != NULL ||
             strchr(set->user, ':') != NULL) &&
            session_configure(names->session, NULL) == 0 &&

@@ -6,10 +6,18 @@
 #include "cli/context_file.h"
 #include "cli/session.h"
 
-/* Applies the context that the settings name, or else the current one, and leaves its
- * name in settings.context. Call it before session_configure. The file is not read if the
- * endpoints are given and no context is named. Returns ERR_NOT_FOUND for an unknown
- * context, or ERR_INVALID for an unusable file. */
-int context_select(struct session *session, struct err *err);
+enum context_flag {
+    CONTEXT_INHERIT =
+        1, /* the cluster of an enclosing kvctl replaces the current context */
+    CONTEXT_CURRENT = 2, /* fall back to the current context */
+    CONTEXT_WARN = 4,    /* see cli/context_warn.h */
+    CONTEXT_EXPORT = 8,  /* pass the result on to child processes (cli/inherit.h) */
+};
+
+/* Applies the context that the settings name, or else one that the flags allow, and
+ * leaves its name in settings.context. Call it before session_configure. Returns
+ * ERR_NOT_FOUND for an unknown context, or ERR_INVALID if the file is needed and
+ * unusable. */
+int context_select(struct session *session, unsigned flags, struct err *err);
 
 #endif

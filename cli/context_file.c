@@ -2,6 +2,7 @@
  * not silently turn TLS off. Errors never quote a value. */
 #include "cli/context_file.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,6 +47,116 @@ const struct option_spec *context_option(const char *name)
 uint64_t context_option_bit(const char *name)
 {
     return UINT64_C(1) << (context_option(name) - settings_specs);
+}
+
+uint64_t context_group_bits(enum context_group group)
+{
+    uint64_t bits = 0;
+
+    for (const struct context_field *field = context_fields; field->name; field++) {
+        bits |= field->group == group ? context_option_bit(field->name) : 0;
+    }
+    return bits;
+}
+
+uint64_t context_overriding_bits(const struct context_field *field)
+{
+    uint64_t own = context_option_bit(field->name);
+
+    switch (field->group) {
+    case CONTEXT_ALONE:
+        return own;
+    case CONTEXT_ADDRESS:
+        return context_group_bits(CONTEXT_ADDRESS);
+    case CONTEXT_CERTIFICATE:
+        return own | context_option_bit("cert");
+    case CONTEXT_LOGIN:
+        return strcmp(field->name, "user") == 0
+                   ? own | context_option_bit("token-file")
+                   : context_group_bits(CONTEXT_LOGIN) | context_option_bit("password");
+    }
+    UNREACHABLE();
+}
+
+const char *context_setting(const struct settings *set, const char *option)
+{
+    const struct option_spec *spec = context_option(option);
+    const void *place = (const char *)set + spec->offset;
+
+    if (spec->type == OPTION_FLAG) {
+        return *(const bool *)place ? "true" : "false";
+    }
+    CHECK(spec->type == OPTION_TEXT);
+    return place == &set->endpoints && set->discovery_srv != NULL
+               ? NULL
+               : *(const char *const *)place;
+}
+
+const char *context_stored(const json_t *context, const char *option)
+{
+    const json_t *value = json_object_get(context, option);
+
+    if (json_is_boolean(value)) {
+        return json_is_true(value) ? "true" : "false";
+    }
+    return json_string_value(value);
+}
+
+bool context_same_text(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+static bool is_sublist(const char *some, const char *all)
+{
+    struct endpoint *ours = mem_alloc(sizeof(*ours) * 2 * LIMIT_ENDPOINTS);
+    struct endpoint *theirs = ours + LIMIT_ENDPOINTS;
+    int n_ours = endpoint_parse_list(some, ours, LIMIT_ENDPOINTS, NULL);
+    int n_theirs = endpoint_parse_list(all, theirs, LIMIT_ENDPOINTS, NULL);
+    bool found = n_ours > 0;
+
+    for (int i = 0; found && i < n_ours; i++) {
+        found = false;
+        for (int k = 0; k < n_theirs; k++) {
+            found = found || strcmp(ours[i].authority, theirs[k].authority) == 0;
+        }
+    }
+    free(ours);
+    return found;
+}
+
+bool context_has_address(const json_t *context, const struct settings *set)
+{
+    const char *endpoints = context_stored(context, "endpoints");
+
+    if (set->discovery_srv != NULL) {
+        return context_same_text(set->discovery_srv,
+                                 context_stored(context, "discovery-srv")) &&
+               context_same_text(set->discovery_srv_name,
+                                 context_stored(context, "discovery-srv-name"));
+    }
+    return endpoints != NULL && is_sublist(set->endpoints, endpoints);
+}
+
+void context_variable_name(char name[CONTEXT_VARIABLE_MAX], const char *prefix,
+                           const char *option)
+{
+    int len = snprintf(name, CONTEXT_VARIABLE_MAX, "%s_%s", prefix, option);
+
+    CHECK(len < CONTEXT_VARIABLE_MAX);
+    for (char *c = name; *c != '\0'; c++) {
+        *c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
+    }
+}
+
+const char *context_variable(const char *prefix, const char *option)
+{
+    char name[CONTEXT_VARIABLE_MAX];
+    const char *text;
+
+    context_variable_name(name, prefix, option);
+    text = getenv(name);
+    return text != NULL && *text != '\0' ? text : NULL;
 }
 
 char *contexts_path(void)

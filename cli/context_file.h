@@ -30,6 +30,31 @@ extern const struct context_field context_fields[];
 const struct option_spec *context_option(const char *name);
 uint64_t context_option_bit(const char *name);
 
+uint64_t context_group_bits(enum context_group group);
+
+/* Returns the options that override a stored field. Another user or certificate displaces
+ * what belongs to the stored one, but a password or a private key alone completes it. */
+uint64_t context_overriding_bits(const struct context_field *field);
+
+/* Return the value of a text or flag option as text, or NULL if it has none. Endpoints
+ * have none while discovery replaces them. `context` may be NULL. */
+struct settings;
+const char *context_setting(const struct settings *set, const char *option);
+const char *context_stored(const json_t *context, const char *option);
+
+/* Compares two such values. */
+bool context_same_text(const char *a, const char *b);
+
+/* Do the settings lead only to endpoints that the context lists, or to its SRV domain? */
+bool context_has_address(const json_t *context, const struct settings *set);
+
+#define CONTEXT_VARIABLE_MAX 64
+
+/* The environment variable of an option, and its value; NULL if it is unset or empty. */
+void context_variable_name(char name[CONTEXT_VARIABLE_MAX], const char *prefix,
+                           const char *option);
+const char *context_variable(const char *prefix, const char *option);
+
 /* Returns the path of the file, to be freed; NULL if there is no home directory. */
 char *contexts_path(void);
 

@@ -71,8 +71,11 @@ static enum exit_code run_command(struct session *session, const struct command 
         etcd_names_adapt(session, command);
     }
     /* A script for etcdctl must not reach the cluster of kvctl's current context. */
-    if (!command->offline && (etcd_name == NULL || session->settings.context != NULL) &&
-        context_select(session, err) != 0) {
+    if (!command->offline &&
+        context_select(session,
+                       CONTEXT_INHERIT | CONTEXT_WARN | CONTEXT_EXPORT |
+                           (etcd_name == NULL ? CONTEXT_CURRENT : 0),
+                       err) != 0) {
         return err->code == ERR_NOT_FOUND ? EXIT_ARGUMENTS : EXIT_INPUT;
     }
     if (session_configure(session, err) != 0 ||

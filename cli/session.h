@@ -46,6 +46,7 @@ struct session {
     struct settings settings;
     uint64_t from_environment; /* a bit for each row of settings_specs that it set */
     uint64_t from_arguments;   /* likewise for the command line */
+    uint64_t from_context;     /* likewise for a stored or inherited context */
     bool offline; /* the command does not log in, so no password is requested */
     struct printer printer;
     struct arena arena;

@@ -14,6 +14,7 @@
 #include "cli/command.h"
 #include "cli/context.h"
 #include "cli/files/folder_swap.h"
+#include "cli/inherit.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
 
@@ -200,8 +201,15 @@ static void warn_if_overridden(const struct session *session)
 {
     uint64_t bits = context_option_bit("context") | context_option_bit("endpoints") |
                     context_option_bit("discovery-srv");
+    json_t *inherited = inherit_read();
 
-    if ((session->from_environment & bits) != 0) {
+    if (inherited != NULL) {
+        fputs(
+            "warning: the cluster of the enclosing kvctl overrides the current context; "
+            "use --context or KVCTL_CONTEXT\n",
+            stderr);
+        json_decref(inherited);
+    } else if ((session->from_environment & bits) != 0) {
         fputs("warning: the environment overrides the current context; unset "
               "KVCTL_ or ETCDCTL_ENDPOINTS, _DISCOVERY_SRV and _CONTEXT\n",
               stderr);
@@ -275,12 +283,9 @@ static enum exit_code run_delete(struct session *session, const void *values,
 
 static const char *text_of(const json_t *context, const char *field)
 {
-    const json_t *value = json_object_get(context, field);
+    const char *text = context_stored(context, field);
 
-    if (json_is_boolean(value)) {
-        return json_is_true(value) ? "true" : "false";
-    }
-    return value != NULL ? json_string_value(value) : "";
+    return text != NULL ? text : "";
 }
 
 static void write_fields(struct json *j, const char *name, const json_t *context)
@@ -382,29 +387,73 @@ static void show(struct printer *p, const char *name, const json_t *context)
     rows_close(&rows);
 }
 
+/* Returns the session's settings in the form of a context, without a password. */
+static json_t *settings_in_use(const struct session *session)
+{
+    json_t *context = json_object();
+
+    for (const struct context_field *field = context_fields; field->name; field++) {
+        const char *text = context_setting(&session->settings, field->name);
+        bool is_user = strcmp(field->name, "user") == 0;
+
+        if (text == NULL ||
+            (field->group != CONTEXT_ADDRESS &&
+             (session->from_context & context_option_bit(field->name)) == 0 &&
+             context_same_text(text, context_setting(&settings_defaults, field->name)))) {
+            continue;
+        }
+        json_object_set_new(
+            context, field->name,
+            context_option(field->name)->type == OPTION_FLAG
+                ? json_boolean(strcmp(text, "true") == 0)
+                : json_stringn_nocheck(text, strcspn(text, is_user ? ":" : "")));
+    }
+    return context;
+}
+
+static enum exit_code show_in_use(struct session *session, struct err *err)
+{
+    const struct settings *set = &session->settings;
+    int rc =
+        context_select(session, CONTEXT_INHERIT | CONTEXT_CURRENT | CONTEXT_WARN, err);
+    json_t *context;
+
+    if (rc != 0) {
+        return exit_code_of(rc);
+    }
+    if (set->context == NULL) {
+        return command_fail(
+            err, EXIT_CONDITION, "no context is in effect; the endpoints are %s",
+            set->discovery_srv != NULL ? "discovered through DNS" : set->endpoints);
+    }
+    context = settings_in_use(session);
+    show(&session->printer, set->context, context);
+    json_decref(context);
+    return EXIT_OK;
+}
+
 static enum exit_code run_show(struct session *session, const void *values,
                                const char **args, size_t n_args, struct err *err)
 {
     struct contexts contexts;
     json_t *context;
-    int rc = context_select(session, err);
-    const char *name = n_args > 0 ? args[0] : session->settings.context;
+    int rc;
 
-    if (n_args == 0 && rc != 0) {
-        return exit_code_of(rc);
-    }
-    if (name == NULL) {
-        return command_fail(
-            err, EXIT_CONDITION, "no context is in effect; the endpoints are %s",
-            session->settings.discovery_srv != NULL ? "discovered through DNS"
-                                                    : session->settings.endpoints);
+    if (n_args == 0) {
+        return show_in_use(session, err);
     }
     rc = contexts_open(&contexts, err);
-    rc = rc == 0 ? contexts_find(&contexts, name, &context, err) : rc;
+    rc = rc == 0 ? contexts_find(&contexts, args[0], &context, err) : rc;
     if (rc == 0) {
-        show(&session->printer, name, context);
+        show(&session->printer, args[0], context);
     }
     contexts_close(&contexts);
+    if (rc == 0 &&
+        context_select(session, CONTEXT_INHERIT | CONTEXT_CURRENT | CONTEXT_WARN,
+                       &(struct err){0}) != 0) {
+        fputs("warning: the selected context is unusable; run kvctl context show\n",
+              stderr);
+    }
     return exit_code_of(rc);
 }
 
@@ -465,9 +514,11 @@ const struct command command_context_list = {
 const struct command command_context_show = {
     .name = "context show",
     .args = "[CONTEXT]",
-    .summary = "show the stored settings of a context",
-    .details = "Without an argument, shows the context that commands would use now, or\n"
-               "exits with code 4 if they would use none.\n\n"
+    .summary = "show the settings in use, or those stored in a context",
+    .details = "Without an argument, shows the context and the settings that commands\n"
+               "would use now, including those from options and environment variables.\n"
+               "Exits with code 4 if they would use no context. With an argument, shows\n"
+               "what that context stores.\n\n"
                "Example:\n"
                "  kvctl context show prod\n",
     .args_max = 1,

@@ -69,7 +69,7 @@ int source_option_open(struct session *source, const struct session *session,
                    : err_set(err, ERR_INVALID,
                              "missing --from LIST or --from-context, the source cluster");
     }
-    rc = context_select(source, err);
+    rc = context_select(source, CONTEXT_WARN, err);
     if (rc != 0) {
         return err_prefix(err, rc, "--from-context");
     }

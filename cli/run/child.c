@@ -101,10 +101,16 @@ void child_stop_with(struct child *child)
 /* Does a variable hold the password of the cluster, or the name that goes with it? */
 static bool is_login(const char *variable)
 {
-    static const char *const logins[] = {
-        "KVCTL_USER=",         "KVCTL_PASSWORD=",   "KVCTL_PASSWORD_FILE=",
-        "ETCDCTL_USER=",       "ETCDCTL_PASSWORD=", "ETCDCTL_PASSWORD_FILE=",
-        "KVCTL_FROM_PASSWORD="};
+    static const char *const logins[] = {"KVCTL_USER=",
+                                         "KVCTL_PASSWORD=",
+                                         "KVCTL_PASSWORD_FILE=",
+                                         "ETCDCTL_USER=",
+                                         "ETCDCTL_PASSWORD=",
+                                         "ETCDCTL_PASSWORD_FILE=",
+                                         "KVCTL_FROM_PASSWORD=",
+                                         "KVCTL_INHERITED_USER=",
+                                         "KVCTL_INHERITED_PASSWORD_FILE=",
+                                         "KVCTL_INHERITED_TOKEN_FILE="};
 
     for (size_t i = 0; i < ARRAY_LEN(logins); i++) {
         if (strncmp(variable, logins[i], strlen(logins[i])) == 0) {

@@ -1,0 +1,27 @@
+/* Passes kvctl's cluster on to the commands that it runs, in KVCTL_INHERITED_* variables.
+ *
+ * A nested kvctl treats them as one context that replaces the current context. Unlike
+ * KVCTL_ENDPOINTS and KVCTL_CERT, they are therefore ignored as a whole by a command that
+ * names another cluster. They hold values, so later changes to the contexts file do not
+ * matter, and they never hold a password. */
+#ifndef KVD_CLI_INHERIT_H
+#define KVD_CLI_INHERIT_H
+
+#include "cli/context_file.h"
+#include "cli/session.h"
+
+/* Returns the settings of the enclosing kvctl as a new context, or NULL without one. */
+json_t *inherit_read(void);
+
+/* Returns the name of the context that the enclosing kvctl used, or NULL. */
+const char *inherit_name(void);
+
+/* Returns ERR_INVALID if the inherited endpoints are only valid in another directory. */
+int inherit_check_directory(struct err *err);
+
+/* Changes this process's environment, so that every child inherits the session's cluster.
+ * Call it before any thread starts. `context` was applied to the session and may be NULL;
+ * `nested` means that it came from inherit_read. */
+void inherit_export(struct session *session, const json_t *context, bool nested);
+
+#endif
