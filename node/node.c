@@ -688,6 +688,7 @@ void node_get_health(struct node *node, struct health *out)
         .has_leader = node->status.leader != 0,
         .diverged = state_check_stops(&node->state_check),
         .no_state = !node->readiness.state,
+        .lagging = node->availability.status != API_OK && node->status.leader != 0,
         .stopping = node->state >= NODE_STOPPING,
         .quota_bytes = node->config->quota_bytes,
         .quota_exceeded = quota_is_exceeded(&node->quota),

@@ -8,6 +8,7 @@
 #include "node/alarms.h"
 #include "node/auth/audit.h"
 #include "node/auth/authn.h"
+#include "node/availability.h"
 #include "node/backups.h"
 #include "node/compactor.h"
 #include "node/datadir/commit_mark.h"
@@ -85,6 +86,7 @@ struct node {
     struct state_check state_check;
     struct reseed reseed;
     struct readiness readiness;
+    struct availability availability;
     struct disk_health disk_health;
     struct quota quota;
     struct alarms alarms;

@@ -16,7 +16,7 @@ static bool has_majority(const struct node *node)
     return peers_voters_here(node->peers) >= membership_quorum(&node->members);
 }
 
-static bool is_alone(const struct node *node, uint64_t now_ms)
+bool readiness_is_alone(const struct node *node, uint64_t now_ms)
 {
     uint64_t elections = has_majority(node) ? SPLIT_ELECTIONS : ALONE_ELECTIONS;
 
@@ -93,7 +93,7 @@ static void say(struct node *node, bool alone)
 void readiness_turn(struct node *node, uint64_t now_ms)
 {
     struct readiness *readiness = &node->readiness;
-    bool alone = is_alone(node, now_ms);
+    bool alone = readiness_is_alone(node, now_ms);
 
     if (node->state >= NODE_STOPPING) {
         return;
@@ -120,5 +120,5 @@ void readiness_turn(struct node *node, uint64_t now_ms)
 
 bool readiness_started(const struct node *node)
 {
-    return node->readiness.settled || is_alone(node, env_mono_ms(node->env));
+    return node->readiness.settled || readiness_is_alone(node, env_mono_ms(node->env));
 }

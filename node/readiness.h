@@ -3,8 +3,8 @@
  * HTTP endpoints respond from startup. gRPC clients receive nothing until the member has
  * caught up, so their libraries fail over to a member that has. If there is no leader to
  * catch up with, clients are admitted as on a member that lost its leader: serializable
- * reads are served from local state, and other requests wait for a leader and report
- * that. A member whose database is missing, damaged or not yet rebuilt serves no
+ * reads are served from local state, and other requests fail for lack of a
+ * leader. A member whose database is missing, damaged or not yet rebuilt serves no
  * requests. */
 #ifndef KVD_NODE_READINESS_H
 #define KVD_NODE_READINESS_H
@@ -25,6 +25,9 @@ struct readiness {
 
 /* Call once per loop iteration. */
 void readiness_turn(struct node *node, uint64_t now_ms);
+
+/* Whether the member has had no leader for longer than an election takes. */
+bool readiness_is_alone(const struct node *node, uint64_t now_ms);
 
 /* Whether the member has caught up, or cannot until other members are started. */
 bool readiness_started(const struct node *node);

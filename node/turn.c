@@ -243,6 +243,7 @@ void node_turn(struct node *node)
     proposals_answer(node->proposals, now_ms);
     more |= renewals_wait(&node->renewals, now_ms);
     more |= authz_put_out(node);
+    availability_turn(node, now_ms);
     more |= lock_waiters_continue(&node->waits, now_ms);
     more |= calls_continue(&node->calls, now_ms);
     probes_continue(&node->probes, now_ms);

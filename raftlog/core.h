@@ -80,6 +80,7 @@ struct raftlog {
     uint64_t raised_term;      /* in which it will lead, once its vote is durable */
     uint64_t commit;           /* committed as far as known; never decreases */
     uint64_t commit_heard;     /* as the leader said, maybe before it was stored here */
+    uint64_t leader_commit;    /* the leader's, even beyond this member's log */
     uint64_t taken;            /* given out by raftlog_next, or part of the state */
     uint64_t taken_cluster_ms; /* stamp of that entry, 0 before the first one */
     uint64_t applied;          /* reported by the caller */

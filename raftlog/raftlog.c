@@ -392,6 +392,7 @@ void raftlog_get_status(const struct raftlog *log, struct raftlog_status *out)
         .term = log->raft.current_term,
         .leader = core_leader(log),
         .commit_index = log->commit > log->applied ? log->commit : log->applied,
+        .leader_commit = log->role == RAFTLOG_LEADER ? log->commit : log->leader_commit,
         .applied_index = log->applied,
         .last_index = store_last_index(log->store),
         .stored_index = store_stored_index(log->store),

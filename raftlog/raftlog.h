@@ -277,6 +277,7 @@ struct raftlog_status {
     uint64_t term;
     uint64_t leader;        /* of this term; 0: none was heard from */
     uint64_t commit_index;  /* as far as known here */
+    uint64_t leader_commit; /* as the leader last reported it; may exceed last_index */
     uint64_t applied_index; /* as reported */
     uint64_t last_index;    /* of the log in memory */
     uint64_t stored_index;  /* on this disk */

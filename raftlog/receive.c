@@ -162,6 +162,7 @@ static bool receive_append(struct raftlog *log, struct peer *peer,
     core_receive_append(log, &message, &pending);
     log->quiet = false;
     if (core_leader(log) == peer->id && append->term == log->raft.current_term) {
+        log->leader_commit = append->leader_commit;
         failover_alive(log, peer->id);
         install_heard(log);
         propose_heard(log, append->cluster_ms);

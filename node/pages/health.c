@@ -39,6 +39,9 @@ static const char *check_agreed_read(const struct health *health, bool read_ok)
     if (!health->has_leader) {
         return "etcdserver: no leader";
     }
+    if (health->lagging) {
+        return "the member has stopped applying changes";
+    }
     return read_ok ? NULL : "etcdserver: request timed out";
 }
 
@@ -160,6 +163,9 @@ static const char *unhealthy_reason(const struct health_query *query,
     if (health->stopping) {
         return "RANGE ERROR:etcdserver: server stopped";
     }
+    if (health->lagging) {
+        return "RANGE ERROR:the member has stopped applying changes";
+    }
     return read_ok ? NULL : "RANGE ERROR:etcdserver: request timed out";
 }
 
@@ -190,7 +196,8 @@ bool health_has_check(enum health_page page, struct slice check)
 bool health_needs_probe(enum health_page page, const struct health_query *query,
                         const struct health *health)
 {
-    if (!health->has_leader || health->stopping || health->waits_for[0] != '\0') {
+    if (!health->has_leader || health->stopping || health->lagging ||
+        health->waits_for[0] != '\0') {
         return false; /* the answer is known */
     }
     if (page == HEALTH_PAGE_HEALTH) {

@@ -28,6 +28,7 @@ struct health {
     bool no_state; /* it does not serve clients yet */
     bool needs_state;                 /* it fetches the state from another member */
     char waits_for[LIMIT_WAITS_TEXT]; /* see readiness_describe; or "" */
+    bool lagging; /* it has a leader, but has stopped applying: see availability.h */
     bool stopping;
     int64_t quota_bytes;
     bool quota_exceeded; /* writes were refused, and there is little room still */

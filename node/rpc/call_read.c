@@ -263,6 +263,14 @@ static void gate_fails(struct call *call, enum api_status status)
     }
 }
 
+void call_abort_read(struct call *call, enum api_status status)
+{
+    if (!authz_allows_unconfirmed(call)) {
+        call_stop_reading(call);
+        gate_fails(call, status);
+    }
+}
+
 /* When the leader changes the next one is asked, within the same limit. */
 void call_resume_read(struct call *call)
 {

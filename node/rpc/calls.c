@@ -140,8 +140,9 @@ void calls_fail_all(struct calls *calls, enum api_status status)
 }
 
 /* Those that wait for something and that the condition holds for. */
-static void fail_those(struct calls *calls, bool (*condition)(const struct call *call),
-                       enum api_status status)
+static void end_those(struct calls *calls, bool (*condition)(const struct call *call),
+                      void (*end)(struct call *call, enum api_status status),
+                      enum api_status status)
 {
     /* The end of a long read moves the next one from all to scans, so all is first. */
     struct list *const lists[] = {&calls->all, &calls->opened, &calls->scans,
@@ -152,7 +153,7 @@ static void fail_those(struct calls *calls, bool (*condition)(const struct call 
             struct call *call = call_at(pos);
 
             if (call->state == CALL_WORKING && condition(call)) {
-                call_fail(call, status);
+                end(call, status);
             }
         }
     }
@@ -175,17 +176,36 @@ static bool can_retry_elsewhere(const struct call *call)
 
 void calls_fail_retryable(struct calls *calls)
 {
-    fail_those(calls, can_retry_elsewhere, API_TIMEOUT_LEADER_FAIL);
+    end_those(calls, can_retry_elsewhere, call_fail, API_TIMEOUT_LEADER_FAIL);
 }
 
 void calls_fail_streams(struct calls *calls, enum api_status status)
 {
-    fail_those(calls, lingers, status);
+    end_those(calls, lingers, call_fail, status);
 }
 
 void calls_fail_leaderless(struct calls *calls)
 {
-    fail_those(calls, wants_leader, API_NO_LEADER);
+    end_those(calls, wants_leader, call_fail, API_NO_LEADER);
+}
+
+static bool awaits_read_index(const struct call *call)
+{
+    return call->reading;
+}
+
+/* "No leader" and "disk full" promise that nothing was applied. */
+static void fail_unavailable(struct call *call, enum api_status status)
+{
+    call_fail(call, call->proposing ? API_TIMEOUT_CONNECTION_LOST : status);
+}
+
+void calls_fail_unavailable(struct calls *calls,
+                            bool (*condition)(const struct call *call),
+                            enum api_status status)
+{
+    end_those(calls, condition, fail_unavailable, status);
+    end_those(calls, awaits_read_index, call_abort_read, status);
 }
 
 void calls_close(struct calls *calls)

@@ -48,6 +48,9 @@ struct call_events {
     void (*on_read_failed)(struct call *call);
     /* The call has ended, for whatever reason; call->owner is the handler's to free. */
     void (*on_close)(struct call *call);
+    /* The outcome of the command that was in flight when the call ended. */
+    void (*on_late_result)(struct call *call, enum api_status status,
+                           ProtobufCMessage *response);
 };
 
 struct call {
@@ -236,6 +239,12 @@ void calls_fail_leaderless(struct calls *calls);
  * leader, and a retry there is safe. */
 void calls_fail_retryable(struct calls *calls);
 
+/* Ends the calls that wait for a read index, and those that the condition holds for. A
+ * call whose command is in flight ends with a status that leaves the outcome open. */
+void calls_fail_unavailable(struct calls *calls,
+                            bool (*condition)(const struct call *call),
+                            enum api_status status);
+
 /* All streams are closed and all operations have ended. */
 void calls_close(struct calls *calls);
 
@@ -244,6 +253,7 @@ void calls_close(struct calls *calls);
 void call_arm(struct call *call); /* its timer, for the nearer one of its two limits */
 void call_end_late(struct call *call);
 void call_stop_reading(struct call *call);
+void call_abort_read(struct call *call, enum api_status status); /* its read gate */
 void call_send_more(struct call *call); /* a part of a large reply */
 void call_send_rest(struct call *call);
 void call_drop_large(struct call *call);

@@ -190,6 +190,8 @@ void dispatch_start(struct call *call)
         call_fail(call, API_NOT_FOR_LEARNER);
     } else if (misses_leader(call)) {
         call_fail(call, API_NO_LEADER);
+    } else if (availability_rejects(call)) {
+        call_fail(call, node->availability.status);
     } else if (!serves) {
         start_when_served(call);
     } else if ((method->flags & RPC_DATA) != 0 && state_check_stops(&node->state_check)) {

@@ -42,6 +42,7 @@ enum rpc_flag {
     RPC_AUDITED = 1 << 6,     /* each call is in the audit, as all that need ADMIN are */
     RPC_SECRET = 1 << 7,  /* brings a password or a token: none of it stays in memory */
     RPC_LEARNER = 1 << 8, /* a learner answers it, too; of reads, serializable ones */
+    RPC_QUORUM = 1 << 9,  /* an isolated or lagging member rejects it: availability.h */
 };
 
 struct rpc_method {

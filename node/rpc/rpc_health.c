@@ -23,7 +23,8 @@ static Grpc__Health__V1__HealthCheckResponse condition(const struct node *node)
     Grpc__Health__V1__HealthCheckResponse reply =
         GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
 
-    reply.status = node->readiness.settled && !state_check_stops(&node->state_check)
+    reply.status = node->readiness.settled && node->availability.status == API_OK &&
+                           !state_check_stops(&node->state_check)
                        ? SERVING
                        : NOT_SERVING;
     return reply;

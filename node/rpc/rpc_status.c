@@ -11,7 +11,7 @@
 static char api_version[] = "3.6.0";
 char rpc_storage_version[] = "3.6.0";
 
-#define ERRORS_MAX (3 + ALARMS_MAX)
+#define ERRORS_MAX (5 + ALARMS_MAX)
 
 /* "kvd: waiting for a majority: 1 of 3" */
 static char *wait_text(struct arena *arena, const char *what)
@@ -45,6 +45,12 @@ static size_t list_errors(struct call *call, char *errors[ERRORS_MAX])
     }
     if (readiness_describe(node, waits_for, sizeof(waits_for))) {
         errors[n++] = wait_text(&call->arena, waits_for);
+    }
+    if ((node->disk_health.lacks & DISK_FULL) != 0) {
+        errors[n++] = (char *)api_status_text(API_DISK_FULL);
+    }
+    if (node->availability.status != API_OK && node->status.leader != 0) {
+        errors[n++] = (char *)api_status_text(API_LAGGING);
     }
     if (state_check_stops(&node->state_check)) {
         errors[n++] = (char *)api_status_text(API_CORRUPT);
