@@ -369,6 +369,14 @@ enum kv_lock_state {
 };
 enum kv_lock_state kv_lock_state(const struct kv *kv, struct slice key, int64_t token);
 
+/* The mod revision of a hold's key; 0 if the key is gone. */
+int64_t kv_lock_modified(const struct kv *kv, struct slice key, int64_t token);
+
+/* The value that an Acquire key would have without this hold ID, in the arena. Empty if
+ * the key has no other hold. */
+struct slice kv_lock_value_without(struct kv *kv, struct slice key, const char *hold,
+                                   struct arena *arena);
+
 /* How many wait in the line of this lock. */
 size_t kv_lock_waiting(const struct kv *kv, struct slice name);
 

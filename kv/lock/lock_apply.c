@@ -240,18 +240,28 @@ static enum api_status put_record(struct kv *kv, struct slice key, int64_t lease
     return status;
 }
 
+static Kvd__Command__LockOutcome *mark_added(Kvd__Command__LockOutcome *out, bool added)
+{
+    if (out != NULL) {
+        out->added = added;
+    }
+    return out;
+}
+
 /* One more under a key that the lease has: the mode asked for is granted with it. */
 static enum api_status join(struct kv *kv, const Kvd__V1__AcquireRequest *req,
                             struct lock_hold *hold, struct reply *reply,
                             Kvd__Command__LockOutcome **out)
 {
     Kvd__V1__LockRecord *record = lock_record(kv, hold, &kv->command);
+    bool adds;
 
     if (record == NULL) {
         return kv->dead ? API_CORRUPT : API_LOCK_FOREIGN;
     }
-    if (!lock_record_has(record, req->hold) &&
-        (req->wait_ms != 0 || lock_holds(kv, hold))) {
+    adds = !lock_record_has(record, req->hold) &&
+           (req->wait_ms != 0 || lock_holds(kv, hold));
+    if (adds) {
         char **holds =
             arena_alloc(&kv->command, (record->n_holds + 1) * sizeof(holds[0]));
         enum api_status status;
@@ -269,7 +279,8 @@ static enum api_status join(struct kv *kv, const Kvd__V1__AcquireRequest *req,
             return status;
         }
     }
-    *out = outcome(reply, answer_hold(kv, hold, record->n_holds, reply), hold->token);
+    *out = mark_added(
+        outcome(reply, answer_hold(kv, hold, record->n_holds, reply), hold->token), adds);
     return API_OK;
 }
 
@@ -321,7 +332,8 @@ static enum api_status enter(struct kv *kv, const Kvd__V1__AcquireRequest *req,
         struct lock_hold *hold = hold_at(kv, &place, req->lease);
 
         CHECK(hold != NULL);
-        *out = outcome(reply, answer_hold(kv, hold, 1, reply), hold->token);
+        *out = mark_added(outcome(reply, answer_hold(kv, hold, 1, reply), hold->token),
+                          true);
     }
     return status;
 }
@@ -398,18 +410,12 @@ enum api_status lock_acquire(struct kv *kv, const Kvd__V1__AcquireRequest *req,
 static size_t drop(struct kv *kv, struct lock_hold *hold, Kvd__V1__LockRecord *record,
                    const char *id)
 {
-    size_t n = 0;
+    size_t n = record != NULL ? lock_record_remove(record, id) : 0;
 
-    for (size_t i = 0; record != NULL && i < record->n_holds; i++) {
-        if (strcmp(record->holds[i], id) != 0) {
-            record->holds[n++] = record->holds[i];
-        }
-    }
     if (n > 0) {
-        Etcdserverpb__PutRequest put;
+        const Etcdserverpb__PutRequest put =
+            record_put(kv, key_name(hold->key), hold->key->lease, record);
 
-        record->n_holds = n;
-        put = record_put(kv, key_name(hold->key), hold->key->lease, record);
         write_record(kv, &put);
     } else {
         struct write write = write_begin(kv);

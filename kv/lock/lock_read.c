@@ -1,6 +1,7 @@
 /* What can be asked about locks: reads of the applied state. A reply holds at most
  * LIMIT_LOCK_LIST locks or holds, or less where LIMIT_LOCK_REPLY bytes are reached
  * before: values of candidates may be long. What can fail: the store is dead. */
+#include "api/bytes.h"
 #include "api/decode.h"
 #include "base/injected.h"
 #include "base/limits.h"
@@ -28,6 +29,28 @@ enum kv_lock_state kv_lock_state(const struct kv *kv, struct slice key, int64_t 
         return KV_LOCK_GRANTED;
     }
     return hold->granted ? KV_LOCK_GRANTED : KV_LOCK_WAITING;
+}
+
+int64_t kv_lock_modified(const struct kv *kv, struct slice key, int64_t token)
+{
+    const struct key *found = index_find(&kv->index, key);
+
+    return found != NULL && key_is_live(found) && found->created == token ? found->rev
+                                                                          : 0;
+}
+
+struct slice kv_lock_value_without(struct kv *kv, struct slice key, const char *id,
+                                   struct arena *arena)
+{
+    const struct key *found = index_find(&kv->index, key);
+    const struct lock_hold *hold =
+        found != NULL && key_is_live(found) ? lock_of_key(kv, found) : NULL;
+    Kvd__V1__LockRecord *record = hold != NULL ? lock_record(kv, hold, arena) : NULL;
+
+    if (record == NULL || lock_record_remove(record, id) == 0) {
+        return slice_of("", 0);
+    }
+    return api_slice(lock_record_encode(record, arena));
 }
 
 size_t kv_lock_waiting(const struct kv *kv, struct slice name)

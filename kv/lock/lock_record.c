@@ -71,6 +71,19 @@ bool lock_record_has(const Kvd__V1__LockRecord *record, const char *hold)
     return false;
 }
 
+size_t lock_record_remove(Kvd__V1__LockRecord *record, const char *hold)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < record->n_holds; i++) {
+        if (strcmp(record->holds[i], hold) != 0) {
+            record->holds[n++] = record->holds[i];
+        }
+    }
+    record->n_holds = n;
+    return n;
+}
+
 static int64_t ttl_ms(const struct kv *kv, int64_t id)
 {
     const struct lease *lease = lease_find(kv, id);

@@ -25,6 +25,9 @@ ProtobufCBinaryData lock_record_encode(Kvd__V1__LockRecord *record, struct arena
 
 bool lock_record_has(const Kvd__V1__LockRecord *record, const char *hold);
 
+/* Returns how many hold IDs remain. */
+size_t lock_record_remove(Kvd__V1__LockRecord *record, const char *hold);
+
 /* For people; NULL when no reply is wanted. */
 Kvd__V1__LockHold *lock_show(struct kv *kv, const struct lock_hold *hold,
                              struct reply *reply);

@@ -1,6 +1,11 @@
-/* Commands that clean up after a call that has ended: nobody waits for their outcome. One
- * that is lost is sent again a few times, for to do it twice does no harm; after that the
- * end of the lease does it. */
+/* Removes the hold of a lock request whose client has given up. Nobody waits for the
+ * outcome.
+ *
+ * The client may have repeated the request on another member, and the cleanup may be
+ * applied arbitrarily late. It is therefore conditional on a mod revision of the key at
+ * which no other call can have reported a grant; lock_wait.h describes the other half of
+ * that rule. Where it cannot be sure, it leaves a granted hold to the client's release or
+ * the end of the lease. */
 #ifndef KVD_NODE_LOCK_CLEANUP_COMMAND_H
 #define KVD_NODE_LOCK_CLEANUP_COMMAND_H
 
@@ -8,17 +13,21 @@
 #include <stdint.h>
 
 #include "base/slice.h"
+#include "lock.pb-c.h"
 
 struct call;
 
-/* All are done as the caller of the call: what it did before may have been refused. */
+/* What a call knows about its hold. Zeroed: nothing. */
+struct hold_claim {
+    struct slice key;
+    int64_t token;
+    int64_t written; /* revision of the call's last write of the key; 0: none */
+    bool removable;  /* that write added the hold, or preceded its grant */
+};
 
-/* Deletes a key, if it was made at that revision or, when after is true, after it. */
-void cleanup_delete(const struct call *call, struct slice key, int64_t revision,
-                    bool after);
-
-/* Releases a hold. */
-void cleanup_release(const struct call *call, struct slice name, int64_t lease,
-                     const char *hold);
+/* Call these after the call has ended and its last command has an outcome. */
+void cleanup_etcd_lock(const struct call *call, const struct hold_claim *claim);
+void cleanup_acquire(const struct call *call, const struct hold_claim *claim,
+                     const Kvd__V1__AcquireRequest *req);
 
 #endif

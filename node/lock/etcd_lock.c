@@ -12,7 +12,9 @@
 
 void etcd_lock_fail(struct call *call, enum api_status status)
 {
-    call_fail_as(call, GRPC_UNKNOWN, status);
+    bool try_another_member = status == API_DISK_FULL;
+
+    call_fail_as(call, try_another_member ? GRPC_UNAVAILABLE : GRPC_UNKNOWN, status);
 }
 
 static struct etcd_lock *etcd_lock_of(struct call *call)
@@ -39,22 +41,64 @@ static const struct lock_wait_events wait_events = {.granted = on_granted,
 
 void etcd_lock_wait(struct etcd_lock *etcd_lock)
 {
-    lock_wait_start(&etcd_lock->wait, etcd_lock->call, &wait_events, etcd_lock->key,
-                    etcd_lock->token, UINT64_MAX);
+    lock_wait_start(&etcd_lock->wait, &wait_events, UINT64_MAX);
 }
 
 /* ---- the end ---- */
 
+static void give_up(struct call *call)
+{
+    struct etcd_lock *etcd_lock = etcd_lock_of(call);
+
+    if (etcd_lock->abandoned && !call->proposing) {
+        cleanup_etcd_lock(call, &etcd_lock->wait.claim);
+    }
+}
+
+/* A client that an unavailable member turns away may not ask again. If it does so before
+ * the member recovers, it keeps its place. */
 static void on_ended(struct call *call)
 {
     struct etcd_lock *etcd_lock = etcd_lock_of(call);
 
     lock_wait_end(&etcd_lock->wait);
-    if (etcd_lock->entered != 0 && (call->canceled || call->disconnected)) {
-        cleanup_delete(call, etcd_lock->key,
-                       etcd_lock->token != 0 ? etcd_lock->token : etcd_lock->entered,
-                       etcd_lock->token == 0);
+    etcd_lock->abandoned =
+        call->canceled || call->disconnected || availability_rejects(call);
+    give_up(call);
+}
+
+/* Returns the existing key's value. */
+static struct slice note_hold(struct etcd_lock *etcd_lock,
+                              const Etcdserverpb__TxnResponse *res)
+{
+    struct slice value = {0};
+
+    etcd_lock->first_revision = res->header->revision;
+    etcd_lock->token = res->header->revision;
+    if (!res->succeeded) {
+        const Etcdserverpb__RangeResponse *range = res->responses[0]->response_range;
+
+        CHECK(range->n_kvs == 1);
+        etcd_lock->token =
+            range->kvs[0]->lease == etcd_lock->lease ? range->kvs[0]->create_revision : 0;
+        value = slice_of(range->kvs[0]->value.data, range->kvs[0]->value.len);
     }
+    lock_wait_init(&etcd_lock->wait, etcd_lock->call, etcd_lock->key, etcd_lock->token,
+                   res->succeeded ? etcd_lock->token : 0);
+    return value;
+}
+
+static void on_late_result(struct call *call, enum api_status status,
+                           ProtobufCMessage *response)
+{
+    struct etcd_lock *etcd_lock = etcd_lock_of(call);
+
+    if (etcd_lock->token != 0) {
+        lock_wait_note_write(&etcd_lock->wait, status, response);
+    } else if (etcd_lock->key.len > 0 && status == API_OK) {
+        note_hold(etcd_lock, (const Etcdserverpb__TxnResponse *)response);
+    }
+    give_up(call);
 }
 
 static void on_gate_failed(struct call *call)
@@ -63,6 +107,7 @@ static void on_gate_failed(struct call *call)
 }
 
 static const struct call_events etcd_lock_events = {.on_close = on_ended,
+                                                    .on_late_result = on_late_result,
                                                     .on_read_failed = on_gate_failed};
 
 /* ---- entering ---- */
@@ -72,26 +117,16 @@ static void on_entered(struct call *call, enum api_status status,
 {
     const Etcdserverpb__TxnResponse *res = (const Etcdserverpb__TxnResponse *)response;
     struct etcd_lock *etcd_lock = etcd_lock_of(call);
-    struct slice value = {0};
+    struct slice value;
 
     if (status != API_OK) {
         etcd_lock_fail(call, status);
         return;
     }
-    etcd_lock->first_revision = res->header->revision;
-    etcd_lock->token = res->header->revision;
-    if (!res->succeeded) {
-        const Etcdserverpb__RangeResponse *range = res->responses[0]->response_range;
-
-        CHECK(range->n_kvs == 1);
-        if (range->kvs[0]->lease != etcd_lock->lease) {
-            etcd_lock_fail(call, API_LOCK_KEY_TAKEN);
-            return;
-        }
-        etcd_lock->token = range->kvs[0]->create_revision;
-        value = slice_of(range->kvs[0]->value.data, range->kvs[0]->value.len);
-    }
-    if (etcd_lock->type->joined != NULL) {
+    value = note_hold(etcd_lock, res);
+    if (etcd_lock->token == 0) {
+        etcd_lock_fail(call, API_LOCK_KEY_TAKEN);
+    } else if (etcd_lock->type->joined != NULL) {
         etcd_lock->type->joined(etcd_lock, !res->succeeded, value);
     } else {
         etcd_lock_wait(etcd_lock);
@@ -107,9 +142,7 @@ static void enter(struct etcd_lock *etcd_lock)
     enum api_status status;
 
     etcd_lock->key = kv_lock_key(arena, etcd_lock->name, etcd_lock->lease);
-    txn = txn_build(arena,
-                    txn_if_created(arena, etcd_lock->key,
-                                   ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL, 0),
+    txn = txn_build(arena, txn_if_created(arena, etcd_lock->key, 0),
                     txn_put(arena, etcd_lock->key, etcd_lock->value, etcd_lock->lease),
                     txn_get(arena, etcd_lock->key));
     status = quota_ask(&node->quota, &node->upkeep.stats, quota_need_txn(node->kv, txn));
@@ -117,7 +150,6 @@ static void enter(struct etcd_lock *etcd_lock)
         etcd_lock_fail(call, status);
         return;
     }
-    etcd_lock->entered = kv_revision(node->kv);
     call_propose_delayed(call, &txn->base, lock_wait_patience_ms(node, etcd_lock->name),
                          on_entered);
 }

@@ -6,7 +6,7 @@
  * before the waiting (and goes on with etcd_lock_wait); won answers the call. All errors
  * end the call as Unknown with their text, as they leave etcd. The lease must be kept
  * alive by the client; without one the member grants one of 60 s. A client that goes away
- * takes its key with it; a member that stops or loses its leader leaves it, and the
+ * takes its key with it; a member that stops leaves it, and the
  * client finds its place again with the same lease. */
 #ifndef KVD_NODE_LOCK_ETCD_LOCK_H
 #define KVD_NODE_LOCK_ETCD_LOCK_H
@@ -39,8 +39,8 @@ struct etcd_lock {
     int64_t lease;
     struct slice key;
     int64_t token;          /* create revision of the key; 0: not known yet */
-    int64_t entered;        /* revision when the txn was sent; 0: it was not */
     int64_t first_revision; /* of the txn */
+    bool abandoned;         /* the call has ended, and its hold is to be removed */
 };
 
 /* name and value live as long as the call. */
@@ -48,7 +48,7 @@ void etcd_lock_enter(struct call *call, const struct etcd_lock_type *type,
                      struct slice name, int64_t lease, struct slice value);
 void etcd_lock_wait(struct etcd_lock *etcd_lock);
 
-/* Ends the call with code Unknown. */
+/* Ends the call with code Unknown, as etcd does; a full disk is Unavailable. */
 void etcd_lock_fail(struct call *call, enum api_status status);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "node/lock/txn_build.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
@@ -24,14 +25,76 @@ static bool is_up_to_date(const struct node *node)
 }
 
 static void park(struct lock_wait *wait, uint64_t due_ms);
+static void look(struct lock_wait *wait);
 
-/* True when it was decided. */
+static enum kv_lock_state state_of(const struct lock_wait *wait)
+{
+    return kv_lock_state(wait->call->node->kv, wait->claim.key, wait->claim.token);
+}
+
+void lock_wait_note_write(struct lock_wait *wait, enum api_status status,
+                          const ProtobufCMessage *response)
+{
+    const Etcdserverpb__TxnResponse *txn = (const Etcdserverpb__TxnResponse *)response;
+
+    if (status == API_OK && txn->succeeded) {
+        wait->added = false;
+        wait->claim.written = txn->header->revision;
+        wait->claim.removable = false;
+        if (kv_is_whole(wait->call->node->kv)) {
+            wait->claim.removable = state_of(wait) == KV_LOCK_WAITING;
+        }
+    }
+}
+
+static void on_touched(struct call *call, enum api_status status,
+                       ProtobufCMessage *response)
+{
+    struct lock_wait *wait = call->owner;
+
+    lock_wait_note_write(wait, status, response);
+    if (status != API_OK) {
+        call_fail(call, status);
+        return;
+    }
+    park(wait, wait->due_ms);
+    look(wait);
+}
+
+/* Invalidates the cleanup of every other attempt for this hold. */
+static void touch(struct lock_wait *wait, bool granted)
+{
+    struct call *call = wait->call;
+    struct arena *arena = &call->arena;
+    Etcdserverpb__TxnRequest *txn =
+        txn_build(arena, txn_if_created(arena, wait->claim.key, wait->claim.token),
+                  txn_touch(arena, wait->claim.key), NULL);
+
+    lock_waiters_end(&call->node->waits, &wait->wait);
+    wait->confirmed = granted;
+    call->command.internal = true; /* the call's first command checked the permission */
+    call_propose(call, &txn->base, on_touched);
+}
+
+static bool is_only_attempt(const struct lock_wait *wait)
+{
+    return wait->added && kv_lock_modified(wait->call->node->kv, wait->claim.key,
+                                           wait->claim.token) == wait->claim.written;
+}
+
+/* True when it was decided, or a command will continue it. */
 static bool decide(struct lock_wait *wait, bool confirmed)
 {
     struct call *call = wait->call;
-    enum kv_lock_state state = kv_lock_state(call->node->kv, wait->key, wait->token);
+    enum kv_lock_state state = state_of(wait);
 
+    if (state == KV_LOCK_WAITING && wait->claim.written == 0) {
+        touch(wait, false);
+        return true;
+    }
     if (state == KV_LOCK_WAITING) {
+        wait->confirmed = false;
+        wait->claim.removable = true;
         if (wait->wait.waiting && wait->events->waits != NULL) {
             wait->events->waits(call);
         }
@@ -42,9 +105,14 @@ static bool decide(struct lock_wait *wait, bool confirmed)
         wait->events->gone(call);
         return true;
     }
-    if (!confirmed && !is_up_to_date(call->node)) {
+    if (!wait->confirmed && !is_only_attempt(wait)) {
+        touch(wait, true);
+        return true;
+    }
+    if (!confirmed && !wait->confirmed && !is_up_to_date(call->node)) {
         return false;
     }
+    wait->claim.removable = false;
     wait->events->granted(call);
     return true;
 }
@@ -90,20 +158,26 @@ static void park(struct lock_wait *wait, uint64_t due_ms)
 {
     wait->wait.woken = on_woken;
     wait->wait.late = on_late;
-    lock_waiters_for_hold(&wait->call->node->waits, &wait->wait, wait->key, wait->token,
-                          due_ms);
+    lock_waiters_for_hold(&wait->call->node->waits, &wait->wait, wait->claim.key,
+                          wait->claim.token, due_ms);
 }
 
-void lock_wait_start(struct lock_wait *wait, struct call *call,
-                     const struct lock_wait_events *events, struct slice key,
-                     int64_t token, uint64_t due_ms)
+void lock_wait_init(struct lock_wait *wait, struct call *call, struct slice key,
+                    int64_t token, int64_t added_revision)
 {
+    wait->call = call;
+    wait->added = added_revision != 0;
+    wait->claim = (struct hold_claim){
+        .key = key, .token = token, .written = added_revision, .removable = wait->added};
+}
+
+void lock_wait_start(struct lock_wait *wait, const struct lock_wait_events *events,
+                     uint64_t due_ms)
+{
+    struct call *call = wait->call;
     enum api_status status;
 
-    wait->call = call;
     wait->events = events;
-    wait->key = key;
-    wait->token = token;
     wait->due_ms = due_ms;
     call->is_stream = true;
     slow_call_park(call);

@@ -23,10 +23,7 @@ static void propose_if_created(struct call *call, struct slice key, int64_t revi
 {
     struct node *node = call->node;
     Etcdserverpb__TxnRequest *txn =
-        txn_build(&call->arena,
-                  txn_if_created(&call->arena, key,
-                                 ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL, revision),
-                  op, NULL);
+        txn_build(&call->arena, txn_if_created(&call->arena, key, revision), op, NULL);
     enum api_status status = kv_check_txn(txn, node->config->max_txn_ops);
 
     if (status == API_OK) {
@@ -62,6 +59,7 @@ static void campaign_won(struct etcd_lock *etcd_lock)
 static void campaign_proclaimed(struct call *call, enum api_status status,
                                 ProtobufCMessage *response)
 {
+    lock_wait_note_write(call->owner, status, response);
     if (status != API_OK) {
         etcd_lock_fail(call, status);
     } else if (!((const Etcdserverpb__TxnResponse *)response)->succeeded) {

@@ -37,13 +37,20 @@ static void answer_now(struct call *call)
     call_answer(call, status, (ProtobufCMessage *)reply);
 }
 
+static const struct lock_wait_events wait_events;
+
 static void left_applied(struct call *call, enum api_status status,
                          ProtobufCMessage *response)
 {
+    const Kvd__Command__LockOutcome *outcome =
+        (const Kvd__Command__LockOutcome *)response;
+
     if (status != API_OK) {
         call_fail(call, status);
+    } else if (outcome->answer->acquired) {
+        lock_wait_start(call->owner, &wait_events, UINT64_MAX);
     } else {
-        call_reply(call, &((Kvd__Command__LockOutcome *)response)->answer->base);
+        call_reply(call, &outcome->answer->base);
     }
 }
 
@@ -71,6 +78,14 @@ static void still_waits(struct call *call)
 static const struct lock_wait_events wait_events = {
     .granted = answer_now, .gone = answer_now, .late = on_late, .waits = still_waits};
 
+static void note_hold(struct call *call, const Kvd__Command__LockOutcome *outcome)
+{
+    if (outcome->token != 0) {
+        lock_wait_init(call->owner, call, api_slice(outcome->answer->key), outcome->token,
+                       outcome->added ? outcome->answer->header->revision : 0);
+    }
+}
+
 static void acquire_applied(struct call *call, enum api_status status,
                             ProtobufCMessage *response)
 {
@@ -82,25 +97,36 @@ static void acquire_applied(struct call *call, enum api_status status,
         call_fail(call, status);
     } else if (outcome->refused[0] != '\0') {
         call_fail_text(call, GRPC_FAILED_PRECONDITION, outcome->refused);
-    } else if (outcome->answer->acquired || acquire_request(call)->wait_ms == 0) {
+    } else if (outcome->answer->acquired ? outcome->added
+                                         : acquire_request(call)->wait_ms == 0) {
         call_reply(call, &outcome->answer->base);
     } else {
-        lock_wait_start(&acquire->wait, call, &wait_events,
-                        api_slice(outcome->answer->key), outcome->token, acquire->due_ms);
+        note_hold(call, outcome);
+        lock_wait_start(&acquire->wait, &wait_events, acquire->due_ms);
     }
 }
 
-/* A client that gives up gives the hold up, granted or not, for it will not hear of it;
- * one whose connection broke may come again. */
+/* A client that gives up gives the hold up, for it will not hear of it; one whose
+ * connection broke may come again. */
 static void acquire_ended(struct call *call)
 {
     struct acquire *acquire = call->owner;
-    const Kvd__V1__AcquireRequest *req = acquire_request(call);
 
     lock_wait_end(&acquire->wait);
-    if (call->canceled) {
-        cleanup_release(call, api_slice(req->name), req->lease, req->hold);
+    if (call->canceled && !call->proposing) {
+        cleanup_acquire(call, &acquire->wait.claim, acquire_request(call));
     }
+}
+
+static void acquire_late_result(struct call *call, enum api_status status,
+                                ProtobufCMessage *response)
+{
+    if (call->applied == acquire_applied && status == API_OK) {
+        note_hold(call, (const Kvd__Command__LockOutcome *)response);
+    } else if (call->applied != acquire_applied && call->applied != left_applied) {
+        lock_wait_note_write(call->owner, status, response);
+    }
+    acquire_ended(call);
 }
 
 static void acquire_gate_failed(struct call *call)
@@ -109,6 +135,7 @@ static void acquire_gate_failed(struct call *call)
 }
 
 static const struct call_events acquire_events = {.on_close = acquire_ended,
+                                                  .on_late_result = acquire_late_result,
                                                   .on_read_failed = acquire_gate_failed};
 
 static uint64_t due_of(const struct call *call)

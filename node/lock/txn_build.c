@@ -36,7 +36,6 @@ Etcdserverpb__TxnRequest *txn_build(struct arena *arena, Etcdserverpb__Compare *
 }
 
 Etcdserverpb__Compare *txn_if_created(struct arena *arena, struct slice key,
-                                      Etcdserverpb__Compare__CompareResult result,
                                       int64_t revision)
 {
     Etcdserverpb__Compare *compare =
@@ -44,9 +43,20 @@ Etcdserverpb__Compare *txn_if_created(struct arena *arena, struct slice key,
 
     compare->key = api_bytes(key);
     compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE;
-    compare->result = result;
+    compare->result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL;
     compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_CREATE_REVISION;
     compare->create_revision = revision;
+    return compare;
+}
+
+Etcdserverpb__Compare *txn_if_modified(struct arena *arena, struct slice key,
+                                       int64_t revision)
+{
+    Etcdserverpb__Compare *compare = txn_if_created(arena, key, 0);
+
+    compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    compare->mod_revision = revision;
     return compare;
 }
 
@@ -64,6 +74,14 @@ Etcdserverpb__RequestOp *txn_put(struct arena *arena, struct slice key,
     put->ignore_lease = lease == 0;
     op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     op->request_put = put;
+    return op;
+}
+
+Etcdserverpb__RequestOp *txn_touch(struct arena *arena, struct slice key)
+{
+    Etcdserverpb__RequestOp *op = txn_put(arena, key, slice_of("", 0), 0);
+
+    op->request_put->ignore_value = true;
     return op;
 }
 

@@ -12,14 +12,19 @@ Etcdserverpb__TxnRequest *txn_build(struct arena *arena, Etcdserverpb__Compare *
                                     Etcdserverpb__RequestOp *success,
                                     Etcdserverpb__RequestOp *failure);
 
-/* The create revision of a key, 0 where there is none, against a number. */
+/* The create revision of a key, 0 where there is none, equals this one. */
 Etcdserverpb__Compare *txn_if_created(struct arena *arena, struct slice key,
-                                      Etcdserverpb__Compare__CompareResult result,
                                       int64_t revision);
+
+/* The key's mod revision equals this one. */
+Etcdserverpb__Compare *txn_if_modified(struct arena *arena, struct slice key,
+                                       int64_t revision);
 
 /* lease 0: the key keeps the lease it has. */
 Etcdserverpb__RequestOp *txn_put(struct arena *arena, struct slice key,
                                  struct slice value, int64_t lease);
+/* Writes the key again with the same value and lease. */
+Etcdserverpb__RequestOp *txn_touch(struct arena *arena, struct slice key);
 Etcdserverpb__RequestOp *txn_get(struct arena *arena, struct slice key);
 Etcdserverpb__RequestOp *txn_delete(struct arena *arena, struct slice key);
 

@@ -146,7 +146,8 @@ bool proposals_has_room(const struct proposals *m, bool renewal)
 /* A member whose own disk is full still passes renewals on to the leader. */
 static bool lacks_disk_space(const struct proposals *m, const struct proposal *op)
 {
-    return m->full_everywhere || (m->full_here && !batch_is_renewal(op->command));
+    return m->full_everywhere ||
+           (m->full_here && !op->despite_full_disk && !batch_is_renewal(op->command));
 }
 
 enum api_status proposals_why_stalled(const struct proposals *m)
@@ -752,11 +753,13 @@ void proposals_close(struct proposals *m)
         return;
     }
     kv_give_up(m->options.kv); /* it may write to the arena of a command */
-    while (!list_empty(&m->ages)) {
-        proposals_decide(m, container_of(m->ages.next, struct proposal, age), API_STOPPED,
-                         NULL);
-    }
-    call_back(m);
+    do {                       /* a callback may submit another command */
+        while (!list_empty(&m->ages)) {
+            proposals_decide(m, container_of(m->ages.next, struct proposal, age),
+                             API_STOPPED, NULL);
+        }
+        call_back(m);
+    } while (!list_empty(&m->ages) || !list_empty(&m->decided));
     if (m->open_entries > 0 && !m->unfinished) {
         commit(m);
     }

@@ -60,9 +60,10 @@ struct proposal {
      * along with others. 0: it is sent at once. */
     uint64_t max_delay_ms;
     void (*applying)(struct proposal *op); /* before the response is built; may be NULL */
-    bool over_share; /* its user has too many commands pending: it is rejected */
-    bool in_backlog; /* its user has PACING_USER_BYTES pending: it is paced */
-    uint64_t work;   /* kv_estimate_work; 0: it is not paced. Reset when it is decided. */
+    bool despite_full_disk; /* forwarded even if this member cannot store its entry */
+    bool over_share;        /* its user has too many commands pending: it is rejected */
+    bool in_backlog;        /* its user has PACING_USER_BYTES pending: it is paced */
+    uint64_t work; /* kv_estimate_work; 0: it is not paced. Reset when it is decided. */
     enum proposal_state state;
     uint64_t started_ms;
     uint64_t term;        /* in which it was submitted; 0: in any, see resubmit.c */

@@ -469,6 +469,8 @@ static void on_applied(struct proposal *op, enum api_status status,
     if (call->state != CALL_ENDED) {
         call->permitted |= status == API_OK;
         call->applied(call, status, response);
+    } else if (call->events != NULL && call->events->on_late_result != NULL) {
+        call->events->on_late_result(call, status, response);
     }
     call_drop(call);
 }
