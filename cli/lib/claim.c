@@ -1,10 +1,11 @@
-/* Happy path: lease, call, armed; then the key is watched, from the revision after its
- * creation on. */
+/* Normal flow: a lease, the call that waits for the grant, then monitoring of the hold
+ * (hold_monitor.h). */
 #include "cli/lib/claim.h"
 
 #include "base/limits.h"
 
-#define UNDO_MS 500 /* after a cancellation */
+#define UNDO_MS    500 /* after a cancellation */
+#define MONITOR_MS 100 /* delay of the monitor when no callback waits for a loss */
 
 /* ---- losses, on the I/O thread ---- */
 
@@ -26,43 +27,14 @@ static void on_lease_lost(struct kvd_lease_user *user, const struct err *why)
     lose(container_of(user, struct claim, user), why);
 }
 
-/* Does an event take the key away? Who puts something else in its place takes the lease
- * off, and with it the hold; what is put by its own lease is a candidate's new value. */
-static bool takes_away(const struct claim *claim, const Mvccpb__Event *event,
-                       struct err *why)
+static void on_hold_lost(struct hold_monitor *monitor, const struct err *why)
 {
-    bool deleted = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
-
-    if (!deleted && event->kv->lease == kvd_lease_id(claim->lease)) {
-        return false;
-    }
-    err_set(why, ERR_NOT_FOUND, "%.*s was released by another client%s",
-            (int)claim->name.len, (const char *)claim->name.ptr,
-            deleted ? "" : ", which overwrote its key");
-    return true;
+    lose(container_of(monitor, struct claim, monitor), why);
 }
 
-/* What was compacted away may have been a deletion: the key is taken for lost, since
- * holding on to it would be the worse mistake. */
-static void on_key_news(void *owner)
+static void stop_monitor(void *arg)
 {
-    struct claim *claim = owner;
-    struct watch_news *news;
-    struct err why;
-
-    while (watch_take(claim->watch, 0, &news, NULL) == 0) {
-        size_t n = news->kind == WATCH_EVENTS ? news->response->n_events : 0;
-
-        for (size_t i = 0; i < n; i++) {
-            if (takes_away(claim, news->response->events[i], &why)) {
-                lose(claim, &why);
-            }
-        }
-        if (news->kind >= WATCH_COMPACTED) {
-            lose(claim, &news->err);
-        }
-        watch_news_free(news);
-    }
+    hold_monitor_stop(arg);
 }
 
 /* Who holds it goes on, also when the client is canceled. */
@@ -92,9 +64,7 @@ static void on_stop(struct kvd_part *part)
 {
     struct claim *claim = container_of(part, struct claim, part);
 
-    if (claim->watch != NULL) {
-        watch_stop(claim->watch);
-    }
+    io_run(client_io(part->client->inner), stop_monitor, &claim->monitor);
 }
 
 int claim_open(struct claim *claim, struct kvd_client *client, struct kvd_bytes name,
@@ -104,7 +74,7 @@ int claim_open(struct claim *claim, struct kvd_client *client, struct kvd_bytes 
     struct kvd_lease_options lease = {.ttl_s = options->ttl_s};
     int rc = 0;
 
-    *claim = (struct claim){.lease = options->lease};
+    *claim = (struct claim){.lease = options->lease, .election = options->election};
     claim->user.lost = on_lease_lost;
     kvd_warning_init(&claim->warning, client, options->lost, options->lost_owner,
                      options->free);
@@ -151,26 +121,46 @@ static void arm(void *arg)
     struct claim *claim = arg;
 
     claim->armed = !atomic_load(&claim->lost);
+    if (claim->armed) {
+        claim->monitor = (struct hold_monitor){.client = claim->part.client->inner,
+                                               .name = claim->name,
+                                               .key = claim->key,
+                                               .token = claim->token,
+                                               .revision = claim->revision,
+                                               .lease = kvd_lease_id(claim->lease),
+                                               .election = claim->election,
+                                               .lost = on_hold_lost};
+        hold_monitor_start(&claim->monitor, claim->warning.lost != NULL ? 0 : MONITOR_MS);
+    }
 }
 
-int claim_arm(struct claim *claim, struct kvd_bytes key, int64_t token,
+int claim_arm(struct claim *claim, struct kvd_bytes key, int64_t token, int64_t revision,
               struct kvd_error *err)
 {
-    Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-
     claim->key = kvd_copy(&claim->arena, key);
     claim->token = token;
+    claim->revision = revision;
     io_run(client_io(claim->part.client->inner), arm, claim);
-    if (!claim->armed) {
-        return explain_loss(claim, err);
-    }
-    if (claim->warning.lost != NULL) {
-        request.key = kvd_binary(claim->key);
-        request.start_revision = token + 1;
-        claim->watch = watch_new(claim->part.client->inner, &request, on_key_news, claim);
-        watch_start(claim->watch);
-    }
-    return 0;
+    return claim->armed ? 0 : explain_loss(claim, err);
+}
+
+struct kept_value {
+    struct claim *claim;
+    struct kvd_bytes value;
+    int64_t revision;
+};
+
+static void keep_value(void *arg)
+{
+    const struct kept_value *kept = arg;
+
+    hold_monitor_keep_value(&kept->claim->monitor, kept->value, kept->revision);
+}
+
+void claim_keep_value(struct claim *claim, struct kvd_bytes value, int64_t revision)
+{
+    io_run(client_io(claim->part.client->inner), keep_value,
+           &(struct kept_value){claim, value, revision});
 }
 
 int64_t claim_left_ms(struct claim *claim)
@@ -187,9 +177,7 @@ bool claim_disarm(struct claim *claim)
 {
     kvd_part_closing(&claim->part);
     kvd_lease_use_no_more(claim->lease, &claim->user);
-    if (claim->watch != NULL) {
-        watch_stop(claim->watch);
-    }
+    io_run(client_io(claim->part.client->inner), stop_monitor, &claim->monitor);
     return kvd_warning_remove(&claim->warning);
 }
 
@@ -197,8 +185,6 @@ int claim_close(struct claim *claim, struct kvd_error *err)
 {
     int rc = 0;
 
-    watch_close(claim->watch);
-    claim->watch = NULL;
     if (claim->own_lease) {
         rc = kvd_lease_end(claim->lease, claim_undo_ms(claim), err);
     }

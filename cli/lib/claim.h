@@ -7,6 +7,7 @@
 
 #include <stdatomic.h>
 
+#include "cli/lib/hold_monitor.h"
 #include "cli/lib/kvd_parts.h"
 
 struct claim {
@@ -15,11 +16,13 @@ struct claim {
     bool own_lease;
     struct kvd_lease_user user;
     struct kvd_warning warning;
-    struct watch *watch; /* of the key; NULL: nobody would be told */
-    struct arena arena;  /* name, key */
+    struct hold_monitor monitor; /* the I/O thread's */
+    struct arena arena;          /* name, key */
     struct kvd_bytes name;
     struct kvd_bytes key;
     int64_t token;    /* create revision of the key */
+    int64_t revision; /* at which it was granted */
+    bool election;
     atomic_bool lost; /* or canceled, before it was armed */
     bool armed;       /* the I/O thread's */
     struct err why;   /* of the loss; the I/O thread's until lost is set */
@@ -28,6 +31,7 @@ struct claim {
 struct claim_options {
     struct kvd_lease *lease; /* NULL: the claim gets its own */
     int64_t ttl_s;
+    bool election;
     kvd_lost_cb lost;
     void *lost_owner;
     void (*free)(struct kvd_warning *warning); /* as kvd_warning_init */
@@ -45,9 +49,12 @@ int claim_ask(struct claim *claim, const struct client_method *method,
               void *reply, struct kvd_error *err);
 
 /* It was granted. KVD_LOST: and lost already; KVD_CANCELED. */
-int claim_arm(struct claim *claim, struct kvd_bytes key, int64_t token,
+int claim_arm(struct claim *claim, struct kvd_bytes key, int64_t token, int64_t revision,
               struct kvd_error *err);
 int64_t claim_left_ms(struct claim *claim);
+
+/* A leader has written this value at this revision; it survives a restore. */
+void claim_keep_value(struct claim *claim, struct kvd_bytes value, int64_t revision);
 
 /* How long its owner may take to undo what the server may still do: the client's timeout
  * (0), or little when somebody waits for the cancellation. The lease does the rest. */

@@ -134,7 +134,7 @@ static int campaign(struct kvd_candidate *candidate, struct kvd_bytes value,
         rc = kvd_fail(err, KVD_CORRUPT, "elected, but the reply contains no leader key");
     } else {
         rc = claim_arm(&candidate->claim, kvd_bytes_in(res->leader->key),
-                       res->leader->rev, err);
+                       res->leader->rev, res->leader->rev, err);
     }
     arena_close(&arena);
     return rc;
@@ -146,7 +146,7 @@ static int open_candidate(struct kvd_client *client, struct kvd_bytes name,
                           struct kvd_candidate **out, struct kvd_error *err)
 {
     struct kvd_candidate *candidate = mem_zero(sizeof(*candidate));
-    struct claim_options claim = {.free = free_later};
+    struct claim_options claim = {.election = true, .free = free_later};
     int rc;
 
     claim.lease = options->lease;
@@ -222,6 +222,9 @@ int kvd_candidate_proclaim(struct kvd_candidate *candidate, struct kvd_bytes val
     request.leader = &leader;
     request.value = kvd_binary(value);
     rc = ask(candidate->claim.part.client, &call, &arena, &res, err);
+    if (rc == 0 && res->header != NULL) {
+        claim_keep_value(&candidate->claim, value, res->header->revision);
+    }
     arena_close(&arena);
     kvd_part_leave(&candidate->claim.part);
     return rc;

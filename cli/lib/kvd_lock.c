@@ -20,7 +20,6 @@
 struct kvd_lock {
     struct claim claim;
     char hold[HOLD_MAX + 1];
-    int64_t revision;
     uint64_t cluster;
     struct kvd_client *scope; /* closed with the lock; or NULL */
 };
@@ -164,9 +163,9 @@ static int acquire(struct kvd_lock *lock, const struct kvd_lock_options *options
         rc = held_by_another(res, lock->claim.name, err);
     }
     if (rc == 0) {
-        lock->revision = res->header != NULL ? res->header->revision : res->token;
         lock->cluster = res->header != NULL ? res->header->cluster_id : 0;
-        rc = claim_arm(&lock->claim, kvd_bytes_in(res->key), res->token, err);
+        rc = claim_arm(&lock->claim, kvd_bytes_in(res->key), res->token,
+                       res->header != NULL ? res->header->revision : res->token, err);
     }
     arena_close(&arena);
     return rc;
@@ -251,7 +250,7 @@ int64_t kvd_lock_lease(const struct kvd_lock *lock)
 
 int64_t kvd_lock_revision(const struct kvd_lock *lock)
 {
-    return lock->revision;
+    return lock->claim.revision;
 }
 
 uint64_t kvd_lock_cluster(const struct kvd_lock *lock)

@@ -95,6 +95,9 @@ void kvd_result_of_delete(struct arena *arena,
                           const Etcdserverpb__DeleteRangeResponse *res,
                           struct kvd_result *out);
 
+/* The request of a transaction, which owns it. NULL if it is too large. */
+const ProtobufCMessage *kvd_txn_message(struct kvd_txn *txn);
+
 /* Memory of a result: a block that holds the arena and, first, the struct that the caller
  * gets. */
 void *kvd_new(size_t size, struct arena **arena);

@@ -261,10 +261,35 @@ static int read_response(struct arena *arena, const Etcdserverpb__TxnResponse *r
     return 0;
 }
 
+static void fill_request(const struct kvd_txn *txn, struct arena *arena,
+                         Etcdserverpb__TxnRequest *request)
+{
+    etcdserverpb__txn_request__init(request);
+    request->compare = txn->compares;
+    request->n_compare = txn->n_compares;
+    request->success = txn->branches[0].ops;
+    request->n_success = txn->branches[0].n;
+    request->failure = txn->branches[1].ops;
+    request->n_failure = txn->branches[1].n;
+    request->fence = kvd_fence_of(arena, txn->fence);
+}
+
+const ProtobufCMessage *kvd_txn_message(struct kvd_txn *txn)
+{
+    Etcdserverpb__TxnRequest *request;
+
+    if (txn->too_big) {
+        return NULL;
+    }
+    request = arena_alloc(&txn->arena, sizeof(*request));
+    fill_request(txn, &txn->arena, request);
+    return &request->base;
+}
+
 int kvd_txn_commit(struct kvd_client *client, struct kvd_txn *txn, int64_t timeout_ms,
                    struct kvd_txn_result **out, struct kvd_error *err)
 {
-    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Etcdserverpb__TxnRequest request;
     const Etcdserverpb__TxnResponse *res;
     struct kvd_call call = {.method = &client_txn,
                             .message = &request.base,
@@ -279,13 +304,7 @@ int kvd_txn_commit(struct kvd_client *client, struct kvd_txn *txn, int64_t timeo
                         LIMIT_CLIENT_SEND);
     }
     result = kvd_new(sizeof(*result), &arena);
-    request.compare = txn->compares;
-    request.n_compare = txn->n_compares;
-    request.success = txn->branches[0].ops;
-    request.n_success = txn->branches[0].n;
-    request.failure = txn->branches[1].ops;
-    request.n_failure = txn->branches[1].n;
-    request.fence = kvd_fence_of(arena, txn->fence);
+    fill_request(txn, arena, &request);
     rc = kvd_ask(client, &call, arena, &res, err);
     if (rc == 0) {
         rc = read_response(arena, res, txn, result, err);
