@@ -64,10 +64,8 @@ static void on_watch_news(void *owner)
         for (size_t i = 0; i < n; i++) {
             take_event(monitor, news->response->events[i]);
         }
-        if (news->kind == WATCH_COMPACTED) {
-            monitor->lost(monitor, &news->err);
-        } else if (news->kind == WATCH_ENDED) {
-            monitor->polls = true;
+        if (news->kind == WATCH_COMPACTED || news->kind == WATCH_ENDED) {
+            monitor->polls = news->kind == WATCH_ENDED;
             schedule(monitor, start_check, 0);
         }
         watch_news_free(news);
@@ -85,7 +83,7 @@ static void start_watch(struct io_task *task)
         return;
     }
     request.key = kvd_binary(monitor->key);
-    request.start_revision = monitor->token + 1;
+    request.start_revision = monitor->revision + 1;
     monitor->watch = watch_new(monitor->client, &request, on_watch_news, monitor);
     atomic_fetch_add(&n_watches, 1);
     watch_start(monitor->watch);
