@@ -9,6 +9,7 @@
 #include "cli/cmd/lease_grant.h"
 #include "cli/command.h"
 #include "cli/lease_id.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 
 #define GRANT_TRIES 3
@@ -53,7 +54,7 @@ int lease_grant_send(struct session *session, Etcdserverpb__LeaseGrantRequest *r
         request->id = lease_id_new();
         rc = session_call(session, &client_lease_grant, &request->base, res, err);
         if (rc != ERR_REFUSED || tries == GRANT_TRIES ||
-            strstr(err->text, "lease already exists") == NULL) {
+            refusal_in(err->text) != REFUSAL_LEASE_EXIST) {
             return rc;
         }
     }

@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "cli/lib/claim.h"
-#include "cli/lib/resumable_stream.h"
+#include "cli/lib/refusal.h"
 #include "v3election.pb-c.h"
 
 #define LEASE_SUFFIX_MAX 18 /* "/", 16 digits, and the end of the string */
@@ -18,17 +18,17 @@ struct kvd_candidate {
     struct claim claim;
 };
 
-/* The texts are part of etcd's API. */
 static int translate(int rc, const char *text, struct kvd_error *err)
 {
+    enum refusal refusal = refusal_in(text);
+
     if (rc != KVD_REFUSED && rc != KVD_NOT_FOUND) {
         return rc;
     }
-    if (strstr(text, "election: no leader") != NULL) {
+    if (refusal == REFUSAL_ELECTION_NO_LEADER) {
         rc = KVD_NOT_FOUND;
-    } else if (strstr(text, "election: not leader") != NULL ||
-               strstr(text, "session is expired") != NULL ||
-               strstr(text, "requested lease not found") != NULL) {
+    } else if (refusal == REFUSAL_ELECTION_NOT_LEADER ||
+               refusal == REFUSAL_SESSION_EXPIRED || refusal == REFUSAL_LEASE_NOT_FOUND) {
         rc = KVD_LOST;
     }
     if (err != NULL) {

@@ -4,6 +4,7 @@
 #include "api/status.h"
 #include "base/mem.h"
 #include "cli/lib/kvd_parts.h"
+#include "cli/lib/refusal.h"
 
 enum exit_code side_open(struct side *side, const char *role, struct session *session,
                          struct err *err)
@@ -21,21 +22,17 @@ enum exit_code side_open(struct side *side, const char *role, struct session *se
     return EXIT_OK;
 }
 
-static bool says(const char *text, enum api_status status)
+static bool is_too_big(enum refusal refusal)
 {
-    return strstr(text, api_status_text(status)) != NULL;
+    return refusal == REFUSAL_TOO_MANY_OPS || refusal == REFUSAL_REQUEST_TOO_LARGE ||
+           refusal == REFUSAL_TOO_MUCH_WORK || refusal == REFUSAL_MESSAGE_TOO_LARGE;
 }
 
-/* A server's limits; the last is gRPC's own, of etcd. */
-static bool is_too_big(const char *text)
+static bool is_final(int status, enum refusal refusal)
 {
-    return says(text, API_TOO_MANY_OPS) || says(text, API_REQUEST_TOO_LARGE) ||
-           says(text, API_TOO_MUCH_WORK) ||
-           strstr(text, "received message larger than max") != NULL;
-}
-
-static bool is_final(int status, const char *text)
-{
+    if (refusal == REFUSAL_NOT_LEADER || refusal == REFUSAL_NOT_FOR_LEARNER) {
+        return false; /* the last member that was tried before the timeout */
+    }
     switch (status) {
     case GRPC_INVALID_ARGUMENT:
     case GRPC_PERMISSION_DENIED:
@@ -44,7 +41,7 @@ static bool is_final(int status, const char *text)
     case GRPC_UNIMPLEMENTED:
         return true;
     default:
-        return says(text, API_AUTH_FAILED);
+        return refusal == REFUSAL_AUTH_FAILED;
     }
 }
 
@@ -59,9 +56,11 @@ static const char *hint(const struct side *side, const char *text)
 int side_fail(const struct side *side, int rc, const struct kvd_error *why,
               struct err *err)
 {
-    if (is_too_big(why->text)) {
+    enum refusal refusal = refusal_in(why->text);
+
+    if (is_too_big(refusal)) {
         rc = SIDE_TOO_BIG;
-    } else if (is_final(why->status, why->text)) {
+    } else if (is_final(why->status, refusal)) {
         rc = SIDE_NEVER;
     }
     return err_set(err, rc, "%s %s%s", side->role, why->text, hint(side, why->text));
@@ -165,5 +164,7 @@ int side_has_lease(struct side *side, int64_t id, bool *has, struct err *err)
 
 int side_page_code(int rc, const struct err *err)
 {
-    return rc == ERR_REFUSED && says(err->text, API_COMPACTED) ? (int)SIDE_COMPACTED : rc;
+    return rc == ERR_REFUSED && refusal_in(err->text) == REFUSAL_COMPACTED
+               ? (int)SIDE_COMPACTED
+               : rc;
 }

@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/lib/kvd_parts.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/print_lock.h"
 #include "cli/print/quote.h"
 #include "lock.pb-c.h"
@@ -21,9 +22,6 @@
 #define OUTER_AGAIN_MS  500
 #define ANSWER_MS       3000 /* for the answer after the server has waited */
 #define NAME_SHOWN      100
-
-/* How the server's refusal of a circle begins; texts of errors stay. */
-#define CIRCLE "kvd: this would be a deadlock"
 
 /* False: the wait is over. */
 static bool rest(struct lock_wait *wait, int64_t ms)
@@ -185,7 +183,7 @@ static void stand(struct lock_wait *wait, int64_t lease, unsigned attempt)
     rc = kvd_ask(wait->scope, &call, &arena, &res, &why);
     if (rc == 0 && res->acquired) {
         leave_line(wait, &request);
-    } else if (rc == KVD_REFUSED && strstr(why.text, CIRCLE) != NULL) {
+    } else if (rc == KVD_REFUSED && refusal_in(why.text) == REFUSAL_DEADLOCK) {
         say_circle(wait, &why);
     }
     arena_close(&arena);
