@@ -2,7 +2,10 @@
  * (hold_monitor.h). */
 #include "cli/lib/claim.h"
 
+#include <time.h>
+
 #include "base/limits.h"
+#include "cli/lib/socket.h"
 
 #define UNDO_MS    500 /* after a cancellation */
 #define MONITOR_MS 100 /* delay of the monitor when no callback waits for a loss */
@@ -16,6 +19,7 @@ static void lose(struct claim *claim, const struct err *why)
     }
     claim->why = *why;
     atomic_store(&claim->lost, true);
+    claim_wake(claim);
     client_cancel(claim->part.client->inner);
     if (claim->armed) {
         kvd_warning_raise(&claim->warning, why);
@@ -67,6 +71,17 @@ static void on_stop(struct kvd_part *part)
     io_run(client_io(part->client->inner), stop_monitor, &claim->monitor);
 }
 
+static void init_sleep(struct claim *claim)
+{
+    pthread_condattr_t attributes;
+
+    pthread_mutex_init(&claim->mutex, NULL);
+    pthread_condattr_init(&attributes);
+    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    pthread_cond_init(&claim->changed, &attributes);
+    pthread_condattr_destroy(&attributes);
+}
+
 int claim_open(struct claim *claim, struct kvd_client *client, struct kvd_bytes name,
                const struct claim_options *options, struct kvd_error *err)
 {
@@ -91,6 +106,7 @@ int claim_open(struct claim *claim, struct kvd_client *client, struct kvd_bytes 
         arena_close(&claim->arena);
         return rc;
     }
+    init_sleep(claim);
     kvd_part_open(&claim->part, client, &events);
     kvd_lease_use(claim->lease, &claim->user);
     return 0;
@@ -109,11 +125,44 @@ int claim_ask(struct claim *claim, const struct client_method *method,
     struct client_request request = {.method = method,
                                      .message = message,
                                      .timeout_ms = timeout_ms,
-                                     .patient = timeout_ms != 0,
+                                     .patient = timeout_ms != 0 && !claim->election,
                                      .canceled = &claim->lost};
     int rc = kvd_request(claim->part.client, &request, arena, reply, err);
 
     return rc != 0 && atomic_load(&claim->lost) ? explain_loss(claim, err) : rc;
+}
+
+bool claim_sleep(struct claim *claim, int64_t until_ms)
+{
+    int64_t left_ms = until_ms - clock_ms();
+    struct timespec until;
+    bool woken;
+
+    if (left_ms <= 0) {
+        return false;
+    }
+    clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_nsec += left_ms % 1000 * 1000000;
+    until.tv_sec += left_ms / 1000 + until.tv_nsec / 1000000000;
+    until.tv_nsec %= 1000000000;
+    pthread_mutex_lock(&claim->mutex);
+    while (!claim->woken && !atomic_load(&claim->lost) &&
+           pthread_cond_timedwait(&claim->changed, &claim->mutex, &until) == 0) {
+    }
+    woken = claim->woken;
+    claim->woken = false;
+    pthread_mutex_unlock(&claim->mutex);
+    return woken && !atomic_load(&claim->lost);
+}
+
+void claim_wake(void *claim)
+{
+    struct claim *sleeper = claim;
+
+    pthread_mutex_lock(&sleeper->mutex);
+    sleeper->woken = true;
+    pthread_cond_signal(&sleeper->changed);
+    pthread_mutex_unlock(&sleeper->mutex);
 }
 
 static void arm(void *arg)
@@ -189,6 +238,8 @@ int claim_close(struct claim *claim, struct kvd_error *err)
         rc = kvd_lease_end(claim->lease, claim_undo_ms(claim), err);
     }
     kvd_lease_let_go(claim->lease);
+    pthread_cond_destroy(&claim->changed);
+    pthread_mutex_destroy(&claim->mutex);
     arena_close(&claim->arena);
     return rc;
 }

@@ -5,6 +5,7 @@
 #ifndef KVD_LIB_CLAIM_H
 #define KVD_LIB_CLAIM_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 
 #include "cli/lib/hold_monitor.h"
@@ -23,9 +24,12 @@ struct claim {
     int64_t token;    /* create revision of the key */
     int64_t revision; /* at which it was granted */
     bool election;
-    atomic_bool lost; /* or canceled, before it was armed */
-    bool armed;       /* the I/O thread's */
-    struct err why;   /* of the loss; the I/O thread's until lost is set */
+    atomic_bool lost;      /* or canceled, before it was armed */
+    bool armed;            /* the I/O thread's */
+    struct err why;        /* of the loss; the I/O thread's until lost is set */
+    pthread_mutex_t mutex; /* guards woken */
+    pthread_cond_t changed;
+    bool woken;
 };
 
 struct claim_options {
@@ -47,6 +51,11 @@ int claim_open(struct claim *claim, struct kvd_client *client, struct kvd_bytes 
 int claim_ask(struct claim *claim, const struct client_method *method,
               const ProtobufCMessage *message, int64_t timeout_ms, struct arena *arena,
               void *reply, struct kvd_error *err);
+
+/* Sleeps until claim_wake is called or was called since the last sleep. Returns false
+ * instead once until_ms has come or the claim is lost or canceled. */
+bool claim_sleep(struct claim *claim, int64_t until_ms);
+void claim_wake(void *claim); /* from any thread; fits watch_cb */
 
 /* It was granted. KVD_LOST: and lost already; KVD_CANCELED. */
 int claim_arm(struct claim *claim, struct kvd_bytes key, int64_t token, int64_t revision,

@@ -8,7 +8,7 @@
 #include "api/status.h"
 #include "base/check.h"
 #include "base/limits.h"
-#include "cli/lib/claim.h"
+#include "cli/lib/campaign.h"
 #include "cli/lib/refusal.h"
 #include "v3election.pb-c.h"
 
@@ -113,31 +113,12 @@ static void give_up(struct kvd_candidate *candidate)
 static int campaign(struct kvd_candidate *candidate, struct kvd_bytes value,
                     int64_t wait_ms, struct kvd_error *err)
 {
-    V3electionpb__CampaignRequest request = V3ELECTIONPB__CAMPAIGN_REQUEST__INIT;
-    const V3electionpb__CampaignResponse *res;
-    struct arena arena = {.max = LIMIT_CALL_ARENA};
-    struct kvd_error unread;
+    struct kvd_error unread = {0};
     int rc;
 
     err = err != NULL ? err : &unread;
-    request.name = kvd_binary(candidate->claim.name);
-    request.lease = kvd_lease_id(candidate->claim.lease);
-    request.value = kvd_binary(value);
-    rc = claim_ask(&candidate->claim, &client_campaign, &request.base, wait_ms, &arena,
-                   &res, err);
-    /* We see the end of our time first, or the server does. */
-    if (rc == KVD_TIMEOUT || (rc != 0 && err->status == GRPC_DEADLINE_EXCEEDED)) {
-        rc = kvd_fail(err, KVD_BUSY, "not elected in time");
-    } else if (rc != 0) {
-        rc = translate(rc, err->text, err);
-    } else if (res->leader == NULL) {
-        rc = kvd_fail(err, KVD_CORRUPT, "elected, but the reply contains no leader key");
-    } else {
-        rc = claim_arm(&candidate->claim, kvd_bytes_in(res->leader->key),
-                       res->leader->rev, res->leader->rev, err);
-    }
-    arena_close(&arena);
-    return rc;
+    rc = campaign_run(&candidate->claim, value, wait_ms, err);
+    return rc != 0 ? translate(rc, err->text, err) : 0;
 }
 
 static int open_candidate(struct kvd_client *client, struct kvd_bytes name,

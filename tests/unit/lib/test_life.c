@@ -52,17 +52,24 @@ static void serve_hold(struct wire_call *call, const char *path)
 {
     Kvd__V1__AcquireResponse acquired = KVD__V1__ACQUIRE_RESPONSE__INIT;
     Kvd__V1__ReleaseResponse released = KVD__V1__RELEASE_RESPONSE__INIT;
-    V3electionpb__CampaignResponse elected = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
-    V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__TxnResponse queued = ETCDSERVERPB__TXN_RESPONSE__INIT;
+    V3electionpb__LeaderResponse elected = V3ELECTIONPB__LEADER_RESPONSE__INIT;
+    Mvccpb__KeyValue leader = MVCCPB__KEY_VALUE__INIT;
     V3electionpb__ResignResponse resigned = V3ELECTIONPB__RESIGN_RESPONSE__INIT;
 
     acquired.acquired = released.released = true;
-    acquired.token = leader.rev = 5;
-    acquired.key = leader.key = (ProtobufCBinaryData){4, (uint8_t *)"l/4d"};
-    elected.leader = &leader;
+    acquired.token = leader.create_revision = header.revision = 5;
+    acquired.key = (ProtobufCBinaryData){4, (uint8_t *)"l/4d"};
+    leader.key = (ProtobufCBinaryData){4, (uint8_t *)"e/4d"};
+    leader.lease = 77;
+    elected.kv = &leader;
+    elected.header = queued.header = &header;
+    queued.succeeded = true;
     answer(call, strstr(path, "Acquire") != NULL   ? &acquired.base
                  : strstr(path, "Release") != NULL ? &released.base
                  : strstr(path, "Resign") != NULL  ? &resigned.base
+                 : strstr(path, "Txn") != NULL     ? &queued.base
                                                    : &elected.base);
 }
 
@@ -104,7 +111,8 @@ static void serve(struct script_server *s, struct wire_call *call, const char *p
         atomic_fetch_add(&n_waiting, 1);
     } else if (strstr(path, "Lease") != NULL) {
         serve_lease(call, path);
-    } else if (strstr(path, "Lock/") != NULL || strstr(path, "Election/") != NULL) {
+    } else if (strstr(path, "Lock/") != NULL || strstr(path, "Election/") != NULL ||
+               strstr(path, "Txn") != NULL) {
         serve_hold(call, path);
     } else if (strstr(path, "Watch") != NULL) {
         serve_watch(call);
@@ -248,9 +256,9 @@ static void expect_end(struct waiting *w, int64_t since_ms)
 /* ---- one who waits, ended by another thread ---- */
 
 static const struct waiting calls[] = {
-    {"KV/Range", wait_get, KVD_CANCELED},      {"KV/Put", wait_put, KVD_UNKNOWN},
-    {"LeaseGrant", wait_lease, KVD_CANCELED},  {"Acquire", wait_lock, KVD_CANCELED},
-    {"Campaign", wait_election, KVD_CANCELED}, {"Watch", wait_watch, KVD_CANCELED},
+    {"KV/Range", wait_get, KVD_CANCELED},     {"KV/Put", wait_put, KVD_UNKNOWN},
+    {"LeaseGrant", wait_lease, KVD_CANCELED}, {"Acquire", wait_lock, KVD_CANCELED},
+    {"Leader", wait_election, KVD_CANCELED},  {"Watch", wait_watch, KVD_CANCELED},
     {"KV/Range", wait_load, KVD_CANCELED},
 };
 
