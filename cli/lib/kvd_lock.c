@@ -10,12 +10,14 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "cli/lib/claim.h"
 #include "cli/lib/socket.h"
 #include "lock.pb-c.h"
 
-#define HOLD_MAX 64   /* characters */
-#define GRACE_MS 3000 /* for the answer after the server has waited */
+#define HOLD_MAX     64   /* characters */
+#define AGAIN_MIN_MS 200  /* for repeating a release whose outcome is unknown */
+#define GRACE_MS     3000 /* for the answer after the server has waited */
 
 struct kvd_lock {
     struct claim claim;
@@ -77,13 +79,14 @@ static void free_later(struct kvd_warning *warning)
                            claim));
 }
 
-static int release_hold(struct kvd_lock *lock, struct kvd_error *err)
+static int send_release(struct kvd_lock *lock, const struct client_method *method,
+                        int64_t timeout_ms, bool *released, struct kvd_error *err)
 {
     Kvd__V1__ReleaseRequest request = KVD__V1__RELEASE_REQUEST__INIT;
     const Kvd__V1__ReleaseResponse *res;
-    struct kvd_call call = {.method = &client_lock_release,
+    struct kvd_call call = {.method = method,
                             .message = &request.base,
-                            .timeout_ms = claim_undo_ms(&lock->claim),
+                            .timeout_ms = timeout_ms,
                             .canceled = &kvd_never};
     struct arena arena = {.max = LIMIT_CALL_ARENA};
     int rc;
@@ -92,11 +95,54 @@ static int release_hold(struct kvd_lock *lock, struct kvd_error *err)
     request.lease = kvd_lease_id(lock->claim.lease);
     request.hold = lock->hold;
     rc = kvd_ask(lock->claim.part.client, &call, &arena, &res, err);
-    if (rc == 0 && !res->released) {
-        rc = kvd_fail(err, KVD_LOST, "the lock was not held any more");
-    }
+    *released = rc == 0 && res->released;
     arena_close(&arena);
     return rc;
+}
+
+static bool was_forced(struct kvd_lock *lock, int64_t timeout_ms)
+{
+    Kvd__V1__LockInspectRequest request = KVD__V1__LOCK_INSPECT_REQUEST__INIT;
+    const Kvd__V1__LockInspectResponse *res;
+    struct kvd_call call = {.method = &client_lock_inspect,
+                            .message = &request.base,
+                            .timeout_ms = timeout_ms,
+                            .canceled = &kvd_never};
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    bool forced;
+
+    request.name = kvd_binary(lock->claim.name);
+    forced = kvd_ask(lock->claim.part.client, &call, &arena, &res, NULL) == 0 &&
+             res->last_forced != NULL && res->last_forced->token == lock->claim.token;
+    arena_close(&arena);
+    return forced;
+}
+
+/* A repeated release finds no hold, just like the release of a lost one. So the release
+ * is sent as a write with a request ID, whose retries return the first result. If that
+ * result is not available, as before cluster version 6, the release is repeated and only
+ * other evidence makes it a loss. */
+static int release_hold(struct kvd_lock *lock, struct kvd_error *err)
+{
+    const struct client *client = lock->claim.part.client->inner;
+    int64_t until_ms = clock_after(client_options_of(client)->command_timeout_ms);
+    struct client_method once = client_lock_release;
+    bool held = claim_left_ms(&lock->claim) > 0;
+    bool released;
+    int rc;
+
+    once.repeatable = false;
+    once.takes_id = true;
+    rc = send_release(lock, &once, 0, &released, err);
+    if (rc == KVD_UNKNOWN) {
+        int64_t left_ms = i64_max(until_ms - clock_ms(), AGAIN_MIN_MS);
+
+        rc = send_release(lock, &client_lock_release, left_ms, &released, err);
+        released = released || (rc == 0 && held && !was_forced(lock, left_ms));
+    }
+    return rc == 0 && !released
+               ? kvd_fail(err, KVD_LOST, "the lock was not held any more")
+               : rc;
 }
 
 /* Frees a lock that was not acquired. What the server may still do about it is undone; if
@@ -106,7 +152,10 @@ static void give_up(struct kvd_lock *lock)
     bool outside = claim_disarm(&lock->claim);
 
     if (!lock->claim.own_lease) {
-        release_hold(lock, NULL);
+        bool released;
+
+        send_release(lock, &client_lock_release, claim_undo_ms(&lock->claim), &released,
+                     NULL);
     }
     claim_close(&lock->claim, NULL);
     CHECK(outside); /* no loss was told, as there was nothing to lose */

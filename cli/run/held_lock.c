@@ -437,14 +437,27 @@ int held_lock_lost_fd(const struct held_lock *tenure)
     return tenure->lost_fd;
 }
 
+/* Resigning succeeds for a deposed leader too, so the leader is read first. */
+static int resign(struct held_lock *tenure)
+{
+    struct kvd_result *leader = NULL;
+    int found = kvd_leader(tenure->client, kvd_str(tenure->options.name), &leader, NULL);
+    bool deposed =
+        found == KVD_NOT_FOUND ||
+        (found == 0 && leader->kvs[0].create_revision != held_lock_token(tenure));
+    int rc = kvd_candidate_resign(tenure->candidate, &tenure->error);
+
+    kvd_result_free(leader);
+    return deposed ? kvd_fail(&tenure->error, KVD_LOST, "its key had been removed") : rc;
+}
+
 /* On the tenure's thread, again. */
 static void *give_back(void *owner)
 {
     struct held_lock *tenure = owner;
 
-    tenure->rc = tenure->lock != NULL
-                     ? kvd_lock_release(tenure->lock, &tenure->error)
-                     : kvd_candidate_resign(tenure->candidate, &tenure->error);
+    tenure->rc = tenure->lock != NULL ? kvd_lock_release(tenure->lock, &tenure->error)
+                                      : resign(tenure);
     part_with_lease(tenure, 0);
     signal_fd(tenure->done_fd);
     return NULL;
