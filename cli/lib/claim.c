@@ -5,9 +5,11 @@
 #include <time.h>
 
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "cli/lib/socket.h"
 
 #define UNDO_MS    500 /* after a cancellation */
+#define REDIAL_MS  250
 #define MONITOR_MS 100 /* delay of the monitor when no callback waits for a loss */
 
 /* ---- losses, on the I/O thread ---- */
@@ -127,8 +129,16 @@ int claim_ask(struct claim *claim, const struct client_method *method,
                                      .timeout_ms = timeout_ms,
                                      .patient = timeout_ms != 0 && !claim->election,
                                      .canceled = &claim->lost};
-    int rc = kvd_request(claim->part.client, &request, arena, reply, err);
+    int64_t until_ms = timeout_ms < 0 ? INT64_MAX : clock_after(timeout_ms);
+    int rc;
 
+    /* While its lease lives, a waiter keeps its place through an outage. */
+    while ((rc = kvd_request(claim->part.client, &request, arena, reply, err)) ==
+               KVD_NETWORK &&
+           clock_ms() + REDIAL_MS < until_ms) {
+        claim_sleep(claim, clock_ms() + REDIAL_MS);
+        request.timeout_ms = timeout_ms < 0 ? -1 : i64_max(until_ms - clock_ms(), 1);
+    }
     return rc != 0 && atomic_load(&claim->lost) ? explain_loss(claim, err) : rc;
 }
 
