@@ -10,6 +10,8 @@
 #include "cli/print/quote.h"
 #include "cli/run/watch_lines.h"
 
+#define SAVE_IDLE_MS 1000 /* between saves of an idle watch's position */
+
 #define FIELD(name) offsetof(struct watch_options, name)
 
 static const struct option_spec specs[] = {
@@ -96,9 +98,14 @@ static enum exit_code watch_once(struct watching *w, struct kvd_client *client,
     while (code == EXIT_OK) {
         const struct kvd_news *news;
 
-        rc = kvd_watch_next(watch, -1, &news, &error);
-        code = rc == 0 ? watching_take(w, news, err)
+        rc = kvd_watch_next(watch, w->state != NULL ? SAVE_IDLE_MS : -1, &news, &error);
+        if (rc == KVD_TIMEOUT) {
+            code = watching_idle(w, kvd_watch_revision(watch), err);
+        } else {
+            code = rc == 0
+                       ? watching_take(w, news, err)
                        : command_fail(err, session_kvd_exit_code(rc), "%s", error.text);
+        }
     }
     kvd_watch_close(watch);
     return code;

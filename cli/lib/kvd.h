@@ -418,7 +418,8 @@ KVD_API void kvd_watch_cancel(struct kvd_watch *watch);
 /* Asks for a KVD_NEWS_PROGRESS soon; there is none while the watch lags behind. */
 KVD_API void kvd_watch_ask_progress(struct kvd_watch *watch);
 
-/* The revision up to which everything has been delivered. */
+/* The revision up to which everything has been delivered. While the watch is idle, it
+ * follows the store's about once a second. */
 KVD_API int64_t kvd_watch_revision(const struct kvd_watch *watch);
 KVD_API void kvd_watch_close(struct kvd_watch *watch);
 

@@ -239,8 +239,12 @@ static void reload(struct kvd_cache *cache)
     struct watch *watch = NULL;
     struct watch *ended;
     int64_t revision;
+    int rc = establish(cache, &cache->stopped, &loaded, &revision, &watch, NULL);
 
-    if (establish(cache, &cache->stopped, &loaded, &revision, &watch, NULL) != 0) {
+    if (rc == KVD_NETWORK || rc == KVD_TIMEOUT || rc == KVD_COMPACTED) {
+        cache->retry_ms = RETRY_FIRST_MS; /* only a refusal is retried ever more slowly */
+    }
+    if (rc != 0) {
         io_run(client_io(cache->part.client->inner), retry_later, cache);
         return;
     }
@@ -251,6 +255,7 @@ static void reload(struct kvd_cache *cache)
     cache->watch = watch;
     cache->broken = false;
     table_compare(&old, &cache->table, differs, &changes);
+    cache->revision = revision; /* a restore may have set it back */
     advance(cache, revision);
     pthread_mutex_unlock(&cache->lock);
     watch_close(ended);
@@ -282,7 +287,8 @@ static void take_news(struct kvd_cache *cache, struct watch_news *news)
     if (!cache->broken &&
         (news->kind >= WATCH_COMPACTED || cache->table.bytes > LIMIT_CACHE_BYTES)) {
         cache->broken = true;
-        cache->broken_ms = clock_ms();
+        cache->broken_ms = watch_lost_ms(cache->watch);
+        cache->broken_ms = cache->broken_ms != 0 ? cache->broken_ms : clock_ms();
     }
     pthread_mutex_unlock(&cache->lock);
     tell(cache, &changes, false, told.revision);

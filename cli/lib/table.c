@@ -127,7 +127,8 @@ void table_compare(struct table *old, const struct table *now, table_differs_cb 
             differs(owner, NULL, was);
         } else if (order > 0) {
             differs(owner, kv, NULL);
-        } else if (was->kv.mod_revision == kv->mod_revision) {
+        } else if (was->kv.mod_revision == kv->mod_revision &&
+                   compare(was->kv.value, kv->value) == 0) {
             free(was);
         } else {
             differs(owner, kv, was);

@@ -5,7 +5,13 @@
  *
  * The revision in a response's header is that of the store, which may be ahead of what
  * the response delivers: only an empty response (progress) promises that nothing was
- * left. */
+ * left.
+ *
+ * A timer requests progress, so that compaction does not overtake the position of an idle
+ * watch. etcd before 3.4.25 and 3.5.8 answers such a request even when events are still
+ * to come. It also answers one on a stream without a watcher, which other servers do not.
+ * So each stream begins with such a request, and an answer to it turns the timer's
+ * requests off. */
 #include "cli/lib/watch.h"
 
 #include <pthread.h>
@@ -16,8 +22,14 @@
 #include "api/decode.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "cli/lib/resumable_stream.h"
 #include "cli/lib/socket.h"
+
+#define PROGRESS_MS  1000 /* longer if the process has more watches: 1 ms for each */
+#define REQUESTED_ID (-1) /* watch_id of the answer to a progress request */
+
+static atomic_int n_watches;
 
 struct watch {
     struct client *client;
@@ -26,12 +38,16 @@ struct watch {
     watch_cb notify;
     void *owner;
 
-    struct feed feed;           /* the I/O thread's, as what follows */
-    int64_t next;               /* revision to be delivered next; 0: not known yet */
-    bool created;               /* on the present stream */
-    bool lost;                  /* and not resumed */
-    bool tell_progress;         /* all of it was asked for */
-    bool asked_progress;        /* one was asked for */
+    struct feed feed;   /* the I/O thread's, as what follows */
+    int64_t next;       /* revision to be delivered next; 0: not known yet */
+    bool created;       /* on the present stream */
+    bool lost;          /* and not resumed */
+    bool tell_progress; /* all of it was asked for */
+    int asked_progress; /* answers that the reader waits for */
+    bool requested;     /* the timer's request is unanswered */
+    bool hasty;         /* the server reports progress that it has not made */
+    uint64_t cluster;   /* in which the position is valid; 0: not known yet */
+    struct io_task tick;
     struct watch_news *partial; /* fragments of a response; NULL: none */
 
     pthread_mutex_t lock; /* guards what follows */
@@ -129,6 +145,7 @@ static void end(struct watch *watch, enum watch_kind kind, int64_t compact_revis
     news->compact_revision = compact_revision;
     news->err = *why;
     feed_stop(&watch->feed);
+    io_clear_timer(&watch->tick);
     deliver(watch, news);
 }
 
@@ -140,8 +157,70 @@ static void drop_partial(struct watch *watch)
     watch->partial = NULL;
 }
 
+static void request_progress(struct watch *watch);
+
+static void set_tick(struct watch *watch)
+{
+    io_set_timer(client_io(watch->client), &watch->tick,
+                 clock_ms() + i64_max(PROGRESS_MS, atomic_load(&n_watches)));
+}
+
+/* A server confirms a watch before it finds that its start was compacted, so the
+ * confirmation alone does not show that nothing was missed. */
+static void confirm_resumed(struct watch *watch)
+{
+    pthread_mutex_lock(&watch->lock);
+    watch->lost_ms = 0;
+    pthread_mutex_unlock(&watch->lock);
+    if (watch->lost) {
+        watch->lost = false;
+        deliver(watch, news_new(WATCH_RESUMED));
+    }
+}
+
+static void refresh_position(struct watch *watch)
+{
+    bool paused;
+
+    pthread_mutex_lock(&watch->lock);
+    paused = watch->paused;
+    pthread_mutex_unlock(&watch->lock);
+    if (!watch->hasty && !paused) {
+        watch->requested = true;
+        request_progress(watch);
+    }
+}
+
+static void on_tick(struct io_task *task)
+{
+    struct watch *watch = container_of(task, struct watch, tick);
+
+    set_tick(watch);
+    confirm_resumed(watch);
+    refresh_position(watch);
+}
+
+/* Revisions of one cluster mean nothing in its restored successor, even if that has not
+ * compacted them. */
+static void end_in_other_cluster(struct watch *watch, int64_t revision)
+{
+    struct err why;
+
+    err_set(&why, ERR_NOT_FOUND,
+            "the cluster was restored or replaced: its history begins at revision %lld",
+            (long long)revision);
+    end(watch, WATCH_COMPACTED, revision, &why);
+}
+
 static void on_created(struct watch *watch, const Etcdserverpb__WatchResponse *res)
 {
+    uint64_t cluster = res->header->cluster_id;
+
+    if (watch->cluster != 0 && cluster != 0 && cluster != watch->cluster) {
+        end_in_other_cluster(watch, res->header->revision);
+        return;
+    }
+    watch->cluster = cluster != 0 ? cluster : watch->cluster;
     watch->created = true;
     if (watch->next == 0) {
         watch->next = watch->request.start_revision > 0 ? watch->request.start_revision
@@ -150,14 +229,16 @@ static void on_created(struct watch *watch, const Etcdserverpb__WatchResponse *r
     pthread_mutex_lock(&watch->lock);
     if (!watch->established) {
         watch->taken = watch->next - 1;
+        watch->lost_ms = 0;
     }
     watch->established = true;
-    watch->lost_ms = 0;
     pthread_cond_broadcast(&watch->changed);
     pthread_mutex_unlock(&watch->lock);
-    if (watch->lost) {
-        watch->lost = false;
-        deliver(watch, news_new(WATCH_RESUMED));
+    set_tick(watch);
+    if (watch->lost && watch->next > res->header->revision) {
+        confirm_resumed(watch); /* nothing has happened since */
+    } else if (watch->lost) {
+        refresh_position(watch);
     }
 }
 
@@ -223,6 +304,7 @@ static void on_events(struct watch *watch, struct watch_news *news)
 {
     Etcdserverpb__WatchResponse *res = (Etcdserverpb__WatchResponse *)news->response;
 
+    confirm_resumed(watch);
     strip(watch, res);
     if (res->n_events == 0) {
         watch_news_free(news);
@@ -232,19 +314,25 @@ static void on_events(struct watch *watch, struct watch_news *news)
     deliver(watch, news);
 }
 
-/* Progress also moves the point at which an idle watch resumes, so that compaction does
- * not overtake it: the server is always asked for it. */
+/* Progress that the reader has not asked for only moves the position. */
 static void on_progress(struct watch *watch, struct watch_news *news,
                         const Etcdserverpb__WatchResponse *res)
 {
+    bool notifies = watch->tell_progress && res->watch_id != REQUESTED_ID;
+
+    confirm_resumed(watch);
     if (res->header->revision >= watch->next) {
         watch->next = res->header->revision + 1;
     }
-    if (!watch->tell_progress && !watch->asked_progress) {
+    watch->requested = false;
+    if (!notifies && watch->asked_progress == 0) {
+        pthread_mutex_lock(&watch->lock);
+        watch->taken = list_empty(&watch->news) ? watch->next - 1 : watch->taken;
+        pthread_mutex_unlock(&watch->lock);
         watch_news_free(news);
         return;
     }
-    watch->asked_progress = false;
+    watch->asked_progress -= watch->asked_progress > 0;
     news->kind = WATCH_PROGRESS;
     news->response = res;
     deliver(watch, news);
@@ -286,6 +374,8 @@ static void on_message(struct feed *feed, struct slice bytes)
     } else if (watch->created) {
         on_progress(watch, news, res);
         return;
+    } else {
+        watch->hasty = true;
     }
     watch_news_free(news);
 }
@@ -302,14 +392,27 @@ static void send_request(struct watch *watch, const Etcdserverpb__WatchRequest *
     free(bytes);
 }
 
+static void request_progress(struct watch *watch)
+{
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    Etcdserverpb__WatchProgressRequest progress =
+        ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
+
+    request.request_union_case =
+        ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
+    request.progress_request = &progress;
+    send_request(watch, &request);
+}
+
 static void on_opened(struct feed *feed)
 {
     struct watch *watch = container_of(feed, struct watch, feed);
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     Etcdserverpb__WatchCreateRequest create = watch->request;
 
-    watch->created = false;
+    watch->created = watch->requested = watch->hasty = false;
     drop_partial(watch);
+    request_progress(watch);
     create.start_revision = watch->next > 0 ? watch->next : create.start_revision;
     request.request_union_case =
         ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
@@ -326,6 +429,7 @@ static void on_lost(struct feed *feed, const struct err *why)
     struct watch_news *news;
 
     drop_partial(watch);
+    io_clear_timer(&watch->tick);
     pthread_mutex_lock(&watch->lock);
     watch->why = *why;
     if (watch->lost_ms == 0) {
@@ -362,6 +466,7 @@ static void stop(void *arg)
     struct watch *watch = arg;
 
     feed_stop(&watch->feed);
+    io_clear_timer(&watch->tick);
     drop_partial(watch);
 }
 
@@ -397,6 +502,8 @@ struct watch *watch_new(struct client *client,
     watch->client = client;
     watch->notify = notify;
     watch->owner = owner;
+    watch->tick.run = on_tick;
+    atomic_fetch_add(&n_watches, 1);
     arena_init(&watch->arena, LIMIT_CLIENT_SEND);
     copy_request(watch, request);
     list_init(&watch->news);
@@ -498,6 +605,7 @@ void watch_close(struct watch *watch)
     pthread_mutex_destroy(&watch->lock);
     arena_close(&watch->arena);
     free(watch);
+    atomic_fetch_sub(&n_watches, 1);
 }
 
 /* ---- use ---- */
@@ -546,19 +654,14 @@ int watch_take(struct watch *watch, int64_t timeout_ms, struct watch_news **news
     return 0;
 }
 
+/* The answer to the timer's request may be older than this call. */
 static void ask_progress(void *arg)
 {
     struct watch *watch = arg;
-    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
-    Etcdserverpb__WatchProgressRequest progress =
-        ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
 
-    request.request_union_case =
-        ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
-    request.progress_request = &progress;
     if (watch->created) {
-        watch->asked_progress = true;
-        send_request(watch, &request);
+        watch->asked_progress = watch->requested ? 2 : 1;
+        request_progress(watch);
     }
 }
 

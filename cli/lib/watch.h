@@ -65,7 +65,7 @@ void watch_ask_progress(struct watch *watch);
 /* 0: in contact with a member that has a leader; else since when it is not, at worst. */
 int64_t watch_lost_ms(struct watch *watch);
 
-/* All events up to it were taken. */
+/* All events up to it were taken. It also advances while the watch is idle. */
 int64_t watch_revision(struct watch *watch);
 
 #endif

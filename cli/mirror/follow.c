@@ -9,7 +9,8 @@
 #include "cli/mirror/level.h"
 #include "cli/mirror/state.h"
 
-#define IDLE_MS 250
+#define IDLE_MS      250
+#define SAVE_IDLE_MS 5000 /* between saves of an idle mirror's position */
 
 struct follow {
     struct mirror *m;
@@ -19,6 +20,7 @@ struct follow {
     struct change *changes; /* of one revision */
     size_t room;
     bool disconnected;
+    int64_t save_ms;    /* when the position is next saved while idle */
     struct arena arena; /* of their names */
 };
 
@@ -153,6 +155,20 @@ static int take_progress(struct follow *f, int64_t revision, struct err *err)
     return rc == 0 ? state_save(f->m, &mark, err) : rc;
 }
 
+/* Within one cluster, each save is itself a new revision of the source. */
+static int save_idle_position(struct follow *f, struct err *err)
+{
+    struct mirror *m = f->m;
+    int64_t revision = kvd_watch_revision(f->watch);
+
+    if (clock_ms() < f->save_ms ||
+        (m->from.cluster == m->to.cluster && revision == m->mark_revision)) {
+        return 0;
+    }
+    f->save_ms = clock_ms() + SAVE_IDLE_MS;
+    return take_progress(f, revision, err);
+}
+
 static int take_news(struct follow *f, const struct kvd_news *news, struct err *err)
 {
     if (f->disconnected && news->kind != KVD_NEWS_DISCONNECTED) {
@@ -195,6 +211,7 @@ static int loop(struct follow *f, struct err *err)
             if (rc == 0 && !f->disconnected) { /* the source would have reported more */
                 f->m->report.caught_up_ms = clock_ms();
                 f->m->report.revision = f->m->report.source_revision;
+                rc = save_idle_position(f, err);
             }
         } else {
             rc = side_fail(&f->m->from, taken, &why, err);
@@ -210,7 +227,8 @@ int follow_run(struct mirror *m, struct err *err)
     struct kvd_watch_options options = {.timeout_ms = SIDE_CALL_MS,
                                         .start_revision = m->mark.revision + 1,
                                         .progress = true};
-    struct follow f = {.m = m, .revision = m->mark.revision};
+    struct follow f = {
+        .m = m, .revision = m->mark.revision, .save_ms = clock_ms() + SAVE_IDLE_MS};
     struct kvd_error why;
     int rc = kvd_watch_open(m->from.kvd, keys, &options, &f.watch, &why);
 

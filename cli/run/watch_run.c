@@ -59,7 +59,7 @@ enum exit_code watching_open(struct watching *w, struct session *session,
                   .prev_kv = options->prev_kv,
                   .no_puts = strcmp(filter, "put") == 0,
                   .no_deletes = strcmp(filter, "delete") == 0,
-                  .progress = options->progress_notify || options->state != NULL},
+                  .progress = options->progress_notify},
     };
     arena_init(&w->arena, LIMIT_CLIENT_ARENA);
     if (*filter != '\0' && !w->watch.no_puts && !w->watch.no_deletes) {
@@ -278,6 +278,12 @@ enum exit_code watching_take(struct watching *w, const struct kvd_news *news,
                             news->error.text);
     }
     UNREACHABLE();
+}
+
+enum exit_code watching_idle(struct watching *w, int64_t revision, struct err *err)
+{
+    return w->state != NULL && revision > w->state->revision ? note(w, revision, 0, err)
+                                                             : EXIT_OK;
 }
 
 /* ---- after a compaction ---- */

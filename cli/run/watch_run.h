@@ -44,6 +44,9 @@ void watching_close(struct watching *w);
 enum exit_code watching_take(struct watching *w, const struct kvd_news *news,
                              struct err *err);
 
+/* Saves the position of a watch that has had no event up to this revision. */
+enum exit_code watching_idle(struct watching *w, int64_t revision, struct err *err);
+
 /* Events made of the keys as they are now, each put, for one that has missed some: then
  * watch.start_revision is behind them. */
 enum exit_code watching_reread(struct watching *w, struct err *err);

@@ -64,8 +64,9 @@ struct script_server {
     char ids[SCRIPT_IDS][LIMIT_REQUEST_ID + 1]; /* of the first calls; "": none */
     int64_t timeout_ns;                         /* of the last call; -1: none */
     size_t step;
-    bool hang_up; /* after what is queued */
-    bool mute;    /* nothing more is sent */
+    bool hears_progress; /* else a watch's progress requests are not passed to heard */
+    bool hang_up;        /* after what is queued */
+    bool mute;           /* nothing more is sent */
 };
 
 static const struct script_step *script_now(struct script_server *s)
@@ -98,12 +99,18 @@ static void script_called(void *owner, struct wire_call *call,
     s->n_calls += !script_asks_id(call);
 }
 
+static bool script_asks_progress(const char *path, struct slice message)
+{
+    return strstr(path, "/Watch") != NULL && slice_eq(message, slice_of("\x1a\0", 2));
+}
+
 static void script_message(void *owner, struct wire_call *call, struct slice bytes)
 {
     struct script_server *s = owner;
     const struct wire_metadata *md = wire_get_owner(call);
 
-    if (s->heard != NULL && !script_asks_id(call)) {
+    if (s->heard != NULL && !script_asks_id(call) &&
+        (s->hears_progress || !script_asks_progress(md->path, bytes))) {
         s->heard(s, call, md->path, bytes);
     }
 }
