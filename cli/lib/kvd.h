@@ -527,8 +527,9 @@ struct kvd_lock_options {
 
 #define KVD_TRY (-1)
 
-/* KVD_BUSY: not acquired in wait_ms; the text says who is before. KVD_LOST: contact was
- * lost while waiting. KVD_REFUSED: e.g. a deadlock, which the text spells out. */
+/* KVD_BUSY: not acquired in wait_ms; the text says who is before. KVD_LOST: the lease or
+ * the place in the queue was lost while waiting. KVD_REFUSED: e.g. a deadlock, which the
+ * text spells out. */
 KVD_API int kvd_lock_acquire(struct kvd_client *client, struct kvd_bytes name,
                              const struct kvd_lock_options *options,
                              struct kvd_lock **out, struct kvd_error *err);
@@ -631,7 +632,8 @@ struct kvd_campaign_options {
     void *lost_owner;
 };
 
-/* Returns when elected. KVD_BUSY: not elected in wait_ms. KVD_LOST: contact was lost. */
+/* Returns when elected. KVD_BUSY: not elected in wait_ms. KVD_LOST: the lease or the
+ * place in the queue was lost. */
 KVD_API int kvd_campaign(struct kvd_client *client, struct kvd_bytes name,
                          struct kvd_bytes value,
                          const struct kvd_campaign_options *options,

@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "cli/lib/claim.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "lock.pb-c.h"
 
@@ -208,6 +209,10 @@ static int acquire(struct kvd_lock *lock, const struct kvd_lock_options *options
     rc = claim_ask(&lock->claim, &client_lock_acquire, &request.base,
                    request.wait_ms > 0 ? request.wait_ms + GRACE_MS : request.wait_ms,
                    &arena, &res, err);
+    if (rc != 0 && (refusal_in(err->text) == REFUSAL_LOCK_LEFT ||
+                    refusal_in(err->text) == REFUSAL_LEASE_NOT_FOUND)) {
+        rc = err->code = KVD_LOST;
+    }
     if (rc == 0 && !res->acquired) {
         rc = held_by_another(res, lock->claim.name, err);
     }
@@ -225,6 +230,7 @@ static int open_lock(struct kvd_client *client, struct kvd_bytes name,
                      struct kvd_error *err)
 {
     struct claim_options claim = {.free = free_later};
+    struct kvd_error unread;
     struct kvd_lock *lock;
     int rc;
 
@@ -247,7 +253,7 @@ static int open_lock(struct kvd_client *client, struct kvd_bytes name,
         free(lock);
         return rc;
     }
-    rc = acquire(lock, options, err);
+    rc = acquire(lock, options, err != NULL ? err : &unread);
     if (rc != 0) {
         give_up(lock);
         return rc;

@@ -15,9 +15,11 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "api/status.h"
 #include "base/mem.h"
 #include "cli/command.h"
 #include "cli/lib/kvd_parts.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "cli/run/lock_wait.h"
 
@@ -239,6 +241,29 @@ static void let_lease_go(struct held_lock *tenure)
     pthread_mutex_unlock(&tenure->mutex);
 }
 
+/* Was the waiter taken out of the queue on purpose? A lease that the client can still
+ * count on has not expired, but a restore may have dropped it with the candidate's key.
+ */
+static bool was_evicted(struct held_lock *tenure)
+{
+    int64_t ttl_s;
+
+    if (tenure->rc != KVD_LOST || kvd_lease_left_ms(tenure->lease) == 0) {
+        return false;
+    }
+    return refusal_in(tenure->error.text) == REFUSAL_LOCK_LEFT ||
+           kvd_lease_renew(tenure->client, kvd_lease_id(tenure->lease), &ttl_s, NULL) ==
+               0;
+}
+
+static bool is_outage(const struct held_lock *tenure)
+{
+    return tenure->rc == KVD_NETWORK || tenure->rc == KVD_TIMEOUT ||
+           (tenure->rc == KVD_REFUSED &&
+            (tenure->error.status == GRPC_UNAVAILABLE ||
+             refusal_in(tenure->error.text) == REFUSAL_NOT_FOR_LEARNER));
+}
+
 /* All members may be away, for a restart. Who waits without a limit hears at once of an
  * address that never answered. */
 static bool waits_on(struct held_lock *tenure, int64_t began_ms, bool contact)
@@ -246,8 +271,7 @@ static bool waits_on(struct held_lock *tenure, int64_t began_ms, bool contact)
     int64_t limit_ms = tenure->options.wait_ms;
     int64_t left_ms = began_ms + limit_ms - clock_ms() - AGAIN_MS;
 
-    if (tenure->rc != KVD_NETWORK && tenure->rc != KVD_TIMEOUT &&
-        tenure->rc != KVD_LOST) {
+    if (!is_outage(tenure) && (tenure->rc != KVD_LOST || was_evicted(tenure))) {
         return false;
     }
     if (limit_ms == TENURE_WAIT_FOREVER) {
