@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "cli/cmd/lease_grant.h"
 #include "cli/command.h"
 #include "cli/lease_id.h"
@@ -13,6 +14,7 @@
 #include "cli/lib/socket.h"
 
 #define GRANT_TRIES 3
+#define RETRY_MS    200 /* after a failed renewal */
 
 struct lease_options {
     int64_t id;
@@ -218,19 +220,21 @@ static void sleep_ms(int64_t ms)
 }
 
 /* *ttl_s is what the lease lives from now; 0: it is gone. */
-static int keep_alive(struct session *session, int64_t id, int64_t *ttl_s,
-                      struct err *err)
+static int keep_alive(struct session *session, int64_t id, int64_t timeout_ms,
+                      int64_t *ttl_s, struct err *err)
 {
     Etcdserverpb__LeaseKeepAliveRequest request =
         ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+    struct client_request call = {.method = &client_lease_keep_alive,
+                                  .message = &request.base,
+                                  .timeout_ms = timeout_ms};
     Etcdserverpb__LeaseKeepAliveResponse *res;
     struct arena arena;
     int rc;
 
     arena_init(&arena, session->arena.max);
     request.id = id;
-    rc = client_call(session_client(session), &client_lease_keep_alive, &request.base,
-                     &arena, &res, err);
+    rc = client_ask(session_client(session), &call, &arena, &res, err);
     if (rc == 0) {
         *ttl_s = res->ttl;
         if (res->ttl > 0) {
@@ -242,10 +246,12 @@ static int keep_alive(struct session *session, int64_t id, int64_t *ttl_s,
     return rc;
 }
 
-/* Until the lease is gone. Contact may be lost for as long as the lease can live. */
+/* Until the lease is gone. Contact may be lost for as long as the lease can live. An
+ * attempt gets a quarter of the TTL, so that a silent member leaves time for another. */
 static enum exit_code keep_alive_on(struct session *session, int64_t id, int64_t ttl_s,
                                     struct err *err)
 {
+    int64_t limit_ms = session->settings.command_timeout_ms;
     int64_t ends_ms = clock_ms() + ttl_s * 1000;
     bool told = false;
 
@@ -253,9 +259,9 @@ static enum exit_code keep_alive_on(struct session *session, int64_t id, int64_t
         int64_t asked_ms;
         int rc;
 
-        sleep_ms(ttl_s * 1000 / 3);
+        sleep_ms(told ? RETRY_MS : ttl_s * 1000 / 3);
         asked_ms = clock_ms();
-        rc = keep_alive(session, id, &ttl_s, err);
+        rc = keep_alive(session, id, i64_min(limit_ms, ttl_s * 1000 / 4), &ttl_s, err);
         if (rc == 0) {
             ends_ms = asked_ms + ttl_s * 1000;
         } else if (clock_ms() >= ends_ms) {
@@ -285,7 +291,7 @@ static enum exit_code run_keep_alive(struct session *session, const void *values
     if (lease_id_parse(args[0], &id, err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    rc = keep_alive(session, id, &ttl_s, err);
+    rc = keep_alive(session, id, 0, &ttl_s, err);
     if (rc != 0) {
         return exit_code_of(rc);
     }

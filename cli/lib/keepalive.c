@@ -96,7 +96,7 @@ static void renewed(struct kept *kept, int64_t ttl_ms, int64_t sent_ms)
     pthread_mutex_unlock(&kept->keeper->lock);
     io_clear_timer(&kept->overdue);
     io_set_timer(io, &kept->loss, kept->until_ms);
-    io_set_timer(io, &kept->renew, sent_ms + ttl_ms / RENEWALS_PER_TTL);
+    io_set_timer(io, &kept->renew, sent_ms + ttl_ms / kept->renewals);
 }
 
 static void send_renewal(struct kept *kept)
@@ -250,6 +250,7 @@ void keeper_add(struct keeper *keeper, struct kept *kept, int64_t ttl_ms, int64_
     struct addition addition = {kept, ttl_ms, sent_ms};
 
     kept->keeper = keeper;
+    kept->renewals = RENEWALS_PER_TTL;
     kept->renew = (struct io_task){.run = on_renew_due};
     kept->overdue = (struct io_task){.run = on_overdue};
     kept->loss = (struct io_task){.run = on_loss_due};
@@ -271,6 +272,29 @@ static void removed(void *arg)
 void keeper_remove(struct kept *kept)
 {
     io_run(client_io(kept->keeper->client), removed, kept);
+}
+
+struct pace {
+    struct kept *kept;
+    int renewals;
+};
+
+static void set_pace(void *arg)
+{
+    const struct pace *pace = arg;
+    struct kept *kept = pace->kept;
+
+    if (kept->renew.waiting) {
+        io_set_timer(client_io(kept->keeper->client), &kept->renew,
+                     kept->renew.due_ms - kept->ttl_ms / kept->renewals +
+                         kept->ttl_ms / pace->renewals);
+    }
+    kept->renewals = pace->renewals;
+}
+
+void keeper_set_renewals(struct kept *kept, int renewals)
+{
+    io_run(client_io(kept->keeper->client), set_pace, &(struct pace){kept, renewals});
 }
 
 int64_t keeper_left_ms(struct kept *kept)

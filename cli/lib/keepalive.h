@@ -25,6 +25,7 @@ struct kept {
     struct io_task overdue; /* an answer is */
     struct io_task loss;
     int64_t ttl_ms;
+    int renewals;     /* per TTL */
     int64_t sent_ms;  /* of the request that is unanswered; 0: none is */
     int64_t until_ms; /* it surely lives until then; under the keeper's lock */
     bool is_lost;     /* under the keeper's lock */
@@ -35,6 +36,9 @@ struct kept {
 void keeper_add(struct keeper *keeper, struct kept *kept, int64_t ttl_ms,
                 int64_t sent_ms);
 void keeper_remove(struct kept *kept);
+
+/* Renews the lease this many times per TTL from now on. */
+void keeper_set_renewals(struct kept *kept, int renewals);
 
 /* How long it can be relied on; 0: not any more. */
 int64_t keeper_left_ms(struct kept *kept);

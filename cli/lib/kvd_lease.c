@@ -285,6 +285,11 @@ int kvd_lease_adopt(struct kvd_client *client, const struct kvd_lease_options *o
     return rc;
 }
 
+void kvd_lease_set_renewals(struct kvd_lease *lease, int per_ttl)
+{
+    keeper_set_renewals(&lease->kept, per_ttl);
+}
+
 int64_t kvd_lease_id(const struct kvd_lease *lease)
 {
     return lease->kept.id;

@@ -119,6 +119,9 @@ void kvd_lease_use(struct kvd_lease *lease, struct kvd_lease_user *user);
 void kvd_lease_use_no_more(struct kvd_lease *lease, struct kvd_lease_user *user);
 void kvd_lease_let_go(struct kvd_lease *lease);
 
+/* For a holder that gives up well before the TTL; the default is 3. */
+void kvd_lease_set_renewals(struct kvd_lease *lease, int per_ttl);
+
 /* kvd_lease_close with a timeout; 0: the client's. */
 int kvd_lease_end(struct kvd_lease *lease, int64_t timeout_ms, struct kvd_error *err);
 

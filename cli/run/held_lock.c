@@ -31,6 +31,10 @@
 #define HURRY_MS      500  /* to revoke the lease when a signal ends us; or it expires */
 #define AGAIN_MS      1000 /* between two tries without contact */
 
+/* A job is stopped after about two thirds of the TTL without a renewal. That must leave
+ * time to give up on a silent member and to reach another one. */
+#define RENEWALS_PER_TTL 6
+
 struct held_lock {
     struct session *session;
     struct kvd_client *client;
@@ -212,6 +216,7 @@ static int take_once(struct held_lock *tenure, bool *contact)
         return rc;
     }
     *contact = true;
+    kvd_lease_set_renewals(tenure->lease, RENEWALS_PER_TTL);
     if (tenure->wait_ms == 0 || tenure->joined) {
         return acquire(tenure);
     }
