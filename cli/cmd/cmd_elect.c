@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/lib/socket.h"
 #include "cli/print/pair.h"
 #include "cli/run/held_lock_options.h"
 
@@ -28,11 +29,13 @@ static const struct elect_options defaults = {.tenure = TENURE_FLAGS_DEFAULT};
 /* ---- listening ---- */
 
 #define SILENCE_MS 5000 /* then it is said why nothing is heard */
+#define LOOK_MS    250  /* between checks of the contact */
 
 struct listening {
     struct printer *printer;
-    struct kvd_client *client;
-    const char *name;
+    struct kvd_observer *observer;
+    bool away;          /* the loss of contact was reported */
+    int64_t explain_ms; /* when a missing leader is reported; INT64_MAX: it was */
     atomic_bool heard;
     int ended_fd;
     pthread_mutex_t mutex; /* of error */
@@ -66,18 +69,20 @@ static void on_leader(void *owner, struct kvd_observer *observer,
     one = (uint64_t)write(l->ended_fd, &one, sizeof(one));
 }
 
-static void explain_silence(struct listening *l)
+static void report_contact(struct listening *l)
 {
-    const struct kvd_get_options count = {.count_only = true};
-    struct kvd_result *result;
-    struct kvd_error error = {0};
+    struct kvd_error why;
+    bool away = kvd_observer_stale_ms(l->observer, &why) > 0;
 
-    if (kvd_get(l->client, kvd_key(l->name), &count, &result, &error) == 0) {
-        kvd_result_free(result);
+    if (away && !l->away) {
+        fprintf(stderr, "Contact lost: %s\n", why.text);
+    } else if (!away && l->away) {
+        fprintf(stderr, "Reconnected.\n");
+    } else if (!away && !l->heard && clock_ms() >= l->explain_ms) {
         fprintf(stderr, "The election has no leader yet.\n");
-    } else {
-        fprintf(stderr, "Contact lost: %s\n", error.text);
+        l->explain_ms = INT64_MAX;
     }
+    l->away = away;
 }
 
 /* Until a signal or the end of observing. */
@@ -86,16 +91,12 @@ static enum exit_code await_end(struct listening *l, struct signals *signals,
 {
     struct pollfd wait[] = {{.fd = signals->fd, .events = POLLIN},
                             {.fd = l->ended_fd, .events = POLLIN}};
-    int silence_ms = SILENCE_MS;
 
     for (;;) {
         int number;
 
-        if (poll(wait, ARRAY_LEN(wait), silence_ms) == 0) {
-            silence_ms = -1; /* once */
-            if (!l->heard) {
-                explain_silence(l);
-            }
+        if (poll(wait, ARRAY_LEN(wait), LOOK_MS) == 0) {
+            report_contact(l);
         }
         while ((number = signals_next(signals)) != 0) {
             if (signals_ends(number)) {
@@ -120,9 +121,9 @@ static enum exit_code await_end(struct listening *l, struct signals *signals,
 static enum exit_code listen_to(struct session *session, struct signals *signals,
                                 const char *name, struct err *err)
 {
-    struct listening l = {
-        .printer = &session->printer, .name = name, .mutex = PTHREAD_MUTEX_INITIALIZER};
-    struct kvd_observer *observer;
+    struct listening l = {.printer = &session->printer,
+                          .explain_ms = clock_ms() + SILENCE_MS,
+                          .mutex = PTHREAD_MUTEX_INITIALIZER};
     struct kvd_client *client;
     struct kvd_error error = {0};
     enum exit_code code = session_kvd(session, &client, err);
@@ -131,15 +132,14 @@ static enum exit_code listen_to(struct session *session, struct signals *signals
     if (code != EXIT_OK) {
         return code;
     }
-    l.client = client;
     l.ended_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    rc = kvd_observe(client, kvd_str(name), on_leader, &l, &observer, &error);
+    rc = kvd_observe(client, kvd_str(name), on_leader, &l, &l.observer, &error);
     if (rc != 0) {
         close(l.ended_fd);
         return command_fail(err, session_kvd_exit_code(rc), "%s", error.text);
     }
     code = await_end(&l, signals, err);
-    kvd_observer_close(observer);
+    kvd_observer_close(l.observer);
     close(l.ended_fd);
     return code;
 }
@@ -203,7 +203,8 @@ const struct command command_elect = {
         "Waits until it is elected leader of NAME, then runs the command. Without\n"
         "a command, it prints its key and proposal and remains leader until it\n"
         "receives a signal. kvctl elect --listen NAME prints the current leader's\n"
-        "key and proposal, and again at every change.\n\n"
+        "key and proposal, and again at every change. It reports lost and\n"
+        "restored contact with the cluster on stderr.\n\n"
         "The command runs only while kvctl is the leader. If contact with the\n"
         "cluster is lost, kvctl stops the command before the lease can expire, as\n"
         "kvctl lock does, and exits with code 122. The command's environment\n"

@@ -668,6 +668,11 @@ typedef void (*kvd_leader_cb)(void *owner, struct kvd_observer *observer,
 KVD_API int kvd_observe(struct kvd_client *client, struct kvd_bytes name,
                         kvd_leader_cb cb, void *owner, struct kvd_observer **out,
                         struct kvd_error *err);
+
+/* 0 while the observer is in contact with the cluster. Otherwise the time for which the
+ * last reported leader may have been out of date, and *why (may be NULL) is the cause. */
+KVD_API int64_t kvd_observer_stale_ms(struct kvd_observer *observer,
+                                      struct kvd_error *why);
 KVD_API void kvd_observer_close(struct kvd_observer *observer);
 
 /* ---- a cache of a range of keys ---- */

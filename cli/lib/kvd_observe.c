@@ -7,7 +7,12 @@
 #include "base/limits.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/resumable_stream.h"
+#include "cli/lib/socket.h"
 #include "v3election.pb-c.h"
+
+/* Observe is silent while there is no leader, and a member that cannot serve ends it at
+ * once. So a stream that stays open this long counts as contact. */
+#define SETTLE_MS 2000
 
 /* A response in memory of its own. */
 struct seen {
@@ -26,10 +31,14 @@ struct kvd_observer {
     int64_t revision; /* of the store in the newest response */
     int64_t create_revision;
     int64_t mod_revision;
+    uint64_t cluster;
+    struct io_task settled;
     pthread_mutex_t lock; /* guards what follows */
     struct seen *newest;  /* not told yet; NULL: none */
     struct err end;       /* code 0: not ended */
     bool told_end;
+    int64_t lost_ms; /* since when there is no contact; 0: there is */
+    struct err why_lost;
 };
 
 static void seen_free(struct seen *seen)
@@ -42,22 +51,39 @@ static void seen_free(struct seen *seen)
 
 /* ---- on the I/O thread ---- */
 
+static void note_contact(struct kvd_observer *observer)
+{
+    pthread_mutex_lock(&observer->lock);
+    observer->lost_ms = 0;
+    pthread_mutex_unlock(&observer->lock);
+}
+
+static void on_settled(struct io_task *task)
+{
+    note_contact(container_of(task, struct kvd_observer, settled));
+}
+
 static void on_opened(struct feed *feed)
 {
     struct kvd_observer *observer = container_of(feed, struct kvd_observer, feed);
 
+    io_set_timer(client_io(observer->part.client->inner), &observer->settled,
+                 clock_ms() + SETTLE_MS);
     feed_send_last(feed, slice_of(observer->request, observer->request_len));
 }
 
-/* False: it is what was told last, or from before. */
+/* False: it is what was told last, or from before. A restore can bring back an earlier
+ * leader or value, and revisions do not compare across it. */
 static bool is_news(struct kvd_observer *observer,
                     const V3electionpb__LeaderResponse *res)
 {
-    if (res->header->revision < observer->revision ||
-        (res->kv->create_revision == observer->create_revision &&
-         res->kv->mod_revision <= observer->mod_revision)) {
+    if (res->header->cluster_id == observer->cluster &&
+        (res->header->revision < observer->revision ||
+         (res->kv->create_revision == observer->create_revision &&
+          res->kv->mod_revision == observer->mod_revision))) {
         return false;
     }
+    observer->cluster = res->header->cluster_id;
     observer->revision = res->header->revision;
     observer->create_revision = res->kv->create_revision;
     observer->mod_revision = res->kv->mod_revision;
@@ -75,7 +101,11 @@ static void on_message(struct feed *feed, struct slice bytes)
         &v3electionpb__leader_response__descriptor, bytes, &seen->arena, NULL);
     if (seen->res == NULL || seen->res->kv == NULL || seen->res->header == NULL) {
         feed_move_on(feed, "invalid response");
-    } else if (is_news(observer, seen->res)) {
+        seen_free(seen);
+        return;
+    }
+    note_contact(observer);
+    if (is_news(observer, seen->res)) {
         pthread_mutex_lock(&observer->lock);
         old = observer->newest;
         observer->newest = seen;
@@ -88,8 +118,15 @@ static void on_message(struct feed *feed, struct slice bytes)
 
 static void on_lost(struct feed *feed, const struct err *why)
 {
-    (void)feed; /* it goes on elsewhere */
-    (void)why;
+    struct kvd_observer *observer = container_of(feed, struct kvd_observer, feed);
+
+    io_clear_timer(&observer->settled);
+    pthread_mutex_lock(&observer->lock);
+    observer->why_lost = *why;
+    if (observer->lost_ms == 0) {
+        observer->lost_ms = feed->heard_ms > 0 ? feed->heard_ms : clock_ms();
+    }
+    pthread_mutex_unlock(&observer->lock);
 }
 
 static void on_refused(struct feed *feed, int grpc_code, const struct err *why)
@@ -97,6 +134,7 @@ static void on_refused(struct feed *feed, int grpc_code, const struct err *why)
     struct kvd_observer *observer = container_of(feed, struct kvd_observer, feed);
 
     (void)grpc_code;
+    on_lost(feed, why);
     pthread_mutex_lock(&observer->lock);
     observer->end = *why;
     pthread_mutex_unlock(&observer->lock);
@@ -117,6 +155,7 @@ static void stop(void *arg)
     struct kvd_observer *observer = arg;
 
     feed_stop(&observer->feed);
+    io_clear_timer(&observer->settled);
 }
 
 /* ---- callbacks ---- */
@@ -199,6 +238,7 @@ int kvd_observe(struct kvd_client *client, struct kvd_bytes name, kvd_leader_cb 
     }
     observer = mem_zero(sizeof(*observer));
     observer->cb = cb;
+    observer->settled.run = on_settled;
     observer->owner = owner;
     observer->job = (struct dispatch_job){.run = run_job, .free = free_job};
     pthread_mutex_init(&observer->lock, NULL);
@@ -211,6 +251,22 @@ int kvd_observe(struct kvd_client *client, struct kvd_bytes name, kvd_leader_cb 
     io_run(client_io(client->inner), start, observer);
     kvd_leave(client);
     return 0;
+}
+
+int64_t kvd_observer_stale_ms(struct kvd_observer *observer, struct kvd_error *why)
+{
+    int64_t since_ms;
+
+    if (kvd_check_process(observer->part.client, why) != 0) {
+        return INT64_MAX;
+    }
+    pthread_mutex_lock(&observer->lock);
+    since_ms = observer->lost_ms;
+    if (since_ms != 0) {
+        kvd_fail_from(why, &observer->why_lost, NULL);
+    }
+    pthread_mutex_unlock(&observer->lock);
+    return since_ms == 0 ? 0 : clock_ms() - since_ms + 1;
 }
 
 void kvd_observer_close(struct kvd_observer *observer)
