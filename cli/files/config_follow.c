@@ -55,10 +55,13 @@ static void mark_dirty(struct config_follow *follow, bool again)
 }
 
 /* On the library's thread. */
-static void on_change(void *owner)
+static void on_change(void *owner, bool gap)
 {
     struct config_follow *follow = owner;
 
+    if (gap && follow->options.report != NULL) {
+        hosts_report_rewrite(follow->options.report);
+    }
     mark_dirty(follow, false);
     follow->options.events->changed(follow->options.owner);
 }

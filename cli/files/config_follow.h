@@ -5,6 +5,7 @@
 #define KVD_CLI_FILES_CONFIG_FOLLOW_H
 
 #include "cli/files/config_version.h"
+#include "cli/files/hosts_report.h"
 #include "cli/lib/kvd.h"
 
 /* All but `changed` are called on the thread, and nothing new is read until they return.
@@ -29,7 +30,8 @@ struct config_follow_options {
     size_t n_prefixes;
     const struct host *host;
     int64_t debounce_ms;
-    int64_t first_ms; /* time of the first calls; 0: as all others */
+    int64_t first_ms;            /* time of the first calls; 0: as all others */
+    struct hosts_report *report; /* rewritten after a gap in the history; or NULL */
     const struct config_events *events;
     void *owner;
 };

@@ -21,7 +21,7 @@ struct watched {
 
 struct config_watch {
     struct kvd_client *client;
-    void (*changed)(void *owner);
+    void (*changed)(void *owner, bool gap);
     void (*say)(void *owner, const char *text);
     void *owner;
     void *say_owner;
@@ -72,9 +72,9 @@ static void on_news(void *owner, struct kvd_watch *kvd_watch, const struct kvd_n
     }
     if (news->kind == KVD_NEWS_COMPACTED || news->kind == KVD_NEWS_ENDED) {
         atomic_store(&watch->ended, true);
-        watch->changed(watch->owner);
+        watch->changed(watch->owner, news->kind == KVD_NEWS_COMPACTED);
     } else if (matters(watch, news)) {
-        watch->changed(watch->owner);
+        watch->changed(watch->owner, false);
     }
 }
 
@@ -179,7 +179,7 @@ int config_watch_set(struct config_watch *watch, const struct layers *layers, bo
 }
 
 struct config_watch *config_watch_open(struct kvd_client *client,
-                                       void (*changed)(void *owner),
+                                       void (*changed)(void *owner, bool gap),
                                        void (*say)(void *owner, const char *text),
                                        void *owner, void *say_owner)
 {

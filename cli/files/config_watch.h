@@ -9,10 +9,10 @@
 
 struct config_watch;
 
-/* Both are called on a thread of the library. changed: it is time to read again. say: for
- * people. */
+/* Both are called on a thread of the library. changed: it is time to read again; gap says
+ * that events were lost, as after a restore. say: for people. */
 struct config_watch *config_watch_open(struct kvd_client *client,
-                                       void (*changed)(void *owner),
+                                       void (*changed)(void *owner, bool gap),
                                        void (*say)(void *owner, const char *text),
                                        void *owner, void *say_owner);
 

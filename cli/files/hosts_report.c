@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "cli/files/layout.h"
 #include "cli/lib/kvd_parts.h"
+#include "cli/lib/refusal.h"
 
 #define LEASE_S   (7 * 24 * 3600)
 #define RENEW_MS  20000
@@ -32,10 +33,11 @@ const char *const host_state_names[HOST_UNKNOWN] = {
 struct line {
     const char *prefix;
     char *key;
-    bool written; /* only the thread looks, as at the next one */
-    int64_t rev;  /* when it was written last; 0: not known */
-    char *value;  /* NULL: there is nothing to report yet */
-    bool fresh;   /* it was not written yet */
+    bool written; /* only the thread looks, as at the next two */
+    bool unreadable;
+    int64_t rev; /* when it was written last; 0: not known */
+    char *value; /* NULL: there is nothing to report yet */
+    bool fresh;  /* it was not written yet */
 };
 
 struct hosts_report {
@@ -55,6 +57,7 @@ struct hosts_report {
     size_t n;
     bool fresh; /* one of them is */
     bool writing;
+    bool rewrite; /* all of them, although they have not changed */
     bool closing;
 };
 
@@ -192,12 +195,48 @@ static int renew_lease(struct hosts_report *report)
     return rc;
 }
 
+/* A restore keeps the lease and brings back an older report, or none. A host that may not
+ * read its report depends on hosts_report_rewrite. */
+static void check_line(struct hosts_report *report, struct line *line)
+{
+    struct kvd_get_options options = {.keys_only = true};
+    struct kvd_result *found;
+    struct kvd_error error;
+
+    if (!line->written || line->unreadable) {
+        return;
+    }
+    if (kvd_get(report->scope, kvd_key(line->key), &options, &found, &error) != 0) {
+        line->unreadable = refusal_in(error.text) == REFUSAL_PERMISSION_DENIED;
+        return;
+    }
+    line->written = found->n_kvs == 1 && found->kvs[0].mod_revision >= line->rev;
+    kvd_result_free(found);
+}
+
+static void check_lines(struct hosts_report *report)
+{
+    bool rewrite;
+
+    pthread_mutex_lock(&report->mutex);
+    rewrite = report->rewrite;
+    report->rewrite = false;
+    pthread_mutex_unlock(&report->mutex);
+    for (size_t i = 0; i < report->n; i++) {
+        report->lines[i].written &= !rewrite;
+        check_line(report, &report->lines[i]);
+    }
+}
+
 /* Renews the lease, also when there is news: who reports is seen to be in contact. Then
  * writes what is new. Returns the time until this is due again. */
 static int64_t tell(struct hosts_report *report)
 {
     int rc = renew_lease(report);
 
+    if (rc == 0) {
+        check_lines(report);
+    }
     for (size_t i = 0; i < report->n && (rc == 0 || rc == KVD_REFUSED); i++) {
         char *value = take_value(report, &report->lines[i]);
 
@@ -325,6 +364,14 @@ void hosts_report_set(struct hosts_report *report, const struct host_status *sta
         }
         set_line(report, line, &news);
     }
+    pthread_mutex_unlock(&report->mutex);
+}
+
+void hosts_report_rewrite(struct hosts_report *report)
+{
+    pthread_mutex_lock(&report->mutex);
+    report->rewrite = report->fresh = true;
+    pthread_cond_broadcast(&report->changed);
     pthread_mutex_unlock(&report->mutex);
 }
 

@@ -47,6 +47,9 @@ struct host_status {
  * have none. An unchanged report is not written again. */
 void hosts_report_set(struct hosts_report *report, const struct host_status *status);
 
+/* Writes the reports again, because the cluster may have been restored. */
+void hosts_report_rewrite(struct hosts_report *report);
+
 /* Sets a status without a trial. */
 void hosts_report_say(struct hosts_report *report, enum host_state state,
                       const struct config_version *now,

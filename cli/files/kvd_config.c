@@ -297,6 +297,7 @@ static int start(struct kvd_config *config, struct kvd_error *err)
     pthread_sigmask(SIG_SETMASK, &all, &before);
     rc = hosts_report_open(config->client, config->prefixes, options->n_prefixes,
                            &config->host, say, config, &config->report, err);
+    follow.report = config->report;
     rc = rc == 0 ? config_follow_open(&follow, &config->place, &config->follow, err) : rc;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return rc;

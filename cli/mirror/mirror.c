@@ -98,6 +98,20 @@ static void look_at_leases(struct mirror *m)
     }
 }
 
+/* An idle mirror writes nothing, so no guard would reveal that the target was restored.
+ */
+static int look_at_state(struct mirror *m, struct err *err)
+{
+    bool same;
+    int rc = state_is_current(m, &same, err);
+
+    if (rc == 0 && !same) {
+        m->must_compare = true;
+        rc = err_set(err, ERR_STALE, "it has changed at the target, as after a restore");
+    }
+    return rc;
+}
+
 static int look_at_cutover(struct mirror *m, struct err *err)
 {
     int64_t before = m->cutover_revision;
@@ -108,9 +122,10 @@ static int look_at_cutover(struct mirror *m, struct err *err)
     }
     rc = state_read_cutover(m, err);
     m->next_cutover_ms = clock_ms() + CUTOVER_MS;
-    return rc == 0 && m->cutover_revision != before
-               ? err_set(err, ERR_STALE, "a cutover has started or advanced")
-               : rc;
+    if (rc == 0 && m->cutover_revision != before) {
+        return err_set(err, ERR_STALE, "a cutover has started or advanced");
+    }
+    return rc == 0 && m->report.phase == PHASE_FOLLOWING ? look_at_state(m, err) : rc;
 }
 
 int mirror_tick(struct mirror *m, struct err *err)

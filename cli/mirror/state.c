@@ -55,6 +55,19 @@ int state_read(struct mirror *m, struct err *err)
     return rc == 0 ? state_read_cutover(m, err) : rc;
 }
 
+int state_is_current(struct mirror *m, bool *current, struct err *err)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    const Mvccpb__KeyValue *kv;
+    int rc = look(m, OWN_STATE, &arena, &kv, err);
+
+    if (rc == 0) {
+        *current = (kv != NULL ? kv->mod_revision : 0) == m->mark_revision;
+    }
+    arena_close(&arena);
+    return rc;
+}
+
 void state_guard(const struct mirror *m, struct kvd_txn *txn)
 {
     kvd_txn_if(txn, key_of_slice(m->scope.own[OWN_STATE]), KVD_IF_MOD_REVISION, KVD_EQUAL,

@@ -10,6 +10,9 @@ int state_read(struct mirror *m, struct err *err);
 /* Reads only the cutover record, which kvctl mirror cutover writes. */
 int state_read_cutover(struct mirror *m, struct err *err);
 
+/* Finds out whether the target still has the mark that was read or written last. */
+int state_is_current(struct mirror *m, bool *current, struct err *err);
+
 /* Makes the transaction conditional on the state being unchanged since it was read. */
 void state_guard(const struct mirror *m, struct kvd_txn *txn);
 

@@ -377,8 +377,9 @@ int intake_restore(struct intake *intake, const struct config_place *backup,
     return rc;
 }
 
-int intake_start(struct intake *intake, const struct config_version *now,
-                 const struct config_version *good, struct kvd_error *err)
+int intake_start(struct intake *intake, struct hosts_report *report,
+                 const struct config_version *now, const struct config_version *good,
+                 struct kvd_error *err)
 {
     static const struct config_events events = {
         .take = on_take, .fail = on_fail, .changed = on_change, .say = on_say};
@@ -390,6 +391,7 @@ int intake_start(struct intake *intake, const struct config_version *now,
         .host = &options->host,
         .debounce_ms = options->debounce_ms,
         .first_ms = now->known ? FIRST_MS : 0,
+        .report = report,
         .events = &events,
         .owner = intake,
     };

@@ -6,6 +6,7 @@
 #define KVD_CLI_RELOAD_INTAKE_H
 
 #include "cli/files/config_place.h"
+#include "cli/files/hosts_report.h"
 #include "cli/reload/reload.h"
 #include "cli/reload/rollout.h"
 
@@ -21,9 +22,11 @@ struct intake *intake_open(struct kvd_client *client,
 int intake_restore(struct intake *intake, const struct config_place *backup,
                    struct config_place *place, struct err *err);
 
-/* Starts the thread; call after signals_open. now and good are as in struct rollout. */
-int intake_start(struct intake *intake, const struct config_version *now,
-                 const struct config_version *good, struct kvd_error *err);
+/* Starts the thread; call after signals_open. now and good are as in struct rollout. The
+ * report must outlive the intake. */
+int intake_start(struct intake *intake, struct hosts_report *report,
+                 const struct config_version *now, const struct config_version *good,
+                 struct kvd_error *err);
 
 /* Readable when there is an event. */
 int intake_fd(const struct intake *intake);

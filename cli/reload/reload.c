@@ -230,7 +230,7 @@ static enum exit_code run_connected(struct session *session, struct reload *r)
     load_state(r);
     if (hosts_report_open(client, options->prefixes, options->n_prefixes, &options->host,
                           say, NULL, &r->report, &error) != 0 ||
-        intake_start(r->intake, &r->state.now, &r->state.good, &error) != 0) {
+        intake_start(r->intake, r->report, &r->state.now, &r->state.good, &error) != 0) {
         err_set(r->err, error.code, "%s", error.text);
         code = EXIT_ERROR;
     } else {
@@ -239,8 +239,8 @@ static enum exit_code run_connected(struct session *session, struct reload *r)
         run_loop(r);
         code = (enum exit_code)r->state.exit_code;
     }
-    hosts_report_close(r->report, code == EXIT_OK || r->state.shutdown_signal != 0);
     intake_close(r->intake);
+    hosts_report_close(r->report, code == EXIT_OK || r->state.shutdown_signal != 0);
     edited_close(r->edited);
     return code;
 }
