@@ -1,5 +1,5 @@
 /* A call on the I/O thread, while the caller waits. Happy path: it wants a link, gets
- * one, sends its request, hears the reply and the status. After a failure a verdict
+ * one, sends its request, hears the reply and the status. After a failure failover.h
  * decides between the next endpoint and giving up; between rounds over all endpoints
  * there is a growing pause. A timer ends it when its time is over, wherever it is.
  *
@@ -14,11 +14,14 @@
 
 #include "api/status.h"
 #include "base/limits.h"
+#include "cli/lib/failover.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
+#include "rpc.pb-c.h"
 
 #define PAUSE_FIRST_MS 25
 #define PAUSE_MAX_MS   400
+#define BUSY_MS        1000 /* then a member that keeps asking for a pause is left */
 
 static const char no_answer[] = "no answer in time";
 
@@ -26,12 +29,12 @@ struct call {
     struct list link_in_io;
     struct io *io;
     struct client_request *request;
-    size_t n_endpoints;
     struct slice packed;
     struct buf *reply;
     int64_t deadline_ms;    /* -1: none */
     int64_t retry_until_ms; /* -1: for ever */
     int64_t pause_ms;
+    int64_t busy_ms; /* when this member first asked for a pause; 0: it did not */
     struct io_task begin;
     struct io_task deadline;
     struct io_task pause;
@@ -52,90 +55,6 @@ struct call {
     pthread_cond_t ended;
     bool has_ended; /* under the lock */
 };
-
-/* ---- verdicts ---- */
-
-enum verdict {
-    VERDICT_DONE,
-    VERDICT_RETRY,   /* surely not applied, or may be repeated: the next endpoint */
-    VERDICT_LATER,   /* the server has too much to do, and says when to come back */
-    VERDICT_NEW_ID,  /* the request ID was not accepted, and is not needed any more */
-    VERDICT_REFUSED, /* the server said no, and another would too */
-    VERDICT_UNKNOWN, /* a write that may have been applied */
-    VERDICT_LATE,    /* the server knew our deadline, too; nothing was changed */
-};
-
-/* Codes after which a write may have been applied: what a server says when it gave up
- * waiting, and what a reset stream is translated to. */
-static bool outcome_open(int code)
-{
-    return code == GRPC_UNAVAILABLE || code == GRPC_DEADLINE_EXCEEDED ||
-           code == GRPC_CANCELLED || code == GRPC_INTERNAL;
-}
-
-static bool not_taken(enum refusal refusal)
-{
-    return refusal == REFUSAL_NO_LEADER || refusal == REFUSAL_NOT_LEADER ||
-           refusal == REFUSAL_NOT_FOR_LEARNER || refusal == REFUSAL_NO_STATE ||
-           refusal == REFUSAL_DISK_FULL || refusal == REFUSAL_TOKEN_KEYS_UNAVAILABLE ||
-           refusal == REFUSAL_UNHEALTHY || refusal == REFUSAL_STREAM_REFUSED;
-}
-
-static enum verdict judge(bool repeatable, const struct stream_end *end, bool has_login)
-{
-    bool may_be_applied = !repeatable && end->sent;
-
-    if (!end->answered) {
-        return may_be_applied ? VERDICT_UNKNOWN : VERDICT_RETRY;
-    }
-    if (end->grpc_code == GRPC_OK) {
-        return VERDICT_DONE;
-    }
-    if (not_taken(refusal_of(end->text)) || (has_login && login_is_void(end->text))) {
-        return VERDICT_RETRY;
-    }
-    if (end->retry_ms > 0) {
-        return VERDICT_LATER;
-    }
-    if (may_be_applied) {
-        return outcome_open(end->grpc_code) ? VERDICT_UNKNOWN : VERDICT_REFUSED;
-    }
-    if (end->grpc_code == GRPC_DEADLINE_EXCEEDED) {
-        return VERDICT_LATE;
-    }
-    return end->grpc_code == GRPC_UNAVAILABLE ? VERDICT_RETRY : VERDICT_REFUSED;
-}
-
-static bool says(const struct stream_end *end, enum api_status status)
-{
-    return end->answered && strcmp(end->text, api_status_text(status)) == 0;
-}
-
-/* For a try with a request ID. Updates in_doubt. */
-static enum verdict judge_with_id(struct call *call, const struct stream_end *end)
-{
-    enum verdict verdict = judge(false, end, io_has_login(call->io));
-    bool needs_id = call->in_doubt && !call->request->method->repeatable;
-
-    if (verdict == VERDICT_UNKNOWN) {
-        call->in_doubt = true;
-        return VERDICT_RETRY;
-    }
-    if (verdict != VERDICT_REFUSED) {
-        return verdict;
-    }
-    if (says(end, API_NEEDS_VERSION_6)) {
-        return needs_id ? VERDICT_RETRY : VERDICT_NEW_ID;
-    }
-    if (needs_id && (says(end, API_TOO_MANY_REQUESTS) || says(end, API_CORRUPT))) {
-        return VERDICT_RETRY; /* another member may be able to return the result */
-    }
-    if (says(end, API_REQUEST_ID_EXPIRED) && !needs_id) {
-        return VERDICT_NEW_ID;
-    }
-    call->in_doubt &= !request_ids_is_result(end->grpc_code, end->text);
-    return VERDICT_REFUSED;
-}
 
 /* ---- the end ---- */
 
@@ -224,7 +143,7 @@ static void on_deadline(struct io_task *task)
         return;
     }
     if (!call->request->patient) {
-        io_leave(call->io, call->stream.link);
+        io_follow(call->io, call->stream.link, VERDICT_NEXT);
     }
     explain(call, ERR_TIMEOUT, no_answer);
     io_trace(call->io, "%s", call->err.text);
@@ -237,22 +156,29 @@ static void on_deadline(struct io_task *task)
 
 /* ---- tries ---- */
 
-static void try_again(struct call *call, int rc)
+static int64_t next_pause_ms(struct call *call)
+{
+    int64_t pause_ms = call->pause_ms;
+
+    call->pause_ms = pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
+    return pause_ms;
+}
+
+/* Pauses once per round, and between tries on the same link. */
+static void try_again(struct call *call, int rc, bool elsewhere)
 {
     int64_t now_ms = clock_ms();
 
     if (call->retry_until_ms >= 0 && now_ms + call->pause_ms >= call->retry_until_ms) {
         finish(call, rc); /* no time left for it */
-    } else if (call->request->tries % (int)call->n_endpoints == 0) {
-        io_set_timer(call->io, &call->pause, now_ms + call->pause_ms);
-        call->pause_ms =
-            call->pause_ms * 2 < PAUSE_MAX_MS ? call->pause_ms * 2 : PAUSE_MAX_MS;
+    } else if (elsewhere ? call->request->tries % (int)io_n_servers(call->io) == 0
+                         : call->request->tries > 1) {
+        io_set_timer(call->io, &call->pause, now_ms + next_pause_ms(call));
     } else {
         io_want(call->io, &call->want);
     }
 }
 
-/* Elsewhere it would be one too many as well. */
 static void try_later(struct call *call, int pause_ms)
 {
     int64_t due_ms = clock_ms() + pause_ms;
@@ -294,16 +220,6 @@ static void on_message(struct stream *stream, struct slice bytes)
     }
 }
 
-/* What a person reads of a refusal. */
-static void explain_refusal(struct call *call, const struct stream_end *end)
-{
-    const char *advice = refusal_advice(refusal_of(end->text));
-
-    err_set(&call->err, ERR_REFUSED, "%s: %s: %s (%s)%s%s", call->where,
-            call->request->method->name, end->text, grpc_code_name(end->grpc_code),
-            advice != NULL ? "; " : "", advice != NULL ? advice : "");
-}
-
 static void note_end(struct call *call, const struct stream_end *end)
 {
     struct client_request *request = call->request;
@@ -313,7 +229,8 @@ static void note_end(struct call *call, const struct stream_end *end)
     if (!end->answered) {
         explain(call, end->err.code, end->err.text);
     } else if (end->grpc_code != GRPC_OK) {
-        explain_refusal(call, end);
+        refusal_explain(&call->err, request->method->name, end->grpc_code, end->text);
+        err_prefix(&call->err, ERR_REFUSED, "%s", call->where);
     }
     io_trace(call->io, "%s: %s: %s", call->where, request->method->name,
              call->err.code != 0 ? call->err.text : "ok");
@@ -328,13 +245,45 @@ static void keep_refusal(struct call *call, const struct stream_end *end)
     }
 }
 
+static enum verdict judge(struct call *call, const struct stream_end *end)
+{
+    struct attempt attempt = {
+        .kind = call->asks || call->request->method->repeatable ? ATTEMPT_READ
+                                                                : ATTEMPT_WRITE,
+        .has_login = io_has_login(call->io),
+        .has_id = !call->asks && call->id[0] != '\0',
+        .in_doubt = call->in_doubt,
+    };
+    enum verdict verdict = failover_judge(&attempt, end);
+
+    call->in_doubt = attempt.in_doubt;
+    return verdict;
+}
+
+/* Tells the pool what the verdict means for the member. */
+static void follow(struct call *call, const struct stream_end *end, enum verdict verdict)
+{
+    int64_t now_ms = clock_ms();
+
+    if (verdict == VERDICT_UNKNOWN) {
+        verdict = end->answered ? VERDICT_NEXT : VERDICT_BROKEN;
+    } else if (verdict == VERDICT_LATER && call->busy_ms == 0) {
+        call->busy_ms = now_ms;
+    } else if (verdict == VERDICT_LATER && now_ms >= call->busy_ms + BUSY_MS &&
+               io_n_servers(call->io) > 1) {
+        verdict = VERDICT_NEXT;
+    }
+    call->busy_ms = verdict == VERDICT_LATER ? call->busy_ms : 0;
+    io_follow(call->io, call->link,
+              verdict == VERDICT_LATE && !call->request->patient ? VERDICT_NEXT
+                                                                 : verdict);
+}
+
 static void on_ended(struct stream *stream, const struct stream_end *end)
 {
     struct call *call = container_of(stream, struct call, stream);
-    enum verdict verdict = !call->asks && call->id[0] != '\0'
-                               ? judge_with_id(call, end)
-                               : judge(call->asks || call->request->method->repeatable,
-                                       end, io_has_login(call->io));
+    enum refusal refusal = end->answered ? refusal_of(end->text) : REFUSAL_OK;
+    enum verdict verdict = judge(call, end);
 
     if (call->asks && (verdict == VERDICT_DONE || verdict == VERDICT_REFUSED)) {
         request_ids_take(call->ids, end->grpc_code, buf_slice(call->reply), clock_ms());
@@ -344,13 +293,12 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
     call->request->tries += call->asks;
     call->err = (struct err){0};
     note_end(call, end);
-    if (says(end, API_REQUEST_REPLY_NOT_KEPT) || says(end, API_RESPONSE_DROPPED)) {
+    if (refusal == REFUSAL_REQUEST_REPLY_NOT_KEPT ||
+        refusal == REFUSAL_RESPONSE_DROPPED) {
         finish_without_reply(call);
         return;
     }
-    if (verdict == VERDICT_RETRY || verdict == VERDICT_UNKNOWN) {
-        io_leave(call->io, call->link);
-    }
+    follow(call, end, verdict);
     if (call->took && verdict != VERDICT_DONE) {
         finish(call, call->err.code);
         return;
@@ -359,21 +307,24 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
     case VERDICT_DONE:
         finish(call, 0);
         break;
-    case VERDICT_RETRY:
+    case VERDICT_NEXT:
+    case VERDICT_BROKEN:
+    case VERDICT_AGAIN:
+    case VERDICT_LOGIN:
         keep_refusal(call, end);
-        try_again(call, call->err.code);
+        try_again(call, call->err.code,
+                  verdict == VERDICT_NEXT || verdict == VERDICT_BROKEN);
         break;
     case VERDICT_LATER:
         keep_refusal(call, end);
-        try_later(call, end->retry_ms);
+        try_later(call, end->retry_ms > 0 ? end->retry_ms : PAUSE_MAX_MS);
         break;
     case VERDICT_NEW_ID:
-        call->in_doubt = false;
         *call->ids = (struct request_ids){0};
-        try_again(call, call->err.code);
+        try_again(call, call->err.code, false);
         break;
     case VERDICT_UNKNOWN:
-        finish_unknown(call);
+        finish(call, ERR_UNKNOWN);
         break;
     case VERDICT_LATE:
         finish_late(call);
@@ -412,8 +363,7 @@ static void send_request(struct call *call, struct link *link, int64_t left_ms)
     buf_clear(call->reply);
     call->stream.request_id = !call->asks && call->id[0] != '\0' ? call->id : NULL;
     if (!stream_start(&call->stream, link, call->asks ? REQUEST_IDS_PATH : method->path,
-                      timeout_to_send(method, left_ms), !method->repeatable)) {
-        io_leave(call->io, link);
+                      timeout_to_send(method, left_ms), !call->want.local)) {
         io_want(call->io, &call->want);
         return;
     }
@@ -439,6 +389,7 @@ static void on_link(struct io_want *want, struct link *link)
     strcpy(call->where, link_endpoint(link)->text);
     call->stream.events = &events;
     call->stream.urgent = !call->request->patient;
+    call->stream.lasting = call->want.lasting;
     call->ids = link_request_ids(link);
     call->asks = method->takes_id && request_ids_are_due(call->ids, now_ms);
     if (call->asks) {
@@ -451,8 +402,8 @@ static void on_link(struct io_want *want, struct link *link)
                 "not retried here, because this server does not support request IDs");
         io_trace(call->io, "%s", call->err.text);
         call->refusal = call->err;
-        io_leave(call->io, link);
-        try_again(call, ERR_UNSUPPORTED);
+        io_follow(call->io, link, VERDICT_NEXT);
+        try_again(call, ERR_UNSUPPORTED, true);
         return;
     }
     call->request->sent_ms = call->in_doubt ? call->request->sent_ms : now_ms;
@@ -460,19 +411,23 @@ static void on_link(struct io_want *want, struct link *link)
     send_request(call, link, left_ms);
 }
 
-/* A write that is in doubt waits for a member to return, unless its login was refused. */
-static void on_no_link(struct io_want *want, const struct err *err)
+/* A call outlasts an election. A write in doubt and a wait that has its place in a queue
+ * also outlast an outage of all members, unless the login was refused. */
+static void on_no_link(struct io_want *want, const struct io_failure *failure)
 {
     struct call *call = container_of(want, struct call, want);
+    bool must_return = (call->in_doubt && !call->request->method->repeatable) ||
+                       (want->lasting && call->request->tries > 0);
 
-    call->err = *err;
-    if (call->in_doubt && !call->request->method->repeatable &&
-        err->code != ERR_REFUSED) {
-        call->refusal = *err;
-        call->refusal_code = 0;
-        try_later(call, PAUSE_MAX_MS / 4);
+    call->err = failure->err;
+    call->request->grpc_code = failure->grpc_code;
+    call->request->text[0] = '\0';
+    if (failure->passing || (must_return && !failure->final)) {
+        call->refusal = failure->err;
+        call->refusal_code = failure->grpc_code;
+        try_later(call, (int)next_pause_ms(call));
     } else {
-        finish(call, err->code);
+        finish(call, failure->err.code);
     }
 }
 
@@ -512,6 +467,23 @@ static void on_begin(struct io_task *task)
 
 /* ---- the caller's side ---- */
 
+static bool needs_quorum(const struct client_request *request)
+{
+    if (request->method == &client_range) {
+        return !((const Etcdserverpb__RangeRequest *)request->message)->serializable;
+    }
+    if (request->method == &client_member_list) {
+        return ((const Etcdserverpb__MemberListRequest *)request->message)->linearizable;
+    }
+    return !request->method->local;
+}
+
+static bool is_priority(const struct client_method *method)
+{
+    return method == &client_lease_keep_alive || method == &client_lease_revoke ||
+           method == &client_lock_release || method == &client_resign;
+}
+
 int call_run(struct client *client, struct client_request *request, struct slice packed,
              struct buf *reply, struct err *err)
 {
@@ -521,7 +493,6 @@ int call_run(struct client *client, struct client_request *request, struct slice
     struct call call = {
         .io = client_io(client),
         .request = request,
-        .n_endpoints = options->n_endpoints,
         .packed = packed,
         .reply = reply,
         .deadline_ms = timeout_ms < 0 ? -1 : clock_after(timeout_ms),
@@ -529,7 +500,11 @@ int call_run(struct client *client, struct client_request *request, struct slice
         .begin = {.run = on_begin},
         .deadline = {.run = on_deadline},
         .pause = {.run = on_pause_over},
-        .want = {.ready = on_link, .failed = on_no_link},
+        .want = {.ready = on_link,
+                 .failed = on_no_link,
+                 .local = !needs_quorum(request),
+                 .priority = request->priority || is_priority(request->method),
+                 .lasting = request->patient && needs_quorum(request)},
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .ended = PTHREAD_COND_INITIALIZER,
     };

@@ -31,6 +31,11 @@
         .path = "/" package "." service "/" rpc, .name = rpc,                            \
         .reply = &type##__descriptor, .repeatable = (may_be_repeated), .takes_id = true  \
     }
+#define LOCAL(package, service, rpc, type)                                               \
+    {                                                                                    \
+        .path = "/" package "." service "/" rpc, .name = rpc,                            \
+        .reply = &type##__descriptor, .repeatable = true, .local = true                  \
+    }
 #define ETCD_WITH_ID(service, rpc, type, may_be_repeated)                                \
     WITH_ID("etcdserverpb", service, rpc, etcdserverpb__##type, may_be_repeated)
 #define ETCD(service, rpc, type, may_be_repeated)                                        \
@@ -48,13 +53,13 @@ const struct client_method client_txn = ETCD_WITH_ID("KV", "Txn", txn_response, 
 const struct client_method client_compact =
     ETCD_WITH_ID("KV", "Compact", compaction_response, false);
 const struct client_method client_status =
-    ETCD("Maintenance", "Status", status_response, true);
+    LOCAL("etcdserverpb", "Maintenance", "Status", etcdserverpb__status_response);
 const struct client_method client_defragment =
-    ETCD("Maintenance", "Defragment", defragment_response, true);
+    LOCAL("etcdserverpb", "Maintenance", "Defragment", etcdserverpb__defragment_response);
 const struct client_method client_alarm =
     ETCD("Maintenance", "Alarm", alarm_response, true);
 const struct client_method client_hash_kv =
-    ETCD("Maintenance", "HashKV", hash_kvresponse, true);
+    LOCAL("etcdserverpb", "Maintenance", "HashKV", etcdserverpb__hash_kvresponse);
 const struct client_method client_member_list =
     ETCD("Cluster", "MemberList", member_list_response, true);
 const struct client_method client_member_add =
@@ -68,7 +73,7 @@ const struct client_method client_member_promote =
 const struct client_method client_move_leader =
     ETCD("Maintenance", "MoveLeader", move_leader_response, false);
 const struct client_method client_snapshot =
-    ETCD("Maintenance", "Snapshot", snapshot_response, true);
+    LOCAL("etcdserverpb", "Maintenance", "Snapshot", etcdserverpb__snapshot_response);
 const struct client_method client_auth_enable =
     ETCD("Auth", "AuthEnable", auth_enable_response, true);
 const struct client_method client_auth_disable =
@@ -131,9 +136,9 @@ const struct client_method client_list_timelines =
 const struct client_method client_advance_revision = METHOD(
     "kvd.v1", "History", "AdvanceRevision", kvd__v1__advance_revision_response, true);
 const struct client_method client_notes =
-    METHOD("kvd.v1", "Diagnosis", "Notes", kvd__v1__notes_response, true);
+    LOCAL("kvd.v1", "Diagnosis", "Notes", kvd__v1__notes_response);
 const struct client_method client_report =
-    METHOD("kvd.v1", "Diagnosis", "Report", kvd__v1__report_response, true);
+    LOCAL("kvd.v1", "Diagnosis", "Report", kvd__v1__report_response);
 const struct client_method client_set_quota =
     METHOD("kvd.v1", "Sharing", "SetQuota", kvd__v1__set_quota_response, true);
 const struct client_method client_delete_quota =
@@ -145,11 +150,11 @@ const struct client_method client_set_lease_ownership = METHOD(
 const struct client_method client_get_lease_ownership = METHOD(
     "kvd.v1", "Sharing", "GetLeaseOwnership", kvd__v1__lease_ownership_response, true);
 const struct client_method client_top =
-    METHOD("kvd.v1", "Diagnosis", "Top", kvd__v1__top_response, true);
+    LOCAL("kvd.v1", "Diagnosis", "Top", kvd__v1__top_response);
 const struct client_method client_disk_usage =
     METHOD("kvd.v1", "Diagnosis", "DiskUsage", kvd__v1__disk_usage_response, true);
 const struct client_method client_upgrade_status =
-    METHOD("kvd.v1", "Upgrade", "Status", kvd__v1__upgrade_status_response, true);
+    LOCAL("kvd.v1", "Upgrade", "Status", kvd__v1__upgrade_status_response);
 const struct client_method client_upgrade_finish =
     METHOD("kvd.v1", "Upgrade", "Finish", kvd__v1__upgrade_finish_response, true);
 /* The lease and the revision of the key make it so. */
@@ -212,6 +217,7 @@ int client_open(const struct client_options *options, struct client **out,
             .credentials = options->credentials,
             .dial_timeout_ms = options->dial_timeout_ms,
             .ping_ms = options->ping_ms > 0 ? options->ping_ms : PING_MS,
+            .ping_is_default = options->ping_ms <= 0,
             .trace = options->trace,
             .trace_owner = options->trace_owner,
         },
@@ -332,6 +338,21 @@ int client_status_code(const struct client *client)
 {
     (void)client;
     return last_status;
+}
+
+uint64_t client_history(const struct client *client)
+{
+    return io_history(client->io);
+}
+
+static void accept_any_cluster(void *io)
+{
+    io_accept_any_cluster(io);
+}
+
+void client_accept_any_cluster(struct client *client)
+{
+    io_run(client->io, accept_any_cluster, client->io);
 }
 
 void client_endpoint(const struct client *client, char text[ENDPOINT_TEXT_MAX])

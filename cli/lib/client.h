@@ -1,11 +1,9 @@
 /* A client of a cluster: calls by method, over whichever endpoint answers. Never prints
  * and never exits. Any thread may call, several at once; they share one connection.
  *
- * When an endpoint cannot be reached, the next one is tried. A call that a server could
- * not serve just now (status Unavailable) is tried again elsewhere until its time is over
- * if it may be repeated; a write is tried again when it surely was not taken, or when it
- * has a request ID (request_ids.h). Otherwise its outcome is ERR_UNKNOWN, and the message
- * says so. */
+ * failover.h decides which errors are retried, and where, until a call's time is over. A
+ * write is tried again when it surely was not taken, or when it has a request ID
+ * (request_ids.h). Otherwise its outcome is ERR_UNKNOWN, and the message says so. */
 #ifndef KVD_LIB_CLIENT_H
 #define KVD_LIB_CLIENT_H
 
@@ -29,6 +27,7 @@ struct client_method {
     const ProtobufCMessageDescriptor *reply;
     bool repeatable; /* doing it twice does no harm */
     bool takes_id;   /* it carries a request ID if the server supports that */
+    bool local;      /* a member answers it without a quorum */
 };
 
 extern const struct client_method client_range;
@@ -101,7 +100,7 @@ struct client_options {
     struct credentials credentials; /* copied; shown at the beginning of each link */
     int64_t dial_timeout_ms;        /* per endpoint */
     int64_t command_timeout_ms;     /* per call, dialing included */
-    int64_t ping_ms;                /* silence that is suspicious; 0: 6000 */
+    int64_t ping_ms; /* silence that is suspicious; 0: 6000, or 2000 with kvd */
     void (*trace)(void *owner, const char *line); /* each step, for people; may be NULL */
     void *trace_owner;
 };
@@ -121,6 +120,7 @@ struct client_request {
     int64_t timeout_ms; /* 0: the client's; -1: none */
     int64_t retry_ms;   /* with timeout -1: stop retrying after this long; 0: never */
     bool patient;       /* the answer may take long: silence is not suspicious */
+    bool priority; /* never waits behind other calls; implied for renewals and releases */
     const atomic_bool
         *canceled; /* once it is set, client_cancel ends the call; or NULL */
     /* A stream of replies: gets each of them, on the I/O thread. ERR_INVALID and the like
@@ -162,6 +162,14 @@ void client_cancel(struct client *client);
 
 /* After ERR_REFUSED in this thread: the status code of gRPC. */
 int client_status_code(const struct client *client);
+
+/* Increases when the client finds that the cluster's history was replaced, as by a
+ * restore. It changes before anything is sent on the new connection. From any thread. */
+uint64_t client_history(const struct client *client);
+
+/* Lets the configured endpoints lead to any cluster, for callers that check it
+ * themselves. */
+void client_accept_any_cluster(struct client *client);
 
 /* The endpoint in use, or to be tried next. */
 void client_endpoint(const struct client *client, char text[ENDPOINT_TEXT_MAX]);

@@ -21,13 +21,14 @@
 #include "cli/lib/transport.h"
 #include "wire/wire.h"
 
-#define READ_BYTES   (64 * KIB)
-#define READS        16 /* in one turn */
-#define FRAME_HEADER 9  /* bytes; RFC 9113 section 4.1 */
-#define TYPE_AT      3
-#define SETTINGS     4
-#define URGENT_MS    1000 /* of silence, when an answer is expected */
-#define PONG_MS      2000 /* for the answer to a ping */
+#define READ_BYTES    (64 * KIB)
+#define READS         16 /* in one turn */
+#define FRAME_HEADER  9  /* bytes; RFC 9113 section 4.1 */
+#define TYPE_AT       3
+#define SETTINGS      4
+#define URGENT_MS     1000        /* of silence, when an answer is expected */
+#define PONG_MS       2000        /* for the answer to a ping */
+#define CROWDED_BYTES (256 * KIB) /* of unanswered requests */
 
 /* A link dials, secures, greets, is up; each of these may turn into down, which is final.
  */
@@ -51,11 +52,15 @@ struct link {
     struct list streams;
     size_t n_streams;
     size_t n_urgent;
-    struct buf out;    /* collected, not yet written */
-    size_t greeted;    /* bytes of the first frame's header in `in` */
-    int64_t heard_ms;  /* bytes came, or the first stream started */
-    int64_t pinged_ms; /* 0: not since heard_ms */
-    int64_t last_ping_ms;
+    size_t n_lasting;
+    size_t unanswered;    /* bytes, of all streams */
+    struct buf out;       /* collected, not yet written */
+    size_t greeted;       /* bytes of the first frame's header in `in` */
+    int64_t heard_ms;     /* bytes came, or the first stream started */
+    int64_t pinged_ms;    /* 0: not since heard_ms */
+    int64_t last_ping_ms; /* 0: a response has come since */
+    int64_t asked_ms;     /* the first message since heard_ms was sent; 0: none */
+    struct position position;
     bool more; /* read and not looked at yet: the socket may stay silent about it */
     bool going_away;
     char *token; /* or NULL */
@@ -72,8 +77,16 @@ static void link_move(struct link *link, enum link_state to)
 
 /* ---- events of the wire ---- */
 
+static void note_answered(struct stream *stream)
+{
+    stream->link->unanswered -= stream->unanswered;
+    stream->unanswered = 0;
+}
+
 static void leave_link(struct stream *stream)
 {
+    note_answered(stream);
+    stream->link->n_lasting -= stream->lasting;
     list_del(&stream->in_link);
     stream->link->n_streams--;
     stream->link->n_urgent -= stream->urgent;
@@ -90,9 +103,12 @@ static void end_stream(struct stream *stream, const struct stream_end *end)
 static void on_message(void *owner, struct wire_call *call, struct slice bytes)
 {
     struct stream *stream = wire_get_owner(call);
+    struct link *link = owner;
 
-    (void)owner;
+    link->last_ping_ms = 0;
+    position_read(&link->position, bytes);
     if (stream != NULL) {
+        note_answered(stream);
         stream->events->message(stream, bytes);
     }
 }
@@ -107,6 +123,7 @@ static void on_finished(void *owner, struct wire_call *call, int grpc_code,
         wire_set_owner(call, NULL);
         end_stream(stream, &(struct stream_end){.answered = true,
                                                 .sent = stream->sent,
+                                                .had_token = stream->has_token,
                                                 .grpc_code = grpc_code,
                                                 .text = text,
                                                 .retry_ms = wire_get_retry_ms(call)});
@@ -252,6 +269,7 @@ static int link_receive(struct link *link, int64_t now_ms)
         }
         link->heard_ms = now_ms;
         link->pinged_ms = 0;
+        link->asked_ms = 0;
         rc = wire_feed(link->wire, slice_of(link->in, (size_t)n), (uint64_t)now_ms,
                        &link->err);
         if (rc != 0) {
@@ -392,10 +410,12 @@ static int64_t ping_at_ms(const struct link *link)
     int64_t limit_ms =
         link->n_urgent > 0 && link->ping_ms > URGENT_MS ? URGENT_MS : link->ping_ms;
     int64_t again_ms = link->last_ping_ms + link->ping_ms;
+    int64_t at_ms = link->heard_ms + limit_ms;
 
-    return link->last_ping_ms != 0 && again_ms > link->heard_ms + limit_ms
-               ? again_ms
-               : link->heard_ms + limit_ms;
+    if (link->asked_ms != 0 && link->asked_ms + URGENT_MS < at_ms) {
+        at_ms = link->asked_ms + URGENT_MS;
+    }
+    return link->last_ping_ms != 0 && again_ms > at_ms ? again_ms : at_ms;
 }
 
 static int link_watch_silence(struct link *link, int64_t now_ms)
@@ -518,6 +538,41 @@ bool link_takes_streams(const struct link *link)
     return link->state == LINK_UP && !link->going_away && wire_takes_calls(link->wire);
 }
 
+bool link_is_ending(const struct link *link)
+{
+    return link->state == LINK_DOWN || link->going_away;
+}
+
+bool link_has_waits(const struct link *link)
+{
+    return link->n_lasting > 0;
+}
+
+bool link_only_waits(const struct link *link)
+{
+    return link->n_lasting == link->n_streams;
+}
+
+bool link_is_crowded(const struct link *link)
+{
+    return link->unanswered > CROWDED_BYTES;
+}
+
+const struct position *link_position(const struct link *link)
+{
+    return &link->position;
+}
+
+void link_forget_position(struct link *link)
+{
+    link->position = (struct position){0};
+}
+
+void link_set_ping(struct link *link, int64_t ping_ms)
+{
+    link->ping_ms = ping_ms;
+}
+
 struct request_ids *link_request_ids(struct link *link)
 {
     return &link->request_ids;
@@ -526,7 +581,7 @@ struct request_ids *link_request_ids(struct link *link)
 void link_set_token(struct link *link, const char *token)
 {
     free(link->token);
-    link->token = mem_strdup(token);
+    link->token = token != NULL ? mem_strdup(token) : NULL;
 }
 
 size_t link_n_streams(const struct link *link)
@@ -579,19 +634,30 @@ bool stream_start(struct stream *stream, struct link *link, const char *path,
     stream->call = call;
     stream->complete = false;
     stream->sent = false;
+    stream->has_token = link->token != NULL;
     list_add_tail(&link->streams, &stream->in_link);
     if (link->n_streams++ == 0) {
         link->heard_ms = clock_ms(); /* an idle connection owes nothing */
         link->pinged_ms = 0;
+        link->asked_ms = 0;
     }
     link->n_urgent += stream->urgent;
+    link->n_lasting += stream->lasting;
     return true;
 }
 
 int stream_send(struct stream *stream, struct slice message)
 {
-    CHECK(stream->link != NULL);
-    return wire_send(stream->call, message) == 0 ? 0 : ERR_TOO_BIG;
+    struct link *link = stream->link;
+
+    CHECK(link != NULL);
+    if (wire_send(stream->call, message) != 0) {
+        return ERR_TOO_BIG;
+    }
+    stream->unanswered += message.len;
+    link->unanswered += message.len;
+    link->asked_ms = link->asked_ms != 0 ? link->asked_ms : clock_ms();
+    return 0;
 }
 
 void stream_complete(struct stream *stream)

@@ -20,6 +20,7 @@
 #include "base/list.h"
 #include "base/slice.h"
 #include "cli/lib/endpoint.h"
+#include "cli/lib/lineage.h"
 #include "cli/lib/request_ids.h"
 #include "cli/lib/tls.h"
 
@@ -55,18 +56,33 @@ enum link_state link_state(const struct link *link);
 const struct err *link_error(const struct link *link);
 const struct endpoint *link_endpoint(const struct link *link);
 bool link_takes_streams(const struct link *link); /* up, and not going away */
+bool link_is_ending(const struct link *link);     /* down, or going away */
 size_t link_n_streams(const struct link *link);
+
+/* Whether any stream is lasting, and whether all are. */
+bool link_has_waits(const struct link *link);
+bool link_only_waits(const struct link *link);
+
+/* Whether a new message could be delayed by the requests before it. */
+bool link_is_crowded(const struct link *link);
+
+/* The response headers since link_forget_position. */
+const struct position *link_position(const struct link *link);
+void link_forget_position(struct link *link);
+
+void link_set_ping(struct link *link, int64_t ping_ms);
 
 struct request_ids *link_request_ids(struct link *link);
 
-/* All streams that start later show this token. */
+/* All streams that start later show this token; NULL: none. */
 void link_set_token(struct link *link, const char *token);
 int64_t link_heard_ms(const struct link *link); /* when the server last said something */
 
 /* How a stream ended. */
 struct stream_end {
-    bool answered; /* a status came: code and text */
-    bool sent;     /* the whole request left; if not, nothing was done about it */
+    bool answered;  /* a status came: code and text */
+    bool sent;      /* the whole request left; if not, nothing was done about it */
+    bool had_token; /* the request carried an auth token */
     int grpc_code;
     const char *text; /* grpc-message */
     int retry_ms;     /* the server does not want to be asked again before; 0: any time */
@@ -83,14 +99,17 @@ struct stream_events {
 /* Embedded in the user's struct; the memory must stay until ended, or stream_stop. */
 struct stream {
     const struct stream_events *events;
-    bool urgent; /* an answer is expected soon: silence is suspicious earlier */
-    bool secret; /* it brings a password: see wire_keep_secret */
+    bool urgent;  /* an answer is expected soon: silence is suspicious earlier */
+    bool lasting; /* a wait or stream that can resume on another link */
+    bool secret;  /* it brings a password: see wire_keep_secret */
     const char *request_id; /* for kvd-request-id, read by stream_start; or NULL */
     struct link *link;      /* private, as what follows; NULL: not started or ended */
     struct wire_call *call;
     struct list in_link;
     bool complete; /* no message will be added */
     bool sent;
+    bool has_token;
+    size_t unanswered; /* bytes sent since the last response */
 };
 
 /* Starts a call. False when the link takes none (any more). timeout_ms < 0: none.

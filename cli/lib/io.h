@@ -13,6 +13,7 @@
 #include "base/list.h"
 #include "cli/lib/connection.h"
 #include "cli/lib/endpoint.h"
+#include "cli/lib/failover.h"
 #include "cli/lib/login.h"
 
 struct io;
@@ -24,7 +25,8 @@ struct io_options {
     struct tls *tls; /* of the endpoints that speak it; NULL when none does */
     struct credentials credentials; /* copied */
     int64_t dial_timeout_ms;        /* per endpoint */
-    int64_t ping_ms; /* silence after which a server with open calls is probed */
+    int64_t ping_ms;      /* silence after which a server with open calls is probed */
+    bool ping_is_default; /* it may be shortened for servers that allow it */
     void (*trace)(void *owner, const char *line); /* on the I/O thread; may be NULL */
     void *trace_owner;
 };
@@ -53,11 +55,22 @@ void io_run(struct io *io, void (*fn)(void *arg), void *arg);
 void io_set_timer(struct io *io, struct io_task *task, int64_t due_ms);
 void io_clear_timer(struct io_task *task);
 
+/* Why no server yielded a link. */
+struct io_failure {
+    struct err err; /* names every server that was tried */
+    int grpc_code;  /* of a refused cluster check; else 0 */
+    bool passing;   /* a member answered but cannot serve now, as during an election */
+    bool final;     /* the credentials were refused */
+};
+
 /* Who needs a link, embedded in the user's struct. Exactly one of the two is called,
  * later, never from inside io_want. */
 struct io_want {
-    void (*ready)(struct io_want *want, struct link *link);      /* it takes streams */
-    void (*failed)(struct io_want *want, const struct err *err); /* all were tried */
+    void (*ready)(struct io_want *want, struct link *link); /* it takes streams */
+    void (*failed)(struct io_want *want, const struct io_failure *failure);
+    bool local;       /* a member without a quorum will do */
+    bool priority;    /* a renewal or release, which must not wait behind other calls */
+    bool lasting;     /* a wait or a stream */
     struct list link; /* private, as what follows */
     uint64_t round;
     bool waiting;
@@ -66,14 +79,23 @@ struct io_want {
 void io_want(struct io *io, struct io_want *want);
 void io_want_no_more(struct io_want *want);
 
-/* This link is not to be used for anything new: the next endpoint's turn. Streams that
- * run in it go on. The link may be gone already. */
-void io_leave(struct io *io, const struct link *link);
+/* Acts on the verdict about an attempt: leaves the link's member, or logs in again. Does
+ * nothing if the link is no longer in use. */
+void io_follow(struct io *io, const struct link *link, enum verdict verdict);
+
+/* Whether a renewal on this link should move to one that is reserved for renewals. */
+bool io_is_crowded(const struct io *io, const struct link *link);
+
+size_t io_n_servers(const struct io *io);
+
+/* See client_history and client_accept_any_cluster. io_history is for any thread. */
+uint64_t io_history(const struct io *io);
+void io_accept_any_cluster(struct io *io);
 
 /* The calls that are under way; call.h's own. */
 struct list *io_calls(struct io *io);
 
-/* Calls show a token: one that does not count any more is had anew on another link. */
+/* Calls show a token: one that is rejected is replaced by a new login. */
 bool io_has_login(const struct io *io);
 
 /* The password is what this file holds whenever it is shown. Not before there is a user;

@@ -7,25 +7,14 @@
 #include "api/status.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/lib/failover.h"
 #include "cli/lib/password_file.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "rpc.pb-c.h"
 
 #define PATH    "/etcdserverpb.Auth/Authenticate"
 #define LOOK_MS 1000 /* from one look at a file to the next */
-
-bool login_is_void(const char *text)
-{
-    static const enum api_status texts[] = {API_INVALID_AUTH_TOKEN,
-                                            API_AUTH_OLD_REVISION};
-
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
-        if (strstr(text, api_status_text(texts[i])) != NULL) {
-            return true;
-        }
-    }
-    return false;
-}
 
 static void take_token(struct login *login)
 {
@@ -51,23 +40,22 @@ static void on_message(struct stream *stream, struct slice bytes)
     buf_append(&login->reply, bytes.ptr, bytes.len); /* too much will not decode */
 }
 
-/* Somebody else's trouble goes by; a refusal of its own does not. */
 static void note_refusal(struct login *login, const struct stream_end *end)
 {
+    struct attempt attempt = {.kind = ATTEMPT_READ};
+    enum verdict verdict = failover_judge(&attempt, end);
     int64_t again_ms = clock_ms() + end->retry_ms;
-    bool passes = end->grpc_code == GRPC_RESOURCE_EXHAUSTED ||
-                  end->grpc_code == GRPC_UNAVAILABLE ||
-                  end->grpc_code == GRPC_DEADLINE_EXCEEDED;
 
-    if (end->retry_ms > 0 && again_ms < login->deadline_ms) {
+    if (verdict == VERDICT_LATER && end->retry_ms > 0 && again_ms < login->deadline_ms) {
         login->state = LOGIN_WAITING;
         login->due_ms = again_ms;
         return;
     }
     login->state = LOGIN_FAILED;
-    login->wrong = strcmp(end->text, api_status_text(API_AUTH_FAILED)) == 0;
-    err_set(&login->err, passes ? ERR_NETWORK : ERR_REFUSED, "Authenticate: %s (%s)",
-            end->text, grpc_code_name(end->grpc_code));
+    login->wrong = refusal_of(end->text) == REFUSAL_AUTH_FAILED;
+    login->passing = verdict != VERDICT_REFUSED && verdict != VERDICT_LATER;
+    refusal_explain(&login->err, "Authenticate", end->grpc_code, end->text);
+    login->err.code = verdict == VERDICT_REFUSED ? ERR_REFUSED : ERR_NETWORK;
 }
 
 static void on_ended(struct stream *stream, const struct stream_end *end)
@@ -80,7 +68,7 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
         err_prefix(&login->err, end->err.code, "Authenticate");
     } else if (end->grpc_code == GRPC_OK) {
         take_token(login);
-    } else if (strcmp(end->text, api_status_text(API_AUTH_NOT_ENABLED)) == 0) {
+    } else if (refusal_of(end->text) == REFUSAL_AUTH_NOT_ENABLED) {
         login->state = LOGIN_DONE; /* nobody asks for a token */
     } else {
         note_refusal(login, end);
@@ -205,11 +193,13 @@ void login_start(struct login *login, struct link *link,
         login->deadline_ms = now_ms + timeout_ms;
     }
     login->link = link;
+    link_set_token(link, NULL); /* etcd would reject the login for an expired one */
     buf_close(&login->reply);
     login->reply = BUF_SECRET(64 * KIB);
     login->stream.events = &events;
     login->stream.secret = true;
-    if (stream_start(&login->stream, link, PATH, login->deadline_ms - now_ms, false)) {
+    login->stream.urgent = true;
+    if (stream_start(&login->stream, link, PATH, login->deadline_ms - now_ms, true)) {
         show(login, credentials);
         return;
     }

@@ -1,7 +1,6 @@
 /* The first call on a link of a client that has a password: it shows the password and
- * gets the token that all other calls on this link show. On a new link it is done anew,
- * so a link whose token does not count any more is left, as any that disappoints. A token
- * that comes in a file is shown as it is. */
+ * gets the token that all other calls on this link show. It is repeated when the token is
+ * rejected. A token that comes in a file is shown as it is. */
 #ifndef KVD_LIB_LOGIN_H
 #define KVD_LIB_LOGIN_H
 
@@ -30,6 +29,7 @@ struct login {
     enum login_state state;
     struct err err; /* why it failed */
     bool wrong;     /* what is shown is, and will be at the other endpoints, too */
+    bool passing;   /* the member cannot serve now; a later login may succeed */
     int64_t due_ms;
     int64_t deadline_ms; /* private, as all below */
     struct stream stream;
@@ -51,8 +51,5 @@ int login_read_token(const char *path, struct buf *out, struct err *err);
  */
 void login_refresh(struct login *login, struct link *link,
                    const struct credentials *credentials);
-
-/* A refusal that a new login may change. */
-bool login_is_void(const char *text);
 
 #endif

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "api/status.h"
-#include "base/err.h"
 #include "base/mem.h"
 
 /* Texts that are not in status.def. etcd's Lock and Election services pass on internal
@@ -180,7 +179,7 @@ bool refusal_txn_too_large(int rc, const char *message)
            refusal == REFUSAL_MESSAGE_TOO_LARGE;
 }
 
-const char *refusal_advice(enum refusal refusal)
+int refusal_explain(struct err *err, const char *method, int grpc_code, const char *text)
 {
     static const char *const advice[REFUSAL_OTHER + 1] = {
         [REFUSAL_NO_LEADER] = "a majority of the members must be running and connected",
@@ -192,6 +191,9 @@ const char *refusal_advice(enum refusal refusal)
         [REFUSAL_NO_SPACE] = "free space with kvctl del and kvctl compaction, or raise "
                              "--quota-backend-bytes on each member",
     };
+    const char *hint = advice[refusal_of(text)];
 
-    return advice[refusal];
+    return err_set(err, ERR_REFUSED, "%s: %s (%s)%s%s", method, text,
+                   grpc_code_name(grpc_code), hint != NULL ? "; " : "",
+                   hint != NULL ? hint : "");
 }

@@ -4,6 +4,8 @@
 
 #include <stdbool.h>
 
+#include "base/err.h"
+
 /* REFUSAL_OK means that there is no server error. */
 enum refusal {
 #define API_STATUS(name, code, text) REFUSAL_##name,
@@ -32,7 +34,8 @@ enum refusal refusal_in(const char *message);
  * and message is as for refusal_in. */
 bool refusal_txn_too_large(int rc, const char *message);
 
-/* A hint for the user, or NULL. */
-const char *refusal_advice(enum refusal refusal);
+/* Sets err to ERR_REFUSED and a message that refusal_in recognizes, with a hint for the
+ * user if there is one. */
+int refusal_explain(struct err *err, const char *method, int grpc_code, const char *text);
 
 #endif

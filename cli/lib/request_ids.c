@@ -4,7 +4,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "api/decode.h"
 #include "api/status.h"
@@ -59,11 +58,4 @@ void request_ids_next(struct request_ids *ids, char out[LIMIT_REQUEST_ID + 1])
     if (request_ids_are_supported(ids)) {
         snprintf(out, LIMIT_REQUEST_ID + 1, "%s.%" PRIx64, ids->issued, ++ids->n_derived);
     }
-}
-
-bool request_ids_is_result(int grpc_code, const char *text)
-{
-    return grpc_code == GRPC_NOT_FOUND || grpc_code == GRPC_OUT_OF_RANGE ||
-           grpc_code == GRPC_FAILED_PRECONDITION ||
-           strcmp(text, api_status_text(API_KEY_NOT_FOUND)) == 0;
 }

@@ -34,8 +34,4 @@ bool request_ids_are_supported(const struct request_ids *ids);
 /* Makes an ID that was never used, or "" if the server does not support IDs. */
 void request_ids_next(struct request_ids *ids, char out[LIMIT_REQUEST_ID + 1]);
 
-/* Whether this error can only come from applying the write, so that every attempt with
- * the same ID gets it. */
-bool request_ids_is_result(int grpc_code, const char *text);
-
 #endif

@@ -1,33 +1,19 @@
 /* Happy path: it wants a link, opens its stream, lets messages through. When the stream
  * ends it is opened elsewhere: at once if it has been of use, otherwise after a pause
- * that grows. Codes that tell of the request and not of the server's state end it. */
+ * that grows. failover.h decides which errors end it. */
 #include "cli/lib/resumable_stream.h"
 
 #include <string.h>
 
 #include "api/status.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 
 #define PAUSE_FIRST_MS 25
 #define PAUSE_MAX_MS   1000
 #define USEFUL_MS      1000 /* a stream that lived so long was of use */
 
-static bool is_final(int code)
-{
-    switch (code) {
-    case GRPC_INVALID_ARGUMENT:
-    case GRPC_NOT_FOUND:
-    case GRPC_ALREADY_EXISTS:
-    case GRPC_PERMISSION_DENIED:
-    case GRPC_FAILED_PRECONDITION:
-    case GRPC_OUT_OF_RANGE:
-    case GRPC_UNIMPLEMENTED:
-    case GRPC_UNAUTHENTICATED:
-        return true;
-    default:
-        return false;
-    }
-}
+static const char renewals[] = "/etcdserverpb.Lease/LeaseKeepAlive";
 
 static void open_later(struct feed *feed)
 {
@@ -56,7 +42,8 @@ static void on_message(struct stream *stream, struct slice bytes)
 }
 
 /* pause_ms: at least so long the server wants to be left alone. */
-static void lose(struct feed *feed, const struct err *why, int pause_ms)
+static void lose(struct feed *feed, const struct err *why, enum verdict verdict,
+                 int pause_ms)
 {
     if (clock_ms() >= feed->opened_ms + USEFUL_MS) {
         feed->pause_ms = 0;
@@ -64,30 +51,49 @@ static void lose(struct feed *feed, const struct err *why, int pause_ms)
     feed->pause_ms = feed->pause_ms < pause_ms ? pause_ms : feed->pause_ms;
     feed->heard_ms = link_heard_ms(feed->link); /* it is there until this returns */
     io_trace(feed->io, "%s", why->text);
-    io_leave(feed->io, feed->link);
+    io_follow(feed->io, feed->link, verdict);
     open_later(feed);
     feed->events->lost(feed, why);
+}
+
+static enum verdict judge(const struct feed *feed, const struct stream_end *end)
+{
+    struct attempt attempt = {.kind = ATTEMPT_STREAM,
+                              .has_login = io_has_login(feed->io)};
+    enum verdict verdict = failover_judge(&attempt, end);
+
+    return verdict == VERDICT_LATER ? VERDICT_NEXT : verdict; /* it has no deadline */
 }
 
 static void on_ended(struct stream *stream, const struct stream_end *end)
 {
     struct feed *feed = container_of(stream, struct feed, stream);
+    enum verdict verdict = judge(feed, end);
     struct err why = end->err;
 
     if (!end->answered) {
-        err_prefix(&why, why.code, "%s: %s", feed->where, feed->name);
+        err_prefix(&why, why.code, "%s", feed->name);
     } else if (end->grpc_code == GRPC_OK) {
-        err_set(&why, ERR_NETWORK, "%s: %s: the server closed the stream", feed->where,
-                feed->name);
+        err_set(&why, ERR_NETWORK, "%s: the server closed the stream", feed->name);
     } else {
-        err_set(&why, ERR_REFUSED, "%s: %s: %s (%s)", feed->where, feed->name, end->text,
-                grpc_code_name(end->grpc_code));
+        refusal_explain(&why, feed->name, end->grpc_code, end->text);
     }
-    if (end->answered && is_final(end->grpc_code) &&
-        !(io_has_login(feed->io) && login_is_void(end->text))) {
+    err_prefix(&why, why.code, "%s", feed->where);
+    if (verdict == VERDICT_REFUSED) {
         feed->events->refused(feed, end->grpc_code, &why);
     } else {
-        lose(feed, &why, end->retry_ms);
+        lose(feed, &why, verdict, end->retry_ms);
+    }
+}
+
+static void restart(struct feed *feed, const char *why, enum verdict verdict)
+{
+    struct err err;
+
+    if (stream_running(&feed->stream)) {
+        stream_stop(&feed->stream);
+        err_set(&err, ERR_NETWORK, "%s: %s: %s", feed->where, feed->name, why);
+        lose(feed, &err, verdict, 0);
     }
 }
 
@@ -100,8 +106,8 @@ static void on_link(struct io_want *want, struct link *link)
     feed->opened_ms = clock_ms();
     strcpy(feed->where, link_endpoint(link)->text);
     feed->stream.events = &events;
+    feed->stream.lasting = true;
     if (!stream_start(&feed->stream, link, feed->path, -1, true)) {
-        io_leave(feed->io, link);
         io_want(feed->io, &feed->want);
         return;
     }
@@ -109,13 +115,13 @@ static void on_link(struct io_want *want, struct link *link)
     feed->events->opened(feed);
 }
 
-static void on_no_link(struct io_want *want, const struct err *err)
+static void on_no_link(struct io_want *want, const struct io_failure *failure)
 {
     struct feed *feed = container_of(want, struct feed, want);
-
+    const struct err *err = &failure->err;
     bool waits = feed->opened_ms != 0 && io_renews_password(feed->io);
 
-    if (err->code == ERR_REFUSED && !waits) { /* the password is wrong, and stays so */
+    if (failure->final && !waits) { /* the password is wrong, and stays so */
         feed->events->refused(feed, GRPC_UNAUTHENTICATED, err);
         return;
     }
@@ -132,7 +138,10 @@ void feed_start(struct feed *feed, struct io *io, const char *path, const char *
         .path = path,
         .name = name,
         .events = events,
-        .want = {.ready = on_link, .failed = on_no_link},
+        .want = {.ready = on_link,
+                 .failed = on_no_link,
+                 .priority = strcmp(path, renewals) == 0,
+                 .lasting = true},
         .pause = {.run = on_pause_over},
     };
     io_want(io, &feed->want);
@@ -147,7 +156,12 @@ void feed_stop(struct feed *feed)
 
 void feed_send(struct feed *feed, struct slice message)
 {
-    if (stream_running(&feed->stream) && stream_send(&feed->stream, message) != 0) {
+    if (!stream_running(&feed->stream)) {
+        return;
+    }
+    if (feed->want.priority && io_is_crowded(feed->io, feed->link)) {
+        restart(feed, "moving to a connection without large requests", VERDICT_AGAIN);
+    } else if (stream_send(&feed->stream, message) != 0) {
         feed_move_on(feed, "the server is not reading from the stream");
     }
 }
@@ -167,13 +181,26 @@ bool feed_is_open(const struct feed *feed)
 
 void feed_move_on(struct feed *feed, const char *why)
 {
-    struct err err;
+    restart(feed, why, VERDICT_NEXT);
+}
 
-    if (stream_running(&feed->stream)) {
-        stream_stop(&feed->stream);
-        err_set(&err, ERR_NETWORK, "%s: %s: %s", feed->where, feed->name, why);
-        lose(feed, &err, 0);
+/* A reason without a known text describes the request, such as an empty range. */
+bool feed_retry_after(struct feed *feed, const char *reason)
+{
+    enum refusal refusal = refusal_of(reason);
+    enum verdict verdict =
+        judge(feed, &(struct stream_end){.answered = true,
+                                         .had_token = feed->stream.has_token,
+                                         .grpc_code = refusal != REFUSAL_OK &&
+                                                              refusal != REFUSAL_OTHER
+                                                          ? GRPC_UNKNOWN
+                                                          : GRPC_INVALID_ARGUMENT,
+                                         .text = reason});
+
+    if (verdict != VERDICT_REFUSED) {
+        restart(feed, reason, verdict);
     }
+    return verdict != VERDICT_REFUSED;
 }
 
 void feed_pause(struct feed *feed, bool paused)

@@ -10,64 +10,36 @@ void servers_open(struct servers *servers, const struct endpoint *given, size_t 
                   bool tls)
 {
     *servers = (struct servers){
-        .given = mem_dup(given, n * sizeof(*given)), .n_given = n, .tls = tls};
+        .all = mem_zero((n + SERVERS_LEARNED_MAX) * sizeof(struct server)), .tls = tls};
+    for (size_t i = 0; i < n; i++) {
+        if (servers_find(servers, &given[i]) == NULL) {
+            servers->all[servers->n++].ep = given[i];
+        }
+    }
+    servers->n_given = servers->n;
 }
 
 void servers_close(struct servers *servers)
 {
-    free(servers->given);
+    free(servers->all);
     *servers = (struct servers){0};
 }
 
-size_t servers_count(const struct servers *servers)
+struct server *servers_find(const struct servers *servers, const struct endpoint *ep)
 {
-    return servers->n_given + servers->n_learned;
-}
-
-const struct endpoint *servers_at(const struct servers *servers, size_t n)
-{
-    if (n < servers->n_given) {
-        return &servers->given[(servers->next_given + n) % servers->n_given];
-    }
-    n += servers->next_learned - servers->n_given;
-    return &servers->learned[n % servers->n_learned];
-}
-
-static bool is_among(const struct endpoint *all, size_t n, const struct endpoint *ep)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (strcmp(all[i].authority, ep->authority) == 0) {
-            return true;
+    for (size_t i = 0; i < servers->n; i++) {
+        if (strcmp(servers->all[i].ep.text, ep->text) == 0) {
+            return &servers->all[i];
         }
     }
-    return false;
+    return NULL;
 }
 
 bool servers_is_given(const struct servers *servers, const struct endpoint *ep)
 {
-    return is_among(servers->given, servers->n_given, ep);
-}
+    const struct server *server = servers_find(servers, ep);
 
-/* The place behind an endpoint; n: it is not there. */
-static size_t behind(const struct endpoint *all, size_t n, const struct endpoint *ep)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (strcmp(all[i].text, ep->text) == 0) {
-            return (i + 1) % n;
-        }
-    }
-    return n;
-}
-
-void servers_leave(struct servers *servers, const struct endpoint *ep)
-{
-    size_t next = behind(servers->given, servers->n_given, ep);
-
-    if (next < servers->n_given) {
-        servers->next_given = next;
-    } else {
-        servers->next_learned = behind(servers->learned, servers->n_learned, ep);
-    }
+    return server != NULL && server < servers->all + servers->n_given;
 }
 
 /* ---- learning ---- */
@@ -105,31 +77,42 @@ static bool is_of_use(const struct servers *servers, const struct endpoint *from
            !is_wildcard(ep->host) && (!is_loopback(ep->host) || is_loopback(from->host));
 }
 
-static void learn_member(struct servers *servers, const struct endpoint *from,
-                         const Etcdserverpb__Member *member)
+/* A server that was listed before keeps its record of failures. */
+static void learn_url(struct servers *servers, const struct servers *old,
+                      const struct endpoint *ep)
 {
-    for (size_t i = 0; i < member->n_clienturls; i++) {
-        struct endpoint ep;
+    const struct server *known = servers_find(old, ep);
 
-        if (servers->n_learned < SERVERS_LEARNED_MAX &&
-            endpoint_parse(member->clienturls[i], &ep, NULL) == 0 &&
-            is_of_use(servers, from, &ep) && !servers_is_given(servers, &ep) &&
-            !is_among(servers->learned, servers->n_learned, &ep)) {
-            servers->learned[servers->n_learned++] = ep;
+    for (size_t i = 0; i < servers->n; i++) {
+        if (strcmp(servers->all[i].ep.authority, ep->authority) == 0) {
+            servers->all[i].is_member = true;
+            return;
         }
+    }
+    if (servers->n < servers->n_given + SERVERS_LEARNED_MAX) {
+        servers->all[servers->n++] =
+            known != NULL ? *known : (struct server){.ep = *ep, .is_member = true};
     }
 }
 
 void servers_learn(struct servers *servers, const struct endpoint *from,
                    const Etcdserverpb__MemberListResponse *list)
 {
-    struct endpoint teller = *from; /* it may be one of those that go */
+    struct servers old = *servers;
 
-    servers->n_learned = 0;
-    servers->cluster_id = list->header->cluster_id;
+    old.all = mem_dup(servers->all, servers->n * sizeof(struct server));
+    servers->n = servers->n_given;
     for (size_t i = 0; i < list->n_members; i++) {
-        if (!list->members[i]->islearner) {
-            learn_member(servers, &teller, list->members[i]);
+        const Etcdserverpb__Member *member = list->members[i];
+
+        for (size_t j = 0; j < member->n_clienturls && !member->islearner; j++) {
+            struct endpoint ep;
+
+            if (endpoint_parse(member->clienturls[j], &ep, NULL) == 0 &&
+                is_of_use(servers, from, &ep)) {
+                learn_url(servers, &old, &ep);
+            }
         }
     }
+    servers_close(&old);
 }

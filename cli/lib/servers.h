@@ -13,15 +13,20 @@
 
 #define SERVERS_LEARNED_MAX (2 * LIMIT_MEMBERS)
 
+struct server {
+    struct endpoint ep;
+    bool is_member; /* it has served the client, or the cluster has listed it */
+    bool offered;   /* failover.h owns this and the following fields */
+    uint64_t left;  /* n_left when the client last left it */
+    int64_t avoid_until_ms;
+};
+
 struct servers {
-    struct endpoint *given;
+    struct server *all; /* the configured ones come first */
+    size_t n;
     size_t n_given;
-    size_t next_given; /* where the next round starts */
-    struct endpoint learned[SERVERS_LEARNED_MAX];
-    size_t n_learned;
-    size_t next_learned;
-    uint64_t cluster_id; /* of the discovered servers */
-    bool tls;            /* true if any configured endpoint uses TLS */
+    uint64_t n_left;
+    bool tls; /* true if any configured endpoint uses TLS */
 };
 
 /* The endpoints are copied. */
@@ -29,14 +34,9 @@ void servers_open(struct servers *servers, const struct endpoint *given, size_t 
                   bool tls);
 void servers_close(struct servers *servers);
 
-size_t servers_count(const struct servers *servers);
-
-/* Returns the n-th server of a round. servers_learn can change the result. */
-const struct endpoint *servers_at(const struct servers *servers, size_t n);
+/* Returns NULL if the server is not listed. servers_learn invalidates the result. */
+struct server *servers_find(const struct servers *servers, const struct endpoint *ep);
 bool servers_is_given(const struct servers *servers, const struct endpoint *ep);
-
-/* Records a failure of ep: the next round starts after it. */
-void servers_leave(struct servers *servers, const struct endpoint *ep);
 
 /* Replaces the discovered servers with those in list. Skips URLs that would lead to
  * another host from this client, and URLs that differ from the configured endpoints in

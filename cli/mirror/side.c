@@ -19,6 +19,7 @@ enum exit_code side_open(struct side *side, const char *role, struct session *se
         return session_kvd_exit_code(err->code);
     }
     side->client = kvd_inner(side->kvd);
+    client_accept_any_cluster(side->client); /* see continuity.h and mark.h */
     return EXIT_OK;
 }
 

@@ -16,6 +16,7 @@ static struct script_server a, b;
 static uint64_t cluster_of_b;
 static atomic_bool a_is_over;
 static atomic_int n_lists;
+static atomic_int n_reads_of_b;
 
 /* Both say that the other one is a member. */
 static void answer(struct script_server *s, struct wire_call *call, const char *path,
@@ -25,6 +26,8 @@ static void answer(struct script_server *s, struct wire_call *call, const char *
     if (s == &a && atomic_load(&a_is_over)) {
         s->hang_up = true;
         s->mute = true;
+    } else if (strstr(path, "ListTimelines") != NULL) {
+        wire_finish(call, GRPC_UNIMPLEMENTED, "unknown service kvd.v1.History");
     } else if (strstr(path, "MemberList") != NULL) {
         char url[40];
         char *urls[] = {url};
@@ -44,6 +47,7 @@ static void answer(struct script_server *s, struct wire_call *call, const char *
         script_send(call, &list.base);
         wire_finish(call, GRPC_OK, NULL);
     } else {
+        atomic_fetch_add(&n_reads_of_b, s == &b);
         wire_send(call, slice_of("", 0));
         wire_finish(call, GRPC_OK, NULL);
     }
@@ -109,7 +113,7 @@ Test(member_query, another_cluster_behind_a_learned_address_is_not_asked_anythin
     cr_assert_eq(read_when_it_is_gone(false, &err), ERR_NETWORK);
     cr_assert_not_null(strstr(err.text, "now belongs to another cluster"), "%s",
                        err.text);
-    cr_assert_eq(b.n_calls, atomic_load(&n_lists) - 1, "but who it is");
+    cr_assert_eq(atomic_load(&n_reads_of_b), 0, "but who it is");
 }
 
 Test(member_query, who_wants_the_given_endpoints_only_learns_of_no_others)

@@ -2,6 +2,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "cli/lib/failover.h"
 #include "cli/lib/servers.h"
 
 static struct servers servers;
@@ -52,8 +53,9 @@ static const char *round_of(void)
     static char text[400];
 
     text[0] = '\0';
-    for (size_t i = 0; i < servers_count(&servers); i++) {
-        strcat(text, servers_at(&servers, i)->host);
+    failover_begin_round(&servers);
+    while (!failover_round_is_over(&servers)) {
+        strcat(text, failover_take(&servers, 0)->host);
         strcat(text, " ");
     }
     return text;
@@ -72,13 +74,13 @@ Test(servers, learned_ones_come_after_all_that_were_given, .fini = done)
     LEARN("a", "http://c:2379", "http://d:2379");
     cr_assert_str_eq(round_of(), "a b c d ");
     b = endpoint("b");
-    servers_leave(&servers, &b);
+    failover_leave(&servers, &b, false, 0);
     cr_assert_str_eq(round_of(), "a b c d ");
     b = endpoint("a");
-    servers_leave(&servers, &b);
+    failover_leave(&servers, &b, false, 0);
     cr_assert_str_eq(round_of(), "b a c d ");
     b = endpoint("http://c:2379");
-    servers_leave(&servers, &b);
+    failover_leave(&servers, &b, false, 0);
     cr_assert_str_eq(round_of(), "b a d c ");
 }
 
@@ -135,5 +137,5 @@ Test(servers, no_more_are_learned_than_there_is_room_for, .fini = done)
     }
     open_with("a", false);
     learn("a", urls, SERVERS_LEARNED_MAX + 5, false);
-    cr_assert_eq(servers_count(&servers), 1 + SERVERS_LEARNED_MAX);
+    cr_assert_eq(servers.n, 1 + SERVERS_LEARNED_MAX);
 }
