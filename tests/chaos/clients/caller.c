@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/lib/login.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 
 #define PING_MS   2000
@@ -44,7 +45,9 @@ bool caller_is_up(const struct caller *caller)
 
 bool caller_note(struct caller *caller, const char *text)
 {
-    bool is_void = caller->user != NULL && login_is_void(text);
+    enum refusal refusal = refusal_of(text);
+    bool is_void = caller->user != NULL && (refusal == REFUSAL_INVALID_AUTH_TOKEN ||
+                                            refusal == REFUSAL_AUTH_OLD_REVISION);
 
     caller->is_void |= is_void;
     return is_void;
