@@ -145,7 +145,7 @@ void context_variable_name(char name[CONTEXT_VARIABLE_MAX], const char *prefix,
 
     CHECK(len < CONTEXT_VARIABLE_MAX);
     for (char *c = name; *c != '\0'; c++) {
-        *c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
+        *c = (char)(*c == '-' ? '_' : toupper((unsigned char)*c));
     }
 }
 

@@ -302,8 +302,21 @@ static int64_t now_ns(void)
     return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
-/* What a member without a leader says of itself; one that leads or follows need say no
- * more, nor one that does not tell strangers. */
+static bool cannot_serve(const Etcdserverpb__StatusResponse *status)
+{
+    bool found = status->leader == 0;
+
+    for (size_t i = 0; i < status->n_errors; i++) {
+        enum refusal refusal = refusal_of(status->errors[i]);
+
+        found = found || refusal == REFUSAL_DISK_FULL || refusal == REFUSAL_LAGGING ||
+                refusal == REFUSAL_CORRUPT;
+    }
+    return found;
+}
+
+/* Fails with the member's own reasons if it cannot serve. A rejected request decides
+ * nothing, because the user may lack the permission. */
 static int check_status(struct session *session, struct client *client,
                         struct affiliation *affiliation, struct err *err)
 {
@@ -317,7 +330,7 @@ static int check_status(struct session *session, struct client *client,
     } else if (rc == ERR_REFUSED) {
         ask_affiliation(session, client, affiliation);
     }
-    if (rc != 0 || status->leader != 0) {
+    if (rc != 0 || !cannot_serve(status)) {
         return rc == ERR_REFUSED ? 0 : rc;
     }
     err_set(err, ERR_REFUSED, "%s",
@@ -423,11 +436,12 @@ const struct command command_endpoint_health = {
     .name = "endpoint health",
     .args = "",
     .summary = "check the health of each endpoint",
-    .details = "An endpoint is healthy if it serves a linearizable read, no alarm is\n"
-               "active, and it belongs to the same cluster as most other endpoints.\n"
-               "Exits with code 1 if any endpoint is unhealthy.\n\n"
-               "Example:\n"
-               "  kvctl endpoint health --cluster\n",
+    .details =
+        "An endpoint is healthy if it serves a linearizable read, its disk is not\n"
+        "full, no alarm is active, and it belongs to the same cluster as most\n"
+        "other endpoints. Exits with code 1 if any endpoint is unhealthy.\n\n"
+        "Example:\n"
+        "  kvctl endpoint health --cluster\n",
     .specs = specs,
     .n_specs = 1,
     .options_size = sizeof(struct endpoint_options),

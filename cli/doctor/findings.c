@@ -32,6 +32,9 @@ static const struct {
                          "--quota-backend-bytes on each member."},
     [FINDING_DISK_FULL] = {"disk-full",
                            "Free space on the disk that holds the member's --data-dir."},
+    [FINDING_LAGGING] = {"member-lagging",
+                         "Check the member's disk and its server log. Clients can use "
+                         "the other members meanwhile."},
     [FINDING_MEMBER] =
         {"member-unreachable",
          "Check that the member is running, then check its server log and any firewall."},

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "cli/doctor/checkup.h"
 #include "cli/doctor/story.h"
+#include "cli/lib/refusal.h"
 
 #define CLOCK_MS       1000 /* more than a slow answer makes */
 #define SLOW_WRITE_MS  256  /* at most, of 99 in 100 writes: more than half of it */
@@ -110,12 +111,36 @@ static bool is_member_again(const struct judging *judging, const struct source *
     return false;
 }
 
+/* Returns whether the error says that the member cannot serve. It comes from the member's
+ * status or, with authentication, from the login that precedes every request. */
+static bool judge_unavailable(const struct judging *judging, const struct source *source,
+                              enum refusal refusal)
+{
+    if (refusal == REFUSAL_DISK_FULL) {
+        findings_add(
+            judging->out, FINDING_DISK_FULL,
+            mem_printf("the disk of %s is full: it accepts no writes", source->name));
+    } else if (refusal == REFUSAL_LAGGING) {
+        findings_add(
+            judging->out, FINDING_LAGGING,
+            mem_printf("%s cannot serve: it has stopped applying changes", source->name));
+    } else if (refusal == REFUSAL_NO_LEADER) {
+        findings_add(
+            judging->out, FINDING_NO_LEADER,
+            mem_printf("%s has no leader: writes are unavailable", source->name));
+    } else {
+        return false;
+    }
+    return true;
+}
+
 static void judge_answer(const struct judging *judging, const struct source *source)
 {
     char text[2 * KNOCK_TEXT_MAX];
     const char *port = port_text(source, text);
 
-    if (source->rc == 0 || is_member_again(judging, source)) {
+    if (source->rc == 0 || is_member_again(judging, source) ||
+        judge_unavailable(judging, source, refusal_in(source->err.text))) {
         return;
     }
     if (source->rc == ERR_REFUSED) {
@@ -183,9 +208,7 @@ static void judge_status(const struct judging *judging, const struct source *sou
         return;
     }
     if (status->leader == 0) {
-        findings_add(
-            judging->out, FINDING_NO_LEADER,
-            mem_printf("%s has no leader: writes are unavailable", source->name));
+        judge_unavailable(judging, source, REFUSAL_NO_LEADER);
     }
     for (size_t i = 0; i < status->n_errors; i++) {
         const char *error = status->errors[i];
@@ -195,11 +218,14 @@ static void judge_status(const struct judging *judging, const struct source *sou
             id != NULL ? sources_name(judging->sources, strtoull(id + 9, NULL, 10), text)
                        : source->name;
 
-        if (strstr(error, "NOSPACE") != NULL) {
+        if (judge_unavailable(judging, source, refusal_of(error))) {
+            continue;
+        }
+        if (id != NULL && strstr(id, "alarm:NOSPACE") != NULL) {
             findings_add(
                 judging->out, FINDING_NOSPACE,
                 mem_printf("%s has raised the NOSPACE alarm: puts are refused", name));
-        } else if (strstr(error, "CORRUPT") != NULL) {
+        } else if (id != NULL && strstr(id, "alarm:CORRUPT") != NULL) {
             findings_add(
                 judging->out, FINDING_CORRUPT,
                 mem_printf("%s has raised the CORRUPT alarm: its data differs from that "
