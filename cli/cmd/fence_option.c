@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "cli/cmd/fence_origin.h"
 #include "cli/lib/refusal.h"
 #include "cli/need_kvd.h"
 #include "cli/option.h"
@@ -45,6 +46,9 @@ int fence_check_server(struct session *session, const Kvd__V1__Fence *fence,
     }
     request.name = fence->name;
     rc = session_call(session, &client_lock_inspect, &request.base, &res, err);
+    if (rc == 0) {
+        return fence_check_origin(fence, res, err);
+    }
     return rc == ERR_REFUSED ? need_kvd(session, "--fence", err) : rc;
 }
 
@@ -52,5 +56,5 @@ enum exit_code fence_exit_code(int rc, const struct err *err)
 {
     bool fenced = rc == ERR_REFUSED && refusal_in(err->text) == REFUSAL_FENCED;
 
-    return fenced ? EXIT_FENCED : exit_code_of(rc);
+    return fenced || rc == ERR_STALE ? EXIT_FENCED : exit_code_of(rc);
 }

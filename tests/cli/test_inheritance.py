@@ -24,6 +24,7 @@ SEED = int(os.environ.get("SEED", str(int(time.time()))))
 ROUNDS = int(os.environ.get("ROUNDS", "30"))
 NAME = "kvctl get /name -w raw"
 PASSWORD = "s3cret"
+FENCED = 7
 
 Result = subprocess.CompletedProcess[str]
 
@@ -180,6 +181,18 @@ class Inheritance(unittest.TestCase):
         done = self.shell(under(parent + " reload --prefix /conf --into plain", "env; " + NAME))
         self.assertNotRegex(done.stdout, "(?m)^KVCTL.*(USER|PASSWORD)")
         self.assertIn("user name is empty", done.stderr)
+
+    def test_a_fence_is_only_valid_in_its_own_cluster(self) -> None:
+        with cluster.Cluster("inheritance-a", size=1) as one, \
+                cluster.Cluster("inheritance-b", size=1) as other:
+            first, second = (each.start_and_wait().members[0].endpoint for each in (one, other))
+            put = 'kvctl put k v --fence "$KVD_FENCE"'
+            inner = under("kvctl --endpoints %s lock a" % second,
+                          f'test "$OUTER" = "$KVD_FENCE" && {put} && {put} --endpoints {first}')
+            done = self.shell(under("kvctl --endpoints %s lock a" % first,
+                                    "OUTER=$KVD_FENCE " + inner))
+            self.assertEqual((done.returncode, done.stdout), (FENCED, "OK\n"), done.stderr)
+            self.assertEqual(self.must("kvctl get k --endpoints " + first).stdout, "")
 
     def test_a_relative_socket_survives_a_change_of_directory(self) -> None:
         with cluster.Cluster("inheritance-socket", size=1) as local:
