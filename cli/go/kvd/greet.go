@@ -26,10 +26,16 @@ const (
 // The request ID is fetched first: only the cluster that issued it applies it.
 func (a *attempt) greet(since time.Time) (string, error) {
 	c, m := a.client, a.member
-	c.mu.Lock()
-	greeted, requestID := m.greeted, m.requestID
-	c.mu.Unlock()
-	if greeted.After(since) {
+	if requestID, ok := c.greetedAfter(m, since); ok {
+		return requestID, nil
+	}
+	select {
+	case m.greeting <- struct{}{}:
+		defer func() { <-m.greeting }()
+	case <-a.ctx.Done():
+		return "", a.ctx.Err()
+	}
+	if requestID, ok := c.greetedAfter(m, since); ok {
 		return requestID, nil
 	}
 
@@ -57,6 +63,12 @@ func (a *attempt) greet(since time.Time) (string, error) {
 	c.learn(m, &reached, &listed)
 	m.greeted, m.requestID = began, id.Value
 	return id.Value, nil
+}
+
+func (c *Client) greetedAfter(m *member, since time.Time) (requestID string, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return m.requestID, m.greeted.After(since)
 }
 
 // learn requires c.mu.

@@ -21,6 +21,7 @@ type member struct {
 	requestID string    // from that time; empty if the member does not support request IDs
 	links     []*link   // that are not retired
 	logins    logins
+	greeting  chan struct{} // concurrent calls share one greeting
 }
 
 // members goes in rounds of all configured endpoints and then one discovered member, because
@@ -48,7 +49,8 @@ func (ms *members) next(configured []string) *member {
 		ms.last = configured[(at+1)%len(configured)]
 	}
 	if ms.all[ms.last] == nil {
-		ms.all[ms.last] = &member{endpoint: ms.last, logins: logins{slot: make(chan struct{}, 1)}}
+		ms.all[ms.last] = &member{endpoint: ms.last, greeting: make(chan struct{}, 1),
+			logins: logins{slot: make(chan struct{}, 1)}}
 	}
 	return ms.all[ms.last]
 }

@@ -60,12 +60,22 @@ class Attempt:
     def timeout(self) -> Optional[float]:
         return None if self.limit == math.inf else max(self.limit - now(), 0)
 
+    @contextlib.contextmanager
+    def holding(self, mutex: threading.Lock) -> Iterator[None]:
+        """For a mutex that another attempt may hold during its calls to the same member."""
+        if not mutex.acquire(timeout=min(max(self.limit - now(), 0), threading.TIMEOUT_MAX)):
+            raise Failure(Code.DEADLINE_EXCEEDED, "the member is not responding", Kind.ELSEWHERE)
+        try:
+            yield
+        finally:
+            mutex.release()
+
     def call(self, method: str, request: bytes, more: Sequence[tuple[str, str]] = ()) -> Message:
         """Never returns the response of an unrelated cluster."""
         response = self.unchecked_call(method, request, more)
         if self.cluster.id() and response.cluster_id() not in (0, self.cluster.id()):
             try:
-                self.cluster.greet(self)
+                self.cluster.greet(self, now())
                 if response.cluster_id() != self.cluster.id():
                     raise Failure(Code.UNAVAILABLE, _UNRELATED)
             except Failure as failure:  # the call itself was served
@@ -121,9 +131,8 @@ class Cluster:
             try:
                 with self._attempt(lane, deadline, min(patience, patience_max)) as attempt:
                     # Under overload a member still serves renewals, but not a greeting.
-                    if lane is not Lane.UPKEEP and \
-                            now() - attempt.member.greeted > _GREETING_SECONDS:
-                        self.greet(attempt)
+                    if lane is not Lane.UPKEEP:
+                        self.greet(attempt, attempt.began - _GREETING_SECONDS)
                     return operation(attempt)
             except _Failed as failed:
                 attempt, failure = failed.attempt, failed.failure
@@ -154,8 +163,16 @@ class Cluster:
             return True
         raise Rejected(failure.message, failure.code) from None
 
-    def greet(self, attempt: Attempt) -> None:
+    def greet(self, attempt: Attempt, since: float) -> None:
+        """Greets the member, unless a greeting that began at that time or later has succeeded."""
+        if attempt.member.greeted < since:
+            with attempt.holding(attempt.member.greeting):
+                if attempt.member.greeted < since:
+                    self._greet(attempt)
+
+    def _greet(self, attempt: Attempt) -> None:
         """The request ID is fetched first: only the cluster that issued it applies it."""
+        began = now()
         request_id = attempt.optional_call("/kvd.v1.History/NewRequestID").text(1)
         listed = attempt.optional_call(_MEMBER_LIST, _LINEARIZABLE)
         origin = attempt.optional_call("/kvd.v1.History/ListTimelines").message(2).integer(1)
@@ -163,7 +180,7 @@ class Cluster:
             if not self._members.recognize(attempt.member, listed.cluster_id(), origin):
                 raise Failure(Code.UNAVAILABLE, _UNRELATED, Kind.ELSEWHERE)
             self._members.learn(attempt.member, listed)
-            attempt.member.request_id, attempt.member.greeted = request_id, attempt.began
+            attempt.member.request_id, attempt.member.greeted = request_id, began
             members = self._members.all()
         self.links.keep_only(members)
 
@@ -250,15 +267,10 @@ class Cluster:
     def _log_in(self, attempt: Attempt) -> None:
         token = self._token
         if token is None:
-            timeout = attempt.timeout()
-            if not attempt.member.login.acquire(timeout=-1 if timeout is None else timeout):
-                raise Failure(Code.DEADLINE_EXCEEDED, "the login timed out", Kind.ELSEWHERE)
-            try:
+            with attempt.holding(attempt.member.login):
                 token = self._token
                 if token is None:
                     token = self._token = self._authenticate(attempt)
-            finally:
-                attempt.member.login.release()
         attempt.token = token
 
     def _authenticate(self, attempt: Attempt) -> str:

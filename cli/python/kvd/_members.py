@@ -19,7 +19,8 @@ class Member:
         self.id = 0  # of the member that last answered here; 0: not recognized yet
         self.greeted = -math.inf  # when it last showed that it belongs to the cluster
         self.request_id = ""  # from that time; empty: not supported
-        self.login = threading.Lock()  # concurrent calls share one login
+        self.login = threading.Lock()  # concurrent calls share one login, and one greeting
+        self.greeting = threading.Lock()
 
 
 def parse(endpoint: str, has_tls_files: bool) -> Member:

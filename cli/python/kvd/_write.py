@@ -20,8 +20,8 @@ class _Write:
         self.in_doubt = False  # an attempt may have been applied
 
     def send(self, attempt: Attempt) -> Message:
-        if self.in_doubt and attempt.member.greeted < attempt.began:
-            attempt.cluster.greet(attempt)  # the member must confirm its support again
+        if self.in_doubt:  # the member must confirm its support again
+            attempt.cluster.greet(attempt, attempt.began)
         base = attempt.member.request_id
         if not self.in_doubt:
             self.request_id = base and f"{base}.{uuid.uuid4().hex}"
