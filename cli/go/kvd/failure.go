@@ -46,6 +46,7 @@ var kinds = map[string]kind{
 	"etcdserver: rpc not supported for learner":                kindElsewhere,
 	"etcdserver: corrupt cluster":                              kindElsewhere,
 	"kvd: this member is fetching the state":                   kindElsewhere,
+	"kvd: this member has stopped applying":                    kindElsewhere,
 	"kvd: the disk is full":                                    kindElsewhere,
 	"kvd: this member cannot load the keys":                    kindElsewhere,
 	"kvd: the token is signed with a key":                      kindElsewhere,

@@ -25,6 +25,8 @@ T = TypeVar("T")
 PATIENCE = 2.0  # seconds for the first attempt; doubles after each attempt that times out
 _GREETING_SECONDS = 5.0  # for which a greeting, and its request ID, are used
 _PROBE_SECONDS = 2.0
+_BACKLOG_SECONDS = 1.0
+_NOTIFY_SECONDS = 0.005
 _PAUSE_FIRST, _PAUSE_MAX = 0.01, 0.5
 _TRIES_PER_MEMBER = 3  # after refusals that the same member may overcome
 
@@ -128,36 +130,46 @@ class Cluster:
         pause, reason, patience, failures = _PAUSE_FIRST, "no attempt was made", PATIENCE, 0
         stop = stop or self.closed
         while now() < deadline and not stop.is_set() and not self.closed.is_set():
-            try:
-                with self._attempt(lane, deadline, min(patience, patience_max)) as attempt:
+            with self._attempt(lane, deadline, min(patience, patience_max)) as attempt:
+                try:
+                    self._log_in(attempt)
                     # Under overload a member still serves renewals, but not a greeting.
                     if lane is not Lane.UPKEEP:
                         self.greet(attempt, attempt.began - _GREETING_SECONDS)
                     return operation(attempt)
-            except _Failed as failed:
-                attempt, failure = failed.attempt, failed.failure
-                reason = f"{attempt.member.address}: {failure}"
-                failures += 1
-                if self._moves_on(attempt.member, failure, failures) and not stop.is_set():
-                    self.leave(attempt.turn)
-                if failure.code == Code.DEADLINE_EXCEEDED:
-                    patience *= 2
-                elif lane is Lane.WAITS:  # a long wait must not accumulate patience
-                    patience = PATIENCE
-            except ValueError:  # what gRPC raises for a closed channel
-                if not self.closed.is_set():
-                    raise
+                except Failure as failure:
+                    reason, failures = f"{attempt.member.address}: {failure}", failures + 1
+                    if self._moves_on(attempt, failure, failures) and not stop.is_set():
+                        self.leave(attempt.turn)
+                    if failure.code == Code.DEADLINE_EXCEEDED:
+                        patience *= 2
+                    elif lane is Lane.WAITS:  # a long wait must not accumulate patience
+                        patience = PATIENCE
             stop.wait(max(min(random.uniform(pause / 2, pause), deadline - now()), 0))
             pause = min(pause * 2, _PAUSE_MAX)
         raise Unavailable("the client is closed" if self.closed.is_set() else
                           f"no member served the request in time; last error: {reason}")
 
-    def _moves_on(self, member: Member, failure: Failure, failures: int) -> bool:
-        """Whether the next attempt goes to another member. Raises a final rejection."""
+    def _moves_on(self, attempt: Attempt, failure: Failure, failures: int) -> bool:
+        """Whether to leave the member. Discards the token or the connection that has failed, and
+        raises a final rejection."""
+        member, had_enough = attempt.member, failures % _TRIES_PER_MEMBER == 0
+        timed_out = failure.code == Code.DEADLINE_EXCEEDED
+        if failure.ends_token and self._login and self._token == attempt.token:
+            self._token = None
+        # A member that has just renewed a lease works, so the delay is in this process. A
+        # failover would wake all its waiters, and cause more timeouts.
+        if timed_out and now() - member.renewed < _BACKLOG_SECONDS and not had_enough:
+            return False
+        if failure.of_connection and not (timed_out and attempt.limit == attempt.deadline) and \
+                self.links.retire(attempt.link) and attempt.link.lane is Lane.WAITS:
+            turn, current = self._current()
+            if current is member:
+                self.leave(turn)  # the other waits on the connection are no longer probed
         if failure.of_member():
             return True
         if failure.kind is Kind.AGAIN or failure.kind is Kind.LOGIN and self._login:
-            return failures % _TRIES_PER_MEMBER == 0
+            return had_enough
         # An unrelated cluster rejects the credentials before it can be recognized.
         if failure.kind in (Kind.CREDENTIALS, Kind.LOGIN) and self.id() and not member.id:
             return True
@@ -206,8 +218,15 @@ class Cluster:
             self._members.current.greeted = -math.inf
             self._members.advance()
             listeners = list(self._listeners)
+        if listeners:
+            threading.Thread(target=self._notify, args=(listeners,), name="kvd-failover",
+                             daemon=True).start()
+
+    def _notify(self, listeners: Sequence[Callable[[], object]]) -> None:
+        """One by one, because renewals compete with all woken threads for the interpreter."""
         for listener in listeners:
             listener()
+            self.closed.wait(_NOTIFY_SECONDS)
 
     def _current(self) -> tuple[int, Member]:
         with self._mutex:
@@ -222,45 +241,36 @@ class Cluster:
             if new and lane is Lane.WAITS:
                 threading.Thread(target=self._probe, args=(link,), name="kvd-probe",
                                  daemon=True).start()
-            self._log_in(attempt)
             yield attempt
-        except Failure as failure:
-            self._note(attempt, failure)
-            raise _Failed(attempt, failure) from None
+        except ValueError:  # what gRPC raises for a closed channel
+            if not self.closed.is_set():
+                raise
         finally:
             if not attempt.keeps_link:
                 self.links.release(link)
 
-    def _note(self, attempt: Attempt, failure: Failure) -> None:
-        """Discards the token or the connection that has failed."""
-        if failure.ends_token and self._login and self._token == attempt.token:
-            self._token = None
-        cut_short = failure.code == Code.DEADLINE_EXCEEDED and attempt.limit == attempt.deadline
-        if failure.of_connection and not cut_short and self.links.retire(attempt.link):
-            turn, member = self._current()
-            if attempt.link.lane is Lane.WAITS and member is attempt.member:
-                self.leave(turn)  # the other waits on it are no longer probed
-
     def _probe(self, link: Link) -> None:
         """A linearizable read fails where a wait would hang: on a member that is paused, isolated
         or not applying entries, and on a connection that is dead."""
-        with contextlib.suppress(ValueError):  # the client was closed
-            while not self.closed.wait(_PROBE_SECONDS):
-                self.links.retire(link, users_max=1)
-                if link.retired:
-                    break
-                turn, member = self._current()
-                if member is not link.member:
-                    continue
-                attempt = Attempt(self, turn, link, math.inf, PATIENCE)
+        failures = 0
+        while not self.closed.wait(_PROBE_SECONDS):
+            self.links.retire(link, users_max=1)
+            if link.retired:
+                break
+            turn, member = self._current()
+            if member is not link.member:
+                continue
+            attempt = Attempt(self, turn, link, math.inf, PATIENCE)
+            # A rejection is for the renewals to report; gRPC raises ValueError after a close.
+            with contextlib.suppress(Rejected, ValueError):
                 try:
                     self._log_in(attempt)
-                    listed = attempt.call(_MEMBER_LIST, _LINEARIZABLE)
+                    listed, failures = attempt.call(_MEMBER_LIST, _LINEARIZABLE), 0
                     with self._mutex:
                         self._members.learn(member, listed)
                 except Failure as failure:
-                    self._note(attempt, failure)
-                    if failure.of_member():
+                    failures += 1
+                    if self._moves_on(attempt, failure, failures):
                         self.leave(turn)
         self.links.release(link)
 
@@ -286,13 +296,6 @@ class Cluster:
             token = ""
         attempt.limit = min(attempt.deadline, now() + left)
         return token
-
-
-class _Failed(Exception):
-    def __init__(self, attempt: Attempt, failure: Failure) -> None:
-        super().__init__(failure)
-        self.attempt = attempt
-        self.failure = failure
 
 
 def login_request(user: Optional[str], password: Optional[str]) -> Optional[bytes]:

@@ -40,6 +40,7 @@ _KINDS = {
     "etcdserver: rpc not supported for learner": Kind.ELSEWHERE,
     "etcdserver: corrupt cluster": Kind.ELSEWHERE,
     "kvd: this member is fetching the state": Kind.ELSEWHERE,
+    "kvd: this member has stopped applying": Kind.ELSEWHERE,
     "kvd: the disk is full": Kind.ELSEWHERE,
     "kvd: this member cannot load the keys": Kind.ELSEWHERE,
     "kvd: the token is signed with a key": Kind.ELSEWHERE,

@@ -14,6 +14,7 @@ from typing import Optional, Sequence
 
 import grpc
 
+from ._errors import Unavailable
 from ._members import Member
 
 Path = str | os.PathLike[str]
@@ -74,7 +75,7 @@ class Links:
         """Returns a connection to release later, and whether it is new."""
         with self._mutex:
             if self._closed:
-                raise ValueError("the client is closed")
+                raise Unavailable("the client is closed")
             link = next((link for link in self._open
                          if link.member is member and link.lane is lane and not link.retired
                          and (lane is not Lane.WAITS or link.users < _WAITS_MAX)), None)

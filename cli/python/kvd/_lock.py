@@ -245,6 +245,7 @@ class Lock(Keys):
         def renew(attempt: Attempt) -> tuple[float, int]:
             # A stream with one request and one response is a unary call on the wire.
             response = attempt.call(_LEASE + "LeaseKeepAlive", encode((1, self.lease)))
+            attempt.member.renewed = now()
             return attempt.began, response.integer(3)
 
         reason = "its lease has expired or was revoked"

@@ -19,6 +19,7 @@ class Member:
         self.id = 0  # of the member that last answered here; 0: not recognized yet
         self.greeted = -math.inf  # when it last showed that it belongs to the cluster
         self.request_id = ""  # from that time; empty: not supported
+        self.renewed = -math.inf  # when it last renewed a lease
         self.login = threading.Lock()  # concurrent calls share one login, and one greeting
         self.greeting = threading.Lock()
 
