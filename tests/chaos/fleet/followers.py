@@ -13,7 +13,7 @@ from .checks import SETUP_SECONDS, require, until
 from .row import Host, Row, Step
 
 DIVERGED, COMPACTED = 4, 6  # exit codes
-POSITION_SECONDS = 10  # the position of an idle watch is at most this old
+POSITION_SECONDS = 5  # the position of an idle watch is at most this old
 
 
 class Watchers(Row):

@@ -15,7 +15,7 @@ from typing import Any, Optional
 from client import Client, Refused, etcdrpc
 from pace import PACE
 
-from .checks import ACT_SECONDS, TTL_SECONDS, Violation, require, until
+from .checks import ACT_SECONDS, SETUP_SECONDS, TTL_SECONDS, Violation, require, until
 from .row import Host, Row, Step
 from .site import Site
 
@@ -181,25 +181,24 @@ class Contest(Row):
         await self.site.await_quorum()
         seconds = ACT_SECONDS + (TTL_SECONDS if action == "crash" else 0)
         deadline = PACE.clock() + seconds
-
-        async def acted() -> bool:
-            return place.result is not None or action == "evict" and await self.asked_again(place)
-
-        await until(place.host.name, "reports its result after '%s'" % action, acted, seconds, 0.1)
+        # A waiter learns of its removal from its pending call. If the fault has interrupted that
+        # call, the repeated one is a new request.
+        interrupted = action == "evict" and any(end == math.inf for _, end in place.host.faults)
+        await until(place.host.name, "reports its result after '%s'" % action,
+                    lambda: self.has_left(place, may_return=interrupted), seconds, 0.1)
         for one in self.queue[:self.slots]:
             await until(one.host.name, "takes the free lock",
                         lambda: one.pid, seconds, deadline=deadline)
         await self.settle(seconds)
         self.acts += 1
 
-    async def asked_again(self, place: Place) -> bool:
-        """A waiter learns of its removal from its pending call. If the fault has interrupted that
-        call, the repeated one is a new request, which must join the end of the queue."""
-        if not any(end == math.inf for _, end in place.host.faults):
-            return False
-        last = (await self.keys())[-1]
-        if last.key != place.key.key or last == place.key or place.result is not None:
-            return False
+    async def has_left(self, place: Place, may_return: bool) -> bool:
+        """Whether the host has reported its result, or has joined the end of the queue again."""
+        keys = await self.keys() if may_return else []
+        newest = max(one.key.create_revision for one in self.queue)
+        if place.result is not None or not keys or keys[-1].create_revision <= newest:
+            return place.result is not None
+        last = keys[-1]
         place.host.note("queued again with token %d" % last.create_revision)
         place.key, place.expected, place.removed = last, None, False
         self.queue.sort(key=lambda one: one.key.create_revision)
@@ -210,9 +209,9 @@ class Contest(Row):
             place.expected = FINISHED
             os.kill(place.pid, signal.SIGUSR1)
         elif action in ("terminate", "withdraw", "crash"):
-            number = signal.SIGKILL if action == "crash" else signal.SIGTERM
-            place.expected = TERMINATED if action == "terminate" else -number
-            place.host.signal(number)
+            place.expected = {"terminate": TERMINATED, "withdraw": 128 + signal.SIGTERM,
+                              "crash": -signal.SIGKILL}[action]
+            place.host.signal(signal.SIGKILL if action == "crash" else signal.SIGTERM)
         else:
             place.expected, place.removed = LOST, True
             if action == "revoke":
@@ -236,7 +235,7 @@ class Contest(Row):
         await asyncio.gather(
             asyncio.sleep(RECONNECT_SECONDS),
             until(self.unknown.host.name, "notices that the restored cluster lacks its request",
-                  lambda: self.unknown.result is not None))
+                  lambda: self.has_left(self.unknown, may_return=True), pause=0.2))
         self.restoring = False
         await self.settle(TTL_SECONDS + ACT_SECONDS)
 
@@ -270,7 +269,7 @@ class Listeners(Row):
                 self.heard[host] = []
                 host.start()
         await until(self.name, "the election has a leader", lambda: self.election.leaders
-                    and self.election.leaders[-1].key)
+                    and self.election.leaders[-1].key, SETUP_SECONDS)
         await self.await_leader()
 
     async def await_leader(self) -> None:

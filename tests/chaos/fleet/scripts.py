@@ -23,11 +23,12 @@ class Registrations(Row):
         self.own_lease = own_lease
         self.registered: dict[Host, Any] = {}
         self.revoked: Optional[Host] = None
+        self.backed_up = 0  # the lease of the first host
 
     def on_exit(self, host: Host, code: int) -> None:
-        if host is not self.revoked:
+        if host is not self.revoked or self.own_lease:
             super().on_exit(host, code)
-        require(self.own_lease or code == NOT_FOUND, host.name,
+        require(code == NOT_FOUND, host.name,
                 "exited with code %d after its lease was revoked" % code)
 
     async def key(self, host: Host) -> Any:
@@ -71,15 +72,38 @@ class Registrations(Row):
         await self.site.await_quorum()
         await asyncio.gather(*map(self.await_renewal, self.hosts))
         if revokes:
-            host = self.revoked = self.choice.choice(self.hosts)
-            host.note("test: revoke")
-            await revoke(self.site, self.registered[host].lease)
-            await until(host.name, "notices that its lease is gone", lambda: host.process is None)
-            self.revoked = None
+            await self.revoke(self.choice.choice(self.hosts))
         self.acts += 1
 
+    async def revoke(self, host: Host) -> None:
+        host.note("test: revoke")
+        self.revoked = host
+        await revoke(self.site, self.registered[host].lease)
+        await self.await_reaction(host)
+
+    async def await_reaction(self, host: Host, restored_lease: int = 0) -> None:
+        """To a lease that is gone: the host registers again, or else reports it."""
+        async def reacted() -> bool:
+            if not self.own_lease:
+                return host.process is None
+            key = await self.key(host)
+            self.registered[host] = key
+            return key is not None and key.lease != restored_lease
+
+        await until(host.name, "notices that its lease is gone", reacted, pause=0.2)
+        self.revoked = None
+
+    async def change_after_backup(self) -> None:
+        """The first host gets a lease that the backup lacks."""
+        host = self.hosts[0]
+        self.backed_up = self.registered[host].lease
+        await self.revoke(host)
+        await self.prepare()
+        self.revoked = host
+
     async def recover(self) -> None:
-        await asyncio.gather(*map(self.await_renewal, self.hosts))
+        await asyncio.gather(self.await_reaction(self.hosts[0], self.backed_up),
+                             *map(self.await_renewal, self.hosts[1:]))
 
 
 class Scripts(Row):

@@ -44,7 +44,8 @@ class Machine(secure.SecureMember):
         self.place = world.Place(name, "10.99.0." + name[1:])
         self.place.make()
         super().__init__(name, folder, server)
-        self.wrapper = self.place.inside(self.wrapper)
+        # The scheduler shares a busy machine between sessions, so each member gets its own.
+        self.wrapper = self.place.inside(["setsid", *self.wrapper])
         self.files = self.pki
         self.calling = threading.Lock()
         self.disk = os.path.join(folder, name)
