@@ -223,7 +223,9 @@ int kv_open_copy(struct kv **out, const struct kv_options *options, struct err *
 
 bool kv_idle(const struct kv *kv)
 {
-    return (kv->storage == NULL || !kv->storage->busy) && !cold_is_busy(kv);
+    const struct storage *s = kv->storage;
+
+    return (s == NULL || (!s->busy && !s->is_removing)) && !cold_is_busy(kv);
 }
 
 /* The writer is closed last, which removes the WAL once all of it is checkpointed. */

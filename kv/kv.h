@@ -188,7 +188,8 @@ struct kv_stats {
     uint64_t index_bytes;      /* memory of the index */
     int64_t db_bytes;          /* file */
     int64_t db_bytes_held;     /* the room that it takes on the disk */
-    int64_t db_bytes_in_use;   /* file less its free pages */
+    int64_t db_bytes_in_use;   /* its rows, as the quota counts them */
+    int64_t db_bytes_wasted;   /* that a rewrite would reclaim, approximately */
     int64_t db_bytes_due;      /* that it needs more when it gets what is pending */
     int64_t refused_bytes;     /* room for which a batch waits; 0: none does */
     int64_t wal_bytes;         /* in use */
@@ -526,10 +527,6 @@ uint64_t kv_deadline_ms(const struct kv *kv);
 
 /* The turn was long already: the next kv_upkeep leaves compaction to the one after it. */
 void kv_give_way(struct kv *kv);
-
-/* Free pages are reused, and given back to the file system when they are many; here, when
- * they are few, too. In the background. */
-void kv_defragment(struct kv *kv);
 
 /* False while too much waits for the storage thread: no batch should begin. */
 bool kv_may_begin(const struct kv *kv);

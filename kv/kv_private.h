@@ -90,6 +90,8 @@ struct kv {
     struct auth auth;
     struct compact compact;
     struct rescan rescan;
+
+    struct row_space loaded_history; /* from load_state for storage_open */
 };
 
 /* The state can no longer follow the log: says what failed in one line and stops the

@@ -233,6 +233,7 @@ static int take_row(struct load *load, sqlite3_stmt *stmt, struct err *err)
     load->sum += row.hash;
     load->leased |= row.lease != 0;
     load->kv->value_max = u64_max(load->kv->value_max, row.value.len);
+    row_space_count(&load->kv->loaded_history, row_space_variable(&row), 1);
     setback_note(&load->kv->setback, row.author.at_ms);
     batch->rows[batch->n++] = (struct load_row){
         .version = {.seq = row.seq,

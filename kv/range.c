@@ -656,7 +656,9 @@ bool range_always_fit(struct kv *kv, uint64_t n, const struct reply *reply)
     struct kv_stats stats;
 
     kv_get_stats(kv, &stats);
-    return n * (uint64_t)stats.db_bytes_in_use <= reply_room(reply);
+    /* Large numbers can make a pair longer than the quota's charge for its row. */
+    return n * ((uint64_t)stats.db_bytes_in_use + 16 * stats.versions) <=
+           reply_room(reply);
 }
 
 Etcdserverpb__RangeResponse *range_run(struct kv *kv,

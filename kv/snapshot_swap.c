@@ -58,6 +58,7 @@ static void check_exchange(const struct kv *kv, const struct kv *fresh)
     CHECK(!kv->in_batch && !fresh->in_batch);
     CHECK(kv_idle(kv) && kv_idle(fresh));
     CHECK(!kv->storage->is_copied && !fresh->storage->is_copied);
+    CHECK(kv->storage->rewriter == NULL);
     CHECK(!fresh->dead && fresh->watches.n == 0);
     CHECK(fresh->meta.applied_index >= kv->meta.applied_index);
     CHECK(fresh->meta.applied_term >= kv->meta.applied_term);

@@ -24,7 +24,8 @@ struct kv_sums {
     int64_t compacted; /* what a compaction at this revision removes does not count */
     int64_t seq;       /* rows up to here were looked at; -1: none yet */
     uint64_t awaits;   /* pages that are being read: cold_end */
-    const char *state; /* whose rows these are: another one may take its place */
+    const struct storage
+        *state; /* whose rows these are: another one may take its place */
     uint64_t parts[KV_SUMS_PARTS];
 };
 
@@ -36,7 +37,7 @@ static struct kv_sums sums_of(struct kv *kv, int64_t from, int64_t to, int64_t c
         .to = to,
         .compacted = compacted,
         .seq = -1,
-        .state = kv->path,
+        .state = kv->storage,
     };
 }
 
@@ -112,7 +113,7 @@ bool kv_sums_step(struct kv_sums *sums)
     if (kv->dead || kv_sums_awaits_disk(sums)) {
         return false;
     }
-    if (kv->meta.compact_revision > sums->compacted || kv->path != sums->state) {
+    if (kv->meta.compact_revision > sums->compacted || kv->storage != sums->state) {
         int64_t compacted = kv->meta.compact_revision;
 
         compacted = compacted > sums->compacted ? compacted : sums->compacted;

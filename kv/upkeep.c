@@ -3,6 +3,7 @@
 
 #include "base/minmax.h"
 #include "kv/kv_private.h"
+#include "kv/rewrite.h"
 
 bool kv_upkeep(struct kv *kv)
 {
@@ -42,8 +43,9 @@ void kv_get_stats(struct kv *kv, struct kv_stats *out)
 {
     const struct storage *s = kv->storage;
     const struct db_writer_state *state = &s->state;
-    int64_t stored = state->pages * DB_PAGE_BYTES;
-    int64_t used = stored - state->free_pages * DB_PAGE_BYTES + (int64_t)s->tail.bytes;
+    const struct kv_footprint size = kv_footprint(kv);
+    int64_t stored = size.file_bytes;
+    int64_t used = size.row_bytes + (int64_t)s->tail.bytes;
     int64_t wal = state->wal_frames * DB_FRAME_BYTES;
     int64_t refused = s->lacks_space && s->tail.first != NULL
                           ? db_writer_space_needed(s->tail.first)
@@ -60,6 +62,7 @@ void kv_get_stats(struct kv *kv, struct kv_stats *out)
         .index_bytes = kv->index.bytes,
         .db_bytes = i64_max(stored, used),
         .db_bytes_in_use = used,
+        .db_bytes_wasted = stored - size.packed_bytes,
         .db_bytes_held = i64_max(stored - state->hole_bytes, used),
         .db_bytes_due = stored - state->file_bytes + i64_min(state->hole_bytes, wal),
         .refused_bytes = refused,

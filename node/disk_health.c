@@ -141,6 +141,7 @@ static void tell(struct node *node, uint64_t now_ms)
     Kvd__Peer__Fitness frame = KVD__PEER__FITNESS__INIT;
 
     frame.lacks = node->disk_health.lacks;
+    frame.defrag_phase = node->defrag.phase;
     node->disk_health.tell_ms = now_ms + TELL_MS;
     peers_send_all(node->peers, LINK_FITNESS, &frame.base);
 }

@@ -20,7 +20,10 @@ void frames_hear(struct node *node, uint64_t from, const struct link_frame *fram
                             point->vote_hash);
         state_check_receive(&node->state_check, from, point->applied_index, point->hash);
     } else if (frame->type == LINK_FITNESS) {
-        disk_health_heard(node, from, ((const Kvd__Peer__Fitness *)message)->lacks);
+        const Kvd__Peer__Fitness *fitness = message;
+
+        disk_health_heard(node, from, fitness->lacks);
+        defrag_heard(node, from, fitness->defrag_phase);
     } else if (frame->type == LINK_ALARMS) {
         alarms_heard(node, from, message);
     } else if (frame->type == LINK_SUMS) {

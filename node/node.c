@@ -400,6 +400,7 @@ static void open_machine(struct node *node)
     node->versions.cluster = kv_cluster_version(node->kv);
     state_check_init(&node->state_check, &node->members);
     disk_health_init(&node->disk_health);
+    defrag_init(&node->defrag);
     quota_init(&node->quota, node->config);
     if (kv_applied_index(node->kv) > 0) {
         state_check_record(&node->state_check, kv_applied_index(node->kv),
@@ -695,6 +696,7 @@ void node_get_health(struct node *node, struct health *out)
         .disk_full = node->disk_health.lacks & DISK_FULL,
         .disk_stalled = node->disk_health.lacks & DISK_STALLED,
         .learner = node_is_learner(node),
+        .rewrites = node->defrag.phase == DEFRAG_RUNNING,
         .disk_space = node->disk_health.space,
         .pending_calls = proposals_pending(node->proposals),
         .n_connections = conns_count(node->conns),

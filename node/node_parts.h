@@ -13,6 +13,7 @@
 #include "node/compactor.h"
 #include "node/datadir/commit_mark.h"
 #include "node/datadir/datadir.h"
+#include "node/defrag.h"
 #include "node/disk_health.h"
 #include "node/http/conn.h"
 #include "node/lock/lock_waiters.h"
@@ -93,6 +94,7 @@ struct node {
     struct publisher publisher;
     struct upgrade upgrade;
     struct compactor compactor;
+    struct defrag defrag;
     struct quota_notice quota_notice;
     struct reconfigure reconfigure;
     struct authn authn;

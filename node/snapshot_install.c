@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "kv/rewrite.h"
 #include "node/node_parts.h"
 
 /* ---- who may get this member's state ---- */
@@ -175,7 +176,7 @@ static bool copy_let_go(struct snapshot_source *copy)
 static bool may_replace(struct node *node)
 {
     return upkeep_idle(&node->upkeep) && kv_idle(node->kv) &&
-           copy_let_go(&node->snapshot_install.copy);
+           !kv_rewrite_in_progress(node->kv) && copy_let_go(&node->snapshot_install.copy);
 }
 
 /* Everything that remembers something of the old state. */

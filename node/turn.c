@@ -178,6 +178,7 @@ static void turn_log(struct node *node, uint64_t now_ms)
 /* The end of the state machine's batch, and what comes between two of them. */
 static bool turn_state(struct node *node, uint64_t now_ms)
 {
+    defrag_turn(node, now_ms);
     if (!proposals_commit(node->proposals)) {
         upkeep_within_entry(node, now_ms);
         return false;
@@ -284,6 +285,7 @@ uint64_t node_deadline_ms(const struct node *node)
             : UINT64_MAX,
         upgrade_deadline_ms(node),
         disk_health_deadline_ms(&node->disk_health),
+        defrag_deadline_ms(node),
         upkeep_deadline_ms(&node->upkeep),
         kv_deadline_ms(node->kv),
         snapshot_install_deadline_ms(&node->snapshot_install),

@@ -297,6 +297,15 @@ void lease_store_changes(struct kv *kv)
     leases_unchanged(leases);
 }
 
+int64_t lease_store_bytes(const struct kv *kv)
+{
+    const struct leases *leases = &kv->leases;
+    int64_t n_rows = leases->last_row + 1 - leases->first_row;
+
+    /* The header of a row is about as long as a record. */
+    return (n_rows + (int64_t)leases->n_records) * RECORD_BYTES;
+}
+
 /* ---- the rescan ---- */
 
 bool lease_rescan(struct kv *kv, int64_t *row)

@@ -20,4 +20,7 @@ void lease_store_changes(struct kv *kv);
  * one is damaged, and logged. */
 bool lease_rescan(struct kv *kv, int64_t *row);
 
+/* The size of the rows in the table and in the tail. */
+int64_t lease_store_bytes(const struct kv *kv);
+
 #endif

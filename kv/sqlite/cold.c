@@ -39,8 +39,9 @@ struct cold {
     size_t n_noted;
     struct run warmed[N_WARMED]; /* read lately; a ring */
     size_t n_warmed;
-    uint64_t waited_ns; /* in slow reads on the event loop */
-    uint64_t slow_ns;   /* when the last of them ended */
+    uint64_t waited_ns;  /* in slow reads on the event loop */
+    uint64_t slow_ns;    /* when the last of them ended */
+    struct db *exchange; /* see cold_exchange; NULL: none is pending */
     bool defers;
     bool may_defer; /* between begin and end */
     bool met;
@@ -96,6 +97,15 @@ static void submit(struct cold *cold)
     env_submit(cold->env, ENV_LANE_WORK, &cold->job);
 }
 
+static void exchange(struct cold *cold)
+{
+    const struct db old = cold->db;
+
+    cold->db = *cold->exchange;
+    *cold->exchange = old;
+    cold->exchange = NULL;
+}
+
 static void on_job(struct env_job *job)
 {
     struct cold *cold = container_of(job, struct cold, job);
@@ -106,6 +116,9 @@ static void on_job(struct env_job *job)
     cold->defers = cold->n_slow * SLOW_SHARE > cold->n_read;
     cold->waited_ns = 0;
     cold->finished++;
+    if (cold->exchange != NULL) {
+        exchange(cold);
+    }
     if (cold->n_noted > 0) {
         submit(cold);
     }
@@ -129,6 +142,19 @@ void cold_close(struct kv *kv)
         free(kv->cold);
         kv->cold = NULL;
     }
+}
+
+void cold_exchange(struct kv *kv, struct db *db)
+{
+    kv->cold->exchange = db;
+    if (!cold_is_busy(kv)) {
+        exchange(kv->cold);
+    }
+}
+
+bool cold_is_exchanging(const struct kv *kv)
+{
+    return kv->cold->exchange != NULL;
 }
 
 void cold_begin(struct kv *kv)

@@ -15,12 +15,17 @@
 
 struct kv;
 struct cold;
+struct db;
 
 int cold_open(struct kv *kv, struct err *err);
 void cold_close(struct kv *kv);
 
 /* Another state replaced that of old: whatever was awaited there has arrived. */
 void cold_replaced(struct kv *kv, const struct kv *old);
+
+/* Exchanges the prefetch connection with db, after the current job if there is one. */
+void cold_exchange(struct kv *kv, struct db *db);
+bool cold_is_exchanging(const struct kv *kv);
 
 void cold_begin(struct kv *kv);
 

@@ -50,6 +50,8 @@ static const char *const texts[DB_NSTMTS] = {
     [DB_HEADS] = "SELECT seq, rev, prev, created, number, lease, checksum, key, NULL,"
                  " at_ms, NULL, NULL FROM history WHERE seq > ?1 ORDER BY seq",
     [DB_SUM] = "SELECT checksum, length(value) FROM history WHERE seq = ?1",
+    [DB_MEASURE] = "SELECT checksum, length(value), length(key),"
+                   " length(CAST(user AS BLOB)) FROM history WHERE seq = ?1",
     [DB_REMOVE] = "DELETE FROM history WHERE seq = ?1",
     [DB_MEMBER_STORE] = "INSERT OR REPLACE INTO member (id, publish) VALUES (?1, ?2)",
     [DB_MEMBER_CLEAR] = "DELETE FROM member WHERE id NOT IN (?1, ?2, ?3)",
@@ -63,6 +65,8 @@ static const char *const texts[DB_NSTMTS] = {
     [DB_AUTH_REMOVE] = "DELETE FROM auth WHERE row = ?1",
     [DB_AUTH_LOAD] = "SELECT row, kind, checksum, record FROM auth WHERE row > ?1"
                      " ORDER BY row LIMIT ?2",
+    [DB_SETTINGS_BYTES] = "SELECT (SELECT total(length(publish) + 24) FROM member)"
+                          " + (SELECT total(length(record) + 24) FROM auth)",
     [DB_PAGES] = "PRAGMA page_count",
     [DB_PAGES_FREE] = "PRAGMA freelist_count",
     [DB_REQUEST_STORE] = "INSERT OR REPLACE INTO request (row, records) VALUES (?1, ?2)",
@@ -171,6 +175,8 @@ int db_keep(struct db *db, struct err *err)
     } else if (strcmp((const char *)sqlite3_column_text(stmt, 0), "wal") != 0) {
         rc = err_set(err, ERR_UNSUPPORTED,
                      "this file system does not support a SQLite WAL");
+    } else if (sqlite3_step(stmt) != SQLITE_DONE) { /* this commits the change */
+        rc = db_error(db, err, "PRAGMA journal_mode = WAL");
     }
     sqlite3_finalize(stmt);
     if (rc != 0) {

@@ -30,6 +30,7 @@ enum db_stmt {
     DB_BULK,      /* the same, for history_read_bulk */
     DB_HEADS,     /* the same, with NULL for their values */
     DB_SUM,       /* of a row, and the bytes of its value */
+    DB_MEASURE,   /* the same, and its variable bytes (row_space.h) */
     DB_REMOVE,
     DB_MEMBER_STORE,
     DB_MEMBER_CLEAR, /* all but two */
@@ -39,7 +40,8 @@ enum db_stmt {
     DB_LEASE_LOAD, /* rows after one */
     DB_AUTH_STORE,
     DB_AUTH_REMOVE,
-    DB_AUTH_LOAD, /* rows after one */
+    DB_AUTH_LOAD,      /* rows after one */
+    DB_SETTINGS_BYTES, /* of members, users and roles */
     DB_PAGES,
     DB_PAGES_FREE,
     DB_REQUEST_STORE, /* these three are for db_statement: their table may not exist */

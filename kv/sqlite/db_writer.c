@@ -1,5 +1,5 @@
 /* Runs a task: one transaction with a batch, compaction's removals and the meta row; a
- * sync if asked for; a checkpoint if the WAL is long; then the release of free pages.
+ * sync if asked for; a checkpoint if the WAL is long.
  *
  * A transaction that finds the disk full is rolled back and can be tried again. So can a
  * checkpoint that finds the disk full or a reader in its way. Other errors are fatal.
@@ -78,9 +78,11 @@ static int write_batch(struct db *db, const struct tail_batch *batch,
 {
     const struct meta before = point->meta;
     const struct request_marks marks = point->requests;
+    const struct row_space history = point->history;
     int rc = 0;
 
     *point = batch->point;
+    point->history = history;
     point->meta.row_count = before.row_count + (uint64_t)(point->meta.seq - before.seq);
     point->meta.removed_sum = before.removed_sum;
     point->meta.compact_seq = before.compact_seq;
@@ -91,6 +93,7 @@ static int write_batch(struct db *db, const struct tail_batch *batch,
         struct row row;
 
         tail_batch_get(batch, seq, &row);
+        row_space_count(&point->history, row_space_variable(&row), 1);
         rc = insert_row(db, &row, err);
     }
     for (size_t i = 0; i < batch->n_committed_statements && rc == 0; i++) {
@@ -103,10 +106,10 @@ static int write_batch(struct db *db, const struct tail_batch *batch,
     return rc;
 }
 
-static int remove_row(struct db *db, struct db_writer_removal *removal, struct meta *meta,
-                      struct err *err)
+static int remove_row(struct db *db, struct db_writer_removal *removal,
+                      struct tail_point *point, struct err *err)
 {
-    sqlite3_stmt *stmt = db->stmts[DB_SUM];
+    sqlite3_stmt *stmt = db->stmts[DB_MEASURE];
     int step;
     int rc = 0;
 
@@ -116,6 +119,10 @@ static int remove_row(struct db *db, struct db_writer_removal *removal, struct m
     if (step == SQLITE_ROW) {
         removal->hash = (uint64_t)sqlite3_column_int64(stmt, 0);
         removal->bytes = sqlite3_column_int64(stmt, 1);
+        row_space_count(&point->history,
+                        (size_t)(removal->bytes + sqlite3_column_int64(stmt, 2) +
+                                 sqlite3_column_int64(stmt, 3)),
+                        -1);
     } else if (step != SQLITE_DONE) {
         rc = db_error(db, err, "look at a superseded row");
     }
@@ -123,14 +130,15 @@ static int remove_row(struct db *db, struct db_writer_removal *removal, struct m
     if (step != SQLITE_ROW) {
         return rc;
     }
-    meta->removed_sum += removal->hash;
-    meta->row_count--;
+    point->meta.removed_sum += removal->hash;
+    point->meta.row_count--;
     sqlite3_bind_int64(db->stmts[DB_REMOVE], 1, removal->seq);
     return run(db, DB_REMOVE, "remove a superseded row", err);
 }
 
 /* Removed values are overwritten: they may be secrets. */
-static int remove_rows(struct db *db, struct db_writer_task *task, struct meta *meta)
+static int remove_rows(struct db *db, struct db_writer_task *task,
+                       struct tail_point *point)
 {
     int64_t bytes = 0;
     int rc = db_overwrite(db, true, &task->err);
@@ -139,12 +147,12 @@ static int remove_rows(struct db *db, struct db_writer_task *task, struct meta *
     while (rc == 0 && task->n_removed < task->n_removals && bytes < task->removal_bytes) {
         struct db_writer_removal *removal = &task->removals[task->n_removed++];
 
-        rc = remove_row(db, removal, meta, &task->err);
+        rc = remove_row(db, removal, point, &task->err);
         bytes += i64_max(removal->bytes, 0);
     }
     if (task->n_removed == task->n_removals && task->compact_seq >= 0) {
         FAILPOINT(COMPACT_SETTLE);
-        meta->compact_seq = task->compact_seq;
+        point->meta.compact_seq = task->compact_seq;
     }
     (void)db_overwrite(db, false, NULL); /* failing only costs time */
     return rc;
@@ -204,7 +212,7 @@ static int transact(struct db_writer *writer, struct db_writer_task *task)
         (rc = run(db, DB_BEGIN, "begin a transaction", &task->err)) != 0 ||
         (task->batch != NULL &&
          (rc = write_batch(db, task->batch, &point, &task->err)) != 0) ||
-        (removes && (rc = remove_rows(db, task, &point.meta)) != 0) ||
+        (removes && (rc = remove_rows(db, task, &point)) != 0) ||
         (rc = commit(writer, task, &point.meta)) != 0) {
         if (!sqlite3_get_autocommit(db->conn) &&
             db_exec(db, "ROLLBACK", "roll back", NULL) != 0) {
@@ -236,18 +244,6 @@ static int sync_wal(struct db_writer *writer, struct err *err)
     return error == 0 ? 0 : err_set(err, ERR_IO, "sync its -wal: %s", strerror(error));
 }
 
-static int release_pages(struct db_writer *writer, struct db_writer_task *task)
-{
-    int rc = 0;
-
-    if (holes_due(&writer->holes, db_number(&writer->db, DB_PAGES),
-                  db_number(&writer->db, DB_PAGES_FREE), task->defragments)) {
-        rc = holes_make(&writer->holes);
-    }
-    return rc == 0 ? 0
-                   : err_set(&task->err, ERR_IO, "release free pages: %s", strerror(-rc));
-}
-
 static int checkpoint(struct db_writer *writer, struct db_writer_task *task,
                       bool truncates)
 {
@@ -270,7 +266,7 @@ static int checkpoint(struct db_writer *writer, struct db_writer_task *task,
     state->checkpointed = state->stored;
     state->wal_frames = 0;
     state->n_checkpoints++;
-    return release_pages(writer, task);
+    return 0;
 }
 
 static void measure(struct db_writer *writer)
@@ -284,6 +280,18 @@ static void measure(struct db_writer *writer)
     state->hole_bytes = i64_max(state->file_bytes - ops->blocks(writer->file), 0);
 }
 
+static bool changes_settings(const struct tail_batch *batch)
+{
+    for (size_t i = 0; batch != NULL && i < batch->n_committed_statements; i++) {
+        enum db_stmt which = batch->statements[i].which;
+
+        if (which != DB_LEASE_APPEND && which != DB_LEASE_REMOVE) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- public ---- */
 
 /* Having a hook also turns SQLite's automatic checkpoints off. */
@@ -293,6 +301,14 @@ static int on_commit(void *writer, sqlite3 *conn, const char *name, int frames)
     return SQLITE_OK;
 }
 
+static void attach(struct db_writer *writer)
+{
+    sqlite3_wal_hook(writer->db.conn, on_commit, writer);
+    sqlite3_busy_timeout(writer->db.conn, READERS_MS);
+    writer->state.settings_bytes = db_number(&writer->db, DB_SETTINGS_BYTES);
+    measure(writer);
+}
+
 void db_writer_open(struct db_writer *writer, struct env *env, const char *path,
                     struct db *db, struct disk_file *file,
                     const struct tail_point *stored)
@@ -300,10 +316,22 @@ void db_writer_open(struct db_writer *writer, struct env *env, const char *path,
     *writer = (struct db_writer){
         .env = env, .path = path, .db = *db, .file = file, .state.stored = *stored};
     *db = (struct db){0};
-    holes_init(&writer->holes, env->disk, file);
-    sqlite3_wal_hook(writer->db.conn, on_commit, writer);
-    sqlite3_busy_timeout(writer->db.conn, READERS_MS);
-    measure(writer);
+    attach(writer);
+}
+
+void db_writer_switch(struct db_writer *writer, const char *path, struct db *db,
+                      struct disk_file *file)
+{
+    const struct db old = writer->db;
+
+    writer->db = *db;
+    *db = old;
+    writer->path = path;
+    writer->file = file;
+    writer->state.checkpointed = writer->state.stored;
+    writer->state.file_is_whole = true;
+    writer->state.wal_frames = 0;
+    attach(writer);
 }
 
 void db_writer_run(struct db_writer *writer, struct db_writer_task *task)
@@ -315,6 +343,9 @@ void db_writer_run(struct db_writer *writer, struct db_writer_task *task)
         rc = sync_wal(writer, &task->err);
     }
     task->committed = rc == 0;
+    if (task->committed && changes_settings(task->batch)) {
+        writer->state.settings_bytes = db_number(&writer->db, DB_SETTINGS_BYTES);
+    }
     /* After a full disk, truncating the WAL frees what the failed attempt wrote. */
     if (task->checkpoint_frames >= 0 &&
         (rc == ERR_FULL || (rc == 0 && frames >= task->checkpoint_frames))) {

@@ -8,7 +8,6 @@
 #include <stdint.h>
 
 #include "base/env.h"
-#include "kv/sqlite/holes.h"
 #include "kv/sqlite/tail.h"
 
 /* A superseded row that compaction removes. */
@@ -27,7 +26,8 @@ struct db_writer_state {
     int64_t pages;
     int64_t free_pages;
     int64_t file_bytes;
-    int64_t hole_bytes;
+    int64_t hole_bytes;     /* in a file that kvd 0.3.0 made sparse */
+    int64_t settings_bytes; /* rows of members, users and roles */
     uint64_t n_checkpoints;
 };
 
@@ -40,7 +40,6 @@ struct db_writer_task {
     int64_t compact_seq;       /* stored if all removals are done; -1: unchanged */
     bool syncs;                /* make all transactions survive a power cut */
     int64_t checkpoint_frames; /* checkpoint if the WAL has this many; -1: never */
-    bool defragments;          /* then release all free pages, even if they are few */
     unsigned plants;
 
     /* Results. */
@@ -55,8 +54,7 @@ struct db_writer {
     struct env *env;
     const char *path;
     struct db db;
-    struct disk_file *file; /* the database file, for its size and its holes */
-    struct holes holes;
+    struct disk_file *file; /* the database file, for its size */
     struct db_writer_state state;
 };
 
@@ -66,6 +64,11 @@ void db_writer_open(struct db_writer *writer, struct env *env, const char *path,
                     const struct tail_point *stored);
 
 void db_writer_run(struct db_writer *writer, struct db_writer_task *task);
+
+/* Continues in a synced database with the same rows and an empty WAL. Exchanges the
+ * connection; path and file are borrowed. */
+void db_writer_switch(struct db_writer *writer, const char *path, struct db *db,
+                      struct disk_file *file);
 
 /* Disk space that a batch may need, in the WAL and then in the database file. */
 int64_t db_writer_space_needed(const struct tail_batch *batch);

@@ -46,18 +46,26 @@ static const char tables[] =
         AUTH_TABLE
     "INSERT INTO meta VALUES (1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0);";
 
+int schema_mark(struct db *db, uint32_t version, struct err *err)
+{
+    char marks[96];
+
+    snprintf(marks, sizeof(marks),
+             "PRAGMA application_id = %d; PRAGMA user_version = %" PRIu32, APPLICATION_ID,
+             version);
+    return db_exec(db, marks, "mark the format of the file", err);
+}
+
 static int create(struct db *db, struct err *err)
 {
     static const char what[] = "create the tables";
     struct meta first = META_INIT;
-    char marks[96];
     int rc;
 
-    snprintf(marks, sizeof(marks), "PRAGMA application_id = %d; PRAGMA user_version = %d",
-             APPLICATION_ID, SCHEMA_FIRST);
     if ((rc = db_exec(db, "BEGIN IMMEDIATE", what, err)) != 0 ||
         (rc = db_exec(db, tables, what, err)) != 0 ||
-        (rc = db_exec(db, marks, what, err)) != 0 || (rc = db_prepare(db, err)) != 0) {
+        (rc = schema_mark(db, SCHEMA_FIRST, err)) != 0 ||
+        (rc = db_prepare(db, err)) != 0) {
         return rc;
     }
     if (!meta_store(db, &first)) {

@@ -24,4 +24,7 @@ int schema_identify(struct db *db, uint32_t *version, struct err *err);
 /* Inside the caller's transaction: the file is of that version from now on. */
 int schema_raise(struct db *db, uint32_t version, struct err *err);
 
+/* Inside the caller's transaction: marks a new file as ours and of this version. */
+int schema_mark(struct db *db, uint32_t version, struct err *err);
+
 #endif

@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "kv/kv_private.h"
+#include "kv/sqlite/rewriter.h"
 
 #define URGENT_MS 100  /* between transactions that change keys, users or members */
 #define LAZY_MS   2000 /* between those that only move leases and cluster time on */
@@ -27,8 +28,10 @@
 
 static struct tail_point point_of(const struct kv *kv)
 {
-    return (struct tail_point){kv->meta, kv->index.n_live, kv->leases.last_row,
-                               requests_marks(kv)};
+    return (struct tail_point){.meta = kv->meta,
+                               .keys = kv->index.n_live,
+                               .lease_row = kv->leases.last_row,
+                               .requests = requests_marks(kv)};
 }
 
 /* ---- what is due ---- */
@@ -49,7 +52,7 @@ static uint64_t batch_due_ms(const struct kv *kv)
     if (batch == NULL || (!batch->sealed && kv->in_batch)) {
         return UINT64_MAX;
     }
-    if (batch->sealed || s->on_durable != NULL || s->copy_wanted || s->defragments ||
+    if (batch->sealed || s->on_durable != NULL || s->copy_wanted ||
         batch->point.meta.compact_revision != s->state.stored.meta.compact_revision) {
         return s->retry_ms;
     }
@@ -64,7 +67,7 @@ static bool may_checkpoint(const struct kv *kv)
 static uint64_t checkpoint_due_ms(const struct kv *kv)
 {
     const struct storage *s = kv->storage;
-    bool wanted = s->state.wal_frames >= checkpoint_frames(kv) || s->defragments ||
+    bool wanted = s->state.wal_frames >= checkpoint_frames(kv) ||
                   (s->copy_wanted && s->state.stored.meta.applied_index >= s->copy_index);
 
     return wanted && may_checkpoint(kv) ? s->checkpoint_ms : UINT64_MAX;
@@ -74,7 +77,8 @@ uint64_t kv_deadline_ms(const struct kv *kv)
 {
     return kv->dead || kv->storage->busy
                ? UINT64_MAX
-               : u64_min(batch_due_ms(kv), checkpoint_due_ms(kv));
+               : u64_min(u64_min(batch_due_ms(kv), checkpoint_due_ms(kv)),
+                         rewriter_deadline_ms(kv));
 }
 
 bool kv_may_begin(const struct kv *kv)
@@ -97,6 +101,7 @@ static void run_task(struct env_job *job)
     struct storage *s = container_of(job, struct storage, job);
 
     db_writer_run(&s->writer, &s->task);
+    rewriter_run_step(s);
 }
 
 /* The event loop catches up with the writer. */
@@ -121,7 +126,6 @@ static void note_checkpoint(struct kv *kv, bool was_made, uint64_t now_ms)
         s->checkpoint_ms = now_ms + RETRY_MS;
     }
     if (was_made) {
-        s->defragments &= !s->task.defragments;
         s->copy_wanted &= s->state.checkpointed.meta.applied_index < s->copy_index;
     }
 }
@@ -137,6 +141,7 @@ static void on_task(struct env_job *job)
 
     s->busy = false;
     take_results(kv);
+    rewriter_take_step(kv);
     compact_take_removals(kv, task);
     note_checkpoint(kv, checkpointed, now_ms);
     if (task->err.code == ERR_CORRUPT) {
@@ -165,6 +170,7 @@ void storage_step(struct kv *kv)
     if (s->busy || kv->dead) {
         return;
     }
+    rewriter_continue(kv);
     now_ms = env_mono_ms(kv->env);
     *task = (struct db_writer_task){
         .compact_seq = -1, .checkpoint_frames = -1, .plants = kv->plants};
@@ -179,13 +185,13 @@ void storage_step(struct kv *kv)
         task->syncs = s->on_durable != NULL && index >= s->durable_index;
     }
     if (may_checkpoint(kv) && now_ms >= s->checkpoint_ms) {
-        bool forced = s->defragments || (s->copy_wanted && index >= s->copy_index);
+        bool forced = s->copy_wanted && index >= s->copy_index;
 
         task->checkpoint_frames = forced ? 0 : checkpoint_frames(kv);
-        task->defragments = s->defragments;
     }
     if (task->batch != NULL || task->removals != NULL || task->syncs ||
-        now_ms >= checkpoint_due_ms(kv)) {
+        now_ms >= checkpoint_due_ms(kv) || now_ms >= rewriter_deadline_ms(kv)) {
+        rewriter_plan_step(kv, now_ms);
         s->busy = true;
         s->kv = kv;
         s->job = (struct env_job){.run = run_task, .done = on_task};
@@ -200,6 +206,8 @@ int storage_open(struct kv *kv, struct err *err)
     struct storage *s = mem_zero(sizeof(*s));
     struct tail_point point = point_of(kv);
 
+    point.history = kv->loaded_history;
+    s->packing = 1;
     kv->storage = s;
     db_writer_open(&s->writer, kv->env, kv->path, &kv->db, kv->file, &point);
     s->state = s->writer.state;
@@ -249,6 +257,7 @@ int storage_close(struct kv *kv, struct err *err)
     if (s == NULL) {
         return 0;
     }
+    rewriter_close(s);
     rc = storage_flush(kv, err);
     /* sqlite3_close would run this checkpoint too, but does not report its errors. */
     if (rc == 0 && !kv->dead) {
@@ -282,11 +291,6 @@ bool kv_make_durable(struct kv *kv, void (*done)(void *owner, uint64_t applied),
     s->durable_index = kv->meta.applied_index;
     storage_step(kv);
     return true;
-}
-
-void kv_defragment(struct kv *kv)
-{
-    kv->storage->defragments = true;
 }
 
 bool kv_copy_begin(struct kv *kv, uint64_t at_least, struct kv_copy *out)

@@ -11,6 +11,7 @@
 #include "kv/sqlite/tail.h"
 
 struct kv;
+struct rewriter;
 
 struct storage {
     struct tail tail;
@@ -22,7 +23,6 @@ struct storage {
     bool busy;
     bool lacks_space;       /* the last transaction found the disk full */
     bool is_discarded;      /* it failed or was replaced: nothing more is written */
-    bool defragments;       /* was asked for */
     uint64_t written_ms;    /* when the last batch was handed over */
     uint64_t retry_ms;      /* no transaction before then */
     uint64_t checkpoint_ms; /* no checkpoint before then */
@@ -34,6 +34,11 @@ struct storage {
     bool copy_wanted;    /* a checkpoint is due as soon as copy_index is stored */
     uint64_t copy_index; /* the least that a copy must hold */
     bool is_copied;      /* the database file must not change */
+    /* See rewriter.h. */
+    struct rewriter *rewriter; /* NULL: no rewrite is in progress */
+    bool has_rewrite_step;     /* the task has */
+    bool is_removing;          /* a job removes the database that it left over */
+    double packing; /* actual over estimated size of the last rewritten file, or 1 */
 };
 
 /* Takes kv->db, with which the state was loaded, and leaves a read-only connection. */

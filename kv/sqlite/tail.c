@@ -77,7 +77,7 @@ void tail_add_row(struct tail *tail, const struct key *key, const struct row *ro
     batch->rows = grow(batch->rows, batch->n_rows, sizeof(batch->rows[0]));
     batch->rows[batch->n_rows++] = (struct tail_row){key, row->prev, rest};
     batch->is_urgent = true;
-    count(tail, row->key.len + row->value.len);
+    count(tail, row_space_variable(row));
 }
 
 void tail_add_statement(struct tail *tail, struct tail_statement statement)

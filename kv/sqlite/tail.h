@@ -16,6 +16,7 @@
 #include "kv/sqlite/db.h"
 #include "kv/sqlite/hash.h"
 #include "kv/sqlite/request_table.h"
+#include "kv/sqlite/row_space.h"
 
 #define TAIL_NUMBERS   3
 #define TAIL_ROW_BYTES 64 /* in the database beside key and value, approximately */
@@ -35,6 +36,7 @@ struct tail_point {
     uint64_t keys;     /* live */
     int64_t lease_row; /* the newest */
     struct request_marks requests;
+    struct row_space history; /* of stored rows; kept by the writer */
 };
 
 struct tail_batch {

@@ -70,3 +70,16 @@ int current_save(const struct current *current, struct disk *disk, const char *d
     FAILPOINT(CURRENT);
     return atomic_file_replace(disk, dir, "CURRENT", text, err);
 }
+
+int current_replace(const struct current *current, struct disk *disk, const char *dir,
+                    struct err *err)
+{
+    struct current found;
+    int rc = current_save(current, disk, dir, err);
+
+    if (rc == ERR_FULL &&
+        (current_load(&found, disk, dir, NULL) != 0 || found.number == current->number)) {
+        rc = err->code = ERR_IO;
+    }
+    return rc;
+}

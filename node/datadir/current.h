@@ -30,4 +30,8 @@ int current_load(struct current *out, struct disk *disk, const char *dir,
 int current_save(const struct current *current, struct disk *disk, const char *dir,
                  struct err *err);
 
+/* As current_save, but returns ERR_FULL only if CURRENT is certainly unchanged. */
+int current_replace(const struct current *current, struct disk *disk, const char *dir,
+                    struct err *err);
+
 #endif

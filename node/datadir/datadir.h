@@ -86,6 +86,9 @@ char *datadir_state_path(const struct datadir *dir, unsigned number);
 int datadir_switch(struct datadir *dir, unsigned number, uint64_t index, uint64_t term,
                    struct err *err);
 
+/* Notes that current_replace has made another database the live one. */
+void datadir_adopt(struct datadir *dir, const struct current *current);
+
 /* The path of a damaged database that was set aside and is not needed any more, which the
  * caller frees; NULL when there is none. */
 char *datadir_take_damaged(struct datadir *dir);

@@ -66,7 +66,7 @@ unsigned datadir_next_state(struct datadir *dir)
     return ++dir->last_number;
 }
 
-static void set_current(struct datadir *dir, const struct current *current)
+void datadir_adopt(struct datadir *dir, const struct current *current)
 {
     dir->current = *current;
     dir->current.sealed = true;
@@ -163,7 +163,7 @@ static int make_current(struct datadir *dir, const struct current *current,
     int rc = current_save(current, dir->env->disk, dir->path, err);
 
     if (rc == 0) {
-        set_current(dir, current);
+        datadir_adopt(dir, current);
     }
     return rc;
 }
@@ -218,7 +218,8 @@ int datadir_switch(struct datadir *dir, unsigned number, uint64_t index, uint64_
         .seed_term = term,
     };
 
-    CHECK(number > dir->current.number && number <= dir->last_number && index > 0);
+    /* A rewrite may have taken a later number while this one was being received. */
+    CHECK(number != dir->current.number && number <= dir->last_number && index > 0);
     return make_current(dir, &current, err);
 }
 

@@ -29,6 +29,8 @@ enum metric {
     METRIC_WATCH_EVENTS, /* sent to watchers */
     METRIC_COPIES,       /* of the state, begun, for others to fetch */
     METRIC_COPIES_FAILED,
+    METRIC_REWRITES, /* of the database, completed */
+    METRIC_REWRITES_FAILED,
     METRIC_STATES_SENT,   /* streams that ended whole */
     METRIC_STATES_BROKEN, /* streams that broke off */
     METRIC_STATE_BYTES_SENT,

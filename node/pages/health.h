@@ -36,6 +36,7 @@ struct health {
     size_t n_quotas;
     bool disk_full;    /* less room than the reserve */
     bool disk_stalled; /* a write of the log takes too long */
+    bool rewrites;     /* its database, to reclaim disk space */
     bool learner;      /* it has no vote */
     int64_t disk_space;
     uint64_t pending_calls;

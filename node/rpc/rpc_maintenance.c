@@ -7,14 +7,36 @@
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
 
-/* Free pages are reused at once, and many of them given back; so nobody needs this, and
- * it is answered before all is done. */
-void rpc_defragment(struct call *call)
+static void await_rewrite(struct call *call)
 {
     Etcdserverpb__DefragmentResponse reply = ETCDSERVERPB__DEFRAGMENT_RESPONSE__INIT;
+    const uint64_t *ticket = call->owner;
+    const struct err *result = defrag_result(&call->node->defrag, *ticket);
 
-    kv_defragment(call->node->kv);
-    call_reply(call, &reply.base);
+    if (result == NULL) {
+        return;
+    }
+    if (result->code == 0) {
+        call_reply(call, &reply.base);
+    } else {
+        call_fail_text(call,
+                       result->code == ERR_FULL      ? GRPC_RESOURCE_EXHAUSTED
+                       : result->code == ERR_REFUSED ? GRPC_UNAVAILABLE
+                                                     : GRPC_INTERNAL,
+                       result->text);
+    }
+}
+
+/* Replies when the database is rewritten and the old file removed. The rewrite continues
+ * if the client gives up. */
+void rpc_defragment(struct call *call)
+{
+    uint64_t *ticket = arena_alloc(&call->arena, sizeof(*ticket));
+
+    *ticket = defrag_request(&call->node->defrag);
+    call->owner = ticket;
+    slow_call_park(call);
+    call_wait(call, await_rewrite);
 }
 
 /* The target leads; or it could not be reached within an election timeout and this member

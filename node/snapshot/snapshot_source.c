@@ -81,6 +81,7 @@ void snapshot_source_drop(struct snapshot_source *copy)
     copy->id = 0;
     copy->users = 0;
     copy->is_shared = copy->passes = copy->is_given = copy->in_memory = false;
+    copy->is_outdated = false;
     copy->held_ms = 0;
 }
 
@@ -170,7 +171,8 @@ static void copy_failed(struct snapshot_source *copy, uint64_t now_ms)
 
 static void begin(struct snapshot_source *copy, uint64_t now_ms)
 {
-    if (!kv_copy_begin(copy->options.kv, copy->at_least, &copy->of)) {
+    if (copy->is_deferred ||
+        !kv_copy_begin(copy->options.kv, copy->at_least, &copy->of)) {
         copy->again_ms = now_ms + AGAIN_MS;
         return;
     }
@@ -256,7 +258,8 @@ uint64_t snapshot_source_deadline_ms(const struct snapshot_source *copy)
         return copy->held_ms;
     }
     return copy->state == COPY_WHOLE && copy->users == 0
-               ? copy->unused_ms + (copy->passes ? 0 : LIMIT_COPY_IDLE_MS)
+               ? copy->unused_ms +
+                     (copy->passes || copy->is_outdated ? 0 : LIMIT_COPY_IDLE_MS)
                : UINT64_MAX;
 }
 
@@ -343,6 +346,11 @@ void snapshot_source_leave(struct snapshot_source *copy, uint64_t id, uint64_t n
         copy->users--;
         copy->unused_ms = now_ms;
     }
+}
+
+void snapshot_source_outdate(struct snapshot_source *copy)
+{
+    copy->is_outdated = copy->state == COPY_FILLING || copy->state == COPY_WHOLE;
 }
 
 struct backup_about snapshot_source_about(const struct snapshot_source *copy,

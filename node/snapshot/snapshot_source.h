@@ -43,6 +43,7 @@ struct snapshot_source {
     int64_t taken_ms;   /* since 1970 */
     uint64_t filled;    /* bytes of the file that can be read */
     uint64_t checksum;  /* of the whole, once WHOLE */
+    bool is_deferred;   /* set by the owner: no copy begins for now */
     char *path;         /* private, as all below */
     size_t users;       /* of this copy */
     uint64_t unused_ms; /* since when there are none */
@@ -50,6 +51,7 @@ struct snapshot_source {
     bool working;       /* it is under way */
     struct disk_file *file;
     uint8_t *slice;   /* LIMIT_COPY_SLICE bytes */
+    bool is_outdated; /* see snapshot_source_outdate */
     bool is_shared;   /* others than one client want it */
     bool passes;      /* slices are passed on in memory, ... */
     bool is_given;    /* ... to the one who uses it, or did */
@@ -79,6 +81,10 @@ bool snapshot_source_take(struct snapshot_source *copy, uint64_t offset, uint8_t
 
 /* The copy with that id, if it is still there, is used by one less. */
 void snapshot_source_leave(struct snapshot_source *copy, uint64_t id, uint64_t now_ms);
+
+/* The database has shrunk or is about to: an existing copy is not kept for later users.
+ */
+void snapshot_source_outdate(struct snapshot_source *copy);
 
 /* What a backup made of it says of itself. */
 struct backup_about snapshot_source_about(const struct snapshot_source *copy,

@@ -133,7 +133,7 @@ def held_locks(_, members, arguments):
         time.sleep(max(0, due - time.monotonic()))
         return reply.TTL > 0
 
-    # Forces the checkpoint of the initial keys, which would count as 18 GB a day.
+    # Leaves no checkpoint of the initial keys pending, which would count as 18 GB a day.
     for member in members:
         member.client.raw("Maintenance/Defragment", b"")
     repeat(members, arguments.warm_up, call)

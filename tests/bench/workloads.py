@@ -16,6 +16,7 @@ from endurance import full_load
 from failover import hand_over, kill, leader_changes
 from handshakes import handshakes
 from measure import Load
+from rewrite import rewrite
 from sharing import SHARING
 from slow_disk import BUSY_SLOW_DISK, SLOW_DISK
 from storage import STORAGE
@@ -313,6 +314,7 @@ WORKLOADS = (
     Workload("hand leadership over", leader_changes(hand_over), fresh=True),
     Workload("members come and go, put 64", changing, alone=True, system="kvd"),
     Workload("reseed a member", reseed, fresh=True, system="kvd"),
+    Workload("rewrite the database", rewrite, fresh=True, system="kvd"),
     Workload("back up and restore", backups, fresh=True, system="kvd"),
     *(Workload("sharing: " + name, run, alone=True) for name, run in SHARING),
     Workload("full load", full_load, fresh=True, system="kvd"),

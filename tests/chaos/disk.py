@@ -30,9 +30,9 @@ class Disk:
         self.folder = folder
         self.powered = False
 
-    def make(self):
+    def make(self, size=SIZE):
         with open(self.image, "wb") as file:
-            file.truncate(SIZE)
+            file.truncate(size)
         command("mkfs.ext4", "-q", "-F", "-m", "0", "-E", "nodiscard,lazy_itable_init=1",
                 self.image)
         os.makedirs(self.folder, exist_ok=True)

@@ -40,6 +40,7 @@
 #include "tests/sim/node/node_services.h"
 #include "tests/sim/node/node_swarm.h"
 #include "tests/sim/node/outsiders.h"
+#include "tests/sim/node/rewrites.h"
 #include "tests/sim/world/sim_net.h"
 #include "tests/sim/world/sim_rpc.h"
 
@@ -66,6 +67,7 @@ struct run {
     struct swarm swarm;
     struct node_observer *observer;
     struct outsiders outsiders;
+    struct rewrites rewrites;
     struct member_admin admin;
     uint64_t next_value;
     uint32_t n_keys;
@@ -429,6 +431,7 @@ static void set_up(struct run *run)
     swarm_start(&run->swarm, &run->nemesis);
     nemesis_start(&run->nemesis);
     outsiders_start(&run->outsiders);
+    rewrites_start(&run->rewrites, &run->cluster, run->options->seed);
     if (run->cluster.changes) {
         member_admin_start(&run->admin, run->addresses, run->observer);
     }
@@ -537,6 +540,11 @@ static void check_relaxed(struct run *run)
             }
         }
     }
+    while (!failed(run) && !rewrites_ended(&run->rewrites)) {
+        if (!go_on(run, end)) {
+            fail(run, "a rewrite of the database never ends");
+        }
+    }
 }
 
 static void step_until_all(struct run *run, bool (*have)(const struct services *services),
@@ -615,6 +623,7 @@ void node_sim_run(const struct node_sim_options *options, struct node_sim_result
     swarm_end(&run.swarm);
     nemesis_end(&run.nemesis);
     outsiders_stop(&run.outsiders);
+    rewrites_stop(&run.rewrites);
     check_liveness(&run);
     outsiders_end(&run.outsiders);
     stop(&run);

@@ -57,7 +57,7 @@ static inline void fixture_submit(struct env *env, enum env_lane lane,
 {
     struct fixture *fx = (struct fixture *)env;
 
-    cr_assert(lane == ENV_LANE_WORK || lane == ENV_LANE_STATE);
+    cr_assert(lane == ENV_LANE_WORK || lane == ENV_LANE_STATE || lane == ENV_LANE_BULK);
     job->next = fx->jobs;
     fx->jobs = job;
 }
@@ -99,6 +99,13 @@ static inline void fixture_turn(struct fixture *fx, uint64_t after_ms)
     fx->now_ns += after_ms * 1000000;
     kv_upkeep(fx->kv);
     fixture_work(fx);
+}
+
+/* The next tasks store all that is committed and checkpoint it. */
+static inline void fixture_want_checkpoint(struct fixture *fx)
+{
+    fx->kv->storage->copy_wanted = true;
+    fx->kv->storage->copy_index = kv_applied_index(fx->kv);
 }
 
 static inline void fixture_fatal(void *owner, const char *text)

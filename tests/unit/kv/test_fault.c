@@ -234,7 +234,7 @@ static bool work(uint64_t *committed)
             sqlite3_db_release_memory(fx.kv->db.conn); /* so that it has to read */
         }
         if (i % 20 == 19) {
-            kv_defragment(fx.kv);
+            fixture_want_checkpoint(&fx);
         }
         fixture_turn(&fx, 40);
         *committed = fx.kv->storage->state.stored.meta.applied_index;

@@ -62,7 +62,7 @@ static void turn(size_t value_max)
         kv_make_durable(fx.kv, on_durable, NULL);
     }
     if (draw(6) == 0) {
-        kv_defragment(fx.kv);
+        fixture_want_checkpoint(&fx);
     }
     fx.now_ns += draw(100) * 1000000;
     kv_upkeep(fx.kv);

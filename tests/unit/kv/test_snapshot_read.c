@@ -232,7 +232,7 @@ Test(copy, holds_checkpoints_back_until_its_end)
     }
     copy_begin(&fx, copy_path(&fx), &copy);
     n = stats().checkpoints;
-    kv_defragment(fx.kv);
+    fixture_want_checkpoint(&fx);
     copy_write(&fx, &copy, copy_path(&fx), rewrite);
     cr_expect_eq(stats().checkpoints, n);
     cr_expect_gt(stats().wal_bytes, (int64_t)WAL_CHECKPOINT_BYTES);

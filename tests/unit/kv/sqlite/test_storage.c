@@ -221,7 +221,7 @@ static void delete_on_a_full_disk(int n_keys)
         fixture_turn(&fx, 0);
     }
     put(&fx, "other", "1");
-    kv_defragment(fx.kv);
+    fixture_want_checkpoint(&fx);
     fixture_turn(&fx, 100);
     index = stored_index();
     sim_disk_set_capacity(sim, sim_disk_used(sim) + MIB);

@@ -1,0 +1,63 @@
+"""Put latency while the leader rewrites its database (--rewrite-mb of rows).
+
+The first rewrite shows how long one takes under this load. The load is then measured for that
+long without a rewrite, and again during one, including the switch and the removal of the old
+file."""
+
+import argparse
+import concurrent.futures
+import time
+
+import measure
+from cluster import Member
+from measure import Load
+
+VALUE_BYTES = 400
+ROW_BYTES = 480
+LIMIT_SECONDS = 600
+P99_RATIO_MAX = 3
+
+
+def defragment(member: Member) -> float:
+    """Returns the seconds that it took."""
+    began = time.monotonic()
+    member.client.raw("Maintenance/Defragment", b"", timeout=LIMIT_SECONDS)
+    return time.monotonic() - began
+
+
+def rewrite(_: str, members: list[Member], arguments: argparse.Namespace) -> dict:
+    keys = ["--keys", str(arguments.rewrite_mb * 10 ** 6 // ROW_BYTES),
+            "--value-size", str(VALUE_BYTES)]
+    put = keys + ["--connections", "4", "--warm-up", "0.2", "--seconds"]
+    Load(members, "fill", keys + ["--connections", "16", "--streams", "64"]).result()
+    statuses = [member.client.status() for member in members]
+    leader, = [member for member, status in zip(members, statuses)
+               if status.leader == status.header.member_id]
+    idle_seconds = defragment(leader)
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        rewrites = [pool.submit(defragment, leader)]
+        while not rewrites[0].done():
+            Load(members, "put", put + ["2"]).result()
+        seconds = "%.1f" % (rewrites[0].result() * 1.1)
+        before = Load(members, "put", put + [seconds]).result()
+        turns = measure.turns([leader])
+        result = Load(members, "put", put + [seconds],
+                      measuring=lambda: rewrites.append(pool.submit(defragment, leader))).result()
+        busy_seconds = rewrites[1].result()
+
+    ratio = result["p99_us"] / before["p99_us"]
+    result["errors"] += before["errors"]
+    if ratio > P99_RATIO_MAX:
+        print("a rewrite raised put p99 %.1f times; the limit is %d" % (ratio, P99_RATIO_MAX))
+        result["errors"] += 1
+    result["figures"] = {
+        "MB of database": leader.client.status().dbSize / 1e6,
+        "rewrite when idle, s": idle_seconds,
+        "rewrite beside puts, s": busy_seconds,
+        "put p99 before, us": before["p99_us"],
+        "put p99 meanwhile, us": result["p99_us"],
+        "put p99 meanwhile / before": ratio,
+        "longest turn, ms": measure.longest_turn(turns, measure.turns([leader])),
+    }
+    return result
