@@ -13,7 +13,6 @@
 #define RETRY_MS     1000
 #define ROOM_MS      200  /* between two for want of room: the sizes must be new */
 #define ROOM_SHARE   0.47 /* of the room beside live keys is left to old versions */
-#define LAST_SHARE   16   /* of the quota: with so little left writes wait */
 
 /* ---- the proposal ---- */
 
@@ -178,14 +177,6 @@ void compactor_turn(struct node *node, uint64_t now_ms)
         node->upkeep.stats.compaction_left == 0) {
         compact_for_room(node, now_ms);
     }
-}
-
-bool compactor_goes_first(const struct node *node)
-{
-    int64_t quota = node->config->quota_bytes;
-
-    return quota > 0 && kv_compaction_lags(node->kv) &&
-           node->upkeep.stats.db_bytes_in_use > quota - quota / LAST_SHARE;
 }
 
 void compactor_close(struct compactor *compactor)

@@ -36,10 +36,6 @@ void compactor_init(struct compactor *compactor, const struct config *config,
  * loop runs at least once per second. */
 void compactor_turn(struct node *node, uint64_t now_ms);
 
-/* True if the quota is nearly exhausted and compaction would free space. Writes then wait
- * for the compaction instead of being rejected. */
-bool compactor_goes_first(const struct node *node);
-
 /* Close the proposals first. */
 void compactor_close(struct compactor *compactor);
 

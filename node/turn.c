@@ -200,8 +200,7 @@ static bool accepts_renewals(const struct node *node)
 
 static bool may_apply(const struct node *node)
 {
-    return proposals_unfinished(node->proposals) ||
-           (!snapshot_install_repairs(node) && !compactor_goes_first(node));
+    return proposals_unfinished(node->proposals) || !snapshot_install_repairs(node);
 }
 
 void node_turn(struct node *node)
