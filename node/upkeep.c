@@ -5,10 +5,11 @@
 #include "base/minmax.h"
 #include "node/node_parts.h"
 
-#define STATS_MS     100 /* between looks at sizes */
-#define SECOND_MS    1000
-#define FULL_TURN_MS 5
-#define TELL_ENTRIES 1024 /* applied entries between two hashes told, at most */
+#define STATS_MS        100 /* between looks at sizes */
+#define SECOND_MS       1000
+#define FULL_TURN_MS    5
+#define GROWTH_SEGMENTS 64   /* of the Raft log between truncations, on a small disk */
+#define TELL_ENTRIES    1024 /* applied entries between two hashes told, at most */
 
 void upkeep_init(struct upkeep *upkeep, struct node *node)
 {
@@ -53,15 +54,23 @@ static void on_durable(void *owner, uint64_t applied)
     raftlog_durable(node->log, applied);
 }
 
+/* Growth counts from the log's smallest size since then, which follows the truncation. */
+static bool log_has_grown(struct upkeep *upkeep, const struct raftlog_status *log)
+{
+    uint64_t step = u64_min(LIMIT_SEGMENT_BYTES, GROWTH_SEGMENTS * log->segment_bytes);
+
+    upkeep->durable_log_bytes = u64_min(upkeep->durable_log_bytes, log->log_bytes);
+    return log->log_bytes > upkeep->durable_log_bytes + step;
+}
+
 /* A diverged database is kept for diagnosis, so it must hold every applied entry. */
 static void make_durable(struct node *node)
 {
     struct upkeep *upkeep = &node->upkeep;
     uint64_t entries = kv_applied_index(node->kv) - upkeep->durable_index;
+    bool has_grown = log_has_grown(upkeep, &node->status);
     bool due = entries >= node->config->snapshot_count ||
-               (entries > 0 && reseed_wants_state(&node->reseed)) ||
-               (entries > 0 &&
-                node->status.log_bytes > upkeep->durable_log_bytes + LIMIT_SEGMENT_BYTES);
+               (entries > 0 && (has_grown || reseed_wants_state(&node->reseed)));
 
     if (due && !upkeep->making_durable) {
         upkeep->making_durable = kv_make_durable(node->kv, on_durable, node);

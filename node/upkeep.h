@@ -20,7 +20,7 @@ struct upkeep {
     uint64_t tick_due_ms; /* of connections */
     bool making_durable;
     uint64_t durable_index;     /* of the state, when it was last made durable */
-    uint64_t durable_log_bytes; /* size of the log then */
+    uint64_t durable_log_bytes; /* smallest size of the log since then */
     uint64_t told_index;        /* the state hash that others were told last */
     uint64_t rescan_index;      /* applied index a second ago */
     bool gave_way;              /* compaction, in the turn before */

@@ -267,18 +267,22 @@ static void submit(struct store *store)
 /* ---- open and close ---- */
 
 /* A small disk gets small segments: a few of them must not matter to it. */
+static uint64_t segment_bytes_for(uint64_t space)
+{
+    uint64_t bytes = space / SEGMENTS_PER_DISK / LIMIT_SEGMENT_MIN * LIMIT_SEGMENT_MIN;
+
+    return u64_max(u64_min(bytes, LIMIT_SEGMENT_BYTES), LIMIT_SEGMENT_MIN);
+}
+
 static int choose_segment_bytes(struct env *env, const char *dir, uint64_t *out,
                                 struct err *err)
 {
     int64_t space = env->disk->ops->space(env->disk, dir);
-    uint64_t bytes;
 
     if (space < 0) {
         return files_fail(err, (int)space, "statvfs", dir);
     }
-    bytes = (uint64_t)space / SEGMENTS_PER_DISK / LIMIT_SEGMENT_MIN * LIMIT_SEGMENT_MIN;
-    bytes = bytes < LIMIT_SEGMENT_BYTES ? bytes : LIMIT_SEGMENT_BYTES;
-    *out = bytes > LIMIT_SEGMENT_MIN ? bytes : LIMIT_SEGMENT_MIN;
+    *out = segment_bytes_for((uint64_t)space);
     return 0;
 }
 
@@ -452,11 +456,17 @@ size_t store_backlog(const struct store *store)
     return store->batches[0].bytes + store->batches[1].bytes;
 }
 
-/* A new last segment, beginning at first and with room for a record of this size. */
+/* A new last segment, beginning at first and with room for a record of this size. Its
+ * size follows the disk's current free space. */
 static void roll(struct store *store, uint64_t first, uint64_t size, bool after_anchor)
 {
+    struct disk *disk = store->env->disk;
+    int64_t space = disk->ops->space(disk, store->log_dir);
     struct step *step = add_step(store, STEP_ROLL);
 
+    if (space >= 0) {
+        store->segment_bytes = segment_bytes_for((uint64_t)space);
+    }
     step->roll.header = (struct segment_header){
         .first = first,
         .salt = (uint32_t)env_random_u64(store->env),
