@@ -197,9 +197,14 @@ static int switch_files(struct node *node, const struct kv *fresh, unsigned numb
                         const struct fetch_begin *of, const char *old_path,
                         struct err *err)
 {
-    int rc = datadir_switch(&node->dir, number, of->index, of->term, err);
+    bool can_replace = kv_can_replace(node->kv, fresh);
+    int rc;
 
-    if (rc != 0 || kv_can_replace(node->kv, fresh)) {
+    if (reseed_wants_state(&node->reseed) || !can_replace) {
+        discard_mark_diverged(node->env->disk, old_path);
+    }
+    rc = datadir_switch(&node->dir, number, of->index, of->term, err);
+    if (rc != 0 || can_replace) {
         return rc;
     }
     discard_keep_files(node->env->disk, old_path);

@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "node/datadir/atomic_file.h"
 #include "node/datadir/datadir.h"
+#include "node/datadir/discard.h"
 #include "node/datadir/replaced.h"
 
 /* Each may also exist as NAME.tmp. */
@@ -62,7 +63,8 @@ static bool is_among(const char *name, const char *const *names, size_t n)
 /* The files of one database. An operator's state-1.db.bak is not among them. */
 static bool is_database_ending(const char *ending)
 {
-    static const char *const endings[] = {"", "-wal", "-shm", "-journal", "-damaged"};
+    static const char *const endings[] = {"",         "-wal",     "-shm",
+                                          "-journal", "-damaged", DISCARD_DIVERGED};
 
     return is_among(ending, endings, ARRAY_LEN(endings));
 }

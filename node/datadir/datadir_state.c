@@ -94,8 +94,9 @@ static unsigned number_in(const char *name, const char *stem)
 struct search {
     unsigned current; /* of the live one */
     unsigned highest;
-    unsigned damaged; /* of one that was set aside */
-    char left[256];   /* a file to be removed; "" */
+    unsigned damaged;  /* of one that was set aside */
+    unsigned diverged; /* of a replaced one that is to be kept */
+    char left[256];    /* a file to be removed; "" */
 };
 
 static bool look_at(void *owner, const char *name)
@@ -110,6 +111,10 @@ static bool look_at(void *owner, const char *name)
     search->highest = number > search->highest ? number : search->highest;
     search->highest = damaged > search->highest ? damaged : search->highest;
     search->damaged = damaged > search->damaged ? damaged : search->damaged;
+    if (number != 0 && number != search->current &&
+        strstr(name, DISCARD_DIVERGED) != NULL) {
+        search->diverged = number;
+    }
     if (strlen(name) < sizeof(search->left) &&
         ((number != 0 && number != search->current) ||
          strncmp(name, DATADIR_COPY, strlen(DATADIR_COPY)) == 0)) {
@@ -141,6 +146,13 @@ static int clear_away(struct datadir *dir, struct err *err)
     dir->last_number = search.highest;
     if (search.damaged != 0) {
         dir->damaged_path = mem_printf("%s/damaged-%u.db", dir->path, search.damaged);
+    }
+    if (rc == 0 && search.diverged != 0) {
+        char *path = datadir_state_path(dir, search.diverged);
+
+        discard_keep_files(disk, path);
+        free(path);
+        rc = take_stock(dir, &search, err);
     }
     while (rc == 0 && search.left[0] != '\0') {
         char *path = mem_printf("%s/%s", dir->path, search.left);

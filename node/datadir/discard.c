@@ -25,7 +25,8 @@ void discards_init(struct discards *discards, struct env *env)
 
 void discard_files(struct disk *disk, const char *path)
 {
-    static const char *const endings[] = {"", "-wal", "-shm", "-journal", "-damaged"};
+    static const char *const endings[] = {"",         "-wal",     "-shm",
+                                          "-journal", "-damaged", DISCARD_DIVERGED};
 
     for (size_t i = 0; i < ARRAY_LEN(endings); i++) {
         char *file = mem_printf("%s%s", path, endings[i]);
@@ -39,15 +40,51 @@ void discard_files(struct disk *disk, const char *path)
 
 #define KEPT "differs-"
 
+struct search {
+    const char *spared; /* prefix of the names that stay */
+    char found[NAME_SIZE];
+};
+
 static bool find_kept(void *owner, const char *name)
 {
-    char *found = owner;
+    struct search *search = owner;
 
     if (strncmp(name, KEPT, strlen(KEPT)) == 0 && contents_is_own(name) &&
+        strncmp(name, search->spared, strlen(search->spared)) != 0 &&
         strlen(name) < NAME_SIZE) {
-        strcpy(found, name);
+        strcpy(search->found, name);
     }
     return true;
+}
+
+static void remove_earlier(struct disk *disk, const char *dir, const char *spared)
+{
+    struct search search = {.spared = spared};
+
+    do {
+        char *earlier;
+
+        search.found[0] = '\0';
+        disk->ops->list(disk, dir, find_kept, &search);
+        earlier = mem_printf("%s/%s", dir, search.found);
+        if (search.found[0] != '\0' && disk->ops->unlink(disk, earlier) != 0) {
+            search.found[0] = '\0';
+        }
+        free(earlier);
+    } while (search.found[0] != '\0');
+}
+
+/* A marker that cannot be created must not stop the repair. */
+void discard_mark_diverged(struct disk *disk, const char *path)
+{
+    char *marker = mem_printf("%s" DISCARD_DIVERGED, path);
+    struct disk_file *file;
+
+    if (disk->ops->open(disk, marker, DISK_CREATE, &file) == 0) {
+        disk->ops->close(file);
+        disk_sync_entry(disk, marker);
+    }
+    free(marker);
 }
 
 /* The database first, so that its -wal is never missed beside it. What cannot be kept is
@@ -57,32 +94,22 @@ void discard_keep_files(struct disk *disk, const char *path)
     static const char *const endings[] = {"", "-wal"};
     const char *name = strrchr(path, '/') + 1;
     char *dir = mem_printf("%.*s", (int)(name - path) - 1, path);
-    char found[NAME_SIZE];
+    char *kept = mem_printf(KEPT "%s", name + strlen("state-"));
     bool has_room;
 
-    do {
-        char *earlier;
-
-        found[0] = '\0';
-        disk->ops->list(disk, dir, find_kept, found);
-        earlier = mem_printf("%s/%s", dir, found);
-        if (found[0] != '\0' && disk->ops->unlink(disk, earlier) != 0) {
-            found[0] = '\0';
-        }
-        free(earlier);
-    } while (found[0] != '\0');
+    remove_earlier(disk, dir, kept);
     has_room = datadir_room(disk, dir, "a database kept for diagnosis", 0, NULL) == 0;
     for (size_t i = 0; i < ARRAY_LEN(endings) && has_room; i++) {
         char *from = mem_printf("%s%s", path, endings[i]);
-        char *to =
-            mem_printf("%s/" KEPT "%s%s", dir, name + strlen("state-"), endings[i]);
+        char *to = mem_printf("%s/%s%s", dir, kept, endings[i]);
 
         disk->ops->rename(disk, from, to);
         free(from);
         free(to);
     }
+    disk->ops->sync_dir(disk, dir); /* before the marker goes */
     discard_files(disk, path);
-    disk->ops->sync_dir(disk, dir);
+    free(kept);
     free(dir);
 }
 

@@ -9,6 +9,9 @@
 #include "base/env.h"
 #include "kv/kv.h"
 
+/* Ending of the marker file of a diverged database: see discard_mark_diverged. */
+#define DISCARD_DIVERGED "-diverged"
+
 struct discards {
     struct env *env;
     size_t under_way; /* private */
@@ -32,7 +35,12 @@ bool discards_idle(const struct discards *discards);
 /* Removes a database and what SQLite keeps beside it, at once. */
 void discard_files(struct disk *disk, const char *path);
 
-/* Renames the files as discard_but_keep does, at once. */
+/* Call before another database replaces this one, so that a start after a crash keeps it.
+ */
+void discard_mark_diverged(struct disk *disk, const char *path);
+
+/* Renames the files as discard_but_keep does, at once. It can be repeated after a crash.
+ */
 void discard_keep_files(struct disk *disk, const char *path);
 
 #endif

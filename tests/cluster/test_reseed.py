@@ -70,6 +70,22 @@ class Reseed(unittest.TestCase):
             cluster.start_and_wait()
             self.check_reseed(cluster, cluster.leader())
 
+    def test_the_diverged_database_survives_a_crash_during_the_repair(self):
+        with Breakable("reseed-crash") as cluster:
+            bad = cluster.start_and_wait().followers()[0]
+            writers = Writers([member for member in cluster.members if member is not bad], 2)
+            try:
+                cluster.arm(bad, "apply-lose=error:EIO@20;current-switched=crash")
+                self.assertEqual(bad.process.wait(RESEED_SECONDS), -9, bad.log_tail())
+            finally:
+                writers.finish()
+            cluster.arm(bad, "")
+            cluster.start(bad)
+            cluster.wait_writable(bad)
+            cluster.wait_equal()
+            self.assertGreaterEqual(kept_index(bad), events(bad, "state-outvoted")[0]["index"])
+            self.assertEqual(glob.glob(os.path.join(bad.data_dir, "*-diverged")), [])
+
     def test_a_member_with_too_high_a_revision_exits_and_resumes_after_a_restart(self):
         with Breakable("reseed-ahead") as cluster:
             ahead = cluster.start_and_wait().followers()[0]
