@@ -5,6 +5,7 @@
  * or the disk is full; the message carries SQLite's words. */
 #include "kv/sqlite/db.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -74,11 +75,41 @@ static const char *const texts[DB_NSTMTS] = {
     [DB_REQUEST_LOAD] = "SELECT row, records FROM request ORDER BY row",
 };
 
+static bool failed_with_edquot(sqlite3_file *file)
+{
+    int error = 0;
+
+    return file != NULL && file->pMethods != NULL &&
+           file->pMethods->xFileControl(file, SQLITE_FCNTL_LAST_ERRNO, &error) ==
+               SQLITE_OK &&
+           error == EDQUOT;
+}
+
+/* SQLite reports ENOSPC as SQLITE_FULL, but EDQUOT as any other failed write. */
+bool db_is_full(const struct db *db)
+{
+    int rc = db->conn != NULL ? sqlite3_extended_errcode(db->conn) : SQLITE_NOMEM;
+    sqlite3_file *file = NULL;
+    sqlite3_file *wal = NULL;
+
+    if (rc != SQLITE_IOERR_WRITE) {
+        return rc == SQLITE_FULL;
+    }
+    sqlite3_file_control(db->conn, "main", SQLITE_FCNTL_FILE_POINTER, &file);
+    sqlite3_file_control(db->conn, "main", SQLITE_FCNTL_JOURNAL_POINTER, &wal);
+    return failed_with_edquot(file) || failed_with_edquot(wal);
+}
+
 int db_error(const struct db *db, struct err *err, const char *what)
 {
     int rc = db->conn != NULL ? sqlite3_errcode(db->conn) : SQLITE_NOMEM;
     const char *text = db->conn != NULL ? sqlite3_errmsg(db->conn) : "out of memory";
 
+    if (rc == SQLITE_IOERR && db_is_full(db)) {
+        return err_set(err, ERR_FULL,
+                       "%s: %s; free some disk space or raise the user's quota", what,
+                       strerror(EDQUOT));
+    }
     switch (rc) {
     case SQLITE_CORRUPT:
     case SQLITE_NOTADB:

@@ -90,6 +90,9 @@ int db_int(struct db *db, const char *sql, int64_t *out, struct err *err);
 /* The connection's last error as ours, with what was being done. */
 int db_error(const struct db *db, struct err *err, const char *what);
 
+/* Whether the last call failed for lack of disk space or of the user's disk quota. */
+bool db_is_full(const struct db *db);
+
 /* The first column of the first row; 0 where there is none. */
 int64_t db_number(struct db *db, enum db_stmt which);
 

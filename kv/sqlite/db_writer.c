@@ -255,7 +255,7 @@ static int checkpoint(struct db_writer *writer, struct db_writer_task *task,
         writer->db.conn, "main",
         truncates ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_RESTART, NULL, NULL);
     state->file_is_whole = rc == SQLITE_OK;
-    if (rc == SQLITE_BUSY || rc == SQLITE_FULL) {
+    if (rc == SQLITE_BUSY || (rc != SQLITE_OK && db_is_full(&writer->db))) {
         task->checkpoint_failed = true;
         return 0;
     }
