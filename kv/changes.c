@@ -218,6 +218,9 @@ static int step(struct changes *changes, enum api_status *status,
     struct kv *kv = changes->base.kv;
 
     if (changes->compacted != kv->meta.compact_revision) {
+        if (changes->req->revision <= 0 && changes->rev < kv->meta.compact_revision) {
+            changes->rev = kv->meta.revision;
+        }
         *status = range_check_revision(kv, changes->rev);
         if (*status != API_OK) {
             return 1;

@@ -12,7 +12,10 @@
  * it are walked again, and since removal ascends, a row that names a superseded one never
  * goes before it. A tombstone exactly at the compact revision stays (a watch from there
  * must see the delete) and is looked at again by the next compaction, which is why rows
- * of that revision are never settled. */
+ * of that revision are never settled.
+ *
+ * A read of the current state pins its revision (kv/pin.h). The walk then stops at that
+ * revision, as for an earlier compaction, and continues when the pin is gone. */
 #include "kv/compact.h"
 
 #include <stdlib.h>
@@ -23,6 +26,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "kv/kv_private.h"
+#include "kv/pin.h"
 #include "kv/sqlite/history.h"
 
 #define ROW_BYTES 200 /* of a row beside its value, about */
@@ -97,7 +101,7 @@ static void walk_slice(struct kv *kv)
 {
     struct compact *c = &kv->compact;
     struct history_cursor cursor = history_follow(kv, c->seq, false);
-    int64_t upto = kv->meta.compact_revision;
+    int64_t upto = c->upto;
     uint64_t until_ns = env_mono_ns(kv->env) + SLICE_NS;
     bool beyond = false;
     bool late = false;
@@ -174,9 +178,11 @@ void compact_take_removals(struct kv *kv, struct db_writer_task *task)
     c->n_removing = 0;
     kv->meta.compact_seq = kv->storage->state.stored.meta.compact_seq;
     if (c->n == 0 && task->committed) {
+        bool done = c->walked && c->upto == kv->meta.compact_revision;
+
         heap_free(c);
-        compact_move(c, c->walked ? COMPACT_IDLE : COMPACT_WALK);
-        c->debt = c->walked ? 0 : c->debt;
+        compact_move(c, done ? COMPACT_IDLE : COMPACT_WALK);
+        c->debt = done ? 0 : c->debt;
     }
 }
 
@@ -186,6 +192,7 @@ void compact_open(struct kv *kv)
 {
     kv->compact = (struct compact){
         .phase = kv->meta.compact_revision >= 0 ? COMPACT_WALK : COMPACT_IDLE,
+        .upto = kv->meta.compact_revision,
         .seq = kv->meta.compact_seq,
         .settled = kv->meta.compact_seq,
     };
@@ -209,12 +216,29 @@ enum api_status compact_apply(struct kv *kv, int64_t revision)
     kv->meta.compact_revision = revision;
     quotas_compacted(kv);
     FAILPOINT(COMPACT);
-    c->walked = false;
-    c->seq = c->settled;
     if (c->phase == COMPACT_IDLE) {
         compact_move(c, COMPACT_WALK);
     }
     return API_OK;
+}
+
+bool compact_retains(const struct kv *kv, int64_t revision)
+{
+    return revision >= kv->compact.upto;
+}
+
+/* Extends the walk as far as the pins allow. False: there is nothing to walk over. */
+static bool extend(struct kv *kv)
+{
+    struct compact *c = &kv->compact;
+    int64_t upto = pins_limit(kv, kv->meta.compact_revision);
+
+    if (upto > c->upto) {
+        c->upto = upto;
+        c->walked = false;
+        c->seq = c->settled;
+    }
+    return !c->walked;
 }
 
 /* The walk waits until the compaction itself is stored. Then so are all rows up to its
@@ -233,7 +257,7 @@ bool compact_step(struct kv *kv)
         return true;
     }
     if (c->phase != COMPACT_WALK || stored != kv->meta.compact_revision ||
-        !cold_arrived(kv, c->awaits)) {
+        !cold_arrived(kv, c->awaits) || !extend(kv)) {
         return false;
     }
     walk_slice(kv);
@@ -256,6 +280,7 @@ uint64_t compact_left(const struct kv *kv)
 {
     const struct compact *c = &kv->compact;
     uint64_t unseen = (uint64_t)(kv->meta.seq - c->seq);
+    bool walked = c->walked && c->upto == kv->meta.compact_revision;
 
-    return c->n + c->n_removing + (c->phase == COMPACT_IDLE || c->walked ? 0 : unseen);
+    return c->n + c->n_removing + (c->phase == COMPACT_IDLE || walked ? 0 : unseen);
 }

@@ -20,7 +20,8 @@ enum compact_phase {
 
 struct compact {
     enum compact_phase phase;
-    bool walked;     /* no row at or below the compact revision is left to look at */
+    int64_t upto;    /* rows are removed up to this revision; pins hold it back */
+    bool walked;     /* no row at or below upto is left to look at */
     int64_t seq;     /* rows up to here were looked at */
     int64_t settled; /* none up to here will have to be looked at again */
     int64_t *heap;   /* seqs of rows to remove, the smallest first */
@@ -37,6 +38,9 @@ void compact_close(struct kv *kv);
 
 /* The command: from now on nobody reads below revision. */
 enum api_status compact_apply(struct kv *kv, int64_t revision);
+
+/* Whether the versions at a revision that was pinned are still there. */
+bool compact_retains(const struct kv *kv, int64_t revision);
 
 /* One slice of the walk; true when there is more to do at once. Not inside a batch. */
 bool compact_step(struct kv *kv);

@@ -190,6 +190,7 @@ static int open_store(struct kv **out, const struct kv_options *options, bool is
     kv->read_percent = options->read_percent;
     kv->path = mem_strdup(options->path);
     arena_init(&kv->command, LIMIT_COMMAND_ARENA);
+    list_init(&kv->pins);
     index_open(&kv->index);
     leases_open(&kv->leases);
     rc = open_parts(kv, is_copy, err);

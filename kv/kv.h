@@ -249,14 +249,15 @@ enum api_status kv_range(struct kv *kv, const Etcdserverpb__RangeRequest *req,
 
 /* The first keys of a range in the order of their names: up to the limit, which must be
  * given, or as many as a page gives. more: there are others, for who asks again from
- * behind the last one; count is that of this part alone. */
+ * behind the last one; count is that of this part alone. With count_only it is kv_range.
+ * is_pinned: the caller has pinned the request's revision (kv/pin.h). */
 enum api_status kv_range_part(struct kv *kv, const Etcdserverpb__RangeRequest *req,
-                              struct arena *arena, Etcdserverpb__RangeResponse **out,
-                              struct kv_scan **scan);
+                              bool is_pinned, struct arena *arena,
+                              Etcdserverpb__RangeResponse **out, struct kv_scan **scan);
 
 /* One page more. 1: finished, *status set, and with API_OK *out, of the type that the
- * function has that gave the cursor; 0: call again. If compaction passes the pinned
- * revision, *status is API_COMPACTED. */
+ * function has that gave the cursor; 0: call again. If compaction passes a revision
+ * that the request names, *status is API_COMPACTED. */
 int kv_scan_step(struct kv_scan *scan, enum api_status *status, ProtobufCMessage **out);
 /* A step would find nothing new: what it needs is being read from the disk. A turn begins
  * when that is there. */

@@ -44,6 +44,7 @@ struct kv {
     bool dead;     /* fatal was called and returned: nothing is done any more */
     bool in_batch; /* between kv_begin and kv_commit */
     enum kv_rest rests;
+    struct list pins; /* kv/pin.h */
     bool gives_way;   /* see kv_give_way */
     bool pinned;      /* in a read transaction: see history_unpin */
     int64_t bulk_seq; /* where history_read_bulk stands; 0: nowhere */

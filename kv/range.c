@@ -7,7 +7,8 @@
  * the values, many of them in the order in which they are stored (a sort by value fetches
  * while it walks). Each phase can end with the page. Between pages the index may
  * change: the scan then holds copies of names, the place to go on from is a name, and
- * versions that are visible at the pinned revision stay until compaction passes it.
+ * versions that are visible at the pinned revision stay until compaction passes it, or
+ * until the scan ends if the request names no revision (pin.h).
  *
  * What can fail: a revision that is in the future or compacted, a response that becomes
  * too large. */
@@ -22,6 +23,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "kv/kv_private.h"
+#include "kv/pin.h"
 #include "kv/scan.h"
 #include "kv/span.h"
 #include "kv/sqlite/history.h"
@@ -58,6 +60,8 @@ enum scan_phase {
 
 struct range_scan {
     struct kv_scan base;
+    struct kv_pin pin; /* of a cursor that reads the current state */
+    bool is_pinned;    /* by that or by the caller */
     const Etcdserverpb__RangeRequest *req;
     struct reply reply;
     struct span span;
@@ -363,7 +367,8 @@ static void ask_ahead(struct range_scan *scan, size_t i)
     size_t end = u64_min(u64_min(scan->n, i + ASK_AHEAD), i - i % WINDOW + WINDOW);
 
     while (++i < end) {
-        (void)cold_defers(scan->base.kv, scan->matches[place_of(scan, i)].version.seq, 1);
+        (void)cold_defers(scan->base.kv, scan->matches[place_of(scan, i)].version.seq, 1,
+                          true);
     }
 }
 
@@ -685,14 +690,23 @@ Etcdserverpb__RangeResponse *range_run(struct kv *kv,
 
 /* ---- in pages ---- */
 
+static enum api_status check_retained(const struct kv *kv, int64_t revision,
+                                      bool is_pinned)
+{
+    if (is_pinned) {
+        return compact_retains(kv, revision) ? API_OK : API_TIMEOUT;
+    }
+    return revision < kv->meta.compact_revision ? API_COMPACTED : API_OK;
+}
+
 static int range_step(struct kv_scan *base, enum api_status *status,
                       ProtobufCMessage **out)
 {
     struct range_scan *scan = container_of(base, struct range_scan, base);
     Etcdserverpb__RangeResponse *res = NULL;
 
-    if (scan->rev < scan->base.kv->meta.compact_revision) {
-        *status = API_COMPACTED;
+    *status = check_retained(scan->base.kv, scan->rev, scan->is_pinned);
+    if (*status != API_OK) {
         return 1;
     }
     if (!run_short_page(scan)) {
@@ -705,7 +719,10 @@ static int range_step(struct kv_scan *base, enum api_status *status,
 
 static void range_close(struct kv_scan *base)
 {
-    scan_close(container_of(base, struct range_scan, base));
+    struct range_scan *scan = container_of(base, struct range_scan, base);
+
+    kv_unpin(&scan->pin);
+    scan_close(scan);
 }
 
 static int64_t revision_shown(const struct kv *kv)
@@ -716,7 +733,7 @@ static int64_t revision_shown(const struct kv *kv)
 }
 
 static enum api_status begin(struct kv *kv, const Etcdserverpb__RangeRequest *req,
-                             bool part, struct arena *arena,
+                             bool part, bool is_pinned, struct arena *arena,
                              Etcdserverpb__RangeResponse **out, struct kv_scan **scan)
 {
     enum api_status status = kv_check_range(req);
@@ -725,7 +742,8 @@ static enum api_status begin(struct kv *kv, const Etcdserverpb__RangeRequest *re
 
     /* A negative revision is the current one here, though not in a txn. */
     if (status == API_OK && req->revision > 0) {
-        status = range_check_revision(kv, req->revision);
+        status = is_pinned ? check_retained(kv, req->revision, true)
+                           : range_check_revision(kv, req->revision);
     }
     if (status != API_OK) {
         return status;
@@ -742,6 +760,10 @@ static enum api_status begin(struct kv *kv, const Etcdserverpb__RangeRequest *re
         return API_RESPONSE_TOO_LARGE;
     }
     *cursor = first;
+    cursor->is_pinned = is_pinned || req->revision <= 0;
+    if (req->revision <= 0) {
+        kv_pin(kv, &cursor->pin);
+    }
     cursor->base.step = range_step;
     cursor->base.close = range_close;
     *scan = &cursor->base;
@@ -752,13 +774,13 @@ enum api_status kv_range(struct kv *kv, const Etcdserverpb__RangeRequest *req,
                          struct arena *arena, Etcdserverpb__RangeResponse **out,
                          struct kv_scan **scan)
 {
-    return begin(kv, req, false, arena, out, scan);
+    return begin(kv, req, false, false, arena, out, scan);
 }
 
 enum api_status kv_range_part(struct kv *kv, const Etcdserverpb__RangeRequest *req,
-                              struct arena *arena, Etcdserverpb__RangeResponse **out,
-                              struct kv_scan **scan)
+                              bool is_pinned, struct arena *arena,
+                              Etcdserverpb__RangeResponse **out, struct kv_scan **scan)
 {
-    CHECK(req->limit > 0 && !req->count_only);
-    return begin(kv, req, true, arena, out, scan);
+    CHECK(req->limit > 0 || req->count_only);
+    return begin(kv, req, !req->count_only, is_pinned, arena, out, scan);
 }

@@ -163,6 +163,7 @@ struct hashing {
     struct kv_scan base;
     struct kv_sums sums;
     struct reply reply;
+    bool is_current; /* the request names no revision */
 };
 
 static ProtobufCMessage *answer(struct hashing *hashing)
@@ -189,6 +190,9 @@ static int step(struct kv_scan *base, enum api_status *status, ProtobufCMessage 
     struct hashing *hashing = container_of(base, struct hashing, base);
     struct kv *kv = hashing->sums.kv;
 
+    if (hashing->is_current && hashing->sums.to < kv->meta.compact_revision) {
+        hashing->sums = sums_of(kv, 0, kv->meta.revision, kv->meta.compact_revision);
+    }
     *status = kv->dead ? API_CORRUPT : range_check_revision(kv, hashing->sums.to);
     if (*status != API_OK) {
         return 1;
@@ -216,6 +220,7 @@ enum api_status kv_hash(struct kv *kv, int64_t revision, struct arena *arena,
         .sums = sums_of(kv, 0, revision > 0 ? revision : kv->meta.revision,
                         kv->meta.compact_revision),
         .reply = reply_for(arena),
+        .is_current = revision <= 0,
     };
     if (step(&hashing->base, &status, out) == 0) {
         *scan = &hashing->base;

@@ -16,6 +16,7 @@
 #include "kv/compare.h"
 #include "kv/kv_private.h"
 #include "kv/lock/fence.h"
+#include "kv/pin.h"
 #include "kv/quota/quota_check.h"
 #include "kv/range.h"
 #include "kv/scan.h"
@@ -329,12 +330,13 @@ enum api_status txn_apply(struct kv *kv, const Etcdserverpb__TxnRequest *req,
 /* ---- one that only reads ---- */
 
 /* Most fit into one page and need no stack of their own. Others begin again in a
- * coroutine, at a pinned revision, and once more if compaction passes that. */
+ * coroutine, at a pinned revision, and once more if that is no longer retained. */
 struct txn_scan {
     struct kv_scan base;
     const Etcdserverpb__TxnRequest *req;
     struct arena *arena;
     struct arena_mark before;
+    struct kv_pin pin;
     struct scan_reader reader;
     struct txn txn;
     struct reply reply;
@@ -386,12 +388,15 @@ static int txn_step(struct kv_scan *base, enum api_status *status, ProtobufCMess
     struct txn_scan *scan = container_of(base, struct txn_scan, base);
     struct kv *kv = base->kv;
 
-    if (scan->is_paused && scan->txn.oldest < kv->meta.compact_revision) {
+    if (scan->is_paused && !compact_retains(kv, scan->txn.oldest)) {
         abandon(scan);
     }
     if (!scan->is_paused && scan->n_tries++ == READ_TRIES) {
-        *status = API_COMPACTED;
+        *status = API_TIMEOUT;
         return 1;
+    }
+    if (!scan->is_paused) {
+        kv_pin(kv, &scan->pin);
     }
     if (scan->reader.stack == NULL) {
         scan->reader.stack = coroutine_open();
@@ -413,6 +418,7 @@ static void txn_close(struct kv_scan *base)
     struct txn_scan *scan = container_of(base, struct txn_scan, base);
 
     abandon(scan);
+    kv_unpin(&scan->pin);
     coroutine_close(scan->reader.stack);
     scan->reader.stack = NULL;
 }

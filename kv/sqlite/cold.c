@@ -25,6 +25,7 @@ struct run {
     int64_t first;
     int64_t last; /* known once it was read */
     int n;
+    bool values; /* false: only the columns before them */
 };
 
 struct cold {
@@ -58,7 +59,7 @@ static bool is_slow(uint64_t ns, size_t bytes)
 
 static void prefetch(struct cold *cold, struct run *run)
 {
-    sqlite3_stmt *stmt = cold->db.stmts[DB_FOLLOW];
+    sqlite3_stmt *stmt = cold->db.stmts[run->values ? DB_FOLLOW : DB_HEADS];
     size_t bytes = 0;
 
     sqlite3_bind_int64(stmt, 1, run->first - 1);
@@ -164,28 +165,28 @@ void cold_begin(struct kv *kv)
     kv->cold->met = false;
 }
 
-static bool holds(const struct run *runs, size_t n, int64_t seq)
+static bool holds(const struct run *runs, size_t n, int64_t seq, bool values)
 {
     for (size_t i = 0; i < n; i++) {
-        if (runs[i].first <= seq && seq <= runs[i].last) {
+        if (runs[i].first <= seq && seq <= runs[i].last && (runs[i].values || !values)) {
             return true;
         }
     }
     return false;
 }
 
-bool cold_defers(struct kv *kv, int64_t seq, int n)
+bool cold_defers(struct kv *kv, int64_t seq, int n, bool values)
 {
     struct cold *cold = kv->cold;
     bool by_test = kv->cold_every != 0 && ++kv->n_reads % kv->cold_every == 0;
 
     if (!cold->may_defer || !(cold->defers || by_test) ||
-        holds(cold->warmed, N_WARMED, seq)) {
+        holds(cold->warmed, N_WARMED, seq, values)) {
         return false;
     }
     cold->met = true;
-    if (cold->n_noted < N_RUNS && !holds(cold->noted, cold->n_noted, seq)) {
-        cold->noted[cold->n_noted++] = (struct run){seq, seq, n};
+    if (cold->n_noted < N_RUNS && !holds(cold->noted, cold->n_noted, seq, values)) {
+        cold->noted[cold->n_noted++] = (struct run){seq, seq, n, values};
     }
     return true;
 }

@@ -30,8 +30,8 @@ bool cold_is_exchanging(const struct kv *kv);
 void cold_begin(struct kv *kv);
 
 /* Asked before the first stored row at or after seq is read. True: it must not be read
- * now, and up to n rows from there on are prefetched. */
-bool cold_defers(struct kv *kv, int64_t seq, int n);
+ * now, and up to n rows from there on are prefetched, with or without their values. */
+bool cold_defers(struct kv *kv, int64_t seq, int n, bool values);
 
 /* Told after a row of this size was read on the event loop. */
 void cold_note_read(struct kv *kv, uint64_t began_ns, size_t bytes);

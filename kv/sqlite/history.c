@@ -139,7 +139,7 @@ static bool read_row(struct kv *kv, enum db_stmt which, const struct slice *name
         tail_get(&kv->storage->tail, seq, row);
         return true;
     }
-    if (!kv->dead && !cold_defers(kv, seq, 1)) {
+    if (!kv->dead && !cold_defers(kv, seq, 1, true)) {
         bool found = step_to(kv, which, seq, row);
 
         if (found && history_is_intact(row) &&
@@ -199,6 +199,12 @@ bool history_read_bulk(struct kv *kv, struct slice name, int64_t seq, struct row
     return read_row(kv, DB_BULK, &name, seq, false, row);
 }
 
+bool history_read_exactly(struct kv *kv, struct slice name, int64_t seq, struct row *row)
+{
+    kv->bulk_seq = seq == kv->bulk_seq + 1 ? kv->bulk_seq : 0;
+    return read_row(kv, DB_BULK, &name, seq, false, row);
+}
+
 int64_t history_value_bytes(struct kv *kv, int64_t seq)
 {
     sqlite3_stmt *stmt = kv->db.stmts[DB_SUM];
@@ -211,7 +217,7 @@ int64_t history_value_bytes(struct kv *kv, int64_t seq)
         tail_get(&kv->storage->tail, seq, &row);
         return (int64_t)row.value.len;
     }
-    if (kv->dead || cold_defers(kv, seq, 1)) {
+    if (kv->dead || cold_defers(kv, seq, 1, false)) {
         return 0;
     }
     pin(kv);
@@ -243,7 +249,8 @@ bool history_next(struct history_cursor *cursor, struct row *row)
     struct kv *kv = cursor->kv;
 
     if (!kv->dead && cursor->seq < stored_seq(kv)) {
-        if (cold_defers(kv, cursor->seq + 1, ROWS_AHEAD)) {
+        if (cold_defers(kv, cursor->seq + 1, ROWS_AHEAD,
+                        cursor->stmt == kv->db.stmts[DB_FOLLOW])) {
             return false;
         }
         if (step_row(kv, cursor->stmt, row)) {
@@ -271,7 +278,7 @@ static bool probe(struct kv *kv, int64_t seq, struct row *row)
     struct history_cursor cursor;
     bool found;
 
-    if (seq <= stored_seq(kv) && cold_defers(kv, seq, 1)) {
+    if (seq <= stored_seq(kv) && cold_defers(kv, seq, 1, false)) {
         return false;
     }
     cursor = history_follow(kv, seq - 1, false);

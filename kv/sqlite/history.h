@@ -34,6 +34,9 @@ void history_release_old(struct kv *kv);
  * are asked for in ascending order. Borrowed until the next call; needs no release. */
 bool history_read_bulk(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 
+/* Like history_read_bulk, but never reads the value of a row in between. */
+bool history_read_exactly(struct kv *kv, struct slice name, int64_t seq, struct row *row);
+
 /* Of its value; 0 also when it is gone, was deferred, or the store has failed. */
 int64_t history_value_bytes(struct kv *kv, int64_t seq);
 

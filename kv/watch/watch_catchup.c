@@ -140,29 +140,29 @@ static bool lies_in(const struct span *span, struct slice name)
     return slice_cmp(name, span->from) >= 0 && !span_ends_before(span, name);
 }
 
-/* Checksums are verified only for rows that are sent. */
+/* head has no value. Only rows of the range are read whole, and verified. */
 static enum stop visit_row(struct kv *kv, const struct watch *watch,
-                           const struct row *row)
+                           const struct row *head)
 {
     struct watch_reading *r = &kv->watches.reading;
+    struct row row;
 
-    if (batch_ends(kv, row->rev)) {
+    if (batch_ends(kv, head->rev)) {
         return STOP_FULL;
     }
-    if (lies_in(&watch->spot->span, row->key)) {
-        if (!history_is_intact(row)) {
-            kv_fail_damaged(kv, "row %lld of the history is damaged; re-seed this member",
-                            (long long)row->seq);
-            return STOP_FAILED;
+    if (lies_in(&watch->spot->span, head->key) &&
+        !watch_drops(watch, head->number == 0)) {
+        if (!history_read_exactly(kv, head->key, head->seq, &row)) {
+            return cold_met(kv) ? STOP_BUDGET : STOP_FAILED;
         }
-        if (!take_row(kv, watch, row)) {
+        if (!take_row(kv, watch, &row)) {
             return STOP_TOO_LARGE;
         }
         if (cold_met(kv)) {
             return STOP_BUDGET;
         }
     }
-    r->seq = row->seq;
+    r->seq = head->seq;
     charge(r, 1);
     return STOP_END;
 }
@@ -182,7 +182,7 @@ static enum stop walk_rows(struct kv *kv, const struct watch *watch)
         }
         r->seq = r->whole_seq = before;
     }
-    cursor = history_follow(kv, r->seq, true);
+    cursor = history_follow(kv, r->seq, false);
     while (stop == STOP_END && !is_used_up(r) && history_next(&cursor, &row)) {
         stop = visit_row(kv, watch, &row);
     }

@@ -227,7 +227,8 @@ int backup_read_range(struct backup_read *read, const Etcdserverpb__RangeRequest
 {
     Etcdserverpb__RangeResponse *response = NULL;
     struct kv_scan *scan = NULL;
-    enum api_status status = kv_range_part(read->kv, request, arena, &response, &scan);
+    enum api_status status =
+        kv_range_part(read->kv, request, false, arena, &response, &scan);
 
     if (scan != NULL) {
         ProtobufCMessage *message = NULL;

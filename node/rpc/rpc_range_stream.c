@@ -5,7 +5,8 @@
  * count. Clients stop reading at the chunk that reaches their limit, so that chunk must
  * be the last: the range is counted before any chunk that might reach the limit is read.
  * Chunks start with a few keys, for low latency, and grow to a full read page. The stream
- * fails if the revision is compacted or the caller loses read permission. */
+ * fails if a revision that it names is compacted, or if the caller loses read permission.
+ */
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +14,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "kv/pin.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
@@ -23,6 +25,7 @@
 
 struct range_stream {
     Etcdserverpb__RangeRequest part; /* to be read next */
+    struct kv_pin pin;               /* if the client named no revision */
     uint8_t *from;                   /* its key, behind the part before; or NULL */
     int64_t limit;                   /* keys that are still wanted; 0: all */
     int64_t keys;                    /* in a part */
@@ -45,25 +48,20 @@ static void read_part(struct call *call)
     Etcdserverpb__RangeResponse *reply = NULL;
     enum api_status status = authz_range(call, part->key, part->range_end);
 
-    if (!stream->whole) {
-        part->count_only = must_count(stream);
+    if (!stream->whole && part->revision <= 0) {
+        kv_pin(call->node->kv, &stream->pin);
+        stream->revision = part->revision = stream->pin.revision;
     }
-    if (status == API_OK && (part->count_only || stream->whole)) {
+    if (status == API_OK && stream->whole) {
         status = kv_range(call->node->kv, part, &call->arena, &reply, &call->scan);
     } else if (status == API_OK) {
+        part->count_only = must_count(stream);
         part->limit =
             stream->limit > 0 ? i64_min(stream->limit, stream->keys) : stream->keys;
-        status = kv_range_part(call->node->kv, part, &call->arena, &reply, &call->scan);
+        status = kv_range_part(call->node->kv, part, stream->pin.revision != 0,
+                               &call->arena, &reply, &call->scan);
     }
     call_finish_read(call, status, (ProtobufCMessage *)reply);
-}
-
-static void pin(struct range_stream *stream, int64_t revision)
-{
-    stream->revision = revision;
-    if (stream->part.revision <= 0) {
-        stream->part.revision = revision;
-    }
 }
 
 /* The first name behind this one. */
@@ -102,7 +100,7 @@ static void on_read(struct call *call, enum api_status status, ProtobufCMessage 
         return;
     }
     if (stream->revision == 0) {
-        pin(stream, reply->header->revision);
+        stream->revision = reply->header->revision;
     }
     if (must_count(stream)) {
         stream->count = stream->sent + reply->count;
@@ -137,6 +135,7 @@ static void on_close(struct call *call)
     struct range_stream *stream = call->owner;
 
     call->owner = NULL;
+    kv_unpin(&stream->pin);
     free(stream->from);
     free(stream);
 }

@@ -112,8 +112,19 @@ class RangeStream(unittest.TestCase):
         self.assertEqual(part.header.revision, changed - 1)
         self.assertEqual(part.count, KEYS)
 
-    def test_a_compaction_midway_ends_it(self):
+    def test_a_compaction_midway_does_not_disturb_a_read_of_the_current_state(self):
+        last = b"k%05d" % (KEYS - 1)
         parts = self.parts(**ALL)
+        pairs = list(next(parts).kvs)
+        self.member.client.compact(self.member.client.put(last, b"newer"))
+        self.member.client.put(last, VALUE)
+        for part in parts:
+            pairs += part.kvs
+        self.assertEqual((len(pairs), pairs[-1].value), (KEYS, VALUE))
+        self.assertLess(pairs[-1].mod_revision, self.member.client.get(last).mod_revision - 1)
+
+    def test_a_compaction_midway_ends_a_read_of_a_named_revision(self):
+        parts = self.parts(revision=self.member.client.status().header.revision, **ALL)
         next(parts)
         revision = self.member.client.put(b"other", b"")
         self.member.client.compact(revision)

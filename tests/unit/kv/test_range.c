@@ -244,7 +244,7 @@ Test(range, long_read_sees_one_revision_while_writes_go_on)
     }
 }
 
-Test(range, long_read_ends_when_compaction_passes_it)
+Test(range, long_read_ends_when_compaction_passes_the_revision_that_it_names)
 {
     Etcdserverpb__RangeRequest *req = range_new(&fx, "m", "n");
     Etcdserverpb__RangeResponse *res = NULL;
@@ -252,6 +252,7 @@ Test(range, long_read_ends_when_compaction_passes_it)
     enum api_status status = API_OK;
 
     put_many();
+    req->revision = kv_revision(fx.kv);
     cr_assert_eq(kv_range(fx.kv, req, &fx.arena, &res, &scan), API_OK);
     run_compact(&fx, kv_revision(fx.kv));
     cr_assert_eq(kv_scan_step(scan, &status, (ProtobufCMessage **)&res), 0,
@@ -319,7 +320,7 @@ static size_t read_part(Etcdserverpb__RangeRequest *req, struct arena *arena)
 {
     Etcdserverpb__RangeResponse *res = NULL;
     struct kv_scan *scan = NULL;
-    enum api_status status = kv_range_part(fx.kv, req, arena, &res, &scan);
+    enum api_status status = kv_range_part(fx.kv, req, false, arena, &res, &scan);
 
     while (status == API_OK && scan != NULL &&
            kv_scan_step(scan, &status, (ProtobufCMessage **)&res) == 0) {
