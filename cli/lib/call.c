@@ -478,12 +478,6 @@ static bool needs_quorum(const struct client_request *request)
     return !request->method->local;
 }
 
-static bool is_priority(const struct client_method *method)
-{
-    return method == &client_lease_keep_alive || method == &client_lease_revoke ||
-           method == &client_lock_release || method == &client_resign;
-}
-
 int call_run(struct client *client, struct client_request *request, struct slice packed,
              struct buf *reply, struct err *err)
 {
@@ -503,7 +497,7 @@ int call_run(struct client *client, struct client_request *request, struct slice
         .want = {.ready = on_link,
                  .failed = on_no_link,
                  .local = !needs_quorum(request),
-                 .priority = request->priority || is_priority(request->method),
+                 .priority = request->method->priority,
                  .lasting = request->patient && needs_quorum(request)},
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .ended = PTHREAD_COND_INITIALIZER,

@@ -36,6 +36,12 @@
         .path = "/" package "." service "/" rpc, .name = rpc,                            \
         .reply = &type##__descriptor, .repeatable = true, .local = true                  \
     }
+#define PRIORITY(package, service, rpc, type, with_id)                                   \
+    {                                                                                    \
+        .path = "/" package "." service "/" rpc, .name = rpc,                            \
+        .reply = &type##__descriptor, .repeatable = true, .takes_id = (with_id),         \
+        .priority = true                                                                 \
+    }
 #define ETCD_WITH_ID(service, rpc, type, may_be_repeated)                                \
     WITH_ID("etcdserverpb", service, rpc, etcdserverpb__##type, may_be_repeated)
 #define ETCD(service, rpc, type, may_be_repeated)                                        \
@@ -109,18 +115,20 @@ const struct client_method client_role_revoke_permission = ETCD_WITH_ID(
 /* A grant too many ends by itself; revoking twice is revoking. */
 const struct client_method client_lease_grant =
     ETCD_WITH_ID("Lease", "LeaseGrant", lease_grant_response, true);
-const struct client_method client_lease_revoke =
-    ETCD_WITH_ID("Lease", "LeaseRevoke", lease_revoke_response, true);
+const struct client_method client_lease_revoke = PRIORITY(
+    "etcdserverpb", "Lease", "LeaseRevoke", etcdserverpb__lease_revoke_response, true);
 /* A stream; with one request it is a call like the others. */
 const struct client_method client_lease_keep_alive =
-    ETCD("Lease", "LeaseKeepAlive", lease_keep_alive_response, true);
+    PRIORITY("etcdserverpb", "Lease", "LeaseKeepAlive",
+             etcdserverpb__lease_keep_alive_response, false);
 const struct client_method client_lease_time_to_live =
     ETCD("Lease", "LeaseTimeToLive", lease_time_to_live_response, true);
 const struct client_method client_lease_leases =
     ETCD("Lease", "LeaseLeases", lease_leases_response, true);
 /* The names of holds make it so. */
 const struct client_method client_lock_acquire = LOCK("Acquire", acquire_response, true);
-const struct client_method client_lock_release = LOCK("Release", release_response, true);
+const struct client_method client_lock_release =
+    PRIORITY("kvd.v1", "Lock", "Release", kvd__v1__release_response, false);
 const struct client_method client_lock_list = LOCK("List", lock_list_response, true);
 const struct client_method client_lock_inspect =
     LOCK("Inspect", lock_inspect_response, true);
@@ -158,12 +166,11 @@ const struct client_method client_upgrade_status =
 const struct client_method client_upgrade_finish =
     METHOD("kvd.v1", "Upgrade", "Finish", kvd__v1__upgrade_finish_response, true);
 /* The lease and the revision of the key make it so. */
-const struct client_method client_campaign =
-    ELECTION("Campaign", campaign_response, true);
 const struct client_method client_proclaim =
     ELECTION("Proclaim", proclaim_response, true);
 const struct client_method client_leader = ELECTION("Leader", leader_response, true);
-const struct client_method client_resign = ELECTION("Resign", resign_response, true);
+const struct client_method client_resign =
+    PRIORITY("v3electionpb", "Election", "Resign", v3electionpb__resign_response, false);
 
 struct client {
     struct client_options options;

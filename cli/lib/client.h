@@ -28,6 +28,7 @@ struct client_method {
     bool repeatable; /* doing it twice does no harm */
     bool takes_id;   /* it carries a request ID if the server supports that */
     bool local;      /* a member answers it without a quorum */
+    bool priority;   /* a renewal or release: it never waits behind other calls */
 };
 
 extern const struct client_method client_range;
@@ -87,7 +88,6 @@ extern const struct client_method client_set_lease_ownership;
 extern const struct client_method client_get_lease_ownership;
 extern const struct client_method client_upgrade_status; /* kvd.v1.Upgrade */
 extern const struct client_method client_upgrade_finish;
-extern const struct client_method client_campaign;
 extern const struct client_method client_proclaim;
 extern const struct client_method client_leader;
 extern const struct client_method client_resign;
@@ -120,7 +120,6 @@ struct client_request {
     int64_t timeout_ms; /* 0: the client's; -1: none */
     int64_t retry_ms;   /* with timeout -1: stop retrying after this long; 0: never */
     bool patient;       /* the answer may take long: silence is not suspicious */
-    bool priority; /* never waits behind other calls; implied for renewals and releases */
     const atomic_bool
         *canceled; /* once it is set, client_cancel ends the call; or NULL */
     /* A stream of replies: gets each of them, on the I/O thread. ERR_INVALID and the like

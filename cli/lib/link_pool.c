@@ -26,9 +26,10 @@
 #include "cli/lib/member_query.h"
 #include "cli/lib/socket.h"
 
-#define STAGGER_MS   250 /* until the next server is dialed too */
-#define LOGIN_MS     5000
-#define RETIRED_KEPT 4   /* retired links that are kept although the member serves again \
+#define STAGGER_MS 250 /* until the next server is dialed too */
+#define LOGIN_MS   5000
+#define RETIRED_KEPT                                                                     \
+    4                    /* retired links that are kept although the member serves again \
                           */
 #define KVD_PING_MS 2000 /* unlike etcd, kvd accepts frequent pings */
 
@@ -433,7 +434,10 @@ static bool accept_cluster(struct link_pool *pool, struct pooled *one,
         (kinship == KINSHIP_SAME || (is_given && pool->any_cluster) ||
          (kinship == KINSHIP_UNPROVEN && is_last && pool->orphaned))) {
         lineage_adopt(&pool->lineage, &query->before, &query->at, &timelines);
-        atomic_store(&pool->history, pool->lineage.history);
+        if (atomic_exchange(&pool->history, pool->lineage.history) !=
+            pool->lineage.history) {
+            io_trace(pool->io, "%s: the cluster's history was replaced", ep->text);
+        }
         if (query->step == QUERY_TIMELINES && pool->options->ping_is_default) {
             link_set_ping(one->link, KVD_PING_MS);
         }

@@ -47,6 +47,7 @@ struct watch {
     bool requested;     /* the timer's request is unanswered */
     bool hasty;         /* the server reports progress that it has not made */
     uint64_t cluster;   /* in which the position is valid; 0: not known yet */
+    uint64_t history;   /* client_history at that time */
     struct io_task tick;
     struct watch_news *partial; /* fragments of a response; NULL: none */
 
@@ -215,12 +216,15 @@ static void end_in_other_cluster(struct watch *watch, int64_t revision)
 static void on_created(struct watch *watch, const Etcdserverpb__WatchResponse *res)
 {
     uint64_t cluster = res->header->cluster_id;
+    uint64_t history = client_history(watch->client);
 
-    if (watch->cluster != 0 && cluster != 0 && cluster != watch->cluster) {
+    if (watch->cluster != 0 && cluster != 0 &&
+        (cluster != watch->cluster || history != watch->history)) {
         end_in_other_cluster(watch, res->header->revision);
         return;
     }
     watch->cluster = cluster != 0 ? cluster : watch->cluster;
+    watch->history = history;
     watch->created = true;
     if (watch->next == 0) {
         watch->next = watch->request.start_revision > 0 ? watch->request.start_revision

@@ -60,7 +60,8 @@ class Errors(unittest.TestCase):
         self.assertEqual(set(self.retry.values()), RETRY_CLASSES)
 
     def test_what_libkvd_retries_is_documented_as_safe(self):
-        names = re.findall(r"\{API_(\w+),\s*\{true,", read("cli/lib/refusal.c"))
+        names = re.findall(r"\[REFUSAL_(\w+)\] = true", read("cli/lib/failover.c"))
+        names.remove("STREAM_REFUSED")  # an HTTP/2 error, not a status
         self.assertTrue(names)
         self.assertEqual([name for name in names if self.retry[statuses()[name][0]] != "yes"], [])
 

@@ -21,9 +21,6 @@ EXCEPTIONS = {
     "REQUEST_ID_EXPIRED": "retried with a new ID",  # no earlier attempt is in doubt
     "NEEDS_VERSION_6": "retried with a new ID",  # the member lags behind the one that issued it
     "AUTH_OLD_REVISION": "retried with a new ID",  # the fix is the client's to make
-    "NO_SIGNING_KEY": "retried with a new ID",  # another member may have the key, like the next
-    "TOKEN_KEY": "retried with a new ID",
-    "TOKEN_EARLY": "retried with a new ID",  # the clock of this member may be wrong
     "RESPONSE_TOO_LARGE": "applied",  # earlier kvd versions send it for a write
     "LEARNER_NOT_READY": "rejected",  # only of membership changes
 }

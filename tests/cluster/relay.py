@@ -1,0 +1,49 @@
+"""A TCP relay on loopback that can drop its connections or stall those with large uploads."""
+
+import select
+import socket
+import threading
+from typing import Optional
+
+import ports
+
+
+class Relay:
+    def __init__(self, target_port: int) -> None:
+        self.target_port = target_port
+        self.port = ports.take()
+        self.cut = False
+        self.upload_limit: Optional[int] = None  # a connection stalls after so many bytes
+        self.stalled = threading.Event()
+        self.listener = socket.create_server(("127.0.0.1", self.port))
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self) -> None:
+        with self.listener:
+            while True:
+                try:
+                    near, _ = self.listener.accept()
+                except OSError:
+                    return
+                threading.Thread(target=self.pump, args=(near,), daemon=True).start()
+
+    def pump(self, near: socket.socket) -> None:
+        uploaded = 0
+        try:
+            with near, socket.create_connection(("127.0.0.1", self.target_port)) as far:
+                while not self.cut:
+                    stalls = self.upload_limit is not None and uploaded > self.upload_limit
+                    if stalls:
+                        self.stalled.set()
+                    for source in select.select([far] if stalls else [near, far], [], [], 0.1)[0]:
+                        data = source.recv(65536)
+                        if not data:
+                            return
+                        uploaded += len(data) if source is near else 0
+                        (far if source is near else near).sendall(data)
+        except OSError:
+            pass  # either side may reset the connection
+
+    def close(self) -> None:
+        self.cut = True
+        self.listener.shutdown(socket.SHUT_RDWR)
