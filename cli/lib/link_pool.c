@@ -551,11 +551,6 @@ static void admit(struct link_pool *pool, struct pooled *up)
     }
 }
 
-static bool will_pass(enum verdict verdict)
-{
-    return verdict != VERDICT_REFUSED && verdict != VERDICT_BROKEN;
-}
-
 /* A wrong password ends the round, unless it may come from an unrelated cluster. */
 static void reject_login(struct link_pool *pool, struct pooled *one)
 {
@@ -581,17 +576,17 @@ static void check_cluster(struct link_pool *pool, struct pooled *one)
                query->grpc_code == GRPC_UNIMPLEMENTED) {
         ask(pool, one, QUERY_MEMBERS);
     } else if (query->state == QUERY_FAILED && query->step != QUERY_STATUS &&
-               will_pass(query->verdict) && has_local_want(pool)) {
+               query->passing && has_local_want(pool)) {
         pool->member_answered = true;
         one->local_only = true;
         ask(pool, one, QUERY_STATUS);
     }
     if (query->state == QUERY_FAILED) {
-        pool->member_answered |= will_pass(query->verdict);
+        pool->member_answered |= query->passing;
         reject(pool, one,
                (struct io_failure){.err = query->err,
                                    .grpc_code = query->grpc_code,
-                                   .passing = will_pass(query->verdict)});
+                                   .passing = query->passing});
     } else if (query->state == QUERY_DONE && accept_cluster(pool, one, &why)) {
         admit(pool, one);
     } else if (query->state == QUERY_DONE) {

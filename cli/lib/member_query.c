@@ -3,6 +3,7 @@
 #include "api/decode.h"
 #include "api/status.h"
 #include "base/mem.h"
+#include "cli/lib/failover.h"
 #include "cli/lib/refusal.h"
 
 #define REPLY_BYTES (256 * KIB)
@@ -30,9 +31,10 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
     struct member_query *query = container_of(stream, struct member_query, stream);
     struct attempt attempt = {.kind = ATTEMPT_READ, .has_login = query->has_login};
     const char *name = steps[query->step].name;
+    enum verdict verdict = failover_judge(&attempt, end);
 
-    query->verdict = failover_judge(&attempt, end);
-    query->state = query->verdict == VERDICT_DONE ? QUERY_DONE : QUERY_FAILED;
+    query->passing = verdict != VERDICT_REFUSED && verdict != VERDICT_BROKEN;
+    query->state = verdict == VERDICT_DONE ? QUERY_DONE : QUERY_FAILED;
     query->grpc_code = end->answered ? end->grpc_code : 0;
     if (!end->answered) {
         err_set(&query->err, end->err.code, "%s: %s", name, end->err.text);

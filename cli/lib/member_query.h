@@ -9,7 +9,6 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "cli/lib/connection.h"
-#include "cli/lib/failover.h"
 #include "cli/lib/lineage.h"
 #include "cli/lib/servers.h"
 
@@ -26,7 +25,7 @@ struct member_query {
     struct position at; /* for QUERY_DONE: the header of the response */
 
     struct err err; /* for QUERY_FAILED, like the next two */
-    enum verdict verdict;
+    bool passing;   /* the member cannot serve now, but may later */
     int grpc_code;
 
     bool has_login; /* private from here on */
