@@ -48,7 +48,8 @@ struct held_lock {
     struct kvd_lock *lock; /* one of the two is held */
     struct kvd_candidate *candidate;
     struct kvd_lease *lease;
-    bool joined; /* the lease is that of a lock that we run inside */
+    bool evicted; /* from the wait queue */
+    bool joined;  /* the lease is that of a lock that we run inside */
 
     pthread_mutex_t mutex; /* of what follows */
     bool lost;
@@ -276,7 +277,8 @@ static bool waits_on(struct held_lock *tenure, int64_t began_ms, bool contact)
     int64_t limit_ms = tenure->options.wait_ms;
     int64_t left_ms = began_ms + limit_ms - clock_ms() - AGAIN_MS;
 
-    if (!is_outage(tenure) && (tenure->rc != KVD_LOST || was_evicted(tenure))) {
+    tenure->evicted = was_evicted(tenure);
+    if (tenure->evicted || (!is_outage(tenure) && tenure->rc != KVD_LOST)) {
         return false;
     }
     if (limit_ms == TENURE_WAIT_FOREVER) {
@@ -358,6 +360,11 @@ static enum exit_code explain(const struct held_lock *tenure, struct err *err)
             options->election ? "election" : "lock", options->name,
             options->wait_ms == 0 ? "is not free" : "was not acquired in time",
             tenure->error.text[0] != '\0' ? ": " : "", tenure->error.text);
+    }
+    if (tenure->evicted) {
+        return command_fail(err, EXIT_LOST,
+                            "removed from the wait queue of \"%s\" by another client",
+                            options->name);
     }
     return command_fail(err, session_kvd_exit_code(tenure->rc), "%s", tenure->error.text);
 }
