@@ -14,6 +14,7 @@
 #include "v3election.pb-c.h"
 
 #define SUFFIX_MAX 18   /* "/", 16 digits and the terminator */
+#define GRACE_MS   1000 /* for calls after the deadline, which limits only the waiting */
 #define REREAD_MS  4000 /* without an event */
 
 struct campaign {
@@ -31,16 +32,21 @@ static bool same_key(ProtobufCBinaryData a, struct kvd_bytes b)
     return slice_eq(slice_of(a.data, a.len), slice_of(b.ptr, b.len));
 }
 
+static int fail_late(struct kvd_error *err)
+{
+    return kvd_fail(err, KVD_BUSY, "not elected in time");
+}
+
 static int ask(struct campaign *c, const struct client_method *method,
                const ProtobufCMessage *message, void *reply, struct kvd_error *err)
 {
-    int64_t left_ms = c->deadline_ms < 0 ? -1 : c->deadline_ms - clock_ms();
+    int64_t left_ms = c->deadline_ms < 0 ? -1 : c->deadline_ms + GRACE_MS - clock_ms();
     int rc = c->deadline_ms >= 0 && left_ms <= 0
                  ? KVD_TIMEOUT
                  : claim_ask(c->claim, method, message, left_ms, &c->arena, reply, err);
 
     if (rc == KVD_TIMEOUT || (rc != 0 && err->status == GRPC_DEADLINE_EXCEEDED)) {
-        return kvd_fail(err, KVD_BUSY, "not elected in time");
+        return fail_late(err);
     }
     return rc;
 }
@@ -227,6 +233,9 @@ int campaign_run(struct claim *claim, struct kvd_bytes value, int64_t wait_ms,
     while (rc == 0 && !leads) {
         arena_reset(&c.arena);
         rc = read_leader(&c, &leads, err);
+        if (rc == 0 && !leads && c.deadline_ms >= 0 && clock_ms() >= c.deadline_ms) {
+            rc = fail_late(err);
+        }
         if (rc == 0 && !leads && (rc = check_queued(&c, err)) == 0) {
             await_change(&c);
         }
