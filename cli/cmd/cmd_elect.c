@@ -210,6 +210,8 @@ const struct command command_elect = {
         "kvctl lock does, and exits with code 122. The command's environment\n"
         "contains KVD_ELECT_NAME, KVD_ELECT_TOKEN, KVD_ELECT_KEY, KVD_ELECT_LEASE\n"
         "and KVD_FENCE (for kvctl put --fence).\n\n"
+        "The command inherits kvctl's cluster unless it names another; see kvctl\n"
+        "help contexts.\n\n"
         "Examples:\n"
         "  kvctl elect cron/nightly \"$(hostname)\" -- ./scheduler\n"
         "  kvctl elect --listen cron/nightly\n",

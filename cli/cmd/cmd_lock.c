@@ -133,6 +133,8 @@ const struct command command_lock = {
         "shared or semaphore holder is valid. With an exclusive lock, pass the\n"
         "token to external resources and have them reject older tokens.\n\n"
         "To lock the name list, show or release, add a slash: /list.\n\n"
+        "The command inherits kvctl's cluster unless it names another; see kvctl\n"
+        "help contexts.\n\n"
         "Examples:\n"
         "  kvctl lock deploy -- ./deploy.sh production\n"
         "  kvctl lock backup --try --quiet -- pg_dump ... || [ $? = 121 ]\n"

@@ -192,6 +192,8 @@ const struct command command_reload = {
         "exits when the program does, with its exit code. The program's\n"
         "environment contains KVD_RELOAD_PREFIX, KVD_RELOAD_REVISION and\n"
         "KVD_RELOAD_DIR. kvctl forwards signals to the program.\n\n"
+        "The program inherits kvctl's cluster unless it names another; see kvctl\n"
+        "help contexts.\n\n"
         "Examples:\n"
         "  kvctl reload --prefix /app --into /run/app/conf -- ./server /run/app/conf\n"
         "  kvctl reload --prefix /base --prefix /app --into /run/app/conf -- ./server\n"

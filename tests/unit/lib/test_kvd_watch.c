@@ -315,6 +315,61 @@ Test(kvd_watch, progress_moves_the_point_of_resumption_though_nobody_asked_for_i
     close_client(watch);
 }
 
+static bool is_old_etcd;
+static atomic_int n_requests; /* for progress, after the watch was created */
+
+static void answer_progress(struct script_server *s, struct wire_call *call,
+                            const char *path, struct slice message)
+{
+    Etcdserverpb__WatchResponse res = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+
+    (void)s;
+    res.watch_id = -1;
+    if (!script_asks_progress(path, message)) {
+        note_start(message);
+        say_created(call, 100);
+    } else if (n_starts > 0 || is_old_etcd) {
+        n_requests += n_starts > 0;
+        respond(call, &res, 500);
+    }
+}
+
+Test(kvd_watch, an_idle_watch_advances_without_news, .timeout = 60)
+{
+    struct kvd_watch_options options = {.progress = true};
+    const struct kvd_news *news;
+    struct kvd_watch *watch;
+
+    open_client(answer_progress);
+    server.hears_progress = true;
+    cr_assert_eq(kvd_watch_open(client, kvd_key("k"), &options, &watch, &err), 0);
+
+    while (kvd_watch_revision(watch) < 500) {
+        cr_assert_eq(kvd_watch_next(watch, 50, &news, &err), KVD_TIMEOUT);
+    }
+
+    kvd_watch_ask_progress(watch);
+    cr_assert_eq(next(watch, KVD_NEWS_PROGRESS)->revision, 500);
+    close_client(watch);
+}
+
+Test(kvd_watch, a_server_whose_progress_overtakes_events_is_not_asked_for_it)
+{
+    const struct kvd_news *news;
+    struct kvd_watch *watch;
+
+    is_old_etcd = true;
+    open_client(answer_progress);
+    server.hears_progress = true;
+    cr_assert_eq(kvd_watch_open(client, kvd_key("k"), NULL, &watch, &err), 0);
+
+    cr_assert_eq(kvd_watch_next(watch, 1500, &news, &err), KVD_TIMEOUT);
+
+    cr_assert_eq(n_requests, 0);
+    cr_assert_eq(kvd_watch_revision(watch), 100);
+    close_client(watch);
+}
+
 static void say_compacted(struct script_server *s, struct wire_call *call,
                           const char *path, struct slice message)
 {
