@@ -85,17 +85,18 @@ static int send_release(struct kvd_lock *lock, const struct client_method *metho
 {
     Kvd__V1__ReleaseRequest request = KVD__V1__RELEASE_REQUEST__INIT;
     const Kvd__V1__ReleaseResponse *res;
-    struct kvd_call call = {.method = method,
-                            .message = &request.base,
-                            .timeout_ms = timeout_ms,
-                            .canceled = &kvd_never};
+    struct client_request call = {.method = method,
+                                  .message = &request.base,
+                                  .timeout_ms = timeout_ms,
+                                  .priority = true,
+                                  .canceled = &kvd_never};
     struct arena arena = {.max = LIMIT_CALL_ARENA};
     int rc;
 
     request.name = kvd_binary(lock->claim.name);
     request.lease = kvd_lease_id(lock->claim.lease);
     request.hold = lock->hold;
-    rc = kvd_ask(lock->claim.part.client, &call, &arena, &res, err);
+    rc = kvd_request(lock->claim.part.client, &call, &arena, &res, err);
     *released = rc == 0 && res->released;
     arena_close(&arena);
     return rc;

@@ -32,6 +32,7 @@ struct kvd_observer {
     int64_t create_revision;
     int64_t mod_revision;
     uint64_t cluster;
+    uint64_t history; /* client_history at the newest response */
     struct io_task settled;
     pthread_mutex_t lock; /* guards what follows */
     struct seen *newest;  /* not told yet; NULL: none */
@@ -77,12 +78,15 @@ static void on_opened(struct feed *feed)
 static bool is_news(struct kvd_observer *observer,
                     const V3electionpb__LeaderResponse *res)
 {
-    if (res->header->cluster_id == observer->cluster &&
+    uint64_t history = client_history(observer->part.client->inner);
+
+    if (res->header->cluster_id == observer->cluster && history == observer->history &&
         (res->header->revision < observer->revision ||
          (res->kv->create_revision == observer->create_revision &&
           res->kv->mod_revision == observer->mod_revision))) {
         return false;
     }
+    observer->history = history;
     observer->cluster = res->header->cluster_id;
     observer->revision = res->header->revision;
     observer->create_revision = res->kv->create_revision;

@@ -156,6 +156,33 @@ static void the_lease_or_the_client_may_be_closed_at_any_moment(const char *endp
     EXPECT(kvd_lock_release(lock, &err) == 0);
 }
 
+static void ignore_leader(void *owner, struct kvd_observer *observer,
+                          const struct kvd_kv *leader, const struct kvd_error *error)
+{
+    (void)owner;
+    (void)observer;
+    (void)leader;
+    EXPECT(error == NULL);
+}
+
+static void an_observer_without_a_cluster_is_stale(void)
+{
+    struct kvd_options options = {.endpoints = "unix:///nonexistent/kvd.sock"};
+    struct kvd_observer *observer;
+    struct kvd_client *alone;
+    struct kvd_error why = {0};
+
+    EXPECT(kvd_open(&options, &alone, &err) == 0);
+    EXPECT(kvd_observe(alone, kvd_str("e"), ignore_leader, NULL, &observer, &err) == 0);
+    for (int ms = 0; kvd_observer_stale_ms(observer, &why) == 0; ms += PAUSE_US / 1000) {
+        EXPECT(ms < WAIT_MS);
+        usleep(PAUSE_US);
+    }
+    EXPECT(why.code == KVD_NETWORK);
+    kvd_observer_close(observer);
+    kvd_close(alone);
+}
+
 int main(int argc, char **argv)
 {
     open_client(argc, argv);
@@ -163,6 +190,7 @@ int main(int argc, char **argv)
     a_cancel_ends_only_its_own_wait();
     the_loss_callback_may_release_the_lock();
     the_lease_or_the_client_may_be_closed_at_any_moment(argv[1]);
+    an_observer_without_a_cluster_is_stale();
     kvd_close(client);
     return 0;
 }
