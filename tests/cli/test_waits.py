@@ -388,7 +388,8 @@ class Restores(Case):
         self.save(self.cluster)
         self.assertEqual(library.call("kvd_candidate_proclaim", leader, b"new", None), 0)
         self.restore(self.cluster)
-        eventually("it proclaims", lambda: self.member.client.prefix(b"svc/").kvs[0].value == b"new")
+        eventually("it proclaims",
+                   lambda: self.member.client.prefix(b"svc/").kvs[0].value == b"new")
         self.assertGreater(library.call("kvd_candidate_left_ms", leader), 0)
 
     def test_a_host_reports_again(self) -> None:
