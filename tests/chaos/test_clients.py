@@ -58,8 +58,9 @@ def rows() -> list[Row]:
     singleton = Contest("elect", "exec " + edit(elect, r"-- .*", "-- job.sh"), lock="scheduler")
     campaign = Contest("c-campaign", "exec library campaign $ROW", library=True)
     return [
-        Contest("lock", "exec kvctl lock $ROW -- job.sh"),
-        Contest("semaphore", "exec kvctl lock $ROW --slots 2 -- job.sh", slots=2, hosts=4),
+        Contest("lock", "exec kvctl lock $ROW --owner $HOST -- job.sh"),
+        Contest("semaphore", "exec kvctl lock $ROW --owner $HOST --slots 2 -- job.sh", slots=2,
+                hosts=4),
         singleton,
         Listeners("listen", "exec " + listen, singleton),
         Watchers("watch", "exec kvctl watch /$ROW/key"),

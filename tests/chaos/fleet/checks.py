@@ -8,7 +8,7 @@ from pace import PACE
 ACT_SECONDS = 10  # for a client to act on a change, while a quorum is reachable
 TTL_SECONDS = 10  # of every lock and lease: the default of kvctl
 SETUP_SECONDS = 30  # for steps of the test itself
-POLL_SECONDS = 0.05
+POLL_SECONDS = 0.1
 
 
 class Violation(Exception):

@@ -53,6 +53,7 @@ class Contest(Row):
         self.queue: list[Place] = []
         self.crashed: list[Place] = []  # their jobs outlive kvctl for a moment
         self.leaders: list[Place] = []
+        self.requeueing = False  # after a restore, waiters may replace their leases
         self.unknown: Place  # the waiter that is not in the backup
 
     # ---- safety ----
@@ -84,11 +85,12 @@ class Contest(Row):
                    if one.pid and not one.ended and not one.removed]
         require(len(working) < self.slots, name,
                 "two jobs under one lock: started while %s ran" % ", ".join(working))
-        require(len(ahead) < self.slots or self.restoring, name,
-                "overtook %s in the queue" % ", ".join(one.host.name for one in ahead))
-        require(not place.removed, name, "started after its place in the queue was removed")
-        require(place.key is None or place.key.create_revision == token, name,
-                "has the token %d, which is not that of its place in the queue" % token)
+        if not self.requeueing:
+            require(len(ahead) < self.slots, name,
+                    "overtook %s in the queue" % ", ".join(one.host.name for one in ahead))
+            require(not place.removed, name, "started after its place in the queue was removed")
+            require(place.key is None or place.key.create_revision == token, name,
+                    "has the token %d, which is not that of its place in the queue" % token)
         place.token, place.pid = token, pid
         self.leaders.append(place)
 
@@ -127,9 +129,11 @@ class Contest(Row):
     async def settle(self, seconds: float = ACT_SECONDS) -> None:
         """Until the cluster has the queue of the model, and those at its head are working."""
         async def agrees() -> bool:
-            if self.crashed or not all(place.pid for place in self.queue[:self.slots]):
-                return False
-            return [kv.create_revision for kv in await self.keys()] == \
+            keys = await self.keys()
+            for place in list(self.queue) if self.requeueing else ():
+                self.follow_requeued(place, keys)
+            return not self.crashed and all(place.pid for place in self.queue[:self.slots]) and \
+                [kv.create_revision for kv in keys] == \
                 [place.key.create_revision for place in self.queue]
 
         await until(self.name, "the next in the queue works, and no other key is left (%s)" %
@@ -192,17 +196,22 @@ class Contest(Row):
         await self.settle(seconds)
         self.acts += 1
 
+    def follow_requeued(self, place: Place, keys: list[Any]) -> None:
+        """Moves a host to the end of the queue if it has made a new request."""
+        for kv in keys:
+            if kv.create_revision > place.key.create_revision and \
+                    (kv.key == place.key.key or place.host.name.encode() in kv.value):
+                place.host.note("queued again with token %d" % kv.create_revision)
+                place.key, place.expected, place.removed = kv, None, False
+                self.queue.sort(key=lambda one: one.key.create_revision)
+
     async def has_left(self, place: Place, may_return: bool) -> bool:
-        """Whether the host has reported its result, or has joined the end of the queue again."""
-        keys = await self.keys() if may_return else []
-        newest = max(one.key.create_revision for one in self.queue)
-        if place.result is not None or not keys or keys[-1].create_revision <= newest:
-            return place.result is not None
-        last = keys[-1]
-        place.host.note("queued again with token %d" % last.create_revision)
-        place.key, place.expected, place.removed = last, None, False
-        self.queue.sort(key=lambda one: one.key.create_revision)
-        return True
+        """Whether the host has reported its result, or has joined the queue again."""
+        if may_return and place.result is None:
+            self.follow_requeued(place, await self.keys())
+            if not place.removed:
+                return True
+        return place.result is not None
 
     async def apply(self, place: Place, action: str) -> None:
         if action == "finish":
@@ -229,6 +238,7 @@ class Contest(Row):
         await self.prepare()
         self.unknown = self.queue[-1]
         self.unknown.expected, self.unknown.removed = LOST, True
+        self.requeueing = True
 
     async def recover(self) -> None:
         """Without a quorum, a client may have given up. Its key then expires."""
@@ -238,6 +248,7 @@ class Contest(Row):
                   lambda: self.has_left(self.unknown, may_return=True), pause=0.2))
         self.restoring = False
         await self.settle(TTL_SECONDS + ACT_SECONDS)
+        self.requeueing = False
 
 
 async def revoke(site: Site, lease: int) -> None:
@@ -272,12 +283,15 @@ class Listeners(Row):
                     and self.election.leaders[-1].key, SETUP_SECONDS)
         await self.await_leader()
 
+    def is_current(self, heard: list[str]) -> bool:
+        return any(place.pid and place.key and heard[-1:] == [place.key.key.decode()]
+                   for place in self.election.queue[:1])
+
     async def await_leader(self) -> None:
-        leaders = self.election.leaders
         for host, heard in self.heard.items():
-            await until(host.name, "prints the current leader",
-                        lambda: heard and heard[-1] == leaders[-1].key.key.decode())
-            order = {place.key.key.decode(): index for index, place in enumerate(leaders)}
+            await until(host.name, "prints the current leader", lambda: self.is_current(heard))
+            order = {place.key.key.decode(): index
+                     for index, place in enumerate(self.election.leaders)}
             require(all(key in order for key in heard), host.name,
                     "printed a candidate that never led: %s" % heard)
             require(heard == sorted(heard, key=order.__getitem__), host.name,
@@ -294,10 +308,12 @@ class Listeners(Row):
 
     async def recover(self) -> None:
         """A candidate that gave up during the outage leads until its key expires."""
-        await asyncio.sleep(RECONNECT_SECONDS + 1)
-        await self.election.settle(TTL_SECONDS + ACT_SECONDS)
-        current = self.election.leaders[-1].key.key.decode()
+        while self.election.requeueing:
+            await asyncio.sleep(0.1)
         for host, heard in self.heard.items():
-            await until(host.name, "prints the leader of the restored cluster",
-                        lambda: heard[-1] == current)
-            del heard[:-1]
+            if self.election.queue:
+                await until(host.name, "prints the leader of the restored cluster",
+                            lambda: self.is_current(heard))
+                del heard[:-1]
+            else:
+                heard.clear()

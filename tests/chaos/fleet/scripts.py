@@ -65,7 +65,7 @@ class Registrations(Row):
             lowest = min(lowest, left)
             return left > lowest
 
-        await until(host.name, "renews its lease", renewed, pause=0.3)
+        await until(host.name, "renews its lease", renewed, pause=0.5)
 
     async def change(self, step: Step) -> None:
         revokes = self.choice.random() < 0.2 and step.hold_seconds > TTL_SECONDS / 2
