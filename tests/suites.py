@@ -42,6 +42,8 @@ CHAOS_SHORT = "power-cut-all,kill-all,cut-leader,lose-state,disk-full+crash-at,"
               "member-replace+power-cut"
 CHAOS_DELAY = "delay-transfer,delay-transfer,delay-replace"
 CHAOS_MINUTES = "60"
+CLIENT_FAULTS = {"check": {}, "soak": {"FAULTS": "500"}}  # by default, each kind once
+LIVES = {"check": "1", "soak": "50"}  # of a store
 QUEUE_FAULTS = {"check": "5", "soak": "100"}
 
 # Of each fuzz target; in check without libFuzzer, see tests/fuzz/mutate.c.
@@ -96,7 +98,8 @@ SECOND_STAGE = (
     "cluster/large_requests", "cluster/other_files",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
     "cluster/proxies", "interop/etcd_snapshot", "interop/json_mapping",
-    "cluster/listeners", "cluster/tls_options",
+    "cluster/listeners", "cluster/tls_options", "cluster/store_life", "cluster/storage_io",
+    "cluster/client_failover", "cluster/endpoint_errors", "cli/waits",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
@@ -155,10 +158,11 @@ def clusters(effort):
     limit = 300 if effort == "check" else 1800
     variables = {"KILLS": KILLS[effort], "PEER_FRAMES": PEER_FRAMES[effort],
                  "FLOOD_SECONDS": FLOOD_SECONDS[effort], "LEADERS": LEADERS[effort],
-                 "LONG": LONG[effort], "DRILLS": DRILLS[effort]}
+                 "LONG": LONG[effort], "DRILLS": DRILLS[effort], "LIVES": LIVES[effort]}
     limits = {name: max(limit, 900)
               for name in ("cluster/containers", "cluster/drills", "cluster/recovery",
                            "cluster/runbooks")}
+    limits["cluster/store_life"] = 600 if effort == "check" else 7200
     return [script(short(source), source, limits.get(short(source), limit), variables=variables,
                    alone=short(source) == "cluster/floods")
             for source in sources("tests/cluster/test_*.py")]
@@ -172,6 +176,9 @@ def chaos(effort):
                    long=True),
              script("chaos/queue", "tests/chaos/test_queue.py", 900 if effort == "check" else 3600,
                     variables={"FAULTS": QUEUE_FAULTS[effort]}, long=True,
+                    needs=["build/libkvd.so", "build/libkvd.so.0"]),
+             script("chaos/clients", "tests/chaos/test_clients.py",
+                    900 if effort == "check" else 10800, variables=CLIENT_FAULTS[effort], long=True,
                     needs=["build/libkvd.so", "build/libkvd.so.0"])]
     if effort == "soak":
         found += [
@@ -213,7 +220,8 @@ def clients(effort):
     variables = dict(DIFFERENTIAL[effort], SERVER=path("build/kvd"), LANGUAGES=LANGUAGES[effort],
                      MIRROR_SECONDS=MIRROR_SECONDS[effort], LONG=LONG[effort])
     limit = 300 if effort == "check" else 3600
-    limits = {"lib/go": max(limit, 900)}  # it may have to compile etcd's client
+    limits = {"lib/go": max(limit, 900),  # it may have to compile etcd's client
+              "lib/python": max(limit, 600)}
     return [script(short(source), source, limits.get(short(source), limit), variables=variables)
             for folder in ("interop", "cli", "lib")
             for source in sources("tests/%s/test_*.py" % folder)]
