@@ -188,8 +188,8 @@ int refusal_explain(struct err *err, const char *method, int grpc_code, const ch
             "nothing was changed: members must have been connected for 5 seconds",
         [REFUSAL_USER_EMPTY] =
             "authentication is enabled; specify a user (kvctl: --user)",
-        [REFUSAL_NO_SPACE] = "free space with kvctl del and kvctl compaction, or raise "
-                             "--quota-backend-bytes on each member",
+        [REFUSAL_NO_SPACE] = ("free space with kvctl del and kvctl compaction, or raise "
+                              "--quota-backend-bytes on each member"),
     };
     const char *hint = advice[refusal_of(text)];
 
