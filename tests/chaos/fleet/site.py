@@ -37,6 +37,10 @@ CALL_SECONDS = 1
 USER, PASSWORD = "app", "secret"
 # The common name of the first is a user. The second only opens connections for password logins.
 CLIENT_CERTIFICATES = (USER, "host")
+# A member that other suites starve for seconds would be a second fault. With autogroups, the
+# scheduler compares sessions instead of processes, so the priority is set for both.
+PRIORITY = ["setsid", "nice", "-n", "-10", "sh", "-c",
+            '[ ! -w /proc/self/autogroup ] || echo -10 >/proc/self/autogroup; exec "$@"', "sh"]
 
 
 class Machine(secure.SecureMember):
@@ -44,8 +48,7 @@ class Machine(secure.SecureMember):
         self.place = world.Place(name, "10.99.0." + name[1:])
         self.place.make()
         super().__init__(name, folder, server)
-        # The scheduler shares a busy machine between sessions, so each member gets its own.
-        self.wrapper = self.place.inside(["setsid", *self.wrapper])
+        self.wrapper = self.place.inside(PRIORITY + self.wrapper)
         self.files = self.pki
         self.calling = threading.Lock()
         self.disk = os.path.join(folder, name)
