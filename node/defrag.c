@@ -28,7 +28,8 @@
 #define COPY_MS           20000 /* a snapshot copy waits this long for a rewrite */
 #define REST_FACTOR       4     /* times the duration of the last rewrite */
 #define REST_MS           1000
-#define RETRY_MS          30000 /* after a failure */
+#define RETRY_MS          5000 /* after a failure; doubles with each further one */
+#define RETRY_DOUBLINGS   7
 #define WARN_MS           600000
 
 void defrag_init(struct defrag *defrag)
@@ -160,11 +161,13 @@ static void on_done(void *owner, const struct err *result)
     struct defrag *defrag = &node->defrag;
     uint64_t now_ms = env_mono_ms(node->env);
     uint64_t took_ms = now_ms - defrag->phase_ms;
+    uint64_t retry_ms = (uint64_t)RETRY_MS
+                        << u64_min(defrag->n_ended - defrag->succeeded, RETRY_DOUBLINGS);
 
     defrag->n_ended = defrag->n_begun;
     defrag->wanted_ms = 0;
     defrag->rests_ms =
-        now_ms + REST_FACTOR * took_ms + (result->code == 0 ? REST_MS : RETRY_MS);
+        now_ms + REST_FACTOR * took_ms + (result->code == 0 ? REST_MS : retry_ms);
     move_to(node, DEFRAG_IDLE, now_ms);
     if (result->code != 0) {
         RARE_PATH("a rewrite is abandoned");

@@ -30,11 +30,15 @@ static const char reading[] = "read the old database";
 /* ERR_CORRUPT is reserved for the old database. */
 static int write_error(struct db_rewrite *rewrite)
 {
-    sqlite3 *conn = rewrite->spare.writer.conn;
+    const struct db *db = &rewrite->spare.writer;
 
-    return err_set(&rewrite->err,
-                   sqlite3_errcode(conn) == SQLITE_FULL ? ERR_FULL : ERR_IO,
-                   "write %s: %s", rewrite->spare.path, sqlite3_errmsg(conn));
+    if (db_is_full(db)) {
+        return err_set(&rewrite->err, ERR_FULL,
+                       "write %s: the disk is full; free some disk space",
+                       rewrite->spare.path);
+    }
+    return err_set(&rewrite->err, ERR_IO, "write %s: %s", rewrite->spare.path,
+                   sqlite3_errmsg(db->conn));
 }
 
 static int file_error(struct db_rewrite *rewrite, int rc, const char *verb)
