@@ -4,6 +4,7 @@
 
 #include <time.h>
 
+#include "api/status.h"
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "cli/lib/socket.h"
@@ -120,6 +121,14 @@ static int explain_loss(const struct claim *claim, struct kvd_error *err)
                     claim->why.text);
 }
 
+/* A timeout can be that of one attempt or of a login, before the caller's. */
+static bool is_outage(int rc, const struct client_request *request)
+{
+    return rc == KVD_NETWORK || rc == KVD_TIMEOUT ||
+           (rc == KVD_REFUSED && (request->grpc_code == GRPC_UNAVAILABLE ||
+                                  request->grpc_code == GRPC_DEADLINE_EXCEEDED));
+}
+
 int claim_ask(struct claim *claim, const struct client_method *method,
               const ProtobufCMessage *message, int64_t timeout_ms, struct arena *arena,
               void *reply, struct kvd_error *err)
@@ -133,8 +142,8 @@ int claim_ask(struct claim *claim, const struct client_method *method,
     int rc;
 
     /* While its lease lives, a waiter keeps its place through an outage. */
-    while ((rc = kvd_request(claim->part.client, &request, arena, reply, err)) ==
-               KVD_NETWORK &&
+    while (is_outage(rc = kvd_request(claim->part.client, &request, arena, reply, err),
+                     &request) &&
            clock_ms() + REDIAL_MS < until_ms) {
         claim_sleep(claim, clock_ms() + REDIAL_MS);
         request.timeout_ms = timeout_ms < 0 ? -1 : i64_max(until_ms - clock_ms(), 1);

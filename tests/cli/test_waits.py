@@ -232,16 +232,6 @@ class AnyServer(Case):
             eventually("it checks", lambda: self.read(log).count(": Txn\n") > checks)
             self.finish(holder[0], process)
 
-    def test_a_release_whose_reply_is_dropped_is_no_loss(self) -> None:
-        process = self.enqueue("job", "--debug", "lock", "svc")
-        self.await_output("job", "Watch")
-        self.await_job("job")
-        self.relay.last_request = b"svc"
-        self.write("job.stop")
-        eventually("the release is applied", lambda: not self.tokens())
-        self.relay.reset()
-        self.expect_exit("job", process, 0)
-
     def test_a_listener_reports_lost_and_restored_contact(self) -> None:
         self.spawn("leader", "kvctl", "elect", "svc", "first", "--ttl", "60s")
         self.start("listener", "elect", "--listen", "svc")
@@ -282,6 +272,16 @@ class Library:
 
 
 class Losses(Case):
+    def test_a_release_whose_reply_is_dropped_is_no_loss(self) -> None:
+        process = self.enqueue("job", "--debug", "lock", "svc")
+        self.await_output("job", "Watch")
+        self.await_job("job")
+        self.relay.last_request = b"svc"
+        self.write("job.stop")
+        eventually("the release is applied", lambda: not self.tokens())
+        self.relay.reset()
+        self.expect_exit("job", process, 0)
+
     def test_a_loss_is_reported_although_the_release_is_retried(self) -> None:
         for holder in HOLDERS:
             process = self.enqueue(holder[0], "--debug", *holder)

@@ -17,7 +17,10 @@ static char holds[4][80]; /* of the Acquires, in order */
 static int n_acquires;
 static int n_revokes;
 static int n_releases;
-static int hang_ups; /* so many Acquires end with the connection */
+static int hang_ups;         /* so many Acquires end with the connection */
+static int lost_releases;    /* so many Releases are applied, but not answered */
+static int64_t forced_token; /* of the last forced release */
+static int late_acquires;    /* so many Acquires fail with DEADLINE_EXCEEDED */
 static bool acquired;
 static bool silent;     /* no Acquire is answered */
 static bool take_away;  /* the key is deleted */
@@ -51,6 +54,10 @@ static void serve_acquire(struct script_server *s, struct wire_call *call,
     snprintf(holds[n_acquires % 4], sizeof(holds[0]), "%s", request->hold);
     n_acquires++;
     if (silent) {
+        return;
+    }
+    if (late_acquires-- > 0) {
+        wire_finish(call, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
         return;
     }
     if (hang_ups > 0) {
@@ -115,6 +122,8 @@ static void serve(struct script_server *s, struct wire_call *call, const char *p
     Etcdserverpb__LeaseGrantResponse granted = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
     Etcdserverpb__LeaseRevokeResponse revoked = ETCDSERVERPB__LEASE_REVOKE_RESPONSE__INIT;
     Kvd__V1__ReleaseResponse released = KVD__V1__RELEASE_RESPONSE__INIT;
+    Kvd__V1__LockInspectResponse line = KVD__V1__LOCK_INSPECT_RESPONSE__INIT;
+    Kvd__V1__ForcedRelease forced = KVD__V1__FORCED_RELEASE__INIT;
 
     if (strstr(path, "LeaseGrant") != NULL) {
         granted.id = 77;
@@ -128,9 +137,13 @@ static void serve(struct script_server *s, struct wire_call *call, const char *p
     } else if (strstr(path, "Acquire") != NULL) {
         serve_acquire(s, call, message);
     } else if (strstr(path, "Release") != NULL) {
-        n_releases++;
-        released.released = !take_away && !overwrite;
+        released.released = n_releases++ == 0 && !take_away && !overwrite;
+        s->hang_up = s->mute = lost_releases-- > 0;
         answer(call, &released.base);
+    } else if (strstr(path, "Inspect") != NULL) {
+        forced.token = forced_token;
+        line.last_forced = &forced;
+        answer(call, &line.base);
     } else if (strstr(path, "Watch") != NULL) {
         serve_watch(call);
     } else {
@@ -197,6 +210,47 @@ Test(kvd_lock, one_that_is_held_names_the_holder_and_ends_its_own_lease)
     cr_assert_not_null(strstr(err.text, "somebody on elsewhere"), "%s", err.text);
     cr_assert_null(lock);
     cr_assert_eq(n_revokes, 1);
+    end();
+}
+
+static int release_twice_without_ids(void)
+{
+    struct kvd_lock *lock;
+    int rc;
+
+    begin();
+    lost_releases = 1;
+    cr_assert_eq(kvd_lock_acquire(client, kvd_str("l"), NULL, &lock, &err), 0);
+    rc = kvd_lock_release(lock, &err);
+    end();
+    cr_assert_eq(n_releases, 2);
+    return rc;
+}
+
+Test(kvd_lock, a_release_repeated_without_request_ids_is_no_loss)
+{
+    forced_token = 1233;
+    cr_assert_eq(release_twice_without_ids(), 0, "%s", err.text);
+}
+
+Test(kvd_lock, a_repeated_release_does_not_hide_a_forced_one)
+{
+    forced_token = 1234;
+    cr_assert_eq(release_twice_without_ids(), KVD_LOST);
+}
+
+Test(kvd_lock, a_wait_without_a_limit_outlasts_the_timeout_of_an_attempt)
+{
+    struct kvd_lock *lock;
+
+    begin();
+    late_acquires = 2;
+
+    cr_assert_eq(kvd_lock_acquire(client, kvd_str("l"), NULL, &lock, &err), 0, "%s",
+                 err.text);
+
+    cr_assert_eq(n_acquires, 3);
+    cr_assert_eq(kvd_lock_release(lock, &err), 0);
     end();
 }
 
