@@ -88,7 +88,6 @@ static int send_release(struct kvd_lock *lock, const struct client_method *metho
     struct client_request call = {.method = method,
                                   .message = &request.base,
                                   .timeout_ms = timeout_ms,
-                                  .priority = true,
                                   .canceled = &kvd_never};
     struct arena arena = {.max = LIMIT_CALL_ARENA};
     int rc;
