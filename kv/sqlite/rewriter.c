@@ -17,7 +17,7 @@
 #include "kv/sqlite/db_rewrite.h"
 
 #define PAUSE_FACTOR 4
-#define PAUSE_MAX_NS UINT64_C(1000000000)
+#define PAUSE_MAX_NS UINT64_C(100000000) /* ensures progress on an overloaded machine */
 #define QUIET_MS     1000 /* without a change of keys, after which there are no pauses */
 
 /* Small files say little about how well rows pack. */

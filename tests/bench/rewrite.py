@@ -1,8 +1,8 @@
 """Put latency while the leader rewrites its database (--rewrite-mb of rows).
 
 The first rewrite shows how long one takes under this load. The load is then measured for that
-long without a rewrite, and again during one, including the switch and the removal of the old
-file."""
+long during a second rewrite, including the switch and the removal of the old file, and finally
+without one."""
 
 import argparse
 import concurrent.futures
@@ -40,14 +40,15 @@ def rewrite(_: str, members: list[Member], arguments: argparse.Namespace) -> dic
         while not rewrites[0].done():
             Load(members, "put", put + ["2"]).result()
         seconds = "%.1f" % (rewrites[0].result() * 1.1)
-        before = Load(members, "put", put + [seconds]).result()
         turns = measure.turns([leader])
         result = Load(members, "put", put + [seconds],
                       measuring=lambda: rewrites.append(pool.submit(defragment, leader))).result()
         busy_seconds = rewrites[1].result()
+    turn_ms = measure.longest_turn(turns, measure.turns([leader]))
+    baseline = Load(members, "put", put + [seconds]).result()
 
-    ratio = result["p99_us"] / before["p99_us"]
-    result["errors"] += before["errors"]
+    ratio = result["p99_us"] / baseline["p99_us"]
+    result["errors"] += baseline["errors"]
     if ratio > P99_RATIO_MAX:
         print("a rewrite raised put p99 %.1f times; the limit is %d" % (ratio, P99_RATIO_MAX))
         result["errors"] += 1
@@ -55,9 +56,9 @@ def rewrite(_: str, members: list[Member], arguments: argparse.Namespace) -> dic
         "MB of database": leader.client.status().dbSize / 1e6,
         "rewrite when idle, s": idle_seconds,
         "rewrite beside puts, s": busy_seconds,
-        "put p99 before, us": before["p99_us"],
+        "put p99 without, us": baseline["p99_us"],
         "put p99 meanwhile, us": result["p99_us"],
-        "put p99 meanwhile / before": ratio,
-        "longest turn, ms": measure.longest_turn(turns, measure.turns([leader])),
+        "put p99 meanwhile / without": ratio,
+        "longest turn, ms": turn_ms,
     }
     return result
