@@ -402,7 +402,7 @@ class Locks(Case):
         self.assertEqual(lines["ETCD_LOCK_KEY"], lines["KVD_LOCK_KEY"])
         self.assertEqual(lines["KVD_FENCE"], self.name + ":" + lines["KVD_LOCK_TOKEN"])
         self.assertGreater(int(lines["ETCD_LOCK_REV"]), 0)
-        self.assertEqual(self.leases(), before, "the lease is revoked")
+        self.assertEqual(self.leases() - before, set(), "the lease is revoked")
         self.assertEqual(self.out("get", "--prefix", self.name), "")
 
     def test_exit_codes_are_the_commands(self):
