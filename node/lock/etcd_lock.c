@@ -36,8 +36,16 @@ static void on_gone(struct call *call)
     call_fail_text(call, GRPC_UNKNOWN, etcd_lock_of(call)->type->lost);
 }
 
-static const struct lock_wait_events wait_events = {.granted = on_granted,
-                                                    .gone = on_gone};
+static void enter(struct etcd_lock *etcd_lock);
+
+static void enter_again(struct call *call)
+{
+    etcd_lock_of(call)->token = 0;
+    enter(etcd_lock_of(call));
+}
+
+static const struct lock_wait_events wait_events = {
+    .granted = on_granted, .gone = on_gone, .again = enter_again};
 
 void etcd_lock_wait(struct etcd_lock *etcd_lock)
 {

@@ -101,6 +101,11 @@ static bool decide(struct lock_wait *wait, bool confirmed)
         return call->state == CALL_ENDED;
     }
     lock_waiters_end(&call->node->waits, &wait->wait);
+    if (state == KV_LOCK_GONE && wait->claim.written == 0) {
+        call->command.internal = false;
+        wait->events->again(call);
+        return true;
+    }
     if (state == KV_LOCK_GONE) {
         wait->events->gone(call);
         return true;
@@ -167,6 +172,7 @@ void lock_wait_init(struct lock_wait *wait, struct call *call, struct slice key,
 {
     wait->call = call;
     wait->added = added_revision != 0;
+    wait->confirmed = false;
     wait->claim = (struct hold_claim){
         .key = key, .token = token, .written = added_revision, .removable = wait->added};
 }

@@ -7,7 +7,8 @@
  * Several calls, on different members, can be attempts for the same hold. The cleanup of
  * one (cleanup_command.h) must not remove a hold that another reports as granted. So a
  * call that finds its hold writes the key once, and a call writes the key before it
- * reports a grant unless it added the hold and the key is unchanged since. */
+ * reports a grant unless it added the hold and the key is unchanged since. If the cleanup
+ * precedes the first of those writes, the call has had no effect yet and starts over. */
 #ifndef KVD_NODE_LOCK_LOCK_WAIT_H
 #define KVD_NODE_LOCK_LOCK_WAIT_H
 
@@ -26,6 +27,7 @@ struct node;
 struct lock_wait_events {
     void (*granted)(struct call *call);
     void (*gone)(struct call *call);  /* not in the line any more */
+    void (*again)(struct call *call); /* a found hold is gone: repeat the request */
     void (*late)(struct call *call);  /* NULL when there is no deadline */
     void (*waits)(struct call *call); /* its key has another value; may be NULL */
 };

@@ -62,10 +62,8 @@ static void campaign_proclaimed(struct call *call, enum api_status status,
     lock_wait_note_write(call->owner, status, response);
     if (status != API_OK) {
         etcd_lock_fail(call, status);
-    } else if (!((const Etcdserverpb__TxnResponse *)response)->succeeded) {
-        call_fail_text(call, GRPC_UNKNOWN, not_leader);
     } else {
-        etcd_lock_wait(call->owner);
+        etcd_lock_wait(call->owner); /* starts over if the key was removed meanwhile */
     }
 }
 

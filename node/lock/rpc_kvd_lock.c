@@ -75,8 +75,19 @@ static void still_waits(struct call *call)
     }
 }
 
-static const struct lock_wait_events wait_events = {
-    .granted = answer_now, .gone = answer_now, .late = on_late, .waits = still_waits};
+static void acquire_applied(struct call *call, enum api_status status,
+                            ProtobufCMessage *response);
+
+static void acquire_again(struct call *call)
+{
+    call_propose(call, call->request, acquire_applied);
+}
+
+static const struct lock_wait_events wait_events = {.granted = answer_now,
+                                                    .gone = answer_now,
+                                                    .again = acquire_again,
+                                                    .late = on_late,
+                                                    .waits = still_waits};
 
 static void note_hold(struct call *call, const Kvd__Command__LockOutcome *outcome)
 {

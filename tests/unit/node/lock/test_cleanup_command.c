@@ -151,6 +151,40 @@ Test(cleanup_command, a_retry_that_gives_up_leaves_the_queue)
     }
 }
 
+/* The cleanup of the first attempt falls between the retry's two commands. */
+static void retry_beside_cleanup(enum service service)
+{
+    arrange();
+    attempt(0, service);
+    run_ms(SETTLE_MS);
+    pause_ms(leader_number(), 100);
+    attempt(1, service);
+    run_ms(30);
+    give_up(0, service);
+    run_ms(100 + SETTLE_MS);
+    cr_assert_not(lockers[1].done, "%s", lockers[1].text);
+    release("n", HOLDER, "h");
+    run_ms(SETTLE_MS);
+
+    cr_assert(is_granted(1), "%s", lockers[1].text);
+    cr_assert(exists("n/1"));
+}
+
+Test(cleanup_command, a_retried_acquire_outlasts_the_cleanup_of_the_first)
+{
+    retry_beside_cleanup(ACQUIRE);
+}
+
+Test(cleanup_command, a_retried_lock_outlasts_the_cleanup_of_the_first)
+{
+    retry_beside_cleanup(LOCK);
+}
+
+Test(cleanup_command, a_retried_campaign_outlasts_the_cleanup_of_the_first)
+{
+    retry_beside_cleanup(CAMPAIGN);
+}
+
 Test(cleanup_command, a_waiter_that_an_isolated_member_rejects_leaves_when_it_recovers)
 {
     uint32_t first = arrange();
