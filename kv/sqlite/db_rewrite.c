@@ -310,7 +310,6 @@ void db_rewrite_step(struct db_rewrite *rewrite, struct db_writer *writer,
         execute(rewrite, "COMMIT") != 0 || flush(rewrite) != 0) {
         return;
     }
-    RARE_PATH_IF(at_end && !may_switch, "a rewrite waits for a snapshot copy");
     if (at_end && may_switch && reopen(rewrite) == 0) {
         activate(rewrite, writer);
     }
