@@ -10,13 +10,17 @@
 
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "api/status.h"
 #include "base/limits.h"
+#include "base/mem.h"
+#include "base/minmax.h"
 #include "cli/lib/failover.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
+#include "lock.pb-c.h"
 #include "rpc.pb-c.h"
 
 #define PAUSE_FIRST_MS 25
@@ -31,6 +35,7 @@ struct call {
     struct client_request *request;
     struct slice packed;
     struct buf *reply;
+    int64_t began_ms;
     int64_t deadline_ms;    /* -1: none */
     int64_t retry_until_ms; /* -1: for ever */
     int64_t pause_ms;
@@ -356,6 +361,34 @@ static int64_t timeout_to_send(const struct client_method *method, int64_t left_
     return method == &client_lock_acquire ? -1 : left_ms;
 }
 
+/* A repeated Acquire waits for the rest of its time; with 0 it would stay queued. */
+static int send_acquire_again(struct call *call)
+{
+    Kvd__V1__AcquireRequest request =
+        *(const Kvd__V1__AcquireRequest *)call->request->message;
+    uint8_t *bytes;
+    size_t size;
+    int rc;
+
+    if (request.wait_ms > 0) {
+        request.wait_ms = i64_max(request.wait_ms - (clock_ms() - call->began_ms), 1);
+    }
+    size = kvd__v1__acquire_request__get_packed_size(&request);
+    bytes = mem_alloc(size);
+    kvd__v1__acquire_request__pack(&request, bytes);
+    rc = stream_send(&call->stream, slice_of(bytes, size));
+    free(bytes);
+    return rc;
+}
+
+static int send_message(struct call *call)
+{
+    if (call->request->method == &client_lock_acquire && call->request->tries > 1) {
+        return send_acquire_again(call);
+    }
+    return stream_send(&call->stream, call->asks ? slice_str("") : call->packed);
+}
+
 static void send_request(struct call *call, struct link *link, int64_t left_ms)
 {
     const struct client_method *method = call->request->method;
@@ -367,7 +400,7 @@ static void send_request(struct call *call, struct link *link, int64_t left_ms)
         io_want(call->io, &call->want);
         return;
     }
-    if (stream_send(&call->stream, call->asks ? slice_str("") : call->packed) != 0) {
+    if (send_message(call) != 0) {
         finish(call, explain(call, ERR_TOO_BIG, "the send buffer is full"));
         return;
     }
@@ -489,6 +522,7 @@ int call_run(struct client *client, struct client_request *request, struct slice
         .request = request,
         .packed = packed,
         .reply = reply,
+        .began_ms = clock_ms(),
         .deadline_ms = timeout_ms < 0 ? -1 : clock_after(timeout_ms),
         .pause_ms = PAUSE_FIRST_MS,
         .begin = {.run = on_begin},

@@ -95,6 +95,20 @@ class UselessMembers(Base):
     def test_a_waiter_leaves_a_paused_member_for_a_discovered_one(self) -> None:
         self.hand_over(RelayedMember.pause)
 
+    def test_a_failover_does_not_restart_a_limited_wait(self) -> None:
+        cluster = self.cluster(3)
+        leader, victim = cluster.leader(), cluster.followers()[0]
+        self.client(leader.endpoint).lock("job", 600)
+        waiting = self.start(kvctl.run, [victim, leader], "lock", "--wait", "8s", "job", "--",
+                             "true")
+        self.await_queue(leader, b"job", 2)
+        time.sleep(4)  # longer than the client waits for an answer after the limit
+
+        victim.kill()
+
+        done = waiting.result(SECONDS)
+        self.assertEqual(done.returncode, 121, done.stderr)
+
     def test_an_isolated_member_serves_serializable_reads_only(self) -> None:
         cluster = self.cluster(3, kind=RelayedCluster)
         leader, victim = cluster.leader(), cluster.followers()[0]
