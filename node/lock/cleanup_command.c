@@ -97,16 +97,9 @@ static struct cleanup *cleanup_new(const struct call *call,
     return cleanup;
 }
 
-/* The mod revision at which the hold may be removed; 0 if there is none. A client that
- * cancels also gives up a waiting hold that a stale attempt has written since. */
-static int64_t removable_at(const struct call *call, const struct hold_claim *claim)
+/* The mod revision at which the hold may be removed; 0 if there is none. */
+static int64_t removable_at(const struct hold_claim *claim)
 {
-    const struct kv *kv = call->node->kv;
-
-    if (call->canceled && claim->written != 0 && kv_is_whole(kv) &&
-        kv_lock_state(kv, claim->key, claim->token) == KV_LOCK_WAITING) {
-        return kv_lock_modified(kv, claim->key, claim->token);
-    }
     return claim->removable ? claim->written : 0;
 }
 
@@ -127,7 +120,7 @@ static void submit_removal(struct cleanup *cleanup, int64_t revision,
 
 void cleanup_etcd_lock(const struct call *call, const struct hold_claim *claim)
 {
-    int64_t revision = removable_at(call, claim);
+    int64_t revision = removable_at(claim);
 
     if (revision != 0) {
         submit_removal(cleanup_new(call, claim), revision, slice_of("", 0));
@@ -138,7 +131,7 @@ void cleanup_acquire(const struct call *call, const struct hold_claim *claim,
                      const Kvd__V1__AcquireRequest *req)
 {
     const struct kv *kv = call->node->kv;
-    int64_t revision = removable_at(call, claim);
+    int64_t revision = removable_at(claim);
     struct cleanup *cleanup = cleanup_new(call, claim);
     bool is_current = revision != 0 && kv_is_whole(kv) &&
                       kv_lock_modified(kv, claim->key, claim->token) == revision;
@@ -153,9 +146,9 @@ void cleanup_acquire(const struct call *call, const struct hold_claim *claim,
 
         cleanup->shares_key = remaining.len > 0;
         submit_removal(cleanup, revision, remaining);
-    } else if (revision != 0 && revision == claim->token) {
+    } else if (revision != 0 && revision == claim->token && !kv_is_whole(kv)) {
         submit_removal(cleanup, revision, slice_of("", 0)); /* a new key has one hold */
     } else {
-        submit_leave(cleanup);
+        submit_leave(cleanup); /* such as after a stale attempt has written the key */
     }
 }

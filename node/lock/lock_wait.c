@@ -38,7 +38,6 @@ void lock_wait_note_write(struct lock_wait *wait, enum api_status status,
     const Etcdserverpb__TxnResponse *txn = (const Etcdserverpb__TxnResponse *)response;
 
     if (status == API_OK && txn->succeeded) {
-        wait->added = false;
         wait->claim.written = txn->header->revision;
         wait->claim.removable = false;
         if (kv_is_whole(wait->call->node->kv)) {
@@ -76,10 +75,10 @@ static void touch(struct lock_wait *wait, bool granted)
     call_propose(call, &txn->base, on_touched);
 }
 
-static bool is_only_attempt(const struct lock_wait *wait)
+static bool wrote_last(const struct lock_wait *wait)
 {
-    return wait->added && kv_lock_modified(wait->call->node->kv, wait->claim.key,
-                                           wait->claim.token) == wait->claim.written;
+    return kv_lock_modified(wait->call->node->kv, wait->claim.key, wait->claim.token) ==
+           wait->claim.written;
 }
 
 /* True when it was decided, or a command will continue it. */
@@ -110,7 +109,7 @@ static bool decide(struct lock_wait *wait, bool confirmed)
         wait->events->gone(call);
         return true;
     }
-    if (!wait->confirmed && !is_only_attempt(wait)) {
+    if (!wait->confirmed && !wrote_last(wait)) {
         touch(wait, true);
         return true;
     }
@@ -171,10 +170,11 @@ void lock_wait_init(struct lock_wait *wait, struct call *call, struct slice key,
                     int64_t token, int64_t added_revision)
 {
     wait->call = call;
-    wait->added = added_revision != 0;
     wait->confirmed = false;
-    wait->claim = (struct hold_claim){
-        .key = key, .token = token, .written = added_revision, .removable = wait->added};
+    wait->claim = (struct hold_claim){.key = key,
+                                      .token = token,
+                                      .written = added_revision,
+                                      .removable = added_revision != 0};
 }
 
 void lock_wait_start(struct lock_wait *wait, const struct lock_wait_events *events,

@@ -7,8 +7,8 @@
  * Several calls, on different members, can be attempts for the same hold. The cleanup of
  * one (cleanup_command.h) must not remove a hold that another reports as granted. So a
  * call that finds its hold writes the key once, and a call writes the key before it
- * reports a grant unless it added the hold and the key is unchanged since. If the cleanup
- * precedes the first of those writes, the call has had no effect yet and starts over. */
+ * reports a grant unless the last write was its own. If the cleanup precedes the first of
+ * those writes, the call has had no effect yet and starts over. */
 #ifndef KVD_NODE_LOCK_LOCK_WAIT_H
 #define KVD_NODE_LOCK_LOCK_WAIT_H
 
@@ -39,7 +39,6 @@ struct lock_wait {
     const struct lock_wait_events *events;
     struct hold_claim claim;
     uint64_t due_ms;
-    bool added;     /* this call added the hold */
     bool confirmed; /* its last write of the key followed the grant */
 };
 

@@ -185,6 +185,46 @@ Test(cleanup_command, a_retried_campaign_outlasts_the_cleanup_of_the_first)
     retry_beside_cleanup(CAMPAIGN);
 }
 
+/* A cluster that is out of space would reject the write. */
+Test(cleanup_command, a_retry_that_has_waited_is_granted_without_a_write)
+{
+    for (enum service service = 0; service < N_SERVICES; service++) {
+        uint32_t first = arrange();
+        int64_t written;
+
+        attempt(0, service);
+        run_ms(SETTLE_MS);
+        kill_member(first);
+        attempt(1, service);
+        run_ms(SETTLE_MS);
+        cr_assert(exists("n/1"));
+        written = got()->kvs[0]->mod_revision;
+        release("n", HOLDER, "h");
+        run_ms(SETTLE_MS);
+
+        cr_assert(is_granted(1), "service %d: %s", service, lockers[1].text);
+        cr_assert(exists("n/1"));
+        cr_assert_eq(got()->kvs[0]->mod_revision, written, "service %d", service);
+        delete_key("n/1");
+        start_member(first);
+        run_ms(2000);
+    }
+}
+
+Test(cleanup_command, a_canceled_acquire_leaves_although_a_stale_attempt_wrote_last)
+{
+    arrange();
+    attempt(0, ACQUIRE);
+    run_ms(SETTLE_MS);
+    attempt(1, ACQUIRE);
+    run_ms(SETTLE_MS);
+    sim_rpc_drop(&lockers[1].rpc);
+    give_up(0, ACQUIRE);
+    run_ms(SETTLE_MS);
+
+    cr_assert_not(exists("n/1"));
+}
+
 Test(cleanup_command, a_waiter_that_an_isolated_member_rejects_leaves_when_it_recovers)
 {
     uint32_t first = arrange();
