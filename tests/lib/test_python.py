@@ -2,10 +2,12 @@
 """The Python package. With LONG it is also installed from a git URL, which needs pip."""
 
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
 import threading
+import time
 import unittest
 
 import drivers
@@ -13,6 +15,7 @@ import packages  # makes the cluster library importable
 import package_errors
 import package_faults
 import report
+import secure
 from cluster import eventually
 
 sys.path.insert(0, drivers.PYTHON_PATH)
@@ -102,6 +105,32 @@ class Python(packages.Behavior, unittest.TestCase):
         self.assertRaises(TypeError, client.put, "key", 1)
         self.assertRaises(TypeError, client.txn, [kvd.Compare("key", "value", "==", 1)])
         self.assertRaises(ValueError, client.txn, [kvd.Compare("key", "version", "=", 1)])
+
+
+class PythonCertificates(unittest.TestCase):
+    def test_a_channel_with_an_expired_certificate_causes_no_failover(self):
+        with secure.SecureCluster("python-expired-channel", size=1) as cluster:
+            cluster.start_and_wait()
+            member, pki = cluster.members[0], cluster.pki
+            lifetime = 8
+            subprocess.run([secure.KVCTL, "cert", "client", pki, "short", "--days", "1"],
+                           env=dict(secure.shifted(-1), FAKETIME=str(lifetime - 86400)),
+                           check=True, capture_output=True)
+            expired = time.time() + lifetime + 1
+            client = kvd.Client(member.client_url, ca_file=pki + "/ca.crt", timeout=60,
+                                cert_file=pki + "/short.crt", key_file=pki + "/short.key")
+            self.addCleanup(client.close)
+            client.put("key", "before")
+            for suffix in (".crt", ".key"):
+                shutil.copy(pki + "/root" + suffix, pki + "/short" + suffix)
+            time.sleep(max(0, expired - time.time()))
+            member.kill()
+            cluster.start_and_wait()
+            failovers = client._cluster._turn
+
+            client.put("key", "after")
+
+            self.assertEqual(client._cluster._turn, failovers)
 
 
 class PythonFaults(package_faults.Faults, unittest.TestCase):

@@ -161,6 +161,10 @@ class Cluster:
         # failover would wake all its waiters, and cause more timeouts.
         if timed_out and now() - member.renewed < _BACKLOG_SECONDS and not had_enough:
             return False
+        # The handshake may have failed only because the connection has an expired certificate.
+        if failure.of_connection and not timed_out and attempt.link.is_outdated():
+            self.links.retire(attempt.link)
+            return False
         if failure.of_connection and not (timed_out and attempt.limit == attempt.deadline) and \
                 self.links.retire(attempt.link) and attempt.link.lane is Lane.WAITS:
             turn, current = self._current()

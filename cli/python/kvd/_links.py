@@ -42,26 +42,31 @@ class Tls:
     def __init__(self, ca: Optional[Path], key: Optional[Path], cert: Optional[Path]) -> None:
         self._paths = [None if path is None else pathlib.Path(path).absolute()
                        for path in (ca, key, cert)]
-        self._credentials = self._read()
+        self._contents = self._read()
 
-    def _read(self) -> grpc.ChannelCredentials:
-        return grpc.ssl_channel_credentials(*(path.read_bytes() if path else None
-                                              for path in self._paths))
+    def _read(self) -> list[Optional[bytes]]:
+        return [path.read_bytes() if path else None for path in self._paths]
 
-    def credentials(self) -> grpc.ChannelCredentials:
+    def contents(self) -> list[Optional[bytes]]:
         with contextlib.suppress(OSError):  # a file is being replaced, or was a temporary one
-            self._credentials = self._read()
-        return self._credentials
+            self._contents = self._read()
+        return self._contents
 
 
 class Link:
     def __init__(self, member: Member, lane: Lane, tls: Tls) -> None:
         self.member = member
         self.lane = lane
-        self.channel = grpc.secure_channel(member.address, tls.credentials(), _CHANNEL_OPTIONS) \
+        self._tls, self._files = tls, tls.contents()
+        self.channel = grpc.secure_channel(
+            member.address, grpc.ssl_channel_credentials(*self._files), _CHANNEL_OPTIONS) \
             if member.secure else grpc.insecure_channel(member.address, _CHANNEL_OPTIONS)
         self.users = 1 if lane is Lane.WAITS else 0  # the first is the probe
         self.retired = False  # it gets no new users
+
+    def is_outdated(self) -> bool:
+        """gRPC reconnects with the certificate that the channel was created with."""
+        return self.member.secure and self._files != self._tls.contents()
 
 
 class Links:
