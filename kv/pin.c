@@ -18,6 +18,19 @@ void kv_unpin(struct kv_pin *pin)
     }
 }
 
+void kv_pins_observe_room(struct kv *kv, int64_t room)
+{
+    LIST_FOREACH (at, &kv->pins) {
+        struct kv_pin *pin = container_of(at, struct kv_pin, link);
+
+        if (pin->ends_ms == 0) {
+            break; /* nor have the later ones delayed anything */
+        }
+        pin->min_room = pin->min_room != 0 ? pin->min_room : i64_max(room / 2, 1);
+        pin->yields |= room <= pin->min_room;
+    }
+}
+
 int64_t pins_limit(struct kv *kv, int64_t revision)
 {
     uint64_t now_ms = env_mono_ms(kv->env);
@@ -30,7 +43,7 @@ int64_t pins_limit(struct kv *kv, int64_t revision)
             break; /* the list is in the order of revisions */
         }
         pin->ends_ms = pin->ends_ms != 0 ? pin->ends_ms : now_ms + PIN_LIMIT_MS;
-        if (now_ms < pin->ends_ms && compact_retains(kv, pin->revision)) {
+        if (!pin->yields && now_ms < pin->ends_ms && compact_retains(kv, pin->revision)) {
             limit = i64_min(limit, pin->revision);
         }
     }

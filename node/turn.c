@@ -22,6 +22,7 @@
  *
  * Frames that upkeep gathers leave with the next turn's output. */
 #include "base/check.h"
+#include "kv/pin.h"
 #include "node/node_parts.h"
 #include "node/propose/cluster_clock.h"
 #include "node/rpc/authz.h"
@@ -178,6 +179,10 @@ static void turn_log(struct node *node, uint64_t now_ms)
 /* The end of the state machine's batch, and what comes between two of them. */
 static bool turn_state(struct node *node, uint64_t now_ms)
 {
+    if (node->config->quota_bytes != 0) {
+        kv_pins_observe_room(node->kv, node->config->quota_bytes -
+                                           node->upkeep.stats.db_bytes_in_use);
+    }
     defrag_turn(node, now_ms);
     if (!proposals_commit(node->proposals)) {
         upkeep_within_entry(node, now_ms);

@@ -168,3 +168,24 @@ Test(pin, a_stalled_read_delays_compaction_only_up_to_the_limit)
     cr_assert(kv_compaction_done(fx.kv));
     cr_assert_eq(step(&reader), API_TIMEOUT);
 }
+
+Test(pin, a_stalled_read_yields_when_half_of_the_free_quota_is_used)
+{
+    static struct reader reader;
+
+    begin(&reader, false);
+    kv_pins_observe_room(fx.kv, 0); /* it delays nothing yet */
+    set(N_KEYS - 1, 2);
+    cr_assert_eq(run_compact(&fx, kv_revision(fx.kv)), API_OK);
+    run_upkeep(0);
+    kv_pins_observe_room(fx.kv, 1000);
+    kv_pins_observe_room(fx.kv, 501);
+    run_upkeep(0);
+    cr_assert_not(kv_compaction_done(fx.kv));
+
+    kv_pins_observe_room(fx.kv, 500);
+    run_upkeep(0);
+
+    cr_assert(kv_compaction_done(fx.kv));
+    cr_assert_eq(step(&reader), API_TIMEOUT);
+}

@@ -201,3 +201,38 @@ Test(truncate, a_sole_member_truncates_too)
 
     cr_assert_gt(rig_status(&rig, 1).first_index, 200);
 }
+
+static int64_t small_space(struct disk *disk, const char *path)
+{
+    return 16 * MIB; /* a step of 1 MiB, in segments of 16 KiB */
+}
+
+/* The bound of docs/sizing.md, with the state made durable once a step. */
+Test(truncate, large_entries_after_many_small_ones_stay_within_the_bound)
+{
+    static struct disk_ops ops;
+    static struct disk disk = {.ops = &ops};
+    static char large[8000];
+
+    rig.keep_entries = 4000;
+    rig_open(&rig, "sizes", 1);
+    rig_stop(&rig, 1);
+    ops = *disk_posix()->ops;
+    ops.space = small_space;
+    rig.members[1].env.disk = &disk;
+    rig_start(&rig, 1);
+    leader = rig_elect(&rig);
+    propose_some(4000);
+    memset(large, 'x', sizeof(large) - 1);
+
+    for (int step = 0; step < 5; step++) {
+        for (size_t bytes = 0; bytes < MIB; bytes += sizeof(large)) {
+            rig_propose(&rig, leader, large);
+        }
+        rig_run(&rig, 10);
+        cr_assert_leq(rig_status(&rig, leader).log_bytes, 9 * MIB / 4 + 32 * KIB,
+                      "step %d", step);
+        all_durable();
+        cr_assert_geq(rig_status(&rig, leader).log_bytes, MIB - sizeof(large));
+    }
+}
