@@ -464,6 +464,11 @@ static void place_insert(struct index *index, struct index_place *place, struct 
     }
 }
 
+static uint64_t live_bytes(const struct key *key)
+{
+    return key_is_live(key) ? (uint64_t)key->len + key->value_len : 0;
+}
+
 struct key *index_add(struct index *index, struct index_place *place, struct slice name,
                       const struct version *version)
 {
@@ -474,7 +479,9 @@ struct key *index_add(struct index *index, struct index_place *place, struct sli
     if (key != NULL && slice_eq(key_name(key), name)) {
         int live = -(int)key_is_live(key);
 
+        index->live_bytes -= live_bytes(key);
         key_add(key, version, &index->bytes);
+        index->live_bytes += live_bytes(key);
         live += key_is_live(key);
         for (unsigned level = 1; level < index->height; level++) {
             inner_note(inner_of(place->node[level]), place->slot[level], live, key->rev);
@@ -491,6 +498,7 @@ struct key *index_add(struct index *index, struct index_place *place, struct sli
     index->n_keys++;
     index->name_max = name.len > index->name_max ? name.len : index->name_max;
     index->n_live += key_is_live(key);
+    index->live_bytes += live_bytes(key);
     return key;
 }
 

@@ -191,10 +191,13 @@ struct kv_footprint kv_footprint(const struct kv *kv)
     int64_t occupied = (state->pages - state->free_pages) * DB_PAGE_BYTES;
     int64_t other = other_bytes(kv);
     double packed = storage->packing * (double)(state->stored.history.packed + other);
+    int64_t history = state->stored.history.charged + (int64_t)storage->tail.bytes;
+    uint64_t live = kv->index.live_bytes + kv->index.n_live * ROW_SPACE_OVERHEAD;
 
     return (struct kv_footprint){
         .file_bytes = state->pages * DB_PAGE_BYTES,
         .row_bytes = i64_min(state->stored.history.charged + other, occupied),
+        .old_bytes = i64_max(history - (int64_t)live, 0),
         .packed_bytes = i64_min((int64_t)packed, occupied),
     };
 }
