@@ -199,7 +199,8 @@ void login_start(struct login *login, struct link *link,
     login->stream.events = &events;
     login->stream.secret = true;
     login->stream.urgent = true;
-    if (stream_start(&login->stream, link, PATH, login->deadline_ms - now_ms, true)) {
+    /* No hasleader: a local administrator may log in without a quorum. */
+    if (stream_start(&login->stream, link, PATH, login->deadline_ms - now_ms, false)) {
         show(login, credentials);
         return;
     }
