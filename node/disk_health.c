@@ -68,6 +68,9 @@ static void note_room(struct node *node, uint64_t now_ms)
         log_info("disk-full-ended", "disk space is available again",
                  LOG_INT("free", disk_health->space));
     }
+    if (disk_health->lacks & DISK_FULL) {
+        raftlog_observe_space(node->log, (uint64_t)disk_health->space);
+    }
     disk_health->look_ms = now_ms + (disk_health->lacks & DISK_FULL ? FULL_MS : LOOK_MS);
 }
 

@@ -338,6 +338,11 @@ void raftlog_rest(struct raftlog *log, unsigned rest)
     log->rest = rest;
 }
 
+void raftlog_observe_space(struct raftlog *log, uint64_t space)
+{
+    store_observe_space(log->store, space);
+}
+
 bool raftlog_enter_term(struct raftlog *log, uint64_t term)
 {
     core_enter_term(log, term);

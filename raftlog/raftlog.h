@@ -251,6 +251,9 @@ enum raftlog_rest {
 };
 void raftlog_rest(struct raftlog *log, unsigned rest);
 
+/* Reports the free space of a full disk, so that the log gives back what it can spare. */
+void raftlog_observe_space(struct raftlog *log, uint64_t space);
+
 /* Linearizable read gate, on any member. Embedded in the caller's struct; raftlog's from
  * submit until done runs (inside raftlog_turn or raftlog_applied, never inside
  * raftlog_read). rc: 0 - the state applied now may be read; ERR_CANCELED - the leader

@@ -587,6 +587,11 @@ void store_retry(struct store *store)
     }
 }
 
+void store_observe_space(struct store *store, uint64_t space)
+{
+    store->segment_bytes = u64_min(store->segment_bytes, segment_bytes_for(space));
+}
+
 uint64_t store_deadline_ms(const struct store *store)
 {
     return store->waits && !store->on_lane ? store->retry_ms : UINT64_MAX;

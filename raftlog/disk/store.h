@@ -91,6 +91,10 @@ void store_flush(struct store *store);
 /* What could not be written for want of room is tried again, if some time has passed. */
 void store_retry(struct store *store);
 
+/* Lowers the segment size to what suits this much free space. It rises again with the
+ * next segment. */
+void store_observe_space(struct store *store, uint64_t space);
+
 /* env_mono_ms at which store_retry has something to do, or UINT64_MAX. */
 uint64_t store_deadline_ms(const struct store *store);
 

@@ -74,6 +74,20 @@ Test(upkeep, the_segment_size_follows_the_free_space)
     cr_assert_eq(members[1].node->status.segment_bytes, MIB / 4);
 }
 
+Test(upkeep, a_full_disk_gets_back_the_space_of_the_raft_log)
+{
+    connect_to(1);
+    for (int i = 0; i < 20; i++) {
+        write_to_log(MIB);
+    }
+    cr_assert_gt(members[1].node->status.log_bytes, 20 * MIB);
+
+    members[1].disk.space = DISK_RESERVE - MIB;
+    run_ms(3000);
+
+    cr_assert_lt(members[1].node->status.log_bytes, 5 * MIB);
+}
+
 static void put_small_keys(int round)
 {
     enum { N = 128 };
