@@ -265,6 +265,13 @@ static bool try_to_begin(struct node *node, const struct kv_footprint *size,
     return true;
 }
 
+/* How much a compaction frees is known only when it has finished. */
+static bool may_shrink_soon(const struct node *node, const struct kv_footprint *size)
+{
+    return !kv_compaction_done(node->kv) && size->file_bytes > node->defrag.waste_min &&
+           (node->disk_health.lacks & DISK_FULL) == 0;
+}
+
 /* ---- public ---- */
 
 void defrag_turn(struct node *node, uint64_t now_ms)
@@ -273,7 +280,8 @@ void defrag_turn(struct node *node, uint64_t now_ms)
     struct snapshot_source *copy = &node->snapshot_install.copy;
     const struct kv_footprint size = kv_footprint(node->kv);
     bool bloated = is_bloated(defrag, &size);
-    bool copy_waits = bloated && copy->state == COPY_ASKED;
+    bool compacts = may_shrink_soon(node, &size);
+    bool copy_waits = (bloated || compacts) && copy->state == COPY_ASKED;
     bool is_coming = true;
     struct err why;
 
@@ -292,7 +300,8 @@ void defrag_turn(struct node *node, uint64_t now_ms)
     if (!copy_waits || defrag->copy_ms == 0) {
         defrag->copy_ms = copy_waits ? now_ms : 0;
     }
-    copy->is_deferred = copy_waits && is_coming && now_ms < defrag->copy_ms + COPY_MS;
+    copy->is_deferred =
+        copy_waits && (is_coming || compacts) && now_ms < defrag->copy_ms + COPY_MS;
     if (defrag->must_tell ||
         (defrag->phase != DEFRAG_IDLE && now_ms >= defrag->tell_ms)) {
         tell(node, now_ms);

@@ -88,7 +88,7 @@ void snapshot_source_drop(struct snapshot_source *copy)
 /* There is no copy, and copy->err says why. */
 static void copy_fail(struct snapshot_source *copy, uint64_t now_ms)
 {
-    log_warn("snapshot-failed", "cannot take a snapshot for another member",
+    log_warn("snapshot-failed", "cannot copy the database for a snapshot or backup",
              LOG_TEXT("why", copy->err.text));
     metrics_add(copy->options.metrics, METRIC_COPIES_FAILED, 1);
     copy->failed_ms = now_ms;

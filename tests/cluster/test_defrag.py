@@ -112,6 +112,18 @@ class Defrag(unittest.TestCase):
             for earlier, later in zip(spans, spans[1:]):
                 self.assertLessEqual(earlier[1], later[0], spans)
 
+    def test_a_snapshot_waits_for_a_running_compaction(self) -> None:
+        with Cluster("defrag-compacting", size=1, options=KEEPS_HISTORY) as cluster:
+            member = cluster.start_and_wait().members[0]
+            saved = os.path.join(cluster.folder, "saved.db")
+            fill(member, 30)
+            member.client.delete(b"\0", b"\0", timeout=60)
+            member.client.compact(member.client.put(b"marker", b""), timeout=60)
+
+            kvctl.must([member], "--command-timeout", "60s", "snapshot", "save", saved)
+
+            self.assertLess(os.path.getsize(saved), 5 * MIB)
+
     def test_copies_right_after_a_large_delete_have_the_size_of_the_data(self) -> None:
         options = dict(KEEPS_HISTORY, **{"--snapshot-count": "20", "--log-hold-entries": "20",
                                          "--snapshot-catchup-entries": "10"})
