@@ -137,17 +137,6 @@ static int posix_allocate(struct disk_file *file, uint64_t size)
     return -rc;
 }
 
-static int posix_punch(struct disk_file *file, uint64_t offset, uint64_t len)
-{
-    int rc;
-
-    do {
-        rc = fallocate(file->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-                       (off_t)offset, (off_t)len);
-    } while (rc < 0 && errno == EINTR);
-    return rc < 0 ? -errno : 0;
-}
-
 static int64_t posix_size(struct disk_file *file)
 {
     struct stat st;
@@ -315,7 +304,6 @@ struct disk *disk_posix(void)
         .write_out = posix_write_out,
         .truncate = posix_truncate,
         .allocate = posix_allocate,
-        .punch = posix_punch,
         .size = posix_size,
         .blocks = posix_blocks,
         .close = posix_close,

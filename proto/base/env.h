@@ -64,8 +64,6 @@ struct disk_ops {
     int (*truncate)(struct disk_file *file, uint64_t size);
     /* Reserves blocks for [0, size) and grows the file with zeros. */
     int (*allocate)(struct disk_file *file, uint64_t size);
-    /* Gives the blocks of a range back; it reads as zeros. -EOPNOTSUPP: not here. */
-    int (*punch)(struct disk_file *file, uint64_t offset, uint64_t len);
     int64_t (*size)(struct disk_file *file);
     int64_t (*blocks)(struct disk_file *file); /* bytes of those that it has */
     void (*close)(struct disk_file *file);

@@ -236,17 +236,6 @@ static int sim_allocate(struct disk_file *file, uint64_t size)
     return rc;
 }
 
-static int sim_punch(struct disk_file *file, uint64_t offset, uint64_t len)
-{
-    int rc = file_gate(file);
-
-    if (rc == 0) {
-        sim_file_punch(file->inode->content, &file->sim->rng, offset, len);
-        file->sim->changes_made++;
-    }
-    return rc;
-}
-
 static int64_t sim_size(struct disk_file *file)
 {
     int rc = file_gate(file);
@@ -398,7 +387,6 @@ struct sim_disk *sim_disk_new(uint64_t seed)
         .write_out = sim_write_out,
         .truncate = sim_truncate,
         .allocate = sim_allocate,
-        .punch = sim_punch,
         .size = sim_size,
         .blocks = sim_size, /* room is counted by lengths */
         .close = sim_close,

@@ -180,15 +180,6 @@ void sim_file_write(struct sim_file *file, struct sim_rng *rng, const void *byte
     }
 }
 
-void sim_file_punch(struct sim_file *file, struct sim_rng *rng, uint64_t offset,
-                    uint64_t len)
-{
-    if (offset < file->size) {
-        put(file, rng, NULL, len < file->size - offset ? len : file->size - offset,
-            offset);
-    }
-}
-
 void sim_file_resize(struct sim_file *file, struct sim_rng *rng, uint64_t size)
 {
     uint64_t held = (uint64_t)file->n_blocks * BLOCK_SIZE;

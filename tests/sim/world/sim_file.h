@@ -24,8 +24,6 @@ size_t sim_file_read(const struct sim_file *file, void *bytes, size_t len,
                      uint64_t offset);
 void sim_file_write(struct sim_file *file, struct sim_rng *rng, const void *bytes,
                     size_t len, uint64_t offset);
-void sim_file_punch(struct sim_file *file, struct sim_rng *rng, uint64_t offset,
-                    uint64_t len); /* becomes zeros */
 void sim_file_resize(struct sim_file *file, struct sim_rng *rng, uint64_t size);
 
 void sim_file_sync(struct sim_file *file);
