@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/minmax.h"
+#include "kv/rewrite.h"
 #include "node/node_parts.h"
 
 #define HOUR_MS      3600000
@@ -96,17 +97,14 @@ static void compact_old(struct node *node, uint64_t now_ms)
 }
 
 /* How much of the history has to go, so that old versions take less than half of the room
- * again that live keys leave; 0: nothing. They count as if all versions were equally
- * large: where that is wrong, it is known the better the less room there is. */
+ * again that live keys leave; 0: nothing. */
 static double excess(const struct node *node)
 {
     const struct kv_stats *stats = &node->upkeep.stats;
     double used = (double)stats->db_bytes_in_use;
     double room = (double)node->config->quota_bytes - used;
     double old =
-        stats->versions > stats->keys
-            ? used * (double)(stats->versions - stats->keys) / (double)stats->versions
-            : 0;
+        stats->versions > stats->keys ? (double)kv_footprint(node->kv).old_bytes : 0;
 
     return node->config->quota_bytes == 0 || old <= room
                ? 0

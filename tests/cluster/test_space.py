@@ -3,9 +3,12 @@
 time what takes the room."""
 
 import json
+import time
 import unittest
 
 import report
+from api import Api
+from client import Failed, op_put
 from cluster import Cluster, eventually, is_kvd
 
 QUOTA = 16 << 20
@@ -32,6 +35,23 @@ class Space(unittest.TestCase):
             self.assertTrue(any(events(member, "history-shortened")
                                 for member in cluster.members))
             cluster.wait_equal()
+
+    def test_a_large_busy_key_beside_small_keys_and_a_stalled_reader_does_not_either(self):
+        with Cluster("space-mixed", size=1, options={"--quota-backend-bytes": "32MiB"}) as cluster:
+            member = cluster.start_and_wait().members[0]
+            for first in range(0, 8000, 100):
+                member.client.txn(timeout=60, success=[
+                    op_put(b"small/%d" % number, b"v" * 1000)
+                    for number in range(first, first + 100)])
+            with Api(member.endpoint, timeout=120) as api:
+                unread = api.stream("etcdserverpb.KV/RangeStream", eager=False, key=b"small/",
+                                    range_end=b"small0")
+                for _ in range(600):
+                    member.client.put(b"status", 5 * VALUE)
+                    time.sleep(0.01)  # at most 5 MB a second
+                self.assertEqual(events(member, "nospace"), [])
+                with self.assertRaisesRegex(Failed, "request timed out"):
+                    list(unread.replies())
 
     def test_compaction_keeps_up_after_a_cutover_advanced_the_revision(self):
         with Cluster("space-advanced", size=1, options=OPTIONS) as cluster:
