@@ -158,6 +158,7 @@ int context_select(struct session *session, unsigned flags, struct err *err)
     }
     nested = inherited != NULL && try_inherited(session, inherited);
     if (nested) {
+        session->parent = inherit_identity();
         rc = is_typed(session, "endpoints") ? 0 : inherit_check_directory(err);
     } else {
         rc = try_stored(session, inherited != NULL ? flags & ~CONTEXT_CURRENT : flags,

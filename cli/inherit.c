@@ -8,6 +8,7 @@
  * child with no_login (cli/run/child.h). */
 #include "cli/inherit.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -15,10 +16,12 @@
 #include "base/address.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "cli/lib/kvd_parts.h"
 
 #define INHERITED "KVCTL_INHERITED"
 #define STORED    INHERITED "_STORED"
 #define DIRECTORY INHERITED "_DIRECTORY"
+#define IDENTITY  INHERITED "_IDENTITY" /* CLUSTER_ID/ORIGIN, in hex */
 
 struct exporting {
     struct session *session;
@@ -28,6 +31,7 @@ struct exporting {
 };
 
 static const char *const prefixes[] = {"KVCTL", "ETCDCTL"};
+static struct session *identified; /* whose identity children get, or NULL */
 
 /* ---- reading ---- */
 
@@ -69,6 +73,19 @@ json_t *inherit_read(void)
 const char *inherit_name(void)
 {
     return context_variable(INHERITED, "context");
+}
+
+struct cluster_identity inherit_identity(void)
+{
+    const char *text = getenv(IDENTITY);
+    struct cluster_identity identity = {0};
+    char *end;
+
+    if (text != NULL) {
+        identity.cluster_id = strtoull(text, &end, 16);
+        identity.origin = *end == '/' ? strtoull(end + 1, NULL, 16) : 0;
+    }
+    return identity;
 }
 
 int inherit_check_directory(struct err *err)
@@ -238,6 +255,18 @@ static const char *exported(const struct exporting *e, const struct context_fiel
                : text;
 }
 
+char *inherit_identity_variable(void)
+{
+    struct cluster_identity identity = {0};
+
+    if (identified != NULL && identified->kvd != NULL) {
+        identity = client_identify(kvd_inner(identified->kvd));
+    }
+    return identity.cluster_id == 0 ? NULL
+                                    : mem_printf(IDENTITY "=%" PRIx64 "/%" PRIx64,
+                                                 identity.cluster_id, identity.origin);
+}
+
 void inherit_export(struct session *session, const json_t *context, bool nested)
 {
     const char *file = getenv("KVCTL_CONTEXTS_FILE");
@@ -252,6 +281,10 @@ void inherit_export(struct session *session, const json_t *context, bool nested)
     };
 
     unsetenv(DIRECTORY);
+    if (session->parent.cluster_id == 0) {
+        unsetenv(IDENTITY);
+        identified = session;
+    }
     if (file != NULL && *file != '\0' && *file != '/' && e.directory != NULL) {
         setenv("KVCTL_CONTEXTS_FILE", keep(&e, mem_printf("%s/%s", e.directory, file)),
                1);

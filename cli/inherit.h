@@ -16,12 +16,20 @@ json_t *inherit_read(void);
 /* Returns the name of the context that the enclosing kvctl used, or NULL. */
 const char *inherit_name(void);
 
+/* Returns the cluster that the enclosing kvctl reached, or zeros. */
+struct cluster_identity inherit_identity(void);
+
 /* Returns ERR_INVALID if the inherited endpoints are only valid in another directory. */
 int inherit_check_directory(struct err *err);
 
 /* Changes this process's environment, so that every child inherits the session's cluster.
- * Call it before any thread starts. `context` was applied to the session and may be NULL;
+ * Call it before any thread starts; the session must outlive the start of each child.
+ * `context` was applied to the session and may be NULL;
  * `nested` means that it came from inherit_read. */
 void inherit_export(struct session *session, const json_t *context, bool nested);
+
+/* Returns a new "NAME=VALUE" that a child's environment still lacks, or NULL. The
+ * identity is known only after a response, when setenv is no longer safe. */
+char *inherit_identity_variable(void);
 
 #endif

@@ -1,8 +1,10 @@
 /* The global options and the life of a command's belongings. */
 #include "cli/session.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/limits.h"
 #include "base/mem.h"
@@ -232,6 +234,11 @@ static void trace_to_stderr(void *owner, const char *line)
     fprintf(stderr, "debug: %s\n", line);
 }
 
+static void report_unrelated(const char *why)
+{
+    fprintf(stderr, "Cluster not found: %s\n", why);
+}
+
 /* A file of TLS cannot be used, or the system is out of everything. */
 static _Noreturn void die(const struct err *err)
 {
@@ -309,6 +316,7 @@ enum exit_code session_kvd(struct session *session, struct kvd_client **out,
             err_set(err, rc, "%s", error.text);
             return session_kvd_exit_code(rc);
         }
+        client_expect(kvd_inner(session->kvd), session->parent, report_unrelated);
     }
     *out = session->kvd;
     return EXIT_OK;
@@ -323,6 +331,18 @@ struct client *session_client(struct session *session)
         die(&err);
     }
     return kvd_inner(client);
+}
+
+enum exit_code session_flush(struct session *session, struct err *err)
+{
+    FILE *out = session->printer.out;
+
+    if (fflush(out) == 0 && ferror(out) == 0) {
+        return EXIT_OK;
+    }
+    err_set(err, ERR_IO, "stdout: %s", strerror(errno));
+    clearerr(out); /* or main would report it again, with a later errno */
+    return EXIT_ERROR;
 }
 
 enum exit_code session_kvd_exit_code(int rc)

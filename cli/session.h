@@ -44,9 +44,10 @@ extern const struct settings settings_defaults;
 
 struct session {
     struct settings settings;
-    uint64_t from_environment; /* a bit for each row of settings_specs that it set */
-    uint64_t from_arguments;   /* likewise for the command line */
-    uint64_t from_context;     /* likewise for a stored or inherited context */
+    uint64_t from_environment;      /* a bit for each row of settings_specs that it set */
+    uint64_t from_arguments;        /* likewise for the command line */
+    uint64_t from_context;          /* likewise for a stored or inherited context */
+    struct cluster_identity parent; /* of the enclosing kvctl, if it is inherited */
     bool offline; /* the command does not log in, so no password is requested */
     struct printer printer;
     struct arena arena;
@@ -94,6 +95,10 @@ struct client *session_client_of(struct session *session,
  * after signals_open. EXIT_OK, or why not. */
 enum exit_code session_kvd(struct session *session, struct kvd_client **out,
                            struct err *err);
+
+/* Flushes the output of a long-running command. Call it right after printing, while errno
+ * still has the cause of a failed write. */
+enum exit_code session_flush(struct session *session, struct err *err);
 
 /* Of a failure of libkvd. */
 enum exit_code session_kvd_exit_code(int rc);

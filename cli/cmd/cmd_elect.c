@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/lib/kvd_parts.h"
 #include "cli/lib/socket.h"
 #include "cli/print/pair.h"
 #include "cli/run/held_lock_options.h"
@@ -32,6 +33,7 @@ static const struct elect_options defaults = {.tenure = TENURE_FLAGS_DEFAULT};
 #define LOOK_MS    250  /* between checks of the contact */
 
 struct listening {
+    struct session *session;
     struct printer *printer;
     struct kvd_observer *observer;
     bool away;          /* the loss of contact was reported */
@@ -46,6 +48,7 @@ static void on_leader(void *owner, struct kvd_observer *observer,
                       const struct kvd_kv *leader, const struct kvd_error *error)
 {
     struct listening *l = owner;
+    struct kvd_error unwritten;
     uint64_t one = 1;
 
     (void)observer;
@@ -54,14 +57,18 @@ static void on_leader(void *owner, struct kvd_observer *observer,
         Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
         Mvccpb__KeyValue pair;
         Mvccpb__KeyValue *pairs[] = {&pair};
+        struct err err;
 
         pair_of(leader, &pair);
         header.revision = leader->mod_revision;
         print_range_begin(l->printer, &header);
         print_range_kvs(l->printer, pairs, 1);
         print_range_end(l->printer, false, 1);
-        fflush(l->printer->out);
-        return;
+        if (session_flush(l->session, &err) == EXIT_OK) {
+            return;
+        }
+        kvd_fail_from(&unwritten, &err, NULL);
+        error = &unwritten;
     }
     pthread_mutex_lock(&l->mutex);
     l->error = *error;
@@ -121,7 +128,8 @@ static enum exit_code await_end(struct listening *l, struct signals *signals,
 static enum exit_code listen_to(struct session *session, struct signals *signals,
                                 const char *name, struct err *err)
 {
-    struct listening l = {.printer = &session->printer,
+    struct listening l = {.session = session,
+                          .printer = &session->printer,
                           .explain_ms = clock_ms() + SILENCE_MS,
                           .mutex = PTHREAD_MUTEX_INITIALIZER};
     struct kvd_client *client;

@@ -75,7 +75,6 @@ static enum exit_code show_key(struct session *session, const struct held_lock *
     if (p->format == PRINT_SIMPLE || p->format == PRINT_RAW) {
         fprintf(p->out, "%.*s\ntoken %" PRId64 "\n", (int)key.len, (const char *)key.ptr,
                 held_lock_token(tenure));
-        fflush(p->out);
         return EXIT_OK;
     }
     return held_lock_print(session, tenure, err);

@@ -79,7 +79,7 @@ static enum exit_code watch_once(struct watching *w, struct kvd_client *client,
 {
     struct kvd_error error = {0};
     struct kvd_watch *watch;
-    enum exit_code code = EXIT_OK;
+    enum exit_code code;
     int rc = kvd_watch_open(client, w->keys, &w->watch, &watch, &error);
 
     if (rc == KVD_COMPACTED) {
@@ -91,7 +91,8 @@ static enum exit_code watch_once(struct watching *w, struct kvd_client *client,
     if (rc != 0) {
         return command_fail(err, session_kvd_exit_code(rc), "%s", error.text);
     }
-    if (w->state != NULL && w->watch.start_revision == 0) {
+    code = watching_confirm(w, err);
+    if (code == EXIT_OK && w->state != NULL && w->watch.start_revision == 0) {
         w->state->revision = kvd_watch_revision(watch);
         code = exit_code_of(watch_state_write(w->state, err));
     }
@@ -119,8 +120,8 @@ static enum exit_code watch_on(struct watching *w, bool reread, struct err *err)
     while (code == EXIT_OK) {
         code = watch_once(w, client, err);
         if (code == EXIT_COMPACTED && reread) {
-            fprintf(stderr,
-                    "Unread events were compacted; the current keys follow as puts.\n");
+            fprintf(stderr, "Unread events were compacted or lost; the current keys "
+                            "follow as puts.\n");
             code = watching_reread(w, err);
         }
     }
@@ -222,8 +223,8 @@ const struct command command_watch = {
         "later revision while the keys are idle, and the next run resumes after\n"
         "it. If kvctl is killed while the command runs, that event is delivered\n"
         "again. If the required history has been compacted or the cluster was\n"
-        "restored, the exit code is 6; with --on-compacted reread, kvctl instead\n"
-        "delivers the current keys as puts and continues.\n\n"
+        "restored or rebuilt, the exit code is 6; with --on-compacted reread,\n"
+        "kvctl instead delivers the current keys as puts and continues.\n\n"
         "The command inherits kvctl's cluster unless it names another; see kvctl\n"
         "help contexts.\n\n"
         "Examples:\n"

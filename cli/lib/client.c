@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/lib/call.h"
+#include "cli/lib/lineage.h"
 #include "diagnosis.pb-c.h"
 #include "history.pb-c.h"
 #include "lock.pb-c.h"
@@ -173,6 +174,7 @@ const struct client_method client_resign =
     PRIORITY("v3electionpb", "Election", "Resign", v3electionpb__resign_response, false);
 
 struct client {
+    atomic_bool asked_origin;
     struct client_options options;
     struct endpoint *endpoints;
     struct tls *tls; /* NULL: no endpoint speaks it */
@@ -354,12 +356,92 @@ uint64_t client_history(const struct client *client)
 
 static void accept_any_cluster(void *io)
 {
-    io_accept_any_cluster(io);
+    io_lineage(io)->any_cluster = true;
 }
 
 void client_accept_any_cluster(struct client *client)
 {
     io_run(client->io, accept_any_cluster, client->io);
+}
+
+struct lineage_access {
+    struct io *io;
+    struct lineage value;
+};
+
+static void read_lineage(void *arg)
+{
+    struct lineage_access *access = arg;
+
+    access->value = *io_lineage(access->io);
+}
+
+static struct lineage lineage_of(struct client *client)
+{
+    struct lineage_access access = {.io = client->io};
+
+    io_run(client->io, read_lineage, &access);
+    return access.value;
+}
+
+/* Never replaces what the client already knows. */
+static void complete_lineage(void *arg)
+{
+    const struct lineage_access *access = arg;
+    struct lineage *lineage = io_lineage(access->io);
+
+    if (lineage_observe(lineage, &access->value.seen) && lineage->origin == 0) {
+        lineage->origin = access->value.origin;
+    }
+    if (lineage->report == NULL) {
+        lineage->report = access->value.report;
+    }
+}
+
+void client_expect(struct client *client, struct cluster_identity identity,
+                   void (*report)(const char *why))
+{
+    struct lineage_access access = {client->io,
+                                    {.seen.cluster_id = identity.cluster_id,
+                                     .origin = identity.origin,
+                                     .report = report}};
+
+    io_run(client->io, complete_lineage, &access);
+}
+
+static void ask_origin(struct client *client)
+{
+    Kvd__V1__ListTimelinesRequest request = KVD__V1__LIST_TIMELINES_REQUEST__INIT;
+    const Kvd__V1__ListTimelinesResponse *res;
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    struct timelines timelines;
+    struct err ignored;
+
+    if (client_call(client, &client_list_timelines, &request.base, &arena, &res,
+                    &ignored) == 0 &&
+        res->header != NULL && timelines_decode(&timelines, res->timelines)) {
+        client_expect(
+            client, (struct cluster_identity){res->header->cluster_id, timelines.origin},
+            NULL);
+    }
+    arena_close(&arena);
+}
+
+struct cluster_identity client_identify(struct client *client)
+{
+    struct lineage known = lineage_of(client);
+
+    if (known.seen.cluster_id != 0 && known.origin == 0 &&
+        !atomic_exchange(&client->asked_origin, true)) {
+        ask_origin(client);
+        known = lineage_of(client);
+    }
+    return (struct cluster_identity){known.seen.cluster_id, known.origin};
+}
+
+bool client_is_displaced(struct client *client)
+{
+    return lineage_of(client).displaced;
 }
 
 void client_endpoint(const struct client *client, char text[ENDPOINT_TEXT_MAX])

@@ -170,6 +170,23 @@ uint64_t client_history(const struct client *client);
  * themselves. */
 void client_accept_any_cluster(struct client *client);
 
+/* What identifies a cluster and its restored successors. */
+struct cluster_identity {
+    uint64_t cluster_id; /* 0: no server has answered */
+    uint64_t origin;     /* 0: unknown, or the cluster has no timelines */
+};
+
+/* Returns the client's cluster. Once per client, this may wait for a request. */
+struct cluster_identity client_identify(struct client *client);
+
+/* Restricts the client to a cluster, before its first call. report is called on the I/O
+ * thread when a long-running client finds only unrelated clusters at its endpoints. */
+void client_expect(struct client *client, struct cluster_identity identity,
+                   void (*report)(const char *why));
+
+/* Whether the endpoints have led only to unrelated clusters since the last connection. */
+bool client_is_displaced(struct client *client);
+
 /* The endpoint in use, or to be tried next. */
 void client_endpoint(const struct client *client, char text[ENDPOINT_TEXT_MAX]);
 const struct client_options *client_options_of(const struct client *client);

@@ -318,7 +318,7 @@ static int link_secure(struct link *link, int64_t now_ms)
             return 0;
         }
         rc = err_set(&link->err, ERR_TIMEOUT,
-                     "no answer in time; does this port use TLS?");
+                     "no answer in time; the server may be hung or overloaded");
     }
     if (rc != 0) {
         return err_prefix(&link->err, rc, "TLS handshake");
@@ -384,8 +384,8 @@ static int link_greet(struct link *link, int64_t now_ms)
                    : err_set(
                          &link->err, ERR_TIMEOUT,
                          "HTTP/2 handshake: no answer in time; the server may be hung "
-                         "or waiting to join a cluster, or the port may use TLS (use "
-                         "https://) or HTTP/1");
+                         "or waiting to join a cluster, or the port may use %sHTTP/1",
+                         channel_secure(link->channel) ? "" : "TLS (use https://) or ");
     }
     if (memcmp(link->in + TYPE_AT, settings, sizeof(settings)) != 0) {
         return not_http2(link);

@@ -88,9 +88,11 @@ bool io_is_crowded(const struct io *io, const struct link *link);
 
 size_t io_n_servers(const struct io *io);
 
-/* See client_history and client_accept_any_cluster. io_history is for any thread. */
+/* See client_history. From any thread. */
 uint64_t io_history(const struct io *io);
-void io_accept_any_cluster(struct io *io);
+
+/* Reflects every response that has been delivered. */
+struct lineage *io_lineage(struct io *io);
 
 /* The calls that are under way; call.h's own. */
 struct list *io_calls(struct io *io);

@@ -1,5 +1,7 @@
 #include "cli/lib/lineage.h"
 
+#include <inttypes.h>
+
 /* Protobuf keys of the header in a response, and of the fields of ResponseHeader. */
 #define KEY_HEADER     0x0a
 #define KEY_CLUSTER_ID 0x08
@@ -77,6 +79,35 @@ enum kinship lineage_compare(const struct lineage *lineage, uint64_t cluster_id,
     return lineage->seen.cluster_id == 0 || lineage->seen.cluster_id == cluster_id
                ? KINSHIP_SAME
                : KINSHIP_UNPROVEN;
+}
+
+void lineage_reject(struct lineage *lineage, uint64_t cluster_id, bool final,
+                    struct err *why)
+{
+    lineage->met_unrelated |= final;
+    err_set(why, ERR_NETWORK,
+            "the address now belongs to another cluster (ID %" PRIx64
+            "%s), which was not restored from cluster %" PRIx64
+            "; correct the endpoints, or restart the client to use it",
+            cluster_id, cluster_id == lineage->seen.cluster_id ? ", rebuilt" : "",
+            lineage->seen.cluster_id);
+}
+
+void lineage_fail_round(struct lineage *lineage, bool orphaned, const char *why)
+{
+    bool displaced = lineage->met_unrelated && orphaned;
+
+    lineage->met_unrelated = false;
+    lineage->displaced |= displaced;
+    if (displaced && !lineage->reported && lineage->report != NULL && why != NULL) {
+        lineage->reported = true;
+        lineage->report(why);
+    }
+}
+
+void lineage_connect(struct lineage *lineage)
+{
+    lineage->met_unrelated = lineage->displaced = lineage->reported = false;
 }
 
 /* The client does not learn of each new timeline. But a later term cannot begin below a

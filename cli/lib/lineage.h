@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "api/timeline.h"
+#include "base/err.h"
 #include "base/slice.h"
 
 /* The highest values in the response headers of one cluster. */
@@ -25,6 +26,12 @@ struct lineage {
     uint64_t origin;   /* 0: unknown, or the cluster has no timelines */
     uint64_t timeline; /* the newest one at the last check */
     uint64_t history;  /* how often the history was replaced */
+    bool any_cluster;  /* configured endpoints may lead to any cluster */
+
+    bool met_unrelated; /* in this round of connection attempts */
+    bool displaced;     /* since the last connection, a round found only other clusters */
+    bool reported;      /* report was called for that */
+    void (*report)(const char *why); /* or NULL */
 };
 
 enum kinship {
@@ -40,6 +47,18 @@ bool lineage_observe(struct lineage *lineage, const struct position *seen);
 /* timelines is empty if the server has none, and NULL if it could not be asked. */
 enum kinship lineage_compare(const struct lineage *lineage, uint64_t cluster_id,
                              const struct timelines *timelines);
+
+/* Says why the cluster with this ID is rejected. final: it will not pass for a restored
+ * one in a later round. */
+void lineage_reject(struct lineage *lineage, uint64_t cluster_id, bool final,
+                    struct err *why);
+
+/* Ends a round without a connection. orphaned: no member answered. why is NULL if the
+ * caller is about to receive the error anyway. */
+void lineage_fail_round(struct lineage *lineage, bool orphaned, const char *why);
+
+/* Ends a round with a connection. */
+void lineage_connect(struct lineage *lineage);
 
 /* Makes a cluster the client's own. at is the header of a linearizable response, and
  * before is what the client had seen when it sent the request. */

@@ -12,7 +12,6 @@
  * the reset of an Acquire by releasing its hold. */
 #include "cli/lib/link_pool.h"
 
-#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -69,7 +68,6 @@ struct link_pool {
 
     struct lineage lineage;
     _Atomic uint64_t history;     /* a copy for other threads */
-    bool any_cluster;             /* configured endpoints may lead to any cluster */
     bool long_running;            /* a wait or stream was opened */
     char last[ENDPOINT_TEXT_MAX]; /* the endpoint that served last */
     bool orphaned;                /* the last round found no member of the cluster */
@@ -246,6 +244,8 @@ static void fail_round(struct link_pool *pool)
     failure.final |= pool->n_not_refused == 0;
     failure.final &= failure.err.code == ERR_REFUSED;
     pool->orphaned = !pool->member_answered;
+    lineage_fail_round(&pool->lineage, pool->orphaned,
+                       pool->long_running ? failure.err.text : NULL);
     list_init(&wants);
     LIST_FOREACH_SAFE (at, &pool->wants) {
         if (want_of(at)->round <= pool->round && choose(pool, want_of(at)) == NULL) {
@@ -431,7 +431,7 @@ static bool accept_cluster(struct link_pool *pool, struct pooled *one,
         return true;
     }
     if (query->step != QUERY_STATUS &&
-        (kinship == KINSHIP_SAME || (is_given && pool->any_cluster) ||
+        (kinship == KINSHIP_SAME || (is_given && pool->lineage.any_cluster) ||
          (kinship == KINSHIP_UNPROVEN && is_last && pool->orphaned))) {
         lineage_adopt(&pool->lineage, &query->before, &query->at, &timelines);
         if (atomic_exchange(&pool->history, pool->lineage.history) !=
@@ -445,13 +445,7 @@ static bool accept_cluster(struct link_pool *pool, struct pooled *one,
     }
     why->passing =
         kinship == KINSHIP_UNPROVEN && (is_last || query->step == QUERY_STATUS);
-    err_set(&why->err, ERR_NETWORK,
-            "the address now belongs to another cluster (ID %" PRIx64
-            "%s), which was not restored from cluster %" PRIx64
-            "; correct the endpoints, or restart the client to use it",
-            query->at.cluster_id,
-            query->at.cluster_id == pool->lineage.seen.cluster_id ? ", rebuilt" : "",
-            pool->lineage.seen.cluster_id);
+    lineage_reject(&pool->lineage, query->at.cluster_id, !why->passing, &why->err);
     return false;
 }
 
@@ -543,6 +537,7 @@ static void admit(struct link_pool *pool, struct pooled *up)
     }
     strcpy(pool->last, ep->text);
     pool->orphaned = false;
+    lineage_connect(&pool->lineage);
     io_set_current(pool->io, ep);
     begin_round(pool);
     if (!pool->refresh.waiting ||
@@ -659,15 +654,20 @@ static void observe(struct link_pool *pool, struct pooled *one)
     link_forget_position(one->link);
 }
 
-static void tend_links(struct link_pool *pool, int64_t now_ms)
+static void observe_all(struct link_pool *pool)
 {
-    size_t n_retired;
-
     LIST_FOREACH (at, &pool->links) {
         if (pooled_of(at)->role != ROLE_JOINING) {
             observe(pool, pooled_of(at));
         }
     }
+}
+
+static void tend_links(struct link_pool *pool, int64_t now_ms)
+{
+    size_t n_retired;
+
+    observe_all(pool);
     LIST_FOREACH_SAFE (at, &pool->links) {
         if (pooled_of(at)->role == ROLE_JOINING) {
             tend_joining(pool, pooled_of(at), now_ms);
@@ -759,9 +759,10 @@ bool io_is_crowded(const struct io *io, const struct link *link)
     return link_is_crowded(link) && (one == NULL || one->role != ROLE_RESERVED);
 }
 
-void io_accept_any_cluster(struct io *io)
+struct lineage *io_lineage(struct io *io)
 {
-    io_pool(io)->any_cluster = true;
+    observe_all(io_pool(io));
+    return &io_pool(io)->lineage;
 }
 
 /* ---- open and close ---- */

@@ -16,6 +16,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "cli/inherit.h"
 
 extern char **environ;
 
@@ -121,8 +122,9 @@ static bool is_login(const char *variable)
 }
 
 /* Our environment with `extra` and `jobs` (may be NULL) in place of variables of the same
- * names. */
-static char **merge_environment(const char *const *extra, char *jobs, bool no_login)
+ * names, and with `added` (may be NULL). */
+static char **merge_environment(const char *const *extra, char *jobs, char *added,
+                                bool no_login)
 {
     size_t n = 0, n_extra = 0, kept = 0;
     char **merged;
@@ -133,7 +135,10 @@ static char **merge_environment(const char *const *extra, char *jobs, bool no_lo
     while (extra != NULL && extra[n_extra] != NULL) {
         n_extra++;
     }
-    merged = mem_alloc((n + n_extra + 2) * sizeof(*merged));
+    merged = mem_alloc((n + n_extra + 3) * sizeof(*merged));
+    if (added != NULL) {
+        merged[kept++] = added;
+    }
     if (jobs != NULL) {
         merged[kept++] = jobs;
     }
@@ -196,6 +201,7 @@ int child_fork(struct child *child, const struct child_spec *spec, struct err *e
     pid_t parent = getpid();
     char **environment;
     char *jobs;
+    char *added;
     int go[2], failed[2];
 
     CHECK(spec->group || !spec->job);
@@ -209,7 +215,8 @@ int child_fork(struct child *child, const struct child_spec *spec, struct err *e
         return err_set(err, ERR_IO, "pipe: %s", strerror(errno));
     }
     jobs = spec->job ? job_init(&child->job) : NULL;
-    environment = merge_environment(spec->env, jobs, spec->no_login);
+    added = inherit_identity_variable();
+    environment = merge_environment(spec->env, jobs, added, spec->no_login);
     child->pid = fork();
     if (child->pid == 0) {
         close(go[1]); /* our death must be the end of what it reads */
@@ -217,6 +224,7 @@ int child_fork(struct child *child, const struct child_spec *spec, struct err *e
     }
     free(environment);
     free(jobs);
+    free(added);
     close(go[0]);
     close(failed[1]);
     child->go = go[1];

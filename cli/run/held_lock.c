@@ -103,7 +103,9 @@ static int open_lease(struct held_lock *tenure, struct outer_locks *outer)
         outer_locks_read(outer);
     }
     if (tenure->wait_ms != 0) {
-        options.id = outer_locks_find(outer, tenure->client, tenure->options.name);
+        options.id =
+            outer_locks_find(outer, tenure->client, tenure->session->parent.cluster_id,
+                             tenure->options.name);
     }
     tenure->joined = options.id != 0 &&
                      kvd_lease_adopt(tenure->client, &options, &tenure->lease, NULL) == 0;
@@ -218,6 +220,9 @@ static int take_once(struct held_lock *tenure, bool *contact)
     }
     *contact = true;
     kvd_lease_set_renewals(tenure->lease, RENEWALS_PER_TTL);
+    if (tenure->session->child != NULL) {
+        client_identify(kvd_inner(tenure->client)); /* so that starting it never waits */
+    }
     if (tenure->wait_ms == 0 || tenure->joined) {
         return acquire(tenure);
     }
@@ -365,6 +370,12 @@ static enum exit_code explain(const struct held_lock *tenure, struct err *err)
         return command_fail(err, EXIT_LOST,
                             "removed from the wait queue of \"%s\" by another client",
                             options->name);
+    }
+    /* A member of kvd 0.3.0 without a leader does not answer; the exit code is the same.
+     */
+    if (tenure->rc == KVD_REFUSED &&
+        refusal_in(tenure->error.text) == REFUSAL_NO_LEADER) {
+        return command_fail(err, EXIT_CONNECTION, "%s", tenure->error.text);
     }
     return command_fail(err, session_kvd_exit_code(tenure->rc), "%s", tenure->error.text);
 }
@@ -541,7 +552,7 @@ int held_lock_release(struct held_lock *tenure, struct signals *signals, int64_t
         return err_set(err, ERR_TIMEOUT, "no answer in time");
     }
     rc = tenure->rc;
-    if (rc == KVD_LOST) {
+    if (rc == KVD_LOST || (rc != 0 && client_is_displaced(kvd_inner(tenure->client)))) {
         rc = err_set(err, ERR_EXISTS, "%s", tenure->error.text);
     } else if (rc != 0) {
         rc = err_set(err, ERR_NETWORK, "%s", tenure->error.text);

@@ -35,7 +35,6 @@ enum exit_code held_lock_print(struct session *session, const struct held_lock *
     print_range_begin(&session->printer, res->header);
     print_range_kvs(&session->printer, res->kvs, res->n_kvs);
     print_range_end(&session->printer, res->more, res->count);
-    fflush(session->printer.out);
     return EXIT_OK;
 }
 
@@ -54,6 +53,7 @@ static enum exit_code hold(struct session *session, struct signals *signals,
                      hold_environment(tenure, election, &session->arena), grace_ms, err);
     } else {
         code = show(session, tenure, err);
+        code = code == EXIT_OK ? session_flush(session, err) : code;
         code = code == EXIT_OK ? hold_wait(tenure, signals, err) : code;
     }
     return hold_end(tenure, signals, code, err);

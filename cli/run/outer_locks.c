@@ -63,12 +63,12 @@ char *outer_locks_variable(const struct outer_locks *outer, struct outer_lock on
     return text;
 }
 
-static void keep_cluster(struct outer_locks *outer, uint64_t cluster)
+static void keep_cluster(struct outer_locks *outer, uint64_t cluster, uint64_t former_id)
 {
     size_t kept = 0;
 
     for (size_t i = 0; i < outer->n; i++) {
-        if (outer->items[i].cluster == cluster) {
+        if (outer->items[i].cluster == cluster || outer->items[i].cluster == former_id) {
             outer->items[kept++] = outer->items[i];
         }
     }
@@ -86,7 +86,7 @@ static bool is_outer(const struct outer_locks *outer, int64_t lease)
 }
 
 int64_t outer_locks_find(struct outer_locks *outer, struct kvd_client *client,
-                         const char *name)
+                         uint64_t former_id, const char *name)
 {
     Kvd__V1__LockInspectRequest request = KVD__V1__LOCK_INSPECT_REQUEST__INIT;
     const Kvd__V1__LockInspectResponse *res;
@@ -101,7 +101,7 @@ int64_t outer_locks_find(struct outer_locks *outer, struct kvd_client *client,
     if (kvd_ask(client, &call, &arena, &res, NULL) != 0 || res->header == NULL) {
         outer->n = 0;
     } else {
-        keep_cluster(outer, res->header->cluster_id);
+        keep_cluster(outer, res->header->cluster_id, former_id);
     }
     for (size_t i = 0; outer->n > 0 && found == 0 && i < res->n_line; i++) {
         const Kvd__V1__LockHold *hold = res->line[i];

@@ -31,8 +31,9 @@ char *outer_locks_variable(const struct outer_locks *outer, struct outer_lock on
                            struct arena *arena);
 
 /* Returns the lease that already holds the named lock; 0 if none does or the query fails.
- * Removes locks of other clusters from outer. */
+ * Removes locks of other clusters from outer. former_id is an ID that the client's
+ * cluster may have had before a restore, or 0. */
 int64_t outer_locks_find(struct outer_locks *outer, struct kvd_client *client,
-                         const char *name);
+                         uint64_t former_id, const char *name);
 
 #endif

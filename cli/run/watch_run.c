@@ -15,14 +15,38 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/lib/socket.h"
 #include "cli/pages.h"
 #include "cli/print/pair.h"
 #include "cli/print/print_ops.h"
 #include "cli/requests.h"
 #include "cli/run/child.h"
 #include "cli/run/watch_env.h"
+#include "cli/run/watch_history.h"
+
+#define CONFIRM_PAUSE_MS 30000 /* after a failed attempt to move the anchor */
 
 /* ---- the command line ---- */
+
+static struct key_range range_of(struct watching *w)
+{
+    struct slice key = slice_of(w->keys.key.ptr, w->keys.key.len);
+    struct key_range range = {.key = binary_of(key)};
+
+    switch (w->keys.span) {
+    case KVD_PREFIX:
+        return key_range_of_prefix(key, &w->session->arena);
+    case KVD_FROM:
+        range.range_end = key_range_of_prefix(slice_of(NULL, 0), NULL).range_end;
+        break;
+    case KVD_UNTIL:
+        range.range_end = binary_of(slice_of(w->keys.end.ptr, w->keys.end.len));
+        break;
+    case KVD_ONE:
+        break;
+    }
+    return range;
+}
 
 static enum exit_code read_keys(struct watching *w, const struct watch_options *options,
                                 const char **args, size_t n_args, struct err *err)
@@ -43,6 +67,7 @@ static enum exit_code read_keys(struct watching *w, const struct watch_options *
         w->keys.span = KVD_UNTIL;
         w->keys.end = kvd_str(args[1]);
     }
+    w->range = range_of(w);
     return EXIT_OK;
 }
 
@@ -134,11 +159,34 @@ static enum exit_code run_command(struct watching *w, const Mvccpb__Event *event
 
 /* ---- the state ---- */
 
+enum exit_code watching_confirm(struct watching *w, struct err *err)
+{
+    int rc = w->state != NULL
+                 ? watch_history_confirm(w->state, session_client(w->session),
+                                         w->range.key, err)
+                 : 0;
+
+    if (rc == ERR_STALE) {
+        struct err why = *err;
+
+        return command_fail(
+            err, EXIT_COMPACTED,
+            "%s: read the keys again and remove the file, or use --on-compacted reread",
+            why.text);
+    }
+    return exit_code_of(rc);
+}
+
+/* An anchor that cannot be moved stays valid, and the watch itself reports the cause. */
 static enum exit_code note(struct watching *w, int64_t revision, int64_t events,
                            struct err *err)
 {
     if (w->state == NULL) {
         return EXIT_OK;
+    }
+    if (revision + (events > 0) > w->state->anchor.revision &&
+        clock_ms() >= w->confirm_ms && watching_confirm(w, &(struct err){0}) != EXIT_OK) {
+        w->confirm_ms = clock_ms() + CONFIRM_PAUSE_MS;
     }
     w->state->revision = revision;
     w->state->events = events;
@@ -224,8 +272,8 @@ static enum exit_code take_events(struct watching *w, const struct kvd_news *new
     if (res->n_events > 0) {
         print_watch(&w->session->printer, res);
     }
-    if (fflush(w->session->printer.out) != 0) {
-        return command_fail(err, EXIT_ERROR, "stdout: %s", strerror(errno));
+    if (session_flush(w->session, err) != EXIT_OK) {
+        return EXIT_ERROR;
     }
     for (size_t i = 0; w->command != NULL && i < res->n_events; i++) {
         code = run_command(w, res->events[i], res->header->revision, err);
@@ -247,7 +295,9 @@ static enum exit_code take_progress(struct watching *w, const struct kvd_news *n
         fprintf(w->session->printer.out, "progress notify: %" PRId64 "\n",
                 news->revision);
         print_watch(&w->session->printer, &res);
-        fflush(w->session->printer.out);
+        if (session_flush(w->session, err) != EXIT_OK) {
+            return EXIT_ERROR;
+        }
     }
     return note(w, news->revision, 0, err);
 }
@@ -292,7 +342,7 @@ static enum exit_code take_page(struct watching *w,
                                 const Etcdserverpb__RangeResponse *page, struct err *err)
 {
     Etcdserverpb__WatchResponse res = ETCDSERVERPB__WATCH_RESPONSE__INIT;
-    enum exit_code code = EXIT_OK;
+    enum exit_code code;
 
     arena_reset(&w->arena);
     res.header = page->header;
@@ -305,45 +355,32 @@ static enum exit_code take_page(struct watching *w,
         res.events[res.n_events++] = event;
     }
     print_watch(&w->session->printer, &res);
-    fflush(w->session->printer.out);
+    code = session_flush(w->session, err);
     for (size_t i = 0; code == EXIT_OK && w->command != NULL && i < res.n_events; i++) {
         code = run_command(w, res.events[i], page->header->revision, err);
     }
     return code;
 }
 
-static struct key_range range_of(struct watching *w)
-{
-    struct slice key = slice_of(w->keys.key.ptr, w->keys.key.len);
-    struct key_range range = {.key = binary_of(key)};
-
-    switch (w->keys.span) {
-    case KVD_PREFIX:
-        return key_range_of_prefix(key, &w->session->arena);
-    case KVD_FROM:
-        range.range_end = key_range_of_prefix(slice_of(NULL, 0), NULL).range_end;
-        break;
-    case KVD_UNTIL:
-        range.range_end = binary_of(slice_of(w->keys.end.ptr, w->keys.end.len));
-        break;
-    case KVD_ONE:
-        break;
-    }
-    return range;
-}
-
 enum exit_code watching_reread(struct watching *w, struct err *err)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    struct key_range range = range_of(w);
     const Etcdserverpb__RangeResponse *page;
     enum exit_code code = EXIT_OK;
     struct pages pages;
     int64_t revision = 0;
     int rc;
 
-    request.key = range.key;
-    request.range_end = range.range_end;
+    if (w->state != NULL) {
+        *w->state =
+            (struct watch_state){.path = w->state->path, .watched = w->state->watched};
+        code = watching_confirm(w, err);
+    }
+    if (code != EXIT_OK) {
+        return code;
+    }
+    request.key = w->range.key;
+    request.range_end = w->range.range_end;
     pages_open(&pages, session_client(w->session), &request);
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL &&
            code == EXIT_OK) {

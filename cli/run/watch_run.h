@@ -30,8 +30,10 @@ struct watching {
     bool show_progress;
     struct watch_state *state; /* NULL: none */
     struct kvd_keys keys;
+    struct key_range range; /* the keys as in a request */
     struct kvd_watch_options watch;
     struct arena arena; /* private: of the news at hand */
+    int64_t confirm_ms; /* private: the anchor is not moved before this time */
 };
 
 /* Of a command line: args are KEY and perhaps RANGE_END. EXIT_ARGUMENTS. */
@@ -39,6 +41,9 @@ enum exit_code watching_open(struct watching *w, struct session *session,
                              const struct watch_options *options, const char **args,
                              size_t n_args, struct err *err);
 void watching_close(struct watching *w);
+
+/* Returns EXIT_COMPACTED if the state belongs to another history than the cluster's. */
+enum exit_code watching_confirm(struct watching *w, struct err *err);
 
 /* EXIT_OK: handled, and there will be more. */
 enum exit_code watching_take(struct watching *w, const struct kvd_news *news,

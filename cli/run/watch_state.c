@@ -1,4 +1,5 @@
-/* A text of three lines. Happy path of writing: a temporary file beside it, fsync,
+/* Four lines of text; kvctl 0.3.0 writes and reads only the first three.
+ * Happy path of writing: a temporary file beside it, fsync,
  * rename, fsync of the folder. */
 #include "cli/run/watch_state.h"
 
@@ -6,6 +7,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <libgen.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +23,17 @@ static int fail(const struct watch_state *state, const char *step, struct err *e
 }
 
 /* ---- reading ---- */
+
+static bool parse_anchor(struct watch_anchor *anchor, FILE *in)
+{
+    int n = fscanf(in, " cluster %" SCNx64 " timeline %" SCNx64 " at %" SCNd64,
+                   &anchor->cluster_id, &anchor->timeline, &anchor->revision);
+
+    if (n == EOF) {
+        *anchor = (struct watch_anchor){0};
+    }
+    return n == EOF || (n == 3 && anchor->revision >= 0);
+}
 
 static int parse(struct watch_state *state, FILE *in, struct err *err)
 {
@@ -50,6 +63,11 @@ static int parse(struct watch_state *state, FILE *in, struct err *err)
                      "--state: %s contains no revision; remove it to start again",
                      state->path);
     }
+    if (rc == 0 && !parse_anchor(&state->anchor, in)) {
+        rc = err_set(err, ERR_INVALID,
+                     "--state: line 4 of %s is invalid; remove the file to start again",
+                     state->path);
+    }
     free(line);
     return rc;
 }
@@ -77,8 +95,12 @@ static int write_file(const struct watch_state *state, const char *path)
     if (fd < 0) {
         return -1;
     }
-    rc = dprintf(fd, "%s\n%s\nrevision %" PRId64 " events %" PRId64 "\n", MAGIC,
-                 state->watched, state->revision, state->events) < 0 ||
+    rc = dprintf(fd,
+                 "%s\n%s\nrevision %" PRId64 " events %" PRId64 "\ncluster %" PRIx64
+                 " timeline %" PRIx64 " at %" PRId64 "\n",
+                 MAGIC, state->watched, state->revision, state->events,
+                 state->anchor.cluster_id, state->anchor.timeline,
+                 state->anchor.revision) < 0 ||
                  fsync(fd) != 0
              ? -1
              : 0;
