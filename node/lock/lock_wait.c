@@ -75,10 +75,14 @@ static void touch(struct lock_wait *wait, bool granted)
     call_propose(call, &txn->base, on_touched);
 }
 
-static bool wrote_last(const struct lock_wait *wait)
+/* Whether no other attempt's cleanup can match the key's mod revision. */
+static bool is_settled(const struct lock_wait *wait)
 {
-    return kv_lock_modified(wait->call->node->kv, wait->claim.key, wait->claim.token) ==
-           wait->claim.written;
+    const struct node *node = wait->call->node;
+    int64_t modified = kv_lock_modified(node->kv, wait->claim.key, wait->claim.token);
+
+    return modified == wait->claim.written ||
+           lock_waiters_was_reported(&node->waits, modified);
 }
 
 /* True when it was decided, or a command will continue it. */
@@ -109,7 +113,7 @@ static bool decide(struct lock_wait *wait, bool confirmed)
         wait->events->gone(call);
         return true;
     }
-    if (!wait->confirmed && !wrote_last(wait)) {
+    if (!wait->confirmed && !is_settled(wait)) {
         touch(wait, true);
         return true;
     }
@@ -117,6 +121,7 @@ static bool decide(struct lock_wait *wait, bool confirmed)
         return false;
     }
     wait->claim.removable = false;
+    lock_waiters_note_reported(&call->node->waits, wait->claim.written);
     wait->events->granted(call);
     return true;
 }

@@ -1,5 +1,7 @@
 #include "node/lock/lock_waiters.h"
 
+#include <string.h>
+
 #include "base/check.h"
 #include "base/limits.h"
 
@@ -91,10 +93,21 @@ void lock_waiters_later(struct lock_waiters *waits, struct lock_waiter *wait)
     list_add_tail(&waits->woken, &wait->place);
 }
 
+void lock_waiters_note_reported(struct lock_waiters *waits, int64_t revision)
+{
+    waits->reported[revision % LOCK_REPORTS] = revision;
+}
+
+bool lock_waiters_was_reported(const struct lock_waiters *waits, int64_t revision)
+{
+    return revision != 0 && waits->reported[revision % LOCK_REPORTS] == revision;
+}
+
 void lock_waiters_note_all(struct lock_waiters *waits)
 {
     struct map_link *link = map_walk(&waits->all, NULL);
 
+    memset(waits->reported, 0, sizeof(waits->reported));
     for (; link != NULL; link = map_walk(&waits->all, link)) {
         struct lock_waiter *wait = container_of(link, struct lock_waiter, link);
 

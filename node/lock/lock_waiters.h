@@ -26,10 +26,13 @@ struct lock_waiter {
     struct wheel_timer timer;
 };
 
+#define LOCK_REPORTS 1024
+
 struct lock_waiters {
     struct map all; /* private, as all below */
     struct list woken;
     struct wheel deadlines;
+    int64_t reported[LOCK_REPORTS]; /* revisions, each at its remainder */
 };
 
 void lock_waiters_init(struct lock_waiters *waits, uint64_t now_ms);
@@ -53,6 +56,11 @@ void lock_waiters_note(struct lock_waiters *waits, struct slice name, struct sli
 
 /* One that waits could not look at the state now: it is woken again. */
 void lock_waiters_later(struct lock_waiters *waits, struct lock_waiter *wait);
+
+/* Remembers, for a while, that the call which wrote a hold's key at this revision has
+ * reported the grant. No cleanup can then remove the key at that revision. */
+void lock_waiters_note_reported(struct lock_waiters *waits, int64_t revision);
+bool lock_waiters_was_reported(const struct lock_waiters *waits, int64_t revision);
 
 /* Anything may have changed in any line. */
 void lock_waiters_note_all(struct lock_waiters *waits);
