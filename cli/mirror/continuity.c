@@ -168,6 +168,7 @@ int continuity_confirm(struct mirror *m, int64_t revision, struct err *err)
         return err_set(err, ERR_STALE, "reconnected to the source");
     }
     return rc == 0 && mirror_timeline(m) != timeline
-               ? err_set(err, ERR_STALE, "the source has begun a new timeline")
+               ? err_set(err, ERR_STALE,
+                         "the source had an election, a clock step or a revision advance")
                : rc;
 }
