@@ -103,7 +103,9 @@ class Inheritance(unittest.TestCase):
                              (self.tls, dict.fromkeys(self.tls, "missing")),
                              (login, {"user": "nobody", "password-file": "missing"})):
             source = rng.choice(order)
-            if "endpoints" in right and selection == "current":
+            # A context always has endpoints, and with --context they override the variable.
+            if "endpoints" in right and (
+                    selection == "current" or (selection, source) == ("option", "variable")):
                 source = "context"
             if right is login and source != "variable":
                 right = self.login
