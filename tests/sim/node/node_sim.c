@@ -384,6 +384,21 @@ static void draw_pause(struct run *run)
     }
 }
 
+/* These injected bugs show only under conditions that few seeds draw. */
+static void favor_plants(struct run *run)
+{
+    if ((run->options->kv_plants & KV_PLANT_SEES_PARTS) != 0) {
+        run->cluster.pause = 1;
+    }
+    if ((run->options->log_plants & RAFTLOG_PLANT_RENEWALS_REJECTED) != 0 &&
+        run->swarm.active) {
+        run->swarm.steady_holder = true;
+        run->swarm.weights[SWARM_BACKLOG] = 10;
+        run->cluster.apply_lag = 2;
+        run->cluster.waiting_bytes = 2 * KIB;
+    }
+}
+
 static void set_up(struct run *run)
 {
     uint32_t members = run->options->n_members;
@@ -415,6 +430,7 @@ static void set_up(struct run *run)
     nemesis_draw(&run->nemesis);
     draw_limits(run);
     draw_pause(run);
+    favor_plants(run);
     if (run->options->producers && sim_rng_chance(&run->rng, 600000)) {
         run->cluster.request_bytes = sim_rng_between(&run->rng, 100, 4 * KIB);
     }
