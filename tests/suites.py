@@ -71,9 +71,9 @@ SLOW_PLANTS = {"raftlog": ("learners-count", "read-without-round", "install-keep
 PLANT_SEEDS = "2000"
 # A little before the seed that finds it, where that takes seconds. It may move, and then takes
 # them again.
-PLANT_FROM = {"old-copy": "182", "ttl-restarts": "185", "sees-parts": "205", "watch-loses": "34",
+PLANT_FROM = {"old-copy": "182", "ttl-restarts": "185", "sees-parts": "55", "watch-loses": "34",
               "stale-members": "130", "late-hello": "224", "late-refusal": "170",
-              "renewals-rejected": "28", "vote-before-fsync": "130",
+              "vote-before-fsync": "130",
               "apply-beyond-stored": "220"}
 
 # Suites that also run against the sanitizer build of the daemon.
