@@ -77,7 +77,7 @@ bool availability_rejects(const struct call *call)
     if (call->method == RPC_Watch_Watch) {
         return lagging;
     }
-    /* A lagging member forwards renewals before it ends their stream (rpc_lease.c). */
+    /* A lagging member forwards renewals and ends their stream itself (rpc_lease.c). */
     if (call->method == RPC_Lease_LeaseKeepAlive && lagging) {
         return false;
     }

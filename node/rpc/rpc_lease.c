@@ -168,16 +168,10 @@ static void on_failed(void *owner, enum api_status status)
 
 static const struct renewal_events line_events = {on_known, on_failed};
 
-static enum api_status why_stalled(const struct node *node)
-{
-    return node->availability.status != API_OK ? node->availability.status
-                                               : proposals_why_stalled(node->proposals);
-}
-
 /* The renewals proceed anyway, but the client needs a member that can answer them. */
 static void end_if_stalled(struct call *call)
 {
-    enum api_status status = why_stalled(call->node);
+    enum api_status status = proposals_why_stalled(call->node->proposals);
 
     ((struct keeper *)call->owner)->stalled = false;
     if (status != API_OK) {
@@ -204,7 +198,8 @@ static void keep_alive_heard(struct call *call, const ProtobufCMessage *message)
     }
     if (status != API_OK) {
         call_fail(call, status);
-    } else if (!keeper->stalled && why_stalled(call->node) != API_OK) {
+    } else if (!keeper->stalled &&
+               proposals_why_stalled(call->node->proposals) != API_OK) {
         keeper->stalled = true;
         call_pause(call, BURST_MS, end_if_stalled);
     }
