@@ -1,5 +1,6 @@
 /* Reads that need many pages: each step is bounded, a transaction sees one revision, and
  * a reply that cannot fit is rejected before it is built. */
+#include "kv/pin.h"
 #include "tests/unit/kv/draw.h"
 #include "tests/unit/kv/fixture.h"
 
@@ -98,14 +99,25 @@ static void change_keys(void)
 
 static void compact(void)
 {
-    put(&fx, "other", "");
-    compact_fully(&fx, kv_revision(fx.kv));
+    change_keys();
+    cr_assert_eq(run_compact(&fx, kv_revision(fx.kv)), API_OK);
+    fixture_turn(&fx, 0);
 }
 
-static void compact_once(void)
+/* The read has delayed this compaction for too long. */
+static void compact_late(void)
+{
+    put(&fx, "other", "");
+    cr_assert_eq(run_compact(&fx, kv_revision(fx.kv)), API_OK);
+    while (!kv_compaction_done(fx.kv)) {
+        fixture_turn(&fx, PIN_LIMIT_MS);
+    }
+}
+
+static void compact_late_once(void)
 {
     if (n_steps == 2) {
-        compact();
+        compact_late();
     }
 }
 
@@ -167,11 +179,22 @@ Test(long_reads, a_txn_that_compaction_overtakes_begins_again_but_not_for_ever)
 {
     Etcdserverpb__TxnResponse *res = NULL;
 
-    cr_assert_eq(read_txn(ranges_of_all(), &res, compact_once), API_OK);
+    cr_assert_eq(read_txn(ranges_of_all(), &res, compact_late_once), API_OK);
     cr_expect_eq(res->header->revision, kv_revision(fx.kv));
     expect_all(res->responses[0]->response_range);
 
-    cr_expect_eq(read_txn(ranges_of_all(), &res, compact), API_COMPACTED);
+    cr_expect_eq(read_txn(ranges_of_all(), &res, compact_late), API_TIMEOUT);
+}
+
+Test(long_reads, a_txn_keeps_its_revision_through_compactions)
+{
+    Etcdserverpb__TxnResponse *res = NULL;
+    int64_t revision = kv_revision(fx.kv);
+
+    cr_assert_eq(read_txn(ranges_of_all(), &res, compact), API_OK);
+
+    cr_expect_eq(res->header->revision, revision);
+    expect_all(res->responses[N_RANGES - 1]->response_range);
 }
 
 Test(long_reads, a_txn_can_be_closed_midway)

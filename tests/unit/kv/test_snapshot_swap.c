@@ -309,10 +309,10 @@ Test(replace, scan_goes_on_at_its_revision)
     fork_leader();
     put_many("new");
     remove_keys(&s.fx, "m00001", "m02000");
-    run_compact(&s.fx, 1 + MANY);
+    run_compact(&s.fx, 2 + MANY);
     join();
-    compact_fully(&s.fx, 2 + MANY - 1 + 1);
-    cr_expect_eq(end_scan(scan, &res), API_COMPACTED);
+    cr_expect_eq(end_scan(scan, &res), API_TIMEOUT,
+                 "its pin does not hold in a snapshot");
 
     scan = begin_scan(&arena);
     fork_leader();

@@ -78,8 +78,14 @@ Test(listen_uv, every_address_of_a_name_takes_connections)
     char name[32];
 
     cr_assert_eq(env_uv_open(&uv, NULL, NULL), 0);
-    close(any_port(&six));
-    four.sin_port = six.sin6_port;
+    for (bool is_free = false; !is_free;) { /* the port must be free for IPv4 too */
+        int fd = socket(AF_INET, SOCK_STREAM, 0);
+
+        close(any_port(&six));
+        four.sin_port = six.sin6_port;
+        is_free = bind(fd, (struct sockaddr *)&four, sizeof(four)) == 0;
+        close(fd);
+    }
     snprintf(name, sizeof(name), "localhost:%u", ntohs(six.sin6_port));
     service_set("127.0.0.1 ::1 127.0.0.1", false); /* twice, as some machines have it */
     cr_assert_eq(listen_on(name), 0, "%s", err.text);
