@@ -110,7 +110,8 @@ class Site:
     # ---- certificates ----
 
     def x509(self, options: str, environment: Optional[dict[str, str]] = None) -> None:
-        subprocess.run(["openssl", "x509", "-copy_extensions", "copy", *options.split()],
+        """A renewal that other suites starve would let the certificates expire."""
+        subprocess.run([*PRIORITY, "openssl", "x509", "-copy_extensions", "copy", *options.split()],
                        cwd=self.pki, env=environment, check=True, capture_output=True)
 
     def create_certificates(self) -> None:
