@@ -99,6 +99,7 @@ class Registrations(Row):
         self.backed_up = self.registered[host].lease
         await self.revoke(host)
         await self.prepare()
+        await self.await_renewal(host)  # a command that starts without a cluster exits
         self.revoked = host
 
     async def recover(self) -> None:
