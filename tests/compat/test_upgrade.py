@@ -132,7 +132,8 @@ class Upgrade(unittest.TestCase):
         def add():
             return subprocess.run(
                 [os.path.join(ROOT, "build/kvctl"), "--endpoints", upgraded.endpoint, "member",
-                 "add", "m4", "--learner", "--peer-urls", "unix://m4:2380"],
+                 "add", "m4", "--learner", "--peer-urls", "unix://m4:2380",
+                 "--command-timeout", "20s"],  # members must have been connected for 5 s
                 capture_output=True, text=True, timeout=30, check=False)
 
         for member in cluster.members:
