@@ -199,11 +199,20 @@ class Life:
             self.disks[member].restore_power()
         self.cluster.start(member)
 
+    def stays_full(self, member: Member, leave: int) -> bool:
+        """A full member truncates its Raft log, so the space that this frees is taken too."""
+        self.disks[member].fill(leave)
+        return bool(metric(member, "kvd_disk_full")) and \
+            total_size(glob.glob(member.data_dir + "/log/*")) < 8 * MIB and \
+            self.disks[member].free() < leave + MIB
+
     def fill_disks(self, members: list[Member]) -> None:
+        left = {member: self.random.choice((4, 20)) * MIB for member in members}
         for member in members:
-            self.disks[member].fill(self.random.choice((4, 20)) * MIB)
+            self.disks[member].fill(left[member])
         for member in members:
-            eventually("the disk is full", lambda: metric(member, "kvd_disk_full"))
+            eventually("the disk is full", lambda: self.stays_full(member, left[member]),
+                       WAIT_SECONDS)
             done = kvctl.run([member], "defrag")
             assert done.returncode != 0 and "free some disk space" in done.stderr, done
         for member in members:

@@ -103,6 +103,8 @@ class Watchers(Row):
         else:
             assert self.backed_up is not None
             await self.await_value(self.backed_up)
+            await self.write()  # the next backup must hold the last value written
+            await self.await_value(self.written)
         self.backed_up = None
 
 
