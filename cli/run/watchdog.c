@@ -103,6 +103,7 @@ static _Noreturn void guard_run(int fd, const struct job *job,
         ssize_t n;
 
         if (!guard_wait(fd, timer, times.term_at_ms)) {
+            (void)send(fd, "!", 1, MSG_DONTWAIT | MSG_NOSIGNAL); /* see has_reported */
             guard_stop_job(job, times.kill_at_ms);
             _exit(0);
         }
@@ -150,6 +151,20 @@ static void guard_write(struct watchdog *guard, struct watchdog_times times)
     (void)n; /* one that is gone is noticed by waitpid, a full socket has time */
 }
 
+/* The watchdog reports before it signals the job, so an extension that came too late
+ * cannot hide that. If it has exited with an extension unread, the first recv fails. */
+static bool has_reported(const struct watchdog *guard)
+{
+    char byte;
+
+    for (int i = 0; i < 2 && guard->pid != 0; i++) {
+        if (recv(guard->fd, &byte, 1, MSG_DONTWAIT | MSG_PEEK) == 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int watchdog_tell(struct watchdog *guard, struct watchdog_times times, struct err *err)
 {
     int status;
@@ -181,7 +196,8 @@ void watchdog_stop_now(struct watchdog *guard)
 
 bool watchdog_fired(const struct watchdog *guard)
 {
-    return guard->fired || watchdog_now_ms() >= guard->times.term_at_ms;
+    return guard->fired || has_reported(guard) ||
+           watchdog_now_ms() >= guard->times.term_at_ms;
 }
 
 void watchdog_end(struct watchdog *guard, bool remains)

@@ -102,6 +102,25 @@ Test(guard, stopped_group_is_continued_to_notice)
     watchdog_end(&guard, true);
 }
 
+Test(guard, an_extension_that_comes_too_late_does_not_hide_the_stop)
+{
+    struct victim victim = victim_start(true);
+    struct watchdog guard;
+    int status;
+
+    kill(victim.pid, SIGSTOP);
+    cr_assert_eq(waitpid(victim.pid, &status, WUNTRACED), victim.pid);
+    cr_assert_eq(watchdog_start(&guard, victim.job, times_in(50, 60000), NULL), 0);
+    cr_assert_eq(waitpid(victim.pid, &status, WCONTINUED), victim.pid); /* it has fired */
+
+    cr_assert_eq(watchdog_tell(&guard, times_in(50000, 60000), NULL), 0);
+
+    cr_expect(watchdog_fired(&guard));
+    kill(victim.pid, SIGKILL);
+    victim_wait(&victim);
+    watchdog_end(&guard, false);
+}
+
 Test(guard, new_times_put_it_off)
 {
     struct victim victim = victim_start(false);
