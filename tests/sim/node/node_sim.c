@@ -556,6 +556,8 @@ static void check_relaxed(struct run *run)
             }
         }
     }
+    /* Members take turns, and tiny slices make each rewrite last seconds. */
+    end = sim_world_now(run->world) + run->cluster.n_members * RELAX_LIMIT;
     while (!failed(run) && !rewrites_ended(&run->rewrites)) {
         if (!go_on(run, end)) {
             fail(run, "a rewrite of the database never ends");
