@@ -2,7 +2,7 @@
  *
  * ListTimelines identifies the cluster and proves that the server has a quorum. Servers
  * without it are asked for MemberList. A server without a quorum can still give its
- * cluster ID in Status, which suffices for calls that it answers by itself. */
+ * cluster ID in Status, which suffices for calls that it answers locally. */
 #ifndef KVD_LIB_MEMBER_QUERY_H
 #define KVD_LIB_MEMBER_QUERY_H
 
