@@ -19,6 +19,7 @@ void frames_hear(struct node *node, uint64_t from, const struct link_frame *fram
         state_check_receive(&node->state_check, from, point->vote_index,
                             point->vote_hash);
         state_check_receive(&node->state_check, from, point->applied_index, point->hash);
+        vitals_heard(node, from, point->vitals);
     } else if (frame->type == LINK_FITNESS) {
         const Kvd__Peer__Fitness *fitness = message;
 

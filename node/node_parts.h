@@ -39,6 +39,7 @@
 #include "node/snapshot_install.h"
 #include "node/upgrade.h"
 #include "node/upkeep.h"
+#include "node/vitals.h"
 #include "node/watch/watch_scheduler.h"
 
 /*   STARTING --readiness.h--> SERVING --node_stop--> STOPPING --> STOPPED
@@ -89,6 +90,7 @@ struct node {
     struct readiness readiness;
     struct availability availability;
     struct disk_health disk_health;
+    struct vitals vitals;
     struct quota quota;
     struct alarms alarms;
     struct publisher publisher;

@@ -168,6 +168,24 @@ void rpc_disk_usage(struct call *call)
 
 /* ---- report ---- */
 
+static Kvd__V1__Vitals *encode_vitals(struct call *call, const Kvd__Peer__Vitals *vitals)
+{
+    Kvd__V1__Vitals *out;
+
+    if (vitals == NULL) {
+        return NULL;
+    }
+    out = arena_alloc(&call->arena, sizeof(*out));
+    kvd__v1__vitals__init(out);
+    out->disk_free_bytes = vitals->disk_free_bytes;
+    out->cert_expires_ms = vitals->cert_expires_ms;
+    out->backup_enabled = vitals->backup_enabled;
+    out->backup_ms = vitals->backup_ms;
+    out->backup_fails = vitals->backup_fails;
+    out->backup_gap = vitals->backup_gap;
+    return out;
+}
+
 static void fill_peers(struct call *call, Kvd__V1__ReportResponse *reply)
 {
     const struct node *node = call->node;
@@ -195,6 +213,7 @@ static void fill_peers(struct call *call, Kvd__V1__ReportResponse *reply)
         peer->disk_full = (lacks & DISK_FULL) != 0;
         peer->disk_stalled = (lacks & DISK_STALLED) != 0;
         peer->needs_state = (lacks & DISK_STATELESS) != 0;
+        peer->vitals = encode_vitals(call, vitals_find(node, member));
         reply->peers[reply->n_peers++] = peer;
     }
 }
@@ -268,7 +287,10 @@ void rpc_report(struct call *call)
     const struct node *node = call->node;
     Kvd__V1__ReportResponse reply = KVD__V1__REPORT_RESPONSE__INIT;
     struct process_facts process;
+    Kvd__Peer__Vitals vitals;
 
+    vitals_get_own(node, &vitals);
+    reply.vitals = encode_vitals(call, &vitals);
     process_read(&process);
     reply.name = (char *)node->config->name;
     reply.version = (char *)KVD_VERSION;
