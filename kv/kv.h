@@ -502,6 +502,7 @@ struct kv_quota {
     uint64_t history_bytes;
     uint64_t n_rejected; /* commands, since this state was opened; as n_throttled */
     uint64_t n_throttled;
+    uint64_t throttled_bytes; /* history that the last throttled command would add */
 };
 /* Sorted by prefix; borrowed until the next kv_apply. See kv_is_whole. */
 size_t kv_quotas(const struct kv *kv, const struct kv_quota *const **out);
@@ -613,6 +614,9 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err);
 
 /* Whether no entry has been applied since kv_restore. */
 bool kv_is_just_restored(const struct kv *kv);
+
+/* The revision that was restored, if kv_is_just_restored; otherwise 0. */
+int64_t kv_restored_revision(const struct kv *kv);
 
 /* Borrowed until the next kv_apply. */
 const struct timelines *kv_timelines(const struct kv *kv);

@@ -189,3 +189,8 @@ bool kv_is_just_restored(const struct kv *kv)
 {
     return kv->lineage.restored != 0;
 }
+
+int64_t kv_restored_revision(const struct kv *kv)
+{
+    return kv->lineage.restored;
+}

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/status.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "cli/cmd/lease_grant.h"
@@ -12,6 +13,7 @@
 #include "cli/lease_id.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
+#include "sharing.pb-c.h"
 
 #define GRANT_TRIES 3
 #define RETRY_MS    200 /* after a failed renewal */
@@ -142,6 +144,25 @@ const struct command command_lease_revoke = {
 
 /* ---- timetolive ---- */
 
+/* See print_lease_ttl. etcd and earlier kvd versions report no owners. */
+static const char *find_owner(struct session *session, int64_t id)
+{
+    Kvd__V1__GetLeaseOwnershipRequest request =
+        KVD__V1__GET_LEASE_OWNERSHIP_REQUEST__INIT;
+    const Kvd__V1__LeaseOwnershipResponse *res;
+    struct err err;
+
+    request.lease = id;
+    if (session_call(session, &client_get_lease_ownership, &request.base, &res, &err) ==
+        0) {
+        return res->lease_owned ? res->lease_owner : NULL;
+    }
+    if (client_status_code(session_client(session)) != GRPC_UNIMPLEMENTED) {
+        fprintf(stderr, "Warning: cannot look up the lease's owner: %s\n", err.text);
+    }
+    return NULL;
+}
+
 static enum exit_code run_timetolive(struct session *session, const void *values,
                                      const char **args, size_t n_args, struct err *err)
 {
@@ -158,7 +179,10 @@ static enum exit_code run_timetolive(struct session *session, const void *values
     request.keys = options->keys;
     rc = session_call(session, &client_lease_time_to_live, &request.base, &res, err);
     if (rc == 0) {
-        print_lease_ttl(&session->printer, res, options->keys);
+        bool asks = res->ttl >= 0 && !session->printer.etcd;
+
+        print_lease_ttl(&session->printer, res, options->keys,
+                        asks ? find_owner(session, request.id) : NULL);
     }
     return exit_code_of(rc);
 }
@@ -172,8 +196,10 @@ const struct command command_lease_timetolive = {
     .name = "lease timetolive",
     .args = "ID",
     .summary = "show the remaining TTL of a lease",
-    .details = "As in etcdctl, a lease that does not exist is reported as expired, and\n"
-               "the exit code is 0.\n",
+    .details =
+        "As in etcdctl, a lease that does not exist is reported as expired, and\n"
+        "the exit code is 0. With lease ownership on, the owner is shown too. Only\n"
+        "that user and users with the root role see the name.\n",
     .specs = timetolive_specs,
     .n_specs = ARRAY_LEN(timetolive_specs),
     .options_size = sizeof(struct lease_options),

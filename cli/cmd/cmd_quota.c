@@ -114,6 +114,10 @@ static void print_json(struct printer *p, Kvd__V1__Quota *const *quotas, size_t 
         json_uint(j, quotas[i]->max_keys);
         json_name(j, "history_bytes");
         json_uint(j, quotas[i]->history_bytes);
+        if (quotas[i]->throttled) {
+            json_name(j, "throttled");
+            json_bool(j, true);
+        }
         json_close_object(j);
     }
     json_close_array(j);
@@ -134,6 +138,7 @@ static const char *state_of(const Kvd__V1__Quota *quota)
 /* Without -w table there are no headings, so each cell names its unit. */
 static void add_row(struct rows *rows, const Kvd__V1__Quota *quota)
 {
+    const char *state = state_of(quota);
     char used[SIZE_TEXT_MAX];
     char limit[SIZE_TEXT_MAX];
 
@@ -146,7 +151,8 @@ static void add_row(struct rows *rows, const Kvd__V1__Quota *quota)
                   quota->max_keys != 0 ? limit : UNLIMITED);
     size_text((int64_t)quota->history_bytes, used);
     rows_add_text(rows, "%s history", used);
-    rows_add_text(rows, "%s", state_of(quota));
+    rows_add_text(rows, "%s%s%s", state, quota->throttled && state[0] != '\0' ? ", " : "",
+                  quota->throttled ? "throttled" : "");
 }
 
 static void print_quotas(struct printer *p, const Etcdserverpb__ResponseHeader *header,
@@ -260,8 +266,9 @@ const struct command command_quota_list = {
     .summary = "list prefix quotas and their usage",
     .details =
         "Prints each prefix with its live bytes, its keys and the estimated size of\n"
-        "its old versions. With authentication enabled, lists only the quotas whose\n"
-        "whole prefix you may read or write.\n\n"
+        "its old versions. A prefix that rejects writes is marked as full, over\n"
+        "quota or throttled. With authentication enabled, lists only the quotas\n"
+        "whose whole prefix you may read or write.\n\n"
         "Example:\n"
         "  kvctl quota list -w table\n",
     .run = run_list,

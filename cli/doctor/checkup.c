@@ -23,6 +23,7 @@ static void ask_all(struct source *source, struct checkup *checkup)
     Kvd__V1__ReportRequest report = KVD__V1__REPORT_REQUEST__INIT;
     Kvd__V1__NotesRequest notes = KVD__V1__NOTES_REQUEST__INIT;
     Kvd__V1__UpgradeStatusRequest upgrade = KVD__V1__UPGRADE_STATUS_REQUEST__INIT;
+    Kvd__V1__ListQuotasRequest quotas = KVD__V1__LIST_QUOTAS_REQUEST__INIT;
 
     checkup->status = ask(source, &client_status, &status.base);
     checkup->report = ask(source, &client_report, &report.base);
@@ -34,6 +35,10 @@ static void ask_all(struct source *source, struct checkup *checkup)
     checkup->notes = ask(source, &client_notes, &notes.base);
     if (checkup->status != NULL && checkup->status->leader != 0) {
         checkup->upgrade = ask(source, &client_upgrade_status, &upgrade.base);
+    }
+    /* A linearizable read would only wait on a member that reports an error. */
+    if (checkup->upgrade != NULL && checkup->status->n_errors == 0) {
+        checkup->quotas = ask(source, &client_list_quotas, &quotas.base);
     }
 }
 

@@ -6,6 +6,7 @@
 #include "cli/doctor/knock.h"
 #include "cli/doctor/sources.h"
 #include "diagnosis.pb-c.h"
+#include "sharing.pb-c.h"
 #include "upgrade.pb-c.h"
 
 struct checkup {
@@ -13,6 +14,7 @@ struct checkup {
     const Kvd__V1__ReportResponse *report;      /* kvd only */
     const Kvd__V1__NotesResponse *notes;        /* last 7 days */
     const Kvd__V1__UpgradeStatusResponse *upgrade;
+    const Kvd__V1__ListQuotasResponse *quotas;
     int64_t ahead_ms;         /* member clock minus local clock; needs report */
     enum knock knock;         /* probe result if the port is not gRPC */
     char who[KNOCK_TEXT_MAX]; /* server name found by the probe */

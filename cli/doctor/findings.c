@@ -50,6 +50,10 @@ static const struct {
          "Wait if the member has just started; otherwise check its server log."},
     [FINDING_WRONG_URL] =
         {"wrong-url", "Correct the member's --advertise-client-urls and restart it."},
+    [FINDING_THROTTLED] =
+        {"prefix-throttled",
+         "Run kvctl compaction or raise --quota-backend-bytes, and find the writer "
+         "with kvctl top."},
     [FINDING_RELEASE] = {"release-damaged",
                          "Hosts that start now reject it: revert the change with kvctl "
                          "undo, or activate an intact release."},

@@ -9,6 +9,7 @@
 #include "cli/doctor/checkup.h"
 #include "cli/doctor/story.h"
 #include "cli/lib/refusal.h"
+#include "cli/print/quote.h"
 
 #define CLOCK_MS       1000 /* more than a slow answer makes */
 #define SLOW_WRITE_MS  256  /* at most, of 99 in 100 writes: more than half of it */
@@ -251,6 +252,26 @@ static void judge_quota(const struct judging *judging, const struct source *sour
                      mem_printf("the database of %s uses %" PRId64 "%% of its quota "
                                 "(--quota-backend-bytes)",
                                 source->name, used * 100 / quota));
+    }
+}
+
+static void judge_prefixes(const struct judging *judging, const struct source *source)
+{
+    const Kvd__V1__ListQuotasResponse *list = checkup_of(source)->quotas;
+
+    for (size_t i = 0; list != NULL && i < list->n_quotas; i++) {
+        const Kvd__V1__Quota *quota = list->quotas[i];
+
+        if (quota->throttled) {
+            char *prefix =
+                quote_unless_plain(slice_of(quota->prefix.data, quota->prefix.len));
+
+            findings_add(judging->out, FINDING_THROTTLED,
+                         mem_printf("the prefix %s is throttled: puts are refused "
+                                    "because its old versions take too much space",
+                                    prefix));
+            free(prefix);
+        }
     }
 }
 
@@ -585,6 +606,7 @@ static void judge_source(const struct judging *judging, const struct source *sou
     judge_identity(judging, source);
     judge_status(judging, source);
     judge_quota(judging, source);
+    judge_prefixes(judging, source);
     if (checkup->report != NULL) {
         judge_disk(judging, source);
         judge_limits(judging, source);

@@ -131,9 +131,9 @@ void print_lease_keep_alive(struct printer *p,
 }
 
 void print_lease_ttl(struct printer *p, const Etcdserverpb__LeaseTimeToLiveResponse *res,
-                     bool keys)
+                     bool keys, const char *owner)
 {
-    ops_of(p)->lease_ttl(p, res, keys);
+    ops_of(p)->lease_ttl(p, res, keys, owner);
 }
 
 void print_leases(struct printer *p, const Etcdserverpb__LeaseLeasesResponse *res)

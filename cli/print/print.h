@@ -80,8 +80,9 @@ void print_lease_revoke(struct printer *p, int64_t id,
                         const Etcdserverpb__LeaseRevokeResponse *res);
 void print_lease_keep_alive(struct printer *p,
                             const Etcdserverpb__LeaseKeepAliveResponse *res);
+/* The owner is NULL if the lease has none, and empty if its name is not known. */
 void print_lease_ttl(struct printer *p, const Etcdserverpb__LeaseTimeToLiveResponse *res,
-                     bool keys);
+                     bool keys, const char *owner);
 void print_leases(struct printer *p, const Etcdserverpb__LeaseLeasesResponse *res);
 
 /* What was done, as a sentence; json: an object with the header. */

@@ -230,13 +230,17 @@ static void fields_lease_keep_alive(struct printer *p,
 }
 
 static void fields_lease_ttl(struct printer *p,
-                             const Etcdserverpb__LeaseTimeToLiveResponse *res, bool keys)
+                             const Etcdserverpb__LeaseTimeToLiveResponse *res, bool keys,
+                             const char *owner)
 {
     (void)keys;
     fields_header(p, res->header);
     field_int(p, "", "ID", res->id);
     field_int(p, "", "TTL", res->ttl);
     field_int(p, "", "GrantedTTL", res->grantedttl);
+    if (owner != NULL) {
+        field_text(p, "Owner", owner);
+    }
     for (size_t i = 0; i < res->n_keys; i++) {
         field_bytes(p, "", "Key", slice_of_binary(res->keys[i]));
     }

@@ -540,7 +540,8 @@ static void write_lease_keys(struct printer *p, const char *name,
 }
 
 static void json_lease_ttl(struct printer *p,
-                           const Etcdserverpb__LeaseTimeToLiveResponse *res, bool keys)
+                           const Etcdserverpb__LeaseTimeToLiveResponse *res, bool keys,
+                           const char *owner)
 {
     struct json *j = &p->json;
 
@@ -558,6 +559,10 @@ static void json_lease_ttl(struct printer *p,
     } else {
         write_lease_keys(p, "keys", res, true);
         write_lease_keys(p, "keys_base64", res, false);
+    }
+    if (owner != NULL) {
+        json_name(j, "owner");
+        json_text(j, slice_str(owner));
     }
     json_close_object(j);
     end_document(p);

@@ -24,7 +24,7 @@ struct print_ops {
     void (*lease_keep_alive)(struct printer *p,
                              const Etcdserverpb__LeaseKeepAliveResponse *res);
     void (*lease_ttl)(struct printer *p, const Etcdserverpb__LeaseTimeToLiveResponse *res,
-                      bool keys);
+                      bool keys, const char *owner);
     void (*leases)(struct printer *p, const Etcdserverpb__LeaseLeasesResponse *res);
     void (*locks)(struct printer *p, const Kvd__V1__LockListResponse *res);
     void (*lock_line)(struct printer *p, const char *name,

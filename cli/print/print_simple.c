@@ -190,7 +190,8 @@ static void simple_lease_keep_alive(struct printer *p,
 }
 
 static void simple_lease_ttl(struct printer *p,
-                             const Etcdserverpb__LeaseTimeToLiveResponse *res, bool keys)
+                             const Etcdserverpb__LeaseTimeToLiveResponse *res, bool keys,
+                             const char *owner)
 {
     if (res->grantedttl == 0 && res->ttl == -1) {
         fprintf(p->out, "lease %016" PRIx64 " already expired\n", (uint64_t)res->id);
@@ -207,6 +208,12 @@ static void simple_lease_ttl(struct printer *p,
             write_bytes(p->out, res->keys[i]);
         }
         fputs("])", p->out);
+    }
+    if (owner != NULL) {
+        char *name = quote_unless_plain(slice_str(owner));
+
+        fprintf(p->out, ", owner(%s)", owner[0] != '\0' ? name : "another user");
+        free(name);
     }
     fputc('\n', p->out);
 }

@@ -285,11 +285,15 @@ static void table_lease_keep_alive(struct printer *p,
 }
 
 static void table_lease_ttl(struct printer *p,
-                            const Etcdserverpb__LeaseTimeToLiveResponse *res, bool keys)
+                            const Etcdserverpb__LeaseTimeToLiveResponse *res, bool keys,
+                            const char *owner)
 {
-    static const struct column columns[] = {
-        {"LEASE", false}, {"GRANTED", true}, {"REMAINING", true}, {"KEY", false}};
-    struct libscols_table *table = table_new(columns, ARRAY_LEN(columns) - !keys);
+    const struct column columns[] = {{"LEASE", false},
+                                     {"GRANTED", true},
+                                     {"REMAINING", true},
+                                     {keys ? "KEY" : "OWNER", false},
+                                     {"OWNER", false}};
+    struct libscols_table *table = table_new(columns, 3u + keys + (owner != NULL));
     struct libscols_line *line = scols_table_new_line(table, NULL);
     char text[32];
 
@@ -298,6 +302,10 @@ static void table_lease_ttl(struct printer *p,
     set_text(line, 1, text);
     snprintf(text, sizeof(text), "%" PRId64 "s", res->ttl);
     set_text(line, 2, res->ttl < 0 ? "expired" : text);
+    if (owner != NULL) {
+        set_bytes(p, line, 3u + keys,
+                  slice_str(owner[0] != '\0' ? owner : "another user"));
+    }
     for (size_t i = 0; keys && i < res->n_keys; i++) {
         line = i > 0 ? scols_table_new_line(table, NULL) : line;
         set_bytes(p, line, 3, slice_of_binary(res->keys[i]));

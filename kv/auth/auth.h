@@ -56,6 +56,10 @@ bool kv_auth_has_role(const struct kv *kv, const char *user, const char *role);
 /* The number of leases that a user owns; 0 while lease ownership is off. */
 size_t kv_auth_leases_owned(const struct kv *kv, const char *user);
 
+/* False if the lease has no owner or ownership is off. The name is empty if the user was
+ * deleted, and lives until the next kv_apply. */
+bool kv_auth_find_lease_owner(const struct kv *kv, int64_t lease, struct slice *name);
+
 /* ---- what the Auth service answers ----
  * In the arena; headers carry the revision only. Who may ask is the caller's matter. */
 enum api_status kv_auth_status(const struct kv *kv, struct arena *arena,

@@ -86,6 +86,24 @@ size_t kv_auth_leases_owned(const struct kv *kv, const char *user)
     return kv->ownership.enabled ? lease_count_owned(kv, owner_of(slice_str(user))) : 0;
 }
 
+bool kv_auth_find_lease_owner(const struct kv *kv, int64_t lease, struct slice *name)
+{
+    const struct auth_list *users = &kv->auth.lists[AUTH_USER];
+    const struct lease *found = lease_find(kv, lease);
+
+    if (!kv->ownership.enabled || found == NULL || found->owner == 0) {
+        return false;
+    }
+    *name = slice_str("");
+    for (size_t i = 0; i < users->n; i++) {
+        if (owner_of(users->items[i]->name) == found->owner) {
+            *name = users->items[i]->name;
+            break;
+        }
+    }
+    return true;
+}
+
 bool lease_owner_allows(const struct kv *kv, const struct lease *lease,
                         const struct auth_item *user)
 {

@@ -214,6 +214,7 @@ static enum api_status throttle(struct kv *kv, struct prefix_quota *quota)
         quota->demand.written, kv->quotas.space->history_bytes);
     kv->quotas.refusal = text;
     quota->shown.n_throttled++;
+    quota->shown.throttled_bytes = quota->demand.written;
     return API_PREFIX_THROTTLED;
 }
 

@@ -1,5 +1,7 @@
 /* The Sharing service: prefix quotas and lease ownership. Changes go through the Raft
  * log; reads are linearizable. Changes fail before cluster version 6. */
+#include <string.h>
+
 #include "api/bytes.h"
 #include "api/cluster_version.h"
 #include "kv/auth/auth.h"
@@ -44,11 +46,22 @@ static bool may_see(struct call *call, struct slice prefix)
            kv_auth_may(kv, call->user, KV_AUTH_WRITE, key, end) == API_OK;
 }
 
+/* Large puts are throttled before the history reaches its allowance, so the test is
+ * whether the last throttled write would be rejected again. */
+static bool is_throttled(const struct kv_quota *quota,
+                         const Kvd__Command__QuotaSpace *space)
+{
+    return space != NULL && quota->history_bytes > 0 &&
+           quota->history_bytes + quota->throttled_bytes > space->history_bytes;
+}
+
 static void list_now(struct call *call)
 {
     Kvd__V1__ListQuotasResponse reply = KVD__V1__LIST_QUOTAS_RESPONSE__INIT;
     const struct kv_quota *const *quotas;
     size_t n = kv_quotas(call->node->kv, &quotas);
+    const Kvd__Command__QuotaSpace *space = quota_space(
+        &call->node->quota, call->node->kv, &call->node->upkeep.stats, &call->arena);
 
     reply.quotas = arena_alloc(&call->arena, (n + 1) * sizeof(Kvd__V1__Quota *));
     for (size_t i = 0; i < n; i++) {
@@ -56,6 +69,7 @@ static void list_now(struct call *call)
             Kvd__V1__Quota *quota = arena_alloc(&call->arena, sizeof(*quota));
 
             kv_quota_encode(quotas[i], quota);
+            quota->throttled = is_throttled(quotas[i], space);
             reply.quotas[reply.n_quotas++] = quota;
         }
     }
@@ -69,8 +83,18 @@ void rpc_list_quotas(struct call *call)
 
 static void get_ownership_now(struct call *call)
 {
+    const Kvd__V1__GetLeaseOwnershipRequest *req =
+        (const Kvd__V1__GetLeaseOwnershipRequest *)call->request;
     Kvd__V1__LeaseOwnershipResponse reply = KVD__V1__LEASE_OWNERSHIP_RESPONSE__INIT;
+    struct slice owner;
 
+    reply.lease_owned = kv_auth_find_lease_owner(call->node->kv, req->lease, &owner);
+    if (reply.lease_owned &&
+        (kv_auth_is_admin(call->node->kv, call->user) ||
+         (call->user != NULL && slice_eq(owner, slice_str(call->user))))) {
+        reply.lease_owner = arena_zero(&call->arena, owner.len + 1);
+        memcpy(reply.lease_owner, owner.ptr, owner.len);
+    }
     reply.enabled = kv_lease_ownership(call->node->kv);
     reply.auth_enabled = kv_auth_enabled(call->node->kv);
     call_reply(call, &reply.base);

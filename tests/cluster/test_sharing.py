@@ -30,6 +30,13 @@ def quotas(member: Member, *more: str) -> dict[str, dict[str, Any]]:
     return {quota["prefix"]: quota for quota in listed["quotas"]}
 
 
+def throttled(member: Member) -> tuple[list[str], list[str]]:
+    """The throttled prefixes according to quota list and to doctor."""
+    findings = json.loads(kvctl.run([member], "doctor", "-w", "json").stdout)["findings"]
+    return ([prefix for prefix, quota in quotas(member).items() if quota.get("throttled")],
+            [one["text"].split()[2] for one in findings if one["kind"] == "prefix-throttled"])
+
+
 def grant(member: Member) -> int:
     return int(member.client.call("Lease/LeaseGrant", etcdrpc.LeaseGrantRequest(TTL=3600), 60).ID)
 
@@ -105,16 +112,20 @@ class Sharing(unittest.TestCase):
                 kvctl.must([member], "quota", "set", prefix, "--bytes", "2MB")
             lease = grant(member)
 
+            self.assertEqual(throttled(member), ([], []))
             for write in (lambda _: client.put(b"/a/large", LARGE),
                           lambda _: client.call("KV/Put", etcdrpc.PutRequest(
                               key=b"/a/small", value=LARGE[:7000], lease=lease))):
                 self.assertIn('prefix is throttled: "/a/"', self.first_refusal(write, 1000).text)
+                self.assertEqual(throttled(member), (["/a/"], ["/a/"]))
+            self.assertRegex(kvctl.must([member], "quota", "list"), r"^/a/ .* throttled\n/b/")
 
             revision = client.put(b"/b/large", LARGE)
             kvctl.must([member], "lock", "/b/job", "--", "true")
             self.assertEqual(metric(member, "kvd_quota_exceeded"), 0)
             client.compact(revision, physical=True)
             client.put(b"/a/large", LARGE)
+            self.assertEqual(throttled(member), ([], []))
 
     def test_ignore_value_and_proclaim_do_not_pass_the_database_quota(self) -> None:
         with Cluster("sharing-full", size=1, options={**STORE, "--quota-backend-bytes": "4MiB"}) \
@@ -147,6 +158,13 @@ class Sharing(unittest.TestCase):
         self.assert_fails(member, "permission denied", "lease", "keep-alive", "--once", lease,
                           *BOB)
         kvctl.must([member], "lease", "keep-alive", "--once", lease, *ANN)
+        for user, owner in ((ROOT, "ann"), (ANN, "ann"), (BOB, "another user")):
+            self.assertRegex(kvctl.must([member], "lease", "timetolive", lease, *user),
+                             r"remaining\(\d+s\), owner\(%s\)\n$" % owner)
+        for output, text in (("json", '"owner":"ann"'), ("fields", '"Owner" : "ann"'),
+                             ("table", "OWNER")):
+            self.assertIn(text, kvctl.must([member], "lease", "timetolive", lease, "--keys",
+                                           "-w", output, *ROOT))
 
     def test_they_reach_a_lagging_member_and_survive_a_restore(self) -> None:
         with Cluster("sharing-state", options=SHORT_LOG) as cluster:

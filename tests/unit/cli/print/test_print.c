@@ -292,7 +292,7 @@ Test(print, time_to_live_tells_keys_that_are_text_from_others)
 
     ttl.id = 1;
     ttl.ttl = -1;
-    print_lease_ttl(&p, &ttl, true);
+    print_lease_ttl(&p, &ttl, true, NULL);
     expect(&p, "lease 0000000000000001 already expired\n");
 
     ttl.ttl = 4;
@@ -300,12 +300,12 @@ Test(print, time_to_live_tells_keys_that_are_text_from_others)
     ttl.keys = keys;
     ttl.n_keys = 2;
     p = printer_of(PRINT_JSON);
-    print_lease_ttl(&p, &ttl, true);
+    print_lease_ttl(&p, &ttl, true, NULL);
     expect(&p, "{\"id\":1,\"lease_hex\":\"1\",\"ttl\":4,\"granted-ttl\":10,"
                "\"keys\":[\"a\"],"
                "\"keys_base64\":[\"/wo=\"]}\n");
     p = printer_of(PRINT_JSON_BASE64);
-    print_lease_ttl(&p, &ttl, true);
+    print_lease_ttl(&p, &ttl, true, NULL);
     expect(&p, "{\"id\":1,\"ttl\":4,\"granted-ttl\":10,\"keys\":[\"YQ==\",\"/wo=\"]}\n");
 }
 
