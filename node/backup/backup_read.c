@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "kv/kv.h"
 #include "node/backup/backup_check.h"
 #include "node/backup/backup_pipe.h"
@@ -218,7 +219,9 @@ int backup_read_open(struct backup_read **out, const char *path, const char *pip
 
 int64_t backup_read_revision(const struct backup_read *read)
 {
-    return kv_revision(read->kv);
+    int64_t restored = kv_restored_revision(read->kv);
+
+    return restored != 0 ? restored : kv_revision(read->kv);
 }
 
 int backup_read_range(struct backup_read *read, const Etcdserverpb__RangeRequest *request,
@@ -227,9 +230,15 @@ int backup_read_range(struct backup_read *read, const Etcdserverpb__RangeRequest
 {
     Etcdserverpb__RangeResponse *response = NULL;
     struct kv_scan *scan = NULL;
-    enum api_status status =
-        kv_range_part(read->kv, request, false, arena, &response, &scan);
+    Etcdserverpb__RangeRequest mapped = *request;
+    int64_t newest = backup_read_revision(read);
+    enum api_status status;
 
+    /* A restore stores the keys of the restored revision under a later one. */
+    if (request->revision == newest) {
+        mapped.revision = kv_revision(read->kv);
+    }
+    status = kv_range_part(read->kv, &mapped, false, arena, &response, &scan);
     if (scan != NULL) {
         ProtobufCMessage *message = NULL;
 
@@ -242,12 +251,12 @@ int backup_read_range(struct backup_read *read, const Etcdserverpb__RangeRequest
         return err_set(err, read->fatal.code, "%s", read->fatal.text);
     }
     if (status == API_COMPACTED || status == API_FUTURE_REV) {
-        int64_t oldest = kv_compact_revision(read->kv);
+        int64_t oldest = i64_min(kv_compact_revision(read->kv), newest);
 
         return err_set(err, ERR_INVALID,
                        "the backup has revisions %" PRId64 " to %" PRId64
                        ", not %" PRId64,
-                       oldest > 1 ? oldest : 1, kv_revision(read->kv), request->revision);
+                       oldest > 1 ? oldest : 1, newest, request->revision);
     }
     if (status != API_OK) {
         return err_set(err, ERR_IO, "read the backup: %s", api_status_text(status));
