@@ -17,6 +17,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/lib/refusal.h"
 #include "cli/pool.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/progress.h"
@@ -264,6 +265,20 @@ static void say_saved(struct printer *p, const char *path,
     }
 }
 
+/* With authentication, a member without a leader serves only local administrators. */
+static void explain_no_leader(struct err *err)
+{
+    struct err cause = *err;
+
+    if (refusal_in(cause.text) == REFUSAL_NO_LEADER) {
+        err_set(err, cause.code,
+                "without a quorum, run snapshot save on the surviving member's machine, "
+                "as root or as the user that runs kvd, with that member as the only "
+                "endpoint and valid credentials: %s",
+                cause.text);
+    }
+}
+
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
@@ -290,6 +305,8 @@ static enum exit_code run(struct session *session, const void *values, const cha
         say_saved(&session->printer, args[0],
                   backup_about_read(&about, save.end) ? &about : NULL);
         warn_without_leader(session);
+    } else {
+        explain_no_leader(err);
     }
     arena_close(&save.arena);
     EVP_MD_CTX_free(save.sha);

@@ -118,11 +118,17 @@ static void advise(FILE *out, const char *best,
     }
     fprintf(
         out,
-        "Only if the other members are permanently lost, on the machine of %s:\n"
-        "  1. stop kvd, here and on all other survivors\n"
-        "  2. run it once with its usual options and --force-new-cluster; it then exits\n"
-        "  3. start it normally and add new members with kvctl member add\n",
-        best);
+        "Only if the other members are permanently lost:\n"
+        "  1. on the machine of %s, as root, save a backup with kvctl snapshot save\n"
+        "  2. stop kvd on all survivors\n"
+        "  3. copy the data directory of %s to a safe place\n"
+        "  4. there, as kvd's user, run kvd once with its usual options and\n"
+        "     --force-new-cluster; it then exits. Start it normally\n"
+        "  5. empty the data directories of all other old members, which could "
+        "otherwise\n"
+        "     resume the old cluster\n"
+        "  6. add each with kvctl member add, and start it with the printed settings\n",
+        best, best);
 }
 
 static enum exit_code run(struct session *session, const void *values, const char **args,

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/mem.h"
 #include "cli/lib/client.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/print_ops.h"
@@ -155,8 +156,8 @@ char **member_urls(struct session *session, const char *text, size_t *n)
 
 /* The client URL that the members' own suggest for this host: the same port and scheme.
  */
-static void print_client_urls(FILE *out, const char *peer_urls,
-                              Etcdserverpb__Member *const *members, size_t n)
+static char *suggest_client_url(const char *peer_urls,
+                                Etcdserverpb__Member *const *members, size_t n)
 {
     const char *scheme = "http";
     const char *port = "2379";
@@ -164,8 +165,7 @@ static void print_client_urls(FILE *out, const char *peer_urls,
     const char *end;
 
     if (strncmp(peer_urls, "unix", 4) == 0) {
-        fputs("      --listen-client-urls unix://PATH \\\n", out);
-        return;
+        return mem_printf("unix://PATH");
     }
     for (size_t i = 0; i < n; i++) {
         if (members[i]->n_clienturls > 0 &&
@@ -181,33 +181,65 @@ static void print_client_urls(FILE *out, const char *peer_urls,
     while (end > host && *end != ':') {
         end--;
     }
-    fprintf(out,
-            "      --listen-client-urls %s://%.*s:%s \\\n"
-            "      --advertise-client-urls %s://%.*s:%s \\\n",
-            scheme, (int)(end - host), host, port, scheme, (int)(end - host), host, port);
+    return mem_printf("%s://%.*s:%s", scheme, (int)(end - host), host, port);
+}
+
+static char *initial_cluster(struct session *session, const char *name,
+                             Etcdserverpb__Member *const *members, size_t n, uint64_t id)
+{
+    char *list = mem_printf("%s", "");
+
+    for (size_t i = 0; i < n; i++) {
+        const char *label =
+            members[i]->id == id ? name : member_label(session, members[i]);
+
+        for (size_t k = 0; k < members[i]->n_peerurls; k++) {
+            char *longer = mem_printf("%s%s%s=%s", list, list[0] != '\0' ? "," : "",
+                                      label, members[i]->peerurls[k]);
+
+            free(list);
+            list = longer;
+        }
+    }
+    return list;
+}
+
+static void print_yaml(FILE *out, const char *option, const char *value)
+{
+    fprintf(out, "  %s: '", option);
+    for (const char *at = value; *at != '\0'; at++) {
+        fprintf(out, *at == '\'' ? "'%c" : "%c", *at);
+    }
+    fputs("'\n", out);
 }
 
 void member_print_start(struct session *session, const char *name, const char *peer_urls,
                         Etcdserverpb__Member *const *members, size_t n, uint64_t id)
 {
     FILE *out = session->printer.out;
-    const char *comma = "";
+    char *client = suggest_client_url(peer_urls, members, n);
+    char *cluster = initial_cluster(session, name, members, n, id);
+    const struct {
+        const char *option;
+        const char *value;
+    } settings[] = {
+        {"listen-peer-urls", peer_urls},       {"initial-advertise-peer-urls", peer_urls},
+        {"listen-client-urls", client},        {"advertise-client-urls", client},
+        {"initial-cluster-state", "existing"}, {"initial-cluster", cluster},
+    };
 
-    fprintf(out,
-            "  kvd --name %s --data-dir /var/lib/kvd \\\n"
-            "      --listen-peer-urls %s \\\n"
-            "      --initial-advertise-peer-urls %s \\\n",
-            name, peer_urls, peer_urls);
-    print_client_urls(out, peer_urls, members, n);
-    fputs("      --initial-cluster-state existing \\\n      --initial-cluster ", out);
-    for (size_t i = 0; i < n; i++) {
-        const char *label =
-            members[i]->id == id ? name : member_label(session, members[i]);
-
-        for (size_t k = 0; k < members[i]->n_peerurls; k++) {
-            fprintf(out, "%s%s=%s", comma, label, members[i]->peerurls[k]);
-            comma = ",";
-        }
+    fprintf(out, "  kvd --name %s --data-dir /var/lib/kvd", name);
+    for (size_t i = 0; i < ARRAY_LEN(settings); i++) {
+        fprintf(out, " \\\n      --%s %s", settings[i].option, settings[i].value);
     }
-    fputc('\n', out);
+    fputs("\n\nWith the packages, replace these settings in /etc/kvd/kvd.yaml instead, "
+          "and\n"
+          "run systemctl enable --now kvd:\n\n",
+          out);
+    print_yaml(out, "name", name);
+    for (size_t i = 0; i < ARRAY_LEN(settings); i++) {
+        print_yaml(out, settings[i].option, settings[i].value);
+    }
+    free(client);
+    free(cluster);
 }

@@ -37,7 +37,7 @@ const char *member_label(struct session *session, const Etcdserverpb__Member *me
 /* Splits a comma-separated URL list for a request and sets *n to the count. */
 char **member_urls(struct session *session, const char *text, size_t *n);
 
-/* Prints the command line that starts kvd on the new member's machine. */
+/* Prints the new member's settings, as a command line and as YAML. */
 void member_print_start(struct session *session, const char *name, const char *peer_urls,
                         Etcdserverpb__Member *const *members, size_t n, uint64_t id);
 
