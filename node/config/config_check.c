@@ -291,6 +291,52 @@ static bool same_urls(const struct config_urls *a, const struct config_urls *b)
     return a->n == b->n;
 }
 
+/* The first URL of a that b lacks, or NULL. */
+static const char *find_extra_url(const struct config_urls *a,
+                                  const struct config_urls *b)
+{
+    for (size_t i = 0; i < a->n; i++) {
+        size_t k = 0;
+
+        while (k < b->n && strcmp(a->items[i].text, b->items[k].text) != 0) {
+            k++;
+        }
+        if (k == b->n) {
+            return a->items[i].text;
+        }
+    }
+    return NULL;
+}
+
+static int check_own_urls(const struct config_peer *self,
+                          const struct config_urls *advertised, struct err *err)
+{
+    const char *extra = find_extra_url(&self->urls, advertised);
+    const char *missing = find_extra_url(advertised, &self->urls);
+
+    if (extra != NULL && missing != NULL) {
+        return err_set(err, ERR_INVALID,
+                       "--initial-cluster: %s=%s, but --initial-advertise-peer-urls is "
+                       "%s; both must list the same URLs",
+                       self->name, extra, missing);
+    }
+    if (extra != NULL) {
+        return err_set(err, ERR_INVALID,
+                       "--initial-cluster: the name %s is repeated, and %s=%s is not in "
+                       "--initial-advertise-peer-urls; give each member its own name, or "
+                       "list the same URLs in both options",
+                       self->name, self->name, extra);
+    }
+    if (missing != NULL) {
+        return err_set(
+            err, ERR_INVALID,
+            "--initial-cluster: %s=%s is missing, although --initial-advertise-peer-urls "
+            "has that URL; both must list the same URLs",
+            self->name, missing);
+    }
+    return 0;
+}
+
 int config_check_cluster(const struct config *config, struct err *err)
 {
     const struct config_peer *self = find_self(config);
@@ -312,14 +358,7 @@ int config_check_cluster(const struct config *config, struct err *err)
                        "%s=%s",
                        config->name, config->name, config->advertise_peer.items[0].text);
     }
-    if (!same_urls(&self->urls, &config->advertise_peer)) {
-        return err_set(err, ERR_INVALID,
-                       "--initial-cluster: %s=%s, but --initial-advertise-peer-urls is "
-                       "%s; both must list the same URLs",
-                       self->name, self->urls.items[0].text,
-                       config->advertise_peer.items[0].text);
-    }
-    return 0;
+    return check_own_urls(self, &config->advertise_peer, err);
 }
 
 static int check_discovery(const struct config *config, struct err *err)

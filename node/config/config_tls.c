@@ -183,9 +183,15 @@ static int check_peer(const struct config *config, struct err *err)
         return check_self_signed_peer(&config->peer_tls, err);
     }
     rc = check_files(&config->peer_tls, &peer_names, err);
-    if (rc == 0 && config_tls_for_peers(config) &&
-        (config->peer_tls.cert_file == NULL ||
-         config->peer_tls.trusted_ca_file == NULL)) {
+    if (rc == 0 && config_tls_for_peers(config) && config->peer_tls.cert_file != NULL &&
+        config->peer_tls.trusted_ca_file == NULL) {
+        rc = err_set(err, ERR_INVALID,
+                     "a peer URL uses https:// or unixs://, which requires %s: members "
+                     "always verify each other, and do not use the system's CAs; set it "
+                     "to the CA that issued %s",
+                     peer_names.ca, peer_names.cert);
+    }
+    if (rc == 0 && config_tls_for_peers(config) && config->peer_tls.cert_file == NULL) {
         rc = err_set(err, ERR_INVALID,
                      "a peer URL uses https:// or unixs://, which requires %s, %s and %s",
                      peer_names.cert, peer_names.key, peer_names.ca);

@@ -249,6 +249,12 @@ int config_urls_add(struct config_urls *urls, const char *text, struct err *err)
         at++;
     }
     if (at < urls->n && strcmp(urls->items[at].address, address) == 0) {
+        if (urls->items[at].tls != tls) {
+            return err_set(err, ERR_INVALID,
+                           "%s and %s share an address, but kvd cannot serve TLS and "
+                           "unencrypted connections on one port; give each its own port",
+                           urls->items[at].text, text);
+        }
         return err_set(err, ERR_INVALID, "%s is listed twice", text);
     }
     memmove(&urls->items[at + 1], &urls->items[at],

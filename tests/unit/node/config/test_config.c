@@ -317,6 +317,9 @@ Test(config, cluster_is_checked)
                            "--name=c", "did you mean --name=a?");
     refused_at_first_start("--name a --initial-cluster=a=http://127.0.0.1:1",
                            "a=http://127.0.0.1:1", "--initial-advertise-peer-urls");
+    refused_at_first_start("--name a --initial-cluster=a=http://127.0.0.1:2380,"
+                           "a=http://127.0.0.1:2381",
+                           "a=http://127.0.0.1:2381", "its own name");
     refused("--initial-cluster=default=http://127.0.0.1:2380,b=http://127.0.0.1:2380",
             "b and default", "same URL");
     refused("--initial-cluster=http://h:1", "name=http://host:port", "http://h:1");
@@ -386,7 +389,7 @@ Test(config, https_needs_its_files)
              "--peer-key-file=/b --peer-trusted-ca-file=/c");
     cr_assert_eq(config_peer_security(&config.peers[0].urls.items[0]), NET_TLS_PEER);
     refused("--listen-client-urls=https://127.0.0.1:1,http://127.0.0.1:1", "127.0.0.1:1",
-            "twice");
+            "its own port");
 }
 
 Test(config, versions_of_tls_are_checked)
