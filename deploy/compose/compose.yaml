@@ -13,7 +13,13 @@ x-member: &member
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  secrets: [ca.crt, member.crt, member.key]
+
+# A directory, because a secret or a mounted file would not follow a renewal.
+x-tls: &tls
+  type: bind
+  source: ./tls
+  target: /tls
+  read_only: true
 
 x-settings: &settings
   KVD_INITIAL_CLUSTER: kvd-0=https://kvd-0:2380,kvd-1=https://kvd-1:2380,kvd-2=https://kvd-2:2380
@@ -23,13 +29,13 @@ x-settings: &settings
   KVD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
   KVD_LISTEN_PEER_URLS: https://0.0.0.0:2380
   KVD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
-  KVD_CERT_FILE: /run/secrets/member.crt
-  KVD_KEY_FILE: /run/secrets/member.key
-  KVD_TRUSTED_CA_FILE: /run/secrets/ca.crt
+  KVD_CERT_FILE: /tls/member.crt
+  KVD_KEY_FILE: /tls/member.key
+  KVD_TRUSTED_CA_FILE: /tls/ca.crt
   KVD_CLIENT_CERT_AUTH: "true"
-  KVD_PEER_CERT_FILE: /run/secrets/member.crt
-  KVD_PEER_KEY_FILE: /run/secrets/member.key
-  KVD_PEER_TRUSTED_CA_FILE: /run/secrets/ca.crt
+  KVD_PEER_CERT_FILE: /tls/member.crt
+  KVD_PEER_KEY_FILE: /tls/member.key
+  KVD_PEER_TRUSTED_CA_FILE: /tls/ca.crt
 
 services:
   kvd-0:
@@ -40,7 +46,7 @@ services:
       KVD_ADVERTISE_CLIENT_URLS: https://kvd-0:2379
       KVD_INITIAL_ADVERTISE_PEER_URLS: https://kvd-0:2380
     ports: ["127.0.0.1:23790:2379"]
-    volumes: ["data-0:/var/lib/kvd"]
+    volumes: ["data-0:/var/lib/kvd", *tls]
   kvd-1:
     <<: *member
     environment:
@@ -49,7 +55,7 @@ services:
       KVD_ADVERTISE_CLIENT_URLS: https://kvd-1:2379
       KVD_INITIAL_ADVERTISE_PEER_URLS: https://kvd-1:2380
     ports: ["127.0.0.1:23791:2379"]
-    volumes: ["data-1:/var/lib/kvd"]
+    volumes: ["data-1:/var/lib/kvd", *tls]
   kvd-2:
     <<: *member
     environment:
@@ -58,14 +64,9 @@ services:
       KVD_ADVERTISE_CLIENT_URLS: https://kvd-2:2379
       KVD_INITIAL_ADVERTISE_PEER_URLS: https://kvd-2:2380
     ports: ["127.0.0.1:23792:2379"]
-    volumes: ["data-2:/var/lib/kvd"]
+    volumes: ["data-2:/var/lib/kvd", *tls]
 
 volumes:
   data-0:
   data-1:
   data-2:
-
-secrets:
-  ca.crt: {file: certs/ca.crt}
-  member.crt: {file: certs/member.crt}
-  member.key: {file: certs/member.key}

@@ -31,7 +31,7 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: kvd-config  # after a change: kubectl --namespace kvd rollout restart statefulset kvd
+  name: kvd-config  # after a change, see "Restart and upgrade" in docs/install.md
   namespace: kvd
   labels: {app: kvd}
 data:
@@ -70,6 +70,10 @@ spec:
   serviceName: members
   replicas: 3  # run kvctl member add or member remove for each pod that you add or remove
   podManagementPolicy: Parallel  # no member is ready until there is a quorum
+  updateStrategy:
+    # With Parallel, a rolling update can stop a pod while another is down, and it ignores the
+    # disruption budget. Restart the pods as in "Restart and upgrade" in docs/install.md.
+    type: OnDelete
   selector:
     matchLabels: {app: kvd}
   template:

@@ -211,9 +211,8 @@ class Engine:
         """Returns the finished process, if the command runs one."""
         if words[0] == "kvctl":
             return self.kvctl(*words[1:])
-        assert words[:2] == ["sudo", "chown"], words
-        os.chown(os.path.join(self.folder, words[3]), int(words[2]), -1)
-        return None
+        assert words[:2] == ["sudo", "install"], words
+        return subprocess.run(words[1:], cwd=self.folder, timeout=SECONDS, check=True)
 
     def follow(self, start):
         """Runs a block of the manual. Each bootstrap waits for silent members, so adjacent
@@ -311,6 +310,8 @@ class Kubernetes(Engine):
             self.scale(self.set["spec"]["replicas"] if verb == "apply" else int(rest[-1]))
         elif (verb, rest[0]) == ("delete", "pod"):
             self.restart(*rest[1:])
+        elif verb == "wait":
+            self.await_probe("readiness", *rest[2:])
         elif verb == "cp":
             name, path = rest[1].split(":")
             shutil.copyfile(os.path.join(self.folder, rest[0]), self[name].root + path)
@@ -327,14 +328,13 @@ class Compose(Engine):
     def configure(self, container):
         service = self.file["services"][container.name]
         assert not {"command", "entrypoint", "user"} & set(service)
-        (volume,) = service["volumes"]
+        volume, tls = service["volumes"]
         assert container.root + volume.split(":")[1] == container.volume
         container.variables.update(service["environment"])
-        os.makedirs(container.root + "/run/secrets", exist_ok=True)
-        for name in service["secrets"]:  # bind mounts: owner and mode are the host's
-            path = container.root + "/run/secrets/" + name
-            if not os.path.exists(path):
-                os.link(os.path.join(self.folder, self.file["secrets"][name]["file"]), path)
+        path = container.root + tls["target"]
+        if not os.path.exists(path):  # owner and mode are the host's
+            os.makedirs(path)
+            world.command("mount", "--bind", os.path.join(self.folder, tls["source"]), path)
 
     def simulate(self, words):
         if words[0] != "docker":

@@ -216,6 +216,13 @@ class Compose(Case):
         self.engine.follow("docker compose up")
         self.check(*THREE)
 
+        self.must("cert", "renew", "certs", "member")
+        self.engine.simulate(containers.documented("docker compose up")[1])
+        for name in THREE:
+            self.wait(name + " loads the renewed certificate",
+                      lambda name=name: self.engine[name].log().count("tls-reloaded") >= 2)
+        self.check(*THREE)
+
     @long_only
     def test_restart_and_lost_volumes(self):
         self.use(containers.Compose())
