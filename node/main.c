@@ -31,6 +31,7 @@
 #include "node/config/config_tls.h"
 #include "node/config/discovery.h"
 #include "node/config/version.h"
+#include "node/config_reload.h"
 #include "node/datadir/contents.h"
 #include "node/datadir/identity.h"
 #include "node/etcd_name.h"
@@ -53,6 +54,7 @@ struct daemon {
     int argc; /* kept to read the configuration again */
     char **argv;
     struct config config;
+    struct config_reload config_reload;
     struct etcd_name etcd;
     struct env_uv *uv;
     struct env *env;
@@ -196,6 +198,7 @@ static void on_turn(void *owner)
     if (daemon->tls != NULL) {
         tls_tick(daemon->tls, now_ms);
     }
+    config_reload_tick(&daemon->config_reload, now_ms);
     if (daemon->loading) {
         node_wait(daemon->node);
         load_state(daemon);
@@ -216,7 +219,8 @@ static uint64_t on_deadline(void *owner)
     struct daemon *daemon = owner;
     uint64_t notify_ms = notify_deadline_ms(&daemon->notify);
     uint64_t tls_ms = daemon->tls != NULL ? tls_deadline_ms(daemon->tls) : UINT64_MAX;
-    uint64_t first_ms = notify_ms < tls_ms ? notify_ms : tls_ms;
+    uint64_t first_ms = u64_min(u64_min(notify_ms, tls_ms),
+                                config_reload_deadline_ms(&daemon->config_reload));
     uint64_t node_ms = UINT64_MAX; /* once stopped, the end of its jobs wakes the loop */
 
     if (daemon->loading) {
@@ -232,7 +236,8 @@ static bool on_stopped(void *owner)
 {
     struct daemon *daemon = owner;
 
-    return node_stopped(daemon->node) && node_idle(daemon->node) && tls_idle(daemon->tls);
+    return node_stopped(daemon->node) && node_idle(daemon->node) &&
+           tls_idle(daemon->tls) && config_reload_idle(&daemon->config_reload);
 }
 
 static void on_stop(void *owner, int signal_number)
@@ -255,19 +260,8 @@ static void on_stop(void *owner, int signal_number)
 static void on_reload(void *owner)
 {
     struct daemon *daemon = owner;
-    struct config config;
-    enum config_verdict verdict;
-    struct err err;
 
-    if (config_parse(&config, daemon->argc, daemon->argv, environ, &verdict, &err) != 0) {
-        log_error("config-reload-failed", "cannot reload the configuration",
-                  LOG_TEXT("error", err.text));
-    } else {
-        log_setup(config.log_level, config.log_format);
-        log_info("config-reloaded",
-                 "reloaded the log level and format; other settings require a restart");
-    }
-    config_close(&config);
+    config_reload_request(&daemon->config_reload);
     if (daemon->tls != NULL) {
         tls_reload(daemon->tls);
     }
@@ -363,6 +357,8 @@ static int begin(struct daemon *daemon, struct err *err)
         if (!contents_warn_shared(disk_posix(), daemon->config.data_dir)) {
             hardening_directory(daemon->config.data_dir);
         }
+        config_reload_init(&daemon->config_reload, &daemon->config, daemon->argc,
+                           daemon->argv, daemon->env, node_metrics(daemon->node));
         if (daemon->tls != NULL) {
             tls_measure(daemon->tls, node_metrics(daemon->node));
         }

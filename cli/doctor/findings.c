@@ -66,6 +66,9 @@ static const struct {
     [FINDING_ISSUER] = {"issuer-fails",
                         "Fix the file or keys_command: until then the member may accept "
                         "removed OIDC keys and reject new ones."},
+    [FINDING_RELOAD] = {"reload-fails",
+                        "Fix the file before a restart. The member uses the previous "
+                        "content and retries every second."},
     [FINDING_DISK_SLOW] = {"disk-slow",
                            "Every write waits for the disk: check for competing I/O, or "
                            "move the member to a faster disk."},

@@ -319,6 +319,11 @@ static void judge_limits(const struct judging *judging, const struct source *sou
             judging->out, FINDING_ISSUER,
             mem_printf("%s cannot load %s", source->name, report->issuer_failures[i]));
     }
+    for (size_t i = 0; i < report->n_reload_failures; i++) {
+        findings_add(
+            judging->out, FINDING_RELOAD,
+            mem_printf("%s cannot reload %s", source->name, report->reload_failures[i]));
+    }
     if (report->listens_beyond && !report->auth_enabled && !report->demands_certs) {
         findings_add(
             judging->out, FINDING_OPEN,

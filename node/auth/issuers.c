@@ -95,11 +95,17 @@ int issuers_load_keys(struct issuers *issuers, struct err *err)
 
 /* ---- the file ---- */
 
-bool issuers_are_old(const struct issuers *issuers)
+/* Most prefixes of a YAML file are valid YAML, with a shorter user name or prefix. */
+int issuers_check_successor(const struct issuers *current, const struct issuers *next,
+                            struct err *err)
 {
-    struct file_mark mark = file_mark_at(issuers->path);
-
-    return !file_mark_same(&mark, &issuers->mark);
+    if (next->ends_in_line && !current->ends_in_line) {
+        return err_set(
+            err, ERR_INVALID,
+            "%s appears to be truncated; if it is complete, end it with a newline",
+            next->path);
+    }
+    return 0;
 }
 
 static void free_texts(struct texts *texts)

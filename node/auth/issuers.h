@@ -29,8 +29,9 @@ void issuers_close(struct issuers *issuers); /* accepts NULL */
 /* For --check-config: runs each keys_command, and fails if any source of keys does. */
 int issuers_load_keys(struct issuers *issuers, struct err *err);
 
-/* Whether the issuers file changed since it was read. */
-bool issuers_are_old(const struct issuers *issuers);
+/* Fails if next, a newer version of the file, appears to be truncated. */
+int issuers_check_successor(const struct issuers *current, const struct issuers *next,
+                            struct err *err);
 
 /* Returns API_INVALID_AUTH_TOKEN if the text is not a JWT and API_TOKEN_ISSUER if its
  * issuer is unknown; in both cases it may be another kind of token. Any other error says

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/small_file.h"
 #include "node/auth/issuers_private.h"
 
 struct reader {
@@ -284,9 +285,16 @@ static int read_text(struct reader *reader, struct slice text)
     int rc;
 
     CHECK(yaml_parser_initialize(&parser) == 1);
-    yaml_parser_set_input_string(&parser, text.ptr, text.len);
+    /* libyaml aborts on the null pointer of an empty buffer. */
+    yaml_parser_set_input_string(&parser, text.len > 0 ? text.ptr : (const uint8_t *)"",
+                                 text.len);
     if (yaml_parser_load(&parser, &reader->document) == 1) {
-        rc = take_issuers(reader, yaml_document_get_root_node(&reader->document));
+        const yaml_node_t *root = yaml_document_get_root_node(&reader->document);
+
+        rc = take_issuers(reader, root);
+        reader->issuers->ends_in_line =
+            rc == 0 && root->data.sequence.style != YAML_FLOW_SEQUENCE_STYLE &&
+            text.ptr[text.len - 1] != '\n';
         yaml_document_delete(&reader->document);
     } else {
         rc = err_set(reader->err, ERR_INVALID, "%s:%zu: invalid YAML: %s", reader->path,
@@ -305,7 +313,6 @@ int issuers_read(struct issuers **out, const char *path, struct err *err)
 
     reader.path = path;
     reader.issuers->path = mem_strdup(path);
-    reader.issuers->mark = file_mark_at(path);
     rc = small_file_read(reader.path, &bytes, err);
     if (rc == 0) {
         rc = read_text(&reader, buf_slice(&bytes));

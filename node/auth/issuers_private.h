@@ -2,7 +2,6 @@
 #ifndef KVD_NODE_AUTH_ISSUERS_PRIVATE_H
 #define KVD_NODE_AUTH_ISSUERS_PRIVATE_H
 
-#include "base/small_file.h"
 #include "node/auth/issuers.h"
 #include "node/auth/key_source.h"
 
@@ -39,7 +38,7 @@ struct issuers {
     struct issuer items[ISSUERS_MAX];
     size_t n;
     char *path;
-    struct file_mark mark;       /* before it was read */
+    bool ends_in_line;           /* without a newline or a closing bracket */
     struct key_source **sources; /* entries with the same name share equal ones */
     size_t n_sources;
 };

@@ -1,12 +1,25 @@
 #include "node/auth/issuers_reload.h"
 
-#include <string.h>
-
 #include "base/check.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "node/auth/issuers_private.h"
+
+static void read_file(struct issuers_reload *reload)
+{
+    int rc = issuers_read(&reload->fresh, reload->path, &reload->err);
+
+    if (rc == 0) {
+        rc = issuers_check_successor(reload->now, reload->fresh, &reload->err);
+    }
+    reload->err.code = rc;
+    reload->has_result = file_reload_end(&reload->file, rc);
+    if (rc != 0 || !reload->has_result) {
+        issuers_close(reload->fresh);
+        reload->fresh = NULL;
+    }
+}
 
 /* On a worker: a disk may take its time. */
 static void work(struct env_job *job)
@@ -15,35 +28,24 @@ static void work(struct env_job *job)
 
     issuers_close(reload->retired);
     reload->retired = NULL;
-    if (reload->checks_file &&
-        (reload->reads_all || reload->err.code != 0 || issuers_are_old(reload->now))) {
-        reload->err.code = issuers_read(&reload->fresh, reload->path, &reload->err);
+    reload->has_result = false;
+    if (reload->checks_file && file_reload_begin(&reload->file, reload->reads_all)) {
+        read_file(reload);
     }
     for (size_t i = 0; i < reload->now->n_sources; i++) {
         key_source_work(reload->now->sources[i], reload->job_ms);
     }
 }
 
-/* Whether this error has yet to be logged; it counts as logged afterwards. */
-static bool is_news(char logged[ERR_TEXT_MAX], const struct err *err)
-{
-    bool differs = strcmp(logged, err->text) != 0;
-
-    memcpy(logged, err->text, ERR_TEXT_MAX);
-    return differs;
-}
-
 static void commit_source(struct issuers_reload *reload, struct key_source *source)
 {
     uint64_t n_loads = source->n_loads;
+    bool was_logged = source->status.logged[0] != '\0';
     bool changed = key_source_commit(source);
-    bool recovered = source->err.code == 0 && source->logged[0] != '\0';
+    bool recovered = was_logged && source->status.err.code == 0;
 
     reload->n_read += changed;
     reload->n_runs += source->directory != NULL ? source->n_loads - n_loads : 0;
-    if (recovered) {
-        source->logged[0] = '\0';
-    }
     if (changed || recovered) {
         log_info(
             "token-issuers-read", "loaded the signing keys of a token issuer",
@@ -55,15 +57,11 @@ static void commit_source(struct issuers_reload *reload, struct key_source *sour
 
 static void commit_file(struct issuers_reload *reload)
 {
-    bool is_certain = reload->reads_all || reload->failure.code != 0;
-
-    reload->failure = reload->err;
-    if (reload->failure.code == 0) {
-        reload->logged[0] = '\0';
-    } else if (is_certain && is_news(reload->logged, &reload->failure)) {
+    reload_status_record(&reload->status, &reload->err);
+    if (reload_status_should_log(&reload->status, reload->reads_all)) {
         log_error("token-issuers-failed",
                   "cannot reload --token-issuers; the previous issuers remain in use",
-                  LOG_TEXT("error", reload->failure.text));
+                  LOG_TEXT("error", reload->status.err.text));
     }
     if (reload->fresh != NULL) {
         issuers_inherit(reload->fresh, reload->now);
@@ -78,23 +76,20 @@ static void commit_file(struct issuers_reload *reload)
 
 static void report_failures(struct issuers_reload *reload, bool at_once)
 {
-    reload->n_failing = reload->failure.code != 0;
+    reload->n_failing = reload->status.err.code != 0;
     for (size_t i = 0; i < reload->now->n_sources; i++) {
         struct key_source *source = reload->now->sources[i];
-        bool is_certain = at_once || source->directory != NULL || source->n_failures > 1;
+        bool is_new_command_failure =
+            source->directory != NULL && source->status.logged[0] == '\0';
 
-        if (source->err.code == 0) {
-            continue;
-        }
-        reload->n_failing++;
-        if (at_once) {
-            source->logged[0] = '\0';
-        }
-        if (is_certain && is_news(source->logged, &source->err)) {
-            log_error(
-                "token-issuers-failed", "cannot load the signing keys of a token issuer",
-                LOG_TEXT("issuer", source->issuer), LOG_TEXT("error", source->err.text),
-                LOG_UINT("keys_kept", source->keys.n));
+        reload->n_failing += source->status.err.code != 0;
+        if (reload_status_should_log(&source->status,
+                                     at_once || is_new_command_failure)) {
+            log_error("token-issuers-failed",
+                      "cannot load the signing keys of a token issuer",
+                      LOG_TEXT("issuer", source->issuer),
+                      LOG_TEXT("error", source->status.err.text),
+                      LOG_UINT("keys_kept", source->keys.n));
         }
     }
 }
@@ -116,7 +111,7 @@ static void on_worked(struct env_job *job)
     for (size_t i = 0; i < reload->now->n_sources; i++) {
         commit_source(reload, reload->now->sources[i]);
     }
-    if (reload->checks_file) {
+    if (reload->has_result) {
         commit_file(reload);
     }
     report_failures(reload, reload->reads_all);
@@ -136,6 +131,7 @@ int issuers_reload_open(struct issuers_reload *reload, const char *path, struct 
     if (path == NULL) {
         return 0;
     }
+    file_reload_init(&reload->file, &path, 1);
     rc = issuers_read(&reload->now, path, err);
     if (rc == 0) {
         report_failures(reload, true);
@@ -154,7 +150,7 @@ void issuers_reload_tick(struct issuers_reload *reload, uint64_t now_ms)
     reload->forced = false;
     reload->checks_file = reload->reads_all || now_ms >= reload->check_ms;
     if (reload->checks_file) {
-        reload->check_ms = now_ms + KEY_SOURCE_CHECK_MS;
+        reload->check_ms = now_ms + FILE_RELOAD_CHECK_MS;
     }
     for (size_t i = 0; i < reload->now->n_sources; i++) {
         key_source_plan(reload->now->sources[i], now_ms, reload->reads_all);
@@ -170,7 +166,6 @@ uint64_t issuers_reload_deadline_ms(const struct issuers_reload *reload)
 void issuers_reload_now(struct issuers_reload *reload)
 {
     reload->forced = true;
-    reload->logged[0] = '\0';
     reload->due_ms = 0;
 }
 
@@ -196,15 +191,15 @@ const char *issuers_reload_get_failure(const struct issuers_reload *reload, size
     for (size_t at = 0; at < reload->now->n_sources; at++) {
         const struct key_source *source = reload->now->sources[at];
 
-        if (source->err.code != 0 && i-- == 0) {
+        if (source->status.err.code != 0 && i-- == 0) {
             *issuer = source->issuer;
-            return source->err.text;
+            return source->status.err.text;
         }
     }
     CHECK(i == 0);
-    CHECK(reload->failure.code != 0);
+    CHECK(reload->status.err.code != 0);
     *issuer = NULL;
-    return reload->failure.text;
+    return reload->status.err.text;
 }
 
 bool issuers_reload_idle(const struct issuers_reload *reload)

@@ -2,14 +2,14 @@
  *
  * issuers_reload_open reads the issuers file at startup, where an error in it is fatal.
  * From then on one job on a worker checks that file and advances each key source
- * (key_source.h). Whatever fails keeps its previous content and affects nothing else. A
- * failure is logged once; for a file, which may be half written, at the second attempt.
- */
+ * (key_source.h), by the rules of node/config/file_reload.h. Whatever fails keeps its
+ * previous content and affects nothing else. */
 #ifndef KVD_NODE_AUTH_ISSUERS_RELOAD_H
 #define KVD_NODE_AUTH_ISSUERS_RELOAD_H
 
 #include "base/env.h"
 #include "node/auth/issuers.h"
+#include "node/config/file_reload.h"
 
 struct issuers_reload {
     struct issuers *now; /* NULL: the option is not set */
@@ -18,15 +18,16 @@ struct issuers_reload {
     uint64_t n_failing;  /* files and commands whose last load failed */
     struct env *env;     /* private from here on */
     const char *path;
-    uint64_t due_ms;           /* of the next job */
-    uint64_t check_ms;         /* of the next check of the issuers file */
-    bool forced;               /* by SIGHUP */
-    struct err failure;        /* of the issuers file; code 0: none */
-    char logged[ERR_TEXT_MAX]; /* the last one logged */
+    uint64_t due_ms;             /* of the next job */
+    uint64_t check_ms;           /* of the next check of the issuers file */
+    bool forced;                 /* by SIGHUP */
+    struct reload_status status; /* of the issuers file */
     bool working;
     struct env_job job;
     uint64_t job_ms; /* the job's from here on */
+    struct file_reload file;
     bool checks_file;
+    bool has_result;
     bool reads_all;
     struct issuers *retired; /* to be closed, which may wait for a command to die */
     struct issuers *fresh;   /* NULL: no change */

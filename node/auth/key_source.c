@@ -1,6 +1,6 @@
-/* A file is read when its metadata changes, and on every check while it is invalid. A
- * command runs at startup, periodically, and on request, but never twice within
- * LIMIT_KEYS_GAP_MS. Requests carry only a time, so nothing from a token reaches it. */
+/* A file is reloaded by the rules of node/config/file_reload.h. A command runs at
+ * startup, periodically, and on request, but never twice within LIMIT_KEYS_GAP_MS.
+ * Requests carry only a time, so nothing from a token reaches it. */
 #include "node/auth/key_source.h"
 
 #include <stdlib.h>
@@ -12,14 +12,14 @@
 
 static void work_on_file(struct key_source *source)
 {
-    struct file_mark mark = file_mark_at(source->text);
-
-    if (source->is_forced || source->result_err.code != 0 ||
-        !file_mark_same(&mark, &source->mark)) {
-        source->mark = mark;
-        source->result_err.code =
-            trusted_keys_read(&source->result, source->text, &source->result_err);
-        source->has_result = true;
+    if (!file_reload_begin(&source->file, source->is_forced)) {
+        return;
+    }
+    source->result_err.code =
+        trusted_keys_read(&source->result, source->text, &source->result_err);
+    source->has_result = file_reload_end(&source->file, source->result_err.code);
+    if (!source->has_result) {
+        trusted_keys_close(&source->result);
     }
 }
 
@@ -68,6 +68,9 @@ struct key_source *key_source_new(const char *issuer, const char *text,
     if (directory != NULL) {
         source->directory = mem_strdup(directory);
     } else {
+        const char *path = source->text;
+
+        file_reload_init(&source->file, &path, 1);
         key_source_load(source, NULL);
     }
     return source;
@@ -75,7 +78,7 @@ struct key_source *key_source_new(const char *issuer, const char *text,
 
 bool key_source_is_stale(const struct key_source *source)
 {
-    return source->err.code != 0 && source->err.code != ERR_NOT_FOUND;
+    return source->status.err.code != 0 && source->status.err.code != ERR_NOT_FOUND;
 }
 
 bool key_source_request(struct key_source *source, uint64_t since_ms)
@@ -109,7 +112,7 @@ void key_source_work(struct key_source *source, uint64_t now_ms)
         work_on_command(source, now_ms);
     } else if (source->is_due) {
         work_on_file(source);
-        source->due_ms = now_ms + KEY_SOURCE_CHECK_MS;
+        source->due_ms = now_ms + FILE_RELOAD_CHECK_MS;
     }
 }
 
@@ -121,10 +124,9 @@ bool key_source_commit(struct key_source *source)
         return false;
     }
     source->has_result = false;
-    source->err = source->result_err;
+    reload_status_record(&source->status, &source->result_err);
     source->loaded_ms = source->began_ms;
     source->n_loads++;
-    source->n_failures = source->err.code != 0 ? source->n_failures + 1 : 0;
     changed = !key_source_is_stale(source) &&
               !trusted_keys_equal(&source->keys, &source->result);
     if (changed) {
@@ -144,9 +146,10 @@ int key_source_load(struct key_source *source, struct err *err)
         key_source_work(source, now_ms);
         key_source_commit(source);
     }
-    return source->err.code != 0 ? err_set(err, source->err.code, "issuer %s: %s",
-                                           source->issuer, source->err.text)
-                                 : 0;
+    return source->status.err.code != 0
+               ? err_set(err, source->status.err.code, "issuer %s: %s", source->issuer,
+                         source->status.err.text)
+               : 0;
 }
 
 void key_source_free(struct key_source *source)

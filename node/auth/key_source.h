@@ -11,22 +11,19 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/small_file.h"
 #include "node/auth/key_command.h"
 #include "node/auth/trusted_keys.h"
+#include "node/config/file_reload.h"
 
-#define KEY_SOURCE_CHECK_MS 1000 /* between checks of a file */
-#define KEY_SOURCE_POLL_MS  20   /* between checks of a running command */
+#define KEY_SOURCE_POLL_MS 20 /* between checks of a running command */
 
 struct key_source {
     char *issuer;
     char *text;      /* the path or the command */
     char *directory; /* in which the command runs; NULL for a file */
     struct trusted_keys keys;
-    struct err err;            /* of the last load; code 0: it succeeded */
-    uint64_t n_loads;          /* completed, whether successful or not */
-    unsigned n_failures;       /* consecutive */
-    char logged[ERR_TEXT_MAX]; /* for the owner: the last error that it logged */
+    struct reload_status status;
+    uint64_t n_loads; /* completed, whether successful or not */
 
     uint64_t requested_ms; /* private from here on; a run must begin at or after this */
     uint64_t loaded_ms;    /* when the last completed run began */
@@ -34,7 +31,7 @@ struct key_source {
     uint64_t due_ms;
     bool is_due;
     bool is_forced;
-    struct file_mark mark; /* the worker's from here on */
+    struct file_reload file; /* the worker's from here on */
     struct key_command command;
     bool has_result;
     struct trusted_keys result;

@@ -17,6 +17,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/small_file.h"
+#include "node/config/pem_text.h"
 
 #define NUMBER_MAX   2048 /* bytes: RSA of 16384 bits */
 #define RSA_BITS_MIN 2048
@@ -280,6 +281,7 @@ static int read_pem(struct trusted_keys *keys, struct slice text, const char *pa
     long len;
     int rc = 0;
 
+    ERR_clear_error();
     while (rc == 0 && PEM_read_bio(bio, &label, &header, &bytes, &len) == 1) {
         EVP_PKEY *key = key_in(label, bytes, len);
 
@@ -296,6 +298,9 @@ static int read_pem(struct trusted_keys *keys, struct slice text, const char *pa
         OPENSSL_free(label);
         OPENSSL_free(header);
         OPENSSL_clear_free(bytes, (size_t)len);
+    }
+    if (rc == 0 && !pem_text_was_read(text)) {
+        rc = err_set(err, ERR_INVALID, "%s contains a damaged or truncated key", path);
     }
     BIO_free(bio);
     ERR_clear_error();

@@ -78,9 +78,10 @@ struct process {
     struct backup_sync sync;
     pid_t child; /* makes one; 0: none does */
     struct outcome *outcome;
-    bool archive_failed; /* and that was said */
-    int n_busy;          /* steps in which an earlier process had the folder */
-    bool retained_full;  /* --backup-keep was applied because the disk is full */
+    bool archive_failed;    /* and that was said */
+    struct err archive_err; /* why */
+    int n_busy;             /* steps in which an earlier process had the folder */
+    bool retained_full;     /* --backup-keep was applied because the disk is full */
     bool ends;
 };
 
@@ -422,6 +423,7 @@ static void step(struct process *process)
     if (!process->archive_failed) {
         fail(process, "cannot archive the Raft log", &err);
         process->archive_failed = true;
+        process->archive_err = err;
     }
 }
 
@@ -698,8 +700,11 @@ static void tell(const struct process *process)
 {
     struct backup_report report = process->report;
 
-    if (report.news.trouble[0] == '\0') { /* a good backup does not hide a failed copy */
-        snprintf(report.news.trouble, ERR_TEXT_MAX, "%s", process->sync.trouble.text);
+    /* A good backup hides neither a failing archive nor a failed copy. */
+    if (report.news.trouble[0] == '\0') {
+        snprintf(report.news.trouble, ERR_TEXT_MAX, "%s",
+                 process->archive_failed ? process->archive_err.text
+                                         : process->sync.trouble.text);
     }
     send(BACKUP_LINK, &report, sizeof(report), MSG_DONTWAIT | MSG_NOSIGNAL);
 }

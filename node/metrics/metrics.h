@@ -7,6 +7,7 @@
 #include <sys/resource.h>
 
 #include "api/status.h"
+#include "base/err.h"
 #include "node/metrics/limits.h"
 #include "raftlog/raftlog.h"
 
@@ -98,6 +99,14 @@ struct metric_peer {
     struct metric_histogram round_trips; /* as TCP measures them */
 };
 
+/* Groups of reloaded files, apart from those of --token-issuers. */
+enum metric_reload {
+    METRIC_RELOAD_CLIENT_TLS,
+    METRIC_RELOAD_PEER_TLS,
+    METRIC_RELOAD_CONFIG,
+    METRIC_NRELOADS,
+};
+
 #define METRIC_EXPIRIES_MAX 8
 #define METRIC_METHODS      128 /* at most: see rpc.def */
 
@@ -111,6 +120,7 @@ struct metrics {
     uint64_t peer_lookups; /* private to metrics_peer */
     struct metric_expiry expiries[METRIC_EXPIRIES_MAX];
     size_t n_expiries;
+    struct err reload_errors[METRIC_NRELOADS]; /* code 0: the last load succeeded */
     struct limits limits;
     uint64_t fsyncs_seen;     /* private to metrics_watch_log */
     uint64_t fsync_ns_seen;   /* likewise */

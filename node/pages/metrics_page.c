@@ -37,6 +37,8 @@ enum row_source {
     ROW_PROCESS_DOUBLE,
     ROW_IS_LEADER, /* computed */
     ROW_FSYNC_MAX,
+    ROW_RELOADS_FAILING,
+    ROW_BACKUP_FAILING,
     ROW_TIME_MAX, /* place: enum metric_time */
 };
 
@@ -118,6 +120,9 @@ static const struct row rows[] = {
      HEALTH(disk_full)},
     {"kvd_disk_free_bytes", "gauge",
      "Free space on the file system of the data directory.", ROW_I64, HEALTH(disk_space)},
+    {"kvd_disk_stalled", "gauge",
+     "Whether Raft log writes are currently stalled (1 or 0).", ROW_BOOL,
+     HEALTH(disk_stalled)},
     {"kvd_disk_stalls_total", "counter",
      "Raft log writes that took longer than half the election timeout.", ROW_COUNTER,
      METRIC_DISK_STALLS},
@@ -283,12 +288,18 @@ static const struct row rows[] = {
      HEALTH(backups.newest.took_ms)},
     {"kvd_backups_total", "counter", "Backups created since start.", ROW_U64,
      HEALTH(backups.made)},
+    {"kvd_backup_failing", "gauge",
+     "Whether backups, Raft log archiving or --backup-sync fail or hang (1 or 0).",
+     ROW_BACKUP_FAILING, 0},
     {"kvd_backup_failures_total", "counter",
      "Failures of backups, Raft log archiving and --backup-sync since start.", ROW_U64,
      HEALTH(backups.failures)},
     {"kvd_archive_timestamp_seconds", "gauge",
      "Unix time up to which the Raft log is archived; 0 if it is not archived.", ROW_MS,
      HEALTH(backups.archived_ms)},
+    {"kvd_reloads_failing", "gauge",
+     "Sets of TLS files, configuration files and OIDC sources whose last load failed.",
+     ROW_RELOADS_FAILING, 0},
     {"kvd_token_issuers_failing", "gauge",
      "OIDC issuers files, key files and key commands whose last load failed.", ROW_U64,
      HEALTH(n_issuers_failing)},
@@ -344,6 +355,16 @@ static void add_double(struct buf *out, const char *name, double value)
     buf_printf(out, "%s %.17g\n", name, value);
 }
 
+static uint64_t count_failing_reloads(const struct facts *facts)
+{
+    uint64_t n = facts->health->n_issuers_failing;
+
+    for (size_t i = 0; i < METRIC_NRELOADS; i++) {
+        n += facts->metrics->reload_errors[i].code != 0;
+    }
+    return n;
+}
+
 static void add_row(struct buf *out, const struct row *row, const struct facts *facts)
 {
     const void *in_health = (const char *)facts->health + row->place;
@@ -374,6 +395,12 @@ static void add_row(struct buf *out, const struct row *row, const struct facts *
         break;
     case ROW_IS_LEADER:
         add_u64(out, row->name, facts->health->log.role == RAFTLOG_LEADER);
+        break;
+    case ROW_RELOADS_FAILING:
+        add_u64(out, row->name, count_failing_reloads(facts));
+        break;
+    case ROW_BACKUP_FAILING:
+        add_u64(out, row->name, facts->health->backups.trouble[0] != '\0');
         break;
     case ROW_FSYNC_MAX:
         add_double(out, row->name,

@@ -9,7 +9,8 @@
  *
  * A revocation list that is out of date goes on being used, with a warning in the log
  * (tls_reload.c): it still says who was revoked, and refusing everybody would not be
- * safer. An authority without a list in the file is refused, though. */
+ * safer. The same holds for a list that is dated ahead of this machine's clock.
+ * An authority without a list in the file is refused, though. */
 #include "node/tls/tls_context.h"
 
 #include <errno.h>
@@ -26,13 +27,12 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "node/config/pem_text.h"
 #include "node/config/tls_ciphers.h"
 #include "node/tls/tls_allowed.h"
 #include "node/tls/tls_cert.h"
 #include "node/tls/tls_self_signed.h"
 #include "node/tls/tls_verify_cache.h"
-
-enum { FILE_CERT, FILE_KEY, FILE_CA, FILE_CRL };
 
 /* Sessions of another side are none here. */
 static const unsigned char session_context[] = "kvd client";
@@ -55,17 +55,17 @@ void tls_context_files(const struct config *config, enum net_security side,
     const bool peer = side == NET_TLS_PEER;
     const struct config_tls *tls = peer ? &config->peer_tls : &config->client_tls;
 
-    out[FILE_CERT] =
+    out[TLS_FILE_CERT] =
         (struct tls_context_file){peer ? "peer-cert-file" : "cert-file", tls->cert_file};
-    out[FILE_KEY] =
+    out[TLS_FILE_KEY] =
         (struct tls_context_file){peer ? "peer-key-file" : "key-file", tls->key_file};
-    out[FILE_CA] = (struct tls_context_file){
+    out[TLS_FILE_CA] = (struct tls_context_file){
         peer ? "peer-trusted-ca-file" : "trusted-ca-file", tls->trusted_ca_file};
-    out[FILE_CRL] = (struct tls_context_file){peer ? "peer-crl-file" : "client-crl-file",
-                                              tls->crl_file};
+    out[TLS_FILE_CRL] = (struct tls_context_file){
+        peer ? "peer-crl-file" : "client-crl-file", tls->crl_file};
     if (tls->self_signed) {
-        out[FILE_CERT].option = peer ? "peer-auto-tls" : "auto-tls";
-        out[FILE_KEY].option = out[FILE_CERT].option;
+        out[TLS_FILE_CERT].option = peer ? "peer-auto-tls" : "auto-tls";
+        out[TLS_FILE_KEY].option = out[TLS_FILE_CERT].option;
     }
 }
 
@@ -149,15 +149,6 @@ static void close_file(BIO *bio, struct buf *buf)
     buf_close(buf);
 }
 
-/* The parser stopped because nothing more is there, not because of what is there. */
-static bool at_end(void)
-{
-    unsigned long last = ERR_peek_last_error();
-
-    return ERR_GET_LIB(last) == ERR_LIB_PEM &&
-           ERR_GET_REASON(last) == PEM_R_NO_START_LINE;
-}
-
 /* ---- certificates ---- */
 
 static int read_certs(const struct tls_context_file *file, STACK_OF(X509) * certs,
@@ -172,8 +163,8 @@ static int read_certs(const struct tls_context_file *file, STACK_OF(X509) * cert
     while (rc == 0 && (cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL) {
         CHECK(sk_X509_push(certs, cert) > 0);
     }
-    if (rc == 0 && !at_end()) {
-        rc = wrong(err, file, "contains a damaged certificate");
+    if (rc == 0 && !pem_text_was_read(buf_slice(&buf))) {
+        rc = wrong(err, file, "contains a damaged or truncated certificate");
     } else if (rc == 0 && sk_X509_num(certs) == 0) {
         rc = wrong(err, file, "contains no certificate in PEM format");
     }
@@ -218,7 +209,7 @@ static int check_times(const struct tls_context_file *file, const X509 *cert,
 /* A member's certificate is shown in both directions. */
 static int check_purpose(const struct load *load, X509 *cert, struct err *err)
 {
-    const struct tls_context_file *file = &load->files[FILE_CERT];
+    const struct tls_context_file *file = &load->files[TLS_FILE_CERT];
 
     if (X509_check_purpose(cert, X509_PURPOSE_SSL_SERVER, 0) != 1) {
         return wrong(err, file,
@@ -247,7 +238,8 @@ static int check_hosts(const struct load *load, X509 *cert, struct err *err)
                 err, ERR_INVALID,
                 "--%s=%s: the certificate is not valid for %s, which is in "
                 "--initial-advertise-peer-urls; add it to the subject alternative names",
-                load->files[FILE_CERT].option, load->files[FILE_CERT].path, address.name);
+                load->files[TLS_FILE_CERT].option, load->files[TLS_FILE_CERT].path,
+                address.name);
         }
     }
     return 0;
@@ -255,7 +247,7 @@ static int check_hosts(const struct load *load, X509 *cert, struct err *err)
 
 static int load_certs(struct load *load, struct err *err)
 {
-    const struct tls_context_file *file = &load->files[FILE_CERT];
+    const struct tls_context_file *file = &load->files[TLS_FILE_CERT];
     struct tls_end end;
     X509 *own;
     int rc = read_certs(file, load->chain, err);
@@ -268,7 +260,7 @@ static int load_certs(struct load *load, struct err *err)
     if (load->options->self_signed) {
         end.warn_s = end.at_s - TLS_SELF_SIGNED_RENEW_S / 2; /* renewal keeps failing */
     }
-    note_expiry(load, FILE_CERT, end);
+    note_expiry(load, TLS_FILE_CERT, end);
     rc = check_times(file, own, err);
     if (rc == 0) {
         rc = check_purpose(load, own, err);
@@ -287,7 +279,7 @@ static int no_passphrase(char *bytes, int size, int writing, void *asked)
 
 static int load_key(struct load *load, struct err *err)
 {
-    const struct tls_context_file *file = &load->files[FILE_KEY];
+    const struct tls_context_file *file = &load->files[TLS_FILE_KEY];
     struct buf buf = BUF_INIT(0);
     BIO *bio = NULL;
     bool asked = false;
@@ -304,7 +296,7 @@ static int load_key(struct load *load, struct err *err)
                    1) {
             rc = err_set(err, ERR_INVALID,
                          "--%s=%s: the key does not match the certificate in %s",
-                         file->option, file->path, load->files[FILE_CERT].path);
+                         file->option, file->path, load->files[TLS_FILE_CERT].path);
         }
     }
     close_file(bio, &buf);
@@ -315,8 +307,8 @@ static int load_key(struct load *load, struct err *err)
 
 static int load_authorities(struct load *load, struct err *err)
 {
-    STACK_OF(X509) *certs = sk_X509_new_null();
-    int rc = read_certs(&load->files[FILE_CA], certs, err);
+    STACK_OF(X509) *certs = load->out->cas;
+    int rc = read_certs(&load->files[TLS_FILE_CA], certs, err);
 
     if (rc == 0) {
         load->store = X509_STORE_new();
@@ -327,9 +319,8 @@ static int load_authorities(struct load *load, struct err *err)
         for (int i = 0; i < sk_X509_num(certs); i++) {
             CHECK(X509_STORE_add_cert(load->store, sk_X509_value(certs, i)) == 1);
         }
-        note_expiry(load, FILE_CA, tls_end_of(certs));
+        note_expiry(load, TLS_FILE_CA, tls_end_of(certs));
     }
-    sk_X509_pop_free(certs, X509_free);
     return rc;
 }
 
@@ -339,11 +330,12 @@ static void add_list(struct load *load, X509_CRL *crl, struct tls_end *first)
         tls_end_add(first, X509_CRL_get0_lastUpdate(crl), X509_CRL_get0_nextUpdate(crl));
     }
     CHECK(X509_STORE_add_crl(load->store, crl) == 1);
-    X509_CRL_free(crl);
+    CHECK(sk_X509_CRL_push(load->out->crls, crl) > 0);
 }
 
 /* Lists in PEM, or one in DER, as etcd 3.6 wants it. */
-static int add_lists(struct load *load, BIO *bio, struct tls_end *first, struct err *err)
+static int add_lists(struct load *load, BIO *bio, struct slice text,
+                     struct tls_end *first, struct err *err)
 {
     X509_CRL *crl = d2i_X509_CRL_bio(bio, NULL);
     int n = 0;
@@ -358,12 +350,12 @@ static int add_lists(struct load *load, BIO *bio, struct tls_end *first, struct 
         add_list(load, crl, first);
         n++;
     }
-    if (!at_end()) {
-        return wrong(err, &load->files[FILE_CRL],
+    if (!pem_text_was_read(text)) {
+        return wrong(err, &load->files[TLS_FILE_CRL],
                      "contains a damaged certificate revocation list");
     }
     return n > 0 ? 0
-                 : wrong(err, &load->files[FILE_CRL],
+                 : wrong(err, &load->files[TLS_FILE_CRL],
                          "contains no certificate revocation list in PEM or DER format");
 }
 
@@ -372,14 +364,14 @@ static int load_lists(struct load *load, struct err *err)
     struct buf buf = BUF_INIT(0);
     BIO *bio = NULL;
     struct tls_end first = TLS_NO_END;
-    int rc = open_file(&load->files[FILE_CRL], &buf, &bio, err);
+    int rc = open_file(&load->files[TLS_FILE_CRL], &buf, &bio, err);
 
     if (rc == 0) {
-        rc = add_lists(load, bio, &first, err);
+        rc = add_lists(load, bio, buf_slice(&buf), &first, err);
     }
     if (rc == 0) {
         X509_STORE_set_flags(load->store, X509_V_FLAG_CRL_CHECK);
-        note_expiry(load, FILE_CRL, first);
+        note_expiry(load, TLS_FILE_CRL, first);
     }
     close_file(bio, &buf);
     return rc;
@@ -389,7 +381,10 @@ static int load_lists(struct load *load, struct err *err)
 
 static int on_verify(int ok, X509_STORE_CTX *store)
 {
-    if (!ok && X509_STORE_CTX_get_error(store) == X509_V_ERR_CRL_HAS_EXPIRED) {
+    int error = X509_STORE_CTX_get_error(store);
+
+    if (!ok &&
+        (error == X509_V_ERR_CRL_HAS_EXPIRED || error == X509_V_ERR_CRL_NOT_YET_VALID)) {
         X509_STORE_CTX_set_error(store, X509_V_OK);
         return 1;
     }
@@ -424,7 +419,7 @@ static int use_certs(const struct load *load, SSL_CTX *ctx, struct err *err)
         good = SSL_CTX_add1_chain_cert(ctx, sk_X509_value(load->chain, i)) == 1;
     }
     return good ? 0
-                : wrong(err, &load->files[FILE_CERT],
+                : wrong(err, &load->files[TLS_FILE_CERT],
                         ERR_reason_error_string(ERR_peek_error()));
 }
 
@@ -517,10 +512,10 @@ static int load_all(struct load *load, struct err *err)
     if (rc == 0) {
         rc = load_key(load, err);
     }
-    if (rc == 0 && load->files[FILE_CA].path != NULL) {
+    if (rc == 0 && load->files[TLS_FILE_CA].path != NULL) {
         rc = load_authorities(load, err);
     }
-    if (rc == 0 && load->files[FILE_CRL].path != NULL) {
+    if (rc == 0 && load->files[TLS_FILE_CRL].path != NULL) {
         rc = load_lists(load, err);
     }
     if (rc == 0) {
@@ -535,20 +530,24 @@ static int load_all(struct load *load, struct err *err)
 int tls_context_load(struct tls_context *out, const struct config *config,
                      enum net_security side, struct err *err)
 {
-    struct tls_context made = {0};
+    struct tls_context made = {
+        .chain = sk_X509_new_null(),
+        .cas = sk_X509_new_null(),
+        .crls = sk_X509_CRL_new_null(),
+    };
     struct load load = {
         .config = config,
         .options = side == NET_TLS_PEER ? &config->peer_tls : &config->client_tls,
         .side = side,
         .out = &made,
-        .chain = sk_X509_new_null(),
+        .chain = made.chain,
     };
     int rc;
 
     made.self_signed = load.options->self_signed;
     tls_context_files(config, side, load.files);
+    memcpy(made.files, load.files, sizeof(made.files));
     rc = load_all(&load, err);
-    sk_X509_pop_free(load.chain, X509_free);
     EVP_PKEY_free(load.key);
     X509_STORE_free(load.store);
     ERR_clear_error(); /* of this thread */
@@ -564,5 +563,8 @@ void tls_context_close(struct tls_context *terms)
 {
     SSL_CTX_free(terms->accepting);
     SSL_CTX_free(terms->dialling);
+    sk_X509_pop_free(terms->chain, X509_free);
+    sk_X509_pop_free(terms->cas, X509_free);
+    sk_X509_CRL_pop_free(terms->crls, X509_CRL_free);
     *terms = (struct tls_context){0};
 }

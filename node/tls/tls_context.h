@@ -11,7 +11,7 @@
 #include "node/config/config.h"
 #include "node/tls/tls_cert.h"
 
-#define TLS_TERMS_FILES 4 /* certificate, key, authorities, revoked ones */
+enum { TLS_FILE_CERT, TLS_FILE_KEY, TLS_FILE_CA, TLS_FILE_CRL, TLS_TERMS_FILES };
 
 /* When something that a file holds runs out; of several, the first. */
 struct tls_expiry {
@@ -20,18 +20,22 @@ struct tls_expiry {
     struct tls_end end;
 };
 
+/* One file of a side. path is NULL when none is given. */
+struct tls_context_file {
+    const char *option;
+    const char *path;
+};
+
 struct tls_context {
     SSL_CTX *accepting;
     SSL_CTX *dialling; /* NULL for clients: they dial, not we */
     bool self_signed;  /* for peers, this also means that nobody is verified */
     struct tls_expiry expiries[TLS_TERMS_FILES]; /* the certificate's is first */
     size_t n_expiries;
-};
-
-/* One file of a side. path is NULL when none is given. */
-struct tls_context_file {
-    const char *option;
-    const char *path;
+    struct tls_context_file files[TLS_TERMS_FILES];
+    STACK_OF(X509) * chain; /* the content of the files, for tls_successor.h */
+    STACK_OF(X509) * cas;
+    STACK_OF(X509_CRL) * crls;
 };
 
 /* The files of a side, in a fixed order. */

@@ -1,13 +1,11 @@
 #include "node/tls/tls_reload.h"
 
-#include <string.h>
-
 #include "base/check.h"
-#include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "node/config/config_tls.h"
 #include "node/tls/tls_self_signed.h"
+#include "node/tls/tls_successor.h"
 
 #define DAY_S  86400
 #define DAY_MS (DAY_S * UINT64_C(1000))
@@ -74,44 +72,40 @@ static void renew_if_due(struct tls_reload_side *side, uint64_t now_ms)
     }
 }
 
-/* ---- changes ---- */
+/* ---- reading again ---- */
 
-/* Marks the files as they are; true when one was changed. */
-static bool look_at_files(struct tls_reload_side *side)
+static void watch_files(struct tls_reload_side *side)
 {
     struct tls_context_file files[TLS_TERMS_FILES];
-    bool changed = false;
+    const char *paths[TLS_TERMS_FILES];
 
     tls_context_files(side->config, side->security, files);
     for (size_t i = 0; i < TLS_TERMS_FILES; i++) {
-        struct file_mark mark = file_mark_at(files[i].path);
-
-        changed = changed || !file_mark_same(&mark, &side->marks[i]);
-        side->marks[i] = mark;
+        paths[i] = files[i].path;
     }
-    return changed;
+    file_reload_init(&side->files, paths, TLS_TERMS_FILES);
 }
-
-/* ---- reading again ---- */
 
 static void read_again(struct env_job *job)
 {
     struct tls_reload_side *side = container_of(job, struct tls_reload_side, job);
+    int rc;
 
-    side->rc = tls_self_signed_update(side->config, side->security, &side->err);
-    if (side->rc == 0) {
-        side->rc =
-            tls_context_load(&side->fresh, side->config, side->security, &side->err);
+    side->has_result = false;
+    if (!file_reload_begin(&side->files, side->is_forced)) {
+        return;
     }
-}
-
-static void say_trouble(struct tls_reload_side *side)
-{
-    if (strcmp(side->said, side->err.text) != 0) {
-        memcpy(side->said, side->err.text, sizeof(side->said));
-        log_error("tls-reload-failed",
-                  "reloading TLS files failed: the previous certificates stay in use",
-                  LOG_TEXT("error", side->err.text));
+    rc = tls_self_signed_update(side->config, side->security, &side->err);
+    if (rc == 0) {
+        rc = tls_context_load(&side->fresh, side->config, side->security, &side->err);
+    }
+    if (rc == 0) {
+        rc = tls_successor_check(&side->terms, &side->fresh, &side->err);
+    }
+    side->err.code = rc;
+    side->has_result = file_reload_end(&side->files, rc);
+    if (rc != 0 || !side->has_result) {
+        tls_context_close(&side->fresh);
     }
 }
 
@@ -120,28 +114,33 @@ static void on_read(struct env_job *job)
     struct tls_reload_side *side = container_of(job, struct tls_reload_side, job);
     struct tls_reload *sides = side->sides;
     struct metrics *metrics = sides->metrics;
+    bool failed = side->err.code != 0;
 
     side->working = false;
-    if (side->rc != 0) {
-        if (metrics != NULL) {
-            metrics_add(metrics, METRIC_TLS_RELOADS_FAILED, 1);
-        }
-        if (side->doubted) {
-            say_trouble(side);
-        }
-        side->due = !side->doubted;
-        side->doubted = true;
+    if (!side->has_result) {
+        return;
+    }
+    reload_status_record(&side->status, &side->err);
+    if (metrics != NULL) {
+        enum metric_reload group = side->security == NET_TLS_PEER
+                                       ? METRIC_RELOAD_PEER_TLS
+                                       : METRIC_RELOAD_CLIENT_TLS;
+
+        metrics->reload_errors[group] = side->status.err;
+        metrics_add(metrics, failed ? METRIC_TLS_RELOADS_FAILED : METRIC_TLS_RELOADS, 1);
+    }
+    if (reload_status_should_log(&side->status, side->is_forced)) {
+        log_error("tls-reload-failed",
+                  "reloading TLS files failed: the previous certificates stay in use",
+                  LOG_TEXT("error", side->err.text));
+    }
+    if (failed) {
         return;
     }
     tls_context_close(&side->terms);
     side->terms = side->fresh;
     side->n_reads++;
     side->fresh = (struct tls_context){0};
-    side->said[0] = '\0';
-    side->doubted = false;
-    if (metrics != NULL) {
-        metrics_add(metrics, METRIC_TLS_RELOADS, 1);
-    }
     log_info("tls-reloaded", "reloaded certificates and keys",
              LOG_TEXT("towards", side->security == NET_TLS_PEER ? "members" : "clients"));
     show_expiries(sides);
@@ -169,7 +168,7 @@ int tls_reload_open(struct tls_reload *sides, const struct config *config,
         side->job = (struct env_job){.run = read_again, .done = on_read};
         rc = tls_self_signed_update(config, side->security, err);
         if (rc == 0 && side->used) {
-            look_at_files(side);
+            watch_files(side);
             rc = tls_context_load(&side->terms, config, side->security, err);
         }
     }
@@ -177,7 +176,7 @@ int tls_reload_open(struct tls_reload *sides, const struct config *config,
         tls_reload_close(sides);
         return rc;
     }
-    sides->look_ms = env_mono_ms(env) + TLS_LOOK_MS;
+    sides->look_ms = env_mono_ms(env) + FILE_RELOAD_CHECK_MS;
     warn_expiries(sides, env_mono_ms(env));
     return 0;
 }
@@ -202,7 +201,7 @@ void tls_reload_tick(struct tls_reload *sides, uint64_t now_ms)
     bool look = now_ms >= sides->look_ms;
 
     if (look) {
-        sides->look_ms = now_ms + TLS_LOOK_MS;
+        sides->look_ms = now_ms + FILE_RELOAD_CHECK_MS;
     }
     for (size_t i = 0; i < ARRAY_LEN(sides->items); i++) {
         struct tls_reload_side *side = &sides->items[i];
@@ -211,12 +210,9 @@ void tls_reload_tick(struct tls_reload *sides, uint64_t now_ms)
         if (!side->used || side->working) {
             continue;
         }
-        if (look && look_at_files(side)) {
-            side->due = true;
-            side->doubted = false;
-        }
         renew_if_due(side, now_ms);
-        if (look && side->due) {
+        if (look || side->due) {
+            side->is_forced = side->due;
             side->due = false;
             side->working = true;
             env_submit(sides->env, ENV_LANE_WORK, &side->job);
@@ -236,8 +232,6 @@ void tls_reload_reload(struct tls_reload *sides)
 {
     for (size_t i = 0; i < ARRAY_LEN(sides->items); i++) {
         sides->items[i].due = true;
-        sides->items[i].doubted = true; /* who asks is answered at once */
-        sides->items[i].said[0] = '\0';
     }
     sides->look_ms = 0;
     sides->env->ops->wake(sides->env);

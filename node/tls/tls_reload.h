@@ -1,11 +1,9 @@
 /* The terms of TLS with clients and with members, kept up to date with their files.
  *
- * Happy path: tls_reload_open reads the files once, while the daemon starts; then once a
- * second tls_reload_tick asks the system whether one of them was changed; if so, a worker
- * reads all of that side, and the new terms are those of the next connections. What can
- * fail: at the start any file, and with it the start; later the new files, then the terms
- * stay as they were and one line says why. Two files that belong together cannot be
- * replaced at once, so what is wrong is read a second time before anything is said. */
+ * tls_reload_open reads the files at startup, where an error is fatal. From then on a
+ * worker reloads each side by the rules of node/config/file_reload.h, and new connections
+ * use the result. Files that are invalid or would lock others out (tls_successor.h) leave
+ * the previous context in use. */
 #ifndef KVD_NODE_TLS_TLS_RELOAD_H
 #define KVD_NODE_TLS_TLS_RELOAD_H
 
@@ -13,7 +11,7 @@
 #include <stdint.h>
 
 #include "base/env.h"
-#include "base/small_file.h"
+#include "node/config/file_reload.h"
 #include "node/metrics/metrics.h"
 #include "node/tls/tls_context.h"
 
@@ -22,19 +20,19 @@ struct tls_reload_side {
     bool used;        /* some URL is https */
     uint64_t n_reads; /* of its files: other terms have another number */
     struct tls_context terms;
-    struct file_mark marks[TLS_TERMS_FILES];
     uint64_t renew_ms; /* no renewal of a self-signed certificate before this time */
-    bool due;          /* to be read again */
-    bool doubted;      /* what was read was of no use; when it still is, that is logged */
-    char said[ERR_TEXT_MAX]; /* the trouble that was logged last */
+    bool due;          /* to be read again, changed or not */
+    struct reload_status status;
     /* The job that reads again. */
     const struct config *config;
     struct tls_reload *sides;
     struct env_job job;
     bool working;
-    struct tls_context fresh; /* the job's */
-    int rc;                   /* likewise */
-    struct err err;           /* likewise */
+    struct file_reload files; /* the job's from here on */
+    bool is_forced;
+    bool has_result;
+    struct tls_context fresh;
+    struct err err;
 };
 
 struct tls_reload {

@@ -179,11 +179,3 @@ Test(issuers, the_first_rule_that_fits_counts)
     is_user("\"admin\":true", "root");
     is_nobody("\"sub\":\"a system:\",\"admin\":1");
 }
-
-Test(issuers, a_changed_file_is_noticed)
-{
-    read_with("  user: name\n");
-    cr_assert(!issuers_are_old(issuers));
-    unlink(file_path);
-    cr_assert(issuers_are_old(issuers));
-}

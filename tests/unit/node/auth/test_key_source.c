@@ -99,7 +99,7 @@ Test(key_source, a_failure_keeps_the_keys_and_an_empty_set_revokes_them)
             publish(steps[i].text);
             cr_assert_eq(load(START_MS + i * LIMIT_KEYS_GAP_MS), steps[i].changes, "%zu",
                          i);
-            cr_assert_eq(source->err.code, steps[i].code, "%zu", i);
+            cr_assert_eq(source->status.err.code, steps[i].code, "%zu", i);
             cr_assert_eq(source->keys.n, steps[i].id != NULL, "%zu", i);
             cr_assert(steps[i].id == NULL ||
                       strcmp(source->keys.items[0].id, steps[i].id) == 0);
@@ -114,7 +114,7 @@ Test(key_source, a_file_is_read_again_when_it_changes)
     step(START_MS, false);
     cr_assert_eq(source->n_loads, 1);
     unlink(path);
-    step(START_MS + KEY_SOURCE_CHECK_MS, false);
+    step(START_MS + FILE_RELOAD_CHECK_MS, false);
 
     cr_assert(key_source_is_stale(source));
     cr_assert_eq(source->keys.n, 1);
@@ -187,7 +187,7 @@ Test(key_source, a_command_that_hangs_is_killed)
     cr_assert_eq(source->n_loads, 0);
     step(START_MS + LIMIT_KEYS_COMMAND_MS, false);
 
-    cr_assert_eq(source->err.code, ERR_TIMEOUT);
+    cr_assert_eq(source->status.err.code, ERR_TIMEOUT);
     cr_assert(kill(pid, 0) != 0 && errno == ESRCH);
 }
 
@@ -212,8 +212,8 @@ Test(key_source, a_failed_command_is_explained_and_its_output_ignored)
 
         load(START_MS);
 
-        cr_expect_not_null(strstr(source->err.text, commands[i].why), "%s",
-                           source->err.text);
+        cr_expect_not_null(strstr(source->status.err.text, commands[i].why), "%s",
+                           source->status.err.text);
         cr_expect(key_source_is_stale(source));
         cr_expect_eq(source->keys.n, 0);
     }

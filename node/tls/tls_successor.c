@@ -1,0 +1,99 @@
+/* Removing a CA is how operators withdraw trust, so it is accepted. Keeping a CA but
+ * making it unusable is taken for a mistake. CAs are identified by their keys, which
+ * survive a renewal. */
+#include "node/tls/tls_successor.h"
+
+#include <openssl/err.h>
+
+static bool has_begun(const X509 *cert)
+{
+    return X509_cmp_current_time(X509_get0_notBefore(cert)) <= 0;
+}
+
+static bool has_key(const X509 *cert, const EVP_PKEY *key)
+{
+    const EVP_PKEY *own = X509_get0_pubkey(cert);
+
+    return own != NULL && EVP_PKEY_eq(own, key) == 1;
+}
+
+/* Whether a CA with this key, or with any key for NULL, is within its validity period. */
+static bool has_valid_ca(const struct tls_context *context, const EVP_PKEY *key)
+{
+    for (int i = 0; i < sk_X509_num(context->cas); i++) {
+        const X509 *ca = sk_X509_value(context->cas, i);
+
+        if ((key == NULL || has_key(ca, key)) && has_begun(ca) &&
+            X509_cmp_current_time(X509_get0_notAfter(ca)) >= 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_crl_of(const struct tls_context *context, const X509 *ca)
+{
+    for (int i = 0; i < sk_X509_CRL_num(context->crls); i++) {
+        X509_CRL *crl = sk_X509_CRL_value(context->crls, i);
+
+        if (X509_NAME_cmp(X509_CRL_get_issuer(crl), X509_get_subject_name(ca)) == 0 &&
+            X509_CRL_verify(crl, X509_get0_pubkey(ca)) == 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int reject(const struct tls_context_file *file, const X509 *cert, const char *why,
+                  struct err *err)
+{
+    char name[128] = "";
+
+    X509_NAME_oneline(X509_get_subject_name(cert), name, sizeof(name));
+    return err_set(err, ERR_INVALID, "--%s=%s: the CA %s %s", file->option, file->path,
+                   name, why);
+}
+
+static int check_ca(const struct tls_context *current, const struct tls_context *next,
+                    const X509 *ca, struct err *err)
+{
+    const EVP_PKEY *key = X509_get0_pubkey(ca);
+
+    if (key == NULL) {
+        return 0;
+    }
+    if ((has_valid_ca(current, key) && !has_valid_ca(next, key)) ||
+        (has_valid_ca(current, NULL) && !has_valid_ca(next, NULL))) {
+        return reject(&next->files[TLS_FILE_CA], ca,
+                      has_begun(ca) ? "has expired; renew it"
+                                    : "is not valid yet; check this machine's clock",
+                      err);
+    }
+    if (has_valid_ca(next, key) && has_crl_of(current, ca) && !has_crl_of(next, ca)) {
+        return reject(&next->files[TLS_FILE_CRL], ca,
+                      "would lose its CRL, and all its certificates would be rejected; "
+                      "add its CRL, or remove it from the CA file",
+                      err);
+    }
+    return 0;
+}
+
+int tls_successor_check(const struct tls_context *current, const struct tls_context *next,
+                        struct err *err)
+{
+    int rc = 0;
+
+    for (int i = 1; rc == 0 && i < sk_X509_num(next->chain); i++) {
+        const X509 *intermediate = sk_X509_value(next->chain, i);
+
+        if (!has_begun(intermediate)) {
+            rc = reject(&next->files[TLS_FILE_CERT], intermediate,
+                        "is not valid yet; check this machine's clock", err);
+        }
+    }
+    for (int i = 0; rc == 0 && i < sk_X509_num(next->cas); i++) {
+        rc = check_ca(current, next, sk_X509_value(next->cas, i), err);
+    }
+    ERR_clear_error();
+    return rc;
+}
