@@ -12,7 +12,13 @@ groups:
           summary: "{{ $labels.instance }} has no leader; writes and linearizable reads are blocked"
           description: "Run kvctl doctor to find unreachable members. See docs/failure-modes.md."
       - alert: KvdMajorityAtRisk
-        expr: count by (job) (up{job="kvd"} == 0) * 2 >= count by (job) (up{job="kvd"}) - 1
+        # A quorum is more than half of the voters. Learners do not count, even while down.
+        expr: >-
+          2 * count by (job) (up{job="kvd"} == 0
+          unless on (job, instance) last_over_time(etcd_server_is_learner{job="kvd"}[1d]) == 1)
+          >= count by (job) (up{job="kvd"}
+          unless on (job, instance) last_over_time(etcd_server_is_learner{job="kvd"}[1d]) == 1)
+          - 2
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -49,6 +55,14 @@ groups:
             {{ $labels.instance }} uses {{ $value | humanize1024 }}B, over 80% of its quota
           description: >-
             The quota-near log event lists the largest prefixes. See docs/compaction.md.
+      - alert: KvdDiskNearlyFull
+        # Backups, snapshots and rewrites need space for a second copy of the database.
+        expr: kvd_disk_free_bytes{job="kvd"} < etcd_mvcc_db_total_size_in_bytes{job="kvd"} + 2^30
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free"
+          description: "Free disk space or enlarge the volume. See docs/sizing.md."
       - alert: KvdPrefixQuotaNearlyFull
         expr: >-
           max by (prefix) (kvd_prefix_quota_used_bytes{job="kvd"}
@@ -126,8 +140,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot load an OIDC issuer or its keys"
           description: "kvctl doctor names the issuer and the error. See docs/oidc.md."
+      - alert: KvdReloadFails
+        expr: kvd_reloads_failing{job="kvd"} > kvd_token_issuers_failing{job="kvd"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reload its TLS files or its configuration"
+          description: "kvctl doctor names the file and the error. See docs/tls.md."
       - alert: KvdBackupFails
-        expr: increase(kvd_backup_failures_total{job="kvd"}[1h]) > 0
+        expr: >-
+          kvd_backup_failing{job="kvd"} == 1
+          or increase(kvd_backup_failures_total{job="kvd"}[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "A backup or Raft log archiving failed on {{ $labels.instance }}"
@@ -138,8 +161,26 @@ groups:
         annotations:
           summary: "The mirror on {{ $labels.instance }} stopped: its source has another history"
           description: "The standby may hold the only copy. See docs/standby-cluster.md."
+      - alert: KvdMirrorLags
+        expr: kvd_mirror_seconds_behind > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror on {{ $labels.instance }} lags {{ $value | humanizeDuration }}"
+          description: "Check its log and both clusters. See docs/standby-cluster.md."
+      - alert: KvdMirrorStopped
+        # The metrics file outlives the mirror, with its last values.
+        expr: time() - kvd_mirror_written_timestamp_seconds > 120
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror on {{ $labels.instance }} is not running"
+          description: >-
+            Start it, or delete its metrics file if it is retired. See docs/standby-cluster.md.
       - alert: KvdDiskStalls
-        expr: increase(kvd_disk_stalls_total{job="kvd"}[10m]) > 0
+        expr: >-
+          kvd_disk_stalled{job="kvd"} == 1
+          or increase(kvd_disk_stalls_total{job="kvd"}[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} stalled for half an election timeout"

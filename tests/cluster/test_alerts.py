@@ -10,6 +10,7 @@ import tempfile
 import unittest
 import urllib.request
 
+import alert_faults
 import kvctl
 import ports
 import report
@@ -82,6 +83,17 @@ class Alerts(unittest.TestCase):
             self.assertGreater(len(asked), 10, name)
             self.assertLessEqual(asked - LABELS, known, name)
         json.loads(text_of("dashboard.json"))
+
+    def test_each_has_a_fault_and_a_row_in_the_manual(self):
+        names = set(re.findall(r"- alert: (\w+)", text_of("alerts.yml")))
+        self.assertEqual(names, {name for name, _ in alert_faults.FAULTS})
+        manual = text_of("../../docs/monitoring.md")
+        self.assertLessEqual(names, set(re.findall(r"`(Kvd\w+)`", manual)))
+
+    @unittest.skipUnless(os.environ.get("LONG"), "for make soak: fetches Prometheus")
+    def test_each_fires_while_its_fault_lasts_and_then_resolves(self):
+        ended = alert_faults.evaluate(os.path.join(FOLDER, "alerts.yml"))
+        self.assertEqual(ended.returncode, 0, ended.stdout)
 
     @unittest.skipUnless(os.environ.get("LONG") and is_kvd(), "for make soak: fetches Prometheus")
     def test_planted_trouble_fires_them(self):
