@@ -145,6 +145,12 @@ class Kubernetes(Case):
             self.assertNotIn("start-failed", self.engine[name].log())
 
     @long_only
+    def test_restart_one_pod_at_a_time(self):
+        self.assertEqual(self.engine.set["spec"]["updateStrategy"], {"type": "OnDelete"})
+        self.engine.follow("for pod in kvd-2")
+        self.check(*THREE)
+
+    @long_only
     def test_scaling(self):
         scale, add = containers.documented("kvctl member add kvd-3")
         self.engine.simulate(scale)
