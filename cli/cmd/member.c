@@ -204,9 +204,10 @@ static char *initial_cluster(struct session *session, const char *name,
     return list;
 }
 
+/* Not indented, so that it can be pasted into the file. */
 static void print_yaml(FILE *out, const char *option, const char *value)
 {
-    fprintf(out, "  %s: '", option);
+    fprintf(out, "%s: '", option);
     for (const char *at = value; *at != '\0'; at++) {
         fprintf(out, *at == '\'' ? "'%c" : "%c", *at);
     }

@@ -1,29 +1,41 @@
-"""Runs the commands of a section of the manual against a real cluster.
+"""Runs the commands of a section of the manual against the setup of install.md.
 
     @covers("membership.md", "Replace a member")
     def test_replace(self, site, steps):
-        steps.run("kvctl member replace", on=site.members[0])
+        steps.run("kvctl member replace")                      # on the workstation
+        steps.run("systemctl stop", on=site.members[0])        # on a machine, as root
 
 Each step names the beginning of the section's next command, and the test fails if the section has
-another command there or commands are left over. The only edits to a command are addresses and
-paths (Site.localize). What a section says in prose, such as "stop kvd", the test does itself.
+another command there or commands are left over. The only edits to a command are addresses, paths
+and user IDs (Site.localize); systemctl and scp are simulated. What a section says in prose, the
+test does itself.
+
+The workstation's user has the administrator's certificate but no access to the machines' files.
+The machines have no KVCTL_* variables, and kvd runs there as a third user. Only root can separate
+these users; otherwise all three are the caller.
 """
 
+import atexit
 import functools
+import glob
 import os
 import re
 import shlex
 import shutil
 import subprocess
+import tempfile
 
 import cluster
+import ports
 from client import etcdrpc, op_put
-from secure import SecureCluster, SecureMember
+from drill import wait_for_backup_processes
+from secure import KVCTL, SecureCluster, SecureMember
 
 KEYS = 10000
-PASSWORD = "correct horse"
 COMMAND_SECONDS = 120
-BUILD = os.path.join(cluster.ROOT, "build")
+SEPARATES_USERS = os.geteuid() == 0
+ROOT_USER = (os.geteuid(), os.getegid())
+SERVICE_USER, WORKSTATION_USER = ((379, 379), (380, 380)) if SEPARATES_USERS else (ROOT_USER,) * 2
 # Indented lines that are output or data.
 NOT_A_COMMAND = re.compile(r"_etcd-|/mnt/backup/|\d{4}-\d\d-\d\d ")
 
@@ -41,55 +53,118 @@ def sections(page):
     return found
 
 
+def install_block(heading):
+    """The first code block under a heading of install.md."""
+    with open(os.path.join(cluster.ROOT, "docs", "install.md"), encoding="utf-8") as file:
+        return re.search(r"^## %s\n.*?```\w+\n(.*?)```" % re.escape(heading), file.read(),
+                         re.MULTILINE | re.DOTALL)[1]
+
+
+@functools.cache
+def programs():
+    """A directory with kvd and kvctl that all users can reach, which the build tree may not be."""
+    directory = tempfile.mkdtemp(prefix="kvd-programs-")
+    atexit.register(shutil.rmtree, directory)
+    os.chmod(directory, 0o755)
+    for name, program in (("kvd", cluster.SERVER), ("kvctl", KVCTL)):
+        os.chmod(shutil.copy(program, os.path.join(directory, name)), 0o755)
+    return directory
+
+
+def become(user):
+    """The prefix that runs a command as a user."""
+    ids = ["--reuid=%d" % user[0], "--regid=%d" % user[1], "--clear-groups"]
+    return cluster.WRAPPER + (ids if user != ROOT_USER else [])
+
+
+def make_directory(path, user, mode):
+    os.makedirs(path, exist_ok=True)
+    os.chown(path, *user)
+    os.chmod(path, mode)
+
+
+def give(path, user):
+    subprocess.run(["chown", "-R", "%d:%d" % user, path], check=True)
+
+
 class Machine(SecureMember):
-    """A member with a configuration file and a working directory that holds its certificates.
-    Clients need no certificate; they log in with a password."""
+    """A member whose files are those of the package, below a root directory of its own."""
 
     def __init__(self, name, folder, server=cluster.SERVER):
         super().__init__(name, folder, server)
-        self.config = os.path.join(self.files, "kvd.yaml")
+        self.root = os.path.join(folder, name)
+        self.data_dir = self.root + "/var/lib/kvd"
+        self.backup_dir = self.root + "/var/backups/kvd"
+        self.config = self.root + "/etc/kvd/kvd.yaml"
+        self.local_port, self.metrics_port = ports.take(), ports.take()
+        for path in ("", "/etc", "/etc/kvd", "/run", "/var", "/var/lib", "/var/log",
+                     "/var/backups"):
+            make_directory(self.root + path, ROOT_USER, 0o755)
+        make_directory(self.root + "/root", ROOT_USER, 0o700)
+        for path in (self.data_dir, self.backup_dir, self.root + "/var/log/kvd"):
+            make_directory(path, SERVICE_USER, 0o700)
 
-    def options(self, initial_cluster, token):
-        options = super().options(initial_cluster, token)
-        for default in ("--trusted-ca-file", "--initial-cluster-token"):
-            del options[default]
-        return options
+    def take_certificate(self, name):
+        for source, target, mode in (("ca.crt", "ca.crt", 0o644),
+                                     (name + ".crt", "member.crt", 0o644),
+                                     (name + ".key", "member.key", 0o640)):
+            path = shutil.copy(os.path.join(self.pki, source), self.root + "/etc/kvd/" + target)
+            os.chown(path, ROOT_USER[0], SERVICE_USER[1])
+            os.chmod(path, mode)
 
-    def configure(self, options):
+    def configure(self, text):
+        """Adds YAML to the configuration file, replacing the settings that it names."""
+        if os.path.exists(self.config):
+            with open(self.config, encoding="utf-8") as file:
+                text = file.read() + text
+        settings = {found[1]: found[0]
+                    for found in re.finditer(r"^([\w-]+):.*\n(?: .*\n)*", text, re.MULTILINE)}
         with open(self.config, "w", encoding="utf-8") as file:
-            for option, value in options.items():
-                file.write("%s: '%s'\n" % (option[2:], value.replace("'", "''")))
-
-    def start(self, options):
-        self.configure(options)
-        super().start({"--config-file": self.config})
+            file.write("".join(settings.values()))
+        os.chmod(self.config, 0o644)
 
 
 class Site(SecureCluster):
-    """Three members with TLS, and a fourth machine that is not a member. Machine N stands for the
-    manual's 10.0.0.N."""
+    """Three members, a fourth machine that is not a member, and a workstation. Machine N stands
+    for the manual's 10.0.0.N. Where a method takes a machine, None is the workstation."""
 
     member_type = Machine
 
     def __init__(self, name):
-        super().__init__(name, size=4)
+        super().__init__(tempfile.mkdtemp(prefix="kvd-runbook-%s-" % name), size=4)
         self.machines = list(self.members)
         self.spare = self.members.pop()
-        self.password = None
         self.keys = {b"/app/%05d" % i: b"value %d" % i for i in range(KEYS)}
         self.replacements = {}  # further example values of the manual, and the real ones
-        self.variables = {}  # of every command
-        for machine in self.machines:
-            shutil.copytree(self.pki, machine.files, dirs_exist_ok=True)
-        for directory in ("backup", "mnt/backup", "var/tmp"):
-            os.makedirs(self.path(directory))
+        for path in ("", "mnt", "var"):
+            make_directory(self.path(path), ROOT_USER, 0o755)
+        make_directory(self.path("var/tmp"), ROOT_USER, 0o1777)
+        make_directory(self.path("mnt/backup"), SERVICE_USER, 0o700)
+        for path in ("workstation", "backup"):
+            make_directory(self.path(path), WORKSTATION_USER, 0o700)
+        give(shutil.copytree(self.pki, self.path("workstation/certs")), WORKSTATION_USER)
+        template = re.sub(r"  - m[45]=.*\n", "", install_block("3. Configuration"))
+        for number, machine in enumerate(self.machines, 1):
+            machine.configure(self.localize(template.replace("@", str(number)), machine))
 
     def close(self, keep=False):
         self.members = self.machines
         super().close(keep)
+        if keep:
+            print("--- the site's files are in " + self.folder, flush=True)
+            return
+        for directory in [self.path("mnt/backup")] + [one.backup_dir for one in self.machines]:
+            wait_for_backup_processes(directory)
+        shutil.rmtree(self.folder)
 
     def path(self, relative):
         return os.path.join(self.folder, relative)
+
+    def start(self, *members):
+        """As the unit does, with its StateDirectory."""
+        for member in members or self.members:
+            make_directory(member.data_dir, SERVICE_USER, 0o700)
+            self.serve("kvd --config-file " + member.config, member)
 
     def populate(self):
         """Starts the members that are not running, enables authentication and writes the keys."""
@@ -97,23 +172,12 @@ class Site(SecureCluster):
             if not member.running():
                 self.start(member)
         self.wait_ready()
-        self.kvctl("user", "add", "root:" + PASSWORD)
-        self.kvctl("user", "grant-role", "root", "root")
-        self.kvctl("auth", "enable")
-        self.password = PASSWORD
+        self.must("set -e\n" + install_block("5. Authentication"))
         self.write(self.keys)
 
     def client(self, member=None):
-        """A client that is logged in as root."""
-        member = member or self.running()[0]
-        cluster.eventually("%s accepts a login" % member.name,
-                           lambda: member.client.sign_in("root", self.password) or True)
-        return member.client
-
-    def answers(self, member):
-        if self.password is not None and member.running():
-            member.client.sign_in("root", self.password)
-        return super().answers(member)
+        """A client with the administrator's certificate."""
+        return (member or self.running()[0]).client
 
     def write(self, keys):
         client, pairs = self.client(), list(keys.items())
@@ -121,7 +185,7 @@ class Site(SecureCluster):
             client.txn(success=[op_put(*pair) for pair in pairs[i:i + 128]], timeout=30)
 
     def check(self, *voters):
-        """Exactly these members vote, and each has all keys, accepts writes and wants a login."""
+        """Exactly these members vote, and each has all keys, accepts writes and checks users."""
         self.wait_ready(*voters)
 
         def listed():
@@ -134,40 +198,50 @@ class Site(SecureCluster):
             self.wait_writable(member)
             found = {pair.key: pair.value for pair in member.client.prefix(b"/app/").kvs}
             assert found == self.keys, "%s has %d keys" % (member.name, len(found))
-            anonymous = self.shell("KVCTL_USER= KVCTL_PASSWORD= kvctl get /app/ --endpoints "
-                                   + member.client_url, member)
-            assert "user name is empty" in anonymous.stderr, anonymous.stderr
+            denied = self.shell("KVCTL_CERT=certs/app.crt KVCTL_KEY=certs/app.key KVCTL_ENDPOINTS="
+                                + member.client_url + " kvctl get /other")
+            assert "permission denied" in denied.stderr, denied.stderr
 
-    def environment(self):
-        variables = dict(
-            cluster.environment(), PATH=BUILD + os.pathsep + os.environ["PATH"],
-            KVCTL_ENDPOINTS=",".join(member.client_url for member in self.members),
-            KVCTL_CACERT=os.path.join(self.pki, "ca.crt"), KVCTL_COMMAND_TIMEOUT="30s",
-            TMPDIR=self.path("var/tmp"))
-        if self.password is not None:
-            variables.update(KVCTL_USER="root", KVCTL_PASSWORD=self.password)
-        return dict(variables, **self.variables)
+    def environment(self, machine):
+        variables = dict(cluster.environment(), PATH=programs() + os.pathsep + os.environ["PATH"],
+                         TMPDIR=self.path("var/tmp"), KVCTL_COMMAND_TIMEOUT="30s",
+                         KVCTL_CONTEXTS_FILE=self.path("no-contexts.json"))
+        if machine is not None:
+            return dict(variables, **machine.variables)
+        return dict(variables, KVCTL_ENDPOINTS=",".join(one.client_url for one in self.members),
+                    KVCTL_CACERT="certs/ca.crt", KVCTL_CERT="certs/root.crt",
+                    KVCTL_KEY="certs/root.key")
 
     def localize(self, command, machine):
-        """Replaces the manual's addresses and paths with those of this site."""
-        table = {"/etc/kvd/kvd.yaml": machine.config, "/var/lib/kvd": machine.data_dir,
-                 "127.0.0.1:2379": machine.endpoint, " ...": " --config-file " + machine.config}
-        for directory in ("mnt/backup", "backup/", "var/tmp/"):
-            table["/" + directory] = self.path(directory)
+        """Replaces the manual's addresses, paths and users with those of this site."""
+        table = {"/" + path: self.path(path) for path in ("mnt/backup", "backup/", "var/tmp/")}
+        if machine is not None:
+            for path in ("/etc/kvd", "/var/lib/kvd", "/var/backups", "/var/log/kvd", "/run"):
+                table[path] = machine.root + path
+            table.update({"127.0.0.1:2379": "127.0.0.1:%d" % machine.local_port,
+                          " ...": " --config-file " + machine.config,
+                          "runuser -u kvd --": shlex.join(become(SERVICE_USER)),
+                          "-o kvd -g kvd": "-o %d -g %d" % SERVICE_USER,
+                          "kvd:kvd": "%d:%d" % SERVICE_USER})
         for number, one in enumerate(self.machines, 1):
-            table["10.0.0.%d:2379" % number] = one.endpoint
-            table["10.0.0.%d:2380" % number] = "127.0.0.1:%d" % one.peer_port
+            for port, real in ((2379, one.client_port), (2380, one.peer_port),
+                               (2381, one.metrics_port)):
+                table["10.0.0.%d:%d" % (number, port)] = "127.0.0.1:%d" % real
         table.update(self.replacements)
         command = re.sub("|".join(map(re.escape, table)), lambda found: table[found[0]], command)
         assert "10.0.0." not in command, "an address is not mapped to this site: " + command
         return command
 
-    def spawn(self, command, machine, **streams):
-        return subprocess.Popen(cluster.WRAPPER + ["bash", "-o", "pipefail", "-c", command],
-                                cwd=machine.files, env=self.environment(), text=True, **streams)
+    def spawn(self, command, machine=None, service=False, **streams):
+        """On a machine as root or, with service, as the user kvd."""
+        user, directory = ((WORKSTATION_USER, self.path("workstation")) if machine is None else
+                           (SERVICE_USER, machine.root) if service else
+                           (ROOT_USER, machine.root + "/root"))
+        return subprocess.Popen(become(user) + ["bash", "-o", "pipefail", "-c", command],
+                                cwd=directory, env=self.environment(machine), text=True, **streams)
 
-    def shell(self, command, machine, typed=""):
-        with self.spawn(command, machine, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+    def shell(self, command, machine=None, typed="", service=False):
+        with self.spawn(command, machine, service, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                         stderr=subprocess.PIPE) as process:
             try:
                 output = process.communicate(typed, COMMAND_SECONDS)
@@ -175,18 +249,51 @@ class Site(SecureCluster):
                 process.kill()
         return subprocess.CompletedProcess(command, process.returncode, *output)
 
-    def kvctl(self, *arguments):
-        """The output of a command that is not from the manual and must succeed."""
-        done = self.shell(shlex.join(["kvctl", *arguments]), self.machines[0])
-        assert done.returncode == 0, "%s: %s" % (done.args, done.stderr)
+    def must(self, command, machine=None, **more):
+        """The output of a command that must succeed."""
+        done = self.shell(command, machine, **more)
+        assert done.returncode == 0, "%s: exit code %d: %s" % (
+            command, done.returncode, done.stderr[-2000:])
         return done.stdout
+
+    def kvctl(self, *arguments, on=None):
+        return self.must(shlex.join(["kvctl", *arguments]), on)
 
     def serve(self, command, machine):
         """Makes a kvd command line the machine's server process."""
         assert not machine.running(), machine.name + " is already running"
         with open(machine.log_path, "ab") as log:
-            machine.process = self.spawn("exec " + command, machine, stdin=subprocess.DEVNULL,
-                                         stdout=log, stderr=log)
+            machine.process = self.spawn("exec " + command, machine, service=True,
+                                         stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        machine.paused = False
+
+    def systemctl(self, command, machine):
+        verb = re.fullmatch(r"systemctl (start|stop|restart) kvd", command)[1]
+        if verb != "start":
+            if machine.running():
+                assert machine.terminate() == 0
+            wait_for_backup_processes(machine.backup_dir)
+        if verb != "stop":
+            self.start(machine)
+
+    def scp(self, command):
+        """Copies into a directory. Each side acts with the permissions of its own user."""
+        def side(word):
+            remote = re.fullmatch(r"root@10\.0\.0\.(\d):(.*)", word)
+            machine = self.machines[int(remote[1]) - 1] if remote else None
+            path = self.localize(remote[2] if remote else word, machine)
+            return machine, os.path.join(self.path("workstation"), path)
+
+        *sources, (receiver, target) = map(side, [word for word in shlex.split(command)[1:]
+                                                  if word != "-r"])
+        for sender, pattern in sources:
+            for path in glob.glob(pattern) or [pattern]:
+                with self.spawn("tar -c -C %s %s" % os.path.split(path), sender,
+                                stdout=subprocess.PIPE) as send, \
+                        self.spawn("tar -x --no-same-owner -C " + target, receiver,
+                                   stdin=send.stdout) as receive:
+                    assert receive.wait(COMMAND_SECONDS) == 0, command
+                assert send.returncode == 0, command
 
 
 class Steps:
@@ -196,18 +303,34 @@ class Steps:
         self.site = site
         self.left = sections(page)[heading]
 
-    def take(self, beginning, on=None):
-        """The next command, localized for a machine (by default the first)."""
+    def pop(self, beginning):
+        """The next command as it is written."""
         assert self.left and self.left[0].startswith(beginning), \
             "expected %r, but the manual continues with %r" % (beginning, self.left[:1])
-        return self.site.localize(self.left.pop(0), on or self.site.machines[0])
+        return self.left.pop(0)
 
-    def run(self, beginning, on=None, typed=""):
+    def take(self, beginning, on=None):
+        """The next command, localized for a machine or the workstation."""
+        return self.site.localize(self.pop(beginning), on)
+
+    def execute(self, command, on=None, **more):
+        if command.startswith("systemctl "):
+            return self.site.systemctl(command, on)
+        if command.startswith("scp "):
+            return self.site.scp(command)
+        return self.site.must(self.site.localize(command, on), on, **more)
+
+    def run(self, beginning, on=None, **more):
         """Runs the next command, which must succeed; returns its output."""
-        done = self.site.shell(self.take(beginning, on), on or self.site.machines[0], typed)
-        assert done.returncode == 0, "%s: exit code %d: %s" % (
-            done.args, done.returncode, done.stderr[-2000:])
-        return done.stdout
+        return self.execute(self.pop(beginning), on, **more)
+
+    def run_for_each(self, beginning, machines, on_workstation=False):
+        """Runs the next command once per machine, which takes the place of the example's m1."""
+        command = self.pop(beginning)
+        for machine in machines:
+            number = self.site.machines.index(machine) + 1
+            self.execute(re.sub(r"(--name m|(?:urls https://|root@)10\.0\.0\.)1",
+                                r"\g<1>%d" % number, command), None if on_workstation else machine)
 
     def serve(self, beginning, on):
         self.site.serve(self.take(beginning, on), on)

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The operating procedures of the manual, run as written with TLS, authentication and 10,000 keys.
-See runbook.py for how to add one."""
+"""The operating procedures of the manual, run as written in the setup of install.md, with 10,000
+keys. See runbook.py for how to add one."""
 
 import glob
 import gzip
@@ -23,17 +23,20 @@ PAGES = ("membership.md", "backup.md")
 
 
 def start_as_printed(site, machine, output):
-    """Runs the kvd command that kvctl printed, with the TLS options that it asks for."""
-    command = re.search(r"^ +(kvd .*)", output.replace("\\\n", ""), re.MULTILINE)[1]
+    """Starts a member with the YAML settings that kvctl printed."""
+    settings = "".join(re.findall(r"^([\w-]+: '.*'\n)", output, re.MULTILINE))
     # All machines share one host, so the new one cannot use the others' client port.
-    command = re.sub(r"(-client-urls) \S+", r"\1 " + machine.client_url, command)
-    site.serve(site.localize(command, machine) + " --cert-file own.crt --key-file own.key"
-               " --peer-cert-file own.crt --peer-key-file own.key --peer-trusted-ca-file ca.crt",
-               machine)
+    machine.configure(re.sub(r"(-client-urls): .*", r"\1: " + machine.client_url, settings))
+    site.start(machine)
+
+
+def rejoin(steps, member):
+    steps.run("echo", on=member)
+    steps.run("systemctl restart", on=member)
 
 
 def copy_data(member):
-    shutil.copytree(member.data_dir, member.data_dir + ".copy")
+    subprocess.run(["cp", "-a", member.data_dir, member.data_dir + ".copy"], check=True)
 
 
 def roll_back(member):
@@ -44,20 +47,20 @@ def roll_back(member):
 def lose_all(site):
     for member in site.members:
         member.kill()
-        shutil.rmtree(member.data_dir)
+        wait_for_backup_processes(member.backup_dir)
     wait_for_backup_processes(site.path("mnt/backup"))
 
 
-def restart(site, members):
-    for member in members:
-        member.terminate()
-    site.start(*members)
+def restart(site, member, settings):
+    member.configure(settings)
+    site.systemctl("systemctl restart kvd", member)
     site.wait_ready()
 
 
-def wait_archived(site, revision):
+def wait_archived(site, revision, directory):
     eventually("the archive reaches revision %d" % revision, lambda: re.search(
-        r" %d$" % revision, site.kvctl("snapshot", "list", site.path("mnt/backup")), re.MULTILINE))
+        r" %d$" % revision, site.kvctl("snapshot", "list", directory, on=site.members[0]),
+        re.MULTILINE))
 
 
 class Manual(unittest.TestCase):
@@ -72,6 +75,9 @@ class Membership(unittest.TestCase):
     @covers("membership.md", "Start and stop a member", populate=False)
     def test_start_and_stop(self, site, steps):
         first = site.members[0]
+        for name in ("ca.crt", "m1.crt", "m1.key"):
+            runbook.give(shutil.copy(os.path.join(site.pki, name), first.root),
+                         runbook.SERVICE_USER)
         steps.serve("kvd --name m1", on=first)
         site.populate()
         site.check(*site.members)
@@ -90,12 +96,12 @@ class Membership(unittest.TestCase):
     def test_replace(self, site, steps):
         m1, m2, m3 = site.members
         m3.kill()
-        with site.spawn(steps.take("kvctl member replace"), m1, stdout=subprocess.PIPE) as command:
+        with site.spawn(steps.take("kvctl member replace"), stdout=subprocess.PIPE) as command:
             try:
                 output = ""
                 for line in command.stdout:
                     output += line
-                    if "--initial-cluster " in line:
+                    if "initial-cluster: " in line:
                         break
                 start_as_printed(site, site.spare, output)
                 self.assertEqual(command.wait(runbook.COMMAND_SECONDS), 0)
@@ -111,7 +117,7 @@ class Membership(unittest.TestCase):
         lost = site.members[2]
         lost.kill()
         shutil.rmtree(lost.data_dir)
-        steps.serve("kvd", on=lost)
+        rejoin(steps, lost)
         site.check(*site.members)
 
     @covers("membership.md", "Stale data directory or VM rollback")
@@ -125,7 +131,7 @@ class Membership(unittest.TestCase):
         roll_back(stale)
         site.start(stale)
         self.assertEqual(stale.process.wait(60), 1)
-        steps.serve("kvd", on=stale)
+        rejoin(steps, stale)
         site.check(*site.members)
 
     @covers("membership.md", "A member is ahead after all VMs were rolled back")
@@ -154,10 +160,10 @@ class Membership(unittest.TestCase):
         site.start(ahead)
         self.assertEqual(ahead.process.wait(60), 1)
         self.assertIn("holds another history than the cluster", ahead.log_tail())
-        steps.serve("kvd", on=ahead)
+        rejoin(steps, ahead)
         site.check(*site.members)
-        self.assertIn("create    /app/later\nwould recover 1 of",
-                      steps.run("kvctl recover", on=ahead))
+        steps.execute(steps.pop("scp").replace("10.0.0.3", "10.0.0." + ahead.name[1:]))
+        self.assertIn("create    /app/later\nwould recover 1 of", steps.run("kvctl recover"))
 
     @covers("membership.md", "Recover from quorum loss")
     def test_quorum_loss(self, site, steps):
@@ -166,19 +172,26 @@ class Membership(unittest.TestCase):
         m2.kill()
         m3.kill()
         eventually("the quorum is missed", lambda: survivor.client.status().leader == 0)
-        self.assertIn("recover from is m1", steps.run("kvctl member survivors"))
-        steps.run("kvctl snapshot save")
-        self.assertIn(str(KEYS + 1), site.kvctl("snapshot", "status",
-                                                site.path("backup/survivor.db")))
-        self.assertEqual(survivor.terminate(), 0)
-        steps.run("kvd", on=survivor)
-        site.start(survivor)
+        advice = steps.run("kvctl member survivors")
+        for text in ("recover from is m1", "snapshot save", "copy the data directory", "empty the"):
+            self.assertIn(text, advice)
+        if runbook.SEPARATES_USERS:
+            refused = site.shell("KVCTL_COMMAND_TIMEOUT=5s kvctl snapshot save remote.db")
+            self.assertNotEqual(refused.returncode, 0)
+            self.assertIn("on the surviving member's machine", refused.stderr)
+        steps.run("scp")
+        steps.run("kvctl snapshot save", on=survivor)
+        self.assertIn(str(KEYS + 1), site.kvctl(
+            "snapshot", "status", survivor.root + "/var/backups/survivor.db", on=survivor))
+        for step in ("rm", "systemctl stop", "cp", "runuser", "systemctl start"):
+            steps.run(step, on=survivor)
         site.check(survivor)
-        for count, member in enumerate((m2, m3), 2):
-            shutil.rmtree(member.data_dir)
-            start_as_printed(site, member, site.kvctl("member", "add", member.name,
-                                                      "--peer-urls", member.peer_url))
-            site.check(*site.members[:count])
+        steps.run_for_each("systemctl stop", (m2, m3))
+        steps.run_for_each("find", (m2, m3))
+        start_as_printed(site, m2, steps.run("kvctl member add m2"))
+        site.check(survivor, m2)
+        start_as_printed(site, m3, site.kvctl("member", "add", "m3", "--peer-urls", m3.peer_url))
+        site.check(*site.members)
 
     @covers("membership.md", "Change a member's address")
     def test_change_address(self, site, steps):
@@ -186,6 +199,8 @@ class Membership(unittest.TestCase):
         self.assertEqual(moved.terminate(), 0)
         steps.run("kvctl member update")
         moved.peer_port = site.spare.peer_port
+        moved.configure("listen-peer-urls: %s\ninitial-advertise-peer-urls: %s\n"
+                        % (moved.peer_url, moved.peer_url))
         site.start(moved)
         site.check(*site.members)
 
@@ -194,15 +209,15 @@ class Membership(unittest.TestCase):
         original, clone = site.members[0], site.spare
         site.check(*site.members)
         self.assertEqual(original.terminate(), 0)
-        shutil.copytree(original.data_dir, clone.data_dir)
+        subprocess.run(["cp", "-aT", original.data_dir, clone.data_dir], check=True)
         site.start(original)
         clone.name = original.name
-        options = clone.options("%s=%s" % (clone.name, clone.peer_url), None)
-        clone.configure(options)
-        refused = site.shell("kvd --config-file kvd.yaml --force-new-cluster", clone)
+        clone.configure("name: m1\ninitial-cluster: m1=%s\n" % clone.peer_url)
+        refused = site.shell("kvd --force-new-cluster --config-file " + clone.config, clone,
+                             service=True)
         self.assertIn("the quorum is not lost", refused.stderr)
-        steps.run("kvd", on=clone)
-        clone.start(options)
+        steps.run("runuser", on=clone)
+        site.start(clone)
         site.check(clone)
         clone.client.put(b"/app/clone", b"x")
         site.check(*site.members)
@@ -215,38 +230,35 @@ class Backups(unittest.TestCase):
         member = site.members[0]
         self.assertEqual(member.terminate(), 0)
         steps.serve("kvd --backup-dir", on=member)
-        wait_archived(site, site.client(member).put(b"/last", b"x"))
+        wait_archived(site, site.wait_writable(member), site.path("mnt/backup"))
 
     @covers("backup.md", "Verify and monitor backups")
     def test_list_backups(self, site, steps):
-        site.extra["--backup-dir"] = site.path("mnt/backup")
-        restart(site, site.members[:1])
-        wait_archived(site, site.client().put(b"/last", b"x"))
-        self.assertIn("/m1-", steps.run("kvctl snapshot list"))
+        restart(site, site.members[0], "backup-dir: %s\n" % site.path("mnt/backup"))
+        wait_archived(site, site.client().put(b"/last", b"x"), site.path("mnt/backup"))
+        self.assertIn("/m1-", steps.run("kvctl snapshot list", on=site.members[0]))
 
     @covers("backup.md", "Off-site backups (S3, rsync)")
     def test_off_site_backups_survive_a_replacement(self, site, steps):
-        member, remote = site.members[0], site.path("remote")
+        member, remote = site.members[0], site.path("var/tmp/remote")
         member.variables = {"RCLONE_CONFIG": os.devnull, "RCLONE_CONFIG_S3_TYPE": "alias",
                             "RCLONE_CONFIG_S3_REMOTE": remote}
         option, command = shlex.split(steps.take("--backup-sync"))
-        site.extra.update({"--backup-dir": site.path("mnt/backup"), option: command})
 
         def copied():
             return set(glob.glob(remote + "/kvd/*/*.db"))
 
-        restart(site, [member])
+        restart(site, member, "%s: '%s'\n" % (option[2:], command))
         before = eventually("an off-site backup", copied, 90)
         member.kill()
         shutil.rmtree(member.data_dir)
-        os.rename(site.path("mnt/backup"), site.path("mnt/lost"))
-        os.mkdir(site.path("mnt/backup"))
-        site.serve("env %s kvd --config-file kvd.yaml --rejoin" % shlex.join(
-            "%s=%s" % pair for pair in member.variables.items()), member)
+        os.rename(member.backup_dir, member.backup_dir + ".lost")
+        runbook.make_directory(member.backup_dir, runbook.SERVICE_USER, 0o700)
+        restart(site, member, "rejoin: true\n")
         eventually("a backup of the new member", lambda: copied() - before, 90)
         self.assertLess(before, copied())
         self.assertNotIn("backup-sync-deletes", member.log_text())
-        site.kvctl("snapshot", "status", before.pop())
+        site.kvctl("snapshot", "status", before.pop(), on=member)
 
     @covers("backup.md", "Manual backups (snapshots)")
     def test_manual_backups(self, site, steps):
@@ -256,41 +268,46 @@ class Backups(unittest.TestCase):
         with gzip.open(site.path("backup/kvd.db.gz")) as packed, \
                 open(site.path("unpacked.db"), "wb") as unpacked:
             shutil.copyfileobj(packed, unpacked)
-        self.assertIn(str(KEYS), site.kvctl("snapshot", "status", site.path("unpacked.db")))
+        self.assertIn(str(KEYS), site.kvctl("snapshot", "status", site.path("unpacked.db"),
+                                            on=site.members[0]))
 
     @covers("backup.md", "Encrypt backups")
     def test_encrypted_backups(self, site, steps):
         member = site.members[0]
-        site.replacements["age1..."] = site.shell(
-            "age-keygen -o key && age-keygen -y key", member).stdout.strip()
+        key = site.localize("/etc/kvd/backup.key", member)
+        site.replacements["age1..."] = site.must(
+            "age-keygen -o %s && age-keygen -y %s" % (key, key), member).strip()
+        runbook.give(key, runbook.SERVICE_USER)
         self.assertEqual(member.terminate(), 0)
         steps.serve("kvd --backup-dir", on=member)
-        wait_archived(site, site.client(member).put(b"/last", b"x"))
+        wait_archived(site, site.wait_writable(member), site.path("mnt/backup"))
         lose_all(site)
-        self.assertIn("Restored revision", steps.run("kvctl snapshot restore", on=member))
-        self.assertIn("%d of %d" % (KEYS, KEYS), self.keys_in(site, member.data_dir))
+        site.must("find %s -mindepth 1 -delete" % member.data_dir, member)
+        self.assertIn("Restored revision", steps.run("runuser", on=member))
+        self.assertIn("%d of %d" % (KEYS, KEYS), self.keys_in(member.data_dir))
 
     @staticmethod
-    def keys_in(site, data_dir):
+    def keys_in(data_dir):
         with runbook.Site("encrypted-other") as other:
             other.keys = {}
             other.populate()
-            return other.kvctl("recover", "/app/", "--from", data_dir)
+            runbook.give(shutil.copytree(data_dir, other.path("workstation/restored")),
+                         runbook.WORKSTATION_USER)
+            return other.kvctl("recover", "/app/", "--from", "restored")
 
     @covers("backup.md", "Disaster recovery: restore a cluster")
     def test_restore_a_cluster(self, site, steps):
-        site.extra["--backup-dir"] = site.path("mnt/backup")
-        restart(site, site.members)
         site.keys[b"/app/last"] = b"archived"
         revision = site.client().put(b"/app/last", b"archived")
-        wait_archived(site, revision)
+        wait_archived(site, revision, site.members[1].backup_dir)
         lose_all(site)
-        command = steps.left[0]
-        for number, member in enumerate(site.members, 1):
-            steps.left = [command.replace("--name m1", "--name " + member.name).replace(
-                "urls https://10.0.0.1", "urls https://10.0.0.%d" % number)]
-            steps.run("kvctl snapshot restore", on=member)
-            site.start(member)
+        for step in ("systemctl stop", "mv", "install"):
+            steps.run_for_each(step, site.members)
+        steps.run("mkdir")
+        steps.run_for_each("scp", site.members, on_workstation=True)
+        steps.run_for_each("scp", site.members, on_workstation=True)
+        for step in ("chown", "runuser", "systemctl start"):
+            steps.run_for_each(step, site.members)
         site.check(*site.members)
         self.assertGreater(site.client().put(b"/later", b""), revision + 10 ** 11)
 
@@ -318,9 +335,8 @@ class Backups(unittest.TestCase):
         with runbook.Site("failover-standby") as standby:
             standby.keys = {}
             standby.populate()
-            source = "%s --from-cacert %s/ca.crt --from-user root" % (
-                site.members[0].client_url, site.pki)
-            standby.variables["KVCTL_FROM_PASSWORD"] = site.password
+            source = "{0} --from-cacert {1}/ca.crt --from-cert {1}/root.crt --from-key " \
+                "{1}/root.key".format(site.members[0].client_url, site.path("workstation/certs"))
             standby.kvctl("mirror", "--once", "--from", *source.split())
             issued = site.client().put(b"/never mirrored", b"")
             lose_all(site)
@@ -333,11 +349,9 @@ class Backups(unittest.TestCase):
 
     @covers("backup.md", "Recover deleted keys or a deleted prefix")
     def test_recover_a_prefix(self, site, steps):
-        site.extra["--backup-dir"] = site.path("mnt/backup")
-        restart(site, site.members[:1])
-        client = site.client()
+        client, backups = site.client(), site.members[0].backup_dir
         site.kvctl("snapshot", "save", site.path("backup/kvd.db"))
-        wait_archived(site, client.put(b"/other", b"x"))
+        wait_archived(site, client.put(b"/other", b"x"), backups)
         revision = client.put(b"/other", b"y")
         site.replacements["8212"] = str(revision)
 
@@ -358,9 +372,15 @@ class Backups(unittest.TestCase):
         site.check(*site.members)
 
         delete(compact=True)
-        wait_archived(site, client.put(b"/other", b"z"))
+        wait_archived(site, client.put(b"/other", b"z"), backups)
+        site.members[0].terminate()  # so that no file changes during the copy
+        wait_for_backup_processes(backups)
+        steps.run("scp")
+        site.start(site.members[0])
         steps.run("kvctl snapshot restore")
-        steps.run("kvctl recover /app/ --from")
+        self.assertIn("as of revision %d\n" % revision, steps.run("kvctl recover /app/ --from"))
+        self.assertIn("as of revision %d\n" % revision, site.kvctl(
+            "recover", "/app/", "--from", site.path("var/tmp/recovery"), "--rev", str(revision)))
         steps.run("rm")
         site.check(*site.members)
         self.assertEqual(os.listdir(site.path("var/tmp")), [])
@@ -371,17 +391,18 @@ class Authentication(unittest.TestCase):
     @covers("authentication.md", "Reset a lost root password")
     def test_reset_root_password(self, site, steps):
         member = site.members[0]
-        site.password = None
+        site.must("kvctl auth disable && kvctl user delete root && kvctl user add root:lost &&"
+                  " kvctl user grant-role root root && kvctl auth enable")
         self.assertEqual(member.terminate(), 0)
-        steps.run("kvctl cert init", on=member)
+        steps.run("kvctl cert init", on=member, service=True)
         starts = member.log_text().count('"event":"ready"')
         steps.serve("kvd", on=member)
         eventually("it is ready", lambda: member.log_text().count('"event":"ready"') > starts)
         steps.run("kvctl --endpoints", on=member, typed="new password\nnew password\n")
         self.assertEqual(member.terminate(), 0)
         site.start(member)
-        site.password = "new password"
         site.check(*site.members)
+        self.assertIn("root", site.kvctl("--user", "root:new password", "user", "list"))
 
 
 if __name__ == "__main__":
