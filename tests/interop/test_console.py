@@ -4,6 +4,7 @@
 import json
 import os
 import re
+import shutil
 import subprocess
 import unittest
 
@@ -11,7 +12,9 @@ import etcdctl  # noqa: F401  (makes the cluster library importable)
 import browser
 from browser import Keys
 import kvctl
+import ports
 import report
+import secure
 from cluster import Cluster, eventually
 from rest import Rest, b64
 
@@ -75,17 +78,30 @@ class Page:
 @fetches
 class Console(unittest.TestCase):
     @classmethod
+    def age(cls):
+        """Lets time pass after the keys were written."""
+
+    @classmethod
     def setUpClass(cls):
         browser.fetch()
-        cls.cluster = Cluster("console-browser", options={"--bcrypt-cost": "4"})
+        cls.cluster = Cluster("browser-" + cls.__name__, options={"--bcrypt-cost": "4"})
         cls.addClassCleanup(cls.cluster.close)
         cls.cluster.start_and_wait()
         cls.member = cls.cluster.followers()[0]
         client = cls.member.client
-        for mode in (b"open", b"closed"):
-            client.put(b"/shop/mode.json", b'{\n "mode": "%s",\n "limit": 10\n}' % mode)
+        client.put(b"/shop/mode.json", b'{\n "mode": "closed",\n "limit": 10\n}')
         client.put(HOSTILE.encode(), b"<script>document.title = 1</script>")
         client.put(b"/names/\xff\x00", bytes(range(256)))
+        client.put(b"/old/kept", b"value of kept")
+        client.put(b"/old/edited", b"before the edit")
+        with Rest(cls.member) as rest:
+            lease = rest.call("lease/grant", {"TTL": 3600})[1]["ID"]
+            assert rest.call("lock/lock", {"name": b64("/old-lock"), "lease": lease})[0] == 200
+        client.put(b"/other", b"")
+        cls.age()
+        client = cls.member.client
+        client.put(b"/old/edited", b"after the edit")
+        client.put(b"/shop/mode.json", b'{\n "mode": "open",\n "limit": 10\n}')
 
     def setUp(self):
         self.page = Page()
@@ -116,6 +132,15 @@ class Console(unittest.TestCase):
         self.page.sees("version 3")
         self.page.press(Keys.ESCAPE)
         self.page.sees("/names/")
+
+    def test_old_keys_and_locks_are_shown(self):
+        self.page.open(self.member, "keys//old/kept")
+        self.page.sees("value of kept")
+        self.page.open(self.member, "keys//old/edited")
+        self.page.sees("before the edit", "after the edit")
+        self.page.open(self.member, "locks")
+        self.page.sees("/old-lock")
+        self.assertEqual(self.page.text("#notice"), "")
 
     def test_the_tree_is_walked_by_keyboard(self):
         self.page.open(self.member, "keys")
@@ -198,6 +223,101 @@ class Console(unittest.TestCase):
         self.page.sees("This member has not responded", self.member.endpoint)
         self.cluster.start(other)
         self.page.misses("This member has not responded")
+
+
+class Compacted(Console):
+    @classmethod
+    def age(cls):
+        cls.member.client.compact(cls.member.client.status().header.revision)
+
+
+class Restored(Console):
+    @classmethod
+    def age(cls):
+        backup = os.path.join(cls.cluster.folder, "backup.db")
+        kvctl.must([cls.member], "snapshot", "save", backup)
+        for member in cls.cluster.members:
+            member.kill()
+            shutil.rmtree(member.data_dir)
+            kvctl.must([member], "snapshot", "restore", backup, "--name", member.name,
+                       "--data-dir", member.data_dir,
+                       "--initial-advertise-peer-urls", member.peer_url,
+                       "--initial-cluster", cls.cluster.initial_cluster())
+        cls.cluster.start_and_wait()
+        cls.member = cls.cluster.followers()[0]
+
+
+@fetches
+class Health(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        browser.fetch()
+
+    def setUp(self):
+        self.page = Page()
+        self.addCleanup(self.page.browser.quit)
+
+    def test_a_hanging_member_is_not_shown_as_healthy(self):
+        metrics = "http://127.0.0.1:%d" % ports.take()
+        with Cluster("console-hang", size=1, options={"--listen-metrics-urls": metrics}) as cluster:
+            member = cluster.start_and_wait().members[0]
+            for url, healthy in ((member.client_url, "Healthy"), (metrics, "member is ready")):
+                self.page.browser.get(url + "/ui/")
+                self.page.sees(healthy, "updated ")
+                member.pause()
+                self.page.sees("Health unknown", "This member has not responded")
+                self.assertNotIn(healthy, self.page.text())
+                self.assertRegex(self.page.text("#age"), r"updated ([89]|\d\d) s ago")
+                member.resume()
+                self.page.sees(healthy)
+                self.page.misses("has not responded")
+
+    def test_a_key_that_was_opened_during_a_hang_is_loaded_afterward(self):
+        with Cluster("console-hang-key", size=1) as cluster:
+            member = cluster.start_and_wait().members[0]
+            member.client.put(b"/key", b"its value")
+            self.page.open(member)
+            self.page.sees("Healthy")
+            member.pause()
+            self.page.open(member, "keys//key")
+            eventually("its requests have timed out",
+                       lambda: re.search(r"updated (1[4-9]|[2-9]\d) s", self.page.text("#age")))
+            member.resume()
+            self.page.sees("its value")
+
+    def test_versions_that_are_compacted_while_they_are_listed_disappear(self):
+        with Cluster("console-compaction", size=1) as cluster:
+            member = cluster.start_and_wait().members[0]
+            for i in range(5):
+                member.client.put(b"/key", b"value %d" % i)
+            self.page.open(member, "keys//key")
+            self.page.sees("value 4")
+            member.client.compact(member.client.put(b"/other", b""))
+            self.page.browser.execute_script(
+                "document.querySelector('.versions li:last-child button').click()")
+            eventually("one version is left", lambda: self.page.count(".versions li") == 1)
+            self.page.sees("value 4")
+            self.assertEqual(self.page.text("#notice"), "")
+
+    def test_the_certificates_and_backups_of_other_members_are_shown(self):
+        with Cluster("console-vitals") as cluster:
+            m1, m2, m3 = cluster.members
+            pki, backups = (os.path.join(cluster.folder, name) for name in ("pki", "backups"))
+            secure.cert("init", pki, "--members", "m2", "--days", "3")
+            os.mkdir(backups)
+            cluster.start(m1)
+            m2.start(dict(cluster.options_of(m2), **{
+                "--listen-client-urls": "%s,https://127.0.0.1:%d" % (m2.client_url, ports.take()),
+                "--cert-file": pki + "/m2.crt", "--key-file": pki + "/m2.key"}))
+            m3.start(dict(cluster.options_of(m3),
+                          **{"--backup-dir": backups, "--backup-sync": "false"}))
+            self.page.open(m1)
+            self.page.sees("Needs immediate action", "A certificate of m2 expires in 2 d",
+                           "Backups of m3: failing or overdue, last ", seconds=90)
+            card = "[aria-label^=Disks]"
+            self.assertRegex(self.page.text(card), r"m1\t[\d.]+ .iB\tnone\toff\nm2\t[\d.]+ .iB")
+            m2.pause()
+            self.page.sees("m2 has been unreachable", "m2\tnot reported")
 
 
 # Counts the API requests, and stops the clock so that no periodic refresh is among them.

@@ -4,6 +4,7 @@
 import {fromPermission, joined, asRequest} from "./ranges.mjs";
 
 const TIMEOUT = "8S";
+const DEADLINE_MS = 10000;
 const UNAUTHENTICATED = 16;
 const NO_USER = "etcdserver: user name is empty";
 
@@ -16,6 +17,7 @@ export class Refused extends Error {
         this.status = status; // 0: the member did not answer
         this.code = code;
         this.denied = code === 7;
+        this.compacted = code === 11;
     }
 }
 
@@ -24,7 +26,27 @@ export function whenSignedOut(callback) {
     onEnded = callback;
 }
 
-async function post(path, body, signal) {
+// A suspended member keeps its connections open and enforces no timeout, so the browser must.
+function withDeadline(work) {
+    const deadline = new AbortController();
+    const timer = setTimeout(() => deadline.abort(), DEADLINE_MS);
+    return work(deadline.signal).finally(() => clearTimeout(timer));
+}
+
+function noResponse() {
+    throw new Refused(0, 0, "no response");
+}
+
+function send(path, options) {
+    return fetch("../" + path, {
+        credentials: "same-origin", // with "omit" Firefox shows no client certificate
+        cache: "no-store",
+        redirect: "error",
+        ...options,
+    });
+}
+
+function postOptions(path, body) {
     const headers = {"Content-Type": "application/json"};
     if (token !== null) {
         headers.Authorization = token;
@@ -32,22 +54,15 @@ async function post(path, body, signal) {
     if (path !== "watch") {
         headers["Grpc-Timeout"] = TIMEOUT;
     }
-    try {
-        return await fetch("../v3/" + path, {
-            method: "POST",
-            headers,
-            body,
-            signal,
-            credentials: "same-origin", // with "omit" Firefox shows no client certificate
-            cache: "no-store",
-            redirect: "error",
-        });
-    } catch (error) {
-        if (error.name === "AbortError") {
-            throw error;
-        }
-        throw new Refused(0, 0, "no response");
-    }
+    return {method: "POST", headers, body};
+}
+
+// The complete response to a request; by default a GET.
+export function fetchText(path, options = {}) {
+    return withDeadline(async (signal) => {
+        const reply = await send(path, {...options, signal});
+        return {ok: reply.ok, status: reply.status, text: await reply.text()};
+    }).catch(noResponse);
 }
 
 function refused(status, error) {
@@ -60,14 +75,9 @@ function refused(status, error) {
     return new Refused(status, code, what.message || "HTTP " + status);
 }
 
-export async function call(path, request = {}, signal = undefined) {
-    const reply = await post(path, JSON.stringify(request), signal);
-    let text;
-    try {
-        text = await reply.text();
-    } catch (error) {
-        throw error.name === "AbortError" ? error : new Refused(0, 0, "no response");
-    }
+export async function call(path, request = {}) {
+    const reply = await fetchText("v3/" + path, postOptions(path, JSON.stringify(request)));
+    const {text} = reply;
     let answer;
     try {
         answer = JSON.parse(text);
@@ -154,7 +164,7 @@ export async function watch(ranges, revision, events, signal) {
             }),
         )
         .join("\n");
-    const reply = await post("watch", body, signal);
+    const reply = await send("v3/watch", {...postOptions("watch", body), signal}).catch(noResponse);
     if (!reply.ok) {
         throw refused(reply.status, await reply.json().catch(() => ({})));
     }

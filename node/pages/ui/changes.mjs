@@ -2,9 +2,8 @@
 // the time.
 
 import {call} from "./api.mjs";
-import {plain} from "./bytes.mjs";
 import {h} from "./dom.mjs";
-import {ago, badge, keyLink} from "./parts.mjs";
+import {ago, authorOf, badge, keyLink} from "./parts.mjs";
 import {asRequest, childOf, isFolder, prefixEnd, without} from "./ranges.mjs";
 
 const READ = 200;
@@ -76,6 +75,7 @@ export function grouped(changes, inside = "") {
 
 function drawRow(row) {
     const count = row.keys && row.keys.size + (row.keys.size >= READ ? "+ keys" : " keys");
+    const shown = row.keys ? [...row.keys.values()][0] : row;
     const times = row.times > 1 && h("span", {class: "quiet"}, " " + row.times + " times");
     return h(
         "tr",
@@ -83,7 +83,7 @@ function drawRow(row) {
         h("td", {class: "when"}, ago(row.atMs)),
         h("td", {class: "name"}, keyLink(row.keys ? row.folder : row.key)),
         h("td", {}, count ? badge("plain", count) : badge(LEVELS[row.what], row.what), times),
-        h("td", {class: "who"}, row.who ? plain(row.who) : "lease expiry or revocation"),
+        h("td", {class: "who"}, authorOf(row.who, shown.what === "deleted")),
     );
 }
 

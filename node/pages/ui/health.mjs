@@ -8,6 +8,8 @@ const DAY_MS = 86400e3;
 const LITTLE_ROOM = 512 * 1024 * 1024;
 const SLOW_WRITE_MS = 400;
 const SOME_WRITES = 200; // fewer say little
+// kvd 0.3.0 reports the state as an alarm of a reserved member ID.
+const READ_ONLY = /read-only after a cutover|^memberID:7743486759961325164 /;
 
 const plural = (n, what) => n + " " + what + (n === 1 ? "" : "s");
 
@@ -18,6 +20,44 @@ export function furthestOf({status, report}) {
             (index) => Number(index || 0),
         ),
     );
+}
+
+const expiryLevel = (leftMs) => (leftMs < 7 * DAY_MS ? "bad" : leftMs < 30 * DAY_MS ? "warn" : "");
+
+function backupOf(vitals, nowMs) {
+    if (!vitals.backup_enabled) {
+        return {level: "", text: "off"};
+    }
+    const ageMs = Math.max(0, nowMs - Number(vitals.backup_ms));
+    const problems = [
+        vitals.backup_fails && "failing or overdue",
+        vitals.backup_gap && "the log archive has a gap",
+    ].filter(Boolean);
+    return {
+        level: problems.length ? "warn" : "",
+        text: [...problems, vitals.backup_ms ? "last " + spanOf(ageMs) + " ago" : "none yet"].join(
+            ", ",
+        ),
+    };
+}
+
+function certificateOf(vitals, nowMs) {
+    const leftMs = Number(vitals.cert_expires_ms) - nowMs;
+    const text = leftMs > 0 ? "expires in " + spanOf(leftMs) : "expired";
+    return vitals.cert_expires_ms ? {level: expiryLevel(leftMs), text} : {level: "", text: "none"};
+}
+
+// {disk, certificate, backup}, each {level, text}; null if the member has not reported them.
+function vitalsOf(vitals, report) {
+    if (!vitals) {
+        return null;
+    }
+    const free = Number(vitals.disk_free_bytes || 0);
+    return {
+        disk: {level: free < LITTLE_ROOM ? "warn" : "", text: sizeOf(free)},
+        certificate: certificateOf(vitals, Number(report.wall_ms)),
+        backup: backupOf(vitals, Number(report.wall_ms)),
+    };
 }
 
 // The members as rows. told: {status, report, members} as the calls answer; before: how far they
@@ -40,6 +80,7 @@ export function membersOf({status, report, members}, before) {
                 here: self || Boolean(peer.reachable),
                 sinceMs: Number(peer.since_ms || 0),
                 behind: applied ? Math.max(0, before - applied) : null,
+                vitals: vitalsOf(self ? report.vitals : peer.reachable && peer.vitals, report),
                 troubles: [
                     peer.disk_full && "disk is full",
                     peer.disk_stalled && "disk is stalled",
@@ -72,6 +113,19 @@ function judgeMember(member) {
     );
 }
 
+// This member's own are reported in more detail by judgeRoom and judgeSelf.
+function judgeVitals({name, self, vitals}) {
+    if (self || !vitals) {
+        return [];
+    }
+    const {disk, certificate, backup} = vitals;
+    return [
+        [disk.level, "Only " + disk.text + " is free on the disk of " + name],
+        [certificate.level, "A certificate of " + name + " " + certificate.text],
+        [backup.level, "Backups of " + name + ": " + backup.text],
+    ].filter(([level]) => level);
+}
+
 function judgeRoom(report) {
     const quota = Number(report.quota_bytes || 0);
     const used = Number(report.used_bytes || 0);
@@ -98,14 +152,16 @@ function judgeSelf(report) {
     const expires = Number(report.cert_expires_ms || 0) - Number(report.wall_ms || 0);
     return [
         report.cert_expires_ms &&
-            expires < 30 * DAY_MS && [
-                expires < 7 * DAY_MS ? "bad" : "warn",
+            expiryLevel(expires) && [
+                expiryLevel(expires),
                 "The certificate in --" +
                     report.cert_option +
                     (expires > 0 ? " expires in " + spanOf(expires) : " has expired"),
             ],
         ...(report.issuer_failures || []).map((what) => ["warn", "Cannot load " + what]),
+        ...(report.reload_failures || []).map((what) => ["warn", "Cannot reload " + what]),
         report.backup_fails && ["warn", "Backups: " + report.backup],
+        report.backup_gap && ["warn", "Backups cannot restore revisions " + report.backup_gap],
         Number(report.writes || 0) > SOME_WRITES &&
             Number(report.write_p99_ms || 0) > SLOW_WRITE_MS && [
                 "warn",
@@ -146,6 +202,9 @@ function judgeErrors(errors, rows) {
     return errors
         .filter((text) => !/no leader|majority/.test(text))
         .map((text) => {
+            if (READ_ONLY.test(text)) {
+                return ["bad", "Read-only after a cutover: use the cluster that replaced this one"];
+            }
             const [, id, alarm] = /^memberID:(\d+) alarm:(\w+)/.exec(text) || [];
             const row = rows.find((one) => one.id === id);
             return ["bad", alarm ? "Alarm " + alarm + (row ? " on " + row.name : "") : plain(text)];
@@ -158,6 +217,7 @@ export function judge(told, rows) {
         judgeMajority(rows, told.status),
         ...judgeErrors(told.status.errors || [], rows),
         ...rows.map(judgeMember),
+        ...rows.flatMap(judgeVitals),
         ...judgeRoom(told.report),
         ...judgeSelf(told.report),
     ]

@@ -31,6 +31,24 @@ const modeOf = ({mode, slots, election}) =>
             ? slots + " slots"
             : null;
 
+// When a hold's key was created; 0 if that version is no longer retained. The creation revision
+// itself may be compacted, so the version is looked for from the newest one back.
+async function readCreatedMs({key, token}) {
+    const find = async (request) => {
+        const reply = await call("kvd/history/changes", {key, keys_only: true, ...request});
+        return (reply.changes || []).find(({kv}) => kv.mod_revision === token);
+    };
+    try {
+        const created = (await find({limit: 10})) || (await find({limit: 1, revision: token}));
+        return created ? created.at_ms : 0;
+    } catch (error) {
+        if (!error.compacted) {
+            throw error;
+        }
+        return 0;
+    }
+}
+
 export function locks(app) {
     let list = [];
     let more = false;
@@ -82,13 +100,7 @@ export function locks(app) {
                 .filter((hold) => !hold.since_ms)
                 .slice(0, name === chosen ? TIMES_CHOSEN : TIMES_OTHER)
                 .map(async (hold) => {
-                    const {changes = []} = await call("kvd/history/changes", {
-                        key: hold.key,
-                        revision: hold.token,
-                        limit: 1,
-                        keys_only: true,
-                    });
-                    hold.since_ms = changes.length ? changes[0].at_ms : 0;
+                    hold.since_ms = await readCreatedMs(hold);
                 }),
         );
         lines.set(name, {line, forced: reply.last_forced});

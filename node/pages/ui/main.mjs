@@ -16,6 +16,7 @@ import {signInForm} from "./sign_in.mjs";
 import {aloneView} from "./alone.mjs";
 
 const LOOK_MS = 2500;
+const STALE_MS = 8000; // without new health data, the page no longer claims to be current
 const FAULT = "Internal console error; please report it: ";
 const NO_CALLS = [403, 404, 405]; // an address for pages, or a switch
 const REST = 10; // times what it took to read news, before the next ones are read
@@ -30,10 +31,22 @@ const VIEWS = [
 
 const at = (id) => document.getElementById(id);
 
-const app = {ranges: [["", null]], user: null, told: null, rows: [], verdict: null, draw, run};
+const app = {
+    ranges: [["", null]],
+    user: null,
+    told: null,
+    rows: [],
+    verdict: null,
+    draw,
+    run,
+    isStale,
+};
 let view = null;
 let before = 0; // how far any member was at the look before
 let lostMs = 0; // since when it does not answer
+let updatedMs = 0; // when the health data arrived
+let drawnStale = false;
+let refreshing = false; // view.again is running
 let seen = 0; // the last revision that the watch told of
 let watching = null;
 let timer = null;
@@ -43,6 +56,15 @@ let alone = null; // this address takes no calls: the view of what it shows inst
 const problems = {look: "", view: ""};
 
 // ---- drawing ----
+
+function isStale() {
+    return lostMs !== 0 || (updatedMs !== 0 && Date.now() - updatedMs > STALE_MS);
+}
+
+function drawAge() {
+    const age = view && updatedMs && "updated " + spanOf(Date.now() - updatedMs) + " ago";
+    fill(at("age"), age ? [age] : []);
+}
 
 function drawFrame() {
     const open = location.hash.split("/")[1] || "";
@@ -64,10 +86,10 @@ function drawFrame() {
         !verdict
             ? []
             : [
-                  h("span", {class: "dot " + (lostMs ? "bad" : verdict.level)}),
+                  h("span", {class: "dot " + (isStale() ? "bad" : verdict.level)}),
                   " ",
-                  lostMs
-                      ? "no response"
+                  isStale()
+                      ? "no current data"
                       : (verdict.leader ? plain(verdict.leader) + " is leader" : "no leader") +
                         ", " +
                         rows.filter((row) => row.here).length +
@@ -81,13 +103,13 @@ function drawNotice() {
     const others = app.rows.filter((row) => !row.self).flatMap((row) => row.urls);
     fill(
         at("notice"),
-        lostMs
+        lostMs || (isStale() && !problems.look)
             ? [
                   h(
                       "p",
                       {class: "bad"},
                       "This member has not responded for " +
-                          spanOf(Date.now() - lostMs) +
+                          spanOf(Date.now() - (updatedMs || lostMs)) +
                           "; showing the last known state. ",
                       others.length > 0 && ["Try ", others.map((url) => [link(url), " "])],
                   ),
@@ -111,7 +133,10 @@ function draw() {
     if (!view) {
         return; // somebody signs in
     }
+    drawnStale = isStale();
+    at("main").classList.toggle("stale", drawnStale);
     drawFrame();
+    drawAge();
     drawNotice();
     const content = drawView();
     fill(at("main"), content ? [content] : [h("p", {class: "quiet"}, "Loading ...")]);
@@ -130,10 +155,23 @@ async function look() {
     app.rows = membersOf(app.told, before);
     app.verdict = judge(app.told, app.rows);
     before = furthestOf(app.told);
-    lostMs = 0;
+    markUpdated();
     if (app.user !== null) {
         await checkRights();
     }
+}
+
+async function lookAlone() {
+    await alone.read();
+    markUpdated();
+}
+
+function markUpdated() {
+    if (lostMs) {
+        news(null); // a read of the view may have failed
+    }
+    lostMs = 0;
+    updatedMs = Date.now();
 }
 
 // What a user might see before, and may not any more, leaves the page, too.
@@ -162,9 +200,20 @@ async function attempt(what, work) {
             console.error(error);
         } else if (error.status === 0) {
             lostMs = lostMs || Date.now();
+            unfollow(); // its connection may be dead too
         } else {
             problems[what] = error.denied ? "Permission denied for some data" : error.message;
         }
+    }
+}
+
+// A slow view must not delay the health data.
+async function refresh() {
+    if (!refreshing) {
+        refreshing = true;
+        againMs = Date.now();
+        await run(view.again);
+        refreshing = false;
     }
 }
 
@@ -173,12 +222,11 @@ async function tick() {
     if (document.hidden || !view) {
         return;
     }
-    await attempt("look", alone ? alone.read : look);
+    await attempt("look", alone ? lookAlone : look);
     if (!lostMs && view && view.again && Date.now() - againMs > view.everyMs) {
-        againMs = Date.now();
-        await attempt("view", view.again);
+        refresh();
     }
-    if (!lostMs && !watching && !alone && view && app.ranges.length > 0) {
+    if (!lostMs && !watching && !alone && view && app.told && app.ranges.length > 0) {
         follow();
     }
     draw();
@@ -291,7 +339,7 @@ async function begin(why) {
     view = null;
     seen = 0;
     problems.view = "";
-    ["nav", "pulse", "who", "notice", "main"].forEach((id) => fill(at(id), []));
+    ["nav", "pulse", "age", "who", "notice", "main"].forEach((id) => fill(at(id), []));
     if (await api.needsSignIn()) {
         app.user = await signInForm(at("main"), why);
         rights = null;
@@ -310,7 +358,7 @@ async function start(why = "") {
             throw error;
         }
         if (NO_CALLS.includes(error.status)) {
-            alone = view = aloneView(error);
+            alone = view = aloneView(app, error);
             await tick();
             return;
         }
@@ -341,5 +389,7 @@ document.addEventListener("keydown", (event) => {
         setTimeout(() => at("find") && at("find").focus());
     }
 });
+// Independent of any response, so that the page ages even while its requests hang.
+setInterval(() => (isStale() === drawnStale ? drawAge() : draw()), 1000);
 at("skip").onclick = () => at("main").focus();
 start();

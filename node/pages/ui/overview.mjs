@@ -5,7 +5,7 @@ import {plain, sizeOf, spanOf} from "./bytes.mjs";
 import {drawChanges, drawOmitted, readChanges} from "./changes.mjs";
 import {h} from "./dom.mjs";
 import {storyOf} from "./health.mjs";
-import {ago, badge, card, hostOf, link, nowMs, table} from "./parts.mjs";
+import {ago, badge, card, drawUnknown, hostOf, link, nowMs, table} from "./parts.mjs";
 
 const SHOWN = 12;
 const DAY_MS = 86400e3;
@@ -57,6 +57,25 @@ const membersCard = (rows, leader) =>
             ["Name", "State", "Raft log", "Address"],
             rows.map((row) => drawMember(row, leader)),
         ),
+    );
+
+function drawVitals({id, name, vitals}) {
+    return h(
+        "tr",
+        {"data-key": id},
+        h("th", {scope: "row"}, name || "unstarted"),
+        vitals
+            ? [vitals.disk, vitals.certificate, vitals.backup].map(({level, text}) =>
+                  h("td", {class: level}, text),
+              )
+            : h("td", {class: "quiet", colspan: 3}, "not reported"),
+    );
+}
+
+const vitalsCard = (rows) =>
+    card(
+        "Disks, certificates and backups",
+        table(["Name", "Free disk space", "Certificate", "Backup"], rows.map(drawVitals)),
     );
 
 function meter(label, used, all, text) {
@@ -139,6 +158,28 @@ function storyCard(story) {
     );
 }
 
+const drawVerdict = (verdict, rows) =>
+    h(
+        "section",
+        {class: "verdict " + verdict.level, "aria-label": "Health"},
+        h("h1", {}, verdict.title),
+        h(
+            "p",
+            {},
+            (verdict.leader ? plain(verdict.leader) + " is leader, " : "") +
+                rows.filter((row) => row.here).length +
+                " of " +
+                rows.length +
+                (rows.length === 1 ? " member reachable" : " members reachable"),
+        ),
+        verdict.findings.length > 0 &&
+            h(
+                "ul",
+                {},
+                verdict.findings.map(([level, text]) => h("li", {class: level}, text)),
+            ),
+    );
+
 export function overview(app) {
     let changes = [];
     let notes = [];
@@ -156,30 +197,17 @@ export function overview(app) {
         const {verdict, told, rows} = app;
         return (
             told && [
-                h(
-                    "section",
-                    {class: "verdict " + verdict.level, "aria-label": "Health"},
-                    h("h1", {}, verdict.title),
-                    h(
-                        "p",
-                        {},
-                        (verdict.leader ? plain(verdict.leader) + " is leader, " : "") +
-                            rows.filter((row) => row.here).length +
-                            " of " +
-                            rows.length +
-                            (rows.length === 1 ? " member reachable" : " members reachable"),
-                    ),
-                    verdict.findings.length > 0 &&
-                        h(
-                            "ul",
-                            {},
-                            verdict.findings.map(([level, text]) => h("li", {class: level}, text)),
-                        ),
-                ),
+                app.isStale() ? drawUnknown() : drawVerdict(verdict, rows),
                 h(
                     "div",
                     {class: "cards"},
-                    h("div", {}, membersCard(rows, verdict.leader), selfCard(told)),
+                    h(
+                        "div",
+                        {},
+                        membersCard(rows, verdict.leader),
+                        vitalsCard(rows),
+                        selfCard(told),
+                    ),
                     h(
                         "div",
                         {},

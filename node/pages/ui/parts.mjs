@@ -24,6 +24,19 @@ export const table = (headings, rows, attributes = {}) =>
 
 export const badge = (level, text) => h("span", {class: "badge " + level}, text);
 
+// Replaces the verdict while the page's data is out of date.
+export const drawUnknown = () =>
+    h(
+        "section",
+        {class: "verdict bad", "aria-label": "Health"},
+        h("h1", {}, "Health unknown"),
+        h("p", {}, "This member provides no current data. Below is the last known state."),
+    );
+
+// A put without an author was imported from etcd or written by an early kvd.
+export const authorOf = (who, deleted) =>
+    who ? plain(who) : deleted ? "lease expiry or revocation" : "an unknown client";
+
 // "1 host", "1,000 hosts", or the number alone.
 export const counted = (n, noun = "") =>
     n.toLocaleString("en") + (noun && " " + noun + (n === 1 ? "" : "s"));

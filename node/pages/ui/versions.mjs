@@ -1,10 +1,10 @@
 // One key: what it is, who changed it when, and two of its versions side by side.
 
 import {call} from "./api.mjs";
-import {plain, sizeOf, spanOf} from "./bytes.mjs";
+import {sizeOf, spanOf} from "./bytes.mjs";
 import {h} from "./dom.mjs";
 import {drawPath} from "./folder.mjs";
-import {ago, badge, drawMasked} from "./parts.mjs";
+import {ago, authorOf, badge, drawMasked} from "./parts.mjs";
 import {isPrivate} from "./releases_read.mjs";
 import {comparer, drawDifference, drawValue, valueOf} from "./values.mjs";
 
@@ -13,6 +13,7 @@ const MOST_KEPT = 20; // values
 
 export function keyVersions(key, changed) {
     let changes = null;
+    let listedAt = null; // the revision at which changes was read
     let next = null; // to go on reading
     let chosen = null; // a revision; null: the newest
     let other = "before"; // "before", "none", or a revision
@@ -25,9 +26,20 @@ export function keyVersions(key, changed) {
 
     const request = {key: btoa(key)};
 
+    // A version's own revision may be compacted. It is readable for as long as the last revision
+    // at which it was current is.
+    function lastRevisionOf(revision) {
+        const later = changes[changes.findIndex((one) => revisionOf(one) === revision) - 1];
+        return later ? String(BigInt(revisionOf(later)) - 1n) : listedAt;
+    }
+
     async function readValue(revision) {
         if (revision !== null && !values.has(revision)) {
-            const reply = await call("kvd/history/changes", {...request, revision, limit: 1});
+            const reply = await call("kvd/history/changes", {
+                ...request,
+                revision: lastRevisionOf(revision),
+                limit: 1,
+            });
             const change = (reply.changes || [])[0];
             const there = change && !change.deleted;
             values.set(revision, there ? valueOf(atob(change.kv.value || "")) : null);
@@ -43,8 +55,8 @@ export function keyVersions(key, changed) {
         );
         const before = changes[at + 1];
         const right = changes[at];
-        const left =
-            other === "none" ? null : other === "before" ? before && revisionOf(before) : other;
+        const compared = changes.find((one) => revisionOf(one) === other) || before;
+        const left = other !== "none" && compared && revisionOf(compared);
         return {at, right, left: left || null};
     }
 
@@ -58,10 +70,22 @@ export function keyVersions(key, changed) {
         }
     }
 
+    // A compaction can remove versions after they were listed.
+    async function orRelist(work) {
+        try {
+            await work();
+        } catch (error) {
+            if (!error.compacted) {
+                throw error;
+            }
+            await readChanges();
+        }
+    }
+
     async function read() {
         try {
             masked ??= await isPrivate(key);
-            await readChanges();
+            await orRelist(readChanges);
         } catch (error) {
             denied = Boolean(error.denied);
             throw error;
@@ -72,6 +96,7 @@ export function keyVersions(key, changed) {
     async function readChanges() {
         const reply = await call("kvd/history/changes", {...request, limit: PAGE, keys_only: true});
         changes = reply.changes || [];
+        listedAt = reply.header.revision;
         next = reply.next ? {before: reply.next, revision: reply.header.revision} : null;
         await Promise.all([readLease(), readPair()]);
     }
@@ -91,19 +116,19 @@ export function keyVersions(key, changed) {
         changes = changes.concat(reply.changes || []);
         next = reply.next ? {...next, before: reply.next} : null;
         await readPair();
-        changed();
     }
+
+    const showOlder = () => orRelist(readMore);
 
     async function choose(what) {
         ({chosen = chosen, other = other, all = all} = what);
-        await readPair();
+        await orRelist(readPair);
         changed();
     }
 
     // ---- drawing ----
 
-    const whoOf = ({user, address}) =>
-        user || address ? plain(user || address) : "lease expiry or revocation";
+    const whoOf = ({user, address, deleted}) => authorOf(user || address, deleted);
 
     const nameVersion = (change) =>
         (change.deleted ? "deleted" : "version " + change.kv.version) +
@@ -139,7 +164,7 @@ export function keyVersions(key, changed) {
                     ),
                 ),
             ),
-            next && h("li", {}, h("button", {onclick: () => run(readMore)}, "Older versions")),
+            next && h("li", {}, h("button", {onclick: () => run(showOlder)}, "Older versions")),
         );
     }
 

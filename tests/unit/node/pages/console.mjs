@@ -339,6 +339,38 @@ const tests = {
         );
     },
 
+    "the disk, certificate and backups of every member count"() {
+        const now = 1e12;
+        const day = 86400e3;
+        const of = (vitals) =>
+            verdict({
+                report: {wall_ms: String(now)},
+                peers: {3: {vitals: {disk_free_bytes: "9000000000", ...vitals}}},
+            });
+        assert.equal(of({cert_expires_ms: now + 31 * day, backup_enabled: true}).level, "good");
+        for (const [vitals, expected] of [
+            [{disk_free_bytes: undefined}, /^warn,Only 0 B is free on the disk of m3$/],
+            [{cert_expires_ms: now + 20 * day}, /^warn,A certificate of m3 expires in 20 d$/],
+            [{cert_expires_ms: now - 1}, /^bad,A certificate of m3 expired$/],
+            [{backup_enabled: true, backup_fails: true}, /^warn,Backups of m3: failing.*none yet$/],
+            [{backup_enabled: true, backup_gap: true, backup_ms: now - day}, /gap, last 1 d ago$/],
+        ]) {
+            assert.match(String(of(vitals).findings), expected);
+        }
+    },
+
+    "a read-only cluster and a failed reload are named"() {
+        for (const error of [
+            "kvd: this cluster is read-only after a cutover; use the cluster that replaced it",
+            "memberID:" + 0x6b76642e726f6e6cn + " alarm:NOSPACE ",
+        ]) {
+            assert.match(String(verdict({status: {errors: [error]}}).findings), /^bad,Read-only/);
+        }
+        assert.deepEqual(verdict({report: {reload_failures: ["--cert-file"]}}).findings, [
+            ["warn", "Cannot reload --cert-file"],
+        ]);
+    },
+
     "a cluster is judged by what its members say"() {
         assert.deepEqual(verdict().findings, []);
         assert.equal(verdict().leader, "m2");
