@@ -74,6 +74,7 @@ extern const struct command command_defrag;
 extern const struct command command_alarm_list;
 extern const struct command command_alarm_activate;
 extern const struct command command_alarm_disarm;
+extern const struct command command_reopen;
 extern const struct command command_quota_set;
 extern const struct command command_quota_list;
 extern const struct command command_quota_delete;

@@ -239,6 +239,7 @@ const struct command *const commands[] = {
     &command_mirror,
     &command_mirror_status,
     &command_mirror_cutover,
+    &command_reopen,
     &command_mirror_users,
     &command_context_set,
     &command_context_use,

@@ -100,7 +100,10 @@ static enum api_status raise_alarm(struct kv *kv, const struct kv_alarm *alarm)
     alarms->list[at] = *alarm;
     alarms->n++;
     store(kv);
-    log_warn("alarm-raised", "alarm raised manually; clear it with kvctl alarm disarm",
+    log_warn("alarm-raised",
+             alarm->member == ALARM_MEMBER_READ_ONLY
+                 ? "a cutover has made this cluster read-only"
+                 : "alarm raised manually; clear it with kvctl alarm disarm",
              FIELDS(kv, alarm));
     return API_OK;
 }
@@ -113,7 +116,11 @@ static void end_alarm(struct kv *kv, const struct kv_alarm *alarm, size_t at)
     memmove(&alarms->list[at], &alarms->list[at + 1],
             (alarms->n - at) * sizeof(alarms->list[0]));
     store(kv);
-    log_info("alarm-ended", "manually raised alarm cleared", FIELDS(kv, alarm));
+    log_info("alarm-ended",
+             alarm->member == ALARM_MEMBER_READ_ONLY
+                 ? "this cluster is no longer read-only"
+                 : "manually raised alarm cleared",
+             FIELDS(kv, alarm));
 }
 
 /* ---- the command ---- */
@@ -203,7 +210,7 @@ static const struct rule {
     {KVD__COMMAND__COMMAND__REQUEST_LOCK_FORCE_RELEASE, never, always},
 };
 
-static bool is_read_only(const struct kv *kv)
+bool kv_is_read_only(const struct kv *kv)
 {
     const struct kv_alarm alarm = {ALARM_MEMBER_READ_ONLY, NO_SPACE};
 
@@ -230,7 +237,7 @@ enum api_status alarm_check(const struct kv *kv, const Kvd__Command__Command *co
         if (is_raised(kv, CORRUPT)) {
             return API_CORRUPT;
         }
-        if (is_read_only(kv) && rules[i].writes(command)) {
+        if (kv_is_read_only(kv) && rules[i].writes(command)) {
             return API_READ_ONLY;
         }
         return is_raised(kv, NO_SPACE) && rules[i].needs_space(command) ? API_NO_SPACE

@@ -162,6 +162,14 @@ int64_t kv_compact_revision(const struct kv *kv); /* -1: never */
 /* That which the store had at this cluster time, or had at most a tenth of its age
  * earlier; -1: not known, or compacted. */
 int64_t kv_revision_at(const struct kv *kv, uint64_t cluster_ms);
+/* The revision before the newest n that were written; those that an advance skipped do
+ * not count. 0: there is none. Like the next function, it returns KV_REVISION_LATER while
+ * rows are being prefetched. */
+int64_t kv_revision_before(struct kv *kv, uint64_t n);
+/* The revision of the change that follows this share (0 to 1) of all changes since the
+ * last compaction. 0: there is none. */
+int64_t kv_revision_after_share(struct kv *kv, double share);
+#define KV_REVISION_LATER (-1)
 /* The cluster began with a version that compacts by itself. */
 bool kv_compacts_itself(const struct kv *kv);
 /* Equal on all members at equal applied index: over all rows ever written, the members,
@@ -491,6 +499,9 @@ struct kv_alarm {
 size_t kv_alarms(const struct kv *kv, const struct kv_alarm **out);
 const char *kv_alarm_name(Etcdserverpb__AlarmType type);
 
+/* Whether the cluster is the source of a cutover; see ALARM_MEMBER_READ_ONLY. */
+bool kv_is_read_only(const struct kv *kv);
+
 /* ---- prefix quotas ---- */
 
 struct kv_quota {
@@ -604,6 +615,7 @@ struct kv_restore {
     size_t n_members;
     struct slice configuration; /* of consensus: these members */
     int64_t bump;        /* added to the revision; 0: the first entry advances it */
+    int64_t past;        /* without a bump: a revision that a lost history reached */
     bool keeps_revision; /* and the history, because no later revision was ever issued */
 };
 

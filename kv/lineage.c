@@ -1,9 +1,12 @@
-/* After a history is lost, nothing records its last revision. A cluster makes fewer than
- * a million revisions per second, so its revision never exceeds the Unix time in
- * microseconds, even if it once advanced to that time. Advancing to the current time
- * therefore passes every lost history, however often the same backup is restored. A
- * margin added on top would break that bound, so one is used only if the clock is
- * evidently wrong. The time is the entry's, so all members compute the same revision. */
+/* After a history is lost, nothing records its last revision. A revision clock ticks
+ * faster than a cluster writes, so the revision never exceeds it, even if it once
+ * advanced to that clock. Advancing to the clock therefore passes every lost history,
+ * however often the same backup is restored. A margin added on top would break that
+ * bound, so one is used only if the clock is evidently wrong. The time is the entry's, so
+ * all members compute the same revision.
+ *
+ * The clock of cluster version 7 stays below 10^14 until 2046, because Lua's cjson writes
+ * only 14 digits. That of version 6 is the Unix time in microseconds. */
 #include "kv/lineage.h"
 
 #include <stdlib.h>
@@ -15,7 +18,10 @@
 #include "kv/kv_private.h"
 #include "kv/sqlite/hash.h"
 
-#define REVISIONS_PER_MS 1000
+/* Raft entries replay with these values; never change them. */
+#define MICROSECONDS_PER_MS 1000
+#define CLOCK_TICKS_PER_MS  150
+#define CLOCK_EPOCH_MS      INT64_C(1735689600000) /* 2025-01-01T00:00:00Z */
 
 /* ---- the row ---- */
 
@@ -91,12 +97,31 @@ static bool continues(const struct kv *kv, const struct timeline *line)
 
 /* ---- advancing the revision ---- */
 
-/* Returns a revision above all that a history which reached `known` can have issued. */
+/* Returns the revision clock for a history that reached `known`, or 0 if the clock is
+ * behind that or absurdly far ahead. */
+static int64_t read_clock(const struct kv *kv, int64_t known)
+{
+    int64_t ticks;
+
+    if (kv->wall_ms <= 0 || kv->wall_ms >= KV_REVISION_EXACT / MICROSECONDS_PER_MS) {
+        return 0;
+    }
+    if (kv->meta.version < CLUSTER_VERSION_7 || known >= REVISION_MICROSECONDS) {
+        return kv->wall_ms > known / MICROSECONDS_PER_MS
+                   ? kv->wall_ms * MICROSECONDS_PER_MS
+                   : 0;
+    }
+    ticks = (kv->wall_ms - CLOCK_EPOCH_MS) * CLOCK_TICKS_PER_MS;
+    return ticks >= known ? ticks : 0;
+}
+
+/* Returns the highest revision that a history which reached `known` can have issued. */
 static int64_t past_lost_history(const struct kv *kv, int64_t known)
 {
-    if (kv->wall_ms > known / REVISIONS_PER_MS &&
-        kv->wall_ms < KV_REVISION_EXACT / REVISIONS_PER_MS) {
-        return kv->wall_ms * REVISIONS_PER_MS;
+    int64_t clock = read_clock(kv, known);
+
+    if (clock != 0) {
+        return clock;
     }
     log_warn("revision-clock-unusable",
              "the leader's clock is wrong or the revision is ahead of it; advancing by a "

@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "kv/ages.h"
 #include "kv/auth/auth_apply.h"
 #include "kv/kv_private.h"
@@ -38,7 +39,8 @@ static void move_on(struct kv *kv, const struct kv_restore *how)
     lineage_restored(kv, bump == 0 && !how->keeps_revision);
     kv->meta.auth_revision += (uint64_t)(bump != 0 ? bump : KV_REVISION_MARGIN);
     if (!how->keeps_revision) {
-        kv->meta.revision += bump != 0 ? bump : 1;
+        kv->meta.revision = bump != 0 ? kv->meta.revision + bump
+                                      : i64_max(kv->meta.revision + 1, how->past);
         CHECK(compact_apply(kv, kv->meta.revision) == API_OK);
     }
     auth_void_tokens(kv);
@@ -53,6 +55,10 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
                        "cannot increase revision %" PRId64 " by %" PRId64
                        ": the increase must be between 1 and %" PRId64,
                        kv->meta.revision, how->bump, KV_REVISION_MAX - kv->meta.revision);
+    }
+    if (how->past >= KV_REVISION_EXACT - KV_REVISION_MARGIN) {
+        return err_set(err, ERR_INVALID, "--past must be less than %" PRId64,
+                       KV_REVISION_EXACT - KV_REVISION_MARGIN);
     }
     kv_begin(kv);
     if (kv->meta.version < CLUSTER_VERSION_5) {

@@ -1,5 +1,6 @@
 #include "node/alarms.h"
 
+#include "api/cluster_version.h"
 #include "base/log.h"
 #include "node/node_parts.h"
 
@@ -163,6 +164,12 @@ size_t alarms_list(const struct node *node, struct alarm out[ALARMS_MAX])
         }
     }
     return n;
+}
+
+bool alarms_is_read_only(const struct node *node, const struct alarm *alarm)
+{
+    return alarm->member == ALARM_MEMBER_READ_ONLY && alarm->type == NO_SPACE &&
+           kv_is_read_only(node->kv);
 }
 
 bool alarms_disarm(struct node *node, const struct alarm *alarm)

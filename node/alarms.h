@@ -47,6 +47,9 @@ void alarms_forget(struct alarms *alarms, unsigned places);
 /* Lists the active alarms by member and returns their number. */
 size_t alarms_list(const struct node *node, struct alarm out[ALARMS_MAX]);
 
+/* Whether a listed alarm stands for the read-only state. */
+bool alarms_is_read_only(const struct node *node, const struct alarm *alarm);
+
 /* Clears an alarm that any member raised, until its cause recurs. Returns false if the
  * alarm is not active or cannot be disarmed. */
 bool alarms_disarm(struct node *node, const struct alarm *alarm);

@@ -58,19 +58,19 @@ static struct retention retention_of(const struct node *node)
                : (struct retention){.kind = RETENTION_ALL};
 }
 
-/* The newest revision that is far enough back; 0 or less: there is none. */
+/* The newest revision that is far enough back; 0: there is none. Or
+ * KV_REVISION_LATER. */
 static int64_t revision_due(const struct node *node, const struct retention *retention)
 {
     uint64_t cluster_ms = raftlog_cluster_ms(node->log);
-    int64_t newest = kv_revision(node->kv);
 
     switch (retention->kind) {
     case RETENTION_AGE:
         return cluster_ms < retention->n
                    ? 0
-                   : kv_revision_at(node->kv, cluster_ms - retention->n);
+                   : i64_max(kv_revision_at(node->kv, cluster_ms - retention->n), 0);
     case RETENTION_REVISIONS:
-        return newest - (int64_t)u64_min(retention->n, (uint64_t)newest);
+        return kv_revision_before(node->kv, retention->n);
     case RETENTION_UNSET:
     case RETENTION_ALL:
         break;
@@ -85,6 +85,9 @@ static void compact_old(struct node *node, uint64_t now_ms)
     uint64_t pause_ms =
         retention.kind == RETENTION_AGE ? u64_min(retention.n, HOUR_MS) : REVISIONS_MS;
 
+    if (revision == KV_REVISION_LATER) {
+        return;
+    }
     if (revision <= 1 || revision <= kv_compact_revision(node->kv)) {
         node->compactor.due_ms = now_ms + pause_ms / LOOKS;
         return;
@@ -116,16 +119,10 @@ static double excess(const struct node *node)
 static void compact_for_room(struct node *node, uint64_t now_ms)
 {
     int64_t newest = kv_revision(node->kv);
-    int64_t oldest =
-        kv_compact_revision(node->kv) > 0 ? kv_compact_revision(node->kv) : 1;
-    /* Each revision that was written has a version; those that an advance skipped do not.
-     */
-    int64_t written =
-        (int64_t)u64_min((uint64_t)(newest - oldest), node->upkeep.stats.versions);
     double share = excess(node);
-    int64_t revision = newest - written + 1 + (int64_t)((double)written * share);
+    int64_t revision = share > 0 ? kv_revision_after_share(node->kv, share) : 0;
 
-    if (share == 0 || revision > newest) {
+    if (revision <= 0 || revision <= kv_compact_revision(node->kv)) {
         return;
     }
     if (now_ms >= node->compactor.told_ms) {

@@ -692,6 +692,7 @@ void node_get_health(struct node *node, struct health *out)
         .lagging = node->availability.status != API_OK && node->status.leader != 0,
         .stopping = node->state >= NODE_STOPPING,
         .quota_bytes = node->config->quota_bytes,
+        .read_only = kv_is_read_only(node->kv),
         .quota_exceeded = quota_is_exceeded(&node->quota),
         .disk_full = node->disk_health.lacks & DISK_FULL,
         .disk_stalled = node->disk_health.lacks & DISK_STALLED,

@@ -5,8 +5,9 @@
  * database verifies all rows.
  *
  * Member and cluster IDs derive from the peer URLs and the cluster token, as usual, and
- * also from the state and the revision bump. Members restored to different states
- * therefore reject each other, as do the members of the original cluster. */
+ * also from the state, the options that change its revision and the cluster version that
+ * it gets. Members restored to different states therefore reject each other, as do the
+ * members of the original cluster. */
 #include "node/restore.h"
 
 #include <errno.h>
@@ -16,6 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "api/cluster_version.h"
 #include "base/buf.h"
 #include "base/check.h"
 #include "base/env.h"
@@ -44,6 +46,7 @@ struct restore {
     struct env env;
     struct config config;
     int64_t bump;
+    int64_t past;
     bool keeps_revision;
     uint64_t joins;
     char *path; /* of the backup, then of the state */
@@ -241,6 +244,7 @@ int restore_begin(struct restore **out, const struct restore_options *options,
 
     env_blocking_init(&restore->env);
     restore->bump = options->bump;
+    restore->past = options->past;
     restore->keeps_revision = options->keeps_revision;
     restore->joins = options->joins;
     /* Only the check under the lock permits mark to delete files: until then another
@@ -275,10 +279,12 @@ static int find_members(struct restore *restore, const struct backup_about *of,
 
     if (restore->bump != 0 || restore->keeps_revision) {
         snprintf(bump, sizeof(bump), "+%" PRId64, restore->bump);
+    } else if (restore->past > of->revision) {
+        snprintf(bump, sizeof(bump), ">%" PRId64, restore->past);
     }
     restore->config.cluster_token =
-        mem_printf("%s/%016" PRIx64 "-%" PRIu64 "-%016" PRIx64 "%s", given, of->cluster,
-                   of->index, of->hash, bump);
+        mem_printf("%s/%016" PRIx64 "-%" PRIu64 "-%016" PRIx64 "%s/v%d", given,
+                   of->cluster, of->index, of->hash, bump, CLUSTER_VERSION_MAX);
     rc = membership_init(out, &restore->config, err);
     free(restore->config.cluster_token);
     restore->config.cluster_token = given;
@@ -302,6 +308,7 @@ static int change_state(struct restore *restore, struct kv *kv,
     struct kv_restore how = {.members = rows,
                              .n_members = members->n,
                              .bump = restore->bump,
+                             .past = restore->past,
                              .keeps_revision = restore->keeps_revision};
     int rc;
 
@@ -357,7 +364,7 @@ static int work_on_state(struct restore *restore, struct kv *kv,
             err, ERR_EXISTS,
             "cluster %016" PRIx64 " is waiting for this member, but was restored "
             "with other options: repeat its --initial-cluster, token and target. "
-            "Use the same --bump-revision. "
+            "Use the same --bump-revision, --past and kvctl version. "
             "To restore that cluster's own backups, specify one of its directories",
             restore->joins);
     }

@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "cli/cmd/member.h"
+#include "cli/cmd/read_only.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
@@ -125,18 +126,45 @@ static int ask(struct session *session, const Etcdserverpb__AlarmRequest *reques
     return session_call(session, &client_alarm, &request->base, res, err);
 }
 
-static enum exit_code run_list(struct session *session, const void *values,
-                               const char **args, size_t n_args, struct err *err)
+/* Lists the alarms of a type. The read-only state is not an alarm; it gets a notice. */
+static int list_alarms(struct session *session, Etcdserverpb__AlarmType type,
+                       Etcdserverpb__AlarmResponse *out, struct err *err)
 {
     Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
     const Etcdserverpb__AlarmResponse *res;
-    int rc = ask(session, &request, &res, err);
+    int rc;
+
+    request.memberid = ALARM_MEMBER_READ_ONLY;
+    request.alarm = type;
+    rc = ask(session, &request, &res, err);
+    if (rc != 0) {
+        return rc;
+    }
+    *out = *res;
+    out->n_alarms = 0;
+    for (size_t i = 0; i < res->n_alarms; i++) {
+        if (alarm_is_read_only(res->alarms[i])) {
+            fputs("This cluster is read-only after a cutover, and alarm disarm does not "
+                  "change that. See kvctl reopen --help.\n",
+                  stderr);
+        } else {
+            out->alarms[out->n_alarms++] = res->alarms[i];
+        }
+    }
+    return 0;
+}
+
+static enum exit_code run_list(struct session *session, const void *values,
+                               const char **args, size_t n_args, struct err *err)
+{
+    Etcdserverpb__AlarmResponse all;
+    int rc = list_alarms(session, ETCDSERVERPB__ALARM_TYPE__NONE, &all, err);
 
     (void)values;
     (void)args;
     (void)n_args;
     if (rc == 0) {
-        print_alarms(&session->printer, res);
+        print_alarms(&session->printer, &all);
     }
     return exit_code_of(rc);
 }
@@ -190,29 +218,29 @@ static enum exit_code run_disarm(struct session *session, const void *values,
 {
     Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
     Etcdserverpb__AlarmResponse ended = ETCDSERVERPB__ALARM_RESPONSE__INIT;
-    const Etcdserverpb__AlarmResponse *all;
+    Etcdserverpb__AlarmResponse all;
     int rc;
 
     (void)values;
     if (n_args > 0 && parse_kind(args[0], &request.alarm, err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    rc = ask(session, &request, &all, err);
+    rc = list_alarms(session, request.alarm, &all, err);
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    ended.header = all->header;
+    ended.header = all.header;
     ended.alarms =
-        arena_alloc(&session->arena, (all->n_alarms + 1) * sizeof(ended.alarms[0]));
-    for (size_t i = 0; i < all->n_alarms && rc == 0; i++) {
+        arena_alloc(&session->arena, (all.n_alarms + 1) * sizeof(ended.alarms[0]));
+    for (size_t i = 0; i < all.n_alarms && rc == 0; i++) {
         const Etcdserverpb__AlarmResponse *res;
 
         request.action = ACTION(DEACTIVATE);
-        request.memberid = all->alarms[i]->memberid;
-        request.alarm = all->alarms[i]->alarm;
+        request.memberid = all.alarms[i]->memberid;
+        request.alarm = all.alarms[i]->alarm;
         rc = ask(session, &request, &res, err);
         if (rc == 0 && res->n_alarms > 0) {
-            ended.alarms[ended.n_alarms++] = all->alarms[i];
+            ended.alarms[ended.n_alarms++] = all.alarms[i];
         }
     }
     print_alarms(&session->printer, &ended);
@@ -257,7 +285,8 @@ const struct command command_alarm_disarm = {
     .args = "[NOSPACE|CORRUPT]",
     .summary = "clear all alarms, or those of one type",
     .details = "Prints the alarms that were cleared. A member raises its alarm again if\n"
-               "the cause persists.\n\n"
+               "the cause persists. The source of a cutover stays read-only; see kvctl\n"
+               "reopen.\n\n"
                "Example:\n"
                "  kvctl alarm disarm\n",
     .args_max = 1,

@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/cmd/member.h"
+#include "cli/cmd/read_only.h"
 #include "cli/command.h"
 #include "cli/lib/refusal.h"
 #include "cli/majority.h"
@@ -366,6 +367,7 @@ static int check_health(struct session *session, struct client *client,
     if (rc != 0) {
         return rc;
     }
+    alarms.memberid = ALARM_MEMBER_READ_ONLY;
     rc = client_call(client, &client_alarm, &alarms.base, &session->arena, &raised, err);
     if (rc == ERR_REFUSED && (client_status_code(client) == GRPC_PERMISSION_DENIED ||
                               client_status_code(client) == GRPC_UNIMPLEMENTED)) {
@@ -373,6 +375,9 @@ static int check_health(struct session *session, struct client *client,
     }
     if (rc != 0) {
         return rc;
+    }
+    if (raised->n_alarms > 0 && alarm_is_read_only(raised->alarms[0])) {
+        return err_set(err, ERR_REFUSED, "the cluster is read-only after a cutover");
     }
     if (raised->n_alarms > 0) {
         return err_set(err, ERR_REFUSED, "active alarm: %s",
@@ -438,8 +443,9 @@ const struct command command_endpoint_health = {
     .summary = "check the health of each endpoint",
     .details =
         "An endpoint is healthy if it serves a linearizable read, its disk is not\n"
-        "full, no alarm is active, and it belongs to the same cluster as most\n"
-        "other endpoints. Exits with code 1 if any endpoint is unhealthy.\n\n"
+        "full, no alarm is active, no cutover has made it read-only, and it belongs\n"
+        "to the same cluster as most other endpoints. Exits with code 1 if any\n"
+        "endpoint is unhealthy.\n\n"
         "Example:\n"
         "  kvctl endpoint health --cluster\n",
     .specs = specs,

@@ -53,10 +53,13 @@ const struct command command_revision_advance = {
     .details =
         "Run this command before clients connect to a cluster whose members were\n"
         "all restored from VM snapshots or file copies. It advances the revision\n"
-        "to the current Unix time in microseconds, so that no revision or fencing\n"
-        "token is issued twice. It also compacts the key history, so that\n"
-        "watchers read the current keys again. Restores, --force-new-cluster and\n"
-        "cutovers advance the revision automatically.\n\n"
+        "by the clock, so that no revision or fencing token is issued twice. It\n"
+        "also compacts the key history, so that watchers read the current keys\n"
+        "again. Restores, --force-new-cluster and cutovers advance the revision\n"
+        "automatically.\n\n"
+        "The new revision has at most 14 digits. It has 16 before cluster version\n"
+        "7, or if the current revision or --past has 16. Pass --past if the cluster\n"
+        "was rolled back to before its revisions had 16 digits.\n\n"
         "Example:\n"
         "  kvctl revision advance --yes\n",
     .specs = specs,

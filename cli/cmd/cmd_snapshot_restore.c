@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/cluster_version.h"
 #include "base/check.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -52,7 +53,9 @@ static const struct option_spec specs[] = {
     {"initial-advertise-peer-urls", 0, OPTION_TEXT, FIELD(initial_advertise_peer_urls),
      "URLS", "peer URLs of this member"},
     {"bump-revision", 0, OPTION_NUMBER, FIELD(bump), "N",
-     "advance the revision by N instead of to the Unix time in microseconds"},
+     "advance the revision by N instead of by the clock"},
+    {"past", 0, OPTION_NUMBER, FIELD(past), "N",
+     "highest revision or fencing token known to have been issued"},
     {"mark-compacted", 0, OPTION_FLAG, offsetof(struct options, mark_compacted), NULL,
      "mark the history as compacted; always done when the revision advances"},
     {"skip-hash-check", 0, OPTION_FLAG, offsetof(struct options, skip_hash_check), NULL,
@@ -211,6 +214,13 @@ static void report_member(const struct options *options,
     fprintf(stderr, "Member %s, cluster size %zu. ", result->name, result->n_members);
     if (options->restore.bump == NO_BUMP) {
         fprintf(stderr, "The revision advances when the cluster starts.\n");
+        if (result->revision >= REVISION_MICROSECONDS) {
+            fprintf(stderr, "It will have 16 digits, as it did before. Clients that "
+                            "write JSON numbers with 14 digits cannot use it.\n");
+        } else if (options->restore.past == 0) {
+            fprintf(stderr, "If the lost cluster had revisions of 16 digits, restore "
+                            "every member with --past and such a revision instead.\n");
+        }
     } else {
         fprintf(stderr,
                 "Revisions continue from %" PRId64 "\n"
@@ -461,10 +471,32 @@ static int restore_any(struct session *session, const struct options *options,
     return rc;
 }
 
+/* The state to restore may be older than an advance to the Unix time in microseconds,
+ * which only other backups show. The result must not depend on their exact revisions,
+ * because it has to be the same for every member. */
+static int settle_past(struct restore_options *restore, const char *path, struct err *err)
+{
+    if (restore->past < 0) {
+        return err_set(err, ERR_INVALID, "--past must not be negative");
+    }
+    if (restore->bump != NO_BUMP) {
+        return restore->past == 0
+                   ? 0
+                   : err_set(err, ERR_INVALID,
+                             "specify either --past or --bump-revision, not both");
+    }
+    if (restore->past < REVISION_MICROSECONDS &&
+        backup_folders_highest_revision(path) >= REVISION_MICROSECONDS) {
+        restore->past = REVISION_MICROSECONDS;
+    }
+    return 0;
+}
+
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
-    const struct options *options = values;
+    struct options adjusted = *(const struct options *)values;
+    struct options *options = &adjusted;
     struct backup_goal goal = {
         .revision = options->to_revision,
         .member = options->restore.name != NULL ? options->restore.name : "default",
@@ -490,6 +522,9 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return command_fail(err, EXIT_INPUT,
                             "--bump-revision must be at least 1 with --mark-compacted");
     }
+    if (settle_past(&options->restore, args[0], err) != 0) {
+        return EXIT_INPUT;
+    }
     if (options->wal_dir != NULL && options->wal_dir[0] != '\0') {
         fprintf(stderr, "Warning: --wal-dir is ignored: kvd keeps its Raft log in the "
                         "data directory.\n");
@@ -513,6 +548,9 @@ const struct command command_snapshot_restore = {
         "users. The revision advances at the first start, so that fencing tokens\n"
         "issued after the backup are not reused. Existing auth tokens become\n"
         "invalid, and watches report that they missed events.\n\n"
+        "If the lost cluster had revisions of 16 digits and the backup is older,\n"
+        "pass one of them as --past, the same for every member. That is not needed\n"
+        "if the backup directory also holds a backup with such a revision.\n\n"
         "BACKUP_DIR is kvd's --backup-dir or a member's subdirectory in it. kvctl\n"
         "restores the latest state of the newest history or, for point-in-time\n"
         "recovery, the state at --to-revision or --to-time. It verifies the\n"

@@ -27,6 +27,10 @@ static const struct {
         {"alarm-corrupt",
          "Start the member once with --rejoin to replace its data with a snapshot "
          "from the cluster."},
+    [FINDING_READ_ONLY] =
+        {"read-only",
+         "Point clients at the cluster that replaced it. To go back, run "
+         "kvctl mirror cutover --undo; if that cluster is gone, run kvctl reopen."},
     [FINDING_NOSPACE] = {"alarm-nospace",
                          "Free space with kvctl del and kvctl compaction, or raise "
                          "--quota-backend-bytes on each member."},

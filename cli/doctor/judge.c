@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/cluster_version.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/doctor/checkup.h"
@@ -222,7 +223,12 @@ static void judge_status(const struct judging *judging, const struct source *sou
         if (judge_unavailable(judging, source, refusal_of(error))) {
             continue;
         }
-        if (id != NULL && strstr(id, "alarm:NOSPACE") != NULL) {
+        /* 0.3.0 reports the read-only state as an alarm. */
+        if (refusal_of(error) == REFUSAL_READ_ONLY ||
+            (id != NULL && strtoull(id + 9, NULL, 10) == ALARM_MEMBER_READ_ONLY)) {
+            findings_add(judging->out, FINDING_READ_ONLY,
+                         mem_strdup("the cluster is read-only after a cutover"));
+        } else if (id != NULL && strstr(id, "alarm:NOSPACE") != NULL) {
             findings_add(
                 judging->out, FINDING_NOSPACE,
                 mem_printf("%s has raised the NOSPACE alarm: puts are refused", name));

@@ -1,5 +1,7 @@
 #include "cli/mirror/alarm.h"
 
+#include "api/cluster_version.h"
+
 static int ask(struct side *side, Etcdserverpb__AlarmRequest__AlarmAction action,
                uint64_t member, size_t *n, struct err *err)
 {
@@ -9,7 +11,10 @@ static int ask(struct side *side, Etcdserverpb__AlarmRequest__AlarmAction action
     int rc;
 
     request.action = action;
-    request.memberid = member;
+    /* With this ID, a list includes the read-only state besides all alarms. */
+    request.memberid = action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET
+                           ? ALARM_MEMBER_READ_ONLY
+                           : member;
     request.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
     rc = side_ask(side, &client_alarm, &request.base, SIDE_CALL_MS, &arena, &res, err);
     *n = 0;

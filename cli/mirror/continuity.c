@@ -16,6 +16,7 @@ static int continuity_read(struct mirror *m, struct err *err)
 {
     int rc = side_timelines(&m->from, &m->timelines, err);
 
+    m->report.timelines = &m->timelines;
     m->confirmed = rc == 0 ? m->from.revision : 0;
     return rc;
 }

@@ -300,7 +300,8 @@ enum exit_code cutover_run(struct mirror *m, struct err *err)
     return end(m, rc, err);
 }
 
-/* A source that rejects the request is running too. */
+/* A source that rejects the request is running too. One that responds also reveals its
+ * revision, which the target must pass. */
 static int check_lost(struct mirror *m, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
@@ -308,7 +309,7 @@ static int check_lost(struct mirror *m, struct err *err)
     int rc = side_look(&m->from, m->scope.own[OWN_STATE], &arena, &kv, err);
 
     arena_close(&arena);
-    return rc != 0 && rc != SIDE_NEVER
+    return m->options.force || (rc != 0 && rc != SIDE_NEVER)
                ? 0
                : mirror_refuse(
                      m, err,
@@ -325,7 +326,7 @@ enum exit_code cutover_without_source(struct mirror *m, struct err *err)
         rc = mirror_refuse(m, err, "the target is not a mirror");
     }
     if (rc == 0 && m->cutover.stage != CUTOVER_DONE) {
-        rc = m->options.force ? 0 : check_lost(m, err);
+        rc = check_lost(m, err);
         rc = rc == 0 ? level_without_source(m, err) : rc;
     }
     if (rc != 0) {

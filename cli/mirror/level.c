@@ -5,6 +5,8 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "base/minmax.h"
+
 #define WRITES_MAX   2000000 /* a few minutes */
 #define HEADROOM_MAX 100000
 #define WRITERS      64
@@ -145,7 +147,7 @@ int level_for_locks(struct mirror *m, int64_t revision, struct err *err)
 
 int level_without_source(struct mirror *m, struct err *err)
 {
-    int rc = advance(m, m->mark.revision, true, err);
+    int rc = advance(m, i64_max(m->mark.revision, m->from.revision), true, err);
 
     return rc == SIDE_NEVER ? leave_behind(m, err) : rc;
 }

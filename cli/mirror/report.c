@@ -9,7 +9,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "api/timeline.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "cli/lib/socket.h"
 #include "cli/print/print_ops.h"
 
@@ -47,11 +49,26 @@ static int64_t behind_ms(const struct report *report)
     return clock_ms() - report->caught_up_ms;
 }
 
+/* An advance skips an unknown number of revisions, so what follows one counts as one
+ * revision until the mirror has passed it. An advance begins a timeline within a term.
+ * A first copy has no position to count from, so it reports the keys that are left. */
 static int64_t revisions_behind(const struct report *report)
 {
-    int64_t behind = report->source_revision - report->revision;
+    const struct timelines *list = report->timelines;
+    size_t n = list != NULL ? list->n : 0;
+    int64_t until = report->source_revision;
 
-    return behind > 0 ? behind : 0;
+    if (n > 0 && report->revision == 0 && until > 0) {
+        return i64_max((int64_t)report->expected - (int64_t)report->compared, 1);
+    }
+    for (size_t i = 1; i < n; i++) {
+        const struct timeline *line = &list->items[i];
+
+        if (line->term == line[-1].term && line->revision >= report->revision) {
+            until = i64_min(until, line->revision + 1);
+        }
+    }
+    return i64_max(until - report->revision, 0);
 }
 
 /* ---- lines ---- */

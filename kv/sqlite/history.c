@@ -287,6 +287,13 @@ static bool probe(struct kv *kv, int64_t seq, struct row *row)
     return found;
 }
 
+int64_t history_revision_from(struct kv *kv, int64_t seq)
+{
+    struct row row;
+
+    return probe(kv, seq, &row) ? row.rev : 0;
+}
+
 /* Revisions can jump, so they do not bound the position of a row. */
 int64_t history_before(struct kv *kv, int64_t rev)
 {

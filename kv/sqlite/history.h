@@ -59,6 +59,10 @@ static inline bool history_is_intact(const struct row *row)
     return row->hash == hash_row(row);
 }
 
+/* The revision of the first row at or after seq; 0: there is none, or the read was
+ * deferred (cold_met). */
+int64_t history_revision_from(struct kv *kv, int64_t seq);
+
 /* The row after which those of revision rev or a later one follow; at most the store's
  * revision. Any row, when a read was deferred (cold_met). */
 int64_t history_before(struct kv *kv, int64_t rev);

@@ -164,3 +164,75 @@ uint64_t backup_folders_waiting(const char *path, const char *member)
     backup_folders_close(list.items, list.n);
     return waits ? cluster : 0;
 }
+
+/* Returns the path of the directory that holds the members' directories, given that
+ * directory, one of those or a file in it. Returns NULL for any other file. */
+static char *find_root(const char *path)
+{
+    char *root = realpath(path, NULL);
+    struct backup_folder folder;
+    struct stat file;
+    bool is_file;
+    bool is_members;
+
+    if (root == NULL) {
+        return NULL;
+    }
+    is_file = stat(root, &file) == 0 && !S_ISDIR(file.st_mode);
+    if (is_file) {
+        *strrchr(root, '/') = '\0';
+    }
+    backup_folder_read(&folder, root, &(struct err){0});
+    is_members = folder.cluster != 0;
+    is_file = is_file && !has_backups(&folder);
+    backup_folder_close(&folder);
+    if (is_file) {
+        free(root);
+        return NULL;
+    }
+    if (is_members) {
+        strrchr(root, '/')[1] = '\0';
+    }
+    return root;
+}
+
+static int64_t highest_revision(const struct backup_folder *folder)
+{
+    const struct timeline *last = timelines_last(&folder->history->timelines);
+    int64_t highest = last != NULL ? last->revision : 0;
+
+    for (size_t i = 0; i < folder->n_states; i++) {
+        highest = i64_max(highest, folder->states[i].name.revision);
+    }
+    for (size_t i = 0; i < folder->n_archives; i++) {
+        highest = i64_max(highest, folder->archives[i].name.revision);
+    }
+    return highest;
+}
+
+int64_t backup_folders_highest_revision(const char *path)
+{
+    struct names names = {0};
+    char *root = find_root(path);
+    int64_t highest = 0;
+
+    if (root == NULL) {
+        return 0;
+    }
+    add_name(&names, ".");
+    disk_posix()->ops->list(disk_posix(), root, add_name, &names);
+    for (size_t i = 0; i < names.n; i++) {
+        char *inner = mem_printf("%s/%s", root, names.items[i]);
+        struct backup_folder folder;
+
+        if (backup_folder_read(&folder, inner, &(struct err){0}) == 0) {
+            highest = i64_max(highest, highest_revision(&folder));
+        }
+        backup_folder_close(&folder);
+        free(inner);
+        free(names.items[i]);
+    }
+    free(names.items);
+    free(root);
+    return highest;
+}

@@ -13,6 +13,10 @@ int backup_folders_read(struct backup_folder **out, size_t *n, const char *path,
                         struct err *err);
 void backup_folders_close(struct backup_folder *folders, size_t n);
 
+/* Returns the highest revision in the readable backups of any history under the
+ * --backup-dir that path is, or lies in; 0 if there are none. */
+int64_t backup_folders_highest_revision(const char *path);
+
 /* Returns the ID of the cluster that was active last if the member has never run in it,
  * or else 0. Directories that have no backup yet count too. */
 uint64_t backup_folders_waiting(const char *path, const char *member);

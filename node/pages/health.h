@@ -31,6 +31,7 @@ struct health {
     bool lagging; /* it has a leader, but has stopped applying: see availability.h */
     bool stopping;
     int64_t quota_bytes;
+    bool read_only;      /* the cluster is the source of a cutover */
     bool quota_exceeded; /* writes were refused, and there is little room still */
     const struct kv_quota *const *quotas; /* on prefixes; borrowed from the store */
     size_t n_quotas;

@@ -3,7 +3,10 @@
  * cleared manually.
  *
  * Listing is linearizable while there is a leader. Raising and clearing go through the
- * Raft log. */
+ * Raft log.
+ *
+ * The read-only state is listed only on request (ALARM_MEMBER_READ_ONLY). Clients disarm
+ * what is listed, so none of them reopens the source of a cutover by accident. */
 #include "api/cluster_version.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
@@ -48,6 +51,10 @@ static void list_now(struct call *call)
     size_t n = 0;
 
     for (size_t i = 0, all = alarms_list(call->node, alarms); i < all; i++) {
+        if (alarms_is_read_only(call->node, &alarms[i]) &&
+            request_of(call)->memberid != ALARM_MEMBER_READ_ONLY) {
+            continue;
+        }
         if (type == ETCDSERVERPB__ALARM_TYPE__NONE || alarms[i].type == type) {
             alarms[n++] = alarms[i];
         }

@@ -56,7 +56,9 @@ static size_t list_errors(struct call *call, char *errors[ERRORS_MAX])
         errors[n++] = (char *)api_status_text(API_CORRUPT);
     }
     for (size_t i = 0; i < n_alarms; i++) {
-        errors[n++] = alarm_text(&call->arena, &alarms[i]);
+        errors[n++] = alarms_is_read_only(node, &alarms[i])
+                          ? (char *)api_status_text(API_READ_ONLY)
+                          : alarm_text(&call->arena, &alarms[i]);
     }
     return n;
 }

@@ -22,13 +22,21 @@ enum cluster_version {
     /* State: timelines, advancing the revision, the read-only alarm, prefix quotas, lease
      * ownership and request IDs. Apply: the work limit of write transactions. */
     CLUSTER_VERSION_6 = 6,
+    /* Apply: after a loss of history, the revision advances to a number of at most 14
+     * digits. */
+    CLUSTER_VERSION_7 = 7,
 
     CLUSTER_VERSION_FIRST = CLUSTER_VERSION_4,
-    CLUSTER_VERSION_MAX = CLUSTER_VERSION_6,
+    CLUSTER_VERSION_MAX = CLUSTER_VERSION_7,
 };
 
-/* A NOSPACE alarm for this member ID makes a cluster read-only: from version 6 on, it
- * also rejects deletes and lock releases. */
+/* The read-only state is stored as a NOSPACE alarm for this member ID. From version 6 on,
+ * it also rejects deletes and lock releases. The Alarm RPC lists it only on a request for
+ * this ID, so that a client which disarms all alarms does not end it. */
 #define ALARM_MEMBER_READ_ONLY UINT64_C(0x6b76642e726f6e6c) /* "kvd.ronl" */
+
+/* Version 6 advances the revision to the Unix time in microseconds, which exceeds this. A
+ * history that has reached it keeps using that clock. */
+#define REVISION_MICROSECONDS INT64_C(1000000000000000)
 
 #endif

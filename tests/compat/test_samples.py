@@ -55,7 +55,8 @@ class Samples(unittest.TestCase):
                 cluster.restore(KVCTL, os.path.join(backups, "archive"))
                 status = content.describe(cluster.start_and_wait().members[0].endpoint)
                 revision = int(re.search(r"header revision: (\d+)", status)[1])
-                self.assertGreater(revision, began * 1e6)
+                self.assertGreater(revision, (began - 1735689600) * 150000)  # kv/lineage.c
+                self.assertLess(revision, 10 ** 14)
 
     def test_dump_files_are_loaded(self):
         for commit in set(released()) - set(BEFORE_VERSION_6):

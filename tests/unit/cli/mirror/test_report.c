@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "api/timeline.h"
 #include "base/mem.h"
 #include "cli/lib/socket.h"
 #include "cli/mirror/report.h"
@@ -52,4 +53,24 @@ Test(mirror_report, metrics_are_in_the_file)
     report.phase = PHASE_COPYING;
     report_close(&report);
     cr_assert(file_says("\nkvd_mirror_up 0\n"));
+}
+
+Test(mirror_report, revisions_that_an_advance_skipped_are_not_lag)
+{
+    /* An election at revision 20, and an advance from 30 to 9000000000. */
+    static const struct timelines list = {.n = 3,
+                                          .items = {{.term = 1, .revision = 1},
+                                                    {.term = 2, .revision = 20},
+                                                    {.term = 2, .revision = 30}}};
+    struct report report;
+
+    report_open(&report, path);
+    report.timelines = &list;
+    report.source_revision = 9000000005;
+    report.revision = 10;
+    report_close(&report);
+    cr_assert(file_says("\nkvd_mirror_revisions_behind 21\n"));
+    report.revision = 9000000001;
+    report_close(&report);
+    cr_assert(file_says("\nkvd_mirror_revisions_behind 4\n"));
 }
