@@ -5,13 +5,14 @@ ever existed with its parent, and checks that
 
 - a recovered state equals one that existed, and the one that was asked for;
 - exit code 0 never hides the loss of an archived or mirrored write;
-- fencing tokens increase.
+- fencing tokens increase, and have at most 14 digits unless 0.3.0 advanced the revision.
 """
 
 import collections
 import glob
 import os
 import random
+import re
 import select
 import shutil
 import subprocess
@@ -19,11 +20,12 @@ import time
 
 import kvctl
 from client import op_delete, op_put
-from cluster import Cluster, environment, eventually
+from cluster import SERVER, Cluster, environment, eventually
 from test_archive import listed, restore
 
 State = collections.namedtuple("State", "keys parent revision")
 COUNTER = b"d/counter"
+MICROSECONDS = 10 ** 15  # 0.3.0 advances the revision past this
 FAST = {"--heartbeat-interval": "50", "--election-timeout": "500"}
 
 
@@ -49,7 +51,9 @@ def kill_with_backup_process(member):
 
 
 class Drill:
-    def __init__(self, seed):
+    def __init__(self, seed, released=None):
+        """With `released`, a built tree of 0.3.0, that version restores the first cluster."""
+        self.released = released
         self.dice = random.Random(seed)
         self.name = "drill-%d" % seed
         self.clusters = []
@@ -70,7 +74,10 @@ class Drill:
                       self.mirror, self.mirror, self.cut_over)
         failed = True
         try:
-            self.primary = self.new_cluster(self.dice.choice((1, 3))).start_and_wait()
+            if self.released:
+                self.begin_with_release()
+            else:
+                self.primary = self.new_cluster(self.dice.choice((1, 3))).start_and_wait()
             for operation in [self.lock, self.back_up] + self.dice.choices(operations, k=steps):
                 self.steps.append(operation.__name__)
                 operation()
@@ -88,8 +95,8 @@ class Drill:
 
     # ---- the model ----
 
-    def new_cluster(self, size, backups=None):
-        cluster = Cluster("%s-%d" % (self.name, len(self.clusters)), size, dict(FAST))
+    def new_cluster(self, size, backups=None, server=SERVER):
+        cluster = Cluster("%s-%d" % (self.name, len(self.clusters)), size, dict(FAST), server)
         self.clusters.append(cluster)
         if backups is None:
             backups = os.path.join(cluster.folder, "backups")
@@ -123,6 +130,74 @@ class Drill:
             kill_with_backup_process(member)
         wait_for_backup_processes(self.backups)
 
+    def past(self, revisions):
+        """The option for a recovery whose data does not show that 0.3.0 advanced the revision."""
+        hidden = self.token >= MICROSECONDS > max(revisions, default=0)
+        return ["--past", str(self.token)] if hidden else []
+
+    def revisions_in_backups(self):
+        names = (os.path.basename(path) for path in glob.glob(self.backups + "/*/*")
+                 if path.endswith((".db", ".log")))
+        return [int(re.search(r"-r(\d+)-", name)[1]) for name in names]
+
+    # ---- a cluster that 0.3.0 restored ----
+
+    def begin_with_release(self):
+        old = os.path.join(self.released, "build", "kvd")
+        self.primary = self.new_cluster(1, server=old).start_and_wait()
+        self.write()
+        self.back_up()
+        before = self.current
+        self.lock()
+        self.stop_all()
+        folders = glob.glob(self.backups + "/*")
+        cluster = self.new_cluster(self.dice.choice((1, 3)), self.backups, old)
+        for member in cluster.members:
+            subprocess.run(
+                [os.path.join(self.released, "build", "kvctl"), "snapshot", "restore", self.backups,
+                 "--data-dir", member.data_dir, "--name", member.name, "--initial-cluster",
+                 cluster.initial_cluster(), "--initial-advertise-peer-urls", member.peer_url],
+                capture_output=True, env=environment(), timeout=60, check=True)
+        cluster.members[0].server = self.dice.choice((old, SERVER))
+        self.recovered(cluster.start_and_wait())
+        assert self.token > MICROSECONDS
+        self.write()
+        self.upgrade()
+        if self.dice.randrange(2):
+            self.restore_before_advance(before, folders)
+            self.write()
+
+    def upgrade(self):
+        """One member at a time, with an advance that members of both versions apply."""
+        cluster = self.primary
+        for member in cluster.members:
+            kill_with_backup_process(member)
+            member.server = SERVER
+            cluster.start(member)
+            cluster.wait_ready()
+            if member is cluster.members[0]:
+                kvctl.must([member], "revision", "advance", "--yes")
+                self.write()
+                revisions = {one.client.get(COUNTER).mod_revision for one in cluster.members}
+                assert revisions == {self.states[self.current].revision}
+        if self.dice.randrange(2):
+            eventually("the upgrade is finalized", self.finalize, pause=0.2)
+
+    def finalize(self):
+        kvctl.run(self.primary.members, "upgrade", "finish")
+        return "\nkvd_cluster_version 6\n" not in self.primary.members[0].page("/metrics")
+
+    def restore_before_advance(self, state, folders):
+        """From the backup directory, or from a copy that lacks the later backups."""
+        self.back_up()
+        self.stop_all()
+        if self.dice.randrange(2):
+            for folder in set(glob.glob(self.backups + "/*")) - set(folders):
+                shutil.rmtree(folder)
+        self.steps.append("restore_before_advance")
+        self.archived = state
+        self.restore(state)
+
     # ---- daily work ----
 
     def write(self):
@@ -141,7 +216,8 @@ class Drill:
     def lock(self):
         token = int(kvctl.must(self.primary.running(), "lock", "L", "--wait", "30s", "--",
                                "sh", "-c", "echo ${KVD_FENCE##*:}"))
-        assert self.token < token < 2 ** 53, "token %d after %d" % (token, self.token)
+        limit = 2 ** 53 if self.released else 10 ** 14
+        assert self.token < token < limit, "token %d after %d" % (token, self.token)
         self.token = token
 
     def back_up(self):
@@ -227,12 +303,12 @@ class Drill:
         self.recovered(cluster.start_and_wait())
         assert self.descends(before, self.current)
 
-    def restore(self):
+    def restore(self, target=None):
         self.stop_all()
-        target = None
-        if self.archived and self.dice.randrange(2):
+        if target is None and self.archived and self.dice.randrange(2):
             target = self.dice.choice((self.archived, self.dice.randrange(1, len(self.states))))
         options = [] if target is None else ["--to-revision", str(self.states[target].revision)]
+        options += self.past(self.revisions_in_backups())
         cluster = self.new_cluster(self.dice.choice((1, 3)), self.backups)
         done = restore(cluster, cluster.members[0], self.backups, *options)
         self.steps.append("%s: %s" % (options, done.stderr.strip()))

@@ -1,5 +1,9 @@
 #!/usr/bin/python3
-"""Random disaster recovery drills (drill.py): DRILLS seeds from SEED on, LANES at a time."""
+"""Random disaster recovery drills (drill.py): DRILLS seeds from SEED on, LANES at a time.
+
+If RELEASED names a built tree of 0.3.0 (tests/compat/build 643fac5d), every third seed begins with
+a cluster that this version restored.
+"""
 
 import concurrent.futures
 import os
@@ -13,12 +17,13 @@ from drill import Drill
 SEED = int(os.environ.get("SEED", "1"))
 DRILLS = int(os.environ.get("DRILLS", "4"))
 LANES = int(os.environ.get("LANES", "4"))
+RELEASED = os.environ.get("RELEASED")
 STEPS = 8
 
 
 def failure_of(seed):
     try:
-        Drill(seed).run(STEPS)
+        Drill(seed, RELEASED if seed % 3 == 0 else None).run(STEPS)
         return None
     except AssertionError:
         traceback.print_exc()
