@@ -717,9 +717,7 @@ void node_get_health(struct node *node, struct health *out)
     };
     out->n_quotas = kv_quotas(node->kv, &out->quotas);
     out->needs_state = snapshot_install_needed(node);
-    if (!readiness_describe(node, out->waits_for, sizeof(out->waits_for))) {
-        out->waits_for[0] = '\0';
-    }
+    readiness_describe(node, out->waits_for, sizeof(out->waits_for));
     watch_get_stats(node->kv, &out->watches);
 }
 
