@@ -9,6 +9,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import time
 import unittest
 
 import report
@@ -329,6 +330,12 @@ class Backups(unittest.TestCase):
         steps.run("kvctl revision advance")
         self.assertGreater(site.client().put(b"/later", b""), issued)
         site.check(*site.members)
+
+    @covers("backup.md", "Revisions of 16 digits")
+    def test_advance_past_a_microsecond_revision(self, site, steps):
+        issued = time.time_ns() // 1000
+        steps.run("kvctl revision advance")
+        self.assertGreater(site.client().put(b"/later", b""), issued)
 
     @covers("standby-cluster.md", "Failover after losing the primary site")
     def test_failover(self, site, steps):
