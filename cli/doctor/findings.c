@@ -27,6 +27,10 @@ static const struct {
         {"alarm-corrupt",
          "Start the member once with --rejoin to replace its data with a snapshot "
          "from the cluster."},
+    [FINDING_READ_ONLY] =
+        {"read-only",
+         "Point clients at the cluster that replaced it. To go back, run "
+         "kvctl mirror cutover --undo; if that cluster is gone, run kvctl reopen."},
     [FINDING_NOSPACE] = {"alarm-nospace",
                          "Free space with kvctl del and kvctl compaction, or raise "
                          "--quota-backend-bytes on each member."},
@@ -50,6 +54,10 @@ static const struct {
          "Wait if the member has just started; otherwise check its server log."},
     [FINDING_WRONG_URL] =
         {"wrong-url", "Correct the member's --advertise-client-urls and restart it."},
+    [FINDING_THROTTLED] =
+        {"prefix-throttled",
+         "Run kvctl compaction or raise --quota-backend-bytes, and find the writer "
+         "with kvctl top."},
     [FINDING_RELEASE] = {"release-damaged",
                          "Hosts that start now reject it: revert the change with kvctl "
                          "undo, or activate an intact release."},
@@ -62,6 +70,9 @@ static const struct {
     [FINDING_ISSUER] = {"issuer-fails",
                         "Fix the file or keys_command: until then the member may accept "
                         "removed OIDC keys and reject new ones."},
+    [FINDING_RELOAD] = {"reload-fails",
+                        "Fix the file before a restart. The member uses the previous "
+                        "content and retries every second."},
     [FINDING_DISK_SLOW] = {"disk-slow",
                            "Every write waits for the disk: check for competing I/O, or "
                            "move the member to a faster disk."},

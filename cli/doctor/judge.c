@@ -4,11 +4,13 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/cluster_version.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/doctor/checkup.h"
 #include "cli/doctor/story.h"
 #include "cli/lib/refusal.h"
+#include "cli/print/quote.h"
 
 #define CLOCK_MS       1000 /* more than a slow answer makes */
 #define SLOW_WRITE_MS  256  /* at most, of 99 in 100 writes: more than half of it */
@@ -221,7 +223,12 @@ static void judge_status(const struct judging *judging, const struct source *sou
         if (judge_unavailable(judging, source, refusal_of(error))) {
             continue;
         }
-        if (id != NULL && strstr(id, "alarm:NOSPACE") != NULL) {
+        /* 0.3.0 reports the read-only state as an alarm. */
+        if (refusal_of(error) == REFUSAL_READ_ONLY ||
+            (id != NULL && strtoull(id + 9, NULL, 10) == ALARM_MEMBER_READ_ONLY)) {
+            findings_add(judging->out, FINDING_READ_ONLY,
+                         mem_strdup("the cluster is read-only after a cutover"));
+        } else if (id != NULL && strstr(id, "alarm:NOSPACE") != NULL) {
             findings_add(
                 judging->out, FINDING_NOSPACE,
                 mem_printf("%s has raised the NOSPACE alarm: puts are refused", name));
@@ -251,6 +258,26 @@ static void judge_quota(const struct judging *judging, const struct source *sour
                      mem_printf("the database of %s uses %" PRId64 "%% of its quota "
                                 "(--quota-backend-bytes)",
                                 source->name, used * 100 / quota));
+    }
+}
+
+static void judge_prefixes(const struct judging *judging, const struct source *source)
+{
+    const Kvd__V1__ListQuotasResponse *list = checkup_of(source)->quotas;
+
+    for (size_t i = 0; list != NULL && i < list->n_quotas; i++) {
+        const Kvd__V1__Quota *quota = list->quotas[i];
+
+        if (quota->throttled) {
+            char *prefix =
+                quote_unless_plain(slice_of(quota->prefix.data, quota->prefix.len));
+
+            findings_add(judging->out, FINDING_THROTTLED,
+                         mem_printf("the prefix %s is throttled: puts are refused "
+                                    "because its old versions take too much space",
+                                    prefix));
+            free(prefix);
+        }
     }
 }
 
@@ -297,6 +324,11 @@ static void judge_limits(const struct judging *judging, const struct source *sou
         findings_add(
             judging->out, FINDING_ISSUER,
             mem_printf("%s cannot load %s", source->name, report->issuer_failures[i]));
+    }
+    for (size_t i = 0; i < report->n_reload_failures; i++) {
+        findings_add(
+            judging->out, FINDING_RELOAD,
+            mem_printf("%s cannot reload %s", source->name, report->reload_failures[i]));
     }
     if (report->listens_beyond && !report->auth_enabled && !report->demands_certs) {
         findings_add(
@@ -585,6 +617,7 @@ static void judge_source(const struct judging *judging, const struct source *sou
     judge_identity(judging, source);
     judge_status(judging, source);
     judge_quota(judging, source);
+    judge_prefixes(judging, source);
     if (checkup->report != NULL) {
         judge_disk(judging, source);
         judge_limits(judging, source);

@@ -168,6 +168,24 @@ void rpc_disk_usage(struct call *call)
 
 /* ---- report ---- */
 
+static Kvd__V1__Vitals *encode_vitals(struct call *call, const Kvd__Peer__Vitals *vitals)
+{
+    Kvd__V1__Vitals *out;
+
+    if (vitals == NULL) {
+        return NULL;
+    }
+    out = arena_alloc(&call->arena, sizeof(*out));
+    kvd__v1__vitals__init(out);
+    out->disk_free_bytes = vitals->disk_free_bytes;
+    out->cert_expires_ms = vitals->cert_expires_ms;
+    out->backup_enabled = vitals->backup_enabled;
+    out->backup_ms = vitals->backup_ms;
+    out->backup_fails = vitals->backup_fails;
+    out->backup_gap = vitals->backup_gap;
+    return out;
+}
+
 static void fill_peers(struct call *call, Kvd__V1__ReportResponse *reply)
 {
     const struct node *node = call->node;
@@ -195,6 +213,7 @@ static void fill_peers(struct call *call, Kvd__V1__ReportResponse *reply)
         peer->disk_full = (lacks & DISK_FULL) != 0;
         peer->disk_stalled = (lacks & DISK_STALLED) != 0;
         peer->needs_state = (lacks & DISK_STATELESS) != 0;
+        peer->vitals = encode_vitals(call, vitals_find(node, member));
         reply->peers[reply->n_peers++] = peer;
     }
 }
@@ -240,26 +259,53 @@ static void fill_backup(struct call *call, Kvd__V1__ReportResponse *reply)
 }
 
 /* Only administrators see the errors, which name files and quote a command's output. */
+static char *describe_failure(struct call *call, const char *kind, const char *name,
+                              const char *why)
+{
+    bool is_admin = authz_root(call) == API_OK;
+    char *text =
+        mem_printf("%s%s%s%s", kind, name, is_admin ? ": " : "", is_admin ? why : "");
+    char *copy = arena_text(&call->arena, text);
+
+    free(text);
+    for (char *at = copy; *at != '\0'; at++) { /* a protobuf string must be UTF-8 */
+        *at = isprint((unsigned char)*at) ? *at : '?';
+    }
+    return copy;
+}
+
 static void fill_issuers(struct call *call, Kvd__V1__ReportResponse *reply)
 {
     const struct issuers_reload *issuers = &call->node->authn.issuers;
-    bool is_admin = authz_root(call) == API_OK;
 
     reply->issuer_failures =
         arena_alloc(&call->arena, issuers->n_failing * sizeof(char *));
     for (size_t i = 0; i < issuers->n_failing; i++) {
         const char *issuer;
         const char *why = issuers_reload_get_failure(issuers, i, &issuer);
-        char *text = mem_printf("%s%s%s%s", issuer != NULL ? "the keys of " : "",
-                                issuer != NULL ? issuer : "--token-issuers",
-                                is_admin ? ": " : "", is_admin ? why : "");
 
-        for (char *at = text; *at != '\0'; at++) { /* a protobuf string must be UTF-8 */
-            *at = isprint((unsigned char)*at) ? *at : '?';
-        }
         reply->issuer_failures[reply->n_issuer_failures++] =
-            arena_text(&call->arena, text);
-        free(text);
+            issuer != NULL ? describe_failure(call, "the keys of ", issuer, why)
+                           : describe_failure(call, "", "--token-issuers", why);
+    }
+}
+
+static void fill_reloads(struct call *call, Kvd__V1__ReportResponse *reply)
+{
+    static const char *const names[METRIC_NRELOADS] = {
+        [METRIC_RELOAD_CLIENT_TLS] = "client TLS files",
+        [METRIC_RELOAD_PEER_TLS] = "peer TLS files",
+        [METRIC_RELOAD_CONFIG] = "configuration",
+    };
+
+    reply->reload_failures = arena_alloc(&call->arena, sizeof(names));
+    for (size_t i = 0; i < METRIC_NRELOADS; i++) {
+        const struct err *err = &call->node->metrics.reload_errors[i];
+
+        if (err->code != 0) {
+            reply->reload_failures[reply->n_reload_failures++] =
+                describe_failure(call, "its ", names[i], err->text);
+        }
     }
 }
 
@@ -268,7 +314,10 @@ void rpc_report(struct call *call)
     const struct node *node = call->node;
     Kvd__V1__ReportResponse reply = KVD__V1__REPORT_RESPONSE__INIT;
     struct process_facts process;
+    Kvd__Peer__Vitals vitals;
 
+    vitals_get_own(node, &vitals);
+    reply.vitals = encode_vitals(call, &vitals);
     process_read(&process);
     reply.name = (char *)node->config->name;
     reply.version = (char *)KVD_VERSION;
@@ -286,6 +335,7 @@ void rpc_report(struct call *call)
     fill_expiry(&node->metrics, &reply);
     fill_peers(call, &reply);
     fill_issuers(call, &reply);
+    fill_reloads(call, &reply);
     fill_backup(call, &reply);
     call_reply(call, &reply.base);
 }

@@ -145,6 +145,12 @@ class Kubernetes(Case):
             self.assertNotIn("start-failed", self.engine[name].log())
 
     @long_only
+    def test_restart_one_pod_at_a_time(self):
+        self.assertEqual(self.engine.set["spec"]["updateStrategy"], {"type": "OnDelete"})
+        self.engine.follow("for pod in kvd-2")
+        self.check(*THREE)
+
+    @long_only
     def test_scaling(self):
         scale, add = containers.documented("kvctl member add kvd-3")
         self.engine.simulate(scale)
@@ -214,6 +220,13 @@ class Compose(Case):
     def test_bootstrap(self):
         self.use(containers.Compose())
         self.engine.follow("docker compose up")
+        self.check(*THREE)
+
+        self.must("cert", "renew", "certs", "member")
+        self.engine.simulate(containers.documented("docker compose up")[1])
+        for name in THREE:
+            self.wait(name + " loads the renewed certificate",
+                      lambda name=name: self.engine[name].log().count("tls-reloaded") >= 2)
         self.check(*THREE)
 
     @long_only
