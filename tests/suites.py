@@ -33,6 +33,7 @@ LANGUAGES = {"check": "python", "soak": "python go java"}  # of examples/; some 
 LONG = {"check": "", "soak": "1"}  # tests that take long where they add little
 KILLS = {"check": "30", "soak": "150"}
 DRILLS = {"check": "4", "soak": "50"}  # of disaster recovery
+MICROSECOND_RELEASE = "643fac5d"  # 0.3.0; some drills begin with a cluster that it restored
 LEADERS = {"check": "3", "soak": "50"}  # killed, stopped and moved
 FLOOD_SECONDS = {"check": "0.2", "soak": "10"}  # of each kind
 PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection each
@@ -163,9 +164,13 @@ def clusters(effort):
               for name in ("cluster/containers", "cluster/drills", "cluster/recovery",
                            "cluster/runbooks")}
     limits["cluster/store_life"] = 600 if effort == "check" else 7200
-    return [script(short(source), source, limits.get(short(source), limit), variables=variables,
-                   alone=short(source) == "cluster/floods")
-            for source in sources("tests/cluster/test_*.py")]
+    found = [script(short(source), source, limits.get(short(source), limit), variables=variables,
+                    alone=short(source) == "cluster/floods")
+             for source in sources("tests/cluster/test_*.py")]
+    drills, = [suite for suite in found if suite.name == "cluster/drills"]
+    drills.variables = dict(variables, RELEASED=path("build/released", MICROSECOND_RELEASE))
+    drills.needs = ["released-" + MICROSECOND_RELEASE]
+    return found
 
 
 def chaos(effort):
