@@ -324,30 +324,82 @@ static int load_authorities(struct load *load, struct err *err)
     return rc;
 }
 
-static void add_list(struct load *load, X509_CRL *crl, struct tls_end *first)
+static const ASN1_OCTET_STRING *find_extension(const X509_CRL *crl, int nid)
 {
-    if (X509_CRL_get0_nextUpdate(crl) != NULL) {
-        tls_end_add(first, X509_CRL_get0_lastUpdate(crl), X509_CRL_get0_nextUpdate(crl));
+    int at = X509_CRL_get_ext_by_NID(crl, nid, -1);
+
+    return at >= 0 ? X509_EXTENSION_get_data(X509_CRL_get_ext(crl, at)) : NULL;
+}
+
+/* Whether two CRLs are editions of one list. */
+static bool have_same_scope(const X509_CRL *a, const X509_CRL *b)
+{
+    static const int nids[] = {NID_authority_key_identifier,
+                               NID_issuing_distribution_point, NID_delta_crl};
+    bool same = X509_CRL_cmp(a, b) == 0;
+
+    for (size_t i = 0; same && i < ARRAY_LEN(nids); i++) {
+        const ASN1_OCTET_STRING *of_a = find_extension(a, nids[i]);
+        const ASN1_OCTET_STRING *of_b = find_extension(b, nids[i]);
+
+        same = of_a != NULL && of_b != NULL ? ASN1_OCTET_STRING_cmp(of_a, of_b) == 0
+                                            : of_a == of_b;
     }
-    CHECK(X509_STORE_add_crl(load->store, crl) == 1);
-    CHECK(sk_X509_CRL_push(load->out->crls, crl) > 0);
+    return same;
+}
+
+/* Keeps only the latest edition of each list; of two with one date, the later in the
+ * file. OpenSSL would prefer an older edition to one that is dated ahead or expired. */
+static void add_list(struct load *load, X509_CRL *crl)
+{
+    STACK_OF(X509_CRL) *crls = load->out->crls;
+
+    for (int i = 0; i < sk_X509_CRL_num(crls); i++) {
+        X509_CRL *other = sk_X509_CRL_value(crls, i);
+
+        if (have_same_scope(crl, other)) {
+            bool is_older = ASN1_TIME_compare(X509_CRL_get0_lastUpdate(crl),
+                                              X509_CRL_get0_lastUpdate(other)) < 0;
+
+            sk_X509_CRL_set(crls, i, is_older ? other : crl);
+            X509_CRL_free(is_older ? crl : other);
+            return;
+        }
+    }
+    CHECK(sk_X509_CRL_push(crls, crl) > 0);
+}
+
+static void use_lists(struct load *load)
+{
+    struct tls_end first = TLS_NO_END;
+
+    for (int i = 0; i < sk_X509_CRL_num(load->out->crls); i++) {
+        X509_CRL *crl = sk_X509_CRL_value(load->out->crls, i);
+
+        if (X509_CRL_get0_nextUpdate(crl) != NULL) {
+            tls_end_add(&first, X509_CRL_get0_lastUpdate(crl),
+                        X509_CRL_get0_nextUpdate(crl));
+        }
+        CHECK(X509_STORE_add_crl(load->store, crl) == 1);
+    }
+    X509_STORE_set_flags(load->store, X509_V_FLAG_CRL_CHECK);
+    note_expiry(load, TLS_FILE_CRL, first);
 }
 
 /* Lists in PEM, or one in DER, as etcd 3.6 wants it. */
-static int add_lists(struct load *load, BIO *bio, struct slice text,
-                     struct tls_end *first, struct err *err)
+static int add_lists(struct load *load, BIO *bio, struct slice text, struct err *err)
 {
     X509_CRL *crl = d2i_X509_CRL_bio(bio, NULL);
     int n = 0;
 
     ERR_clear_error();
     if (crl != NULL) {
-        add_list(load, crl, first);
+        add_list(load, crl);
         return 0;
     }
     CHECK(BIO_reset(bio) == 1);
     while ((crl = PEM_read_bio_X509_CRL(bio, NULL, NULL, NULL)) != NULL) {
-        add_list(load, crl, first);
+        add_list(load, crl);
         n++;
     }
     if (!pem_text_was_read(text)) {
@@ -363,15 +415,13 @@ static int load_lists(struct load *load, struct err *err)
 {
     struct buf buf = BUF_INIT(0);
     BIO *bio = NULL;
-    struct tls_end first = TLS_NO_END;
     int rc = open_file(&load->files[TLS_FILE_CRL], &buf, &bio, err);
 
     if (rc == 0) {
-        rc = add_lists(load, bio, buf_slice(&buf), &first, err);
+        rc = add_lists(load, bio, buf_slice(&buf), err);
     }
     if (rc == 0) {
-        X509_STORE_set_flags(load->store, X509_V_FLAG_CRL_CHECK);
-        note_expiry(load, TLS_FILE_CRL, first);
+        use_lists(load);
     }
     close_file(bio, &buf);
     return rc;

@@ -68,11 +68,14 @@ class FileReload(unittest.TestCase):
         eventually("%s is %d" % (metric, value), lambda: self.member.metric(metric) == value,
                    60, 0.2)
 
-    def doctor(self) -> str:
+    def kvctl(self, *words: str) -> "subprocess.CompletedProcess[str]":
         return subprocess.run(
             [kvctl.KVCTL, "--endpoints", self.member.client_url, "--cacert", "ca.crt", "--cert",
-             "root.crt", "--key", "root.key", "doctor"],
-            cwd=self.pki, capture_output=True, text=True, timeout=60, check=False).stdout
+             "root.crt", "--key", "root.key", *words],
+            cwd=self.pki, capture_output=True, text=True, timeout=60, check=False)
+
+    def doctor(self) -> str:
+        return self.kvctl("doctor").stdout
 
     def test_broken_files_are_reported_and_change_nothing(self) -> None:
         self.start()
@@ -112,6 +115,23 @@ class FileReload(unittest.TestCase):
         os.rename(self.pki / "early", self.files / "own.crt")
         self.wait("kvd_tls_reloads_total", 3)
         self.assertEqual(self.member.metric("kvd_reloads_failing"), 0)
+
+    def test_the_latest_of_several_crls_applies(self) -> None:
+        self.start()
+        crl = self.files / "crl"
+        earlier = crl.read_bytes()
+        self.openssl("ca", "-config", "ca.cnf", "-revoke", "root.crt")
+        self.openssl("ca", "-config", "ca.cnf", "-gencrl", "-out", "later",
+                     "-crl_lastupdate", from_now(3600))
+        later = (self.pki / "later").read_bytes()
+
+        for content, is_revoked in ((earlier + later, True), (earlier, False),
+                                    (later + earlier, True)):
+            before = self.member.log_text().count("tls-reloaded")
+            crl.write_bytes(content)
+            eventually("the CRL is loaded",
+                       lambda: self.member.log_text().count("tls-reloaded") > before)
+            self.assertEqual(self.kvctl("get", "key").returncode != 0, is_revoked)
 
     @unittest.skipUnless(os.environ.get("LONG"), "for make soak: waits 30 seconds")
     def test_a_hung_backup_process_is_reported_until_it_continues(self) -> None:
