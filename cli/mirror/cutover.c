@@ -11,6 +11,9 @@
 #include "cli/mirror/check.h"
 #include "cli/mirror/level.h"
 #include "cli/mirror/state.h"
+#include "cli/pages.h"
+#include "cli/print/key_range.h"
+#include "cli/print/quote.h"
 
 #define LOOK_MS     250
 #define START_MS    3000
@@ -368,6 +371,51 @@ static int check_unwritten(struct mirror *m, struct err *err)
     return rc;
 }
 
+static int check_independent(struct mirror *m, const Mvccpb__KeyValue *record,
+                             size_t name_len, struct err *err)
+{
+    struct slice key = slice_of_data(record->key);
+    struct cutover other = {0};
+    int rc = cutover_read(slice_of_data(record->value), &other, err);
+
+    /* A failover has frozen and compared nothing. */
+    if (rc == 0 && other.source == m->from.cluster && other.alarm == 0 &&
+        (other.stage == CUTOVER_FROZEN || other.compared != 0)) {
+        char *prefix = quote_text(slice_of(key.ptr + name_len, key.len - name_len), 64);
+
+        rc = mirror_refuse(m, err,
+                           "the target prefix %s was cut over too, and both clusters "
+                           "would accept writes to it; undo that cutover first",
+                           prefix);
+        free(prefix);
+    }
+    return rc;
+}
+
+/* The cutover of a further prefix relies on the alarm that the first one raised. */
+static int check_alarm_unshared(struct mirror *m, struct err *err)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    struct slice name = scope_own(OWN_CUTOVER, slice_str(""), &arena);
+    struct key_range range = key_range_of_prefix(name, &arena);
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    const Etcdserverpb__RangeResponse *page;
+    struct pages pages;
+    int rc = 0;
+
+    request.key = range.key;
+    request.range_end = range.range_end;
+    pages_open(&pages, m->to.client, &request);
+    while (rc == 0 && (rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
+            rc = check_independent(m, page->kvs[i], name.len, err);
+        }
+    }
+    pages_close(&pages);
+    arena_close(&arena);
+    return rc;
+}
+
 /* The target first stops to count, then the source takes writes. */
 static int undo(struct mirror *m, struct err *err)
 {
@@ -395,10 +443,16 @@ enum exit_code cutover_undo(struct mirror *m, struct err *err)
         return EXIT_OK;
     }
     rc = rc == 0 ? check_unwritten(m, err) : rc;
+    rc = rc == 0 && m->cutover.alarm != 0 ? check_alarm_unshared(m, err) : rc;
     rc = rc == 0 ? undo(m, err) : rc;
     if (rc == 0) {
+        bool is_frozen = false;
+
         m->cutover.stage = CUTOVER_NONE;
-        printf("The source accepts writes again, and mirroring resumes.\n");
+        alarm_is_up(&m->from, 0, &is_frozen, &(struct err){0});
+        puts(is_frozen ? "Mirroring resumes. The source still rejects puts, because of "
+                         "another cutover or a NOSPACE alarm."
+                       : "The source accepts writes again, and mirroring resumes.");
     }
     return end(m, rc, err);
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The source of a cutover is read-only until an explicit command reopens it."""
 
+import functools
 import subprocess
 import unittest
 
@@ -66,6 +67,33 @@ class ReadOnly(unittest.TestCase):
         self.assert_read_only()
         kvctl.must(self.target, "mirror", "cutover", "--undo", *self.origin)
         self.source[0].client.put(b"k", b"again")
+
+
+@unittest.skipUnless(is_kvd(), "etcd has no read-only state")
+class TwoPrefixes(unittest.TestCase):
+    def test_the_source_is_read_only_until_every_cutover_is_undone(self) -> None:
+        source = self.enterContext(Cluster("prefixes-source", 1)).start_and_wait().members
+        target = self.enterContext(Cluster("prefixes-target", 1)).start_and_wait().members
+        first, second = (("--from", source[0].client_url, "--prefix", name) for name in "ab")
+        for options in (first, second):
+            key = options[-1].encode()
+            source[0].client.put(key, b"v")
+            mirror = self.enterContext(subprocess.Popen(
+                kvctl.command(target, "mirror", *options), stderr=subprocess.DEVNULL,
+                env=environment()))
+            self.addCleanup(mirror.terminate)
+            eventually("the key is mirrored", functools.partial(target[0].client.get, key))
+        for options in (first, second):
+            kvctl.must(target, "mirror", "cutover", *options)
+
+        early = kvctl.run(target, "mirror", "cutover", "--undo", *first)
+        self.assertNotEqual(early.returncode, 0)
+        self.assertIn("undo that cutover first", early.stderr)
+        self.assertIn("still rejects", kvctl.must(target, "mirror", "cutover", "--undo", *second))
+        with self.assertRaisesRegex(Failed, READ_ONLY):
+            source[0].client.put(b"b", b"late")
+        kvctl.must(target, "mirror", "cutover", "--undo", *first)
+        source[0].client.put(b"b", b"again")
 
 
 if __name__ == "__main__":
