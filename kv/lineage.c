@@ -18,10 +18,7 @@
 #include "kv/kv_private.h"
 #include "kv/sqlite/hash.h"
 
-/* Raft entries replay with these values; never change them. */
 #define MICROSECONDS_PER_MS 1000
-#define CLOCK_TICKS_PER_MS  150
-#define CLOCK_EPOCH_MS      INT64_C(1735689600000) /* 2025-01-01T00:00:00Z */
 
 /* ---- the row ---- */
 
@@ -111,7 +108,7 @@ static int64_t read_clock(const struct kv *kv, int64_t known)
                    ? kv->wall_ms * MICROSECONDS_PER_MS
                    : 0;
     }
-    ticks = (kv->wall_ms - CLOCK_EPOCH_MS) * CLOCK_TICKS_PER_MS;
+    ticks = revision_clock(kv->wall_ms);
     return ticks >= known ? ticks : 0;
 }
 

@@ -30,6 +30,7 @@
 
 struct options {
     struct restore_options restore;
+    int64_t highest; /* revision in the backup directory; not an option */
     const char *pipe;
     int64_t to_revision;
     const char *to_time;
@@ -215,8 +216,9 @@ static void report_member(const struct options *options,
     if (options->restore.bump == NO_BUMP) {
         fprintf(stderr, "The revision advances when the cluster starts.\n");
         if (result->revision >= REVISION_MICROSECONDS) {
-            fprintf(stderr, "It will have 16 digits, as it did before. Clients that "
-                            "write JSON numbers with 14 digits cannot use it.\n");
+            fprintf(stderr, "It will have 16 digits, because --past or a backup in this "
+                            "directory has. Clients that write JSON numbers with 14 "
+                            "digits cannot use it.\n");
         } else if (options->restore.past == 0) {
             fprintf(stderr, "If the lost cluster had revisions of 16 digits, restore "
                             "every member with --past and such a revision instead.\n");
@@ -249,6 +251,23 @@ static void report(struct session *session, const struct options *options,
                 result->reached, taken, result->data_dir);
     }
     report_member(options, result);
+}
+
+/* --past, --bump-revision or a wrong clock can put a history ahead of the clock. This
+ * depends on the time and on growing backups, so it must not change what is restored. */
+static void warn_if_behind(const struct options *options, int64_t restored)
+{
+    int64_t now_ms = moment_now_ms();
+    int64_t clock =
+        restored >= REVISION_MICROSECONDS ? now_ms * 1000 : revision_clock(now_ms);
+
+    if (options->highest > clock && options->highest > restored) {
+        fprintf(stderr,
+                "Warning: a backup in this directory is ahead of the clock, so fencing "
+                "tokens can go back. Unless it belongs to another cluster, restore "
+                "every member with --past %" PRId64 " instead.\n",
+                options->highest);
+    }
 }
 
 static int finish_etcd(struct session *session, const struct options *options,
@@ -404,6 +423,9 @@ static int apply_plan(struct session *session, const struct options *options,
     }
     if (rc == 0 && etcd < 0 && !replay.trial) {
         report(session, options, &about, &result);
+        if (options->restore.bump == NO_BUMP && from->joins == 0) {
+            warn_if_behind(options, result.revision);
+        }
         fputs(from->notes != NULL ? from->notes : "", stderr);
     }
     restore_close(restore);
@@ -474,8 +496,10 @@ static int restore_any(struct session *session, const struct options *options,
 /* The state to restore may be older than an advance to the Unix time in microseconds,
  * which only other backups show. The result must not depend on their exact revisions,
  * because it has to be the same for every member. */
-static int settle_past(struct restore_options *restore, const char *path, struct err *err)
+static int settle_past(struct options *options, const char *path, struct err *err)
 {
+    struct restore_options *restore = &options->restore;
+
     if (restore->past < 0) {
         return err_set(err, ERR_INVALID, "--past must not be negative");
     }
@@ -485,8 +509,9 @@ static int settle_past(struct restore_options *restore, const char *path, struct
                    : err_set(err, ERR_INVALID,
                              "specify either --past or --bump-revision, not both");
     }
+    options->highest = backup_folders_highest_revision(path);
     if (restore->past < REVISION_MICROSECONDS &&
-        backup_folders_highest_revision(path) >= REVISION_MICROSECONDS) {
+        options->highest >= REVISION_MICROSECONDS) {
         restore->past = REVISION_MICROSECONDS;
     }
     return 0;
@@ -522,7 +547,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return command_fail(err, EXIT_INPUT,
                             "--bump-revision must be at least 1 with --mark-compacted");
     }
-    if (settle_past(&options->restore, args[0], err) != 0) {
+    if (settle_past(options, args[0], err) != 0) {
         return EXIT_INPUT;
     }
     if (options->wal_dir != NULL && options->wal_dir[0] != '\0') {

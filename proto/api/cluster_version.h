@@ -39,4 +39,13 @@ enum cluster_version {
  * history that has reached it keeps using that clock. */
 #define REVISION_MICROSECONDS INT64_C(1000000000000000)
 
+/* The clock of version 7. Raft entries replay with it; never change it. */
+static inline int64_t revision_clock(int64_t wall_ms)
+{
+    const int64_t epoch_ms = INT64_C(1735689600000); /* 2025-01-01T00:00:00Z */
+    const int64_t ticks_per_ms = 150;
+
+    return (wall_ms - epoch_ms) * ticks_per_ms;
+}
+
 #endif

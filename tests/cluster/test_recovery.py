@@ -63,6 +63,23 @@ class Recovery(unittest.TestCase):
             self.assertIn(says, done.stderr)
             self.assertEqual(glob.glob(cluster.members[0].data_dir + "/IDENTITY"), [])
 
+    def test_backups_that_are_ahead_of_the_clock_are_reported(self):
+        with Cluster("recovery-ahead", size=1) as cluster:
+            folder = start_with_backups(cluster)
+            before = archive(cluster, folder, b"before")
+            kvctl.must(cluster.members, "revision", "advance", "--past", "9" * 14, "--yes")
+            highest = archive(cluster, folder, b"after")
+            stop(cluster)
+            earlier = ("--to-revision", str(before))
+            for options, is_reported in ((earlier, True), ((), False),
+                                         (earlier + ("--past", str(highest)), False)):
+                with Cluster("recovery-past", size=1) as new:
+                    done = restore(new, new.members[0], folder, *options)
+                    self.assertEqual(done.returncode, 0, done.stderr)
+                    self.assertEqual("--past %d" % highest in done.stderr, is_reported)
+                    revision = new.start_and_wait().wait_writable(new.members[0], b"new")
+                    self.assertEqual(revision < highest, is_reported)
+
     def test_members_files_replace_each_other(self):
         with Cluster("recovery-files") as cluster:
             folder = start_with_backups(cluster)
