@@ -285,6 +285,22 @@ class Health(unittest.TestCase):
             member.resume()
             self.page.sees("its value")
 
+    def test_lists_that_could_not_be_read_are_not_shown_as_empty(self):
+        with Cluster("console-hang-lists", size=1) as cluster:
+            member = cluster.start_and_wait().members[0]
+            member.client.put(b"/key", b"its value")
+            self.page.open(member, "keys//key")
+            self.page.sees("its value")
+            member.pause()
+            self.page.open(member)
+            self.page.sees("Health unknown", "Loading ...")
+            self.assertNotRegex(self.page.text(), "No events|No changes")
+            self.page.open(member, "locks")
+            self.page.misses("Health unknown")
+            self.assertNotIn("No locks", self.page.text())
+            member.resume()
+            self.page.sees("No locks")
+
     def test_versions_that_are_compacted_while_they_are_listed_disappear(self):
         with Cluster("console-compaction", size=1) as cluster:
             member = cluster.start_and_wait().members[0]

@@ -235,7 +235,8 @@ export function judge(told, rows) {
 
 // ---- what a member noted ----
 
-const lasted = (note) => (note.lasted_ms ? " for " + spanOf(Number(note.lasted_ms)) : "");
+const lengthOf = (ms) => (ms < 1000 ? ms + " ms" : spanOf(ms));
+const lasted = (note) => (note.lasted_ms ? " for " + lengthOf(Number(note.lasted_ms)) : "");
 
 const SENTENCES = {
     NOTE_STARTED: (note, name) => [name(null) + " started with kvd " + note.text],

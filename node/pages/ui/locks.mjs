@@ -51,6 +51,7 @@ async function readCreatedMs({key, token}) {
 
 export function locks(app) {
     let list = [];
+    let loaded = false;
     let more = false;
     let pages = 1;
     let chosen = "";
@@ -89,6 +90,7 @@ export function locks(app) {
             }));
         list.sort((a, b) => b.waiting - a.waiting || (a.name < b.name ? -1 : 1));
         more = replies.some((reply) => reply.more);
+        loaded = true;
     }
 
     async function readLine(name) {
@@ -213,6 +215,9 @@ export function locks(app) {
         everyMs: 4000,
         news: (events) => (events === null || events.some(isLockKey) ? read() : undefined),
         draw() {
+            if (!loaded) {
+                return null;
+            }
             const seen = list.filter((lock) =>
                 nameOf(lock.name).toLowerCase().includes(query.toLowerCase()),
             );

@@ -127,11 +127,12 @@ function selfCard({report, status}) {
     );
 }
 
+// The story is null until it has been read.
 function storyCard(story) {
     return card(
         "Recent events",
-        story.length === 0
-            ? h("p", {class: "quiet"}, "No events.")
+        !story?.length
+            ? h("p", {class: "quiet"}, story ? "No events." : "Loading ...")
             : h(
                   "table",
                   {class: "feed"},
@@ -181,8 +182,8 @@ const drawVerdict = (verdict, rows) =>
     );
 
 export function overview(app) {
-    let changes = [];
-    let notes = [];
+    let changes = null;
+    let notes = null;
 
     async function read() {
         changes = await readChanges(app.ranges);
@@ -190,7 +191,8 @@ export function overview(app) {
     }
 
     async function readNotes() {
-        notes = (await call("kvd/diagnosis/notes", {since_ms: Math.round(nowMs() - DAY_MS)})).notes;
+        const reply = await call("kvd/diagnosis/notes", {since_ms: Math.round(nowMs() - DAY_MS)});
+        notes = reply.notes || [];
     }
 
     function draw() {
@@ -211,8 +213,14 @@ export function overview(app) {
                     h(
                         "div",
                         {},
-                        card("Recent changes", drawOmitted(app.ranges), drawChanges(changes, SHOWN)),
-                        storyCard(storyOf(notes, rows, told.report.name)),
+                        card(
+                            "Recent changes",
+                            drawOmitted(app.ranges),
+                            changes
+                                ? drawChanges(changes, SHOWN)
+                                : h("p", {class: "quiet"}, "Loading ..."),
+                        ),
+                        storyCard(notes && storyOf(notes, rows, told.report.name)),
                     ),
                 ),
             ]

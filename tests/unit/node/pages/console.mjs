@@ -11,7 +11,7 @@ const {childOf, fromPermission, joined, listFolder, prefixEnd, within} = await f
 const {folded, sideBySide} = await from("diff");
 const {grouped, readChanges} = await from("changes");
 const {finder} = await from("find");
-const {judge, membersOf} = await from("health");
+const {judge, membersOf, storyOf} = await from("health");
 const {compareFiles} = await from("release_files");
 const {isFailing, readService, releaseFinder, serviceFinder} = await from("releases_read");
 const {readAll} = await from("scan");
@@ -357,6 +357,14 @@ const tests = {
         ]) {
             assert.match(String(of(vitals).findings), expected);
         }
+    },
+
+    "a stall of less than a second has a duration"() {
+        const notes = ["640", "2500"].map((lasted_ms) => ({kind: "NOTE_LOOP_STALLED", lasted_ms}));
+        assert.deepEqual(
+            storyOf(notes, [], "m1").map((note) => note.text),
+            ["The event loop was blocked for 2 s", "The event loop was blocked for 640 ms"],
+        );
     },
 
     "a read-only cluster and a failed reload are named"() {
