@@ -22,7 +22,8 @@ static const struct {
          "the others lack, and start it with an empty --data-dir."},
     [FINDING_NO_LEADER] =
         {"no-leader", "A majority of the members must be running and connected: start "
-                      "the missing members."},
+                      "the missing members. If they are permanently lost, run kvctl "
+                      "member survivors."},
     [FINDING_CORRUPT] =
         {"alarm-corrupt",
          "Start the member once with --rejoin to replace its data with a snapshot "
@@ -66,7 +67,7 @@ static const struct {
                       "certificates (--trusted-ca-file)."},
     [FINDING_CERTIFICATE] =
         {"certificate-expires",
-         "Renew the certificate. kvd reloads the files without a restart."},
+         "Renew the certificate or CRL. kvd reloads the files without a restart."},
     [FINDING_ISSUER] = {"issuer-fails",
                         "Fix the file or keys_command: until then the member may accept "
                         "removed OIDC keys and reject new ones."},
