@@ -148,11 +148,11 @@ static int freeze(struct mirror *m, struct err *err)
         rc = raise_alarm(m, err);
     }
     if (rc == 0) {
-        report_say(&m->report, "The source now refuses puts and new leases%s",
+        report_say(&m->report, "The source now refuses %s",
                    m->cutover.alarm == ALARM_MEMBER_READ_ONLY
-                       ? ", and deletes."
-                       : ". Deletes that it accepts reach the target only while the "
-                         "mirror runs.");
+                       ? "puts, deletes and new leases."
+                       : "puts and new leases. Deletes that it accepts reach the target "
+                         "only while the mirror runs.");
     }
     return rc;
 }
