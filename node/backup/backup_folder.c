@@ -110,6 +110,8 @@ static void read_until(struct backup_folder *folder)
 
 /* ---- all of it ---- */
 
+#define IDS_LEN (2 * (1 + 16)) /* -CLUSTER-STORE; a date such as -2026-12 is not that */
+
 static void read_name(struct backup_folder *folder)
 {
     const char *at = folder->path + strlen(folder->path);
@@ -120,8 +122,10 @@ static void read_name(struct backup_folder *folder)
         dashes += *--at == '-';
     }
     if (sscanf(at, "-%16" SCNx64 "-%16" SCNx64 "%n", &folder->cluster, &store, &len) !=
-        2) {
+            2 ||
+        len != IDS_LEN) {
         folder->cluster = 0;
+        len = 0;
     }
     folder->has_suffix = len > 0 && at[len] == '.';
 }

@@ -183,7 +183,7 @@ static char *find_root(const char *path)
         *strrchr(root, '/') = '\0';
     }
     backup_folder_read(&folder, root, &(struct err){0});
-    is_members = folder.cluster != 0;
+    is_members = folder.cluster != 0 && has_backups(&folder);
     is_file = is_file && !has_backups(&folder);
     backup_folder_close(&folder);
     if (is_file) {

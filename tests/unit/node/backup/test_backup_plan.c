@@ -2,6 +2,7 @@
 
 #include <time.h>
 
+#include "node/backup/backup_folders.h"
 #include "node/backup/backup_schedule.h"
 #include "tests/unit/node/backup/folders.h"
 
@@ -91,6 +92,28 @@ Test(backup_plan, members_share_a_folder_and_clusters_do_not)
 
 #define M1 "m1-00000000000000aa-0000000000000001"
 #define M2 "m2-00000000000000aa-0000000000000002"
+
+Test(backup_plan, the_highest_revision_is_found_under_any_directory_name)
+{
+    static const char *const roots[] = {"plain", "backups-2026-12", "site-a-1", M1};
+    static const char *const inner[] = {"", "/", "/" M1, "/" M1 "/",
+                                        "/" M1 "/20261223T100000.000Z-r10-i20.db"};
+    char name[200];
+    char command[600];
+
+    for (size_t i = 0; i < sizeof(roots) / sizeof(*roots); i++) {
+        snprintf(command, sizeof(command),
+                 "mkdir -p %s/%s/old && cd %s/%s/old && mkdir " M1 " " M2 " && touch " M1
+                 "/20261223T100000.000Z-r10-i20.db " M2 "/20261223T110000.000Z-r77-i9.db",
+                 folder, roots[i], folder, roots[i]);
+        cr_assert_eq(system(command), 0);
+        for (size_t j = 0; j < sizeof(inner) / sizeof(*inner); j++) {
+            snprintf(name, sizeof(name), "%s/old%s", roots[i], inner[j]);
+            cr_expect_eq(backup_folders_highest_revision(in_folder(name)), 77, "%s",
+                         name);
+        }
+    }
+}
 
 static void start_with_m1(void)
 {
