@@ -157,6 +157,7 @@ static void note_removed(struct kv *kv, const struct db_writer_removal *removal)
     kv->meta.removed_sum += removal->hash;
     kv->meta.row_count--;
     kv->compact.debt = i64_max(kv->compact.debt - ROW_BYTES - removal->bytes, -AHEAD);
+    record_cache_remove(&kv->cache, removal->seq);
     rescan_removed(kv, removal->seq, removal->hash);
 }
 

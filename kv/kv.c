@@ -24,10 +24,13 @@
 #include "kv/lease/lease_store.h"
 #include "kv/load.h"
 #include "kv/sqlite/damage.h"
+#include "kv/sqlite/fetcher.h"
 #include "kv/sqlite/hash.h"
 #include "kv/sqlite/history.h"
 #include "kv/sqlite/page_check.h"
 #include "kv/sqlite/schema.h"
+
+#define LISTING_BYTES (64 * KIB) /* a smaller range is read on the event loop */
 
 /* ---- the end of following the log ---- */
 
@@ -191,6 +194,11 @@ static int open_store(struct kv **out, const struct kv_options *options, bool is
     kv->path = mem_strdup(options->path);
     arena_init(&kv->command, LIMIT_COMMAND_ARENA);
     list_init(&kv->pins);
+    kv->cache.max = options->cache_bytes;
+    kv->listing_max = options->listing_max;
+    kv->listing_bytes = LISTING_BYTES;
+    kv->window_bytes = LIMIT_RANGE_BYTES;
+    fetcher_open(kv);
     index_open(&kv->index);
     leases_open(&kv->leases);
     rc = open_parts(kv, is_copy, err);
@@ -226,7 +234,8 @@ bool kv_idle(const struct kv *kv)
 {
     const struct storage *s = kv->storage;
 
-    return (s == NULL || (!s->busy && !s->is_removing)) && !cold_is_busy(kv);
+    return (s == NULL || (!s->busy && !s->is_removing)) && !cold_is_busy(kv) &&
+           !fetcher_is_busy(kv);
 }
 
 /* The writer is closed last, which removes the WAL once all of it is checkpointed. */
@@ -235,6 +244,7 @@ static int close_database(struct kv *kv, struct err *err)
     int rc;
 
     history_unpin(kv);
+    fetcher_close(kv);
     cold_close(kv);
     if (kv->db.conn != NULL) {
         db_abandon(&kv->db);
@@ -266,7 +276,7 @@ int kv_close_checked(struct kv *kv, struct err *err)
     leases_close(&kv->leases);
     watches_close(kv);
     index_close(&kv->index);
-    row_cache_clear(&kv->rows);
+    record_cache_clear(&kv->cache);
     arena_close(&kv->command);
     free(kv->path);
     free(kv);

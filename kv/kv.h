@@ -64,6 +64,10 @@ struct kv_options {
     void *stored_owner;
     /* How much of the database was read, in per cent, while it is opened. May be NULL. */
     _Atomic(unsigned) *read_percent;
+    size_t cache_bytes; /* memory for values that were read; 0: none are kept */
+    /* Not 0: the values of large reads are left to a reader (kv/listing.h), up to so many
+     * bytes in one reply. Beyond that the status is API_RESPONSE_TOO_LONG. */
+    size_t listing_max;
 };
 
 /* Reads every row and compares it with its checksum, and all of them with the state
@@ -204,6 +208,11 @@ struct kv_stats {
     int64_t wal_pending_bytes; /* of these, not checkpointed */
     uint64_t compaction_left;  /* rows that compaction has to look at or to remove */
     uint64_t checkpoints;
+    uint64_t cache_bytes; /* memory of the read cache */
+    uint64_t cache_max_bytes;
+    uint64_t cache_hits; /* key-values, as the two below */
+    uint64_t cache_misses;
+    uint64_t cache_evictions;
 };
 void kv_get_stats(struct kv *kv, struct kv_stats *out);
 
@@ -256,9 +265,9 @@ enum api_status kv_range(struct kv *kv, const Etcdserverpb__RangeRequest *req,
                          struct kv_scan **scan);
 
 /* The first keys of a range in the order of their names: up to the limit, which must be
- * given, or as many as a page gives. more: there are others, for who asks again from
- * behind the last one; count is that of this part alone. With count_only it is kv_range.
- * is_pinned: the caller has pinned the request's revision (kv/pin.h). */
+ * given, or until they take LIMIT_RANGE_BYTES. more: there are others, for who asks again
+ * from behind the last one; count is that of this part alone. With count_only it is
+ * kv_range. is_pinned: the caller has pinned the request's revision (kv/pin.h). */
 enum api_status kv_range_part(struct kv *kv, const Etcdserverpb__RangeRequest *req,
                               bool is_pinned, struct arena *arena,
                               Etcdserverpb__RangeResponse **out, struct kv_scan **scan);

@@ -24,7 +24,7 @@
 #include "kv/sqlite/db.h"
 #include "kv/sqlite/history.h"
 #include "kv/sqlite/meta.h"
-#include "kv/sqlite/row_cache.h"
+#include "kv/sqlite/record_cache.h"
 #include "kv/sqlite/storage.h"
 #include "kv/watch/watches.h"
 
@@ -62,7 +62,12 @@ struct kv {
     struct arena request_scratch;       /* its result, if it has a request ID */
     size_t request_bytes;               /* see kv_set_request_bytes */
     struct applying applying;
-    struct row_cache rows; /* of this state */
+    struct record_cache cache; /* of this state */
+    struct fetcher *fetcher;
+    size_t listing_max;   /* see kv_options */
+    size_t listing_bytes; /* see kv_set_listing_bytes, as for the next */
+    size_t window_bytes;
+    uint64_t n_replaced; /* calls of kv_replace */
     struct watches watches;
 
     struct kv_ops ops;

@@ -5,9 +5,26 @@
 
 void kv_pin(struct kv *kv, struct kv_pin *pin)
 {
+    kv_pin_at(kv, pin, kv->meta.revision);
+}
+
+void kv_pin_at(struct kv *kv, struct kv_pin *pin, int64_t revision)
+{
+    struct list *before;
+
     kv_unpin(pin);
-    *pin = (struct kv_pin){.revision = kv->meta.revision};
-    list_add_tail(&kv->pins, &pin->link);
+    *pin = (struct kv_pin){.revision = revision};
+    for (before = kv->pins.prev; before != &kv->pins; before = before->prev) {
+        const struct kv_pin *other = container_of(before, struct kv_pin, link);
+
+        if (other->revision == revision) {
+            *pin = *other; /* a further pin must not prolong the delay */
+        }
+        if (other->revision <= revision) {
+            break;
+        }
+    }
+    list_add_head(before, &pin->link);
 }
 
 void kv_unpin(struct kv_pin *pin)
@@ -24,7 +41,7 @@ void kv_pins_observe_room(struct kv *kv, int64_t room)
         struct kv_pin *pin = container_of(at, struct kv_pin, link);
 
         if (pin->ends_ms == 0) {
-            break; /* nor have the later ones delayed anything */
+            continue;
         }
         pin->min_room = pin->min_room != 0 ? pin->min_room : i64_max(room / 2, 1);
         pin->yields |= room <= pin->min_room;

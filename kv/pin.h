@@ -28,6 +28,8 @@ struct kv_pin {
 
 /* Pins the current revision, in place of any earlier one. */
 void kv_pin(struct kv *kv, struct kv_pin *pin);
+/* The same for a revision that is still retained. */
+void kv_pin_at(struct kv *kv, struct kv_pin *pin, int64_t revision);
 void kv_unpin(struct kv_pin *pin); /* safe if it is not pinned */
 
 /* Once a turn, with the bytes that are left of the quota: a slow reader must not cause

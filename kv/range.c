@@ -3,12 +3,14 @@
  * Happy path: WALK visits the keys of the range in the index and keeps those that live at
  * the revision and pass the filters; COUNT adds up the range when the walk ended early;
  * SORT orders the matches, which a sorted read keeps in a heap no larger than its limit;
- * MEASURE adds up the sizes of their values if the reply might be too large; FETCH reads
- * the values, many of them in the order in which they are stored (a sort by value fetches
- * while it walks). Each phase can end with the page. Between pages the index may
- * change: the scan then holds copies of names, the place to go on from is a name, and
- * versions that are visible at the pinned revision stay until compaction passes it, or
- * until the scan ends if the request names no revision (pin.h).
+ * MEASURE adds up their encoded sizes, already during the walk if they are not sorted.
+ * Once these are large, the matches become a listing (listing.h) and the read ends
+ * without their values. Otherwise FETCH reads the values, many of them in the order in
+ * which they are stored (a sort by value fetches while it walks). A range in a write is
+ * always fetched. Each phase can end with the page. Between pages the index may change:
+ * the scan then holds copies of names, the place to go on from is a name, and versions
+ * that are visible at the pinned revision stay until compaction passes it, or until the
+ * scan ends if the request names no revision (pin.h).
  *
  * What can fail: a revision that is in the future or compacted, a response that becomes
  * too large. */
@@ -23,9 +25,9 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "kv/kv_private.h"
+#include "kv/listing.h"
 #include "kv/pin.h"
-#include "kv/scan.h"
-#include "kv/span.h"
+#include "kv/range_scan.h"
 #include "kv/sqlite/history.h"
 
 #define ASK_AHEAD  64 /* rows, when a read is deferred */
@@ -33,61 +35,14 @@
 #define WINDOW     ((size_t)1 << PLACE_BITS)
 #define LOOK_AHEAD ((size_t)2) /* matches, for the processor's cache */
 #define DIGIT_BITS 11
+#define UNMEASURED 256 /* matches that a walk collects before it measures them */
 #define COUNT_COST                                                                       \
     (LIMIT_RANGE_WALK / 8) /* of a page, so that a txn pays for each count */
-#define SORT_COST 4        /* keys that can be walked while one is taken from the heap */
-#define MATCHES_FIRST                                                                    \
-    8 /* room for them: less than a kilobyte, which malloc has at hand */
 
-/* A key that matched. */
-struct match {
-    struct version version;
-    struct slice name; /* the index's until the page ends, then a copy */
-    ProtobufCBinaryData value;
-    bool copied;   /* the name, to the reply; in a sorted read name and value are on the
-                      heap */
-    bool in_index; /* all that is asked of it: its newest version has its lease there */
-};
-
-enum scan_phase {
-    SCAN_WALK,
-    SCAN_COUNT,
-    SCAN_SORT,
-    SCAN_MEASURE,
-    SCAN_FETCH,
-    SCAN_FINISHED
-};
-
-struct range_scan {
-    struct kv_scan base;
-    struct kv_pin pin; /* of a cursor that reads the current state */
-    bool is_pinned;    /* by that or by the caller */
-    const Etcdserverpb__RangeRequest *req;
-    struct reply reply;
-    struct span span;
-    int64_t rev; /* pinned */
-    int64_t header_rev;
-    enum scan_phase phase;
-    bool sorted;        /* not by ascending key */
-    bool stops;         /* the walk may end once there are more matches than the limit */
-    bool part;          /* ends with the page, and nobody counts the rest */
-    bool measures;      /* see scan_reader */
-    struct slice next;  /* where walk or count goes on */
-    uint64_t count;     /* keys that live in the range, seen or counted */
-    uint64_t n_matched; /* kept or not */
-    struct match *matches;
-    size_t n;
-    size_t room;
-    size_t n_named;          /* of the matches, so many were looked at by keep_names */
-    size_t n_done;           /* of the matches, by SORT or MEASURE */
-    size_t held;             /* bytes that the matches of a sorted read own */
-    size_t measured;         /* bytes that the matches will add to the reply */
-    uint64_t *order;         /* of the window that is fetched: row, then place in it */
-    size_t n_ordered;        /* where that window ends */
-    Mvccpb__KeyValue **kvs;  /* of the response, made from the matches */
-    Mvccpb__KeyValue *pairs; /* to which kvs point, if fetched out of order */
-    size_t n_kvs;
-    struct scan_page page; /* for the next step */
+/* A RangeResponse as this file returns it. */
+struct response {
+    Etcdserverpb__RangeResponse base;
+    const struct kv_listing *listing;
 };
 
 /* ---- matches ---- */
@@ -109,119 +64,10 @@ static bool has_filters(const Etcdserverpb__RangeRequest *req)
            req->min_create_revision != 0 || req->max_create_revision != 0;
 }
 
-static int compare_int(int64_t a, int64_t b)
-{
-    return (a > b) - (a < b);
-}
-
-static int compare_target(const struct match *a, const struct match *b, int target)
-{
-    switch (target) {
-    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VERSION:
-        return compare_int(a->version.number, b->version.number);
-    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE:
-        return compare_int(a->version.created, b->version.created);
-    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD:
-        return compare_int(a->version.rev, b->version.rev);
-    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE:
-        return slice_cmp(api_slice(a->value), api_slice(b->value));
-    default:
-        return 0;
-    }
-}
-
-/* Ties by name, in ascending order always, so that every member answers the same. */
-static int compare_matches(const struct match *x, const struct match *y,
-                           const Etcdserverpb__RangeRequest *req)
-{
-    bool by_key = req->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY;
-    int by_name = slice_cmp(x->name, y->name);
-    int rc = by_key ? by_name : compare_target(x, y, (int)req->sort_target);
-
-    rc = req->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND ? -rc : rc;
-    return rc != 0 ? rc : by_name;
-}
-
 static bool by_value(const struct range_scan *scan)
 {
     return scan->sorted &&
            scan->req->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE;
-}
-
-/* ---- the heap of a sorted read: the match that sorts last is on top ---- */
-
-static void heap_sink(struct range_scan *scan, size_t n, struct match match)
-{
-    struct match *heap = scan->matches;
-    size_t i = 0;
-
-    for (size_t child = 1; child < n; child = 2 * i + 1) {
-        child += child + 1 < n &&
-                 compare_matches(&heap[child + 1], &heap[child], scan->req) > 0;
-        if (compare_matches(&heap[child], &match, scan->req) <= 0) {
-            break;
-        }
-        heap[i] = heap[child];
-        i = child;
-    }
-    heap[i] = match;
-}
-
-static void heap_push(struct range_scan *scan, struct match match)
-{
-    struct match *heap = scan->matches;
-    size_t i = scan->n++;
-
-    for (; i > 0 && compare_matches(&heap[(i - 1) / 2], &match, scan->req) < 0;
-         i = (i - 1) / 2) {
-        heap[i] = heap[(i - 1) / 2];
-    }
-    heap[i] = match;
-}
-
-static void own_match(struct range_scan *scan, struct match *match)
-{
-    uint8_t *bytes = mem_alloc(match->name.len + match->value.len);
-
-    memcpy(bytes, match->name.ptr, match->name.len);
-    if (match->value.len > 0) {
-        memcpy(bytes + match->name.len, match->value.data, match->value.len);
-    }
-    match->name.ptr = bytes;
-    match->value.data = bytes + match->name.len;
-    scan->held += match->name.len + match->value.len;
-}
-
-static void free_match(struct range_scan *scan, struct match *match)
-{
-    scan->held -= match->name.len + match->value.len;
-    free((void *)match->name.ptr);
-    *match = (struct match){0};
-}
-
-static void keep_match(struct range_scan *scan, struct match match)
-{
-    bool is_full = scan->req->limit > 0 && scan->n == (size_t)scan->req->limit;
-
-    if (is_full && scan->sorted &&
-        compare_matches(&match, &scan->matches[0], scan->req) < 0) {
-        free_match(scan, &scan->matches[0]);
-        own_match(scan, &match);
-        heap_sink(scan, scan->n, match);
-    }
-    if (is_full) {
-        return;
-    }
-    if (scan->n == scan->room) {
-        scan->room = scan->room > 0 ? 2 * scan->room : MATCHES_FIRST;
-        scan->matches = mem_grow(scan->matches, scan->room * sizeof(struct match));
-    }
-    if (scan->sorted) {
-        own_match(scan, &match);
-        heap_push(scan, match);
-    } else {
-        scan->matches[scan->n++] = match;
-    }
 }
 
 /* ---- phases: each returns false when the page is used up ---- */
@@ -264,14 +110,166 @@ static bool visit(struct range_scan *scan, const struct key *key, struct scan_pa
             return false;
         }
         match.version.lease = row.lease;
+        match.version.value_len = (uint32_t)row.value.len;
         match.value = (ProtobufCBinaryData){row.value.len, (uint8_t *)row.value.ptr};
         scan_page_take(page, row.value.len);
     }
-    match.in_index = by_value(scan) || (scan->req->keys_only && key->rev <= scan->rev);
+    match.is_known = by_value(scan) || key->rev <= scan->rev;
     scan->count++;
     scan->n_matched++;
-    keep_match(scan, match);
+    range_keep_match(scan, match);
     return true;
+}
+
+/* The place of the match that is fetched as the i-th. */
+static size_t place_of(const struct range_scan *scan, size_t i)
+{
+    return scan->order == NULL ? i : i - i % WINDOW + scan->order[i % WINDOW] % WINDOW;
+}
+
+/* A read was deferred: those after it are prefetched with it. */
+static void ask_ahead(struct range_scan *scan, size_t i, bool values)
+{
+    size_t end = u64_min(u64_min(scan->n, i + ASK_AHEAD), i - i % WINDOW + WINDOW);
+
+    while (++i < end) {
+        const struct match *match = &scan->matches[place_of(scan, i)];
+
+        if (values || !match->is_known) {
+            (void)cold_defers(scan->base.kv, match->version.seq, 1, values);
+        }
+    }
+}
+
+/* Enough for record_length and record_id_of. */
+static struct row outline_of(const struct range_scan *scan, const struct match *match)
+{
+    const struct version *version = &match->version;
+
+    return (struct row){.seq = version->seq,
+                        .rev = version->rev,
+                        .created = version->created,
+                        .number = version->number,
+                        .lease = version->lease,
+                        .key = match->name,
+                        .value = {.len = scan->req->keys_only ? 0 : version->value_len}};
+}
+
+/* Sorted matches are handled all together, which may take several pages. */
+static bool take_step(const struct range_scan *scan, struct scan_page *page)
+{
+    if (scan->sorted && page->walk == 0) {
+        return false;
+    }
+    page->walk -= scan->sorted;
+    return true;
+}
+
+/* Moves all matches, which are measured, to the listing. */
+static bool list_matches(struct range_scan *scan, struct scan_page *page)
+{
+    struct kv_listing *listing = &scan->listing;
+
+    if (scan->n_listed == 0 && listing->n + scan->n > scan->ids_room) {
+        scan->ids_room = 2 * listing->n + scan->n;
+        scan->ids = mem_grow(scan->ids, scan->ids_room * sizeof(scan->ids[0]));
+    }
+    if (scan->part) {
+        listing->last_key = keep_name(scan, scan->matches[scan->n - 1].name);
+    }
+    for (; scan->n_listed < scan->n; scan->n_listed++) {
+        struct match *match = &scan->matches[scan->n_listed];
+        const struct row outline = outline_of(scan, match);
+
+        if (!take_step(scan, page)) {
+            return false;
+        }
+        scan->ids[listing->n] = record_id_of(&outline);
+        listing->largest = u64_max(listing->largest, scan->ids[listing->n++].size);
+        if (scan->sorted) {
+            range_free_match(scan, match);
+        }
+    }
+    scan->n = scan->n_done = scan->n_named = scan->n_listed = 0;
+    return true;
+}
+
+static bool is_full_part(const struct range_scan *scan)
+{
+    return scan->part && scan->measured >= scan->base.kv->window_bytes;
+}
+
+/* The index does not know the size of an older version. */
+static bool measure_old(struct range_scan *scan, struct match *match,
+                        struct scan_page *page)
+{
+    struct kv *kv = scan->base.kv;
+
+    if (!scan_page_has_room(page)) {
+        return false;
+    }
+    match->version.value_len =
+        (uint32_t)history_measure(kv, match->version.seq, &match->version.lease);
+    scan_page_take(page, 0);
+    if (cold_met(kv)) {
+        ask_ahead(scan, scan->n_done, false);
+        return false;
+    }
+    match->is_known = true;
+    return true;
+}
+
+static bool measure_matches(struct range_scan *scan, struct scan_page *page)
+{
+    struct kv *kv = scan->base.kv;
+    struct reply *reply = &scan->reply;
+
+    for (; scan->n_done < scan->n && !is_full_part(scan); scan->n_done++) {
+        struct match *match = &scan->matches[scan->n_done];
+        struct row outline;
+
+        pause_here(kv);
+        if (!take_step(scan, page) || (!match->is_known && !scan->req->keys_only &&
+                                       !measure_old(scan, match, page))) {
+            return false;
+        }
+        outline = outline_of(scan, match);
+        scan->measured += record_length(&outline);
+    }
+    scan->n = scan->n_done; /* a part ends here */
+    scan->n_named = u64_min(scan->n_named, scan->n);
+    if (!scan->may_list || scan->measured < kv->listing_bytes) {
+        reply->too_large |= scan->measured > reply_room(reply);
+    } else if (reply->listed + scan->measured > kv->listing_max) {
+        reply->too_large = reply->too_long = true;
+    } else if (scan->n > 0) {
+        return list_matches(scan, page);
+    }
+    return true;
+}
+
+/* A read that may hold no listing is measured only to fail before it has fetched much. */
+static bool needs_measuring(const struct range_scan *scan)
+{
+    return scan->may_list || scan->part ||
+           (!scan->req->keys_only && !by_value(scan) &&
+            scan->n * scan->base.kv->value_max > reply_room(&scan->reply));
+}
+
+static bool is_too_large(const struct range_scan *scan)
+{
+    size_t bytes = scan->n * sizeof(struct match) + scan->held +
+                   scan->listing.n * sizeof(struct record_id);
+
+    return bytes >
+           (scan->reply.is_recorded ? LIMIT_RESPONSE_BYTES : reply_room(&scan->reply));
+}
+
+/* False: the page is used up. */
+static bool measure_walked(struct range_scan *scan, struct scan_page *page)
+{
+    return scan->sorted || scan->n - scan->n_done < UNMEASURED ||
+           !(scan->may_list || scan->part) || measure_matches(scan, page);
 }
 
 static bool walk(struct range_scan *scan, struct scan_page *page)
@@ -281,17 +279,14 @@ static bool walk(struct range_scan *scan, struct scan_page *page)
 
     while (key != NULL) {
         pause_here(scan->base.kv);
-        if (scan->n * sizeof(struct match) + scan->held >
-            (scan->reply.is_recorded ? LIMIT_RESPONSE_BYTES : reply_room(&scan->reply))) {
-            scan->reply.too_large = true;
-        }
-        if (!scan_page_has_room(page) || scan->reply.too_large) {
+        scan->reply.too_large |= is_too_large(scan);
+        if (!measure_walked(scan, page) || !scan_page_has_room(page) ||
+            scan->reply.too_large || !visit(scan, key, page)) {
             scan->next = keep_name(scan, key_name(key));
             return false;
         }
-        if (!visit(scan, key, page)) {
-            scan->next = keep_name(scan, key_name(key));
-            return false;
+        if (is_full_part(scan) && scan->n_matched > scan->listing.n + scan->n_done) {
+            break;
         }
         if (scan->stops && scan->n_matched > (uint64_t)scan->req->limit) {
             if (scan->part) {
@@ -327,80 +322,22 @@ static bool count_rest(struct range_scan *scan, struct scan_page *page)
     return true;
 }
 
-static bool may_not_fit(struct range_scan *scan)
-{
-    struct kv *kv = scan->base.kv;
-
-    return !scan->part && !scan->req->keys_only &&
-           scan->n * kv->value_max > reply_room(&scan->reply) &&
-           !range_always_fit(kv, 1, &scan->reply);
-}
-
 static bool sort(struct range_scan *scan, struct scan_page *page)
 {
-    for (; scan->sorted && scan->n_done < scan->n; scan->n_done++) {
-        size_t n = scan->n - scan->n_done - 1;
-        struct match top = scan->matches[0];
-
-        if (page->walk < SORT_COST) {
-            return false;
-        }
-        pause_here(scan->base.kv);
-        page->walk -= SORT_COST;
-        heap_sink(scan, n, scan->matches[n]);
-        scan->matches[n] = top;
+    if (scan->sorted && !range_sort_matches(scan, page)) {
+        return false;
     }
-    scan->n_done = 0;
-    scan->phase = scan->measures || may_not_fit(scan) ? SCAN_MEASURE : SCAN_FETCH;
+    scan->n_done = scan->sorted ? 0 : scan->n_done;
+    scan->phase = needs_measuring(scan) ? SCAN_MEASURE : SCAN_FETCH;
     return true;
-}
-
-/* The place of the match that is fetched as the i-th. */
-static size_t place_of(const struct range_scan *scan, size_t i)
-{
-    return scan->order == NULL ? i : i - i % WINDOW + scan->order[i % WINDOW] % WINDOW;
-}
-
-/* A read was deferred: those after it are prefetched with it. */
-static void ask_ahead(struct range_scan *scan, size_t i)
-{
-    size_t end = u64_min(u64_min(scan->n, i + ASK_AHEAD), i - i % WINDOW + WINDOW);
-
-    while (++i < end) {
-        (void)cold_defers(scan->base.kv, scan->matches[place_of(scan, i)].version.seq, 1,
-                          true);
-    }
 }
 
 static bool measure(struct range_scan *scan, struct scan_page *page)
 {
-    struct kv *kv = scan->base.kv;
-    struct reply *reply = &scan->reply;
-
-    for (; scan->n_done < scan->n && !reply->too_large; scan->n_done++) {
-        const struct match *match = &scan->matches[scan->n_done];
-        size_t bytes = 0;
-
-        if (!scan_page_has_room(page)) {
-            return false;
-        }
-        pause_here(kv);
-        if (!scan->req->keys_only) {
-            bytes = (size_t)history_value_bytes(kv, match->version.seq);
-            scan_page_take(page, 0);
-        }
-        if (cold_met(kv)) {
-            ask_ahead(scan, scan->n_done);
-            return false;
-        }
-        page->walk--;
-        scan->measured += bytes;
-        reply->too_large = scan->measured > reply_room(reply);
+    if (!measure_matches(scan, page)) {
+        return false;
     }
-    if (scan->measures && !reply->too_large) {
-        reply->bytes_left -= scan->measured;
-    }
-    scan->phase = scan->measures ? SCAN_FINISHED : SCAN_FETCH;
+    scan->phase = SCAN_FETCH; /* of nothing, if they were listed */
     return true;
 }
 
@@ -476,35 +413,35 @@ static void prefetch_matches(const struct range_scan *scan)
     }
 }
 
-/* Makes the pair that the response shows. False: the read was deferred. A long list would
- * only push other rows out of the cache. */
+/* Makes the pair that the response shows. False: the read was deferred. */
 static bool fetch_pair(struct range_scan *scan, size_t place, struct scan_page *page)
 {
     struct kv *kv = scan->base.kv;
     struct match *match = &scan->matches[place];
-    bool is_bulk = scan->n > LIMIT_RANGE_FETCH;
+    bool is_bulk = scan->req->range_end.len > 0;
+    bool in_index = by_value(scan) || (scan->req->keys_only && match->is_known);
     struct row row = {.value = api_slice(match->value), .lease = match->version.lease};
-    bool found = match->in_index || (is_bulk ? history_read_bulk : history_read)(
-                                        kv, match->name, match->version.seq, &row);
+    bool found = in_index || (is_bulk ? history_read_bulk : history_read)(
+                                 kv, match->name, match->version.seq, &row);
 
     if (found) {
         fill_pair(scan, place, &row);
     }
-    if (found && (!match->in_index || row.value.len > 0)) {
+    if (found && (!in_index || row.value.len > 0)) {
         scan_page_take(page, row.value.len);
     }
-    if (!match->in_index && !is_bulk) {
+    if (!in_index && !is_bulk) {
         history_release(kv);
     }
     if (found && scan->sorted) {
-        free_match(scan, match);
+        range_free_match(scan, match);
     }
     return found;
 }
 
 static bool fetch(struct range_scan *scan, struct scan_page *page)
 {
-    bool reorders = scan->n > LIMIT_RANGE_FETCH && !scan->part && !scan->req->keys_only;
+    bool reorders = scan->n > LIMIT_RANGE_FETCH && !scan->req->keys_only;
 
     if (scan->kvs == NULL && scan->n > 0) {
         scan->kvs = reply_alloc(&scan->reply, scan->n * sizeof(scan->kvs[0]));
@@ -522,7 +459,7 @@ static bool fetch(struct range_scan *scan, struct scan_page *page)
         }
         prefetch_matches(scan);
         if (!fetch_pair(scan, place_of(scan, scan->n_kvs), page)) {
-            ask_ahead(scan, scan->n_kvs);
+            ask_ahead(scan, scan->n_kvs, true);
             return false;
         }
         page->walk--;
@@ -544,34 +481,28 @@ static bool run_page(struct range_scan *scan, struct scan_page *page)
         if (phases[scan->phase](scan, page)) {
             continue;
         }
-        if (scan->part && scan->n_kvs > 0 && !scan_page_has_room(page)) {
-            return true;
-        }
         keep_names(scan);
         return scan->reply.too_large || scan->base.kv->dead;
     }
     return true;
 }
 
-/* The same, without waiting for the disk. A part resumes its page after a deferred read,
- * so that its size does not depend on timing. */
+/* The same, without waiting for the disk. */
 static bool run_short_page(struct range_scan *scan)
 {
+    struct scan_page page = SCAN_PAGE;
     bool ends;
 
     cold_begin(scan->base.kv);
-    ends = run_page(scan, &scan->page);
+    ends = run_page(scan, &page);
     scan->base.awaits = cold_end(scan->base.kv);
-    if (!scan->part || scan->base.awaits == 0) {
-        scan->page = SCAN_PAGE;
-    }
     return ends;
 }
 
 /* ---- begin and end ---- */
 
 static struct range_scan scan_begin(struct kv *kv, const Etcdserverpb__RangeRequest *req,
-                                    int64_t view, struct reply reply)
+                                    int64_t view, struct reply reply, bool only_reads)
 {
     bool by_key = req->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY;
     bool no_order = req->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE;
@@ -585,42 +516,65 @@ static struct range_scan scan_begin(struct kv *kv, const Etcdserverpb__RangeRequ
         .header_rev = view,
         .phase = req->count_only ? SCAN_COUNT : SCAN_WALK,
         .sorted = !by_key || descends,
-        .page = SCAN_PAGE,
     };
 
     /* A target without an order: etcd cuts in key order before it sorts what is left,
      * unless there are filters. */
     scan.stops = req->limit > 0 && (!scan.sorted || (no_order && !has_filters(req)));
     scan.next = scan.span.from;
+    scan.may_list =
+        only_reads && kv->listing_max > 0 && !req->keys_only && !by_value(&scan);
+    scan.listing = (struct kv_listing){.revision = scan.rev,
+                                       .is_named = req->revision > 0,
+                                       .is_get = req->range_end.len == 0,
+                                       .n_replaced = kv->n_replaced};
     return scan;
 }
 
 static void scan_close(struct range_scan *scan)
 {
     for (size_t i = 0; scan->held > 0 && i < scan->n; i++) {
-        free_match(scan, &scan->matches[i]);
+        range_free_match(scan, &scan->matches[i]);
     }
     free(scan->matches);
     free(scan->order);
+    free(scan->ids);
+    scan->ids = NULL;
     scan->matches = NULL;
     scan->order = NULL;
+}
+
+static const struct kv_listing *keep_listing(struct range_scan *scan)
+{
+    size_t bytes = scan->listing.n * sizeof(scan->ids[0]);
+    struct kv_listing *listing = reply_alloc(&scan->reply, sizeof(*listing) + bytes);
+
+    if (listing != NULL) {
+        *listing = scan->listing;
+        listing->size = scan->measured;
+        listing->ids = memcpy(listing + 1, scan->ids, bytes);
+        scan->reply.listed += listing->size;
+    }
+    return listing;
 }
 
 static Etcdserverpb__RangeResponse *response_of(struct range_scan *scan)
 {
     struct reply *reply = &scan->reply;
-    Etcdserverpb__RangeResponse *res =
-        reply_message(reply, &etcdserverpb__range_response__descriptor);
+    struct response *res = reply_alloc(reply, sizeof(*res));
+    size_t n = scan->listing.n + scan->n_kvs;
 
     if (res == NULL) {
         return NULL;
     }
-    res->header = reply_header(reply, scan->header_rev);
-    res->count = (int64_t)(scan->part ? scan->n_kvs : scan->count);
-    res->more = scan->n_matched > scan->n_kvs;
-    res->kvs = scan->kvs;
-    res->n_kvs = scan->n_kvs;
-    return reply->too_large ? NULL : res;
+    *res = (struct response){.base = ETCDSERVERPB__RANGE_RESPONSE__INIT};
+    res->base.header = reply_header(reply, scan->header_rev);
+    res->base.count = (int64_t)(scan->part ? n : scan->count);
+    res->base.more = scan->n_matched > n;
+    res->base.kvs = scan->kvs;
+    res->base.n_kvs = scan->n_kvs;
+    res->listing = scan->listing.n > 0 ? keep_listing(scan) : NULL;
+    return reply->too_large ? NULL : &res->base;
 }
 
 static enum api_status scan_end(struct range_scan *scan,
@@ -630,7 +584,7 @@ static enum api_status scan_end(struct range_scan *scan,
 
     scan_close(scan);
     if (res == NULL) {
-        return scan->base.kv->dead ? API_CORRUPT : API_RESPONSE_TOO_LARGE;
+        return scan->base.kv->dead ? API_CORRUPT : reply_error(&scan->reply);
     }
     *out = res;
     return API_OK;
@@ -656,14 +610,9 @@ bool range_is_in_key_order(const Etcdserverpb__RangeRequest *req)
            !has_filters(req);
 }
 
-bool range_always_fit(struct kv *kv, uint64_t n, const struct reply *reply)
+const struct kv_listing *kv_listing_of(const Etcdserverpb__RangeResponse *response)
 {
-    struct kv_stats stats;
-
-    kv_get_stats(kv, &stats);
-    /* Large numbers can make a pair longer than the quota's charge for its row. */
-    return n * ((uint64_t)stats.db_bytes_in_use + 16 * stats.versions) <=
-           reply_room(reply);
+    return ((const struct response *)response)->listing;
 }
 
 Etcdserverpb__RangeResponse *range_run(struct kv *kv,
@@ -678,8 +627,7 @@ Etcdserverpb__RangeResponse *range_run(struct kv *kv,
     if (!reply_wanted(reply)) {
         return NULL;
     }
-    scan = scan_begin(kv, req, view, *reply);
-    scan.measures = reader != NULL && reader->measures;
+    scan = scan_begin(kv, req, view, *reply, reader != NULL);
     while (!run_page(&scan, reader != NULL ? &reader->page : &endless) &&
            scan_reader_yield(reader)) {
     }
@@ -749,8 +697,9 @@ static enum api_status begin(struct kv *kv, const Etcdserverpb__RangeRequest *re
         return status;
     }
     kv->ops.ranges++;
-    first = scan_begin(kv, req, revision_shown(kv), reply_for(arena));
+    first = scan_begin(kv, req, revision_shown(kv), reply_for(arena), true);
     first.part = part;
+    first.listing.is_named &= !is_pinned;
     if (run_short_page(&first)) {
         return scan_end(&first, out);
     }

@@ -17,9 +17,6 @@ enum api_status range_check_revision(struct kv *kv, int64_t revision);
 /* It returns the first keys of its range, without a sort or a filter. */
 bool range_is_in_key_order(const Etcdserverpb__RangeRequest *req);
 
-/* The store is so small that the values of any n ranges fit into the reply. */
-bool range_always_fit(struct kv *kv, uint64_t n, const struct reply *reply);
-
 /* Reads it whole. view is the revision of a read that asks for none, and the header's.
  * NULL when no reply is wanted. reader: NULL while an entry is applied. */
 Etcdserverpb__RangeResponse *range_run(struct kv *kv,

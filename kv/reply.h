@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "api/status.h"
 #include "base/arena.h"
 #include "base/slice.h"
 #include "kv/key.h"
@@ -17,7 +18,9 @@
 struct reply {
     struct arena *arena; /* NULL: nobody waits */
     size_t bytes_left;   /* until the reply is longer than one may be */
+    size_t listed;       /* bytes of its listings */
     bool too_large;
+    bool too_long;    /* also too_large: its listings exceed kv_options.listing_max */
     bool is_recorded; /* for a request ID: only its own size may make it too large */
 };
 
@@ -33,6 +36,12 @@ static inline bool reply_wanted(const struct reply *reply)
 static inline size_t reply_room(const struct reply *reply)
 {
     return reply->bytes_left;
+}
+
+/* Of a reply that is too_large. */
+static inline enum api_status reply_error(const struct reply *reply)
+{
+    return reply->too_long ? API_RESPONSE_TOO_LONG : API_RESPONSE_TOO_LARGE;
 }
 
 void *reply_alloc(struct reply *reply, size_t size);

@@ -40,7 +40,6 @@ struct scan_reader {
     struct scan_page page;
     struct coroutine *stack; /* NULL: it is abandoned when its first page is used up */
     bool abandoned;          /* all parts return at once, and their results are void */
-    bool measures;           /* ranges charge their size to the reply but fetch nothing */
 };
 
 /* Waits for the next page; keys may come and go meanwhile. False: abandoned. */

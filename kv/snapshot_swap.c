@@ -9,6 +9,7 @@
 #include "base/injected.h"
 #include "kv/auth/auth_apply.h"
 #include "kv/kv_private.h"
+#include "kv/sqlite/fetcher.h"
 #include "kv/sqlite/history.h"
 
 static void take_state(struct kv *to, const struct kv *from)
@@ -80,8 +81,10 @@ void kv_replace(struct kv *kv, struct kv *fresh)
     take_state(fresh, &old);
     keep_counts(kv, fresh);
     cold_replaced(kv, fresh);
-    row_cache_clear(&kv->rows); /* the old state may have been a damaged one */
-    row_cache_clear(&fresh->rows);
+    fetcher_switch(kv);
+    fetcher_switch(fresh);
+    record_cache_clear(&kv->cache); /* the old state may have been a damaged one */
+    kv->n_replaced++;
     if (!(INJECTED(kv->plants, KV_PLANT_WATCH_STAYS))) {
         watches_replaced(kv, fresh->meta.revision);
     }

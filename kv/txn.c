@@ -253,33 +253,6 @@ static Etcdserverpb__TxnResponse *run(struct txn *txn,
     return res;
 }
 
-static enum api_status count_range(struct txn *txn, const Etcdserverpb__RequestOp *op)
-{
-    txn->n_ranges += op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
-    return API_OK;
-}
-
-/* A long read of several ranges learns its size before it fetches a value. A single range
- * checks its own size. */
-static void measure(struct txn *txn, const Etcdserverpb__TxnRequest *req)
-{
-    struct reply before = *txn->reply;
-    struct arena_mark mark = arena_mark(before.arena);
-
-    check_path(txn, req, count_range);
-    txn->at = 0;
-    if (txn->n_ranges > 1 && !range_always_fit(txn->kv, txn->n_ranges, &before)) {
-        txn->reader->measures = true;
-        run(txn, req);
-        txn->reader->measures = false;
-        arena_rewind(before.arena, mark);
-        before.too_large = txn->reply->too_large;
-        *txn->reply = before;
-    }
-    txn->at = 0;
-    txn->n_ranges = 0;
-}
-
 static enum api_status run_all(struct txn *txn, const Etcdserverpb__TxnRequest *req,
                                Etcdserverpb__TxnResponse **out)
 {
@@ -288,9 +261,6 @@ static enum api_status run_all(struct txn *txn, const Etcdserverpb__TxnRequest *
 
     decide(txn, req);
     status = check_all(txn, req);
-    if (status == API_OK && txn->reader != NULL && txn->reader->stack != NULL) {
-        measure(txn, req);
-    }
     if (status == API_OK && txn->write != NULL && txn->kv->quotas.n > 0) {
         status = check_quotas(txn, req);
     }
@@ -370,7 +340,7 @@ static enum api_status outcome(struct txn_scan *scan, Etcdserverpb__TxnResponse 
     }
     ops_count(scan->base.kv, &(struct kv_ops){.ranges = scan->txn.n_ranges});
     *out = scan->res;
-    return scan->status == API_OK && scan->reply.too_large ? API_RESPONSE_TOO_LARGE
+    return scan->status == API_OK && scan->reply.too_large ? reply_error(&scan->reply)
                                                            : scan->status;
 }
 

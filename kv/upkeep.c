@@ -4,6 +4,7 @@
 #include "base/minmax.h"
 #include "kv/kv_private.h"
 #include "kv/rewrite.h"
+#include "kv/sqlite/fetcher.h"
 
 bool kv_upkeep(struct kv *kv)
 {
@@ -12,6 +13,7 @@ bool kv_upkeep(struct kv *kv)
     if (!kv->in_batch && kv->rests == KV_REST_NOTHING) {
         more = compact_step(kv);
     }
+    more |= fetcher_step(kv);
     history_unpin(kv);
     storage_step(kv);
     kv->gives_way = false;
@@ -70,5 +72,10 @@ void kv_get_stats(struct kv *kv, struct kv_stats *out)
         .wal_pending_bytes = wal,
         .compaction_left = compact_left(kv),
         .checkpoints = kv->checkpoints_before + state->n_checkpoints,
+        .cache_bytes = kv->cache.bytes,
+        .cache_max_bytes = kv->cache.max,
+        .cache_hits = kv->cache.n_hits,
+        .cache_misses = kv->cache.n_misses,
+        .cache_evictions = kv->cache.n_evictions,
     };
 }

@@ -98,14 +98,6 @@ static void add_value(struct values *values, uint64_t len)
     values->largest = u64_max(values->largest, len);
 }
 
-static uint64_t value_len(struct kv *kv, int64_t seq)
-{
-    struct row row;
-
-    return row_cache_find(&kv->rows, seq, &row) ? row.value.len
-                                                : (uint64_t)history_value_bytes(kv, seq);
-}
-
 static void count_stored(struct work *work, const struct visit *visit,
                          struct values *values)
 {
@@ -127,7 +119,7 @@ static void count_stored(struct work *work, const struct visit *visit,
         n++;
         work->bytes += key_work(visit, key->len);
         if (visit->values_max > 0 && key_at(key, rev, &version) && version.number != 0) {
-            add_value(values, value_len(kv, version.seq));
+            add_value(values, (uint64_t)history_value_bytes(kv, version.seq));
         }
     }
 }

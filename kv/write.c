@@ -150,7 +150,7 @@ Etcdserverpb__PutResponse *write_put(struct write *write,
     }
     append(write, key, &place, &row);
     write->ops.puts++;
-    row_cache_succeed(&kv->rows, &row);
+    record_cache_succeed(&kv->cache, &row);
     history_release(kv);
     if (res != NULL) {
         res->header = reply_header(reply, write->rev);
@@ -164,7 +164,7 @@ static void add_prev(struct kv *kv, const struct key *key, struct reply *reply,
     struct version version = key_newest(key);
     struct row row;
 
-    history_read(kv, key_name(key), key->seq, &row);
+    history_read_whole(kv, key_name(key), key->seq, &row);
     res->prev_kvs[res->n_prev_kvs++] = reply_kv(reply, row.key, &version, row.value);
     history_release(kv);
 }

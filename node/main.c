@@ -296,13 +296,10 @@ static void fit_to_memory(struct config *config)
     uint64_t limit = memory_limit_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
     uint64_t n_calls = limit / (32 * KIB);
 
-    if (config->max_response_bytes == 0) {
-        /* A watch event holds a value and its predecessor. */
-        uint64_t least = u64_max(8 * MIB, 2 * config->max_request_bytes);
-
-        config->max_response_bytes =
-            u64_min(u64_max(limit / 4, least), LIMIT_RESPONSE_BYTES);
-    }
+    /* A watch event holds a value and its predecessor. */
+    config->response_memory_bytes =
+        u64_max(limit / 4, u64_max(8 * MIB, 2 * config->max_request_bytes));
+    config->read_cache_bytes = u64_min(config->read_cache_bytes, limit / 4);
     if (config->max_user_calls == 0 && n_calls <= UINT32_MAX) {
         config->max_user_calls = (uint32_t)n_calls;
     }

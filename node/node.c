@@ -261,7 +261,7 @@ static void open_network(struct node *node)
                 .message_bytes = config->max_request_bytes + LIMIT_REQUEST_OVERHEAD,
                 .header_bytes = LIMIT_HEADER_BYTES,
                 .streams = config->max_streams,
-                .queued_bytes = LIMIT_RESPONSE_BYTES + KIB,
+                .queued_bytes = CONFIG_RESPONSE_SIZE_MAX + MIB,
                 .memory = &node->calls.memory,
             },
     };
@@ -287,11 +287,12 @@ static struct kv_options state_options(struct node *node)
         .stored = upkeep_stored,
         .stored_owner = node,
         .read_percent = &node->read_percent,
+        .cache_bytes = node->config->read_cache_bytes,
+        .listing_max = config_response_size_max(node->config),
     };
 }
 
-/* A database that is damaged makes place for an empty one, where there are members to
- * fill it from. */
+/* An empty database replaces a damaged one, if there are members to fill it from. */
 static int open_database(struct node *node, struct err *err)
 {
     struct kv_options options = state_options(node);

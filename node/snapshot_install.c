@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "kv/listing.h"
 #include "kv/rewrite.h"
 #include "node/node_parts.h"
 
@@ -175,6 +176,7 @@ static bool copy_let_go(struct snapshot_source *copy)
 
 static bool may_replace(struct node *node)
 {
+    kv_hold_readers(node->kv);
     return upkeep_idle(&node->upkeep) && kv_idle(node->kv) &&
            !kv_rewrite_in_progress(node->kv) && copy_let_go(&node->snapshot_install.copy);
 }

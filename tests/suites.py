@@ -87,7 +87,7 @@ SANITIZED["soak"] = SANITIZED["check"] + (
 TSAN = {"check": ("cluster/database_file",)}
 TSAN["soak"] = TSAN["check"] + (
     "cluster/archive", "cluster/audit", "cluster/issuers", "cluster/key_rotation",
-    "cluster/state_streaming", "cluster/tls")
+    "cluster/state_streaming", "cluster/tls", "interop/large_reads")
 CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
 # Suites of the second stage, among those that are found by their file names.
@@ -95,7 +95,7 @@ SECOND_STAGE = (
     "cluster/containers", "cluster/unit_filters",
     "cli/nginx", "cluster/archive", "cluster/drills", "cluster/emergencies", "cluster/floods",
     "cluster/flow", "cluster/hostile", "cluster/key_rotation", "cluster/recovery",
-    "cluster/large_requests", "cluster/other_files",
+    "cluster/large_replies", "cluster/large_requests", "cluster/other_files",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
     "cluster/proxies", "interop/etcd_snapshot", "interop/json_mapping",
     "cluster/listeners", "cluster/tls_options", "cluster/store_life", "cluster/storage_io",
@@ -229,12 +229,12 @@ def clients(effort):
 
 def newest(effort):
     """The same comparisons with the newest etcd of its makers, which takes Go and a network."""
-    names = ("alarms", "auth", "etcd_snapshot", "json_gateway", "json_mapping", "leases",
-             "lock_service", "moving", "random_requests", "same_answers",
+    names = ("alarms", "auth", "etcd_snapshot", "json_gateway", "json_mapping", "large_reads",
+             "leases", "lock_service", "moving", "random_requests", "same_answers",
              "watch") if effort == "soak" else ()
     return [script("newest/" + name, "tests/interop/test_%s.py" % name, 3600,
                    variables={"ETCD": "newest", "SEEDS": "4", "CALLS": "2500", "LONG": "1",
-                              "SERVER": path("build/kvd")})
+                              "READS": "2000", "SERVER": path("build/kvd")})
             for name in names]
 
 

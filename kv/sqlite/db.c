@@ -50,7 +50,7 @@ static const char *const texts[DB_NSTMTS] = {
     [DB_BULK] = "SELECT " ROW " FROM history WHERE seq > ?1 ORDER BY seq",
     [DB_HEADS] = "SELECT seq, rev, prev, created, number, lease, checksum, key, NULL,"
                  " at_ms, NULL, NULL FROM history WHERE seq > ?1 ORDER BY seq",
-    [DB_SUM] = "SELECT checksum, length(value) FROM history WHERE seq = ?1",
+    [DB_SUM] = "SELECT checksum, length(value), lease FROM history WHERE seq = ?1",
     [DB_MEASURE] = "SELECT checksum, length(value), length(key),"
                    " length(CAST(user AS BLOB)) FROM history WHERE seq = ?1",
     [DB_REMOVE] = "DELETE FROM history WHERE seq = ?1",

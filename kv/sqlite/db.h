@@ -29,7 +29,7 @@ enum db_stmt {
     DB_FOLLOW,    /* rows after one, whole */
     DB_BULK,      /* the same, for history_read_bulk */
     DB_HEADS,     /* the same, with NULL for their values */
-    DB_SUM,       /* of a row, and the bytes of its value */
+    DB_SUM,       /* of a row, the bytes of its value, and its lease */
     DB_MEASURE,   /* the same, and its variable bytes (row_space.h) */
     DB_REMOVE,
     DB_MEMBER_STORE,

@@ -157,16 +157,36 @@ static bool read_row(struct kv *kv, enum db_stmt which, const struct slice *name
     return false;
 }
 
-bool history_read(struct kv *kv, struct slice name, int64_t seq, struct row *row)
+/* A large row is cached only by a listing: a write that reads it would pay for a copy. */
+static bool read_cached(struct kv *kv, enum record_use use, struct slice name,
+                        int64_t seq, struct row *row)
 {
-    if (!kv->dead && row_cache_find(&kv->rows, seq, row) && slice_eq(row->key, name)) {
-        return true;
+    const struct record *record =
+        kv->dead ? NULL : record_cache_find(&kv->cache, seq, use);
+
+    if (record != NULL) {
+        record_unpack(record_bytes(record), seq, row);
+        if (slice_eq(row->key, name)) {
+            return true;
+        }
     }
-    if (!read_row(kv, DB_FETCH, &name, seq, false, row)) {
+    if (!read_row(kv, use == RECORD_GET ? DB_FETCH : DB_BULK, &name, seq, false, row)) {
         return false;
     }
-    row_cache_keep(&kv->rows, row);
+    if (row->number != 0 && row->value.len < kv->listing_bytes) {
+        record_cache_offer(&kv->cache, row, use);
+    }
     return true;
+}
+
+bool history_read(struct kv *kv, struct slice name, int64_t seq, struct row *row)
+{
+    return read_cached(kv, RECORD_GET, name, seq, row);
+}
+
+bool history_read_whole(struct kv *kv, struct slice name, int64_t seq, struct row *row)
+{
+    return read_row(kv, DB_FETCH, &name, seq, false, row);
 }
 
 bool history_read_any(struct kv *kv, int64_t seq, struct row *row)
@@ -196,7 +216,7 @@ void history_release_old(struct kv *kv)
 
 bool history_read_bulk(struct kv *kv, struct slice name, int64_t seq, struct row *row)
 {
-    return read_row(kv, DB_BULK, &name, seq, false, row);
+    return read_cached(kv, RECORD_SCAN, name, seq, row);
 }
 
 bool history_read_exactly(struct kv *kv, struct slice name, int64_t seq, struct row *row)
@@ -207,14 +227,28 @@ bool history_read_exactly(struct kv *kv, struct slice name, int64_t seq, struct 
 
 int64_t history_value_bytes(struct kv *kv, int64_t seq)
 {
+    int64_t lease;
+
+    return history_measure(kv, seq, &lease);
+}
+
+int64_t history_measure(struct kv *kv, int64_t seq, int64_t *lease)
+{
+    const struct record *record = record_cache_peek(&kv->cache, seq);
     sqlite3_stmt *stmt = kv->db.stmts[DB_SUM];
     uint64_t began_ns = env_mono_ns(kv->env);
     int64_t bytes = 0;
     struct row row;
     int step;
 
-    if (seq > stored_seq(kv)) {
-        tail_get(&kv->storage->tail, seq, &row);
+    *lease = 0;
+    if (record != NULL || seq > stored_seq(kv)) {
+        if (record != NULL) {
+            record_unpack(record_bytes(record), seq, &row);
+        } else {
+            tail_get(&kv->storage->tail, seq, &row);
+        }
+        *lease = row.lease;
         return (int64_t)row.value.len;
     }
     if (kv->dead || cold_defers(kv, seq, 1, false)) {
@@ -225,6 +259,7 @@ int64_t history_value_bytes(struct kv *kv, int64_t seq)
     step = sqlite3_step(stmt);
     if (step == SQLITE_ROW) {
         bytes = sqlite3_column_int64(stmt, 1);
+        *lease = sqlite3_column_int64(stmt, 2);
     } else if (step != SQLITE_DONE) {
         kv_fail_db(kv, "look up the size of a value");
     }

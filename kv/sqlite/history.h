@@ -19,8 +19,11 @@ void history_number(struct kv *kv, struct row *row);
 
 /* The row of a version that the index knows; a row that is missing or damaged is fatal.
  * Borrowed until history_release, which must follow also when this returned false: the
- * store failed, or the read was deferred (cold_met), and the row is empty. */
+ * store failed, or the read was deferred (cold_met), and the row is empty. It may come
+ * from the cache, and then lacks prev, author and hash. */
 bool history_read(struct kv *kv, struct slice name, int64_t seq, struct row *row);
+/* The same with all columns, bypassing the cache. */
+bool history_read_whole(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 bool history_read_any(struct kv *kv, int64_t seq, struct row *row); /* of any key */
 /* The same for a row that compaction may have removed: false if it is missing. */
 bool history_find(struct kv *kv, int64_t seq, struct row *row);
@@ -30,15 +33,17 @@ void history_release(struct kv *kv);
 bool history_read_old(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 void history_release_old(struct kv *kv);
 
-/* As history_read for one of many rows: bypasses the row cache, and is fastest when rows
+/* As history_read for one of many rows: cached as part of a scan, and fastest when rows
  * are asked for in ascending order. Borrowed until the next call; needs no release. */
 bool history_read_bulk(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 
-/* Like history_read_bulk, but never reads the value of a row in between. */
+/* Like history_read_bulk, but bypasses the cache and never reads the value of a row in
+ * between. */
 bool history_read_exactly(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 
 /* Of its value; 0 also when it is gone, was deferred, or the store has failed. */
 int64_t history_value_bytes(struct kv *kv, int64_t seq);
+int64_t history_measure(struct kv *kv, int64_t seq, int64_t *lease); /* also its lease */
 
 /* Rows in order. One cursor at a time, within a turn. */
 struct history_cursor {

@@ -15,6 +15,7 @@
 #include "kv/kv_private.h"
 #include "kv/lease/lease_store.h"
 #include "kv/sqlite/db_rewrite.h"
+#include "kv/sqlite/fetcher.h"
 
 #define PAUSE_FACTOR 4
 #define PAUSE_MAX_NS UINT64_C(100000000) /* ensures progress on an overloaded machine */
@@ -114,6 +115,7 @@ static void switch_readers(struct kv *kv, struct rewriter *rewriter)
     kv->file = fresh.file;
     kv->db = fresh.reader;
     cold_exchange(kv, &spare->prefetcher);
+    fetcher_switch(kv);
     kv->storage->packing = ((double)kv->storage->state.file_bytes + CALIBRATION_BYTES) /
                            (estimate + CALIBRATION_BYTES);
     RARE_PATH("a rewritten database replaces the old one");
@@ -165,7 +167,7 @@ void rewriter_continue(struct kv *kv)
     struct rewriter *rewriter = storage->rewriter;
 
     if (rewriter != NULL && rewriter->has_ended && !storage->is_removing &&
-        !cold_is_exchanging(kv)) {
+        !cold_is_exchanging(kv) && !fetcher_is_switching(kv)) {
         storage->is_removing = true;
         rewriter->kv = kv;
         rewriter->job = (struct env_job){.run = run_close, .done = on_closed};

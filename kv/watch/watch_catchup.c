@@ -111,7 +111,7 @@ static enum stop read_key(struct kv *kv, const struct watch *watch)
         if (is_used_up(r)) {
             return STOP_BUDGET;
         }
-        if (!history_read(kv, key_name(key), seq, &row)) {
+        if (!history_read_whole(kv, key_name(key), seq, &row)) {
             history_release(kv);
             return cold_met(kv) ? STOP_BUDGET : STOP_FAILED;
         }

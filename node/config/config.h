@@ -80,11 +80,13 @@ struct config {
     uint32_t election_ms;
     uint64_t max_request_bytes;
     uint32_t max_txn_ops;
-    uint32_t rate_limit;           /* requests a second of one address; 0: none */
-    uint32_t user_rate_limit;      /* the same of one user */
-    uint64_t request_memory_bytes; /* for requests of all clients */
-    uint64_t max_response_bytes;   /* 0: not set */
-    uint32_t max_user_calls;       /* 0: no limit */
+    uint32_t rate_limit;            /* requests a second of one address; 0: none */
+    uint32_t user_rate_limit;       /* the same of one user */
+    uint64_t request_memory_bytes;  /* for requests of all clients */
+    uint64_t max_response_bytes;    /* 0: not set */
+    uint64_t response_memory_bytes; /* that the cgroup allows one response; 0: any */
+    uint64_t read_cache_bytes;
+    uint32_t max_user_calls; /* 0: no limit */
     uint32_t max_streams;
     int64_t quota_bytes;  /* 0: no limit */
     char *retention;      /* --auto-compaction-retention; see config_retention.h */
@@ -166,10 +168,22 @@ void config_log(const struct config *config);
  * line each. */
 void config_tell_more(const struct config *config, FILE *out);
 
-static inline uint64_t config_response_max(const struct config *config)
+#define CONFIG_RESPONSE_SIZE_MAX (2 * GIB - 1) /* gRPC clients take no longer message */
+
+/* The encoded size of one response. */
+static inline uint64_t config_response_size_max(const struct config *config)
 {
     return config->max_response_bytes != 0 ? config->max_response_bytes
-                                           : LIMIT_RESPONSE_BYTES;
+                                           : CONFIG_RESPONSE_SIZE_MAX;
+}
+
+/* The memory of one response. Values that are read while it is sent do not count. */
+static inline uint64_t config_response_max(const struct config *config)
+{
+    uint64_t bytes = config->max_response_bytes != 0 ? config->max_response_bytes
+                                                     : config->response_memory_bytes;
+
+    return bytes != 0 && bytes < LIMIT_RESPONSE_BYTES ? bytes : LIMIT_RESPONSE_BYTES;
 }
 
 #endif

@@ -24,7 +24,7 @@ struct gateway {
     struct wire_call *call; /* NULL: refused before there was one, or over */
     struct err refused;
     struct json_writer *writer; /* of the message that has begun, or NULL */
-    size_t size;                /* of that message */
+    size_t size;                /* of that message, not converted yet */
     bool in_message;            /* a part of it was given out */
     bool streaming;             /* a part of the answer was given out */
 };
@@ -208,6 +208,7 @@ static int convert(struct gateway *g, struct buf *json)
     }
     g->in_message = true;
     rc = json_writer_feed(g->writer, &rest, json, LIMIT_JSON_PIECE);
+    g->size -= queued.len - rest.len;
     wire_drop(g->call, queued.len - rest.len);
     if (json_writer_done(g->writer)) {
         buf_printf(json, in_result ? "}\n" : "");
@@ -217,7 +218,7 @@ static int convert(struct gateway *g, struct buf *json)
 }
 
 /* The one message of a unary call is valid once the call has succeeded. The exception is
- * a message that is sent in parts, after whose beginning the call cannot fail. */
+ * a message that is sent in parts, which is converted as they come. */
 static bool is_provisional(const struct gateway *g)
 {
     return g->path->kind == GATEWAY_UNARY && !g->in_message &&
@@ -242,6 +243,14 @@ enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
     ended = wire_outcome(g->call, &code, &text);
     if (g->writer == NULL && wire_next(g->call, &g->size)) {
         g->writer = json_writer_new(gateway_method(g->path)->output, g->size);
+    }
+    if (g->writer != NULL && ended && code != GRPC_OK &&
+        wire_unread(g->call).len < g->size) {
+        if (!g->in_message) {
+            return give_error(g, code, text, out);
+        }
+        gateway_cancel(g);
+        return GATEWAY_BROKEN;
     }
     if (g->writer != NULL && (!is_provisional(g) || (ended && code == GRPC_OK))) {
         if (convert(g, &out->json) != 0) {

@@ -35,6 +35,7 @@ enum gateway_step {
     GATEWAY_ANSWER, /* a complete response with an HTTP status */
     GATEWAY_PIECE,  /* part of a stream or of a large response, with status 200 */
     GATEWAY_END,    /* of the pieces */
+    GATEWAY_BROKEN, /* the call failed in the middle of a message: abort the response */
 };
 
 struct gateway_reply {

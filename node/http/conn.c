@@ -29,6 +29,7 @@
 #include "node/http/doors.h"
 #include "node/http/http1.h"
 #include "node/http/places.h"
+#include "node/http/spliced.h"
 #include "node/http/web.h"
 
 #define PREFACE        "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -94,6 +95,7 @@ struct conns {
     bool going_away;
     uint64_t goodbye_ms;    /* when to press those that do not answer the goodbye */
     struct buf out;         /* output of the connection being flushed */
+    struct splices splices; /* shared parts of it */
     struct log_limit quiet; /* about clients that misbehave */
 };
 
@@ -414,7 +416,8 @@ static bool conn_collect(struct conn *conn)
     struct conns *conns = conn->conns;
 
     if (conn->wire != NULL) {
-        return webs_collect(&conn->webs, conn->wire, conns->answers, &conns->out);
+        return webs_collect(&conn->webs, conn->wire, conns->answers, &conns->out,
+                            &conns->splices);
     }
     if (conn->http1 != NULL && (conns->answers || !http1_is_call(conn->http1))) {
         return http1_collect(conn->http1, &conns->out, LIMIT_FLUSH_BYTES,
@@ -461,17 +464,12 @@ static void count_buffered(struct conn *conn)
 static bool conn_write(struct conn *conn)
 {
     struct conns *conns = conn->conns;
-    struct slice bytes;
-    bool more;
+    bool more = conn_collect(conn);
+    size_t len = spliced_write(conns->options.env->net, conn->stream, &conns->out,
+                               &conns->splices);
 
-    buf_clear(&conns->out);
-    more = conn_collect(conn);
-    bytes = buf_slice(&conns->out);
-    if (bytes.len > 0) {
-        metrics_add(conns->options.metrics, METRIC_CLIENT_BYTES_SENT, bytes.len);
-        conn->n_sent += bytes.len;
-        conn_net(conn)->write(conn->stream, bytes);
-    }
+    metrics_add(conns->options.metrics, METRIC_CLIENT_BYTES_SENT, len);
+    conn->n_sent += len;
     count_buffered(conn);
     return more;
 }

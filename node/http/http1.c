@@ -31,6 +31,7 @@ struct http1 {
     void *owner;
     struct buf input;  /* requests that wait for the one before */
     struct buf output; /* not yet collected */
+    bool is_cut_short;
 
     /* the request under way */
     char target[LIMIT_HTTP1_TARGET];
@@ -242,6 +243,10 @@ static bool take_replies(struct http1 *http1, size_t max, uint64_t now_ms)
             break;
         case GATEWAY_PIECE:
             put_piece(http1, buf_slice(&reply.json));
+            break;
+        case GATEWAY_BROKEN: /* without the last chunk, no client takes it for whole */
+            http1->closing = http1->is_cut_short = true;
+            end_call(http1, now_ms);
             break;
         case GATEWAY_END:
             buf_printf(&http1->output, has_chunks(http1) ? "0\r\n\r\n" : "");
@@ -713,6 +718,11 @@ void http1_half_close(struct http1 *http1)
 bool http1_done(const struct http1 *http1)
 {
     return http1->closing && buf_len(&http1->output) == 0;
+}
+
+bool http1_is_cut_short(const struct http1 *http1)
+{
+    return http1->is_cut_short;
 }
 
 void http1_woke(struct http1 *http1, uint64_t now_ms)

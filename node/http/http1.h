@@ -90,6 +90,7 @@ void http1_half_close(struct http1 *http1);
 
 /* Nothing to send and nothing more expected: the connection can close. */
 bool http1_done(const struct http1 *http1);
+bool http1_is_cut_short(const struct http1 *http1); /* its last response is incomplete */
 
 /* Limits in time: on a request, between requests, on a probe. */
 void http1_tick(struct http1 *http1, uint64_t now_ms);

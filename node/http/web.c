@@ -129,7 +129,7 @@ static bool collect(struct web *web)
     }
     if (http1_done(web->http1)) {
         web->ended = true;
-        wire_web_end(web->call);
+        (http1_is_cut_short(web->http1) ? wire_reset : wire_web_end)(web->call);
         some = true;
     }
     buf_close(&out);
@@ -158,12 +158,13 @@ static bool collect_next(struct webs *webs, bool calls)
 }
 
 /* The wire first: what it gives away makes room. */
-bool webs_collect(struct webs *webs, struct wire *wire, bool calls, struct buf *out)
+bool webs_collect(struct webs *webs, struct wire *wire, bool calls, struct buf *out,
+                  struct splices *splices)
 {
-    bool more = wire_collect(wire, out, LIMIT_FLUSH_BYTES);
+    bool more = wire_collect_spliced(wire, out, splices, LIMIT_FLUSH_BYTES);
 
     if (collect_next(webs, calls)) {
-        wire_collect(wire, out, LIMIT_FLUSH_BYTES);
+        wire_collect_spliced(wire, out, splices, LIMIT_FLUSH_BYTES);
         more = true;
     }
     return more;

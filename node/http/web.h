@@ -37,7 +37,8 @@ void webs_on_closed(void *owner, struct wire_call *call);
 
 /* Appends the connection's output, including one pending response. JSON gateway responses
  * are included if calls is true. Returns true if more is pending. */
-bool webs_collect(struct webs *webs, struct wire *wire, bool calls, struct buf *out);
+bool webs_collect(struct webs *webs, struct wire *wire, bool calls, struct buf *out,
+                  struct splices *splices);
 
 /* The sum of http1_buffered. */
 size_t webs_buffered(const struct webs *webs);

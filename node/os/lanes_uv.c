@@ -32,6 +32,7 @@ static const struct {
     [ENV_LANE_MARK] = {"kvd-mark", 1, 0},
     [ENV_LANE_PASSWORDS] = {"kvd-passwords", 1, 10},
     [ENV_LANE_BULK] = {"kvd-bulk", 1, 10},
+    [ENV_LANE_READ] = {"kvd-read", LANE_THREADS_MAX, 0},
 };
 
 /* First in, first out, linked by env_job.next. */

@@ -19,6 +19,7 @@ static const struct net_ops net_uv_ops = {
     .connect = dial_uv_connect,
     .attach = stream_uv_attach,
     .write = stream_uv_write,
+    .write_pieces = stream_uv_write_pieces,
     .backlog = stream_uv_backlog,
     .pause = stream_uv_pause,
     .close = stream_uv_close,

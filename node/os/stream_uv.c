@@ -23,6 +23,7 @@
 #include "node/os/local_client.h"
 
 #define KEEPALIVE_SECONDS 30
+#define WRITE_PIECES      512 /* in one system call */
 
 static const unsigned stream_next[STREAM_NSTATES] = {
     [STREAM_DIALING] = 1u << STREAM_OPEN | 1u << STREAM_ENDED | 1u << STREAM_CLOSING,
@@ -35,7 +36,8 @@ static const unsigned stream_next[STREAM_NSTATES] = {
 struct stream_write {
     uv_write_t req;
     struct stream *stream;
-    uint8_t bytes[];
+    size_t n_held;
+    struct shared *held[]; /* followed by the copies of borrowed pieces */
 };
 
 static void stream_move(struct stream *s, enum stream_state to)
@@ -222,12 +224,20 @@ void stream_uv_attach(struct stream *s, const struct stream_events *events, void
 
 /* ---- output ---- */
 
+static void free_write(struct stream_write *write)
+{
+    for (size_t i = 0; i < write->n_held; i++) {
+        shared_drop(write->held[i]);
+    }
+    free(write);
+}
+
 static void on_written(uv_write_t *req, int rc)
 {
     struct stream_write *write = container_of(req, struct stream_write, req);
     struct stream *s = write->stream;
 
-    free(write);
+    free_write(write);
     if (rc != 0) {
         if (rc != UV_ECANCELED) {
             stream_break(s);
@@ -242,44 +252,84 @@ static void on_written(uv_write_t *req, int rc)
     }
 }
 
-static void stream_queue(struct stream *s, struct slice bytes)
+/* bufs are what is left of the pieces. */
+static void stream_queue(struct stream *s, const struct piece *pieces, uv_buf_t *bufs,
+                         size_t n)
 {
-    struct stream_write *write = mem_alloc(sizeof(*write) + bytes.len);
-    uv_buf_t buf = uv_buf_init((char *)write->bytes, (unsigned)bytes.len);
+    struct stream_write *write;
+    size_t borrowed = 0;
+    size_t bytes = 0;
+    char *copy;
 
+    for (size_t i = 0; i < n; i++) {
+        borrowed += pieces[i].shared == NULL ? bufs[i].len : 0;
+        bytes += bufs[i].len;
+    }
+    if (bytes > LIMIT_STREAM_BACKLOG - stream_uv_backlog(s)) {
+        stream_break(s);
+        return;
+    }
+    write = mem_alloc(sizeof(*write) + n * sizeof(struct shared *) + borrowed);
     write->stream = s;
-    memcpy(write->bytes, bytes.ptr, bytes.len);
-    if (uv_write(&write->req, (uv_stream_t *)&s->tcp, &buf, 1, on_written) != 0) {
-        free(write);
+    write->n_held = 0;
+    copy = (char *)&write->held[n];
+    for (size_t i = 0; i < n; i++) {
+        if (pieces[i].shared != NULL) {
+            write->held[write->n_held++] = shared_hold(pieces[i].shared);
+        } else {
+            bufs[i].base = memcpy(copy, bufs[i].base, bufs[i].len);
+            copy += bufs[i].len;
+        }
+    }
+    if (uv_write(&write->req, (uv_stream_t *)&s->tcp, bufs, (unsigned)n, on_written) !=
+        0) {
+        free_write(write);
         stream_break(s);
         return;
     }
     s->above_low = s->above_low || stream_uv_backlog(s) >= STREAM_LOW;
 }
 
-void stream_uv_write(struct stream *s, struct slice bytes)
+static void write_some(struct stream *s, const struct piece *pieces, size_t n)
 {
-    CHECK(s->state == STREAM_OPEN || s->state == STREAM_ENDED);
-    if (!s->writable || bytes.len == 0) {
-        return;
+    uv_buf_t bufs[WRITE_PIECES];
+    size_t first = 0;
+    size_t sent = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        bufs[i] = uv_buf_init((char *)pieces[i].bytes.ptr, (unsigned)pieces[i].bytes.len);
     }
     if (stream_uv_backlog(s) == 0) {
-        uv_buf_t buf = uv_buf_init((char *)bytes.ptr, (unsigned)bytes.len);
-        int n = uv_try_write((uv_stream_t *)&s->tcp, &buf, 1);
+        int rc = uv_try_write((uv_stream_t *)&s->tcp, bufs, (unsigned)n);
 
-        if (n < 0 && n != UV_EAGAIN) {
+        if (rc < 0 && rc != UV_EAGAIN) {
             stream_break(s);
             return;
         }
-        if (n > 0) {
-            bytes = slice_of(bytes.ptr + n, bytes.len - (size_t)n);
-        }
+        sent = rc > 0 ? (size_t)rc : 0;
     }
-    if (bytes.len > LIMIT_STREAM_BACKLOG - stream_uv_backlog(s)) {
-        stream_break(s);
-    } else if (bytes.len > 0) {
-        stream_queue(s, bytes);
+    for (; first < n && sent >= bufs[first].len; first++) {
+        sent -= bufs[first].len;
     }
+    if (first < n) {
+        bufs[first].base += sent;
+        bufs[first].len -= sent;
+        stream_queue(s, pieces + first, bufs + first, n - first);
+    }
+}
+
+bool stream_uv_write_pieces(struct stream *s, const struct piece *pieces, size_t n)
+{
+    CHECK(s->state == STREAM_OPEN || s->state == STREAM_ENDED);
+    for (size_t i = 0; i < n && s->writable; i += WRITE_PIECES) {
+        write_some(s, pieces + i, n - i < WRITE_PIECES ? n - i : WRITE_PIECES);
+    }
+    return true;
+}
+
+void stream_uv_write(struct stream *s, struct slice bytes)
+{
+    stream_uv_write_pieces(s, &(struct piece){.bytes = bytes}, bytes.len > 0);
 }
 
 size_t stream_uv_backlog(struct stream *s)

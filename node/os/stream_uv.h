@@ -73,6 +73,7 @@ void stream_uv_failed(struct stream *s, bool refused);
 /* ---- net_ops ---- */
 void stream_uv_attach(struct stream *s, const struct stream_events *events, void *owner);
 void stream_uv_write(struct stream *s, struct slice bytes);
+bool stream_uv_write_pieces(struct stream *s, const struct piece *pieces, size_t n);
 size_t stream_uv_backlog(struct stream *s);
 void stream_uv_pause(struct stream *s, bool paused);
 void stream_uv_close(struct stream *s, bool abort);

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/injected.h"
 #include "base/limits.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "node/node_parts.h"
 #include "node/propose/own_command.h"
@@ -144,11 +145,10 @@ static void note_end(struct call *call, uint64_t now_ms, int code, const char *t
     }
 }
 
-/* A reply that has begun to go out is finished, whatever happens meanwhile. */
+/* A reply that has begun to go out is finished if it is in memory. */
 static void call_end(struct call *call, int code, const char *text, bool refused)
 {
-    if (call->large != NULL) {
-        call_send_rest(call);
+    if (call->large != NULL && call_send_rest(call)) {
         code = GRPC_OK;
         text = NULL;
         refused = false;
@@ -366,26 +366,46 @@ static bool is_about_users(enum api_status status)
            status == API_TOKEN_KEYS_UNAVAILABLE;
 }
 
+static void log_rejection(struct call *call, enum limit_kind kind, enum api_status status)
+{
+    struct node *node = call->node;
+
+    if (call->method < RPC_NMETHODS &&
+        log_limit_allows(&node->calls.rejections, "rejections", env_mono_ms(node->env))) {
+        log_warn("request-rejected", "a request exceeded a limit",
+                 LOG_TEXT("method", rpc_get(call->method)->name),
+                 LOG_TEXT("client", conn_address(call->conn)),
+                 LOG_TEXT("user", call->user != NULL ? call->user : ""),
+                 LOG_TEXT("limit", limit_name(kind)),
+                 LOG_TEXT("error", api_status_text(status)));
+    }
+}
+
 /* Limits that are no matter of one file alone. */
-static void note_limit(struct limits *limits, enum api_status status)
+static void note_limit(struct call *call, enum api_status status)
 {
     static const struct {
         enum api_status status;
         enum limit_kind kind;
+        bool is_logged; /* false: an alarm or the audit log reports it */
     } met[] = {
-        {API_REQUEST_TOO_LARGE, LIMIT_KIND_REQUEST_BYTES},
-        {API_RESPONSE_TOO_LARGE, LIMIT_KIND_REPLY_BYTES},
-        {API_RESPONSE_OVER_LIMIT, LIMIT_KIND_REPLY_BYTES},
-        {API_RESPONSE_DROPPED, LIMIT_KIND_REPLY_BYTES},
-        {API_TOO_MANY_OPS, LIMIT_KIND_OPERATIONS},
-        {API_TOO_MUCH_WORK, LIMIT_KIND_WORK},
-        {API_NO_SPACE, LIMIT_KIND_SPACE},
-        {API_AUTH_FAILED, LIMIT_KIND_WRONG_PASSWORD},
+        {API_REQUEST_TOO_LARGE, LIMIT_KIND_REQUEST_BYTES, true},
+        {API_RESPONSE_TOO_LARGE, LIMIT_KIND_REPLY_BYTES, true},
+        {API_RESPONSE_OVER_LIMIT, LIMIT_KIND_REPLY_BYTES, true},
+        {API_RESPONSE_TOO_LONG, LIMIT_KIND_REPLY_BYTES, true},
+        {API_RESPONSE_DROPPED, LIMIT_KIND_REPLY_BYTES, true},
+        {API_TOO_MANY_OPS, LIMIT_KIND_OPERATIONS, true},
+        {API_TOO_MUCH_WORK, LIMIT_KIND_WORK, true},
+        {API_NO_SPACE, LIMIT_KIND_SPACE, false},
+        {API_AUTH_FAILED, LIMIT_KIND_WRONG_PASSWORD, false},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(met); i++) {
         if (met[i].status == status) {
-            limits_refuse(limits, met[i].kind);
+            limits_refuse(&call->node->metrics.limits, met[i].kind);
+        }
+        if (met[i].status == status && met[i].is_logged) {
+            log_rejection(call, met[i].kind, status);
         }
     }
 }
@@ -394,7 +414,7 @@ void call_fail_as(struct call *call, enum grpc_code code, enum api_status status
 {
     bool explained = call->refusal != NULL && status == call->op.status;
 
-    note_limit(&call->node->metrics.limits, status);
+    note_limit(call, status);
     call_end(call, code, explained ? call->refusal : api_status_text(status),
              is_about_users(status));
 }
@@ -403,8 +423,10 @@ void call_fail(struct call *call, enum api_status status)
 {
     if (status == API_RESPONSE_TOO_LARGE && call->is_applied) {
         status = API_RESPONSE_DROPPED; /* the others mean that nothing was changed */
-    } else if (status == API_RESPONSE_TOO_LARGE &&
-               call->node->calls.response_max < LIMIT_RESPONSE_BYTES) {
+    } else if ((status == API_RESPONSE_TOO_LARGE &&
+                call->node->calls.response_max < LIMIT_RESPONSE_BYTES) ||
+               (status == API_RESPONSE_TOO_LONG &&
+                call->node->config->max_response_bytes != 0)) {
         status = API_RESPONSE_OVER_LIMIT;
     }
     call_fail_as(call, api_status_code(status), status);

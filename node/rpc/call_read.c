@@ -6,6 +6,7 @@
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
 #include "node/rpc/calls.h"
+#include "node/rpc/large_reply.h"
 
 #define FIRST_PAGES 16 /* of long reads in one turn, over many connections */
 
@@ -180,7 +181,7 @@ void call_read_more(struct call *call)
 }
 
 /* The read is built again from the start when its turn comes. */
-static void discard_built(struct call *call)
+void call_discard_built(struct call *call)
 {
     call_drop_scan(call);
     arena_rewind(&call->arena, call->unbuilt);
@@ -200,7 +201,7 @@ static bool keep_built(struct call *call)
     if (reply_memory_grow(call)) {
         return true;
     }
-    discard_built(call);
+    call_discard_built(call);
     become_long(call);
     leave_line(call);
     call->node->calls.n_long++;
@@ -211,6 +212,8 @@ static bool keep_built(struct call *call)
 static void hand_over(struct call *call, enum api_status status, ProtobufCMessage *reply)
 {
     call_drop_scan(call);
+    call->charge.ahead =
+        status == API_OK && reply != NULL ? large_reply_memory(call->node->kv, reply) : 0;
     if (status == API_OK && !keep_built(call)) {
         return;
     }
@@ -221,7 +224,9 @@ static void hand_over(struct call *call, enum api_status status, ProtobufCMessag
     call_end_scan(call);
     call_place(call, &call->node->calls.all);
     call->events->on_read(call, status, reply);
-    discard_built(call);
+    if (call->large == NULL) {
+        call_discard_built(call);
+    }
 }
 
 void call_finish_read(struct call *call, enum api_status status, ProtobufCMessage *reply)
@@ -238,7 +243,7 @@ void call_finish_read(struct call *call, enum api_status status, ProtobufCMessag
     if (is_first_in_line(call)) {
         keep_built(call);
     } else {
-        discard_built(call);
+        call_discard_built(call);
     }
 }
 

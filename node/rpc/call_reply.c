@@ -1,5 +1,5 @@
-/* Sends replies. A large reply stays in the call's arena and is packed in parts, as fast
- * as the client reads them and a few per loop iteration. */
+/* Sends replies. A large one is queued in parts (large_reply.h), as fast as the client
+ * reads them and a few per loop iteration. */
 #include <string.h>
 
 #include "api/encode.h"
@@ -66,19 +66,14 @@ void call_send(struct call *call, const ProtobufCMessage *message)
 
 /* ---- a large reply ---- */
 
-/* False: there is nobody to send to any more, and closed will follow. */
-static bool send_part(struct call *call)
+static enum api_status send_part(struct call *call)
 {
-    size_t len = u64_min(large_reply_left(call->large), LARGE_REPLY_PART);
-    uint8_t *room = wire_message_part(call->stream, len);
+    size_t left = large_reply_left(call->large);
+    enum api_status status = large_reply_send(call->large);
 
-    if (room == NULL) {
-        return false;
-    }
-    large_reply_pack(call->large, room, len);
-    top_count_sent(call, len);
+    top_count_sent(call, left - large_reply_left(call->large));
     conn_mark(call->conn);
-    return true;
+    return status;
 }
 
 void call_drop_large(struct call *call)
@@ -87,20 +82,24 @@ void call_drop_large(struct call *call)
     call->large = NULL;
 }
 
-/* From now on nothing else can be its answer. */
-static void send_in_parts(struct call *call, ProtobufCMessage *reply, size_t size)
+static void send_in_parts(struct call *call, const ProtobufCMessage *reply,
+                          void (*sent)(struct call *call))
 {
+    bool is_listed = call->charge.ahead > 0;
+
     CHECK(call->permitted);
-    if (size > LIMIT_RESPONSE_BYTES || !wire_message_open(call->stream, size)) {
-        call_fail(call, API_RESPONSE_TOO_LARGE);
+    call->large =
+        large_reply_open(reply, is_listed ? call->node->kv : NULL, call->stream);
+    if (large_reply_left(call->large) >
+        (is_listed ? CONFIG_RESPONSE_SIZE_MAX : LIMIT_RESPONSE_BYTES)) {
+        call_drop_large(call);
+        call_fail(call, is_listed ? API_RESPONSE_TOO_LONG : API_RESPONSE_TOO_LARGE);
         return;
     }
-    call->large = large_reply_open(reply, size);
-    call->deadline_ms = call->limit_ms = UINT64_MAX;
-    call_arm(call);
+    call->sent = sent;
     call_end_scan(call);
     reply_memory_keep(call);
-    call_place(call, &call->node->calls.scans);
+    call_send_more(call);
 }
 
 static bool stream_takes_more(const struct call *call)
@@ -108,27 +107,60 @@ static bool stream_takes_more(const struct call *call)
     return wire_queued(call->stream) < LIMIT_STREAM_UNSENT;
 }
 
-/* The reply's memory is held already, so only its own stream can hold it up. */
+/* The reply's memory is held already, so no other client can hold it up. */
 static void send_more_if_taken(struct call *call)
 {
-    if (stream_takes_more(call)) {
+    bool takes_more = stream_takes_more(call);
+    bool awaits_disk = takes_more && large_reply_awaits_disk(call->large);
+
+    reply_memory_awaits_client(call, !awaits_disk);
+    if (takes_more && !awaits_disk) {
         call_place(call, &call->node->calls.scans);
     }
 }
 
-void call_send_rest(struct call *call)
+bool call_send_rest(struct call *call)
 {
-    while (large_reply_left(call->large) > 0 && send_part(call)) {
+    if (!large_reply_is_in_memory(call->large)) {
+        return false;
     }
+    while (large_reply_left(call->large) > 0 && send_part(call) == API_OK) {
+    }
+    return large_reply_left(call->large) == 0;
 }
 
 void call_send_more(struct call *call)
 {
-    if (send_part(call) && large_reply_left(call->large) == 0) {
+    enum api_status status = send_part(call);
+
+    if (status != API_OK) {
+        call_fail(call, status);
+    } else if (large_reply_left(call->large) == 0) {
         call_drop_large(call);
-        call_finish(call);
+        call_place(call, &call->node->calls.all);
+        if (call->is_stream) {
+            call_discard_built(call);
+        }
+        call->sent(call);
     } else {
+        if (!call->is_stream && large_reply_has_begun(call->large)) {
+            call->deadline_ms = call->limit_ms = UINT64_MAX;
+            call_arm(call);
+        }
         call_wait(call, send_more_if_taken);
+    }
+}
+
+void call_send_read(struct call *call, const ProtobufCMessage *message,
+                    void (*sent)(struct call *call))
+{
+    if (call->charge.ahead > 0) {
+        send_in_parts(call, message, sent);
+        return;
+    }
+    call_send(call, message);
+    if (call->state != CALL_ENDED) {
+        sent(call);
     }
 }
 
@@ -147,11 +179,15 @@ void call_reply(struct call *call, ProtobufCMessage *reply)
 {
     call->owns_reply |= call->is_applied && reply == call->op.response;
     rpc_fill_header(call, reply);
+    if (call->charge.ahead > 0) {
+        send_in_parts(call, reply, call_finish);
+        return;
+    }
     if (!send_small(call, reply)) {
         size_t size = protobuf_c_message_get_packed_size(reply);
 
         if (call->owns_reply && (size >= LARGE_REPLY || call->charge.oversized > 0)) {
-            send_in_parts(call, reply, size);
+            send_in_parts(call, reply, call_finish);
             return;
         }
         send_sized(call, reply, size);

@@ -11,6 +11,7 @@
 #include "api/status.h"
 #include "base/arena.h"
 #include "base/list.h"
+#include "base/log_limit.h"
 #include "command.pb-c.h"
 #include "kv/kv.h"
 #include "node/auth/guests.h"
@@ -40,8 +41,8 @@ struct call_events {
     /* The client has taken most of what was sent on this stream. Called where nothing may
      * be sent: record only. */
     void (*on_writable)(struct call *call);
-    /* Streams of replies: what a read of the state gave, gone after this function. NULL:
-     * the call ends with it. */
+    /* Streams of replies: what a read of the state gave, gone after this function or
+     * call_send_read. NULL: the call ends with it. */
     void (*on_read)(struct call *call, enum api_status status, ProtobufCMessage *reply);
     /* A read gate did not open; the call goes on, or ends with what status the handler
      * thinks right. NULL: it ends with that of the gate. */
@@ -114,6 +115,7 @@ struct call {
                     ProtobufCMessage *response);
     void (*opened)(struct call *call);
     void (*build)(struct call *call);
+    void (*sent)(struct call *call); /* follows its large reply */
     void (*poll)(struct call *call);
 };
 
@@ -136,6 +138,7 @@ struct calls {
     size_t response_max; /* memory of one reply */
     uint64_t slow_ms;    /* what takes longer is told; UINT64_MAX: nothing is */
     struct slow_writes slow_writes;
+    struct log_limit rejections;
     struct list samples; /* that are counting: top_sample.h */
     size_t n_samples;    /* including those that prepare their response */
 };
@@ -163,6 +166,11 @@ void call_refuse_message(struct call *call, enum api_status status);
 
 /* Sends a message of a stream of replies, its header filled in by the caller. */
 void call_send(struct call *call, const ProtobufCMessage *message);
+
+/* The same from on_read, for a message around what it was given. The message must live
+ * until sent is called, now or later, unless the call ends before. */
+void call_send_read(struct call *call, const ProtobufCMessage *message,
+                    void (*sent)(struct call *call));
 
 /* The same for a message that the caller encodes: room for size bytes, to be filled at
  * once. NULL: the message is too large, and the call has failed. */
@@ -255,10 +263,11 @@ void call_end_late(struct call *call);
 void call_stop_reading(struct call *call);
 void call_abort_read(struct call *call, enum api_status status); /* its read gate */
 void call_send_more(struct call *call); /* a part of a large reply */
-void call_send_rest(struct call *call);
+bool call_send_rest(struct call *call); /* false: that is not possible at once */
 void call_drop_large(struct call *call);
 void call_drop_scan(struct call *call);
-void call_end_scan(struct call *call); /* and leaves the line of long reads */
+void call_discard_built(struct call *call); /* what a read built, and its charge */
+void call_end_scan(struct call *call);      /* and leaves the line of long reads */
 
 /* Moves a call into one of the lists. */
 void call_place(struct call *call, struct list *where);

@@ -1,5 +1,6 @@
-/* protobuf-c packs a message in a single call, so it runs in a coroutine that yields when
- * the output buffer is full. */
+/* protobuf-c packs a message in a single call, so packing runs in a coroutine that yields
+ * after each part and while values are being read. The messages around a listing are
+ * taken apart here, so that its bytes go where protobuf-c would have put them. */
 #include "node/rpc/large_reply.h"
 
 #include <stdlib.h>
@@ -9,67 +10,330 @@
 #include "base/coroutine.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/varint.h"
+#include "kv/pin.h"
 
-#define LONG_VALUE (64 * KIB) /* a page, where they are largest */
+#define LONG_VALUE    (64 * KIB) /* a page, where they are largest */
+#define STAGE_BYTES   (16 * KIB)
+#define PACKED_PART   (512 * KIB)
+#define LISTED_PART   LIMIT_RANGE_BYTES  /* so that a chunk of RangeStream is one part */
+#define NESTED(field) ((field) << 3 | 2) /* the tag of a submessage */
 
 struct large_reply {
     ProtobufCBuffer base;
     struct coroutine *packer;
     const ProtobufCMessage *reply;
-    size_t left;
-    uint8_t *to;
-    size_t room;
+    struct kv *kv;
+    struct wire_call *stream;
+    struct kv_reader *reader;
+    struct kv_pin pin; /* for the listings of a Txn that have no reader yet */
+    size_t size;
+    size_t left;   /* not queued */
+    size_t packed; /* bytes in this part */
+    size_t listed;
+    bool has_started; /* the packer */
+    enum api_status status;
+    size_t n_staged;
+    uint8_t stage[STAGE_BYTES]; /* protobuf-c appends a few bytes at a time */
 };
+
+/* ---- the structure of a reply with listings ---- */
+
+static const Etcdserverpb__RangeResponse *range_at(const ProtobufCMessage *reply,
+                                                   size_t i)
+{
+    const Etcdserverpb__TxnResponse *txn = (const Etcdserverpb__TxnResponse *)reply;
+
+    if (reply->descriptor == &etcdserverpb__range_response__descriptor) {
+        return (const Etcdserverpb__RangeResponse *)reply;
+    }
+    if (reply->descriptor == &etcdserverpb__range_stream_response__descriptor) {
+        return ((const Etcdserverpb__RangeStreamResponse *)reply)->range_response;
+    }
+    return txn->responses[i]->response_case ==
+                   ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE
+               ? txn->responses[i]->response_range
+               : NULL;
+}
+
+static const struct kv_listing *listing_at(const ProtobufCMessage *reply, size_t i)
+{
+    const Etcdserverpb__RangeResponse *range = range_at(reply, i);
+
+    return range != NULL ? kv_listing_of(range) : NULL;
+}
+
+static size_t n_ranges(const ProtobufCMessage *reply)
+{
+    if (reply->descriptor == &etcdserverpb__txn_response__descriptor) {
+        return ((const Etcdserverpb__TxnResponse *)reply)->n_responses;
+    }
+    return reply->descriptor == &etcdserverpb__range_response__descriptor ||
+           reply->descriptor == &etcdserverpb__range_stream_response__descriptor;
+}
+
+static size_t nested_size(size_t size)
+{
+    return 1 + varint_size(size) + size;
+}
+
+static size_t range_size(const Etcdserverpb__RangeResponse *range)
+{
+    const struct kv_listing *listing = kv_listing_of(range);
+
+    return protobuf_c_message_get_packed_size(&range->base) +
+           (listing != NULL ? listing->size : 0);
+}
+
+/* Of a ResponseOp, or of a RangeStreamResponse: in both the range is field 1. */
+static size_t wrapper_size(const ProtobufCMessage *reply, size_t i)
+{
+    const Etcdserverpb__RangeResponse *range = range_at(reply, i);
+
+    return range != NULL ? nested_size(range_size(range)) : 0;
+}
+
+static Etcdserverpb__TxnResponse head_of(const ProtobufCMessage *reply)
+{
+    Etcdserverpb__TxnResponse head = *(const Etcdserverpb__TxnResponse *)reply;
+
+    head.n_responses = 0;
+    return head;
+}
+
+static size_t listed_size(const ProtobufCMessage *reply)
+{
+    Etcdserverpb__TxnResponse head;
+    size_t size;
+
+    if (reply->descriptor == &etcdserverpb__range_response__descriptor) {
+        return range_size(range_at(reply, 0));
+    }
+    if (reply->descriptor == &etcdserverpb__range_stream_response__descriptor) {
+        return wrapper_size(reply, 0);
+    }
+    head = head_of(reply);
+    size = protobuf_c_message_get_packed_size(&head.base);
+    for (size_t i = 0; i < n_ranges(reply); i++) {
+        size += nested_size(wrapper_size(reply, i));
+    }
+    return size;
+}
+
+/* ---- the packer ---- */
+
+/* Does not return: large_reply_close abandons the coroutine. */
+static void fail(struct large_reply *large, enum api_status status)
+{
+    large->status = status;
+    coroutine_stop(large->packer);
+    UNREACHABLE();
+}
+
+static void flush(struct large_reply *large)
+{
+    uint8_t *room;
+
+    if (!large_reply_has_begun(large) && !wire_message_open(large->stream, large->size)) {
+        fail(large, API_RESPONSE_TOO_LARGE);
+    }
+    if (large->n_staged == 0) {
+        return;
+    }
+    room = wire_message_part(large->stream, large->n_staged);
+    if (room == NULL) {
+        fail(large, API_CANCELED);
+        return;
+    }
+    memcpy(room, large->stage, large->n_staged);
+    large->left -= large->n_staged;
+    large->packed += large->n_staged;
+    large->n_staged = 0;
+}
 
 static void append(ProtobufCBuffer *buffer, size_t len, const uint8_t *bytes)
 {
     struct large_reply *large = (struct large_reply *)buffer;
 
     for (size_t done = 0; done < len;) {
-        size_t part = u64_min(len - done, large->room);
+        size_t part = u64_min(len - done, STAGE_BYTES - large->n_staged);
 
-        if (part == 0) {
-            coroutine_stop(large->packer);
-            continue;
-        }
-        memcpy(large->to, bytes + done, part);
-        large->to += part;
-        large->room -= part;
+        memcpy(large->stage + large->n_staged, bytes + done, part);
+        large->n_staged += part;
         done += part;
+        if (large->n_staged == STAGE_BYTES) {
+            flush(large);
+        }
+        if (large->packed >= PACKED_PART && large->left > 0) {
+            coroutine_stop(large->packer);
+        }
     }
     if (len >= LONG_VALUE) {
         mem_drop((uint8_t *)bytes, len);
     }
 }
 
+static void put_nested(struct large_reply *large, uint8_t tag, size_t size)
+{
+    uint8_t head[1 + VARINT_MAX] = {tag};
+
+    append(&large->base, (size_t)(varint_write(size, head + 1) - head), head);
+}
+
+static void put_piece(struct large_reply *large, struct piece piece)
+{
+    if (large->n_staged > 0 || !large_reply_has_begun(large)) {
+        flush(large);
+    }
+    if (!wire_message_piece(large->stream, piece)) {
+        fail(large, API_CANCELED);
+    }
+    large->left -= piece.bytes.len;
+    large->listed += piece.bytes.len;
+}
+
+static void put_listing(struct large_reply *large, const struct kv_listing *listing)
+{
+    large->reader = kv_reader_open(large->kv, listing);
+    for (size_t left = listing->size; left > 0;) {
+        struct piece piece;
+        enum kv_reader_step step = large->listed < LISTED_PART
+                                       ? kv_reader_next(large->reader, &piece)
+                                       : KV_READER_WAITS;
+
+        CHECK(step != KV_READER_DONE);
+        if (step == KV_READER_FAILED) {
+            fail(large, kv_reader_status(large->reader));
+        } else if (step == KV_READER_WAITS) {
+            coroutine_stop(large->packer);
+        } else {
+            put_piece(large, piece);
+            left -= piece.bytes.len;
+        }
+    }
+    kv_reader_close(large->reader);
+    large->reader = NULL;
+}
+
+static void put_range(struct large_reply *large, const Etcdserverpb__RangeResponse *range)
+{
+    const struct kv_listing *listing = kv_listing_of(range);
+    Etcdserverpb__RangeResponse rest = *range;
+
+    if (listing != NULL) {
+        Etcdserverpb__RangeResponse head = ETCDSERVERPB__RANGE_RESPONSE__INIT;
+
+        head.header = range->header;
+        rest.header = NULL;
+        protobuf_c_message_pack_to_buffer(&head.base, &large->base);
+        put_listing(large, listing);
+    }
+    protobuf_c_message_pack_to_buffer(&rest.base, &large->base);
+}
+
+static void put_wrapper(struct large_reply *large, size_t i)
+{
+    const Etcdserverpb__RangeResponse *range = range_at(large->reply, i);
+
+    if (range != NULL) {
+        put_nested(large, NESTED(1), range_size(range));
+        put_range(large, range);
+    }
+}
+
 static void pack(void *owner)
 {
     struct large_reply *large = owner;
+    const ProtobufCMessage *reply = large->reply;
 
-    protobuf_c_message_pack_to_buffer(large->reply, &large->base);
+    if (large->kv == NULL) {
+        protobuf_c_message_pack_to_buffer(reply, &large->base);
+    } else if (reply->descriptor == &etcdserverpb__range_response__descriptor) {
+        put_range(large, range_at(reply, 0));
+    } else if (reply->descriptor == &etcdserverpb__range_stream_response__descriptor) {
+        put_wrapper(large, 0);
+    } else {
+        const Etcdserverpb__TxnResponse head = head_of(reply);
+
+        protobuf_c_message_pack_to_buffer(&head.base, &large->base);
+        for (size_t i = 0; i < n_ranges(reply); i++) {
+            put_nested(large, NESTED(3), wrapper_size(reply, i));
+            put_wrapper(large, i);
+        }
+    }
+    flush(large);
+    CHECK(large->left == 0);
 }
 
-struct large_reply *large_reply_open(const ProtobufCMessage *reply, size_t size)
-{
-    struct large_reply *large = mem_zero(sizeof(*large));
+/* ---- public ---- */
 
-    *large = (struct large_reply){
-        .base = {.append = append},
-        .packer = coroutine_open(),
-        .reply = reply,
-        .left = size,
-    };
-    /* Up to its first byte: there is no room. */
-    coroutine_run(large->packer, pack, large);
+size_t large_reply_memory(const struct kv *kv, const ProtobufCMessage *result)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < n_ranges(result); i++) {
+        const struct kv_listing *listing = listing_at(result, i);
+
+        bytes = listing != NULL ? u64_max(bytes, kv_listing_memory(kv, listing)) : bytes;
+    }
+    return bytes;
+}
+
+static void pin_oldest(struct large_reply *large)
+{
+    int64_t oldest = INT64_MAX;
+
+    for (size_t i = 0; i < n_ranges(large->reply); i++) {
+        const struct kv_listing *listing = listing_at(large->reply, i);
+
+        oldest = listing != NULL ? i64_min(oldest, listing->revision) : oldest;
+    }
+    kv_pin_at(large->kv, &large->pin, oldest);
+}
+
+struct large_reply *large_reply_open(const ProtobufCMessage *reply, struct kv *kv,
+                                     struct wire_call *stream)
+{
+    struct large_reply *large = mem_alloc(sizeof(*large));
+
+    memset(large, 0, offsetof(struct large_reply, stage));
+    large->base.append = append;
+    large->packer = coroutine_open();
+    large->reply = reply;
+    large->kv = kv;
+    large->stream = stream;
+    large->size =
+        kv != NULL ? listed_size(reply) : protobuf_c_message_get_packed_size(reply);
+    large->left = large->size;
+    if (kv != NULL) {
+        pin_oldest(large);
+    }
     return large;
 }
 
 void large_reply_close(struct large_reply *large)
 {
     if (large != NULL) {
+        kv_reader_close(large->reader);
+        kv_unpin(&large->pin);
         coroutine_abandon(large->packer);
         free(large);
     }
+}
+
+enum api_status large_reply_send(struct large_reply *large)
+{
+    bool has_started = large->has_started;
+
+    CHECK(large->left > 0 && large->status == API_OK);
+    large->packed = large->listed = 0;
+    large->has_started = true;
+    if (has_started) {
+        coroutine_resume(large->packer);
+    } else {
+        coroutine_run(large->packer, pack, large);
+    }
+    return large->status;
 }
 
 size_t large_reply_left(const struct large_reply *large)
@@ -77,12 +341,17 @@ size_t large_reply_left(const struct large_reply *large)
     return large->left;
 }
 
-void large_reply_pack(struct large_reply *large, uint8_t *room, size_t len)
+bool large_reply_has_begun(const struct large_reply *large)
 {
-    CHECK(len > 0 && len <= large->left);
-    large->to = room;
-    large->room = len;
-    coroutine_resume(large->packer);
-    CHECK(large->room == 0);
-    large->left -= len;
+    return large->left < large->size;
+}
+
+bool large_reply_awaits_disk(const struct large_reply *large)
+{
+    return large->reader != NULL && kv_reader_waits(large->reader);
+}
+
+bool large_reply_is_in_memory(const struct large_reply *large)
+{
+    return large->kv == NULL && large->status == API_OK;
 }

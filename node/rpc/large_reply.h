@@ -1,6 +1,7 @@
-/* Packs a large reply incrementally to keep loop iterations short: 100,000 keys take 60
- * ms. Each large value is freed once packed, so that hundreds of megabytes are not held
- * twice. */
+/* Sends a large reply in parts, to keep loop iterations short and to hold little memory.
+ *
+ * The key-values of a listing (kv/listing.h) are read as they are sent. Everything else
+ * is packed from the message, where each large value is freed once it is packed. */
 #ifndef KVD_NODE_RPC_LARGE_REPLY_H
 #define KVD_NODE_RPC_LARGE_REPLY_H
 
@@ -8,22 +9,35 @@
 #include <stdint.h>
 
 #include "base/limits.h"
+#include "kv/listing.h"
+#include "wire/wire.h"
 
-#define LARGE_REPLY      (2 * MIB) /* threshold for incremental packing */
-#define LARGE_REPLY_PART (512 * KIB)
+#define LARGE_REPLY (2 * MIB) /* threshold for a reply without listings */
 
 struct large_reply;
 
-/* size is the packed size. Large values must be on the heap and owned by the reply, and
- * must not be read afterward. */
-struct large_reply *large_reply_open(const ProtobufCMessage *reply, size_t size);
+/* For a result of a read of the state: the memory that sending its listings takes; 0 if
+ * it has none. */
+size_t large_reply_memory(const struct kv *kv, const ProtobufCMessage *result);
+
+/* Large values must be on the heap and owned by the reply, and must not be read
+ * afterward. kv: NULL if the reply has no listings; otherwise it is a RangeResponse, a
+ * RangeStreamResponse or a TxnResponse that kv returned in this turn. */
+struct large_reply *large_reply_open(const ProtobufCMessage *reply, struct kv *kv,
+                                     struct wire_call *stream);
 
 /* May be called at any time. Accepts NULL. */
 void large_reply_close(struct large_reply *large);
 
-size_t large_reply_left(const struct large_reply *large);
+/* Queues the next part on the stream. The message begins only when its first values have
+ * been read, and a chunk of RangeStream is queued whole. An error ends the reply. */
+enum api_status large_reply_send(struct large_reply *large);
 
-/* Packs the next len bytes, which must not exceed the remainder. */
-void large_reply_pack(struct large_reply *large, uint8_t *room, size_t len);
+size_t large_reply_left(const struct large_reply *large); /* bytes; 0: all is queued */
+bool large_reply_has_begun(const struct large_reply *large);
+bool large_reply_awaits_disk(const struct large_reply *large);
+
+/* Sending the rest needs no disk, and cannot fail. */
+bool large_reply_is_in_memory(const struct large_reply *large);
 
 #endif

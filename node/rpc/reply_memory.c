@@ -9,7 +9,7 @@
 
 static size_t built_bytes(const struct call *call)
 {
-    return arena_used_since(&call->arena, call->unbuilt);
+    return arena_used_since(&call->arena, call->unbuilt) + call->charge.ahead;
 }
 
 static size_t rest_of(size_t max, size_t used)
@@ -98,8 +98,14 @@ void reply_memory_keep(struct call *call)
     set_charge(call, pooled ? bytes : 0, pooled ? 0 : bytes, true);
 }
 
+void reply_memory_awaits_client(struct call *call, bool awaits)
+{
+    set_charge(call, call->charge.pooled, call->charge.oversized, awaits);
+}
+
 void reply_memory_release(struct call *call)
 {
+    call->charge.ahead = 0;
     if (call->charge.pooled > 0 || call->charge.oversized > 0) {
         set_charge(call, 0, 0, false);
         call->node->env->ops->wake(call->node->env); /* reads may be waiting for it */

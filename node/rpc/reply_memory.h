@@ -18,6 +18,7 @@ struct reply_charge {
     size_t pooled;    /* bytes; at most one of the two is not 0 */
     size_t oversized; /* bytes */
     size_t wanted;    /* bytes for which a read waits */
+    size_t ahead;     /* bytes of values that are read ahead of the client, at most */
     bool complete;    /* only the client's reading releases it */
 };
 
@@ -29,6 +30,9 @@ bool reply_memory_reserve(struct call *call);
 
 /* Charges a complete reply that stays in the arena while it is sent in parts. */
 void reply_memory_keep(struct call *call);
+
+/* Whether that reply now waits for its client, and not for the disk. */
+void reply_memory_awaits_client(struct call *call, bool awaits);
 void reply_memory_release(struct call *call); /* idempotent */
 
 /* The memory that the reply of a write may take now. */

@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "kv/listing.h"
 #include "kv/pin.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
@@ -24,15 +25,16 @@
 #define PART_KEYS  (LIMIT_RANGE_WALK / 2)
 
 struct range_stream {
-    Etcdserverpb__RangeRequest part; /* to be read next */
-    struct kv_pin pin;               /* if the client named no revision */
-    uint8_t *from;                   /* its key, behind the part before; or NULL */
-    int64_t limit;                   /* keys that are still wanted; 0: all */
-    int64_t keys;                    /* in a part */
-    int64_t revision;                /* the header's; 0: nothing was read yet */
-    int64_t sent;                    /* keys */
-    int64_t count;                   /* keys in the whole range; -1: not counted */
-    bool whole;                      /* count_only, or not sorted by key: one part */
+    Etcdserverpb__RangeRequest part;           /* to be read next */
+    Etcdserverpb__RangeStreamResponse message; /* being sent */
+    struct kv_pin pin;                         /* if the client named no revision */
+    uint8_t *from;    /* its key, behind the part before; or NULL */
+    int64_t limit;    /* keys that are still wanted; 0: all */
+    int64_t keys;     /* in a part */
+    int64_t revision; /* the header's; 0: nothing was read yet */
+    int64_t sent;     /* keys */
+    int64_t count;    /* keys in the whole range; -1: not counted */
+    bool whole;       /* count_only, or not sorted by key: one part */
 };
 
 static bool must_count(const struct range_stream *stream)
@@ -79,18 +81,20 @@ static void go_on_behind(struct range_stream *stream, struct slice name)
 static void prepare_next(struct range_stream *stream,
                          const Etcdserverpb__RangeResponse *reply)
 {
-    stream->sent += (int64_t)reply->n_kvs;
+    const struct kv_listing *listing = kv_listing_of(reply);
+
+    stream->sent += reply->count;
     /* Large values fill a part early; the keys found beyond it would be found again. */
-    stream->keys = i64_min(2 * i64_max((int64_t)reply->n_kvs, FIRST_KEYS), PART_KEYS);
-    go_on_behind(stream, api_slice(reply->kvs[reply->n_kvs - 1]->key));
+    stream->keys = i64_min(2 * i64_max(reply->count, FIRST_KEYS), PART_KEYS);
+    go_on_behind(stream, listing != NULL ? listing->last_key
+                                         : api_slice(reply->kvs[reply->n_kvs - 1]->key));
     if (stream->limit > 0) {
-        stream->limit -= (int64_t)reply->n_kvs;
+        stream->limit -= reply->count;
     }
 }
 
 static void on_read(struct call *call, enum api_status status, ProtobufCMessage *read)
 {
-    Etcdserverpb__RangeStreamResponse message = ETCDSERVERPB__RANGE_STREAM_RESPONSE__INIT;
     Etcdserverpb__RangeResponse *reply = (Etcdserverpb__RangeResponse *)read;
     struct range_stream *stream = call->owner;
     bool goes_on;
@@ -107,7 +111,7 @@ static void on_read(struct call *call, enum api_status status, ProtobufCMessage 
         call_read_more(call);
         return;
     }
-    goes_on = reply->more && !stream->whole && (int64_t)reply->n_kvs != stream->limit;
+    goes_on = reply->more && !stream->whole && reply->count != stream->limit;
     if (goes_on) {
         prepare_next(stream, reply);
         reply->header = NULL;
@@ -118,16 +122,8 @@ static void on_read(struct call *call, enum api_status status, ProtobufCMessage 
         reply->count = stream->count >= 0 ? stream->count : stream->sent + reply->count;
         rpc_fill_header(call, read);
     }
-    message.range_response = reply;
-    call_send(call, &message.base);
-    if (call->owner == NULL) {
-        return; /* it was too large */
-    }
-    if (goes_on) {
-        call_read_more(call);
-    } else {
-        call_finish(call);
-    }
+    stream->message.range_response = reply;
+    call_send_read(call, &stream->message.base, goes_on ? call_read_more : call_finish);
 }
 
 static void on_close(struct call *call)
@@ -174,6 +170,7 @@ void rpc_range_stream(struct call *call)
     }
     stream = mem_zero(sizeof(*stream));
     stream->part = *req;
+    etcdserverpb__range_stream_response__init(&stream->message);
     stream->whole = /* a sort target without an order is ascending, as with Range */
         req->count_only ||
         req->sort_target != ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY;

@@ -81,6 +81,7 @@ static const struct net_ops tls_ops = {
     .connect = tls_connect,
     .attach = tls_stream_attach,
     .write = tls_stream_write,
+    .write_pieces = tls_stream_write_pieces,
     .backlog = tls_stream_backlog,
     .pause = tls_stream_pause,
     .close = tls_stream_close,

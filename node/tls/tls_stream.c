@@ -696,6 +696,11 @@ void tls_stream_write(struct stream *s, struct slice bytes)
     }
 }
 
+bool tls_stream_write_pieces(struct stream *s, const struct piece *pieces, size_t n)
+{
+    return s->ssl == NULL && net_write_pieces(s->tls->below, s->below, pieces, n);
+}
+
 size_t tls_stream_backlog(struct stream *s)
 {
     return buf_len(&s->early) + below_of(s)->backlog(s->below);

@@ -51,6 +51,7 @@ struct stream *tls_stream_dial(struct tls *tls, const char *address,
 /* ---- net_ops ---- */
 void tls_stream_attach(struct stream *s, const struct stream_events *events, void *owner);
 void tls_stream_write(struct stream *s, struct slice bytes);
+bool tls_stream_write_pieces(struct stream *s, const struct piece *pieces, size_t n);
 size_t tls_stream_backlog(struct stream *s);
 void tls_stream_pause(struct stream *s, bool paused);
 void tls_stream_close(struct stream *s, bool abort);

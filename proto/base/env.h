@@ -13,6 +13,7 @@
 #include <sys/types.h>
 
 #include "base/err.h"
+#include "base/shared.h"
 #include "base/slice.h"
 
 struct env;
@@ -27,6 +28,7 @@ enum env_lane {
     ENV_LANE_MARK,      /* one thread: the commit mark, for which applying waits */
     ENV_LANE_PASSWORDS, /* one thread of low priority: anybody may ask for such work */
     ENV_LANE_BULK,      /* one thread, in order, of low priority: whole states */
+    ENV_LANE_READ,      /* two threads, no order: the values of large replies */
 };
 
 /* Embedded in the caller's struct; the callee's from submit until done. */
@@ -153,6 +155,9 @@ struct net_ops {
      * watches backlog; it is bounded by LIMIT_STREAM_BACKLOG, beyond which the stream
      * breaks. */
     void (*write)(struct stream *stream, struct slice bytes);
+    /* The same for several pieces. Shared ones are held instead of copied. False, or
+     * NULL: this stream needs contiguous bytes, and nothing was written. */
+    bool (*write_pieces)(struct stream *stream, const struct piece *pieces, size_t n);
     size_t (*backlog)(struct stream *stream);
     void (*pause)(struct stream *stream, bool paused); /* reading */
     /* Sends what is queued (abort false), then closes. The stream and its events are gone
@@ -185,6 +190,12 @@ struct net {
 static inline const char *net_trouble(struct net *net, struct stream *stream)
 {
     return net->ops->trouble != NULL ? net->ops->trouble(stream) : NULL;
+}
+
+static inline bool net_write_pieces(const struct net *net, struct stream *stream,
+                                    const struct piece *pieces, size_t n)
+{
+    return net->ops->write_pieces != NULL && net->ops->write_pieces(stream, pieces, n);
 }
 
 static inline const char *net_peer_name(const struct net *net, struct stream *stream)

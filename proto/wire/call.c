@@ -71,7 +71,8 @@ void call_recycle(struct wire_call *call)
     input_count(wire, &call->partial, 0);
     wire_hold(call, 0);
     pool_set(&wire->memory->unsent, &wire->client->unsent, &wire->queued,
-             wire->queued - buf_len(&call->out));
+             wire->queued - wire_queued(call));
+    splices_close(&call->splices);
     if (call->secret) {
         buf_wipe(&call->in);
         buf_wipe(&call->out);
@@ -162,7 +163,8 @@ void call_input_ended(struct wire_call *call)
         web_end_body(call);
         return;
     }
-    if (buf_len(&call->in) > 0) {
+    /* A server that fails in the middle of a reply says why. */
+    if (buf_len(&call->in) > 0 && call->reply.grpc_code <= GRPC_OK) {
         call_refuse(call, GRPC_INTERNAL, "the stream ended inside a message");
         return;
     }

@@ -18,6 +18,8 @@
 
 #define OUTPUT_LOW      65536
 #define OUTPUT_KEEP     4096 /* bytes of memory kept for the next message */
+#define NO_COPY_MIN     2048 /* a shorter DATA frame is copied through nghttp2 */
+#define FRAME_HEAD      9
 #define STATUS_TEXT_MAX 1024 /* a longer grpc-message is cut */
 
 static const unsigned output_next[OUTPUT_NSTATES] = {
@@ -132,7 +134,7 @@ static void count(struct wire *wire, size_t queued)
 
 static void note_drained(struct wire_call *call)
 {
-    if (call->above_low && buf_len(&call->out) < OUTPUT_LOW) {
+    if (call->above_low && wire_queued(call) < OUTPUT_LOW) {
         call->above_low = false;
         list_del(&call->drained_link);
         list_add_tail(&call->wire->drained, &call->drained_link);
@@ -141,12 +143,56 @@ static void note_drained(struct wire_call *call)
 
 void output_taken(struct wire_call *call, size_t len)
 {
-    buf_consume(&call->out, len);
+    splices_consume(&call->splices, &call->out, len);
     if (!call->secret) { /* else it is wiped when the call is gone */
         buf_trim(&call->out, OUTPUT_KEEP);
     }
     count(call->wire, call->wire->queued - len);
     note_drained(call);
+}
+
+/* The next run of the queue, or its first max bytes. */
+static struct piece front(const struct wire_call *call, size_t max)
+{
+    struct piece piece = splices_front(&call->splices, &call->out);
+
+    piece.bytes.len = piece.bytes.len < max ? piece.bytes.len : max;
+    return piece;
+}
+
+static void copy_front(struct wire_call *call, uint8_t *to, size_t len)
+{
+    while (len > 0) {
+        struct slice bytes = front(call, len).bytes;
+
+        to = mempcpy(to, bytes.ptr, bytes.len);
+        len -= bytes.len;
+        output_taken(call, bytes.len);
+    }
+}
+
+/* nghttp2 calls this directly after source_read, which has reserved the room. */
+int output_send_data(nghttp2_session *ng, nghttp2_frame *frame, const uint8_t *head,
+                     size_t len, nghttp2_data_source *source, void *owner)
+{
+    struct wire_call *call = source->ptr;
+    struct collection *to = &((struct wire *)owner)->collection;
+
+    (void)ng;
+    CHECK(frame->data.padlen == 0);
+    CHECK(buf_append(to->out, head, FRAME_HEAD) == 0);
+    while (len > 0) {
+        struct piece piece = front(call, len);
+
+        if (piece.shared != NULL && to->splices != NULL) {
+            splices_add(to->splices, to->out, piece);
+        } else {
+            CHECK(buf_append(to->out, piece.bytes.ptr, piece.bytes.len) == 0);
+        }
+        len -= piece.bytes.len;
+        output_taken(call, piece.bytes.len);
+    }
+    return collection_len(to) < to->end ? 0 : NGHTTP2_ERR_PAUSE;
 }
 
 /* nghttp2 asks for up to len bytes of DATA. */
@@ -155,7 +201,7 @@ static ssize_t source_read(nghttp2_session *ng, int32_t stream_id, uint8_t *to,
                            void *wire)
 {
     struct wire_call *call = source->ptr;
-    size_t queued = buf_len(&call->out);
+    size_t queued = wire_queued(call);
 
     (void)ng;
     (void)stream_id;
@@ -165,9 +211,11 @@ static ssize_t source_read(nghttp2_session *ng, int32_t stream_id, uint8_t *to,
         return NGHTTP2_ERR_DEFERRED;
     }
     len = len < queued ? len : queued;
-    if (len > 0) {
-        memcpy(to, buf_slice(&call->out).ptr, len);
-        output_taken(call, len);
+    if (len >= NO_COPY_MIN &&
+        buf_reserve(call->wire->collection.out, FRAME_HEAD + len) != NULL) {
+        *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
+    } else {
+        copy_front(call, to, len);
     }
     if (len == queued && call->ending) {
         *flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -209,7 +257,17 @@ static void wake(struct wire_call *call)
     }
 }
 
-/* Room for len more bytes of what goes out. Calls hear when most of it is gone. */
+/* Calls hear when most of it is gone. */
+static void note_queued(struct wire_call *call, size_t len)
+{
+    count(call->wire, call->wire->queued + len);
+    if (!call->web && wire_queued(call) >= OUTPUT_LOW) {
+        call->above_low = true;
+    }
+    wake(call);
+}
+
+/* Room for len more bytes of what goes out. */
 static uint8_t *queue(struct wire_call *call, size_t len)
 {
     uint8_t *room = call->ending ? NULL : buf_reserve(&call->out, len);
@@ -218,11 +276,7 @@ static uint8_t *queue(struct wire_call *call, size_t len)
         return NULL;
     }
     buf_commit(&call->out, len);
-    count(call->wire, call->wire->queued + len);
-    if (!call->web && buf_len(&call->out) >= OUTPUT_LOW) {
-        call->above_low = true;
-    }
-    wake(call);
+    note_queued(call, len);
     return room;
 }
 
@@ -306,7 +360,7 @@ uint8_t *wire_message_begin(struct wire_call *call, size_t size)
 bool wire_message_open(struct wire_call *call, size_t size)
 {
     if (call->ending || size > UINT32_MAX ||
-        buf_len(&call->out) + GRPC_PREFIX + size > call->out.max) {
+        wire_queued(call) + GRPC_PREFIX + size > call->out.max) {
         return false;
     }
     put_prefix(queue(call, GRPC_PREFIX), size);
@@ -316,6 +370,17 @@ bool wire_message_open(struct wire_call *call, size_t size)
 uint8_t *wire_message_part(struct wire_call *call, size_t len)
 {
     return queue(call, len);
+}
+
+/* An in-process client reads the queue as one run, so it gets a copy. */
+bool wire_message_piece(struct wire_call *call, struct piece piece)
+{
+    if (call->ending || call->wire->ng == NULL) {
+        return output_add(call, piece.bytes) == 0;
+    }
+    splices_add(&call->splices, &call->out, piece);
+    note_queued(call, piece.bytes.len);
+    return true;
 }
 
 int wire_send(struct wire_call *call, struct slice message)
@@ -333,7 +398,7 @@ int wire_send(struct wire_call *call, struct slice message)
 
 size_t wire_queued(const struct wire_call *call)
 {
-    return buf_len(&call->out);
+    return buf_len(&call->out) + call->splices.bytes;
 }
 
 void wire_retry_after(struct wire_call *call, uint64_t ms)

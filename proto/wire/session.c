@@ -20,6 +20,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 
 #define SERVER_CONNECTION_WINDOW (2 * 1024 * 1024)
 #define CLIENT_CONNECTION_WINDOW (16 * 1024 * 1024)
@@ -258,6 +259,7 @@ static nghttp2_session *session_new(struct wire *wire)
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(calls, on_data);
     nghttp2_session_callbacks_set_on_stream_close_callback(calls, on_stream_close);
     nghttp2_session_callbacks_set_on_frame_send_callback(calls, on_frame_sent);
+    nghttp2_session_callbacks_set_send_data_callback(calls, output_send_data);
 
     CHECK(nghttp2_option_new(&option) == 0);
     nghttp2_option_set_no_auto_window_update(option, 1);
@@ -429,19 +431,28 @@ static bool move_unsent(struct wire *wire, struct buf *out)
 
 bool wire_collect(struct wire *wire, struct buf *out, size_t max)
 {
-    size_t start = buf_len(out);
+    return wire_collect_spliced(wire, out, NULL, max);
+}
+
+bool wire_collect_spliced(struct wire *wire, struct buf *out, struct splices *splices,
+                          size_t max)
+{
+    struct collection *to = &wire->collection;
     ssize_t n = 1;
 
     CHECK(!wire->inside);
     wire->inside = true;
-    while (n > 0 && move_unsent(wire, out) && buf_len(out) - start < max) {
+    *to = (struct collection){.out = out, .splices = splices};
+    to->end = collection_len(to) + u64_min(max, SIZE_MAX / 2);
+    while (n > 0 && move_unsent(wire, out) && collection_len(to) < to->end) {
         const uint8_t *bytes;
 
         n = nghttp2_session_mem_send(wire->ng, &bytes);
         if (n > 0) {
             wire->unsent = slice_of(bytes, (size_t)n);
         } else if (n == 0) {
-            n = output_tell_drained(wire); /* they may have queued more */
+            /* They may queue more; or output_send_data has paused nghttp2. */
+            n = output_tell_drained(wire) || collection_len(to) >= to->end;
         } else {
             wire->broken = true; /* only out of memory comes here */
         }

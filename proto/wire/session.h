@@ -25,6 +25,18 @@
 #define GRPC_PREFIX                                                                      \
     5 /* bytes before each message: a flag, and the size in network order */
 
+/* Where output goes, during wire_collect. */
+struct collection {
+    struct buf *out;
+    struct splices *splices; /* NULL: everything is copied */
+    size_t end;              /* length of both, at which it stops */
+};
+
+static inline size_t collection_len(const struct collection *to)
+{
+    return buf_len(to->out) + (to->splices != NULL ? to->splices->bytes : 0);
+}
+
 struct wire {
     nghttp2_session *ng; /* NULL: its calls are of this process */
     struct reuse reuse;  /* its memory */
@@ -50,13 +62,14 @@ struct wire {
     struct strays strays;  /* server: left out of the input */
     struct budget control; /* frames that cost us work and bring nothing */
     struct slice unsent;   /* given by nghttp2, did not fit the caller's buffer */
-    bool inside;           /* in feed, collect or close: events may be running */
-    bool broken;           /* feed failed: only output is left */
-    bool flooded;          /* over the budget of control frames, or of headers */
-    bool pinged;           /* the last frame was a ping */
-    bool draining;         /* wire_go_away was called */
-    bool told_away;        /* client: GOAWAY came and was told */
-    bool https;            /* client: the scheme of its calls */
+    struct collection collection;
+    bool inside;    /* in feed, collect or close: events may be running */
+    bool broken;    /* feed failed: only output is left */
+    bool flooded;   /* over the budget of control frames, or of headers */
+    bool pinged;    /* the last frame was a ping */
+    bool draining;  /* wire_go_away was called */
+    bool told_away; /* client: GOAWAY came and was told */
+    bool https;     /* client: the scheme of its calls */
 };
 
 /*   NONE -> FLOWING <-> DEFERRED      (messages; the library asks, or waits for us)
@@ -97,12 +110,13 @@ struct wire_call {
     int64_t body_left; /* the same: of its body; -1: not known */
 
     enum output_state output;
-    struct buf out;    /* unsent messages with their prefixes */
-    bool above_low;    /* drained is due once out falls below OUTPUT_LOW */
-    bool ending;       /* no message will be added */
-    int status;        /* server: of the trailers */
-    char *status_text; /* or NULL */
-    uint64_t retry_ms; /* the same; 0: nothing is said of it */
+    struct buf out;         /* unsent messages with their prefixes */
+    struct splices splices; /* shared parts of these */
+    bool above_low;         /* drained is due once out falls below OUTPUT_LOW */
+    bool ending;            /* no message will be added */
+    int status;             /* server: of the trailers */
+    char *status_text;      /* or NULL */
+    uint64_t retry_ms;      /* the same; 0: nothing is said of it */
 };
 
 /* ---- session.c ---- */
@@ -161,6 +175,10 @@ void output_end(struct wire_call *call, int http_status, int grpc_code, const ch
 
 /* So many bytes of the queue are gone. */
 void output_taken(struct wire_call *call, size_t len);
+
+/* nghttp2's callback for a DATA frame that it has not copied. */
+int output_send_data(nghttp2_session *ng, nghttp2_frame *frame, const uint8_t *head,
+                     size_t len, nghttp2_data_source *source, void *owner);
 
 /* Delivers drained to those who wait for it; true when there was one. */
 bool output_tell_drained(struct wire *wire);

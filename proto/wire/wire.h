@@ -24,6 +24,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/slice.h"
+#include "base/splices.h"
 #include "wire/pool.h"
 
 struct wire;      /* one connection */
@@ -127,6 +128,11 @@ int wire_feed(struct wire *wire, struct slice bytes, uint64_t now_ms, struct err
  * and drained. */
 bool wire_collect(struct wire *wire, struct buf *out, size_t max);
 
+/* The same, but shared pieces of messages are added to splices instead of being copied.
+ */
+bool wire_collect_spliced(struct wire *wire, struct buf *out, struct splices *splices,
+                          size_t max);
+
 /* Nothing to send and nothing more expected: the connection can close. */
 bool wire_done(const struct wire *wire);
 size_t wire_n_calls(const struct wire *wire);
@@ -142,9 +148,11 @@ struct wire *wire_of(struct wire_call *call);
  * queued_bytes, or the call has ended here already (closed will follow). */
 uint8_t *wire_message_begin(struct wire_call *call, size_t size);
 /* The same in parts, of size bytes in all: false or NULL as above. The message goes out
- * as its parts come, and all of them must. */
+ * as its parts come. All of them must, unless the call ends with an error. */
 bool wire_message_open(struct wire_call *call, size_t size);
 uint8_t *wire_message_part(struct wire_call *call, size_t len);
+/* A part that is shared: wire holds it until it is collected. */
+bool wire_message_piece(struct wire_call *call, struct piece piece);
 /* The same with a copy. ERR_FULL where wire_message_begin gives NULL. */
 int wire_send(struct wire_call *call, struct slice message);
 /* Its messages are secrets: wire's copies of them are overwritten when they are done

@@ -21,6 +21,7 @@ RESPONSE_MAX = 40 * MIB
 POOL = 64 * MIB     # LIMIT_CLIENT_UNSENT
 SMALL_KEYS = 640    # more than one page of a read
 STALLED = 12        # connections
+IN_MEMORY = {"sort_order": 1, "sort_target": 4}  # a sort by value builds its whole reply
 RESOURCE_EXHAUSTED, INTERNAL = 8, 13
 
 
@@ -94,11 +95,11 @@ class Flow(unittest.TestCase):
         """That nobody waits for the stalled readers to be closed is tested in simulated time, in
         test_call.c."""
         teams = self.teams
-        eight = prefix(b"huge", limit=8)
+        eight = prefix(b"huge", limit=8, **IN_MEMORY)
 
         def check(transport):
             with contextlib.ExitStack() as stack:
-                stack.enter_context(teams.stall(transport, RANGE, **prefix(b"huge")))
+                stack.enter_context(teams.stall(transport, RANGE, **prefix(b"huge", **IN_MEMORY)))
                 eventually("the huge reply shows in the metrics",
                            lambda: teams.gauge("kvd_client_memory_oversized_bytes") >= HUGE * MIB)
                 for _ in range(STALLED):

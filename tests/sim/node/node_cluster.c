@@ -8,18 +8,21 @@
 #include "api/cluster_version.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "kv/listing.h"
 #include "node/node_parts.h"
 #include "node/pages/health.h"
 #include "tests/sim/world/sim_vfs.h"
 
-#define COLD_READS  7   /* one in so many reads of a stored row is deferred */
-#define PROGRESS_MS 700 /* of watchers: often */
-#define BACK_AFTER  (200 * SIM_MS)
-#define NEVER       (UINT64_MAX / 2) /* calls */
-#define SYNC_MS     8                /* of a slow disk */
-#define TURN_MS     25               /* the longest that is good */
-#define ASK_MS      100
-#define PEER_PORT   2380
+#define COLD_READS    7   /* one in so many reads of a stored row is deferred */
+#define LISTING_BYTES 48  /* a range of more is read while it is sent ... */
+#define WINDOW_BYTES  64  /* ... in windows of this size */
+#define PROGRESS_MS   700 /* of watchers: often */
+#define BACK_AFTER    (200 * SIM_MS)
+#define NEVER         (UINT64_MAX / 2) /* calls */
+#define SYNC_MS       8                /* of a slow disk */
+#define TURN_MS       25               /* the longest that is good */
+#define ASK_MS        100
+#define PEER_PORT     2380
 
 static void fail(struct node_cluster *cluster, uint32_t member, const char *text)
 {
@@ -320,6 +323,7 @@ static void configure(struct node_member *member)
     config->progress_ms = PROGRESS_MS;
     /* Also a new cluster waits, if faults let a write overtake its first raise. */
     config->upgrade_hold_ms = 1000;
+    config->read_cache_bytes = number % 3 * KIB; /* a few records, or none */
     set_text(&config->audit_log, mem_strdup("off"));
     config->bcrypt_cost = PASSWORD_COST_MIN;
     set_text(&config->name, mem_printf("m%u", number));
@@ -402,6 +406,7 @@ static void set_plants(struct node_member *member)
         node_set_state_chunk(member->node, cluster->state_chunk);
     }
     kv_set_cold_reads(member->node->kv, COLD_READS);
+    kv_set_listing_bytes(member->node->kv, LISTING_BYTES, WINDOW_BYTES);
     if (cluster->wal_start > 0) {
         kv_set_wal_start(member->node->kv, cluster->wal_start);
     }

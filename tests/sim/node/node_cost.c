@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "kv/kv_private.h"
+#include "kv/listing.h"
 #include "lock.pb-c.h"
 #include "node/node_parts.h"
 #include "rpc.pb-c.h"
@@ -326,8 +327,11 @@ static void open_run(struct run *run, uint64_t seed)
     run->world = sim_world_new(seed);
     node_cluster_open(&run->cluster, run->world, MEMBERS);
     for (size_t i = 0; i < MEMBERS; i++) {
+        run->cluster.members[i].config.read_cache_bytes = 128 * MIB;
         node_member_start(&run->cluster.members[i]);
         kv_set_cold_reads(run->cluster.members[i].node->kv, 0);
+        kv_set_listing_bytes(run->cluster.members[i].node->kv, 64 * KIB,
+                             LIMIT_RANGE_BYTES);
     }
     while (sim_world_step(run->world, SETTLE)) {
     }

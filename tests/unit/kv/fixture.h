@@ -57,7 +57,8 @@ static inline void fixture_submit(struct env *env, enum env_lane lane,
 {
     struct fixture *fx = (struct fixture *)env;
 
-    cr_assert(lane == ENV_LANE_WORK || lane == ENV_LANE_STATE || lane == ENV_LANE_BULK);
+    cr_assert(lane == ENV_LANE_WORK || lane == ENV_LANE_STATE || lane == ENV_LANE_BULK ||
+              lane == ENV_LANE_READ);
     job->next = fx->jobs;
     fx->jobs = job;
 }
@@ -128,7 +129,8 @@ static inline int fixture_try_open(struct fixture *fx)
                                  .auth_owner = fx,
                                  .fact = fx->fact,
                                  .fact_owner = fx,
-                                 .read_percent = &fx->read_percent};
+                                 .read_percent = &fx->read_percent,
+                                 .cache_bytes = 8 * MIB};
 
     memset(&fx->err, 0, sizeof(fx->err));
     return kv_open(&fx->kv, &options, &fx->err);

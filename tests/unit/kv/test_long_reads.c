@@ -226,18 +226,12 @@ Test(long_reads, a_range_over_the_limit_is_rejected_before_its_values_are_read)
     expect_all(res);
 }
 
-static void expect_no_values(void)
-{
-    cr_assert_lt(arena.used, 20 * N_RANGES * N_KEYS);
-}
-
 Test(long_reads, a_txn_over_the_limit_is_rejected_although_each_range_fits)
 {
     Etcdserverpb__TxnResponse *res = NULL;
 
     arena.reply_max = 90 * N_RANGES * N_KEYS;
-    cr_expect_eq(read_txn(ranges_of_all(), &res, expect_no_values),
-                 API_RESPONSE_TOO_LARGE);
+    cr_expect_eq(read_txn(ranges_of_all(), &res, NULL), API_RESPONSE_TOO_LARGE);
 
     arena.reply_max = 256 * N_RANGES * N_KEYS; /* with the structs */
     cr_assert_eq(read_txn(ranges_of_all(), &res, NULL), API_OK);

@@ -1,4 +1,5 @@
 #include "health.pb-c.h"
+#include "node/rpc/large_reply.h"
 #include "tests/unit/node/members.h"
 
 static void one(void)
@@ -211,8 +212,23 @@ Test(call, a_long_read_sees_one_revision)
     cr_assert_eq(got()->count, n);
 }
 
+/* The reply to such a request is built in memory. */
+static void sort_by_value(Etcdserverpb__RangeRequest *req)
+{
+    req->sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE;
+    req->sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
+}
+
+static bool has_begun(const struct list *line)
+{
+    const struct large_reply *large =
+        list_empty(line) ? NULL : container_of(line->next, struct call, place)->large;
+
+    return large != NULL && large_reply_has_begun(large);
+}
+
 /* Goes on until a part of its reply was sent. */
-static void begin_large_read(void)
+static void begin_large_read(bool in_memory)
 {
     enum { KEYS = 3, VALUE_BYTES = 1000000 };
     static char value[VALUE_BYTES + 1];
@@ -224,20 +240,28 @@ static void begin_large_read(void)
         cr_assert_eq(put(key, value), GRPC_OK);
     }
     req.key = req.range_end = (ProtobufCBinaryData){1, (uint8_t *)""};
+    if (in_memory) {
+        sort_by_value(&req);
+    }
     begin("/etcdserverpb.KV/Range", &req, &etcdserverpb__range_response__descriptor,
           1000);
-    for (int i = 0;
-         i < 100000 && (list_empty(line) ||
-                        container_of(line->next, struct call, place)->large == NULL);
-         i++) {
+    for (int i = 0; i < 100000 && !has_begun(line); i++) {
         cr_assert(sim_world_step(world, sim_world_now(world) + SIM_MS) || !answered);
     }
     cr_assert_not(list_empty(line), "it is sent in one go");
 }
 
+Test(call, a_large_reply_that_lacks_values_ends_with_the_error)
+{
+    begin_large_read(false);
+    calls_fail_all(&members[1].node->calls, API_STOPPED);
+    cr_assert_eq(wait_answer(), GRPC_UNAVAILABLE, "%s", answer_text);
+    cr_assert_str_eq(answer_text, api_status_text(API_STOPPED));
+}
+
 Test(call, a_large_reply_that_has_begun_is_finished)
 {
-    begin_large_read();
+    begin_large_read(true);
     calls_fail_all(&members[1].node->calls, API_STOPPED);
     cr_assert_eq(wait_answer(), GRPC_OK, "%s", answer_text);
     cr_assert_eq(got()->n_kvs, 3);
@@ -269,8 +293,10 @@ static void stall(struct sim_rpc *rpc, int64_t limit)
 {
     Etcdserverpb__RangeRequest req = first_values(limit);
     uint8_t packed[64];
-    size_t size = etcdserverpb__range_request__pack(&req, packed);
+    size_t size;
 
+    sort_by_value(&req);
+    size = etcdserverpb__range_request__pack(&req, packed);
     sim_rpc_open(rpc, sim_host_env(client_host), &client_events, NULL);
     sim_rpc_connect(rpc, "10.0.0.1:2379");
     run_ms(20);
@@ -325,7 +351,7 @@ Test(call, stalled_readers_delay_no_smaller_read_and_are_closed_in_the_end,
 
 Test(call, a_client_that_leaves_in_the_middle_of_a_large_reply_does_no_harm)
 {
-    begin_large_read();
+    begin_large_read(false);
     sim_rpc_drop(&client);
     run_ms(LIMIT_STALLED_MS + 10000);
     cr_assert_eq(members[1].node->calls.n, 0);

@@ -1,0 +1,291 @@
+/* Reads a listing in windows.
+ *
+ * A window is a run of pieces. A large record is a piece of its own, shared with the
+ * cache; small ones are copied into blocks. Opening a window fills in what the cache or
+ * the tail has, and leaves room for the rest, which becomes one fetch (sqlite/fetcher.h).
+ * While windows have misses, further ones are opened so that workers read ahead of the
+ * client. What can fail: a fetch. */
+#include "kv/listing.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "kv/kv_private.h"
+#include "kv/pin.h"
+#include "kv/sqlite/fetcher.h"
+
+#define BY_REFERENCE                                                                     \
+    (2 * KIB) /* smaller records cost less to copy than to send apart                    \
+               */
+#define BLOCK_BYTES (64 * KIB)
+#define N_WINDOWS   3           /* open at a time */
+#define WINDOW_IDS  16384       /* more than a result of kv_range_part has */
+#define LOOK_AHEAD  ((size_t)6) /* records, for the processor's cache */
+
+/* Small rows share database pages, so a longer window reads each page less often. */
+#define LONG_WINDOW 2
+
+struct block {
+    struct shared shared;
+    uint8_t bytes[];
+};
+
+struct window {
+    struct fetch fetch;
+    struct list link;
+    struct piece *pieces; /* each is held until the next one is taken */
+    size_t n_pieces;
+    size_t n_taken;
+    size_t bytes;
+    struct block *block; /* being filled */
+    size_t block_used;
+    size_t block_size;
+};
+
+struct kv_reader {
+    struct kv *kv;
+    const struct kv_listing *listing;
+    struct kv_pin pin;
+    size_t n_opened;     /* records */
+    size_t unopened;     /* bytes */
+    struct list windows; /* in the order of the reply */
+    size_t window_bytes; /* of these */
+    enum api_status status;
+};
+
+/* ---- a window ---- */
+
+/* Makes room for item n of an array whose capacity is a power of two. */
+static void *grow(void *items, size_t n, size_t size)
+{
+    return (n & (n - 1)) == 0 ? mem_grow(items, (n > 0 ? 2 * n : 1) * size) : items;
+}
+
+static void add_piece(struct window *w, struct shared *held, struct slice bytes)
+{
+    w->pieces = grow(w->pieces, w->n_pieces, sizeof(w->pieces[0]));
+    w->pieces[w->n_pieces++] = (struct piece){bytes, held};
+}
+
+/* Room for a small record. left: bytes of the listing from this record on. */
+static uint8_t *add_room(struct window *w, size_t size, size_t left)
+{
+    uint8_t *room;
+
+    if (w->block == NULL || w->block_used + size > w->block_size) {
+        w->block_size = u64_min(BLOCK_BYTES, left);
+        w->block_used = 0;
+        w->block = mem_alloc(sizeof(*w->block) + w->block_size);
+        w->block->shared.holds = 0;
+    }
+    room = w->block->bytes + w->block_used;
+    w->block_used += size;
+    if (w->n_pieces > 0 && w->pieces[w->n_pieces - 1].shared == &w->block->shared) {
+        w->pieces[w->n_pieces - 1].bytes.len += size;
+    } else {
+        add_piece(w, shared_hold(&w->block->shared), slice_of(room, size));
+    }
+    return room;
+}
+
+static void add_record(struct kv_reader *reader, struct window *w,
+                       const struct record_id *id)
+{
+    struct fetch *fetch = &w->fetch;
+    struct record *found = record_cache_find(&reader->kv->cache, id->seq, fetch->use);
+    struct fetch_row miss = {.id = *id};
+
+    /* Sizes can differ only after a snapshot has replaced a diverged state. */
+    if (found != NULL && found->size == id->size && id->size >= BY_REFERENCE) {
+        add_piece(w, shared_hold(&found->shared), record_bytes(found));
+        return;
+    }
+    if (id->size >= BY_REFERENCE) {
+        miss.record = record_new(id->seq, id->size);
+        miss.to = miss.record->bytes;
+        add_piece(w, &miss.record->shared, record_bytes(miss.record));
+    } else {
+        miss.to = add_room(w, id->size, reader->unopened);
+    }
+    if (found != NULL && found->size == id->size) {
+        memcpy(miss.to, found->bytes, id->size);
+    } else if (!fetch_from_tail(reader->kv, fetch, &miss)) {
+        fetch->rows = grow(fetch->rows, fetch->n, sizeof(miss));
+        fetch->rows[fetch->n++] = miss;
+    }
+}
+
+static void free_window(struct fetch *fetch)
+{
+    struct window *w = container_of(fetch, struct window, fetch);
+
+    for (size_t i = w->n_taken > 0 ? w->n_taken - 1 : 0; i < w->n_pieces; i++) {
+        shared_drop(w->pieces[i].shared);
+    }
+    free(w->pieces);
+    free(fetch->rows);
+    free(w);
+}
+
+/* ---- the windows of a reader ---- */
+
+static size_t window_max(const struct kv *kv, const struct kv_listing *listing)
+{
+    return kv->window_bytes * (listing->size / listing->n < KIB ? LONG_WINDOW : 1);
+}
+
+static struct window *window_at(struct list *link)
+{
+    return container_of(link, struct window, link);
+}
+
+static void open_window(struct kv_reader *reader)
+{
+    const struct kv_listing *listing = reader->listing;
+    const struct record_id *ids = listing->ids;
+    struct kv *kv = reader->kv;
+    struct window *w = mem_zero(sizeof(*w));
+    size_t end = u64_min(listing->n, reader->n_opened + WINDOW_IDS);
+    size_t max = window_max(kv, listing);
+    size_t i = reader->n_opened;
+
+    w->fetch = (struct fetch){.revision = listing->revision,
+                              .n_replaced = listing->n_replaced,
+                              .use = listing->is_get ? RECORD_GET : RECORD_SCAN,
+                              .release = free_window};
+    for (; i < end && w->bytes < (w->fetch.n > 0 ? max : kv->window_bytes); i++) {
+        if (i + 2 * LOOK_AHEAD < end) {
+            record_cache_prefetch(&kv->cache, ids[i + 2 * LOOK_AHEAD].seq,
+                                  ids[i + LOOK_AHEAD].seq);
+        }
+        add_record(reader, w, &ids[i]);
+        w->bytes += ids[i].size;
+        reader->unopened -= ids[i].size;
+    }
+    reader->n_opened = i;
+    reader->window_bytes += w->bytes;
+    list_add_tail(&reader->windows, &w->link);
+    fetch_submit(kv, &w->fetch);
+}
+
+/* A window without misses is opened only when it is due, so that it is sent while the
+ * processor still has it. */
+static void open_windows(struct kv_reader *reader)
+{
+    size_t ahead = (N_WINDOWS - 1) * window_max(reader->kv, reader->listing);
+
+    while (reader->unopened > 0 && (list_empty(&reader->windows) ||
+                                    (window_at(reader->windows.prev)->fetch.n > 0 &&
+                                     reader->window_bytes < ahead + ahead / N_WINDOWS))) {
+        open_window(reader);
+    }
+}
+
+static void close_first_window(struct kv_reader *reader)
+{
+    struct window *w = window_at(reader->windows.next);
+
+    list_del(&w->link);
+    reader->window_bytes -= w->bytes;
+    fetch_release(&w->fetch);
+}
+
+/* ---- public ---- */
+
+size_t kv_listing_memory(const struct kv *kv, const struct kv_listing *listing)
+{
+    size_t windows = (N_WINDOWS + 1) * window_max(kv, listing) + listing->largest;
+
+    return u64_min(listing->size, windows);
+}
+
+struct kv_reader *kv_reader_open(struct kv *kv, const struct kv_listing *listing)
+{
+    struct kv_reader *reader = mem_zero(sizeof(*reader));
+
+    reader->kv = kv;
+    reader->listing = listing;
+    reader->unopened = listing->size;
+    list_init(&reader->windows);
+    kv_pin_at(kv, &reader->pin, listing->revision);
+    return reader;
+}
+
+void kv_reader_close(struct kv_reader *reader)
+{
+    if (reader == NULL) {
+        return;
+    }
+    while (!list_empty(&reader->windows)) {
+        close_first_window(reader);
+    }
+    kv_unpin(&reader->pin);
+    free(reader);
+}
+
+static enum kv_reader_step fail(struct kv_reader *reader)
+{
+    const struct kv *kv = reader->kv;
+    const struct kv_listing *listing = reader->listing;
+    bool is_compacted =
+        listing->is_named && listing->revision < kv->meta.compact_revision;
+
+    reader->status = is_compacted ? API_COMPACTED : API_TIMEOUT;
+    reader->status = kv->dead ? API_CORRUPT : reader->status;
+    return KV_READER_FAILED;
+}
+
+enum kv_reader_step kv_reader_next(struct kv_reader *reader, struct piece *piece)
+{
+    struct window *w;
+
+    if (reader->kv->dead) {
+        return fail(reader);
+    }
+    if (!list_empty(&reader->windows)) {
+        w = window_at(reader->windows.next);
+        if (w->n_taken == w->n_pieces) {
+            close_first_window(reader);
+        }
+    }
+    open_windows(reader);
+    if (list_empty(&reader->windows)) {
+        return KV_READER_DONE;
+    }
+    w = window_at(reader->windows.next);
+    if (w->fetch.state == FETCH_GONE) {
+        return fail(reader);
+    }
+    if (w->fetch.state != FETCH_DONE) {
+        return KV_READER_WAITS;
+    }
+    if (w->n_taken > 0) {
+        shared_drop(w->pieces[w->n_taken - 1].shared);
+    }
+    *piece = w->pieces[w->n_taken++];
+    return KV_READER_PIECE;
+}
+
+bool kv_reader_waits(const struct kv_reader *reader)
+{
+    enum fetch_state state = list_empty(&reader->windows)
+                                 ? FETCH_DONE
+                                 : window_at(reader->windows.next)->fetch.state;
+
+    return !reader->kv->dead && (state == FETCH_QUEUED || state == FETCH_RUNNING);
+}
+
+enum api_status kv_reader_status(const struct kv_reader *reader)
+{
+    return reader->status;
+}
+
+void kv_set_listing_bytes(struct kv *kv, size_t threshold, size_t window)
+{
+    CHECK(threshold > 0 && window > 0);
+    kv->listing_bytes = threshold;
+    kv->window_bytes = window;
+}

@@ -1,0 +1,157 @@
+#!/usr/bin/python3
+"""A large read takes its values while the client reads them. On every transport it holds little
+memory, shows one revision, and is never mistaken for complete after a failure."""
+
+import base64
+import http.client
+import json
+import re
+import socket
+import struct
+import unittest
+from typing import Any, Iterator
+
+import hostile
+import report
+from api import Api, methods
+from client import Failed
+from cluster import Cluster, eventually, is_kvd
+from transports import (GRPC, HOST, INITIAL_WINDOW_SIZE, OPEN_WINDOW, RANGE, TRANSPORTS, TXN,
+                        WINDOW, Http1, Transport, frames)
+
+MIB = 1 << 20
+KEYS = 24  # far more than windows and sockets hold
+ALL = {"key": b"k", "range_end": b"l"}
+
+
+class CutShort(Exception):
+    """The transport itself shows that the reply is incomplete."""
+
+
+def value_of(letter: bytes) -> bytes:
+    return letter * MIB
+
+
+def stream_frames(peer: socket.socket) -> Iterator[bytes]:
+    """The DATA of the only stream."""
+    for kind, flags, _, payload in frames(peer):
+        if kind == hostile.RST_STREAM:
+            raise CutShort
+        if kind == hostile.DATA:
+            yield payload
+        if kind in (hostile.DATA, hostile.HEADERS) and flags & hostile.END_STREAM:
+            return
+
+
+def count_values(transport: Transport, peer: socket.socket, letter: bytes) -> int:
+    """Reads a stalled reply to its end, and counts the values that consist of the letter."""
+    if transport is GRPC:
+        peer.sendall(OPEN_WINDOW + hostile.frame(
+            hostile.SETTINGS, 0, 0, struct.pack(">HI", INITIAL_WINDOW_SIZE, WINDOW)))
+        body = b"".join(stream_frames(peer))
+        if len(body) - 5 < int.from_bytes(body[1:5], "big"):
+            raise CutShort
+        return [kv.value for kv in methods[RANGE].reply.FromString(body[5:]).kvs].count(
+            value_of(letter))
+    try:
+        body = transport.read(peer) if isinstance(transport, Http1) else b"".join(
+            stream_frames(peer))
+    except http.client.IncompleteRead:
+        raise CutShort from None
+    return [base64.b64decode(kv["value"]) for kv in json.loads(body)["kvs"]].count(value_of(letter))
+
+
+@unittest.skipUnless(is_kvd(), "kvd's own promises")
+class LargeReplies(unittest.TestCase):
+    def start(self, **options: str) -> None:
+        cluster = Cluster("large-replies", size=1, options={
+            "--" + name.replace("_", "-"): value for name, value in options.items()})
+        self.addCleanup(cluster.close)
+        self.member = cluster.start_and_wait().members[0]
+        self.api = Api(self.member.endpoint, 120)
+        self.addCleanup(self.api.close)
+        self.fill(b"a")
+
+    def fill(self, letter: bytes, prefix: bytes = b"k") -> int:
+        return max(self.api.call("etcdserverpb.KV/Put", key=b"%s%02d" % (prefix, number),
+                                 value=value_of(letter)).header.revision for number in range(KEYS))
+
+    def metric(self, name: str) -> float:
+        found = re.search(r"^%s (\S+)$" % re.escape(name), self.member.page("/metrics"), re.M)
+        assert found, name
+        return float(found.group(1))
+
+    def stall(self, transport: Any) -> socket.socket:
+        peer = socket.socket()
+        self.addCleanup(peer.close)
+        peer.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        peer.settimeout(60)
+        peer.connect((HOST, self.member.client_port))
+        peer.sendall(b"".join(transport.requests(RANGE, transport.encode(RANGE, **ALL), "")))
+        eventually("the reply begins", lambda: len(peer.recv(8192, socket.MSG_PEEK)) > 4096)
+        return peer
+
+    def test_a_stalled_reply_holds_little_and_survives_compaction_and_defragmentation(self) -> None:
+        self.start(read_cache_bytes="0")
+        peers = [self.stall(transport) for transport in TRANSPORTS]
+        self.assertLess(self.metric("kvd_client_memory_unsent_bytes"), len(peers) * 10 * MIB)
+        self.assertEqual(self.metric("kvd_client_memory_oversized_bytes"), 0)
+
+        self.api.call("etcdserverpb.Maintenance/Defragment")
+        self.api.call("etcdserverpb.KV/Compact", revision=self.fill(b"b"))
+
+        for transport, peer in zip(TRANSPORTS, peers):
+            with self.subTest(transport.name):
+                self.assertEqual(count_values(transport, peer, b"a"), KEYS)
+        eventually("all memory is released",
+                   lambda: self.metric("kvd_client_memory_unsent_bytes") == 0)
+
+    def test_a_reply_whose_values_were_removed_is_visibly_incomplete(self) -> None:
+        self.start(read_cache_bytes="0", quota_backend_bytes=str((2 * KEYS + 16) * MIB),
+                   auto_compaction_retention="0")
+        peers = [self.stall(transport) for transport in TRANSPORTS]
+        stream = self.api.stream("etcdserverpb.KV/RangeStream", eager=False, **ALL).replies()
+        next(stream)
+
+        self.api.call("etcdserverpb.KV/Compact", revision=self.fill(b"b"))
+        for number in range(12):  # half of the free quota, at which the pins yield
+            revision = self.api.call("etcdserverpb.KV/Put", key=b"other%d" % number,
+                                     value=value_of(b"c")).header.revision
+        self.api.call("etcdserverpb.KV/Compact", revision=revision, physical=True)
+
+        for transport, peer in zip(TRANSPORTS, peers):
+            with self.subTest(transport.name), self.assertRaises(CutShort):
+                count_values(transport, peer, b"a")
+        with self.assertRaises(Failed) as caught:
+            list(stream)
+        self.assertIn("request timed out", caught.exception.text)
+        self.assertEqual(len(self.api.call(RANGE, **ALL).kvs), KEYS)
+
+    def test_scans_larger_than_the_cache_leave_hot_keys_in_it(self) -> None:
+        self.start(read_cache_bytes="8MiB")
+        self.api.call("etcdserverpb.KV/Put", key=b"hot", value=value_of(b"h"))
+        self.api.call(RANGE, key=b"hot")
+
+        for _ in range(3):
+            self.api.call(RANGE, **ALL)
+        eventually("the metrics show the scans", lambda: 3 * KEYS + 1 == sum(
+            self.metric("kvd_read_cache_%s_total" % kind) for kind in ("hits", "misses")))
+        hits = self.metric("kvd_read_cache_hits_total")
+        self.api.call(RANGE, key=b"hot")
+
+        eventually("the key is a hit", lambda: self.metric("kvd_read_cache_hits_total") == hits + 1)
+        self.assertLessEqual(self.metric("kvd_read_cache_bytes"), 8 * MIB)
+
+    def test_a_reply_beyond_the_limit_of_grpc_is_rejected_and_logged_within_a_rate(self) -> None:
+        self.start()
+        for _ in range(30):
+            with self.assertRaises(Failed) as caught:
+                self.api.call(TXN, success=[{"request_range": ALL}] * (2048 // KEYS + 1))
+            self.assertIn("2 GiB", caught.exception.text)
+
+        eventually("it is logged", lambda: self.member.log_text().count("request-rejected") >= 10)
+        self.assertLessEqual(self.member.log_text().count("request-rejected"), 20)
+
+
+if __name__ == "__main__":
+    report.main()
