@@ -73,6 +73,7 @@ static int decode_frame(const uint8_t *frame, size_t body_len, struct arena *are
     const ProtobufCMessageDescriptor *descriptor = link_descriptor(type);
     uint32_t expected = get_u32(frame + AT_CRC);
     uint32_t found = frame_crc(frame, body_len);
+    struct slice body = slice_of(frame + LINK_HEADER_SIZE, body_len);
     ProtobufCMessage *message;
     struct err inner;
 
@@ -85,8 +86,9 @@ static int decode_frame(const uint8_t *frame, size_t body_len, struct arena *are
     if (descriptor == NULL) {
         return 0;
     }
-    message = api_decode_own(descriptor, slice_of(frame + LINK_HEADER_SIZE, body_len),
-                             arena, &inner);
+    message = type == LINK_APPEND_ENTRIES || type == LINK_FORWARD
+                  ? api_decode_borrowed(descriptor, body, arena, &inner)
+                  : api_decode_own(descriptor, body, arena, &inner);
     if (message == NULL) {
         return err_set(err, ERR_CORRUPT, "peer frame of type %d, body at offset %d: %s",
                        (int)type, LINK_HEADER_SIZE, inner.text);

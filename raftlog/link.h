@@ -56,7 +56,8 @@ const ProtobufCMessageDescriptor *link_descriptor(enum link_type type);
 
 /* Takes one complete frame from the front of in. 1: a frame was decoded into arena; 0:
  * more bytes are needed; ERR_CORRUPT: the bytes are not a frame (err says why, with the
- * offset within the frame); the connection must end. Unknown types are skipped. */
+ * offset within the frame); the connection must end. Unknown types are skipped.
+ * The payloads of AppendEntries and Forward are borrowed until in is next changed. */
 int link_next(struct buf *in, struct arena *arena, struct link_frame *out,
               struct err *err);
 

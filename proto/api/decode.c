@@ -1,17 +1,17 @@
 /* Decoding of protobuf bytes that a stranger sent.
  *
  * Happy path: scan() walks the bytes field by field along the descriptors, with the open
- * messages on a small stack of its own; then protobuf-c unpacks them into the arena; then
- * fields that no descriptor knows are cut off, if the scan saw any, so that they are
- * neither stored nor replicated. What can fail: the bytes break the encoding or one of
- * the limits named in decode.h (ERR_INVALID, ERR_TOO_BIG), or the arena's ceiling is
- * reached (ERR_TOO_BIG). What scan() accepts, protobuf-c must accept, so its failure
- * after a scan means a full arena.
+ * messages on a small stack of its own; then build() fills protobuf-c's structs in the
+ * arena. It skips fields that no descriptor knows, so that they are neither stored nor
+ * replicated. protobuf-c's own unpacking costs several times as much, and always copies.
+ * What can fail: the bytes break the encoding or one of the limits named in decode.h
+ * (ERR_INVALID, ERR_TOO_BIG), or the arena's ceiling is reached (ERR_TOO_BIG).
  *
  * Encoding: protobuf.dev, "Encoding". */
 #include "api/decode.h"
 
 #include <stdint.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/limits.h"
@@ -35,7 +35,6 @@ struct scan {
     size_t count_left; /* of what multiplies in memory */
     int depth;
     int depth_max;
-    bool unknown; /* a field was seen that no descriptor has */
     struct level levels[OWN_DEPTH];
 };
 
@@ -111,6 +110,17 @@ static bool take_value(const uint8_t **at, const uint8_t *end,
     *at += number;
     return true;
 }
+
+/* Fields are sorted by number, and most are numbered without gaps. */
+static const ProtobufCFieldDescriptor *find_field(const ProtobufCMessageDescriptor *type,
+                                                  unsigned id)
+{
+    return id <= type->n_fields && type->fields[id - 1].id == id
+               ? &type->fields[id - 1]
+               : protobuf_c_message_descriptor_get_field(type, id);
+}
+
+/* ---- checking ---- */
 
 static int scan_count(struct scan *scan, size_t n, const char *type, struct err *err)
 {
@@ -189,14 +199,13 @@ static int scan_field(struct scan *scan, struct level *level, struct err *err)
         return err_set(err, ERR_INVALID, "%s: invalid field number", level->type->name);
     }
     wire_type = (ProtobufCWireType)(tag & 7);
-    field = protobuf_c_message_descriptor_get_field(level->type, (unsigned)(tag >> 3));
+    field = find_field(level->type, (unsigned)(tag >> 3));
     if (!take_value(&scan->at, level->end, wire_type, &body)) {
         return err_set(err, ERR_INVALID, "%s.%s: malformed or truncated",
                        level->type->name,
                        field != NULL ? field->name : "(unknown field)");
     }
     if (field == NULL) {
-        scan->unknown = true;
         return scan_count(scan, 1, level->type->name, err);
     }
     if (wire_type == wire_types[field->type]) {
@@ -227,44 +236,181 @@ static int scan_all(struct scan *scan, const ProtobufCMessageDescriptor *type,
     return rc;
 }
 
-/* Recursion is bounded: the scan saw the depth. */
-static void drop_unknown(ProtobufCMessage *message)
+/* ---- building, from bytes that passed the scan ---- */
+
+struct builder {
+    struct arena *arena;
+    bool borrows; /* bytes fields point into the input */
+};
+
+static size_t element_size(ProtobufCType type)
 {
-    const ProtobufCMessageDescriptor *type = message->descriptor;
-    char *base = (char *)message;
-
-    message->n_unknown_fields = 0;
-    message->unknown_fields = NULL;
-    for (unsigned i = 0; i < type->n_fields; i++) {
-        const ProtobufCFieldDescriptor *field = &type->fields[i];
-        ProtobufCMessage **one = (ProtobufCMessage **)(base + field->offset);
-
-        if (field->type != PROTOBUF_C_TYPE_MESSAGE) {
-            continue;
-        }
-        if (field->label == PROTOBUF_C_LABEL_REPEATED) {
-            ProtobufCMessage **all = *(ProtobufCMessage ***)(base + field->offset);
-            size_t n = *(size_t *)(base + field->quantifier_offset);
-
-            for (size_t j = 0; j < n; j++) {
-                drop_unknown(all[j]);
-            }
-        } else if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 &&
-                   *(uint32_t *)(base + field->quantifier_offset) != field->id) {
-            continue; /* the memory holds another member of the oneof */
-        } else if (*one != NULL) {
-            drop_unknown(*one);
-        }
+    switch (type) {
+    case PROTOBUF_C_TYPE_INT64:
+    case PROTOBUF_C_TYPE_SINT64:
+    case PROTOBUF_C_TYPE_SFIXED64:
+    case PROTOBUF_C_TYPE_UINT64:
+    case PROTOBUF_C_TYPE_FIXED64:
+    case PROTOBUF_C_TYPE_DOUBLE:
+        return sizeof(uint64_t);
+    case PROTOBUF_C_TYPE_STRING:
+    case PROTOBUF_C_TYPE_MESSAGE:
+        return sizeof(void *);
+    case PROTOBUF_C_TYPE_BYTES:
+        return sizeof(ProtobufCBinaryData);
+    default:
+        return sizeof(uint32_t); /* also protobuf_c_boolean and enums */
     }
 }
 
+/* Where the field's next value goes, or NULL. An array doubles when it is full. */
+static void *place_for(const struct builder *builder, ProtobufCMessage *message,
+                       const ProtobufCFieldDescriptor *field)
+{
+    char *member = (char *)message + field->offset;
+    void *quantifier = (char *)message + field->quantifier_offset;
+    size_t size = element_size(field->type);
+
+    if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+        char **array = (char **)member;
+        size_t n = (*(size_t *)quantifier)++;
+
+        if ((n & (n - 1)) == 0) {
+            char *grown = arena_try(builder->arena, (n > 0 ? 2 * n : 1) * size);
+
+            if (grown == NULL) {
+                return NULL;
+            }
+            *array = n > 0 ? memcpy(grown, *array, n * size) : grown;
+        }
+        return memset(*array + n * size, 0, size);
+    }
+    if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
+        *(uint32_t *)quantifier = field->id;
+        memset(member, 0, size);
+    }
+    return member;
+}
+
+static void build_number(ProtobufCType type, const uint8_t **at, const uint8_t *end,
+                         void *place)
+{
+    size_t size = element_size(type);
+    uint64_t number = 0;
+    uint32_t low;
+
+    if (wire_types[type] == PROTOBUF_C_WIRE_TYPE_VARINT) {
+        take_varint(at, end, VARINT_BYTES, &number);
+    } else {
+        for (size_t i = 0; i < size; i++) {
+            number |= (uint64_t) * (*at)++ << (8 * i);
+        }
+    }
+    if (type == PROTOBUF_C_TYPE_SINT32 || type == PROTOBUF_C_TYPE_SINT64) {
+        number = type == PROTOBUF_C_TYPE_SINT32 ? (uint32_t)number : number;
+        number = (number >> 1) ^ -(number & 1);
+    }
+    low = type == PROTOBUF_C_TYPE_BOOL ? number != 0 : (uint32_t)number;
+    if (size == sizeof(low)) {
+        memcpy(place, &low, sizeof(low));
+    } else {
+        memcpy(place, &number, sizeof(number));
+    }
+}
+
+static bool build_bytes(const struct builder *builder, struct slice body,
+                        ProtobufCBinaryData *place)
+{
+    *place = (ProtobufCBinaryData){.len = body.len};
+    if (body.len == 0) {
+        return true;
+    }
+    if (builder->borrows) {
+        place->data = (uint8_t *)body.ptr;
+        return true;
+    }
+    place->data = arena_try(builder->arena, body.len);
+    return place->data != NULL && memcpy(place->data, body.ptr, body.len) != NULL;
+}
+
+static bool build_text(const struct builder *builder, struct slice body, char **place)
+{
+    *place = arena_try(builder->arena, body.len + 1);
+    if (*place != NULL) {
+        memcpy(*place, body.ptr, body.len);
+        (*place)[body.len] = '\0';
+    }
+    return *place != NULL;
+}
+
+static bool build(const struct builder *builder, const ProtobufCMessageDescriptor *type,
+                  struct slice bytes, ProtobufCMessage **place);
+
+/* encoded: the field without its tag, or only the body if it is length-prefixed. */
+static bool build_field(const struct builder *builder, ProtobufCMessage *message,
+                        const ProtobufCFieldDescriptor *field, struct slice encoded)
+{
+    const uint8_t *at = encoded.ptr;
+    const uint8_t *end = at + encoded.len;
+    void *place;
+
+    if (wire_types[field->type] != PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED) {
+        while (at < end && (place = place_for(builder, message, field)) != NULL) {
+            build_number(field->type, &at, end, place);
+        }
+        return at == end;
+    }
+    place = place_for(builder, message, field);
+    if (place == NULL) {
+        return false;
+    }
+    if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
+        return build(builder, field->descriptor, encoded, place);
+    }
+    return field->type == PROTOBUF_C_TYPE_BYTES ? build_bytes(builder, encoded, place)
+                                                : build_text(builder, encoded, place);
+}
+
+/* Merges into the message at place, if there is one. The scan has bounded the recursion.
+ * False: the arena is full. */
+static bool build(const struct builder *builder, const ProtobufCMessageDescriptor *type,
+                  struct slice bytes, ProtobufCMessage **place)
+{
+    const uint8_t *at = bytes.ptr;
+    const uint8_t *end = at + bytes.len;
+
+    if (*place == NULL) {
+        *place = arena_try(builder->arena, type->sizeof_message);
+        if (*place == NULL) {
+            return false;
+        }
+        type->message_init(*place);
+    }
+    while (at < end) {
+        const ProtobufCFieldDescriptor *field;
+        struct slice encoded;
+        uint64_t tag = 0;
+
+        take_varint(&at, end, TAG_BYTES, &tag);
+        field = find_field(type, (unsigned)(tag >> 3));
+        encoded.ptr = at;
+        take_value(&at, end, (ProtobufCWireType)(tag & 7), &encoded);
+        encoded.len = (size_t)(at - encoded.ptr);
+        if (field != NULL && !build_field(builder, *place, field, encoded)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- public ---- */
+
 static ProtobufCMessage *decode(const ProtobufCMessageDescriptor *type,
-                                struct slice bytes, struct arena *arena, size_t count_max,
-                                int depth_max, struct err *err)
+                                struct slice bytes, struct builder builder,
+                                size_t count_max, int depth_max, struct err *err)
 {
     struct scan scan;
-    ProtobufCAllocator allocator = api_allocator(arena);
-    ProtobufCMessage *message;
+    ProtobufCMessage *message = NULL;
 
     if (bytes.len == 0) {
         bytes.ptr = (const uint8_t *)""; /* pointers are compared below */
@@ -273,18 +419,13 @@ static ProtobufCMessage *decode(const ProtobufCMessageDescriptor *type,
     scan.count_left = count_max;
     scan.depth = 0;
     scan.depth_max = depth_max;
-    scan.unknown = false;
     if (scan_all(&scan, type, bytes, err) != 0) {
         return NULL;
     }
-    message = protobuf_c_message_unpack(type, &allocator, bytes.len, bytes.ptr);
-    if (message == NULL) {
+    if (!build(&builder, type, bytes, &message)) {
         err_set(err, ERR_TOO_BIG, "%s: %zu bytes need more than %zu bytes of memory",
-                type->name, bytes.len, arena->max);
+                type->name, bytes.len, builder.arena->max);
         return NULL;
-    }
-    if (scan.unknown) {
-        drop_unknown(message);
     }
     return message;
 }
@@ -292,28 +433,21 @@ static ProtobufCMessage *decode(const ProtobufCMessageDescriptor *type,
 ProtobufCMessage *api_decode(const ProtobufCMessageDescriptor *type, struct slice bytes,
                              struct arena *arena, struct err *err)
 {
-    return decode(type, bytes, arena, LIMIT_MESSAGE_FIELDS, LIMIT_MESSAGE_DEPTH, err);
+    return decode(type, bytes, (struct builder){arena, false}, LIMIT_MESSAGE_FIELDS,
+                  LIMIT_MESSAGE_DEPTH, err);
 }
 
 ProtobufCMessage *api_decode_own(const ProtobufCMessageDescriptor *type,
                                  struct slice bytes, struct arena *arena, struct err *err)
 {
-    return decode(type, bytes, arena, COUNT_NOLIMIT, OWN_DEPTH, err);
+    return decode(type, bytes, (struct builder){arena, false}, COUNT_NOLIMIT, OWN_DEPTH,
+                  err);
 }
 
-static void *allocate(void *arena, size_t size)
+ProtobufCMessage *api_decode_borrowed(const ProtobufCMessageDescriptor *type,
+                                      struct slice bytes, struct arena *arena,
+                                      struct err *err)
 {
-    return arena_try(arena, size);
-}
-
-static void release(void *arena, void *pointer)
-{
-    (void)arena;
-    (void)pointer;
-}
-
-ProtobufCAllocator api_allocator(struct arena *arena)
-{
-    return (ProtobufCAllocator){
-        .alloc = allocate, .free = release, .allocator_data = arena};
+    return decode(type, bytes, (struct builder){arena, true}, COUNT_NOLIMIT, OWN_DEPTH,
+                  err);
 }

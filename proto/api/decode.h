@@ -27,8 +27,9 @@ ProtobufCMessage *api_decode_own(const ProtobufCMessageDescriptor *type,
                                  struct slice bytes, struct arena *arena,
                                  struct err *err);
 
-/* ProtobufCAllocator over an arena (free is a no-op; an allocation over the ceiling
- * fails). */
-ProtobufCAllocator api_allocator(struct arena *arena);
+/* As api_decode_own, but bytes fields point into the input, which must outlive them. */
+ProtobufCMessage *api_decode_borrowed(const ProtobufCMessageDescriptor *type,
+                                      struct slice bytes, struct arena *arena,
+                                      struct err *err);
 
 #endif
