@@ -466,6 +466,7 @@ int main(int argc, char **argv)
         raise_file_limit();
         fit_to_memory(&daemon.config);
         resident_keep_code();
+        heap_trim_prepare();
         /* SQLite would count its memory, with a lock around each piece. */
         sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
         log_setup(daemon.config.log_level, daemon.config.log_format);

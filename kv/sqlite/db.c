@@ -9,13 +9,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define BUSY_MS 5000 /* at open, for another process to close the file */
+#include "kv/sqlite/wal_buffer.h"
 
-/* A reader in another process would hold up checkpoints, and its checkpoint would change
- * the file under a copy. This VFS locks the file from the first read until our last
- * connection closes, and keeps the WAL index on the heap. The lock is a POSIX lock:
- * closing any descriptor of the file in this process drops it. */
-#define EXCLUSIVE_VFS "unix-excl"
+#define BUSY_MS 5000 /* at open, for another process to close the file */
 
 /* Debian switches secure_delete on; mapped pages would count as resident memory. */
 #define SETTINGS                                                                         \
@@ -168,7 +164,7 @@ int db_open(struct db *db, const char *path, const char *vfs, struct err *err)
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
 
     *db = (struct db){0};
-    vfs = vfs != NULL ? vfs : EXCLUSIVE_VFS;
+    vfs = vfs != NULL ? vfs : wal_buffer_vfs();
     if (sqlite3_open_v2(path, &db->conn, flags, vfs) != SQLITE_OK) {
         int rc = db_error(db, err, "open");
 
@@ -239,8 +235,7 @@ int db_prepare(struct db *db, struct err *err)
     return 0;
 }
 
-/* Not SQLITE_OPEN_READONLY: such a connection would not share the lock of EXCLUSIVE_VFS.
- */
+/* Not SQLITE_OPEN_READONLY: such a connection would not share the lock of the VFS. */
 int db_open_reader(struct db *db, const char *path, const char *vfs, int cache_kib,
                    struct err *err)
 {

@@ -26,6 +26,8 @@
 #define LAZY_MS   2000 /* between those that only move leases and cluster time on */
 #define RETRY_MS  250
 
+#define SMALL_CHECKPOINT (256 * KIB)
+
 static struct tail_point point_of(const struct kv *kv)
 {
     return (struct tail_point){.meta = kv->meta,
@@ -36,11 +38,14 @@ static struct tail_point point_of(const struct kv *kv)
 
 /* ---- what is due ---- */
 
+/* A sync of the Raft log waits behind all that a checkpoint writes. Checkpoints are
+ * therefore small, unless the storage thread needs the throughput of large ones. */
 static int64_t checkpoint_frames(const struct kv *kv)
 {
-    uint64_t bytes = kv->wal_start != 0 ? kv->wal_start : WAL_CHECKPOINT_BYTES;
+    uint64_t bytes = kv->storage->tail.bytes < TAIL_BATCH_BYTES ? SMALL_CHECKPOINT
+                                                                : WAL_CHECKPOINT_BYTES;
 
-    return (int64_t)(bytes / DB_FRAME_BYTES);
+    return (int64_t)((kv->wal_start != 0 ? kv->wal_start : bytes) / DB_FRAME_BYTES);
 }
 
 /* When the first batch is written. An open one must wait for the end of an entry. */

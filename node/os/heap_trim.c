@@ -12,6 +12,7 @@
 
 #define TRIM_BYTES     (16 * MIB)
 #define TRIM_PERIOD_MS 10000
+#define MAPPED_BYTES   (4 * MIB) /* larger blocks go back to the system when freed */
 
 /* Resident memory that belongs to no file, from /proc/self/statm (proc(5)); 0 without it.
  */
@@ -37,6 +38,13 @@ static size_t idle_bytes(void)
     size_t resident = resident_bytes();
 
     return resident > used ? resident - used : 0;
+}
+
+/* By default, each large value or window of a reply would fault its pages in again. */
+void heap_trim_prepare(void)
+{
+    mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES);
+    mallopt(M_TRIM_THRESHOLD, TRIM_BYTES);
 }
 
 bool heap_trim_tick(struct heap_trim *trim, uint64_t now_ms)

@@ -11,6 +11,9 @@ struct heap_trim {
     size_t idle_low; /* least that was resident and not in use since the last trim */
 };
 
+/* Keeps freed buffers of a few MiB for reuse. Call before any thread starts. */
+void heap_trim_prepare(void);
+
 /* Looks at most every TRIM_PERIOD_MS, and trims when so much was freed since the last
  * time that it matters; true when it did. */
 bool heap_trim_tick(struct heap_trim *trim, uint64_t now_ms);
