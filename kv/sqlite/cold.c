@@ -16,7 +16,7 @@
 #define SLOW_NS    50000   /* a read that takes longer, plus 1 ns a byte, used the disk */
 #define WAIT_NS    5000000 /* of slow reads, after which reads are deferred ... */
 #define SPAN_NS    (4 * WAIT_NS) /* ... unless this much time passed without one */
-#define SLOW_SHARE 8  /* fewer slow reads in a prefetch may be due to the scheduler */
+#define SLOW_SHARE 8  /* a prefetch with fewer slow reads found its rows in memory */
 #define N_RUNS     64 /* that one job reads */
 #define N_WARMED   (4 * N_RUNS)
 
@@ -50,9 +50,11 @@ struct cold {
     uint64_t finished; /* one less while one is under way */
 };
 
-static bool is_slow(uint64_t ns, size_t bytes)
+/* A read also takes long if its thread is preempted, and prefetching does not help then.
+ */
+static bool is_slow(struct env *env, uint64_t ns, size_t bytes)
 {
-    return ns > SLOW_NS + bytes;
+    return ns > SLOW_NS + bytes && env_has_blocked(env);
 }
 
 /* ---- the job ---- */
@@ -73,7 +75,7 @@ static void prefetch(struct cold *cold, struct run *run)
         len = (size_t)sqlite3_column_bytes(stmt, 8);
         run->last = sqlite3_column_int64(stmt, 0);
         cold->n_read++;
-        cold->n_slow += is_slow(env_mono_ns(cold->env) - began_ns, len);
+        cold->n_slow += is_slow(cold->env, env_mono_ns(cold->env) - began_ns, len);
         bytes += len;
     }
     sqlite3_reset(stmt);
@@ -84,6 +86,7 @@ static void run_job(struct env_job *job)
     struct cold *cold = container_of(job, struct cold, job);
 
     cold->n_read = cold->n_slow = 0;
+    (void)env_has_blocked(cold->env); /* it has waited for this job */
     for (size_t i = 0; i < cold->n_runs; i++) {
         prefetch(cold, &cold->runs[i]);
     }
@@ -196,7 +199,7 @@ void cold_note_read(struct kv *kv, uint64_t began_ns, size_t bytes)
     struct cold *cold = kv->cold;
     uint64_t now_ns = env_mono_ns(kv->env);
 
-    if (is_slow(now_ns - began_ns, bytes)) {
+    if (is_slow(kv->env, now_ns - began_ns, bytes)) {
         cold->waited_ns = began_ns < cold->slow_ns + SPAN_NS ? cold->waited_ns : 0;
         cold->waited_ns += now_ns - began_ns;
         cold->slow_ns = now_ns;

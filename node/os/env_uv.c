@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 #include <uv.h>
@@ -98,6 +99,22 @@ static void uv_fatal(struct env *env, const char *text)
     log_output_exit(EXIT_FAILURE);
 }
 
+/* Voluntary context switches also show waits for network file systems, which the count of
+ * block reads does not. */
+static bool uv_has_blocked(struct env *env)
+{
+    static _Thread_local long n_waits;
+    long before = n_waits;
+    struct rusage used;
+
+    (void)env;
+    if (getrusage(RUSAGE_THREAD, &used) != 0) {
+        return true;
+    }
+    n_waits = used.ru_nvcsw;
+    return n_waits != before;
+}
+
 static const struct env_ops env_uv_ops = {
     .mono_ns = uv_mono_ns,
     .wall_ms = uv_wall_ms,
@@ -105,6 +122,7 @@ static const struct env_ops env_uv_ops = {
     .submit = uv_submit,
     .wake = uv_wake,
     .fatal = uv_fatal,
+    .has_blocked = uv_has_blocked,
 };
 
 /* ---- the loop ---- */
@@ -145,6 +163,7 @@ static void on_check(uv_check_t *check)
     uv->woken = false;
     net_uv_tick(uv->net, now_ms);
     if (!uv->stopped) {
+        (void)uv_has_blocked(&uv->env); /* it has waited for events */
         uv->hooks->turn(uv->owner);
         uv->stopped = uv->hooks->stopped(uv->owner);
         uv->flush_until_ms = now_ms + LIMIT_LAST_FLUSH_MS;

@@ -220,6 +220,9 @@ struct env_ops {
     /* The member cannot go on (text is one line for the operator): the daemon logs it and
      * exits with code 1, the simulation ends this node. May be NULL: as the daemon. */
     void (*fatal)(struct env *env, const char *text);
+    /* Any thread: it has waited, as for a disk, since it last asked or since the turn
+     * began. Being preempted is not waiting. May be NULL: always true. */
+    bool (*has_blocked)(struct env *env);
 };
 
 struct env {
@@ -243,6 +246,11 @@ static inline uint64_t env_mono_ms(struct env *env)
 static inline uint64_t env_due_ms(struct env *env, uint64_t after_ns)
 {
     return (env->ops->mono_ns(env) + after_ns + 999999) / 1000000;
+}
+
+static inline bool env_has_blocked(struct env *env)
+{
+    return env->ops->has_blocked == NULL || env->ops->has_blocked(env);
 }
 
 static inline int64_t env_wall_ms(struct env *env)
