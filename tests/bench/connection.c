@@ -36,7 +36,9 @@
 #define ACK            1
 #define MESSAGE_LIMIT  (16 * MIB)
 
-static uint8_t read_buffer[READ_SIZE];
+/* The start of a frame from the read before goes in front of what is read. */
+static uint8_t read_memory[FRAME_HEAD + FRAME_MAX + READ_SIZE];
+static uint8_t *const read_buffer = read_memory + FRAME_HEAD + FRAME_MAX;
 
 /* ---- header blocks ---- */
 
@@ -206,6 +208,7 @@ void connection_start(struct connection *c, struct slot *slot, enum method metho
     slot->received = 0;
     slot->ends = false;
     slot->n_heard = 0;
+    slot->dropped = 0;
     slot->wrong = false;
     slot->status = -1;
     slot->text[0] = '\0';
@@ -233,6 +236,14 @@ void connection_call(struct connection *c, struct slot *slot, enum method method
     connection_start(c, slot, method, now_ns);
     slot->ends = true;
     connection_say(c, slot, message);
+}
+
+void connection_ping(struct connection *c)
+{
+    if (!c->pinging) {
+        c->pinging = true;
+        add_frame(c, NGHTTP2_PING, 0, 0, "estimate", 8);
+    }
 }
 
 /* ---- frames in ---- */
@@ -281,7 +292,8 @@ static void conclude(struct connection *c, struct slot *slot)
 
     if (slot->status != 0) {
         outcome = OUTCOME_STATUS;
-    } else if (slot->wrong || slot->n_heard == 0 || buf_len(&slot->heard) > 0) {
+    } else if (slot->wrong || slot->n_heard + slot->dropped == 0 ||
+               buf_len(&slot->heard) > 0) {
         outcome = OUTCOME_WRONG;
     }
     end_slot(c, slot, outcome);
@@ -361,6 +373,10 @@ static void read_data(struct connection *c, struct slot *slot, struct slice payl
         return;
     }
     count_received(c, slot->stream, &slot->received, payload.len);
+    if (c->drops_messages) {
+        slot->dropped += payload.len;
+        return;
+    }
     if (buf_len(&slot->heard) == 0) {
         left = read_messages(c, slot, payload);
         CHECK(buf_append(&slot->heard, left.ptr, left.len) == 0);
@@ -406,6 +422,8 @@ static bool read_frame(struct connection *c, const uint8_t *head, struct slice p
     case NGHTTP2_PING:
         if ((flags & ACK) == 0) {
             add_frame(c, NGHTTP2_PING, ACK, 0, payload.ptr, payload.len);
+        } else {
+            c->pinging = false;
         }
         return true;
     case NGHTTP2_WINDOW_UPDATE:
@@ -460,9 +478,9 @@ static ssize_t take_bytes(struct connection *c)
     int n;
 
     if (c->ssl == NULL) {
-        return recv(c->fd, read_buffer, sizeof(read_buffer), 0);
+        return recv(c->fd, read_buffer, READ_SIZE, 0);
     }
-    n = SSL_read(c->ssl, read_buffer, sizeof(read_buffer));
+    n = SSL_read(c->ssl, read_buffer, READ_SIZE);
     return n > 0 ? n : moved_nothing(c, n);
 }
 
@@ -480,22 +498,19 @@ static ssize_t give_bytes(struct connection *c, struct slice bytes)
 bool connection_read(struct connection *c)
 {
     ssize_t n = take_bytes(c);
+    struct slice begun = buf_slice(&c->in);
     struct slice left;
     bool ok;
 
     if (n <= 0) {
         return n < 0 && (errno == EAGAIN || errno == EINTR);
     }
-    if (buf_len(&c->in) == 0) {
-        left = read_frames(c, slice_of(read_buffer, (size_t)n), &ok);
-        return ok && buf_append(&c->in, left.ptr, left.len) == 0;
+    if (begun.len > 0) {
+        memcpy(read_buffer - begun.len, begun.ptr, begun.len);
+        buf_clear(&c->in);
     }
-    if (buf_append(&c->in, read_buffer, (size_t)n) != 0) {
-        return false;
-    }
-    left = read_frames(c, buf_slice(&c->in), &ok);
-    buf_consume(&c->in, buf_len(&c->in) - left.len);
-    return ok;
+    left = read_frames(c, slice_of(read_buffer - begun.len, begun.len + (size_t)n), &ok);
+    return ok && buf_append(&c->in, left.ptr, left.len) == 0;
 }
 
 bool connection_flush(struct connection *c)
@@ -518,7 +533,7 @@ void connection_init(struct connection *c, const char *address, SSL_CTX *tls,
 {
     *c =
         (struct connection){.fd = -1, .address = address, .tls = tls, .n_slots = n_slots};
-    c->in = BUF_INIT(READ_SIZE + FRAME_HEAD + FRAME_MAX);
+    c->in = BUF_INIT(FRAME_HEAD + FRAME_MAX);
     c->out = BUF_INIT(1 * GIB);
     c->slots = mem_zero(n_slots * sizeof(c->slots[0]));
     c->ring_size = 4 * n_slots;
@@ -584,6 +599,7 @@ int connection_open(struct connection *c, struct err *err)
     c->fd = fd;
     CHECK(nghttp2_hd_inflate_new(&c->inflater) == 0);
     c->next_stream = 1;
+    c->pinging = false;
     c->window = WINDOW_DEFAULT;
     c->stream_window = WINDOW_DEFAULT;
     c->received = 0;

@@ -38,6 +38,7 @@ struct slot {
     uint64_t received; /* bytes not yet given back to the server's window */
     struct buf heard;  /* the start of a message */
     unsigned n_heard;  /* whole messages */
+    uint64_t dropped;  /* bytes of messages, see drops_messages */
     bool wrong;        /* one of them was not what it must be */
     int status;        /* grpc-status; -1: none came */
     char text[256];
@@ -70,6 +71,8 @@ struct connection {
     struct connection **ready; /* list of those with something to send; may be NULL */
     struct connection *next_ready;
     bool is_ready;
+    bool drops_messages; /* their bytes are counted, and heard is not called */
+    bool pinging;        /* a ping is not answered yet */
     nghttp2_hd_inflater *inflater;
     struct buf in;  /* the start of a frame */
     struct buf out; /* not yet taken by the socket */
@@ -100,6 +103,9 @@ void connection_call(struct connection *c, struct slot *slot, enum method method
 void connection_start(struct connection *c, struct slot *slot, enum method method,
                       uint64_t now_ns);
 void connection_say(struct connection *c, struct slot *slot, struct slice message);
+
+/* Sends a ping, unless one is unanswered. */
+void connection_ping(struct connection *c);
 
 /* The socket has something to read: false when the connection is over. */
 bool connection_read(struct connection *c);

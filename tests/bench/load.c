@@ -170,6 +170,7 @@ static void start_all(struct load *load)
             fprintf(stderr, "load: %s\n", err.text);
             exit(1);
         }
+        (void)connection_flush(load->connections[i]); /* the preface has a time limit */
     }
 }
 

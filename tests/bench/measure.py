@@ -137,6 +137,12 @@ def exchanges():
 # ---- the load -----------------------------------------------------------------------------
 
 
+def from_newest_etcd(program):
+    """The path of "etcd" or "benchmark", which is built the first time."""
+    return subprocess.run([os.path.join(ports.ROOT, "tests", "newest-etcd"), program], check=True,
+                          stdout=subprocess.PIPE, text=True, timeout=1800).stdout.strip()
+
+
 def tls_options(member):
     """Of the load, when the member speaks TLS (tests/cluster/secure.py)."""
     if not hasattr(member, "pki"):

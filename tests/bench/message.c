@@ -49,6 +49,13 @@ void message_bytes(struct message *m, unsigned field, struct slice bytes)
     m->len += bytes.len;
 }
 
+void message_prefix_range(struct message *m, struct slice prefix)
+{
+    message_bytes(m, 1, prefix);
+    message_bytes(m, 2, prefix);
+    m->bytes[m->len - 1]++;
+}
+
 struct slice message_body(const struct message *m)
 {
     return slice_of(m->bytes + MESSAGE_PREFIX, m->len - MESSAGE_PREFIX);

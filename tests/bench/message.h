@@ -21,6 +21,9 @@ void message_begin(struct message *m);
 void message_number(struct message *m, unsigned field, uint64_t value);
 void message_bytes(struct message *m, unsigned field, struct slice bytes);
 
+/* The key and range end of a prefix, whose last byte is below 0xff, as fields 1 and 2. */
+void message_prefix_range(struct message *m, struct slice prefix);
+
 /* The message alone, as a field of another one. */
 struct slice message_body(const struct message *m);
 

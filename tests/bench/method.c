@@ -6,6 +6,7 @@ const char *method_path(enum method method)
         [METHOD_PUT] = "/etcdserverpb.KV/Put",
         [METHOD_RANGE] = "/etcdserverpb.KV/Range",
         [METHOD_TXN] = "/etcdserverpb.KV/Txn",
+        [METHOD_RANGE_STREAM] = "/etcdserverpb.KV/RangeStream",
         [METHOD_WATCH] = "/etcdserverpb.Watch/Watch",
         [METHOD_GRANT] = "/etcdserverpb.Lease/LeaseGrant",
         [METHOD_KEEP_ALIVE] = "/etcdserverpb.Lease/LeaseKeepAlive",

@@ -15,5 +15,8 @@ extern const struct mode mode_keep_alive; /* renewing.c */
 extern const struct mode mode_expire;     /* expiring.c */
 extern const struct mode mode_lock;       /* locking.c */
 extern const struct mode mode_acquire;
+extern const struct mode mode_list; /* listing.c */
+extern const struct mode mode_stream;
+extern const struct mode mode_kubernetes; /* kubernetes.c */
 
 #endif

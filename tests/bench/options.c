@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "tests/bench/load.h"
 
-#define N_WORDS 10 /* options without a number */
+#define N_WORDS 11 /* options without a number */
 
 static const char usage[] =
     "usage: load MODE --endpoints HOST:PORT[,HOST:PORT...] [options]\n"
@@ -27,6 +27,7 @@ static const char options_help[] =
     "  --streams N        calls under way on one connection: 1\n"
     "  --value-size N     bytes: 256\n"
     "  --keys N           10000; for locks: how many names\n"
+    "  --prefix TEXT      for list and stream: bench/\n"
     "  --reads N          per cent, for mixed: 50\n"
     "  --serializable     reads without quorum\n"
     "  --watchers N       for watch, dealt out to the keys: 1000\n"
@@ -163,6 +164,9 @@ static void one_option(struct options *options, int letter, char *value)
     case 'd':
         options->seconds = seconds("seconds", value);
         break;
+    case 'X':
+        options->prefix = value;
+        break;
     case 'T':
         options->token = value;
         break;
@@ -191,6 +195,7 @@ void options_parse(struct options *options, int argc, char **argv)
         {"hold", no_argument, NULL, 'H'},
         {"warm-up", required_argument, NULL, 'w'},
         {"seconds", required_argument, NULL, 'd'},
+        {"prefix", required_argument, NULL, 'X'},
         {"token", required_argument, NULL, 'T'},
         {"cacert", required_argument, NULL, 'C'},
         {"cert", required_argument, NULL, 'P'},
@@ -199,7 +204,7 @@ void options_parse(struct options *options, int argc, char **argv)
     };
     int letter;
 
-    *options = (struct options){.warm_up_seconds = 1, .seconds = 10};
+    *options = (struct options){.prefix = "bench/", .warm_up_seconds = 1, .seconds = 10};
     for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
         *number_at(options, i) = numbers[i].usual;
         table[N_WORDS + i] =

@@ -1,20 +1,13 @@
-"""Large reads, and what writes cost the disk. Most workloads need a cluster of their own."""
+"""What writes cost the disk, and stores of a million keys."""
 
-import os
-import random
-import struct
-import subprocess
 import time
 
 from etcd3 import etcdrpc
 
 import measure
-from client import op_put, prefix_end
 from measure import Load
 
 LIMIT_SECONDS = 120
-TXN_BYTES = 1 << 20
-TXN_OPS = 128
 LOCKS = 30
 LOCK_TTL = 10
 LOCK_SECONDS = 20
@@ -43,50 +36,6 @@ def repeat(members, seconds, call):
             "p50_us": took[len(took) // 2], "p99_us": took[len(took) * 99 // 100],
             "p999_us": took[-1],
             "server_cpu_us": (measure.cpu_seconds(members) - cpu) * 1e6 / len(took)}
-
-
-def fill_shuffled(member, keys, size):
-    """Neighbouring keys lie far apart in the database, as they do after many updates."""
-    numbers = random.Random(1).sample(range(keys), keys)
-    step = max(1, min(TXN_OPS, TXN_BYTES // size))
-    value = os.urandom(size)
-    for first in range(0, keys, step):
-        member.client.txn(timeout=LIMIT_SECONDS, success=[
-            op_put(b"list/%08d" % number, value) for number in numbers[first:first + step]])
-
-
-def listing(keys, size, streamed=False):
-    """curl receives and discards the reply: Python's gRPC would take far longer than the server."""
-    def run(system, members, arguments):
-        version = members[0].client.status().version
-        if streamed and system == "etcd" and list(map(int, version.split(".")[:2])) < [3, 7]:
-            raise measure.Unsupported("etcd %s lacks RangeStream" % version)
-        fill_shuffled(members[0], keys, size)
-        request = etcdrpc.RangeRequest(key=b"list/", range_end=prefix_end(b"list/"))
-        payload = request.SerializeToString()
-        message = struct.pack(">BI", 0, len(payload)) + payload
-        command = ["curl", "--silent", "--http2-prior-knowledge", "--data-binary", "@-",
-                   "--header", "content-type: application/grpc", "--header", "te: trailers",
-                   "--output", os.devnull, "--write-out", "%{size_download}",
-                   "%s/etcdserverpb.KV/%s" % (members[0].client_url,
-                                              "RangeStream" if streamed else "Range")]
-
-        def call():
-            done = subprocess.run(command, input=message, capture_output=True, check=False,
-                                  timeout=LIMIT_SECONDS)
-            return done.returncode == 0 and int(done.stdout) > keys * size
-
-        time.sleep(arguments.warm_up)
-        call()
-        return repeat(members, arguments.seconds, call)
-    return run
-
-
-def large_gets(_, members, arguments):
-    options = ["--keys", "16", "--value-size", str(1 << 20), "--connections", "4"]
-    Load(members, "fill", options).result()
-    return Load(members, "range", options + ["--seconds", str(arguments.seconds),
-                                             "--warm-up", str(arguments.warm_up)]).result()
 
 
 def puts(size, connections, streams=1):
@@ -149,14 +98,8 @@ MILLION = {"cluster": "million", "system": "kvd", "released": True}
 
 # Name, workload, and further arguments of workloads.Workload. etcd does not store keep-alives.
 STORAGE = (
-    ("list 20,000 x 4 KiB", listing(20000, 4096), {}),
-    ("stream 20,000 x 4 KiB", listing(20000, 4096, streamed=True), {}),
-    ("list 50,000 x 256 B", listing(50000, 256), {}),
-    ("get 1 MiB, 4", large_gets, {}),
-    ("put 100 KiB, 16", puts(100 << 10, 16), {}),
     ("put 4 KiB, 64", puts(4096, 64), {}),
     ("put 256 B, 64 x 16", puts(256, 64, 16), {}),
-    ("get, a million keys", uniform("range"), MILLION),
     ("put, a million keys", uniform("put"), MILLION),
     ("30 locks held", held_locks, {"system": "kvd"}),
 )

@@ -20,6 +20,7 @@ from rewrite import rewrite
 from sharing import SHARING
 from slow_disk import BUSY_SLOW_DISK, SLOW_DISK
 from storage import STORAGE
+from targets import TARGETS
 
 # Time for leases to be granted before they end together.
 EXPIRE_AFTER_SECONDS = 20
@@ -257,10 +258,11 @@ def backups(_, members, arguments):
 class Workload:
     """fresh: on a cluster of its own; alone: it makes that itself, of the program. secure: on one
     over TLS. beside: the workload that the other system runs. cluster: fresh workloads with the
-    same one share it. released: the released kvd runs it too."""
+    same one share it. options: of that cluster's members. released: released versions of kvd run
+    it too."""
 
     def __init__(self, name, run, fresh=False, alone=False, secure=False, system=None,
-                 beside=None, cluster=None, released=False):
+                 beside=None, cluster=None, options=None, released=False):
         self.name = name
         self.run = run
         self.fresh = fresh
@@ -269,10 +271,11 @@ class Workload:
         self.system = system
         self.beside = beside or name
         self.cluster = cluster or name
+        self.options = options
         self.released = released
 
     def runs_on(self, system):
-        return self.released if system == "released" else self.system in (None, system)
+        return self.system in (None, system) if system in ("kvd", "etcd") else self.released
 
 
 WORKLOADS = (
@@ -318,9 +321,10 @@ WORKLOADS = (
     Workload("back up and restore", backups, fresh=True, system="kvd"),
     *(Workload("sharing: " + name, run, alone=True) for name, run in SHARING),
     Workload("full load", full_load, fresh=True, system="kvd"),
+    *(Workload("target: " + name, run, **more) for name, run, more in TARGETS),
     *(Workload("storage: " + name, run, fresh=True, **more) for name, run, more in STORAGE),
     *(Workload("storage: " + name, plain(*load), fresh=True, cluster="small", released=True)
       for name, load in (("small put, 1 at a time", ("put", "--connections", "1")),
-                         ("small put, 64", ("put",)), ("small get, 64", ("range",)))),
+                         ("small get, 64", ("range",)))),
     Workload("storage: slow disk", BUSY_SLOW_DISK, alone=True, system="kvd"),
 ) + tuple(Workload("slow disk: " + name, run, alone=True, system="kvd") for name, run in SLOW_DISK)
