@@ -321,6 +321,38 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     }
 }
 
+/* The result of a command with a request ID must be recorded, or be the recorded one. */
+enum api_status kv_quota_predict(struct kv *kv, const Kvd__Command__Command *command,
+                                 char text[KV_QUOTA_REFUSAL_MAX])
+{
+    Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
+    Etcdserverpb__RequestOp *ops[] = {&op};
+    Etcdserverpb__TxnRequest only_put = ETCDSERVERPB__TXN_REQUEST__INIT;
+    const Etcdserverpb__TxnRequest *txn = command->txn;
+    enum api_status status = API_OK;
+
+    if (kv->dead || !kv_is_whole(kv) || command->request_id.len > 0) {
+        return API_OK;
+    }
+    if (command->request_case == KVD__COMMAND__COMMAND__REQUEST_PUT) {
+        op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        op.request_put = command->put;
+        only_put.n_success = 1;
+        only_put.success = ops;
+        txn = &only_put;
+    }
+    kv->client = command->client;
+    kv->quotas.space = command->quota_space;
+    if (auth_may_command(kv, command, &kv->auth.acting) == API_OK &&
+        alarm_check(kv, command) == API_OK) {
+        status = txn_predict_quota(kv, txn, text);
+    }
+    kv->auth.acting = NULL;
+    kv->client = NULL;
+    kv->quotas.space = NULL;
+    return status;
+}
+
 /* Takes the next command's bytes off the front of a batch. */
 static bool next_command(struct slice *batch, struct slice *out)
 {

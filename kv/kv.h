@@ -534,6 +534,13 @@ void kv_quota_encode(const struct kv_quota *quota, Kvd__V1__Quota *out);
 #define KV_QUOTA_TEXT_MAX (3 * LIMIT_QUOTA_PREFIX + 1)
 void kv_quota_text(const struct kv_quota *quota, char out[KV_QUOTA_TEXT_MAX]);
 
+/* API_PREFIX_QUOTA or API_PREFIX_THROTTLED if applying this put or transaction now would
+ * certainly give that; API_OK in every other case, and if it is costly to tell. With
+ * text, the caller rejects the command: that is counted, and text gets the message. */
+#define KV_QUOTA_REFUSAL_MAX (KV_QUOTA_TEXT_MAX + 320)
+enum api_status kv_quota_predict(struct kv *kv, const Kvd__Command__Command *command,
+                                 char text[KV_QUOTA_REFUSAL_MAX]);
+
 /* The length of a key's current value; 0 if the key does not exist. */
 size_t kv_value_len(const struct kv *kv, struct slice name);
 

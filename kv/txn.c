@@ -168,18 +168,64 @@ static enum api_status list_op(struct txn *txn, const Etcdserverpb__RequestOp *o
     return API_OK;
 }
 
-/* Must be the last check, because the writes that it admits have to be made. */
-static enum api_status check_quotas(struct txn *txn, const Etcdserverpb__TxnRequest *req)
+/* The caller frees txn->ops. */
+static void list_ops(struct txn *txn, const Etcdserverpb__TxnRequest *req)
 {
-    enum api_status status;
-
     check_path(txn, req, list_op);
     txn->ops = mem_alloc((txn->n_ops + 1) * sizeof(txn->ops[0]));
     txn->at = txn->n_ops = 0;
     check_path(txn, req, list_op);
     txn->at = 0;
+}
+
+/* Must be the last check, because the writes that it admits have to be made. */
+static enum api_status check_quotas(struct txn *txn, const Etcdserverpb__TxnRequest *req)
+{
+    enum api_status status;
+
+    list_ops(txn, req);
     status = quota_check_ops(txn->kv, txn->ops, txn->n_ops);
     free(txn->ops);
+    return status;
+}
+
+/* Its path follows from the index, with one lookup for each compare. */
+static bool is_cheap_to_decide(const Etcdserverpb__TxnRequest *req)
+{
+    for (size_t i = 0; i < req->n_compare; i++) {
+        if (req->compare[i]->range_end.len > 0 ||
+            req->compare[i]->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < req->n_success + req->n_failure; i++) {
+        const Etcdserverpb__RequestOp *op =
+            i < req->n_success ? req->success[i] : req->failure[i - req->n_success];
+
+        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN &&
+            !is_cheap_to_decide(op->request_txn)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+enum api_status txn_predict_quota(struct kv *kv, const Etcdserverpb__TxnRequest *req,
+                                  char *text)
+{
+    struct txn txn = {.kv = kv, .revision = kv->meta.revision};
+    enum api_status status = API_OK;
+
+    if (!is_cheap_to_decide(req) || fence_check(kv, req->fence) != API_OK) {
+        return API_OK;
+    }
+    decide(&txn, req);
+    if (check_all(&txn, req) == API_OK) {
+        list_ops(&txn, req);
+        status = quota_check_predict(kv, txn.ops, txn.n_ops, text);
+    }
+    free(txn.ops);
+    free(txn.path);
     return status;
 }
 

@@ -12,4 +12,8 @@ struct kv;
 enum api_status txn_apply(struct kv *kv, const Etcdserverpb__TxnRequest *req,
                           struct reply *reply, Etcdserverpb__TxnResponse **out);
 
+/* As kv_quota_predict, for a transaction whose fields and permissions were checked. */
+enum api_status txn_predict_quota(struct kv *kv, const Etcdserverpb__TxnRequest *req,
+                                  char *text);
+
 #endif

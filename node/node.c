@@ -395,6 +395,7 @@ static void open_machine(struct node *node)
         .epoch = node->epoch,
         .request_max =
             request_max < MACHINE_COMMAND_MAX ? request_max : MACHINE_COMMAND_MAX,
+        .request_memory = node->config->request_memory_bytes,
         .election_ms = node->config->election_ms,
     };
 

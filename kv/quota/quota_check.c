@@ -15,8 +15,6 @@
 #define PUT    ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT
 #define DELETE ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE
 
-#define REFUSAL_MAX (KV_QUOTA_TEXT_MAX + 320)
-
 /* The operations of a transaction. */
 struct ops {
     const Etcdserverpb__RequestOp **list;
@@ -180,42 +178,36 @@ static bool is_throttled(const struct quotas *quotas, const struct prefix_quota 
             quota->grace_used + grace_needed(quota) > quotas->space->grace_bytes);
 }
 
-static enum api_status reject(struct kv *kv, struct prefix_quota *quota)
+static void reject(struct prefix_quota *quota, char *text)
 {
     const struct kv_quota *shown = &quota->shown;
     bool bytes = exceeds_bytes(quota);
-    char *text = arena_alloc(&kv->command, REFUSAL_MAX);
     char prefix[KV_QUOTA_TEXT_MAX];
 
     kv_quota_text(shown, prefix);
-    (void)snprintf(text, REFUSAL_MAX,
+    (void)snprintf(text, KV_QUOTA_REFUSAL_MAX,
                    "%s: \"%s\" uses %" PRIu64 " of %" PRIu64
                    " %s, and this write adds %" PRId64 "; delete keys or raise the quota",
                    api_status_text(API_PREFIX_QUOTA), prefix,
                    bytes ? shown->bytes : shown->keys,
                    bytes ? shown->max_bytes : shown->max_keys, bytes ? "bytes" : "keys",
                    bytes ? quota->demand.bytes : quota->demand.keys);
-    kv->quotas.refusal = text;
     quota->shown.n_rejected++;
-    return API_PREFIX_QUOTA;
 }
 
-static enum api_status throttle(struct kv *kv, struct prefix_quota *quota)
+static void throttle(struct kv *kv, struct prefix_quota *quota, char *text)
 {
-    char *text = arena_alloc(&kv->command, REFUSAL_MAX);
     char prefix[KV_QUOTA_TEXT_MAX];
 
     kv_quota_text(&quota->shown, prefix);
     (void)snprintf(
-        text, REFUSAL_MAX,
+        text, KV_QUOTA_REFUSAL_MAX,
         "%s: \"%s\" has %" PRIu64 " bytes of history and this write adds %" PRIu64
         ", but the free space allows %" PRIu64 "; compact the history or free space",
         api_status_text(API_PREFIX_THROTTLED), prefix, quota->history.total,
         quota->demand.written, kv->quotas.space->history_bytes);
-    kv->quotas.refusal = text;
     quota->shown.n_throttled++;
     quota->shown.throttled_bytes = quota->demand.written;
-    return API_PREFIX_THROTTLED;
 }
 
 /* The writes that follow mark these quotas as changed. */
@@ -232,30 +224,68 @@ static void admit(struct quotas *quotas)
     }
 }
 
-static enum api_status judge(struct kv *kv, struct ops *ops)
+/* The first quota that stands in the way, or NULL. */
+static struct prefix_quota *find_obstacle(struct kv *kv, struct ops *ops)
 {
     struct quotas *quotas = &kv->quotas;
-    enum api_status status = API_OK;
 
-    for (size_t i = 0; i < quotas->n_asked && status == API_OK; i++) {
-        struct prefix_quota *quota = quotas->asked[i];
-
-        if (!fits(quota)) {
-            credit_deletes(kv, quota, ops);
+    for (size_t i = 0; i < quotas->n_asked; i++) {
+        if (!fits(quotas->asked[i])) {
+            credit_deletes(kv, quotas->asked[i], ops);
         }
-        status = fits(quota) ? API_OK : reject(kv, quota);
+        if (!fits(quotas->asked[i])) {
+            return quotas->asked[i];
+        }
     }
-    for (size_t i = 0; i < quotas->n_asked && status == API_OK; i++) {
+    for (size_t i = 0; i < quotas->n_asked; i++) {
         if (is_throttled(quotas, quotas->asked[i])) {
-            status = throttle(kv, quotas->asked[i]);
+            return quotas->asked[i];
         }
     }
-    if (status == API_OK) {
-        admit(quotas);
+    return NULL;
+}
+
+static enum api_status refuse(struct kv *kv, struct prefix_quota *quota, char *text)
+{
+    if (text != NULL && fits(quota)) {
+        throttle(kv, quota, text);
+    } else if (text != NULL) {
+        reject(quota, text);
     }
+    return fits(quota) ? API_PREFIX_THROTTLED : API_PREFIX_QUOTA;
+}
+
+static void ask_all(struct kv *kv, const struct ops *ops)
+{
+    for (size_t i = 0; i < ops->n; i++) {
+        if (ops->list[i]->request_case == PUT) {
+            pause_here(kv);
+            ask(kv, ops->list[i]->request_put);
+        }
+    }
+}
+
+static void forget_demands(struct quotas *quotas)
+{
     while (quotas->n_asked > 0) {
         quotas->asked[--quotas->n_asked]->demand = (struct quota_demand){0};
     }
+}
+
+static enum api_status judge(struct kv *kv, struct ops *ops)
+{
+    struct prefix_quota *quota = find_obstacle(kv, ops);
+    enum api_status status = API_OK;
+
+    if (quota == NULL) {
+        admit(&kv->quotas);
+    } else {
+        char *text = arena_alloc(&kv->command, KV_QUOTA_REFUSAL_MAX);
+
+        status = refuse(kv, quota, text);
+        kv->quotas.refusal = text;
+    }
+    forget_demands(&kv->quotas);
     return status;
 }
 
@@ -275,13 +305,38 @@ enum api_status quota_check_ops(struct kv *kv, const Etcdserverpb__RequestOp **o
 {
     struct ops all = {.list = ops, .n = n};
 
+    ask_all(kv, &all);
+    return judge(kv, &all);
+}
+
+/* Every member reports a prefix as throttled, so the write that begins it is applied. */
+static bool is_known_as_throttled(const struct quotas *quotas,
+                                  const struct prefix_quota *quota)
+{
+    return quota->history.total + quota->shown.throttled_bytes >
+           quotas->space->history_bytes;
+}
+
+enum api_status quota_check_predict(struct kv *kv, const Etcdserverpb__RequestOp **ops,
+                                    size_t n, char *text)
+{
+    struct ops all = {.list = ops, .n = n};
+    struct ops none = {0};
+    struct prefix_quota *quota;
+    enum api_status status = API_OK;
+
     for (size_t i = 0; i < n; i++) {
-        if (ops[i]->request_case == PUT) {
-            pause_here(kv);
-            ask(kv, ops[i]->request_put);
+        if (ops[i]->request_case == DELETE) {
+            return API_OK; /* what it frees takes a walk over the keys to tell */
         }
     }
-    return judge(kv, &all);
+    ask_all(kv, &all);
+    quota = find_obstacle(kv, &none);
+    if (quota != NULL && (!fits(quota) || is_known_as_throttled(&kv->quotas, quota))) {
+        status = refuse(kv, quota, text);
+    }
+    forget_demands(&kv->quotas);
+    return status;
 }
 
 ProtobufCMessage *quota_check_take_refusal(struct kv *kv, struct reply *reply)

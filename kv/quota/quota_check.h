@@ -24,6 +24,10 @@ enum api_status quota_check_put(struct kv *kv, const Etcdserverpb__PutRequest *r
 enum api_status quota_check_ops(struct kv *kv, const Etcdserverpb__RequestOp **ops,
                                 size_t n);
 
+/* The same between commands, for kv_quota_predict. It changes no replicated state. */
+enum api_status quota_check_predict(struct kv *kv, const Etcdserverpb__RequestOp **ops,
+                                    size_t n, char *text);
+
 /* The Refusal that explains why the current command was rejected here, or NULL. */
 ProtobufCMessage *quota_check_take_refusal(struct kv *kv, struct reply *reply);
 

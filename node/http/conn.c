@@ -184,6 +184,11 @@ static void on_call_drained(void *owner, struct wire_call *call)
     ((struct conn *)owner)->conns->options.calls->drained(wire_get_owner(call));
 }
 
+static void mark(void *owner)
+{
+    conn_mark(owner);
+}
+
 static bool on_asked(void *owner, struct wire_call *call, struct slice head,
                      int64_t body_len);
 
@@ -201,14 +206,10 @@ static const struct wire_events wire_events = {
     .half_closed = on_half_closed,
     .closed = on_call_closed,
     .drained = on_call_drained,
+    .granted = mark,
 };
 
 /* ---- input ---- */
-
-static void mark(void *owner)
-{
-    conn_mark(owner);
-}
 
 static void feed_http2(struct conn *conn, struct slice bytes)
 {
@@ -724,6 +725,7 @@ void conns_flush(struct conns *conns)
         }
     }
     /* Calls may be waiting for the memory that was released. */
+    wire_memory_grant(conns->options.limits.memory);
     if (!list_empty(&conns->marked) ||
         (held > LIMIT_CLIENT_SMALL && unsent->held < held)) {
         conns->options.env->ops->wake(conns->options.env);

@@ -80,9 +80,10 @@ static bool is_short_for(const struct pool *pool, const struct pool_share *share
 static bool hoards(const struct flow *flow)
 {
     const struct wire_client *client = &flow->client;
+    size_t expected = client->partial - client->waiting;
 
-    return flow->n_oversized > 0 ||
-           (client->partial > LIMIT_CLIENT_SMALL &&
+    return flow->n_oversized > 0 || (expected > 0 && client->overdrawn) ||
+           (expected > LIMIT_CLIENT_SMALL &&
             is_short_for(&flow->memory->received, &client->received)) ||
            (client->unsent.own - flow->building > LIMIT_CLIENT_SMALL &&
             is_short_for(&flow->memory->unsent, &client->unsent));

@@ -61,15 +61,31 @@ static struct proposal *find_next(const struct pacing_class *class)
                                                                                : NULL;
 }
 
-/* Its timeout starts again. If it expired right after the release, the next command would
- * follow at once while this one is still in the log. */
-static void release(struct proposals *m, struct proposal *op, uint64_t now_ms)
+static void restart_timeout(struct proposals *m, struct proposal *op, uint64_t now_ms)
 {
     op->started_ms = u64_max(op->started_ms, now_ms);
     list_del(&op->age);
     list_add_tail(&m->ages, &op->age);
+}
+
+/* Its timeout starts again. If it expired right after the release, the next command would
+ * follow at once while this one is still in the log. */
+static void release(struct proposals *m, struct proposal *op, uint64_t now_ms)
+{
+    restart_timeout(m, op, now_ms);
     proposals_move(m, op, MACHINE_QUEUED);
     m->send_by_ms = 0;
+}
+
+bool pacing_renews(struct proposals *m, struct proposal *op, uint64_t now_ms)
+{
+    bool renews = op->state == MACHINE_HELD && op->in_backlog &&
+                  m->pacing.classes[BACKLOG].applied_ms > op->started_ms;
+
+    if (renews) {
+        restart_timeout(m, op, now_ms);
+    }
+    return renews;
 }
 
 void pacing_release(struct proposals *m, uint64_t now_ms)
@@ -109,6 +125,7 @@ void pacing_decided(struct proposals *m, const struct proposal *op)
         return;
     }
     class->submitted -= op->work;
+    class->applied_ms = u64_max(class->applied_ms, op->applying_ms);
     if (op->applying_ms != 0 && class > &m->pacing.classes[LIGHTEST]) {
         rest(m, class, op->applying_ms);
     }

@@ -133,13 +133,18 @@ static bool may_use_reserve(const struct proposals *m, bool renewal)
     return renewal && !INJECTED(m->plants, RAFTLOG_PLANT_RENEWALS_REJECTED);
 }
 
+size_t proposals_bytes_max(const struct proposals *m)
+{
+    return u64_max(LIMIT_PENDING_BYTES, m->options.request_memory);
+}
+
 bool proposals_has_room(const struct proposals *m, bool renewal)
 {
     if (may_use_reserve(m, renewal)) {
         return m->n_ops <= 2 * LIMIT_PENDING_CALLS &&
-               m->bytes <= LIMIT_PENDING_BYTES + LIMIT_RESERVED_BYTES;
+               m->bytes <= proposals_bytes_max(m) + LIMIT_RESERVED_BYTES;
     }
-    return m->n_ops <= LIMIT_PENDING_CALLS && m->bytes <= LIMIT_PENDING_BYTES &&
+    return m->n_ops <= LIMIT_PENDING_CALLS && m->bytes <= proposals_bytes_max(m) &&
            !m->lagging;
 }
 
@@ -615,6 +620,9 @@ static void decide_late(struct proposals *m, uint64_t now_ms)
 
         if (late_ms(m, op) > now_ms) {
             break;
+        }
+        if (pacing_renews(m, op, now_ms)) {
+            continue;
         }
         RARE_PATH("a proposal times out");
         if (op == m->applying) {

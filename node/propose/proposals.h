@@ -62,7 +62,7 @@ struct proposal {
     void (*applying)(struct proposal *op); /* before the response is built; may be NULL */
     bool despite_full_disk; /* forwarded even if this member cannot store its entry */
     bool over_share;        /* its user has too many commands pending: it is rejected */
-    bool in_backlog;        /* its user has PACING_USER_BYTES pending: it is paced */
+    bool in_backlog;        /* see pacing_is_backlog */
     uint64_t work; /* kv_estimate_work; 0: it is not paced. Reset when it is decided. */
     enum proposal_state state;
     uint64_t started_ms;
@@ -86,8 +86,9 @@ struct proposals_options {
     struct state_check *state_check;
     struct metrics *metrics;
     const struct membership *members;
-    uint64_t epoch;     /* random, of this start */
-    size_t request_max; /* bytes of an encoded command */
+    uint64_t epoch;          /* random, of this start */
+    size_t request_max;      /* bytes of an encoded command */
+    uint64_t request_memory; /* bytes of all requests of clients */
     uint32_t election_ms;
 };
 
@@ -162,5 +163,6 @@ uint64_t proposals_busy_ms(const struct proposals *m);
 uint64_t proposals_deadline_ms(const struct proposals *m);
 size_t proposals_pending(const struct proposals *m);
 size_t proposals_pending_bytes(const struct proposals *m);
+size_t proposals_bytes_max(const struct proposals *m); /* the limit of those */
 
 #endif

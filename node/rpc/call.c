@@ -502,7 +502,17 @@ static bool has_share(const struct account *account, const struct proposals *pro
     return account_may_grow(account, account->n_commands, proposals_pending(proposals),
                             LIMIT_PENDING_CALLS) &&
            account_may_grow(account, account->command_bytes,
-                            proposals_pending_bytes(proposals), LIMIT_PENDING_BYTES);
+                            proposals_pending_bytes(proposals),
+                            proposals_bytes_max(proposals));
+}
+
+void call_make_command(struct call *call, ProtobufCMessage *request)
+{
+    command_set_request(&call->command, request);
+    authz_fill(call, &call->arena, &call->client);
+    call->command.client = &call->client;
+    call->command.quota_space = quota_space(&call->node->quota, call->node->kv,
+                                            &call->node->upkeep.stats, &call->arena);
 }
 
 void call_propose(struct call *call, ProtobufCMessage *request,
@@ -520,13 +530,9 @@ void call_propose_delayed(struct call *call, ProtobufCMessage *request,
     struct account *account = call_account(call);
 
     call->op.over_share = !has_share(account, call->node->proposals);
-    call->op.in_backlog =
-        account->user != NULL && account->command_bytes >= PACING_USER_BYTES;
-    command_set_request(&call->command, request);
-    authz_fill(call, &call->arena, &call->client);
-    call->command.client = &call->client;
-    call->command.quota_space = quota_space(&call->node->quota, call->node->kv,
-                                            &call->node->upkeep.stats, &call->arena);
+    call->op.in_backlog = pacing_is_backlog(account->user == NULL, account->command_bytes,
+                                            call->arena.used);
+    call_make_command(call, request);
     if (INJECTED(call->node->authn.plants, KV_PLANT_EARLY_RIGHTS) &&
         kv_auth_may_command(call->node->kv, &call->command) == API_OK) {
         call->command.internal = true;

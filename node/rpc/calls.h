@@ -183,6 +183,9 @@ bool call_takes_more(const struct call *call);
 /* When it does not: goes on in the first turn in which it does. */
 void call_resume_when_writable(struct call *call, void (*go_on)(struct call *call));
 
+/* Fills call->command as call_propose does, without sending it. */
+void call_make_command(struct call *call, ProtobufCMessage *request);
+
 /* Sends a command with this request through the log; where the client's deadline has
  * passed, the call ends instead. */
 void call_propose(struct call *call, ProtobufCMessage *request,

@@ -9,6 +9,10 @@
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
 
+#define COMMAND_BYTES                                                                    \
+    32 /* that count toward a request's size beside its own, at most                     \
+        */
+
 /* ---- reads ---- */
 
 static void range_now(struct call *call)
@@ -66,6 +70,44 @@ static enum api_status take_fence(struct call *call, Kvd__V1__Fence **field)
     return API_OK;
 }
 
+/* What a prefix quota would make of the write in this member's state. A write that is too
+ * large gets that error instead, from proposals_submit. */
+static enum api_status predict_quota(struct call *call, char *text)
+{
+    const struct kv_quota *const *quotas;
+
+    if (kv_quotas(call->node->kv, &quotas) == 0 ||
+        protobuf_c_message_get_packed_size(call->request) + COMMAND_BYTES >
+            call->node->config->max_request_bytes) {
+        return API_OK;
+    }
+    call_make_command(call, call->request);
+    return kv_quota_predict(call->node->kv, &call->command, text);
+}
+
+static void reject_or_propose(struct call *call)
+{
+    char text[KV_QUOTA_REFUSAL_MAX];
+    enum api_status status = predict_quota(call, text);
+
+    if (status == API_OK) {
+        call_propose(call, call->request, call_answer);
+    } else {
+        call_fail_text(call, api_status_code(status), text);
+    }
+}
+
+/* Keeps a write that is over its quota out of the Raft log. This member may lag, so the
+ * rejection is a linearizable read. */
+static void propose_within_quota(struct call *call)
+{
+    if (predict_quota(call, NULL) == API_OK) {
+        call_propose(call, call->request, call_answer);
+    } else {
+        call_read_index(call, reject_or_propose);
+    }
+}
+
 void rpc_put(struct call *call)
 {
     Etcdserverpb__PutRequest *req = (Etcdserverpb__PutRequest *)call->request;
@@ -86,7 +128,7 @@ void rpc_put(struct call *call)
     if (req->prev_kv || req->ignore_value) {
         call->op.work = kv_estimate_work(node->kv, call->request);
     }
-    call_propose(call, call->request, call_answer);
+    propose_within_quota(call);
 }
 
 void rpc_delete_range(struct call *call)
@@ -132,7 +174,7 @@ void rpc_txn(struct call *call)
         return;
     }
     call->op.work = kv_estimate_work(node->kv, call->request);
-    call_propose(call, call->request, call_answer);
+    propose_within_quota(call);
 }
 
 /* ---- compaction ---- */

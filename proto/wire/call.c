@@ -68,8 +68,6 @@ void call_recycle(struct wire_call *call)
     input_release(call);
     wire->recent = NULL;
     wire->n_calls--;
-    input_count(wire, &call->partial, 0);
-    wire_hold(call, 0);
     pool_set(&wire->memory->unsent, &wire->client->unsent, &wire->queued,
              wire->queued - wire_queued(call));
     splices_close(&call->splices);

@@ -6,20 +6,25 @@
  * with that status, the connection lives on.
  *
  * Memory of a server: the connection's window is given back at once. A stream's window is
- * small, and enough for small messages. A call that announces a larger one gets a grant,
- * a window for all of it, while the grants of the connection stay below
- * LIMIT_CONNECTION_INPUT and there is memory (pool.h); otherwise it waits, its bytes not
- * given back, until an earlier one has ended. One grant is always possible, so nobody
- * waits forever. Without memory, and with nothing to wait for, a call is refused. */
+ * small, and enough for small messages. A call that announces a larger one needs a grant,
+ * a window for all of it, and keeps that until its owner has released the message. Until
+ * then it waits, its bytes not given back. Connections with such calls take turns in one
+ * line. Grants leave memory (pool.h) to calls that wait, and to small messages.
+ *
+ * Waiting calls alone may fill the memory, so one grant at a time may overdraw it: every
+ * connection in the line gets its turn. A call is refused only if there is no memory for
+ * what its client may send unasked. */
 #include <stdio.h>
 
 #include "api/status.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "wire/session.h"
 
 #define STREAM_WINDOW NGHTTP2_INITIAL_WINDOW_SIZE
 #define IN_KEEP       4096 /* bytes of memory kept for the next message */
+#define RESERVE_SHARE 8    /* this part of the memory is never granted */
 
 size_t message_size(const uint8_t *prefix)
 {
@@ -81,6 +86,13 @@ bool input_allows(const struct wire *wire, size_t own)
                        pool_user_held(&wire->client->received));
 }
 
+size_t input_unregulated(const struct wire *wire)
+{
+    size_t own = wire->client->received.own;
+
+    return own - u64_min(own, wire->granted + wire->client->waiting);
+}
+
 /* ---- grants ---- */
 
 static bool is_large(size_t size)
@@ -93,43 +105,101 @@ static size_t size_begun(const struct wire_call *call)
     return message_size(buf_slice(&call->in).ptr);
 }
 
-static void grant(struct wire_call *call, size_t size)
+static struct wire_call *first_waiting(struct wire *wire)
+{
+    return container_of(wire->ungranted.next, struct wire_call, ungranted_link);
+}
+
+static struct list *line_of(struct wire_memory *memory)
+{
+    if (memory->line.next == NULL) {
+        list_init(&memory->line);
+    }
+    return &memory->line;
+}
+
+static void stop_waiting(struct wire_call *call)
 {
     struct wire *wire = call->wire;
-    int window = (int)(size + STREAM_WINDOW);
 
+    if (!list_empty(&call->ungranted_link)) {
+        list_del(&call->ungranted_link);
+        wire->client->waiting -= STREAM_WINDOW;
+    }
+    if (list_empty(&wire->ungranted)) {
+        list_del(&wire->in_line);
+    }
+}
+
+/* As much stays free as the user holds. Anonymous clients count as one user. */
+static bool has_memory_for(const struct wire *wire, size_t size)
+{
+    const struct pool *pool = &wire->memory->received;
+    const size_t *user = wire->client->received.user;
+    size_t held = user != NULL ? *user : pool->held;
+
+    return 2 * size + u64_max(held, pool->max / RESERVE_SHARE) <= pool_left(pool);
+}
+
+/* Grants the connection's oldest waiting call, if it may. */
+static bool grant_first(struct wire *wire)
+{
+    struct wire_call *call = first_waiting(wire);
+    size_t size = size_begun(call);
+    bool fits = has_memory_for(wire, size);
+
+    if (wire->granted > 0 ? !fits || wire->granted + size > LIMIT_CONNECTION_INPUT
+                          : !fits && wire->memory->overdraft != NULL) {
+        return false;
+    }
+    if (!fits) {
+        wire->memory->overdraft = call;
+        wire->client->overdrawn = true;
+    }
+    stop_waiting(call);
     wire->granted += size;
     call->grant = size;
     input_count(wire, &call->partial, size);
-    nghttp2_session_set_local_window_size(wire->ng, NGHTTP2_FLAG_NONE, call->id, window);
+    nghttp2_session_set_local_window_size(wire->ng, NGHTTP2_FLAG_NONE, call->id,
+                                          (int)(size + STREAM_WINDOW));
     nghttp2_session_consume_stream(wire->ng, call->id, call->held);
     call->held = 0;
     buf_reserve(&call->in, GRPC_PREFIX + size - buf_len(&call->in));
+    return true;
 }
 
-/* Something of the connection's will end, and others can be granted then. */
-static bool is_busy(const struct wire *wire)
+/* A connection that was served goes to the end of the line; others keep their places. */
+void wire_memory_grant(struct wire_memory *memory)
 {
-    return wire->granted > 0 || wire->held > 0;
+    struct list *line = line_of(memory);
+    struct list passed;
+
+    list_init(&passed);
+    while (!list_empty(line)) {
+        struct wire *wire = container_of(line->next, struct wire, in_line);
+        bool granted = grant_first(wire);
+
+        if (!list_empty(&wire->ungranted)) {
+            list_del(&wire->in_line);
+            list_add_tail(granted ? line : &passed, &wire->in_line);
+        }
+        if (granted && wire->events.granted != NULL) {
+            wire->events.granted(wire->owner);
+        }
+    }
+    list_splice_tail(line, &passed);
 }
 
-static bool can_grant(const struct wire *wire, size_t size)
-{
-    return !is_busy(wire) || (size <= LIMIT_CONNECTION_INPUT &&
-                              wire->granted <= LIMIT_CONNECTION_INPUT - size &&
-                              input_allows(wire, wire->client->received.own + size));
-}
-
-/* A message of this size has begun. A large one may wait for others of its connection to
- * end, if not too many do. False: there is no memory; the call was refused. */
+/* A message of this size has begun. False: there is no memory; the call was refused. */
 static bool make_room(struct wire_call *call, size_t size)
 {
     struct wire *wire = call->wire;
     size_t begun = is_large(size) ? STREAM_WINDOW : size;
-    size_t own = wire->client->received.own;
-    bool waits = is_large(size) && is_busy(wire);
+    size_t own = is_large(size)
+                     ? (input_unregulated(wire) + wire->client->waiting + begun) / 2
+                     : input_unregulated(wire) + size;
 
-    if (!input_allows(wire, waits ? (own + begun) / 2 : own + size)) {
+    if (!input_allows(wire, own)) {
         wire->memory->refused++;
         wire_retry_after(call, MEMORY_RETRY_MS);
         call_refuse(call, api_status_code(API_TOO_MANY_REQUESTS),
@@ -140,47 +210,71 @@ static bool make_room(struct wire_call *call, size_t size)
     return true;
 }
 
+/* A stream's next message takes the place of the one before. */
+static void end_grant(struct wire_call *call)
+{
+    struct wire *wire = call->wire;
+
+    CHECK(wire->granted >= call->grant);
+    wire->granted -= call->grant;
+    call->grant = 0;
+    if (wire->memory->overdraft == call) {
+        wire->memory->overdraft = NULL;
+        wire->client->overdrawn = false;
+    }
+}
+
 static void ask_grant(struct wire_call *call, size_t size)
 {
     struct wire *wire = call->wire;
+    struct list *line = line_of(wire->memory);
+    bool is_first = list_empty(line);
 
     if (wire->side == WIRE_CLIENT || !is_large(size)) {
         return;
     }
-    if (list_empty(&wire->ungranted) && can_grant(wire, size)) {
-        grant(call, size);
-    } else {
-        list_add_tail(&wire->ungranted, &call->ungranted_link);
+    end_grant(call);
+    if (list_empty(&wire->ungranted)) {
+        list_add_tail(line, &wire->in_line);
+    }
+    list_add_tail(&wire->ungranted, &call->ungranted_link);
+    wire->client->waiting += STREAM_WINDOW;
+    if (is_first) {
+        grant_first(wire);
     }
 }
 
-static void grant_next(struct wire *wire)
+/* The message is complete, so the stream's window is small again. */
+static void close_window(struct wire_call *call)
 {
-    while (!list_empty(&wire->ungranted)) {
-        struct wire_call *next =
-            container_of(wire->ungranted.next, struct wire_call, ungranted_link);
+    stop_waiting(call);
+    if (call->grant > 0) {
+        nghttp2_session_set_local_window_size(call->wire->ng, NGHTTP2_FLAG_NONE, call->id,
+                                              STREAM_WINDOW);
+    }
+}
 
-        if (!can_grant(wire, size_begun(next))) {
-            break;
-        }
-        list_del(&next->ungranted_link);
-        grant(next, size_begun(next));
+/* The grant ends once the message is neither being received nor held. */
+static void settle(struct wire_call *call)
+{
+    if (call->grant > 0 && call->owned == 0 && !is_large(call->partial)) {
+        end_grant(call);
+        wire_memory_grant(call->wire->memory);
     }
 }
 
 void input_release(struct wire_call *call)
 {
-    struct wire *wire = call->wire;
+    stop_waiting(call);
+    input_count(call->wire, &call->partial, 0);
+    wire_hold(call, 0);
+}
 
-    list_del(&call->ungranted_link);
-    if (call->grant > 0) {
-        CHECK(wire->granted >= call->grant);
-        wire->granted -= call->grant;
-        call->grant = 0;
-        nghttp2_session_set_local_window_size(wire->ng, NGHTTP2_FLAG_NONE, call->id,
-                                              STREAM_WINDOW);
+void input_close(struct wire *wire)
+{
+    while (!list_empty(&wire->ungranted)) {
+        stop_waiting(first_waiting(wire));
     }
-    grant_next(wire);
 }
 
 /* ---- assembly ---- */
@@ -216,9 +310,10 @@ static bool take_split(struct wire_call *call, struct slice *bytes)
     if (!gather(call, bytes, GRPC_PREFIX + size)) {
         return false;
     }
-    input_release(call);
+    close_window(call);
     input_count(call->wire, &call->partial, 0);
     deliver(call, slice_of(buf_slice(&call->in).ptr + GRPC_PREFIX, size));
+    settle(call);
     if (call->secret) {
         buf_wipe(&call->in);
     }
@@ -276,9 +371,8 @@ void wire_hold(struct wire_call *call, size_t bytes)
 {
     struct wire *wire = call->wire;
 
-    wire->held += bytes - call->owned;
     pool_set(&wire->memory->received, &wire->client->received, &call->owned, bytes);
-    grant_next(wire);
+    settle(call);
 }
 
 void wire_pause(struct wire_call *call)

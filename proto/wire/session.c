@@ -319,6 +319,7 @@ struct wire *wire_new(enum wire_side side, const struct wire_limits *limits,
     list_init(&wire->calls);
     list_init(&wire->spare);
     list_init(&wire->ungranted);
+    list_init(&wire->in_line);
     list_init(&wire->drained);
     strays_init(&wire->strays);
     return wire;
@@ -349,7 +350,7 @@ void wire_close(struct wire *wire)
     }
     CHECK(!wire->inside);
     wire->inside = true;
-    list_del(&wire->ungranted); /* nobody's turn will come */
+    input_close(wire);
     while (!list_empty(&wire->calls)) {
         struct wire_call *call = container_of(wire->calls.next, struct wire_call, link);
 
@@ -490,7 +491,7 @@ void wire_go_away(struct wire *wire)
 
 bool wire_may_hold(const struct wire *wire, bool urgent)
 {
-    size_t own = wire->client->received.own;
+    size_t own = input_unregulated(wire);
 
     return urgent ? pool_allows(&wire->memory->received, own / 2, 0)
                   : input_allows(wire, own);

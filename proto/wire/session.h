@@ -48,16 +48,16 @@ struct wire {
     struct list calls;        /* all whose stream is not gone */
     struct list spare;        /* calls for reuse */
     struct list ungranted; /* calls that wait to receive a large message, oldest first */
+    struct list in_line;   /* in memory->line while there are any */
     struct list drained;   /* calls whose owner must be told */
     size_t n_calls;
     size_t n_spare;
-    size_t granted;                /* bytes of large messages being received */
+    size_t granted;                /* bytes of large messages being received or held */
     struct wire_memory *memory;    /* of limits, or own_memory */
     struct wire_memory own_memory; /* without a limit */
     struct wire_client *client;    /* of limits, or own_client */
     struct wire_client own_client;
     size_t gathered;       /* of client->partial: see wire_gather */
-    size_t held;           /* of client->received: what the owner holds */
     size_t queued;         /* of client->unsent: unsent bytes of all calls */
     struct strays strays;  /* server: left out of the input */
     struct budget control; /* frames that cost us work and bring nothing */
@@ -98,7 +98,7 @@ struct wire_call {
     struct buf in;     /* a message that is not complete, with its prefix */
     size_t grant;      /* bytes of wire->granted that are ours */
     size_t partial;    /* bytes of client->partial that are ours */
-    size_t owned;      /* the same of wire->held */
+    size_t owned;      /* of client->received: what the owner holds */
     size_t held;       /* bytes received and not yet given back to the stream's window */
     bool paused;       /* bytes received are held */
     bool announced;    /* the owner knows the call */
@@ -159,6 +159,12 @@ size_t message_size(const uint8_t *prefix);
 
 /* Gives back what the call holds of the connection's budget, for the next in the line. */
 void input_release(struct wire_call *call);
+
+/* Takes the connection out of the line, before its calls are released. */
+void input_close(struct wire *wire);
+
+/* Bytes of requests that the connection holds, except those that grants regulate. */
+size_t input_unregulated(const struct wire *wire);
 
 /* Counts the memory of a message that is not whole in part; 0: there is none. */
 void input_count(struct wire *wire, size_t *part, size_t bytes);

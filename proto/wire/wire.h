@@ -23,6 +23,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/list.h"
 #include "base/slice.h"
 #include "base/splices.h"
 #include "wire/pool.h"
@@ -41,6 +42,8 @@ struct wire_memory {
     uint64_t large_messages;
     uint64_t large_headers;
     uint64_t many_streams;
+    struct list line; /* private, as below: connections that wait for a grant */
+    const struct wire_call *overdraft; /* has a grant although memory is short */
 };
 
 /* What one connection holds of that, over all its wires. Initially zeroed. */
@@ -48,6 +51,8 @@ struct wire_client {
     struct pool_share received;
     struct pool_share unsent;
     size_t partial; /* of received: messages that are not whole */
+    size_t waiting; /* of partial: the server does not let the client continue these */
+    bool overdrawn; /* it has the grant that other connections may be waiting for */
 };
 
 struct wire_limits {
@@ -111,6 +116,9 @@ struct wire_events {
     void (*drained)(void *owner, struct wire_call *call);
     /* Client: the server said it is going away; no new calls. */
     void (*going_away)(void *owner);
+    /* Server: there is output, because memory for a large message became free. May come
+     * from a call to another connection, and must not use any. */
+    void (*granted)(void *owner);
     const struct wire_web *web; /* server; NULL: what is no call is refused */
 };
 
@@ -177,6 +185,8 @@ void wire_retry_after(struct wire_call *call, uint64_t ms);
 /* The owner holds so many bytes for what came on this call, from now on; none once closed
  * was called. */
 void wire_hold(struct wire_call *call, size_t bytes);
+/* Lets waiting large messages in, as far as there is memory. Call once a turn. */
+void wire_memory_grant(struct wire_memory *memory);
 /* The connection may make us hold more of what it sends; urgent: twice as much. */
 bool wire_may_hold(const struct wire *wire, bool urgent);
 /* Frees the memory that is kept for the next calls. */
