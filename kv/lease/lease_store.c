@@ -229,11 +229,15 @@ static size_t remove_oldest(struct kv *kv)
     struct slice records = {0};
     int64_t row = 0;
     size_t n;
+    int step;
 
     sqlite3_bind_int64(stmt, 1, leases->first_row - 1);
     sqlite3_bind_int64(stmt, 2, 1);
-    if (sqlite3_step(stmt) != SQLITE_ROW || !read_row(stmt, &row, &records) ||
-        row != leases->first_row) {
+    step = sqlite3_step(stmt);
+    if (step != SQLITE_ROW && step != SQLITE_DONE) {
+        kv_fail_db(kv, "read the leases");
+    } else if (step != SQLITE_ROW || !read_row(stmt, &row, &records) ||
+               row != leases->first_row) {
         kv_fail_damaged(kv,
                         "row %" PRId64
                         " of the leases is damaged or missing; re-seed this"
