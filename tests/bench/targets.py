@@ -55,12 +55,19 @@ def listing(keys: Keys, mode: str = "list") -> Run:
     """One request at a time, to one member."""
     def run(system: str, members: list[Member], arguments: Namespace) -> Result:
         version = members[0].client.status().version
-        if mode == "stream" and system == "etcd" and list(map(int, version.split(".")[:2])) < [3, 7]:
+        is_old = system == "etcd" and list(map(int, version.split(".")[:2])) < [3, 7]
+        if mode == "stream" and is_old:
             raise measure.Unsupported("etcd %s lacks RangeStream" % version)
         keys.store(members[0])
-        return dict(Load(members[:1], mode, timing(arguments) + [
+        result = dict(Load(members[:1], mode, timing(arguments) + [
             "--prefix", keys.prefix(), "--keys", str(keys.n), "--value-size", str(keys.size),
             "--connections", "1"], watched=members).result())
+        if result["done"]:
+            # The requests at both ends of the measured time are not counted, and few are between.
+            rate = 1e6 / result["mean_us"]
+            result["server_cpu_us"] *= result["per_second"] / rate
+            result["per_second"] = rate
+        return result
     return run
 
 
