@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/rare_path.h"
 #include "node/config/config_check.h"
 #include "node/config/config_tls.h"
@@ -382,7 +383,6 @@ static int open_log(struct node *node, struct err *err)
 static void open_machine(struct node *node)
 {
     uint64_t now_ms = env_mono_ms(node->env);
-    uint64_t request_max = node->config->max_request_bytes;
     const struct kv_options state = state_options(node);
     const struct proposals_options options = {
         .env = node->env,
@@ -393,8 +393,7 @@ static void open_machine(struct node *node)
         .metrics = &node->metrics,
         .members = &node->members,
         .epoch = node->epoch,
-        .request_max =
-            request_max < MACHINE_COMMAND_MAX ? request_max : MACHINE_COMMAND_MAX,
+        .request_max = u64_min(node->config->max_request_bytes, MACHINE_COMMAND_MAX),
         .request_memory = node->config->request_memory_bytes,
         .election_ms = node->config->election_ms,
     };

@@ -73,7 +73,7 @@ static void add_field(struct buf *out, const ProtobufCFieldDescriptor *field, in
         add_message(&body, field->descriptor, depth + 1);
     } else if (field->type == PROTOBUF_C_TYPE_STRING ||
                field->type == PROTOBUF_C_TYPE_BYTES) {
-        buf_append(&body, "abcdefghijklmnopqrstuvwxyz" + draw() % 13, draw() % 13);
+        buf_append(&body, &"abcdefghijklmnopqrstuvwxyz"[draw() % 13], draw() % 13);
     } else if (field->label == PROTOBUF_C_LABEL_REPEATED && draw() % 2 == 0) {
         for (uint64_t n = draw() % 6; n > 0; n--) {
             add_number(&body, field, false);

@@ -151,6 +151,8 @@ Test(copy, comes_about_under_steady_writes)
     struct kv_copy copy;
     uint64_t index;
 
+    kv_set_wal_start(fx.kv,
+                     WAL_CHECKPOINT_BYTES); /* so that only the copy asks for one */
     put_big(0);
     index = kv_applied_index(fx.kv);
     for (int turns = 0; !kv_copy_begin(fx.kv, index, &copy); turns++) {

@@ -144,6 +144,7 @@ Test(replace, background_work_goes_to_the_new_file)
     join();
     copy_remove(s.fx.path);
 
+    kv_set_wal_start(s.fx.kv, WAL_CHECKPOINT_BYTES); /* so that the WAL ends up in use */
     memset(value, 'v', sizeof(value) - 1);
     for (int i = 0; i < 200; i++) {
         put(&s.fx, "big", value);

@@ -166,6 +166,32 @@ Test(cold, moment_is_looked_for_in_the_background)
     cr_expect_eq(response->revision, 1);
 }
 
+static bool never_blocked(struct env *env)
+{
+    return false;
+}
+
+Test(cold, preemption_is_not_taken_for_a_slow_disk)
+{
+    static struct env_ops ops;
+    Etcdserverpb__RangeResponse *response = NULL;
+    struct kv_scan *scan = NULL;
+
+    ops = fixture_env_ops;
+    ops.has_blocked = never_blocked;
+    fx.env.ops = &ops;
+    fixture_reopen(&fx);
+
+    for (int i = 1; i < 10; i++) {
+        const char key[] = {'k', '0', (char)('0' + i), '1', '\0'};
+
+        cr_assert_eq(
+            kv_range(fx.kv, range_new(&fx, key, NULL), &fx.arena, &response, &scan),
+            API_OK);
+        cr_assert_null(scan, "read %d was deferred", i);
+    }
+}
+
 Test(cold, transaction_reads_one_state)
 {
     Etcdserverpb__TxnRequest *txn =

@@ -155,6 +155,16 @@ Test(storage, the_wal_stays_short_under_steady_writes)
     cr_expect_gt(stats().checkpoints, 4);
 }
 
+Test(storage, checkpoints_are_small_while_the_storage_thread_keeps_up)
+{
+    for (int i = 0; i < 30; i++) {
+        put_big(i);
+        fixture_turn(&fx, 100);
+        cr_assert_lt(stats().wal_bytes, (int64_t)(512 * KIB));
+    }
+    cr_expect_geq(stats().checkpoints, 8);
+}
+
 Test(storage, compaction_keeps_pace_with_writers)
 {
     for (int i = 0; i < 100; i++) {
