@@ -24,6 +24,11 @@ WARN    := -Wall -Wextra -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-
 HARDEN  := -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection
 # libkvd is made of it too: only what kvd.h marks is seen from outside.
 RELEASE := -O2 -g $(HARDEN) -fPIC -fvisibility=hidden
+# The released daemon is optimized across files. LTO=0 links it from the objects of rel instead,
+# which is quicker after a change. That is the default for clang, whose LTO needs another linker.
+LTO     ?= $(if $(findstring clang,$(shell $(CC) --version)),0,1)
+DAEMON  := $(if $(filter 1,$(LTO)),lto,rel)
+WHOLE   := -O2 -g $(HARDEN) -fPIE -flto=auto
 # The sanitizer build must fail on every finding, so nothing is recoverable. Line tables are
 # all that its reports need.
 SANITIZE := -O1 -g1 -fPIE -fno-omit-frame-pointer -fsanitize=address,undefined \
@@ -115,7 +120,7 @@ SIM_MEMBER := tests/sim/node/node_cluster.c tests/sim/node/node_damage.c tests/c
 
 # A source that is added or removed changes its library, although no object is newer.
 CONSOLE := $(sort $(wildcard node/pages/ui/*))
-SOURCES := $(sort $(foreach l,$(LIB_NAMES),$(SRC_$(l)))) $(CONSOLE)
+SOURCES := $(sort $(foreach l,$(LIB_NAMES),$(SRC_$(l)))) $(CONSOLE) $(DAEMON)
 ifneq ($(SOURCES),$(file <$(B)/sources))
 $(shell mkdir -p $(B))$(file >$(B)/sources,$(SOURCES))
 endif
@@ -129,6 +134,9 @@ own_or_rel = $(if $(filter-out fail,$(1))$(filter $(2),$(FAIL_SRC)),$(1),rel)
 flavour_of = $(call own_or_rel,$(if $(filter-out cov,$(1))$(filter $(2),$(COV_SRC)),$(1),fail),$(2))
 obj     = $(foreach s,$(2),$(B)/$(call flavour_of,$(1),$(s))/$(patsubst %.c,%.o,$(patsubst $(B)/gen/%,gen/%,$(s))))
 libs    = $(foreach l,$(2),$(B)/$(1)/lib$(l).a)
+# Without archives for lto, which would need the compiler's own ar.
+daemon  = $(B)/$(1)/node/main.o $(if $(filter lto,$(1)),\
+          $(call obj,lto,$(foreach l,$(LIBS_DAEMON),$(SRC_$(l)))),$(call libs,$(1),$(LIBS_DAEMON)))
 
 .DEFAULT_GOAL := all
 .SECONDARY:
@@ -170,7 +178,7 @@ $(B)/gen/console_files.c: node/pages/embed $(CONSOLE) $(B)/sources
 	@$(if $(Q),echo "  EMBED node/pages/ui")
 	$(Q)node/pages/embed $(CONSOLE) >$@
 
-# ---- objects, libraries and programs, in flavours: rel, san, fail, cov, tsan -------------
+# ---- objects, libraries and programs, in flavours: rel, san, fail, cov, tsan, lto --------
 
 # The first compilation needs the generated headers; after it the .d files know who does.
 define flavour
@@ -191,7 +199,7 @@ $(B)/$(1)/lib$(l).a: $(call obj,$(1),$(SRC_$(l))) $(B)/sources
 	$(Q)$(AR) rcs $$@ $$(filter %.o,$$^)
 )
 
-$(B)/$(1)/kvd: $(B)/$(1)/node/main.o $(call libs,$(1),$(LIBS_DAEMON))
+$(B)/$(1)/kvd: $(call daemon,$(1)) | $(LLHTTP)
 	$$(link)
 
 $(B)/$(1)/kvctl: $(B)/$(1)/cli/main.o $(call libs,$(1),$(LIBS_CLI))
@@ -241,6 +249,7 @@ $(B)/$(1)/tests/unit/%.o: HASTE = -O0 -Wno-format-truncation \
     -fno-sanitize=null,alignment,object-size,pointer-overflow
 endef
 $(eval $(call flavour,rel,$(RELEASE)))
+$(eval $(call flavour,lto,$(WHOLE)))
 $(eval $(call flavour,san,$(SANITIZE)))
 $(eval $(call flavour,fail,$(FAIL)))
 $(eval $(call flavour,cov,$(COVERAGE)))
@@ -254,7 +263,9 @@ $(B)/san/tests/fuzz/%: INCLUDES += -Itests/fuzz
 $(B)/san/tests/fuzz/%: LINK_FIRST = $(LINK_FAST)
 $(FUZZ_SRC:%.c=$(B)/san/%): $(B)/san/tests/fuzz/mutate.o
 
-$(B)/kvd $(B)/kvctl: $(B)/%: $(B)/rel/%
+$(B)/kvd: $(B)/$(DAEMON)/kvd $(B)/sources
+$(B)/kvctl: $(B)/rel/kvctl
+$(B)/kvd $(B)/kvctl:
 	$(Q)ln -f $< $@
 
 # ---- libkvd ----------------------------------------------------------------------------
@@ -371,12 +382,13 @@ deb: dist ## build packages for this Debian release from HEAD, in build/deb
 # The same programs, which look for libraries beside themselves, and do with an older glibc.
 PORTABLE := $(addprefix $(B)/portable/,kvd kvctl libkvd.so.$(VERSION))
 BESIDE   := -Wl,--disable-new-dtags,-rpath,'$$ORIGIN/../lib'
-$(B)/portable/kvd: $(B)/rel/node/main.o $(call libs,rel,$(LIBS_DAEMON))
+$(B)/portable/kvd: $(call daemon,$(DAEMON)) | $(LLHTTP)
 $(B)/portable/kvctl: $(B)/rel/cli/main.o $(call libs,rel,$(LIBS_CLI))
 $(B)/portable/kvd $(B)/portable/kvctl: $(B)/rel/deploy/portable.o
 	@mkdir -p $(@D)
 	@$(if $(Q),echo "  LINK  $@")
-	$(Q)$(CC) $(RELEASE) $(LINKING) $(CFLAGS) $(LDFLAGS) $(BESIDE) -o $@ $^ $(THIRD:-lcrypt=-l:libcrypt.a)
+	$(Q)$(CC) $(RELEASE) $(filter -flto%,$(if $(filter lto,$(DAEMON)),$(WHOLE))) $(LINKING) \
+	    $(CFLAGS) $(LDFLAGS) $(BESIDE) -o $@ $^ $(THIRD:-lcrypt=-l:libcrypt.a)
 $(B)/portable/libkvd.so.$(VERSION): $(B)/rel/kvd.o
 	@mkdir -p $(@D)
 	$(Q)$(call link_shared,$(BESIDE))
@@ -390,7 +402,7 @@ deb-test: ## test the packages on fresh Debian 12 and 13 (root, debootstrap)
 arm64: ## cross-build for arm64 and test under qemu-user (root, debootstrap)
 	@tests/deb/arm64
 
--include $(shell find $(B)/rel $(B)/san $(B)/fail $(B)/cov $(B)/tsan $(B)/fuzz -name '*.d' 2>/dev/null)
+-include $(shell find $(B)/rel $(B)/lto $(B)/san $(B)/fail $(B)/cov $(B)/tsan $(B)/fuzz -name '*.d' 2>/dev/null)
 
 # ---- a cluster to try ------------------------------------------------------------------
 
