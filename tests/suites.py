@@ -239,9 +239,12 @@ def newest(effort):
 
 
 def kubernetes(effort):
-    """The storage tests of Kubernetes, and the call that its lists use. Both need Go."""
+    """A control plane, the storage tests of Kubernetes, and the call that its lists use. All
+    need Go."""
     variables = {"ETCD": "newest", "SERVER": path("build/kvd")}
     return [
+        script("kubernetes/control_plane", "tests/interop/kubernetes/control_plane.py", 3600,
+               variables=variables),
         script("kubernetes/storage", "tests/interop/kubernetes/run", 3600, variables=variables),
         script("newest/range_frames", "tests/interop/range_frames.py", 3600, variables=variables),
     ] if effort == "soak" else []
