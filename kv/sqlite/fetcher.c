@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buf_printf.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/minmax.h"
@@ -29,7 +30,8 @@ struct worker {
     struct env_job job;
     struct kv *kv;
     struct env *env;
-    struct db db;        /* opened by its first job */
+    struct db db; /* opened by its first job */
+    sqlite3_stmt *select;
     const char *path;    /* of the job */
     struct fetch *fetch; /* NULL: idle */
     size_t first;        /* row of the job */
@@ -52,15 +54,35 @@ static int compare_rows(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* follows: the statement stands on the row before this one. */
-static bool read_row(sqlite3_stmt *stmt, const struct fetch_row *wanted, bool follows)
+/* The rows whose seqs are the parameters, in that order. One statement for many rows
+ * saves a third of SQLite's work. The columns are those of history_row. */
+static bool connect_worker(struct worker *worker)
+{
+    struct buf sql = BUF_INIT(4 * KIB);
+    struct err err;
+
+    if (db_open_reader(&worker->db, worker->path, worker->env->disk->sqlite_vfs,
+                       CACHE_KIB, &err) != 0) {
+        return false;
+    }
+    buf_printf(&sql, "WITH wanted (id) AS NOT MATERIALIZED (VALUES (?)");
+    for (int i = 1; i < TXN_ROWS; i++) {
+        buf_printf(&sql, ", (?)");
+    }
+    buf_printf(&sql, ") SELECT seq, rev, prev, created, number, lease, checksum, key,"
+                     " value, at_ms, user, address FROM wanted CROSS JOIN history"
+                     " ON seq = id");
+    sqlite3_prepare_v3(worker->db.conn, (const char *)buf_slice(&sql).ptr,
+                       (int)buf_len(&sql), SQLITE_PREPARE_PERSISTENT, &worker->select,
+                       NULL);
+    buf_close(&sql);
+    return worker->select != NULL;
+}
+
+static bool read_row(sqlite3_stmt *stmt, const struct fetch_row *wanted)
 {
     struct row row;
 
-    if (!follows) {
-        sqlite3_reset(stmt);
-        sqlite3_bind_int64(stmt, 1, wanted->id.seq - 1);
-    }
     if (sqlite3_step(stmt) != SQLITE_ROW || !history_row(stmt, &row) ||
         !record_matches(&wanted->id, &row)) {
         return false;
@@ -73,31 +95,28 @@ static bool read_row(sqlite3_stmt *stmt, const struct fetch_row *wanted, bool fo
 static bool read_rows(struct worker *worker, uint64_t until_ns)
 {
     struct fetch *fetch = worker->fetch;
-    sqlite3_stmt *stmt = worker->db.stmts[DB_BULK];
-    size_t first = fetch->n_read;
-    size_t end = u64_min(fetch->n, first + TXN_ROWS);
+    const struct fetch_row *rows = &fetch->rows[fetch->n_read];
+    size_t n = u64_min(fetch->n - fetch->n_read, TXN_ROWS);
     bool goes_on = true;
 
-    db_number(&worker->db, DB_PIN);
-    for (size_t i = first; i < end && goes_on; i++) {
-        const struct fetch_row *row = &fetch->rows[i];
-
-        if (i + LOOK_AHEAD < fetch->n) {
-            __builtin_prefetch(row[LOOK_AHEAD].to, 1);
-        }
-        fetch->needs_loop =
-            !read_row(stmt, row, i > first && row->id.seq == row[-1].id.seq + 1);
+    for (size_t i = 0; i < TXN_ROWS; i++) {
+        sqlite3_bind_int64(worker->select, (int)i + 1, i < n ? rows[i].id.seq : 0);
+    }
+    for (size_t i = 0; i < n && goes_on; i++) {
+        __builtin_prefetch(rows[u64_min(i + LOOK_AHEAD, n - 1)].to, 1);
+        fetch->needs_loop = !read_row(worker->select, &rows[i]);
         fetch->n_read += !fetch->needs_loop;
         goes_on = !fetch->needs_loop &&
                   ((i + 1) % CLOCK_ROWS != 0 || env_mono_ns(worker->env) < until_ns);
     }
-    sqlite3_reset(stmt);
-    db_number(&worker->db, DB_COMMIT);
+    sqlite3_reset(worker->select);
     return goes_on;
 }
 
 static void disconnect(struct worker *worker)
 {
+    sqlite3_finalize(worker->select);
+    worker->select = NULL;
     db_close(&worker->db);
     worker->is_stale = false;
 }
@@ -107,15 +126,12 @@ static void run_job(struct env_job *job)
     struct worker *worker = container_of(job, struct worker, job);
     struct fetch *fetch = worker->fetch;
     uint64_t until_ns = env_mono_ns(worker->env) + SLICE_NS;
-    struct err err;
 
     if (!fetch->is_sorted) {
         qsort(fetch->rows, fetch->n, sizeof(fetch->rows[0]), compare_rows);
         fetch->is_sorted = true;
     }
-    if (worker->db.conn == NULL &&
-        db_open_reader(&worker->db, worker->path, worker->env->disk->sqlite_vfs,
-                       CACHE_KIB, &err) != 0) {
+    if (worker->select == NULL && !connect_worker(worker)) {
         fetch->needs_loop = true;
         return;
     }
