@@ -159,10 +159,10 @@ int64_t db_number(struct db *db, enum db_stmt which)
     return value;
 }
 
-int db_open(struct db *db, const char *path, const char *vfs, struct err *err)
+static int open_file(struct db *db, const char *path, const char *vfs, int flags,
+                     struct err *err)
 {
-    int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
-
+    flags |= SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX;
     *db = (struct db){0};
     vfs = vfs != NULL ? vfs : wal_buffer_vfs();
     if (sqlite3_open_v2(path, &db->conn, flags, vfs) != SQLITE_OK) {
@@ -174,6 +174,11 @@ int db_open(struct db *db, const char *path, const char *vfs, struct err *err)
     sqlite3_busy_timeout(db->conn, BUSY_MS);
     db_abandon(db);
     return 0;
+}
+
+int db_open(struct db *db, const char *path, const char *vfs, struct err *err)
+{
+    return open_file(db, path, vfs, SQLITE_OPEN_CREATE, err);
 }
 
 void db_abandon(struct db *db)
@@ -235,7 +240,8 @@ int db_prepare(struct db *db, struct err *err)
     return 0;
 }
 
-/* Not SQLITE_OPEN_READONLY: such a connection would not share the lock of the VFS. */
+/* Not SQLITE_OPEN_READONLY: such a connection would not share the lock of the VFS. A file
+ * that was deleted meanwhile must not be created again. */
 int db_open_reader(struct db *db, const char *path, const char *vfs, int cache_kib,
                    struct err *err)
 {
@@ -244,7 +250,7 @@ int db_open_reader(struct db *db, const char *path, const char *vfs, int cache_k
 
     (void)snprintf(own, sizeof(own), "PRAGMA query_only = ON; PRAGMA cache_size = -%d",
                    cache_kib);
-    if ((rc = db_open(db, path, vfs, err)) != 0 ||
+    if ((rc = open_file(db, path, vfs, 0, err)) != 0 ||
         (rc = db_exec(db, SETTINGS, "apply the settings", err)) != 0 ||
         (rc = db_exec(db, own, "apply the settings", err)) != 0 ||
         (rc = db_prepare(db, err)) != 0) {

@@ -55,7 +55,7 @@ static int compare_rows(const void *a, const void *b)
 }
 
 /* The rows whose seqs are the parameters, in that order. One statement for many rows
- * saves a third of SQLite's work. The columns are those of history_row. */
+ * saves a quarter of SQLite's work. The columns are those of history_row. */
 static bool connect_worker(struct worker *worker)
 {
     struct buf sql = BUF_INIT(4 * KIB);

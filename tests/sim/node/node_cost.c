@@ -327,7 +327,7 @@ static void open_run(struct run *run, uint64_t seed)
     run->world = sim_world_new(seed);
     node_cluster_open(&run->cluster, run->world, MEMBERS);
     for (size_t i = 0; i < MEMBERS; i++) {
-        run->cluster.members[i].config.read_cache_bytes = 128 * MIB;
+        run->cluster.members[i].config.read_cache_bytes = MIB; /* quick to set up */
         node_member_start(&run->cluster.members[i]);
         kv_set_cold_reads(run->cluster.members[i].node->kv, 0);
         kv_set_listing_bytes(run->cluster.members[i].node->kv, 64 * KIB,

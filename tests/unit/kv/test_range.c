@@ -1,4 +1,5 @@
 /* Ranges: options, order, filters, old revisions, pages. */
+#include "kv/listing.h"
 #include "tests/unit/kv/fixture.h"
 
 #define ASCEND  ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND
@@ -340,7 +341,7 @@ static size_t read_part(Etcdserverpb__RangeRequest *req, struct arena *arena)
     return res->n_kvs;
 }
 
-Test(range, parts_end_with_their_page_and_follow_each_other)
+Test(range, parts_end_at_their_size_and_follow_each_other)
 {
     Etcdserverpb__RangeRequest *req = range_new(&fx, "m", "n");
     struct arena arena;
@@ -348,6 +349,7 @@ Test(range, parts_end_with_their_page_and_follow_each_other)
     size_t n = 0;
 
     put_many();
+    kv_set_listing_bytes(fx.kv, MIB, 16 * LIMIT_RANGE_FETCH); /* keys take 16 or more */
     req->limit = 10;
     arena_init(&arena, 2 * MIB);
     cr_assert_eq(read_part(req, &arena), 10);

@@ -111,7 +111,14 @@ Test(cold, part_ends_only_at_its_limit_or_a_full_page)
         int expected = 0;
 
         while (expected < limits[i] && bytes < LIMIT_RANGE_BYTES) {
-            bytes += value_bytes(expected++);
+            const struct row row = {.key = slice_str("k000"),
+                                    .value.len = value_bytes(expected),
+                                    .rev = expected + 2,
+                                    .created = expected + 2,
+                                    .number = 1};
+
+            bytes += record_length(&row);
+            expected++;
         }
         req->limit = limits[i];
         cr_assert_eq(kv_range_part(fx.kv, req, false, &fx.arena, &response, &scan),
