@@ -216,8 +216,8 @@ Test(long_reads, a_range_over_the_limit_is_rejected_before_its_values_are_read)
     struct kv_scan *scan = NULL;
 
     arena.reply_max = 90 * N_KEYS;
-    cr_assert_eq(kv_range(fx.kv, range_new(&fx, "k", "l"), &arena, &res, &scan), API_OK);
-    cr_expect_eq(finish(scan, &res, NULL), API_RESPONSE_TOO_LARGE);
+    cr_expect_eq(kv_range(fx.kv, range_new(&fx, "k", "l"), &arena, &res, &scan),
+                 API_RESPONSE_TOO_LARGE);
     cr_expect_lt(arena.used, 20 * N_KEYS, "only the keys were copied");
 
     arena.reply_max = 256 * N_KEYS; /* with the structs */
