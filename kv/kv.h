@@ -66,7 +66,7 @@ struct kv_options {
     _Atomic(unsigned) *read_percent;
     size_t cache_bytes; /* memory for values that were read; 0: none are kept */
     /* Not 0: the values of large reads are left to a reader (kv/listing.h), up to so many
-     * bytes in one reply. Beyond that the status is API_RESPONSE_TOO_LONG. */
+     * bytes in one reply. Beyond that the status is API_RESPONSE_OVER_LIMIT. */
     size_t listing_max;
 };
 

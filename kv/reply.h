@@ -41,7 +41,7 @@ static inline size_t reply_room(const struct reply *reply)
 /* Of a reply that is too_large. */
 static inline enum api_status reply_error(const struct reply *reply)
 {
-    return reply->too_long ? API_RESPONSE_TOO_LONG : API_RESPONSE_TOO_LARGE;
+    return reply->too_long ? API_RESPONSE_OVER_LIMIT : API_RESPONSE_TOO_LARGE;
 }
 
 void *reply_alloc(struct reply *reply, size_t size);

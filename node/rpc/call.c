@@ -392,7 +392,6 @@ static void note_limit(struct call *call, enum api_status status)
         {API_REQUEST_TOO_LARGE, LIMIT_KIND_REQUEST_BYTES, true},
         {API_RESPONSE_TOO_LARGE, LIMIT_KIND_REPLY_BYTES, true},
         {API_RESPONSE_OVER_LIMIT, LIMIT_KIND_REPLY_BYTES, true},
-        {API_RESPONSE_TOO_LONG, LIMIT_KIND_REPLY_BYTES, true},
         {API_RESPONSE_DROPPED, LIMIT_KIND_REPLY_BYTES, true},
         {API_TOO_MANY_OPS, LIMIT_KIND_OPERATIONS, true},
         {API_TOO_MUCH_WORK, LIMIT_KIND_WORK, true},
@@ -423,10 +422,8 @@ void call_fail(struct call *call, enum api_status status)
 {
     if (status == API_RESPONSE_TOO_LARGE && call->is_applied) {
         status = API_RESPONSE_DROPPED; /* the others mean that nothing was changed */
-    } else if ((status == API_RESPONSE_TOO_LARGE &&
-                call->node->calls.response_max < LIMIT_RESPONSE_BYTES) ||
-               (status == API_RESPONSE_TOO_LONG &&
-                call->node->config->max_response_bytes != 0)) {
+    } else if (status == API_RESPONSE_TOO_LARGE &&
+               call->node->calls.response_max < LIMIT_RESPONSE_BYTES) {
         status = API_RESPONSE_OVER_LIMIT;
     }
     call_fail_as(call, api_status_code(status), status);

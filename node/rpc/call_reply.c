@@ -93,7 +93,7 @@ static void send_in_parts(struct call *call, const ProtobufCMessage *reply,
     if (large_reply_left(call->large) >
         (is_listed ? CONFIG_RESPONSE_SIZE_MAX : LIMIT_RESPONSE_BYTES)) {
         call_drop_large(call);
-        call_fail(call, is_listed ? API_RESPONSE_TOO_LONG : API_RESPONSE_TOO_LARGE);
+        call_fail(call, is_listed ? API_RESPONSE_OVER_LIMIT : API_RESPONSE_TOO_LARGE);
         return;
     }
     call->sent = sent;

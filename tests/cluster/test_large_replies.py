@@ -147,7 +147,7 @@ class LargeReplies(unittest.TestCase):
         for _ in range(30):
             with self.assertRaises(Failed) as caught:
                 self.api.call(TXN, success=[{"request_range": ALL}] * (2048 // KEYS + 1))
-            self.assertIn("2 GiB", caught.exception.text)
+            self.assertIn("--max-response-bytes", caught.exception.text)
 
         eventually("it is logged", lambda: self.member.log_text().count("request-rejected") >= 10)
         self.assertLessEqual(self.member.log_text().count("request-rejected"), 20)

@@ -301,7 +301,7 @@ Test(listing, a_txn_counts_all_its_ranges_against_the_limit)
     fx.kv->listing_max = 2 * size - 1;
     cr_expect_eq(
         kv_txn_read(fx.kv, txn_new(&fx, NULL, ops, NULL), &fx.arena, &res, &scan),
-        API_RESPONSE_TOO_LONG);
+        API_RESPONSE_OVER_LIMIT);
 
     fx.kv->listing_max = 2 * size;
     cr_assert_eq(
