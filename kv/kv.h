@@ -64,6 +64,10 @@ struct kv_options {
     void *stored_owner;
     /* How much of the database was read, in per cent, while it is opened. May be NULL. */
     _Atomic(unsigned) *read_percent;
+    size_t cache_bytes; /* memory for values that were read; 0: none are kept */
+    /* Not 0: the values of large reads are left to a reader (kv/listing.h), up to so many
+     * bytes in one reply. Beyond that the status is API_RESPONSE_OVER_LIMIT. */
+    size_t listing_max;
 };
 
 /* Reads every row and compares it with its checksum, and all of them with the state
@@ -204,6 +208,11 @@ struct kv_stats {
     int64_t wal_pending_bytes; /* of these, not checkpointed */
     uint64_t compaction_left;  /* rows that compaction has to look at or to remove */
     uint64_t checkpoints;
+    uint64_t cache_bytes; /* memory of the read cache */
+    uint64_t cache_max_bytes;
+    uint64_t cache_hits; /* key-values, as the two below */
+    uint64_t cache_misses;
+    uint64_t cache_evictions;
 };
 void kv_get_stats(struct kv *kv, struct kv_stats *out);
 
@@ -256,9 +265,9 @@ enum api_status kv_range(struct kv *kv, const Etcdserverpb__RangeRequest *req,
                          struct kv_scan **scan);
 
 /* The first keys of a range in the order of their names: up to the limit, which must be
- * given, or as many as a page gives. more: there are others, for who asks again from
- * behind the last one; count is that of this part alone. With count_only it is kv_range.
- * is_pinned: the caller has pinned the request's revision (kv/pin.h). */
+ * given, or until they take LIMIT_RANGE_BYTES. more: there are others, for who asks again
+ * from behind the last one; count is that of this part alone. With count_only it is
+ * kv_range. is_pinned: the caller has pinned the request's revision (kv/pin.h). */
 enum api_status kv_range_part(struct kv *kv, const Etcdserverpb__RangeRequest *req,
                               bool is_pinned, struct arena *arena,
                               Etcdserverpb__RangeResponse **out, struct kv_scan **scan);
@@ -524,6 +533,13 @@ void kv_quota_encode(const struct kv_quota *quota, Kvd__V1__Quota *out);
 /* The prefix as printable ASCII. Other bytes, quotes, backslashes and % become %XX. */
 #define KV_QUOTA_TEXT_MAX (3 * LIMIT_QUOTA_PREFIX + 1)
 void kv_quota_text(const struct kv_quota *quota, char out[KV_QUOTA_TEXT_MAX]);
+
+/* API_PREFIX_QUOTA or API_PREFIX_THROTTLED if applying this put or transaction now would
+ * certainly give that; API_OK in every other case, and if it is costly to tell. With
+ * text, the caller rejects the command: that is counted, and text gets the message. */
+#define KV_QUOTA_REFUSAL_MAX (KV_QUOTA_TEXT_MAX + 320)
+enum api_status kv_quota_predict(struct kv *kv, const Kvd__Command__Command *command,
+                                 char text[KV_QUOTA_REFUSAL_MAX]);
 
 /* The length of a key's current value; 0 if the key does not exist. */
 size_t kv_value_len(const struct kv *kv, struct slice name);

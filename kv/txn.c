@@ -168,18 +168,64 @@ static enum api_status list_op(struct txn *txn, const Etcdserverpb__RequestOp *o
     return API_OK;
 }
 
-/* Must be the last check, because the writes that it admits have to be made. */
-static enum api_status check_quotas(struct txn *txn, const Etcdserverpb__TxnRequest *req)
+/* The caller frees txn->ops. */
+static void list_ops(struct txn *txn, const Etcdserverpb__TxnRequest *req)
 {
-    enum api_status status;
-
     check_path(txn, req, list_op);
     txn->ops = mem_alloc((txn->n_ops + 1) * sizeof(txn->ops[0]));
     txn->at = txn->n_ops = 0;
     check_path(txn, req, list_op);
     txn->at = 0;
+}
+
+/* Must be the last check, because the writes that it admits have to be made. */
+static enum api_status check_quotas(struct txn *txn, const Etcdserverpb__TxnRequest *req)
+{
+    enum api_status status;
+
+    list_ops(txn, req);
     status = quota_check_ops(txn->kv, txn->ops, txn->n_ops);
     free(txn->ops);
+    return status;
+}
+
+/* Its path follows from the index, with one lookup for each compare. */
+static bool is_cheap_to_decide(const Etcdserverpb__TxnRequest *req)
+{
+    for (size_t i = 0; i < req->n_compare; i++) {
+        if (req->compare[i]->range_end.len > 0 ||
+            req->compare[i]->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < req->n_success + req->n_failure; i++) {
+        const Etcdserverpb__RequestOp *op =
+            i < req->n_success ? req->success[i] : req->failure[i - req->n_success];
+
+        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN &&
+            !is_cheap_to_decide(op->request_txn)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+enum api_status txn_predict_quota(struct kv *kv, const Etcdserverpb__TxnRequest *req,
+                                  char *text)
+{
+    struct txn txn = {.kv = kv, .revision = kv->meta.revision};
+    enum api_status status = API_OK;
+
+    if (!is_cheap_to_decide(req) || fence_check(kv, req->fence) != API_OK) {
+        return API_OK;
+    }
+    decide(&txn, req);
+    if (check_all(&txn, req) == API_OK) {
+        list_ops(&txn, req);
+        status = quota_check_predict(kv, txn.ops, txn.n_ops, text);
+    }
+    free(txn.ops);
+    free(txn.path);
     return status;
 }
 
@@ -253,33 +299,6 @@ static Etcdserverpb__TxnResponse *run(struct txn *txn,
     return res;
 }
 
-static enum api_status count_range(struct txn *txn, const Etcdserverpb__RequestOp *op)
-{
-    txn->n_ranges += op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
-    return API_OK;
-}
-
-/* A long read of several ranges learns its size before it fetches a value. A single range
- * checks its own size. */
-static void measure(struct txn *txn, const Etcdserverpb__TxnRequest *req)
-{
-    struct reply before = *txn->reply;
-    struct arena_mark mark = arena_mark(before.arena);
-
-    check_path(txn, req, count_range);
-    txn->at = 0;
-    if (txn->n_ranges > 1 && !range_always_fit(txn->kv, txn->n_ranges, &before)) {
-        txn->reader->measures = true;
-        run(txn, req);
-        txn->reader->measures = false;
-        arena_rewind(before.arena, mark);
-        before.too_large = txn->reply->too_large;
-        *txn->reply = before;
-    }
-    txn->at = 0;
-    txn->n_ranges = 0;
-}
-
 static enum api_status run_all(struct txn *txn, const Etcdserverpb__TxnRequest *req,
                                Etcdserverpb__TxnResponse **out)
 {
@@ -288,9 +307,6 @@ static enum api_status run_all(struct txn *txn, const Etcdserverpb__TxnRequest *
 
     decide(txn, req);
     status = check_all(txn, req);
-    if (status == API_OK && txn->reader != NULL && txn->reader->stack != NULL) {
-        measure(txn, req);
-    }
     if (status == API_OK && txn->write != NULL && txn->kv->quotas.n > 0) {
         status = check_quotas(txn, req);
     }
@@ -370,7 +386,7 @@ static enum api_status outcome(struct txn_scan *scan, Etcdserverpb__TxnResponse 
     }
     ops_count(scan->base.kv, &(struct kv_ops){.ranges = scan->txn.n_ranges});
     *out = scan->res;
-    return scan->status == API_OK && scan->reply.too_large ? API_RESPONSE_TOO_LARGE
+    return scan->status == API_OK && scan->reply.too_large ? reply_error(&scan->reply)
                                                            : scan->status;
 }
 

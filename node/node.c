@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/rare_path.h"
 #include "node/config/config_check.h"
 #include "node/config/config_tls.h"
@@ -261,7 +262,7 @@ static void open_network(struct node *node)
                 .message_bytes = config->max_request_bytes + LIMIT_REQUEST_OVERHEAD,
                 .header_bytes = LIMIT_HEADER_BYTES,
                 .streams = config->max_streams,
-                .queued_bytes = LIMIT_RESPONSE_BYTES + KIB,
+                .queued_bytes = CONFIG_RESPONSE_SIZE_MAX + MIB,
                 .memory = &node->calls.memory,
             },
     };
@@ -287,11 +288,12 @@ static struct kv_options state_options(struct node *node)
         .stored = upkeep_stored,
         .stored_owner = node,
         .read_percent = &node->read_percent,
+        .cache_bytes = node->config->read_cache_bytes,
+        .listing_max = config_response_size_max(node->config),
     };
 }
 
-/* A database that is damaged makes place for an empty one, where there are members to
- * fill it from. */
+/* An empty database replaces a damaged one, if there are members to fill it from. */
 static int open_database(struct node *node, struct err *err)
 {
     struct kv_options options = state_options(node);
@@ -381,7 +383,6 @@ static int open_log(struct node *node, struct err *err)
 static void open_machine(struct node *node)
 {
     uint64_t now_ms = env_mono_ms(node->env);
-    uint64_t request_max = node->config->max_request_bytes;
     const struct kv_options state = state_options(node);
     const struct proposals_options options = {
         .env = node->env,
@@ -392,8 +393,8 @@ static void open_machine(struct node *node)
         .metrics = &node->metrics,
         .members = &node->members,
         .epoch = node->epoch,
-        .request_max =
-            request_max < MACHINE_COMMAND_MAX ? request_max : MACHINE_COMMAND_MAX,
+        .request_max = u64_min(node->config->max_request_bytes, MACHINE_COMMAND_MAX),
+        .request_memory = node->config->request_memory_bytes,
         .election_ms = node->config->election_ms,
     };
 

@@ -9,13 +9,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define BUSY_MS 5000 /* at open, for another process to close the file */
+#include "kv/sqlite/wal_buffer.h"
 
-/* A reader in another process would hold up checkpoints, and its checkpoint would change
- * the file under a copy. This VFS locks the file from the first read until our last
- * connection closes, and keeps the WAL index on the heap. The lock is a POSIX lock:
- * closing any descriptor of the file in this process drops it. */
-#define EXCLUSIVE_VFS "unix-excl"
+#define BUSY_MS 5000 /* at open, for another process to close the file */
 
 /* Debian switches secure_delete on; mapped pages would count as resident memory. */
 #define SETTINGS                                                                         \
@@ -50,7 +46,7 @@ static const char *const texts[DB_NSTMTS] = {
     [DB_BULK] = "SELECT " ROW " FROM history WHERE seq > ?1 ORDER BY seq",
     [DB_HEADS] = "SELECT seq, rev, prev, created, number, lease, checksum, key, NULL,"
                  " at_ms, NULL, NULL FROM history WHERE seq > ?1 ORDER BY seq",
-    [DB_SUM] = "SELECT checksum, length(value) FROM history WHERE seq = ?1",
+    [DB_SUM] = "SELECT checksum, length(value), lease FROM history WHERE seq = ?1",
     [DB_MEASURE] = "SELECT checksum, length(value), length(key),"
                    " length(CAST(user AS BLOB)) FROM history WHERE seq = ?1",
     [DB_REMOVE] = "DELETE FROM history WHERE seq = ?1",
@@ -163,12 +159,12 @@ int64_t db_number(struct db *db, enum db_stmt which)
     return value;
 }
 
-int db_open(struct db *db, const char *path, const char *vfs, struct err *err)
+static int open_file(struct db *db, const char *path, const char *vfs, int flags,
+                     struct err *err)
 {
-    int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
-
+    flags |= SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX;
     *db = (struct db){0};
-    vfs = vfs != NULL ? vfs : EXCLUSIVE_VFS;
+    vfs = vfs != NULL ? vfs : wal_buffer_vfs();
     if (sqlite3_open_v2(path, &db->conn, flags, vfs) != SQLITE_OK) {
         int rc = db_error(db, err, "open");
 
@@ -178,6 +174,11 @@ int db_open(struct db *db, const char *path, const char *vfs, struct err *err)
     sqlite3_busy_timeout(db->conn, BUSY_MS);
     db_abandon(db);
     return 0;
+}
+
+int db_open(struct db *db, const char *path, const char *vfs, struct err *err)
+{
+    return open_file(db, path, vfs, SQLITE_OPEN_CREATE, err);
 }
 
 void db_abandon(struct db *db)
@@ -239,8 +240,8 @@ int db_prepare(struct db *db, struct err *err)
     return 0;
 }
 
-/* Not SQLITE_OPEN_READONLY: such a connection would not share the lock of EXCLUSIVE_VFS.
- */
+/* Not SQLITE_OPEN_READONLY: such a connection would not share the lock of the VFS. A file
+ * that was deleted meanwhile must not be created again. */
 int db_open_reader(struct db *db, const char *path, const char *vfs, int cache_kib,
                    struct err *err)
 {
@@ -249,7 +250,7 @@ int db_open_reader(struct db *db, const char *path, const char *vfs, int cache_k
 
     (void)snprintf(own, sizeof(own), "PRAGMA query_only = ON; PRAGMA cache_size = -%d",
                    cache_kib);
-    if ((rc = db_open(db, path, vfs, err)) != 0 ||
+    if ((rc = open_file(db, path, vfs, 0, err)) != 0 ||
         (rc = db_exec(db, SETTINGS, "apply the settings", err)) != 0 ||
         (rc = db_exec(db, own, "apply the settings", err)) != 0 ||
         (rc = db_prepare(db, err)) != 0) {

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/injected.h"
 #include "base/limits.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "node/node_parts.h"
 #include "node/propose/own_command.h"
@@ -144,11 +145,10 @@ static void note_end(struct call *call, uint64_t now_ms, int code, const char *t
     }
 }
 
-/* A reply that has begun to go out is finished, whatever happens meanwhile. */
+/* A reply that has begun to go out is finished if it is in memory. */
 static void call_end(struct call *call, int code, const char *text, bool refused)
 {
-    if (call->large != NULL) {
-        call_send_rest(call);
+    if (call->large != NULL && call_send_rest(call)) {
         code = GRPC_OK;
         text = NULL;
         refused = false;
@@ -366,26 +366,45 @@ static bool is_about_users(enum api_status status)
            status == API_TOKEN_KEYS_UNAVAILABLE;
 }
 
+static void log_rejection(struct call *call, enum limit_kind kind, enum api_status status)
+{
+    struct node *node = call->node;
+
+    if (call->method < RPC_NMETHODS &&
+        log_limit_allows(&node->calls.rejections, "rejections", env_mono_ms(node->env))) {
+        log_warn("request-rejected", "a request exceeded a limit",
+                 LOG_TEXT("method", rpc_get(call->method)->name),
+                 LOG_TEXT("client", conn_address(call->conn)),
+                 LOG_TEXT("user", call->user != NULL ? call->user : ""),
+                 LOG_TEXT("limit", limit_name(kind)),
+                 LOG_TEXT("error", api_status_text(status)));
+    }
+}
+
 /* Limits that are no matter of one file alone. */
-static void note_limit(struct limits *limits, enum api_status status)
+static void note_limit(struct call *call, enum api_status status)
 {
     static const struct {
         enum api_status status;
         enum limit_kind kind;
+        bool is_logged; /* false: an alarm or the audit log reports it */
     } met[] = {
-        {API_REQUEST_TOO_LARGE, LIMIT_KIND_REQUEST_BYTES},
-        {API_RESPONSE_TOO_LARGE, LIMIT_KIND_REPLY_BYTES},
-        {API_RESPONSE_OVER_LIMIT, LIMIT_KIND_REPLY_BYTES},
-        {API_RESPONSE_DROPPED, LIMIT_KIND_REPLY_BYTES},
-        {API_TOO_MANY_OPS, LIMIT_KIND_OPERATIONS},
-        {API_TOO_MUCH_WORK, LIMIT_KIND_WORK},
-        {API_NO_SPACE, LIMIT_KIND_SPACE},
-        {API_AUTH_FAILED, LIMIT_KIND_WRONG_PASSWORD},
+        {API_REQUEST_TOO_LARGE, LIMIT_KIND_REQUEST_BYTES, true},
+        {API_RESPONSE_TOO_LARGE, LIMIT_KIND_REPLY_BYTES, true},
+        {API_RESPONSE_OVER_LIMIT, LIMIT_KIND_REPLY_BYTES, true},
+        {API_RESPONSE_DROPPED, LIMIT_KIND_REPLY_BYTES, true},
+        {API_TOO_MANY_OPS, LIMIT_KIND_OPERATIONS, true},
+        {API_TOO_MUCH_WORK, LIMIT_KIND_WORK, true},
+        {API_NO_SPACE, LIMIT_KIND_SPACE, false},
+        {API_AUTH_FAILED, LIMIT_KIND_WRONG_PASSWORD, false},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(met); i++) {
         if (met[i].status == status) {
-            limits_refuse(limits, met[i].kind);
+            limits_refuse(&call->node->metrics.limits, met[i].kind);
+        }
+        if (met[i].status == status && met[i].is_logged) {
+            log_rejection(call, met[i].kind, status);
         }
     }
 }
@@ -394,7 +413,7 @@ void call_fail_as(struct call *call, enum grpc_code code, enum api_status status
 {
     bool explained = call->refusal != NULL && status == call->op.status;
 
-    note_limit(&call->node->metrics.limits, status);
+    note_limit(call, status);
     call_end(call, code, explained ? call->refusal : api_status_text(status),
              is_about_users(status));
 }
@@ -480,7 +499,17 @@ static bool has_share(const struct account *account, const struct proposals *pro
     return account_may_grow(account, account->n_commands, proposals_pending(proposals),
                             LIMIT_PENDING_CALLS) &&
            account_may_grow(account, account->command_bytes,
-                            proposals_pending_bytes(proposals), LIMIT_PENDING_BYTES);
+                            proposals_pending_bytes(proposals),
+                            proposals_bytes_max(proposals));
+}
+
+void call_make_command(struct call *call, ProtobufCMessage *request)
+{
+    command_set_request(&call->command, request);
+    authz_fill(call, &call->arena, &call->client);
+    call->command.client = &call->client;
+    call->command.quota_space = quota_space(&call->node->quota, call->node->kv,
+                                            &call->node->upkeep.stats, &call->arena);
 }
 
 void call_propose(struct call *call, ProtobufCMessage *request,
@@ -498,13 +527,9 @@ void call_propose_delayed(struct call *call, ProtobufCMessage *request,
     struct account *account = call_account(call);
 
     call->op.over_share = !has_share(account, call->node->proposals);
-    call->op.in_backlog =
-        account->user != NULL && account->command_bytes >= PACING_USER_BYTES;
-    command_set_request(&call->command, request);
-    authz_fill(call, &call->arena, &call->client);
-    call->command.client = &call->client;
-    call->command.quota_space = quota_space(&call->node->quota, call->node->kv,
-                                            &call->node->upkeep.stats, &call->arena);
+    call->op.in_backlog = pacing_is_backlog(account->user == NULL, account->command_bytes,
+                                            call->arena.used);
+    call_make_command(call, request);
     if (INJECTED(call->node->authn.plants, KV_PLANT_EARLY_RIGHTS) &&
         kv_auth_may_command(call->node->kv, &call->command) == API_OK) {
         call->command.internal = true;

@@ -25,6 +25,18 @@
 #define GRPC_PREFIX                                                                      \
     5 /* bytes before each message: a flag, and the size in network order */
 
+/* Where output goes, during wire_collect. */
+struct collection {
+    struct buf *out;
+    struct splices *splices; /* NULL: everything is copied */
+    size_t end;              /* length of both, at which it stops */
+};
+
+static inline size_t collection_len(const struct collection *to)
+{
+    return buf_len(to->out) + (to->splices != NULL ? to->splices->bytes : 0);
+}
+
 struct wire {
     nghttp2_session *ng; /* NULL: its calls are of this process */
     struct reuse reuse;  /* its memory */
@@ -36,27 +48,28 @@ struct wire {
     struct list calls;        /* all whose stream is not gone */
     struct list spare;        /* calls for reuse */
     struct list ungranted; /* calls that wait to receive a large message, oldest first */
+    struct list in_line;   /* in memory->line while there are any */
     struct list drained;   /* calls whose owner must be told */
     size_t n_calls;
     size_t n_spare;
-    size_t granted;                /* bytes of large messages being received */
+    size_t granted;                /* bytes of large messages being received or held */
     struct wire_memory *memory;    /* of limits, or own_memory */
     struct wire_memory own_memory; /* without a limit */
     struct wire_client *client;    /* of limits, or own_client */
     struct wire_client own_client;
     size_t gathered;       /* of client->partial: see wire_gather */
-    size_t held;           /* of client->received: what the owner holds */
     size_t queued;         /* of client->unsent: unsent bytes of all calls */
     struct strays strays;  /* server: left out of the input */
     struct budget control; /* frames that cost us work and bring nothing */
     struct slice unsent;   /* given by nghttp2, did not fit the caller's buffer */
-    bool inside;           /* in feed, collect or close: events may be running */
-    bool broken;           /* feed failed: only output is left */
-    bool flooded;          /* over the budget of control frames, or of headers */
-    bool pinged;           /* the last frame was a ping */
-    bool draining;         /* wire_go_away was called */
-    bool told_away;        /* client: GOAWAY came and was told */
-    bool https;            /* client: the scheme of its calls */
+    struct collection collection;
+    bool inside;    /* in feed, collect or close: events may be running */
+    bool broken;    /* feed failed: only output is left */
+    bool flooded;   /* over the budget of control frames, or of headers */
+    bool pinged;    /* the last frame was a ping */
+    bool draining;  /* wire_go_away was called */
+    bool told_away; /* client: GOAWAY came and was told */
+    bool https;     /* client: the scheme of its calls */
 };
 
 /*   NONE -> FLOWING <-> DEFERRED      (messages; the library asks, or waits for us)
@@ -85,7 +98,7 @@ struct wire_call {
     struct buf in;     /* a message that is not complete, with its prefix */
     size_t grant;      /* bytes of wire->granted that are ours */
     size_t partial;    /* bytes of client->partial that are ours */
-    size_t owned;      /* the same of wire->held */
+    size_t owned;      /* of client->received: what the owner holds */
     size_t held;       /* bytes received and not yet given back to the stream's window */
     bool paused;       /* bytes received are held */
     bool announced;    /* the owner knows the call */
@@ -97,12 +110,13 @@ struct wire_call {
     int64_t body_left; /* the same: of its body; -1: not known */
 
     enum output_state output;
-    struct buf out;    /* unsent messages with their prefixes */
-    bool above_low;    /* drained is due once out falls below OUTPUT_LOW */
-    bool ending;       /* no message will be added */
-    int status;        /* server: of the trailers */
-    char *status_text; /* or NULL */
-    uint64_t retry_ms; /* the same; 0: nothing is said of it */
+    struct buf out;         /* unsent messages with their prefixes */
+    struct splices splices; /* shared parts of these */
+    bool above_low;         /* drained is due once out falls below OUTPUT_LOW */
+    bool ending;            /* no message will be added */
+    int status;             /* server: of the trailers */
+    char *status_text;      /* or NULL */
+    uint64_t retry_ms;      /* the same; 0: nothing is said of it */
 };
 
 /* ---- session.c ---- */
@@ -146,6 +160,12 @@ size_t message_size(const uint8_t *prefix);
 /* Gives back what the call holds of the connection's budget, for the next in the line. */
 void input_release(struct wire_call *call);
 
+/* Takes the connection out of the line, before its calls are released. */
+void input_close(struct wire *wire);
+
+/* Bytes of requests that the connection holds, except those that grants regulate. */
+size_t input_unregulated(const struct wire *wire);
+
 /* Counts the memory of a message that is not whole in part; 0: there is none. */
 void input_count(struct wire *wire, size_t *part, size_t bytes);
 
@@ -161,6 +181,10 @@ void output_end(struct wire_call *call, int http_status, int grpc_code, const ch
 
 /* So many bytes of the queue are gone. */
 void output_taken(struct wire_call *call, size_t len);
+
+/* nghttp2's callback for a DATA frame that it has not copied. */
+int output_send_data(nghttp2_session *ng, nghttp2_frame *frame, const uint8_t *head,
+                     size_t len, nghttp2_data_source *source, void *owner);
 
 /* Delivers drained to those who wait for it; true when there was one. */
 bool output_tell_drained(struct wire *wire);

@@ -23,7 +23,9 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/list.h"
 #include "base/slice.h"
+#include "base/splices.h"
 #include "wire/pool.h"
 
 struct wire;      /* one connection */
@@ -40,6 +42,8 @@ struct wire_memory {
     uint64_t large_messages;
     uint64_t large_headers;
     uint64_t many_streams;
+    struct list line; /* private, as below: connections that wait for a grant */
+    const struct wire_call *overdraft; /* has a grant although memory is short */
 };
 
 /* What one connection holds of that, over all its wires. Initially zeroed. */
@@ -47,6 +51,8 @@ struct wire_client {
     struct pool_share received;
     struct pool_share unsent;
     size_t partial; /* of received: messages that are not whole */
+    size_t waiting; /* of partial: the server does not let the client continue these */
+    bool overdrawn; /* it has the grant that other connections may be waiting for */
 };
 
 struct wire_limits {
@@ -110,6 +116,9 @@ struct wire_events {
     void (*drained)(void *owner, struct wire_call *call);
     /* Client: the server said it is going away; no new calls. */
     void (*going_away)(void *owner);
+    /* Server: there is output, because memory for a large message became free. May come
+     * from a call to another connection, and must not use any. */
+    void (*granted)(void *owner);
     const struct wire_web *web; /* server; NULL: what is no call is refused */
 };
 
@@ -127,6 +136,11 @@ int wire_feed(struct wire *wire, struct slice bytes, uint64_t now_ms, struct err
  * and drained. */
 bool wire_collect(struct wire *wire, struct buf *out, size_t max);
 
+/* The same, but shared pieces of messages are added to splices instead of being copied.
+ */
+bool wire_collect_spliced(struct wire *wire, struct buf *out, struct splices *splices,
+                          size_t max);
+
 /* Nothing to send and nothing more expected: the connection can close. */
 bool wire_done(const struct wire *wire);
 size_t wire_n_calls(const struct wire *wire);
@@ -142,9 +156,11 @@ struct wire *wire_of(struct wire_call *call);
  * queued_bytes, or the call has ended here already (closed will follow). */
 uint8_t *wire_message_begin(struct wire_call *call, size_t size);
 /* The same in parts, of size bytes in all: false or NULL as above. The message goes out
- * as its parts come, and all of them must. */
+ * as its parts come. All of them must, unless the call ends with an error. */
 bool wire_message_open(struct wire_call *call, size_t size);
 uint8_t *wire_message_part(struct wire_call *call, size_t len);
+/* A part that is shared: wire holds it until it is collected. */
+bool wire_message_piece(struct wire_call *call, struct piece piece);
 /* The same with a copy. ERR_FULL where wire_message_begin gives NULL. */
 int wire_send(struct wire_call *call, struct slice message);
 /* Its messages are secrets: wire's copies of them are overwritten when they are done
@@ -169,6 +185,8 @@ void wire_retry_after(struct wire_call *call, uint64_t ms);
 /* The owner holds so many bytes for what came on this call, from now on; none once closed
  * was called. */
 void wire_hold(struct wire_call *call, size_t bytes);
+/* Lets waiting large messages in, as far as there is memory. Call once a turn. */
+void wire_memory_grant(struct wire_memory *memory);
 /* The connection may make us hold more of what it sends; urgent: twice as much. */
 bool wire_may_hold(const struct wire *wire, bool urgent);
 /* Frees the memory that is kept for the next calls. */

@@ -111,7 +111,14 @@ Test(cold, part_ends_only_at_its_limit_or_a_full_page)
         int expected = 0;
 
         while (expected < limits[i] && bytes < LIMIT_RANGE_BYTES) {
-            bytes += value_bytes(expected++);
+            const struct row row = {.key = slice_str("k000"),
+                                    .value.len = value_bytes(expected),
+                                    .rev = expected + 2,
+                                    .created = expected + 2,
+                                    .number = 1};
+
+            bytes += record_length(&row);
+            expected++;
         }
         req->limit = limits[i];
         cr_assert_eq(kv_range_part(fx.kv, req, false, &fx.arena, &response, &scan),
@@ -164,6 +171,32 @@ Test(cold, moment_is_looked_for_in_the_background)
     cr_assert_eq(kv_moment(fx.kv, req, &fx.arena, &response, &scan), API_OK);
     cr_expect_gt(finish(scan, (ProtobufCMessage **)&response), 0);
     cr_expect_eq(response->revision, 1);
+}
+
+static bool never_blocked(struct env *env)
+{
+    return false;
+}
+
+Test(cold, preemption_is_not_taken_for_a_slow_disk)
+{
+    static struct env_ops ops;
+    Etcdserverpb__RangeResponse *response = NULL;
+    struct kv_scan *scan = NULL;
+
+    ops = fixture_env_ops;
+    ops.has_blocked = never_blocked;
+    fx.env.ops = &ops;
+    fixture_reopen(&fx);
+
+    for (int i = 1; i < 10; i++) {
+        const char key[] = {'k', '0', (char)('0' + i), '1', '\0'};
+
+        cr_assert_eq(
+            kv_range(fx.kv, range_new(&fx, key, NULL), &fx.arena, &response, &scan),
+            API_OK);
+        cr_assert_null(scan, "read %d was deferred", i);
+    }
 }
 
 Test(cold, transaction_reads_one_state)
