@@ -1,11 +1,9 @@
 /* kvctl quota set, list and delete: limits on the keys under a prefix. */
-#include <ctype.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
+#include "base/number.h"
 #include "cli/command.h"
 #include "cli/need_kvd.h"
 #include "cli/print/key_range.h"
@@ -30,40 +28,13 @@ static const struct option_spec specs[] = {
 
 /* ---- limits ---- */
 
-/* A count accepts only the first of these. */
-static const struct {
-    const char *name;
-    uint64_t factor;
-} units[] = {
-    {"", 1},          {"B", 1},           {"kB", 1000},
-    {"MB", 1000000},  {"GB", 1000000000}, {"KiB", 1 << 10},
-    {"MiB", 1 << 20}, {"GiB", 1 << 30},
-};
-
 /* Zero is refused, because it could mean "nothing" as well as "no limit". */
-static bool parse_limit(const char *text, size_t n_units, uint64_t *out)
+static bool parse_limit(const char *text, bool (*parse)(const char *, uint64_t *),
+                        uint64_t *out)
 {
-    uint64_t number;
-    char *unit;
-
-    if (strcmp(text, UNLIMITED) == 0) {
-        *out = 0;
-        return true;
-    }
-    errno = 0;
-    number = strtoull(text, &unit, 10);
-    if (!isdigit((unsigned char)text[0]) || errno != 0 || number == 0) {
-        return false;
-    }
-    unit += *unit == ' ';
-    for (size_t i = 0; i < n_units; i++) {
-        if (strcasecmp(unit, units[i].name) == 0 &&
-            number <= INT64_MAX / units[i].factor) {
-            *out = number * units[i].factor;
-            return true;
-        }
-    }
-    return false;
+    *out = 0;
+    return strcmp(text, UNLIMITED) == 0 ||
+           (parse(text, out) && *out > 0 && *out <= INT64_MAX);
 }
 
 static int parse_limits(const struct options *options, Kvd__V1__SetQuotaRequest *request,
@@ -74,7 +45,7 @@ static int parse_limits(const struct options *options, Kvd__V1__SetQuotaRequest 
     }
     if (options->bytes != NULL) {
         request->bytes_limit_case = KVD__V1__SET_QUOTA_REQUEST__BYTES_LIMIT_MAX_BYTES;
-        if (!parse_limit(options->bytes, ARRAY_LEN(units), &request->max_bytes)) {
+        if (!parse_limit(options->bytes, number_parse_size, &request->max_bytes)) {
             return err_set(err, ERR_INVALID,
                            "--bytes \"%s\": expected a whole number above 0 with an "
                            "optional unit (kB, MB, GB, KiB, MiB, GiB), or " UNLIMITED,
@@ -83,7 +54,7 @@ static int parse_limits(const struct options *options, Kvd__V1__SetQuotaRequest 
     }
     if (options->keys != NULL) {
         request->keys_limit_case = KVD__V1__SET_QUOTA_REQUEST__KEYS_LIMIT_MAX_KEYS;
-        if (!parse_limit(options->keys, 1, &request->max_keys)) {
+        if (!parse_limit(options->keys, number_parse, &request->max_keys)) {
             return err_set(
                 err, ERR_INVALID,
                 "--keys \"%s\": expected a whole number above 0, or " UNLIMITED,

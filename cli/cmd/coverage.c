@@ -2,10 +2,7 @@
 
 #include <string.h>
 
-static struct slice slice_of_data(ProtobufCBinaryData data)
-{
-    return slice_of(data.data, data.len);
-}
+#include "api/bytes.h"
 
 void coverage_add(struct coverage *coverage, struct arena *arena, const char *role,
                   const Authpb__Permission *permission)
@@ -59,9 +56,9 @@ static int compare(const struct point *a, const struct point *b)
 static struct point end_of(ProtobufCBinaryData key, ProtobufCBinaryData end)
 {
     if (end.len == 0) {
-        return (struct point){.key = slice_of_data(key), .behind = true};
+        return (struct point){.key = api_slice(key), .behind = true};
     }
-    return (struct point){.key = slice_of_data(end), .last = is_open(end)};
+    return (struct point){.key = api_slice(end), .last = is_open(end)};
 }
 
 static bool permits(const struct grant *grant, Authpb__Permission__Type type)
@@ -79,7 +76,7 @@ static struct grant *farthest(struct coverage *coverage, Authpb__Permission__Typ
 
     for (size_t i = 0; i < coverage->n; i++) {
         struct grant *grant = &coverage->grants[i];
-        struct point begin = {.key = slice_of_data(grant->permission->key)};
+        struct point begin = {.key = api_slice(grant->permission->key)};
         struct point end = end_of(grant->permission->key, grant->permission->range_end);
 
         if (permits(grant, type) && compare(&begin, at) <= 0 &&
@@ -94,7 +91,7 @@ static struct grant *farthest(struct coverage *coverage, Authpb__Permission__Typ
 bool coverage_holds(struct coverage *coverage, Authpb__Permission__Type type,
                     const struct key_range *range)
 {
-    struct point at = {.key = slice_of_data(range->key)};
+    struct point at = {.key = api_slice(range->key)};
     struct point end = end_of(range->key, range->range_end);
 
     while (compare(&at, &end) < 0) {

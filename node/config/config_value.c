@@ -12,7 +12,7 @@
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/mem.h"
-#include "node/config/config_number.h"
+#include "base/number.h"
 #include "node/config/config_token.h"
 #include "node/config/config_url.h"
 
@@ -47,7 +47,7 @@ static int parse_ms(struct config *config, const struct option *option, void *fi
     int rc;
 
     (void)config;
-    if (!config_number(text, &value)) {
+    if (!number_parse(text, &value)) {
         if (!duration_read(text, &ms)) {
             return err_set(
                 err, ERR_INVALID,
@@ -66,7 +66,7 @@ static int parse_u32(struct config *config, const struct option *option, void *f
                      const char *text, struct err *err)
 {
     uint64_t value = 0;
-    int rc = parse_bounded(option, text, config_number, "number", &value, err);
+    int rc = parse_bounded(option, text, number_parse, "number", &value, err);
 
     (void)config;
     if (rc == 0) {
@@ -79,7 +79,7 @@ static int parse_u64(struct config *config, const struct option *option, void *f
                      const char *text, struct err *err)
 {
     (void)config;
-    return parse_bounded(option, text, config_size,
+    return parse_bounded(option, text, number_parse_size,
                          "number; use bytes (1572864) or a unit (2MiB)", field, err);
 }
 
@@ -92,14 +92,14 @@ static int parse_quota(struct config *config, const struct option *option, void 
     int rc;
 
     (void)config;
-    if (text[0] == '-' && config_size(text + 1, &none)) {
+    if (text[0] == '-' && number_parse_size(text + 1, &none)) {
         *(int64_t *)field = 0;
         return 0;
     }
-    rc = parse_bounded(option, text, config_size, "size; use bytes or a unit (8GiB)",
-                       &value, err);
+    rc = parse_bounded(option, text, number_parse_size,
+                       "size; use bytes or a unit (8GiB)", &value, err);
     if (rc == 0 && value == 0) {
-        CHECK(config_size(option->fallback, &value));
+        CHECK(number_parse_size(option->fallback, &value));
     }
     if (rc == 0) {
         *(int64_t *)field = (int64_t)value;

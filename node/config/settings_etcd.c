@@ -10,7 +10,7 @@
 
 #include "base/duration.h"
 #include "base/mem.h"
-#include "node/config/config_number.h"
+#include "base/number.h"
 
 /* In a file, etcd reads a duration without a unit as nanoseconds, and kvd as
  * milliseconds. From NANOSECONDS_MIN on (100 ms, or 28 hours) etcd's reading applies.
@@ -68,7 +68,7 @@ static void adapt_nanoseconds(struct setting *setting)
 {
     uint64_t n = 0;
 
-    if (!setting->unquoted || !config_number(setting->text, &n) || n < AMBIGUOUS_MIN) {
+    if (!setting->unquoted || !number_parse(setting->text, &n) || n < AMBIGUOUS_MIN) {
         return;
     }
     if (n >= NANOSECONDS_MIN) {
@@ -87,7 +87,8 @@ static bool value_of(const struct option *option, const char *text, double *out)
 {
     uint64_t n = 0;
 
-    if (option->kind == OPTION_U64 ? config_size(text, &n) : config_number(text, &n)) {
+    if (option->kind == OPTION_U64 ? number_parse_size(text, &n)
+                                   : number_parse(text, &n)) {
         *out = (double)n;
         return true;
     }
@@ -107,7 +108,7 @@ static void adapt_bounds(const struct option *option, unsigned rules,
     if ((rules & ZERO_IS_DEFAULT) && value == 0) {
         replace(setting, mem_strdup(option->fallback), NULL);
     } else if ((rules & RAISE) && value < (double)option->min &&
-               !config_number(text, &bare)) { /* a bare 5 hardly means 5 ms */
+               !number_parse(text, &bare)) { /* a bare 5 hardly means 5 ms */
         replace(setting, mem_printf("%" PRIu64 "ms", option->min),
                 mem_printf("%s is below the minimum; using %" PRIu64 "ms", text,
                            option->min));

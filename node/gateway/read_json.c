@@ -18,8 +18,8 @@
 #include "api/field_size.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/number.h"
 #include "base/utf8.h"
-#include "node/gateway/integer.h"
 
 #define DEPTH_MAX  (3 * LIMIT_MESSAGE_DEPTH) /* a message may stand in a list */
 #define FIELDS_MAX 64                        /* of a message: each has a bit in a mask */
@@ -279,24 +279,24 @@ static int read_number(struct reader *r, const ProtobufCFieldDescriptor *field,
 
     switch (field->type) {
     case PROTOBUF_C_TYPE_INT32:
-        if (!json_parse_signed(text, INT32_MAX, &number)) {
+        if (!number_json_signed(text, INT32_MAX, &number)) {
             return refuse(r, field, "a 32-bit integer");
         }
         *(int32_t *)out = (int32_t)number;
         return 0;
     case PROTOBUF_C_TYPE_INT64:
-        return json_parse_signed(text, INT64_MAX, out)
+        return number_json_signed(text, INT64_MAX, out)
                    ? 0
                    : refuse(r, field, "a 64-bit integer");
     case PROTOBUF_C_TYPE_UINT32:
-        if (!json_parse_unsigned(text, UINT32_MAX, &natural)) {
+        if (!number_json_unsigned(text, UINT32_MAX, &natural)) {
             return refuse(r, field, "an unsigned 32-bit integer");
         }
         *(uint32_t *)out = (uint32_t)natural;
         return 0;
     case PROTOBUF_C_TYPE_UINT64:
     case PROTOBUF_C_TYPE_FIXED64:
-        return json_parse_unsigned(text, UINT64_MAX, out)
+        return number_json_unsigned(text, UINT64_MAX, out)
                    ? 0
                    : refuse(r, field, "an unsigned 64-bit integer");
     default:
@@ -324,7 +324,7 @@ static int read_enum(struct reader *r, const ProtobufCFieldDescriptor *field,
     int64_t number;
 
     if (token->in_quotes ? !find_enum(field->descriptor, token->text, &number)
-                         : !json_parse_signed(token->text, INT32_MAX, &number)) {
+                         : !number_json_signed(token->text, INT32_MAX, &number)) {
         return refuse(r, field, "a valid enum name or number");
     }
     *out = (int)number;

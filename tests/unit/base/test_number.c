@@ -1,5 +1,5 @@
 /* The forms of whole numbers. */
-#include "node/config/config_number.h"
+#include "base/number.h"
 
 #include <criterion/criterion.h>
 #include <inttypes.h>
@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 
-Test(config_number, every_form_gives_the_same_number)
+Test(number, every_form_gives_the_same_number)
 {
     static const char *const forms[] = {
         "1000",  "+1000", "01000", "1_000",  "0x3E8", "0o1750", "0b1111101000",
@@ -17,12 +17,12 @@ Test(config_number, every_form_gives_the_same_number)
     for (size_t i = 0; i < ARRAY_LEN(forms); i++) {
         uint64_t n = 0;
 
-        cr_expect(config_number(forms[i], &n), "%s", forms[i]);
+        cr_expect(number_parse(forms[i], &n), "%s", forms[i]);
         cr_expect_eq(n, 1000, "%s", forms[i]);
     }
 }
 
-Test(config_number, fractions_overflows_and_other_texts_are_rejected)
+Test(number, fractions_overflows_and_other_texts_are_rejected)
 {
     static const char *const wrong[] = {"",     "+",    "-1",    ".",
                                         "e3",   "1e",   "1.5",   "1e-1",
@@ -31,13 +31,25 @@ Test(config_number, fractions_overflows_and_other_texts_are_rejected)
                                         "inf",  "1KiB", "1,000", "18446744073709551616"};
 
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
-        cr_expect_not(config_number(wrong[i], &(uint64_t){0}), "%s", wrong[i]);
+        cr_expect_not(number_parse(wrong[i], &(uint64_t){0}), "%s", wrong[i]);
     }
-    cr_expect_not(config_size("17179869184GiB", &(uint64_t){0}));
-    cr_expect_not(config_size("GiB", &(uint64_t){0}));
+    cr_expect_not(number_parse_size("17179869184GiB", &(uint64_t){0}));
+    cr_expect_not(number_parse_size("GiB", &(uint64_t){0}));
 }
 
-Test(config_number, random_numbers_survive_scientific_notation)
+Test(number, sizes_take_decimal_and_binary_units)
+{
+    uint64_t n = 0;
+
+    cr_expect(number_parse_size("100MB", &n) && n == 100000000);
+    cr_expect(number_parse_size("2 gib", &n) && n == UINT64_C(2) << 30);
+    cr_expect(number_parse_size("0x1B", &n) && n == 27);
+    cr_expect_not(number_parse_size("10M", &n));
+    cr_expect_not(number_json_unsigned(slice_str("1."), 9, &n));
+    cr_expect_not(number_json_unsigned(slice_str(".1e1"), 9, &n));
+}
+
+Test(number, random_numbers_survive_scientific_notation)
 {
     unsigned seed = 1;
 
@@ -47,7 +59,7 @@ Test(config_number, random_numbers_survive_scientific_notation)
         char text[64];
 
         cr_assert_gt(snprintf(text, sizeof(text), "%.15e", (double)wanted), 0);
-        cr_assert(config_number(text, &n), "%s", text);
+        cr_assert(number_parse(text, &n), "%s", text);
         cr_assert_eq(n, wanted, "%s gave %" PRIu64, text, n);
     }
 }
