@@ -1,11 +1,33 @@
 /* The lists of the note become one table from path to mode. */
 #include "cli/files/file_modes.h"
 
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
 #include "cli/files/json_text.h"
 
 #define MODE_ORDINARY   0644
 #define MODE_EXECUTABLE 0755
 #define MODE_BOTH       0700
+
+json_t *file_modes_name(struct slice path)
+{
+    json_t *name = json_stringn((const char *)path.ptr, path.len);
+    char *hex;
+
+    if (name != NULL) {
+        return name;
+    }
+    hex = mem_zero(2 * path.len + 2);
+    hex[0] = '/';
+    for (size_t i = 0; i < path.len; i++) {
+        snprintf(hex + 1 + 2 * i, 3, "%02x", path.ptr[i]);
+    }
+    name = json_string(hex);
+    free(hex);
+    return name;
+}
 
 /* mode: of those in the list; both: of those that another list has, too. */
 static void take_list(json_t *of, const json_t *list, mode_t mode, mode_t both)
@@ -45,7 +67,10 @@ void file_modes_close(struct file_modes *modes)
 
 mode_t file_modes_get(const struct file_modes *modes, struct slice path)
 {
-    const json_t *mode = json_object_getn(modes->of, (const char *)path.ptr, path.len);
+    json_t *name = file_modes_name(path);
+    const json_t *mode =
+        json_object_getn(modes->of, json_string_value(name), json_string_length(name));
 
+    json_decref(name);
     return mode != NULL ? (mode_t)json_integer_value(mode) : modes->others;
 }

@@ -1,7 +1,10 @@
 /* Which files of a release are programs, and which are for their owner alone: lists of
  * paths in the note of the release (release.h).
  *
- *     {"executable":["bin/run"],"private":["db.password"]} */
+ *     {"executable":["bin/run"],"private":["db.password"]}
+ *
+ * JSON cannot hold a path that is not UTF-8. It is written as a slash, with which no path
+ * begins, and its bytes in hexadecimal. */
 #ifndef KVD_CLI_FILES_FILE_MODES_H
 #define KVD_CLI_FILES_FILE_MODES_H
 
@@ -16,6 +19,9 @@ struct file_modes {
     mode_t others; /* of the files that the note does not list */
     json_t *of;    /* private: path to mode, for those that are not ordinary */
 };
+
+/* Returns a new string for these lists. */
+json_t *file_modes_name(struct slice path);
 
 /* The modes of a note, or all of it; what makes no sense counts as absent. */
 void file_modes_open(struct file_modes *modes, struct slice note);

@@ -2,8 +2,9 @@
  * bounded. */
 #include "cli/release/files.h"
 
+#include <sys/stat.h>
+
 #include "base/limits.h"
-#include "cli/files/json_text.h"
 #include "cli/print/key_range.h"
 
 void file_source_nothing(struct file_source *source)
@@ -15,34 +16,6 @@ void file_source_folder(struct file_source *source, const struct tree *tree)
 {
     file_source_nothing(source);
     source->tree = tree;
-}
-
-static void take_modes(json_t *by_path, const json_t *list, unsigned mode)
-{
-    size_t i;
-    const json_t *path;
-
-    json_array_foreach(list, i, path)
-    {
-        const char *text = json_string_value(path);
-
-        if (text != NULL) {
-            json_int_t more = json_integer_value(json_object_get(by_path, text)) | mode;
-
-            json_object_set_new(by_path, text, json_integer(more));
-        }
-    }
-}
-
-static json_t *modes_by_path(struct slice modes)
-{
-    json_t *lists = json_text_load(modes);
-    json_t *by_path = json_object();
-
-    take_modes(by_path, json_object_get(lists, "executable"), FILE_EXECUTABLE);
-    take_modes(by_path, json_object_get(lists, "private"), FILE_PRIVATE);
-    json_decref(lists);
-    return by_path;
 }
 
 void file_source_release(struct file_source *source, struct client *client,
@@ -57,7 +30,7 @@ void file_source_release(struct file_source *source, struct client *client,
     request.range_end = range.range_end;
     request.revision = rev;
     source->base = release.len;
-    source->modes = modes_by_path(modes);
+    file_modes_open(&source->modes, modes);
     pages_open(&source->pages, client, &request);
 }
 
@@ -79,6 +52,7 @@ static int next_of_folder(struct file_source *source, struct err *err)
 static int next_of_release(struct file_source *source, struct err *err)
 {
     const Mvccpb__KeyValue *kv;
+    mode_t mode;
 
     while (source->page == NULL || source->next == source->page->n_kvs) {
         int rc = pages_next(&source->pages, &source->page, err);
@@ -91,8 +65,9 @@ static int next_of_release(struct file_source *source, struct err *err)
     kv = source->page->kvs[source->next++];
     source->item.path = slice_of(kv->key.data + source->base, kv->key.len - source->base);
     source->item.content = slice_of(kv->value.data, kv->value.len);
-    source->item.modes = (unsigned)json_integer_value(json_object_getn(
-        source->modes, (const char *)source->item.path.ptr, source->item.path.len));
+    mode = file_modes_get(&source->modes, source->item.path);
+    source->item.modes = ((mode & S_IXUSR) != 0 ? FILE_EXECUTABLE : 0) |
+                         ((mode & S_IROTH) == 0 ? FILE_PRIVATE : 0);
     return 0;
 }
 
@@ -102,14 +77,14 @@ int file_source_next(struct file_source *source, struct err *err)
     if (source->tree != NULL) {
         return next_of_folder(source, err);
     }
-    return source->modes != NULL ? next_of_release(source, err) : 0;
+    return source->modes.of != NULL ? next_of_release(source, err) : 0;
 }
 
 void file_source_close(struct file_source *source)
 {
-    if (source->modes != NULL) {
+    if (source->modes.of != NULL) {
         pages_close(&source->pages);
-        json_decref(source->modes);
+        file_modes_close(&source->modes);
     }
     arena_close(&source->arena);
     *source = (struct file_source){0};
@@ -119,10 +94,8 @@ void file_source_close(struct file_source *source)
 
 static void add_path(json_t *list, bool wanted, const char *path)
 {
-    json_t *text = wanted ? json_string(path) : NULL;
-
-    if (text != NULL) { /* else it is no text, and cannot be noted */
-        json_array_append_new(list, text);
+    if (wanted) {
+        json_array_append_new(list, file_modes_name(slice_str(path)));
     }
 }
 

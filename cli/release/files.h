@@ -3,6 +3,7 @@
 #ifndef KVD_CLI_RELEASE_FILES_H
 #define KVD_CLI_RELEASE_FILES_H
 
+#include "cli/files/file_modes.h"
 #include "cli/files/folder_read.h"
 #include "cli/files/release.h"
 #include "cli/files/release_sum.h"
@@ -27,7 +28,7 @@ struct file_source {
     struct pages pages; /* of a release */
     const Etcdserverpb__RangeResponse *page;
     size_t base;
-    json_t *modes; /* by path */
+    struct file_modes modes;
 };
 
 void file_source_folder(struct file_source *source, const struct tree *tree);
