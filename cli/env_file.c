@@ -1,5 +1,4 @@
-/* Lines end with LF or CRLF or, in a file without any LF, with CR. Variables are never
- * expanded, so a value that a shell would expand is rejected unless it is literal. */
+/* Lines end with LF or CRLF or, in a file without any LF, with CR. */
 #include "cli/env_file.h"
 
 #include <ctype.h>
@@ -42,8 +41,9 @@ static const char *find_ambiguity(struct slice value)
     return NULL;
 }
 
-static struct slice trim_end(struct slice text)
+struct slice slice_trim(struct slice text)
 {
+    text = skip_blanks(text);
     while (text.len > 0 && isblank(text.ptr[text.len - 1])) {
         text.len--;
     }
@@ -62,62 +62,9 @@ static struct slice take_line(struct cursor *cursor)
     return line;
 }
 
-static const char expands[] = "variables are not expanded; write the final value, or put "
-                              "it in single quotes to keep the $";
-
-/* ${NAME}, $(command) or $NAME at that position. */
-static bool is_expansion(struct slice text, size_t at)
-{
-    uint8_t next = at + 1 < text.len ? text.ptr[at + 1] : 0;
-
-    return text.ptr[at] == '$' &&
-           (next == '{' || next == '(' || next == '_' || (next >= 'A' && next <= 'Z'));
-}
-
-/* These return why the value is invalid, or NULL. */
-
-static const char *read_unquoted(struct slice *value)
-{
-    for (size_t i = 0; i < value->len; i++) {
-        if (value->ptr[i] == '#' && i > 0 && isblank(value->ptr[i - 1])) {
-            value->len = i;
-        } else if (is_expansion(*value, i)) {
-            return expands;
-        }
-    }
-    *value = trim_end(skip_blanks(*value));
-    return NULL;
-}
-
-static const char *decode(struct slice *value, bool escapes, uint8_t ending,
-                          struct arena *arena)
-{
-    static const char letters[] = "nrt\"\\$";
-    static const char bytes[] = "\n\r\t\"\\$";
-    uint8_t *out = arena_alloc(arena, value->len + 1);
-    size_t len = 0;
-
-    for (size_t i = 0; i < value->len; i++) {
-        uint8_t c = value->ptr[i];
-        uint8_t next = i + 1 < value->len ? value->ptr[i + 1] : 0;
-        const char *escape = escapes && c == '\\' && next ? strchr(letters, next) : NULL;
-
-        if (escape != NULL) {
-            out[len++] = bytes[escape - letters];
-            i++;
-        } else if (escapes && is_expansion(*value, i)) {
-            return expands;
-        } else if (c != '\r' || next != '\n') {
-            out[len++] = c == ending ? '\n' : c;
-        }
-    }
-    *value = slice_of(out, len);
-    return NULL;
-}
-
-/* The value begins with its quote, and may continue on the following lines. */
-static const char *read_quoted(struct slice *value, struct cursor *cursor,
-                               struct arena *arena)
+/* The value begins with its quote, and may continue on the following lines. Returns why
+ * it is invalid, or NULL. */
+static const char *read_quoted(struct slice *value, struct cursor *cursor)
 {
     const uint8_t *limit = cursor->rest.ptr + cursor->rest.len;
     const uint8_t *end = value->ptr + 1;
@@ -136,9 +83,8 @@ static const char *read_quoted(struct slice *value, struct cursor *cursor,
     cursor->rest = slice_of(end + 1, (size_t)(limit - end - 1));
     cursor->line--;
     tail = skip_blanks(take_line(cursor));
-    return tail.len > 0 && tail.ptr[0] != '#'
-               ? "unexpected text after the closing quote"
-               : decode(value, quote == '"', cursor->ending, arena);
+    return tail.len > 0 && tail.ptr[0] != '#' ? "unexpected text after the closing quote"
+                                              : NULL;
 }
 
 static int parse_line(const struct env_file *file, struct cursor *cursor, struct err *err)
@@ -147,7 +93,9 @@ static int parse_line(const struct env_file *file, struct cursor *cursor, struct
     const size_t word = strlen(export);
     struct slice line = skip_blanks(take_line(cursor));
     const uint8_t *equals;
-    const char *why;
+    const char *why = NULL;
+    uint8_t quote = 0;
+    int rc;
     struct slice name, value, first;
 
     if (memchr(line.ptr, '\r', line.len) != NULL ||
@@ -170,17 +118,19 @@ static int parse_line(const struct env_file *file, struct cursor *cursor, struct
     name = slice_of(line.ptr, (size_t)(equals - line.ptr));
     value = after(line, name.len + 1);
     first = skip_blanks(value);
-    if (file->decoded == NULL) {
+    if (file->decode == NULL) {
         why = name.len > 0 && isblank(equals[-1]) ? "remove the spaces around ="
                                                   : find_ambiguity(value);
-    } else if (first.len > 0 && (first.ptr[0] == '"' || first.ptr[0] == '\'')) {
+    } else if (first.len > 0 && memchr("\"'`", first.ptr[0], 3) != NULL) {
         value = first;
-        why = read_quoted(&value, cursor, file->decoded);
-    } else {
-        why = read_unquoted(&value);
+        quote = first.ptr[0];
+        why = read_quoted(&value, cursor);
     }
-    return why != NULL ? err_set(err, ERR_INVALID, "%s", why)
-                       : file->add(file->owner, trim_end(name), value, err);
+    if (why != NULL) {
+        return err_set(err, ERR_INVALID, "%s", why);
+    }
+    rc = file->decode != NULL ? file->decode(file->owner, &value, quote, err) : 0;
+    return rc == 0 ? file->add(file->owner, slice_trim(name), value, err) : rc;
 }
 
 int env_file_parse(const struct env_file *file, struct slice text, struct err *err)
@@ -194,8 +144,12 @@ int env_file_parse(const struct env_file *file, struct slice text, struct err *e
     }
     while (cursor.rest.len > 0) {
         size_t line = cursor.line + 1;
-        int rc = parse_line(file, &cursor, err);
+        int rc;
 
+        if (file->line != NULL) {
+            *file->line = line;
+        }
+        rc = parse_line(file, &cursor, err);
         if (rc != 0) {
             return err_prefix(err, rc, "%s, line %zu", file->path, line);
         }

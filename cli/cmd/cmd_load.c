@@ -1,4 +1,4 @@
-/* kvctl load: stores the pairs of a dump, an export, or a .env or properties file.
+/* kvctl load: stores the pairs of a dump, an export or a settings file.
  *
  * The whole file is parsed, then compared with the cluster, and only then written
  * (recover.h). A malformed file or an unresolved conflict therefore changes nothing. */
@@ -14,9 +14,7 @@
 #include "cli/print/quote.h"
 
 struct options {
-    const char *format;
-    const char *prefix;
-    const char *strip_prefix;
+    struct load_options file;
     const char *leased;
     bool overwrite;
     bool skip_existing;
@@ -26,11 +24,13 @@ struct options {
 #define FIELD(name) offsetof(struct options, name)
 
 static const struct option_spec specs[] = {
-    {"format", 0, OPTION_TEXT, FIELD(format), "NAME",
-     "kvctl, etcdctl, consul, env or properties (default: detected)"},
-    {"prefix", 0, OPTION_TEXT, FIELD(prefix), "PREFIX",
-     "store each key under PREFIX/; required for env and properties"},
-    {"strip-prefix", 0, OPTION_TEXT, FIELD(strip_prefix), "PREFIX",
+    {"format", 0, OPTION_TEXT, FIELD(file.format), "NAME",
+     LOAD_FORMAT_NAMES " (default: detected)"},
+    {"variables", 0, OPTION_TEXT, FIELD(file.variables), "MODE",
+     "literal: store ${NAME} in a .env file as written; expand: substitute it"},
+    {"prefix", 0, OPTION_TEXT, FIELD(file.prefix), "PREFIX",
+     "store each key under PREFIX/; required except for dumps and exports"},
+    {"strip-prefix", 0, OPTION_TEXT, FIELD(file.strip_prefix), "PREFIX",
      "first remove this prefix from each key"},
     {"overwrite", 0, OPTION_FLAG, FIELD(overwrite), NULL,
      "replace keys that have another value"},
@@ -212,11 +212,8 @@ static enum exit_code store_pairs(struct session *session, const struct options 
     return code;
 }
 
-static const char *usage_error(const struct options *options, enum load_format *format)
+static const char *usage_error(const struct options *options)
 {
-    if (options->format != NULL && !load_format_parse(options->format, format)) {
-        return "--format: expected kvctl, etcdctl, consul, env or properties";
-    }
     if (options->leased != NULL && strcmp(options->leased, "skip") != 0 &&
         strcmp(options->leased, "permanent") != 0) {
         return "--leased-keys: expected skip or permanent";
@@ -230,26 +227,14 @@ static enum exit_code run(struct session *session, const void *values, const cha
                           size_t n_args, struct err *err)
 {
     const struct options *options = values;
-    bool from_stdin = strcmp(args[0], "-") == 0;
-    enum load_format format = LOAD_DETECT;
-    const char *problem = usage_error(options, &format);
+    const char *problem = usage_error(options);
     struct load_pairs pairs;
     enum exit_code code;
 
     if (problem != NULL) {
         return command_fail(err, EXIT_ARGUMENTS, "%s", problem);
     }
-    load_pairs_open(&pairs, from_stdin ? "stdin" : args[0], format);
-    code = exit_code_of(load_file(&pairs, from_stdin, err));
-    if (code == EXIT_OK && options->prefix == NULL &&
-        (pairs.format == LOAD_ENV || pairs.format == LOAD_PROPERTIES)) {
-        code = command_fail(err, EXIT_ARGUMENTS,
-                            "missing --prefix; example: kvctl load .env --prefix /app");
-    }
-    if (code == EXIT_OK) {
-        code = exit_code_of(
-            load_pairs_finish(&pairs, options->strip_prefix, options->prefix, err));
-    }
+    code = load_read(&pairs, args[0], &options->file, err);
     code = code == EXIT_OK ? store_pairs(session, options, &pairs, err) : code;
     load_pairs_close(&pairs);
     return code;
@@ -258,11 +243,13 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_load = {
     .name = "load",
     .args = "FILE",
-    .summary = "store keys from a dump, an export, or a .env or .properties file",
+    .summary =
+        "store keys from a dump or export, or a .env, properties, YAML or JSON file",
     .details =
         "Reads the output of kvctl dump, kvctl get -w json, etcdctl get -w json or\n"
-        "consul kv export, a .env file or a Java properties file. If FILE is -,\n"
-        "it reads stdin. Keys that are not in the file are never deleted.\n\n"
+        "consul kv export, a .env or Java properties file, or nested YAML or JSON,\n"
+        "in which db: {port: 5432} is the key db/port. If FILE is -, it reads\n"
+        "stdin. Keys that are not in the file are never deleted.\n\n"
         "The whole file is checked first. Nothing is written if it is malformed\n"
         "(exit code 3), or if a key has another value or needs a lease that does\n"
         "not exist (exit code 4). Lock and election entries are always skipped.\n\n"

@@ -1,5 +1,6 @@
 #include "cli/filter/filter.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -112,6 +113,9 @@ static int render(struct filter *filter, const char *name, const struct filter_f
 
     arena_init(&arena, LIMIT_CLIENT_ARENA);
     rc = template_parse(&template, name, file->content, &arena, err);
+    if (rc == 0 && template.warning.code != 0 && !file->secret) {
+        fprintf(stderr, "warning: %s\n", template.warning.text);
+    }
     if (rc == 0) {
         template.is_env =
             env != NULL &&slice_eq(filter_name(filter, file->path), slice_str(env));

@@ -3,9 +3,14 @@
 #include "cli/filter/template.h"
 
 #include <ctype.h>
+#include <fnmatch.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cli/env_file.h"
+#include "cli/files/layout.h"
+#include "cli/print/literal.h"
 #include "cli/print/quote.h"
 
 #define PLACE_SHOWN 60 /* bytes of what cannot be understood */
@@ -22,7 +27,39 @@ enum part_kind {
     PART_HOST,
 };
 
+enum function {
+    FUNCTION_NONE,
+    FUNCTION_RAW,
+    FUNCTION_JSON,
+    FUNCTION_YAML,
+    FUNCTION_SHELL,
+    FUNCTION_INDENT,
+    FUNCTION_COUNT,
+};
+
+static const char *const function_names[FUNCTION_COUNT] = {
+    [FUNCTION_RAW] = "raw ",     [FUNCTION_JSON] = "json ",     [FUNCTION_YAML] = "yaml ",
+    [FUNCTION_SHELL] = "shell ", [FUNCTION_INDENT] = "indent ",
+};
+
+/* Filters of consul-template, confd, Helm and Jinja. No default looks like the first
+ * group. The others are also ordinary words, which released templates use as defaults. */
+#define FILTERS                                                                          \
+    "@(@(to|from|must|parse|regex)[A-Z]*|@(to|from)_@(json|yaml|nice_*)|tojson|"         \
+    "b@(32|64)@(enc|dec)?(ode)|base64?(URL)@(En|De)code|@(sha1|sha256|md5)@(sum|Hex)|"   \
+    "trim[A-Z]*|replaceAll*|squote|shellQuote|urlquery|urlencode|nindent*|"              \
+    "indent@( [0-9]|\\()*|@(replace|printf|required|join|split|trunc)@( [\"'0-9]|\\()*)"
+#define MAYBE_FILTERS "@(quote|indent|upper|lower|title|trim|escape|base64|required|safe)"
+#define SPACED_FILTERS                                                                   \
+    "@(json|yaml|toml|shell|sh|int|string|raw)" /* if written " | json" */
+#define USE_FUNCTION                                                                     \
+    "write {{json /KEY}}, {{yaml /KEY}}, {{shell /KEY}} or {{indent /KEY}}, or "         \
+    "{{raw /KEY|DEFAULT}} if it is a default"
+
 struct template_part {
+    enum function function;
+    struct slice margin; /* of FUNCTION_INDENT */
+    bool detects_margin; /* YAML takes the block's indentation from the value */
     enum part_kind kind;
     size_t line;
     struct slice text; /* as it is; the key; the prefix */
@@ -33,12 +70,24 @@ struct template_part {
 
 /* ---- parsing ---- */
 
+/* The text of the current line so far, as a shell and as JSON or YAML would read it. */
+struct context {
+    uint8_t last;
+    bool escaped;
+    uint8_t shell; /* the open quote, # in a comment, or 0 */
+    uint8_t data;  /* the open quote, or 0 */
+    uint8_t sign;  /* the last byte that is not blank */
+};
+
 struct parser {
     struct template *template;
     struct template_part *parts;
     size_t n;
     size_t room;
+    const uint8_t *start;
     struct slice rest;
+    struct context context;
+    struct template_part next; /* the function of the placeholder being read */
     size_t line;
     bool in_each;
     size_t each; /* the part */
@@ -63,6 +112,34 @@ static void skip(struct parser *p, size_t len)
     p->rest = slice_of(p->rest.ptr + len, p->rest.len - len);
 }
 
+static void follow(struct context *c, struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t byte = text.ptr[i];
+        bool active = !c->escaped;
+
+        if (byte == c->shell && byte != '#' && (active || byte == '\'')) {
+            c->shell = 0;
+        } else if (c->shell == 0 && active &&
+                   (byte == '"' || byte == '\'' ||
+                    (byte == '#' && (c->last == 0 || isblank(c->last))))) {
+            c->shell = byte;
+        }
+        if (byte == c->data && (active || byte == '\'')) {
+            c->data = 0;
+        } else if (c->data == 0 &&
+                   (byte == '"' || (byte == '\'' && strchr(":-[{,", c->sign) != NULL))) {
+            c->data = byte;
+        }
+        c->escaped = active && byte == '\\';
+        c->last = byte;
+        c->sign = isblank(byte) ? c->sign : byte;
+        if (byte == '\n' || byte == '\r') {
+            *c = (struct context){0};
+        }
+    }
+}
+
 static struct template_part *add_part(struct parser *p, enum part_kind kind,
                                       struct slice text)
 {
@@ -70,26 +147,20 @@ static struct template_part *add_part(struct parser *p, enum part_kind kind,
         p->room = p->room > 0 ? 2 * p->room : 16;
         p->parts = mem_grow(p->parts, p->room * sizeof(*p->parts));
     }
-    p->parts[p->n] = (struct template_part){.kind = kind, .line = p->line, .text = text};
+    p->parts[p->n] = p->next;
+    p->parts[p->n].kind = kind;
+    p->parts[p->n].line = p->line;
+    p->parts[p->n].text = text;
+    p->next = (struct template_part){0};
+    if (kind != PART_EACH && kind != PART_END) {
+        follow(&p->context, kind == PART_TEXT ? text : slice_str("x"));
+    }
     return &p->parts[p->n++];
 }
 
 static bool begins_with(struct slice text, const char *word)
 {
-    size_t len = strlen(word);
-
-    return text.len >= len && memcmp(text.ptr, word, len) == 0;
-}
-
-static struct slice trim(struct slice text)
-{
-    while (text.len > 0 && isblank(text.ptr[0])) {
-        text = slice_of(text.ptr + 1, text.len - 1);
-    }
-    while (text.len > 0 && isblank(text.ptr[text.len - 1])) {
-        text.len--;
-    }
-    return text;
+    return slice_starts_with(text, slice_str(word));
 }
 
 /* A key with such a character looks like another one, so its default would be used. */
@@ -109,7 +180,7 @@ static bool has_invisible(struct slice key)
 static int take_each(struct parser *p, struct slice place, struct err *err)
 {
     static const size_t word = sizeof("each ") - 1;
-    struct slice prefix = trim(slice_of(place.ptr + word, place.len - word));
+    struct slice prefix = slice_trim(slice_of(place.ptr + word, place.len - word));
 
     if (prefix.len == 0 || prefix.ptr[0] != '/' || prefix.ptr[prefix.len - 1] != '/') {
         return refuse(p, place, "needs a prefix that begins and ends with a slash", err);
@@ -123,11 +194,39 @@ static int take_each(struct parser *p, struct slice place, struct err *err)
     return 0;
 }
 
+/* Checks each part of the text after the first bar. */
+static int check_default(struct parser *p, struct slice place, struct slice rest,
+                         bool spaced, struct err *err)
+{
+    while (rest.len > 0) {
+        const uint8_t *bar = memchr(rest.ptr + 1, '|', rest.len - 1);
+        size_t len = bar != NULL ? (size_t)(bar - rest.ptr) : rest.len;
+        struct slice part = slice_trim(slice_of(rest.ptr + 1, len - 1));
+        char word[PLACE_SHOWN];
+
+        snprintf(word, sizeof(word), "%.*s", (int)part.len, (const char *)part.ptr);
+        if (fnmatch(FILTERS, word, FNM_EXTMATCH) == 0) {
+            return refuse(p, place,
+                          "has a filter where the default belongs: " USE_FUNCTION, err);
+        }
+        if (p->template->warning.code == 0 &&
+            (fnmatch(MAYBE_FILTERS, word, FNM_EXTMATCH) == 0 ||
+             (spaced && fnmatch(SPACED_FILTERS, word, FNM_EXTMATCH) == 0))) {
+            err_set(
+                &p->template->warning, ERR_INVALID,
+                "%s:%zu: \"%s\" after the bar is a default, not a filter: " USE_FUNCTION,
+                p->template->name, p->line, word);
+        }
+        rest = slice_of(rest.ptr + len, rest.len - len);
+    }
+    return 0;
+}
+
 static int take_key(struct parser *p, struct slice place, struct err *err)
 {
     const uint8_t *bar = memchr(place.ptr, '|', place.len);
     size_t len = bar != NULL ? (size_t)(bar - place.ptr) : place.len;
-    struct slice key = trim(slice_of(place.ptr, len));
+    struct slice key = slice_trim(slice_of(place.ptr, len));
     struct template_part *part;
 
     if (memchr(place.ptr, '{', place.len) != NULL) {
@@ -142,16 +241,94 @@ static int take_key(struct parser *p, struct slice place, struct err *err)
         struct slice written = slice_of(bar + 1, place.len - len - 1);
 
         part->optional = true;
-        part->instead = trim(written);
+        part->instead = slice_trim(written);
         if (part->instead.len == 0 && key.len == len) {
             part->instead = written; /* {{/separator| }} */
         }
+    }
+    if (part->function == FUNCTION_RAW) {
+        return 0;
     }
     if ((key.len < len && begins_with(part->instead, "default ")) ||
         begins_with(part->instead, "default \"") ||
         begins_with(part->instead, "default(")) {
         return refuse(p, place, "has no functions: write {{/KEY|DEFAULT}}", err);
     }
+    return check_default(p, place, slice_of(place.ptr + len, place.len - len),
+                         key.len < len, err);
+}
+
+/* Does the text before `end` finish with a block header, such as |, that has no digit? */
+static bool follows_open_block(const uint8_t *start, const uint8_t *end)
+{
+    while (end > start && isspace(end[-1])) {
+        end--;
+    }
+    for (const uint8_t *at = end; at > start && at[-1] != '\n' && at[-1] != '\r'; at--) {
+        if (at[-1] == '|' || at[-1] == '>') {
+            return !isdigit(at[0]) && !((at[0] == '-' || at[0] == '+') && isdigit(at[1]));
+        }
+    }
+    return false;
+}
+
+static bool fits(const struct context *c, enum function function)
+{
+    if (function == FUNCTION_SHELL) {
+        return c->shell == 0 && !c->escaped && c->last != '$';
+    }
+    if (function == FUNCTION_YAML && strchr(":-?[{,", c->sign) == NULL) {
+        return false; /* in the middle of a plain scalar */
+    }
+    return (function != FUNCTION_JSON && function != FUNCTION_YAML) ||
+           (c->data == 0 &&
+            strchr(function == FUNCTION_YAML ? " \t[{," : " \t[{,:=(", c->last) != NULL);
+}
+
+/* Moves a leading function from the placeholder to p->next. A function protects the
+ * surrounding structure only in the right position, which is checked here. */
+static int take_function(struct parser *p, struct slice *written, struct err *err)
+{
+    struct slice place = slice_trim(*written);
+    const uint8_t *open = written->ptr - strlen("{{");
+    const uint8_t *margin = open;
+    enum function function = FUNCTION_RAW;
+    struct slice operand;
+
+    while (function < FUNCTION_COUNT && !begins_with(place, function_names[function])) {
+        function++;
+    }
+    if (function == FUNCTION_COUNT) {
+        return 0;
+    }
+    operand = slice_trim(slice_of(place.ptr + strlen(function_names[function]),
+                                  place.len - strlen(function_names[function])));
+    if (!begins_with(operand, "/") && !slice_eq(operand, slice_str("value")) &&
+        !slice_eq(operand, slice_str("name")) && !slice_eq(operand, slice_str("host"))) {
+        return refuse(p, place, "needs /KEY, value, name or host after the function",
+                      err);
+    }
+    while (margin > p->start && isblank(margin[-1])) {
+        margin--;
+    }
+    if (function == FUNCTION_INDENT &&
+        (margin == open ||
+         (margin > p->start && margin[-1] != '\n' && margin[-1] != '\r'))) {
+        return refuse(p, place, "must come first on an indented line", err);
+    }
+    if (!fits(&p->context, function)) {
+        return refuse(
+            p, place,
+            "writes its own quotes, so it must be a whole value, outside quotes "
+            "and comments",
+            err);
+    }
+    p->next =
+        (struct template_part){.function = function,
+                               .margin = slice_of(margin, (size_t)(open - margin)),
+                               .detects_margin = function == FUNCTION_INDENT &&
+                                                 follows_open_block(p->start, margin)};
+    *written = slice_of(operand.ptr, (size_t)(written->ptr + written->len - operand.ptr));
     return 0;
 }
 
@@ -165,7 +342,7 @@ static int take_place(struct parser *p, struct slice written, struct err *err)
                  {"value", PART_VALUE, true},
                  {"name", PART_NAME, true},
                  {"end", PART_END, true}};
-    struct slice place = trim(written);
+    struct slice place = slice_trim(written);
 
     if (begins_with(place, "/")) {
         return take_key(p, written, err);
@@ -224,13 +401,13 @@ static int take_part(struct parser *p, struct err *err)
     }
     place = slice_of(open + 2, (size_t)(close - open) - 2);
     skip(p, place.len + 4);
-    return take_place(p, place, err);
+    return take_function(p, &place, err) == 0 ? take_place(p, place, err) : ERR_INVALID;
 }
 
 int template_parse(struct template *template, const char *name, struct slice text,
                    struct arena *arena, struct err *err)
 {
-    struct parser p = {.template = template, .rest = text, .line = 1};
+    struct parser p = {.template = template, .start = text.ptr, .rest = text, .line = 1};
     size_t size;
     int rc = 0;
 
@@ -311,6 +488,55 @@ static bool breaks_line(const struct renderer *r, const struct template_part *pa
     return broken && !ends_line;
 }
 
+static bool begins_with_blank(struct slice text)
+{
+    size_t at = 0;
+    size_t len;
+    uint32_t rune = 0;
+
+    while ((len = utf8_decode(slice_of(text.ptr + at, text.len - at), &rune)) > 0 &&
+           literal_is_break(rune)) {
+        at += len;
+    }
+    return rune == ' ' || rune == '\t';
+}
+
+static int insert(struct renderer *r, const struct template_part *part, struct slice text,
+                  struct err *err)
+{
+    const char *why = "is not UTF-8";
+    size_t before = buf_len(r->out);
+    int rc;
+
+    if (part->detects_margin && text.len > 0 && begins_with_blank(text)) {
+        why = "begins with a blank; give the block its indentation, as in |2";
+        rc = ERR_INVALID;
+    } else if (part->function == FUNCTION_INDENT) {
+        why = "has a control character or is not UTF-8";
+        rc = literal_indented(r->out, text, part->margin);
+    } else if (part->function == FUNCTION_SHELL) {
+        why = "has a zero byte";
+        rc = literal_shell(r->out, text);
+    } else if (part->function == FUNCTION_JSON || part->function == FUNCTION_YAML) {
+        rc = literal_string(r->out, text);
+    } else {
+        rc = buf_append(r->out, text.ptr, text.len);
+    }
+    if (rc == 0 && r->template->is_env && part->kind != PART_TEXT && text.len > 0 &&
+        breaks_line(r, part,
+                    slice_of(buf_slice(r->out).ptr + before, buf_len(r->out) - before))) {
+        why = "contains a line break and would set another variable; for such values "
+              "give --env a directory";
+        rc = ERR_INVALID;
+    }
+    if (rc == ERR_INVALID) {
+        return err_set(err, rc, "%s:%zu: a value %s", r->template->name, part->line, why);
+    }
+    return rc == 0 ? 0
+                   : err_set(err, ERR_TOO_BIG, "%s:%zu: the output exceeds %zu MiB",
+                             r->template->name, part->line, r->out->max >> 20);
+}
+
 static int render_part(struct renderer *r, const struct template_part *part,
                        struct err *err)
 {
@@ -335,18 +561,7 @@ static int render_part(struct renderer *r, const struct template_part *part,
     case PART_END:
         break;
     }
-    if (rc == 0 && r->template->is_env && part->kind != PART_TEXT &&
-        breaks_line(r, part, text)) {
-        rc = err_set(err, ERR_INVALID,
-                     "%s:%zu: a value contains a line break and would set another "
-                     "variable; for such values give --env a directory",
-                     r->template->name, part->line);
-    }
-    if (rc == 0 && buf_append(r->out, text.ptr, text.len) != 0) {
-        rc = err_set(err, ERR_TOO_BIG, "%s:%zu: the output exceeds %zu MiB",
-                     r->template->name, part->line, r->out->max >> 20);
-    }
-    return rc;
+    return rc == 0 ? insert(r, part, text, err) : rc;
 }
 
 /* What is between each and end, for every key. */
@@ -363,6 +578,9 @@ static int render_each(struct renderer *r, const struct template_part *each,
     for (size_t i = 0; i < read.n; i++) {
         struct slice key = read.values[i].key;
 
+        if (read.values[i].value.len == 0 && key.ptr[key.len - 1] == '/') {
+            continue; /* a folder key, as Consul has them */
+        }
         r->name = slice_of(key.ptr + each->text.len, key.len - each->text.len);
         r->value = read.values[i].value;
         for (const struct template_part *part = each + 1; part < end; part++) {

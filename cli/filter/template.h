@@ -7,8 +7,14 @@
  *   {{host}}                   the name of this host
  *   {{"{{"}}                   two opening braces
  *
- * Spaces inside the braces and around the bar are ignored. Values are inserted without
- * escaping. An unknown placeholder or a missing key is an error, never an empty string.
+ * A function may precede a key, value, name or host, as in {{json /db/host|localhost}}:
+ * json and yaml write a quoted string, shell one word, and indent repeats the
+ * placeholder's indentation on every line of the value. Functions come first because
+ * whatever follows a bar is a default, and because older hosts then reject the template.
+ *
+ * Spaces inside the braces and around the bar are ignored. Without a function, or with
+ * raw, values are inserted unchanged. An unknown placeholder or a missing key is an
+ * error, never an empty string.
  */
 #ifndef KVD_CLI_FILTER_TEMPLATE_H
 #define KVD_CLI_FILTER_TEMPLATE_H
@@ -22,8 +28,10 @@ struct template_part;
 
 struct template
 {
-    const char *name;            /* for messages: NAME:LINE */
-    bool is_env;                 /* reject values with line breaks; set after parsing */
+    const char *name; /* for messages: NAME:LINE */
+    bool is_env;      /* reject values with line breaks; set after parsing */
+    struct err
+        warning; /* the first default that may be meant as a filter; code 0: none */
     struct template_part *parts; /* private */
     size_t n;                    /* private */
 };

@@ -1,4 +1,4 @@
-/* The JSON exports of kvctl, etcdctl and Consul.
+/* The JSON exports of kvctl, etcdctl and Consul, and nested JSON documents.
  *
  * This file walks the outer object and array, and jansson parses one entry at a time. A
  * tree of the whole file would take ten times its size, and jansson rejects the unsigned
@@ -17,9 +17,12 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "cli/load/formats.h"
+#include "cli/load/nested.h"
 
 /* A value of the largest size, with every byte escaped. */
 #define ENTRY_BYTES_MAX (6 * LIMIT_CLIENT_SEND)
+/* An export shows its entries or its header this early. */
+#define IDENTIFY_BYTES (64 * KIB)
 
 struct parser {
     struct load_pairs *pairs;
@@ -30,6 +33,10 @@ struct parser {
     bool dump;     /* written by kvctl dump */
     bool has_header, has_kvs, has_count, has_values;
     size_t flagged; /* Consul entries with flags */
+    size_t folders; /* Consul entries that only mark a folder */
+    json_t *parent; /* of a nested document: the object or array being read */
+    size_t depth;
+    size_t counted; /* the position that pairs->line refers to */
     struct arena scratch;
 };
 
@@ -56,8 +63,10 @@ static int invalid(struct parser *p, struct err *err)
 {
     p->blame = p->at;
     return err_set(err, ERR_INVALID, "%s",
-                   peek(p) == EOF ? "the file is incomplete; export it again"
-                                  : "invalid JSON");
+                   peek(p) != EOF ? "invalid JSON"
+                   : p->pairs->format == LOAD_JSON
+                       ? "the file is incomplete"
+                       : "the file is incomplete; export it again");
 }
 
 static int take_value(struct parser *p, size_t flags, json_t **out, struct err *err)
@@ -94,6 +103,100 @@ static int take_list(struct parser *p, const char *brackets,
         rc = each(p, err);
     } while (rc == 0 && take(p, ','));
     return rc != 0 || take(p, brackets[1]) ? rc : invalid(p, err);
+}
+
+static void warn(struct parser *p, const char *text)
+{
+    size_t len = p->blame - p->counted;
+
+    p->pairs->line +=
+        load_line_at(slice_of(p->text.ptr + p->counted, len), len) - (p->pairs->line > 0);
+    p->counted = p->blame;
+    load_warn(p->pairs, text);
+}
+
+static int finish(struct parser *p, int rc, struct err *err)
+{
+    size_t line;
+
+    if (rc == 0 && peek(p) != EOF) {
+        p->blame = p->at;
+        rc = err_set(err, ERR_INVALID, "unexpected text after the end of the document");
+    }
+    if (rc == 0) {
+        return 0;
+    }
+    line = load_line_at(p->text, p->blame);
+    return line > 1 ? err_prefix(err, rc, "%s, line %zu", p->pairs->path, line)
+                    : err_prefix(err, rc, "%s, byte %zu", p->pairs->path, p->blame + 1);
+}
+
+/* ---- nested documents ---- */
+
+static int take_node(struct parser *p, json_t **out, struct err *err);
+
+static int take_child(struct parser *p, struct err *err)
+{
+    json_t *parent = p->parent;
+    json_t *name = NULL;
+    json_t *child = NULL;
+    int rc = 0;
+
+    if (json_is_object(parent)) {
+        rc = peek(p) == '"' ? take_value(p, 0, &name, err) : invalid(p, err);
+        rc = rc == 0 ? nested_check_name(parent, name, err) : rc;
+        rc = rc == 0 && !take(p, ':') ? invalid(p, err) : rc;
+    }
+    rc = rc == 0 ? take_node(p, &child, err) : rc;
+    if (rc == 0 && name != NULL) {
+        json_object_setn(parent, json_string_value(name), json_string_length(name),
+                         child);
+    } else if (rc == 0) {
+        json_array_append(parent, child);
+    }
+    json_decref(name);
+    json_decref(child);
+    p->parent = parent;
+    return rc;
+}
+
+/* The caller releases *out, also after a failure. */
+static int take_node(struct parser *p, json_t **out, struct err *err)
+{
+    int first = peek(p);
+    size_t start = p->blame = p->at;
+    int rc = nested_count(p->pairs, 1, p->depth, err);
+
+    if (rc == 0 && (first == '{' || first == '[')) {
+        *out = p->parent = first == '{' ? json_object() : json_array();
+        p->depth++;
+        rc = take_list(p, first == '{' ? "{}" : "[]", take_child, err);
+        p->depth--;
+        if (rc == 0 && p->depth > 0 &&
+            json_object_size(*out) + json_array_size(*out) == 0) {
+            warn(p, NESTED_EMPTY);
+        }
+        return rc;
+    }
+    rc = rc == 0 ? take_value(p, JSON_DECODE_INT_AS_REAL, out, err) : rc;
+    if (rc == 0 && !json_is_string(*out)) {
+        size_t len = json_is_null(*out) ? 0 : p->at - start;
+
+        json_decref(*out);
+        *out = json_stringn((const char *)p->text.ptr + start, len);
+    }
+    return rc;
+}
+
+int load_json(struct load_pairs *pairs, struct slice text, struct err *err)
+{
+    struct parser p = {.pairs = pairs, .text = text};
+    json_t *document = NULL;
+    int rc = finish(&p, take_node(&p, &document, err), err);
+
+    rc = rc == 0 ? nested_flatten(pairs, document, err) : rc;
+    json_decref(document);
+    return rc;
 }
 
 /* ---- entries ---- */
@@ -200,7 +303,8 @@ static int add_entry(struct parser *p, json_t *entry, struct err *err)
 
     if (format == LOAD_CONSUL && flags == NULL && !p->explicit) {
         return err_set(err, ERR_INVALID,
-                       "this is not the output of consul kv export; specify --format");
+                       "this is not the output of consul kv export; specify --format, "
+                       "which is json for a nested document");
     }
     if (check_fields(entry, err) != 0 ||
         read_bytes(p, entry, "key", format == LOAD_ETCDCTL, &key, err) != 0 ||
@@ -209,6 +313,13 @@ static int add_entry(struct parser *p, json_t *entry, struct err *err)
         return ERR_INVALID;
     }
     p->flagged += json_number_value(flags) != 0;
+    if (format == LOAD_CONSUL && key.len > 0 && key.ptr[key.len - 1] == '/') {
+        if (value.len == 0) {
+            p->folders++;
+            return 0;
+        }
+        warn(p, "a key that ends with a slash has a value; it cannot become a file");
+    }
     p->has_values = p->has_values || value.len > 0;
     return load_pairs_add(p->pairs, key, value, lease, err);
 }
@@ -254,8 +365,8 @@ static int read_member(struct parser *p, const char *name, const json_t *value,
         p->has_count = !json_is_number(value) || json_number_value(value) > 0;
     } else if (strcmp(name, "revision") != 0) {
         return err_set(err, ERR_INVALID,
-                       "this is not an export of kvctl, etcdctl or Consul; to store the "
-                       "file as one value, use kvctl put KEY --file");
+                       "this is not an export of kvctl, etcdctl or Consul; for a nested "
+                       "document, use --format json");
     }
     p->pairs->format = p->pairs->format == LOAD_DETECT ? format : p->pairs->format;
     return 0;
@@ -309,11 +420,38 @@ static int take_document(struct parser *p, struct err *err)
             rc = take_list(p, "{}", take_member, err);
         }
     }
-    if (rc == 0 && peek(p) != EOF) {
-        p->blame = p->at;
-        return err_set(err, ERR_INVALID, "unexpected text after the end of the export");
-    }
     return rc;
+}
+
+static int identify(struct parser *p, struct err *err)
+{
+    json_t *name = NULL;
+    json_t *value = NULL;
+    int rc = peek(p) == '"' ? take_value(p, 0, &name, err) : ERR_INVALID;
+    const char *text = rc == 0 ? json_string_value(name) : "";
+
+    p->has_kvs = strcmp(text, "kvs") == 0 || strcmp(text, "kvctl_dump") == 0;
+    rc = rc == 0 && !p->has_kvs && take(p, ':')
+             ? take_value(p, JSON_DECODE_INT_AS_REAL, &value, err)
+             : ERR_INVALID;
+    p->has_header |=
+        strcmp(text, "header") == 0 && json_object_get(value, "cluster_id") != NULL;
+    json_decref(name);
+    json_decref(value);
+    return rc;
+}
+
+bool load_is_export(struct slice text)
+{
+    struct parser p = {.pairs = &(struct load_pairs){0}, .text = text};
+    struct err ignored;
+
+    if (peek(&p) == '[') {
+        return true;
+    }
+    p.text.len = u64_min(text.len, IDENTIFY_BYTES);
+    take_list(&p, "{}", identify, &ignored);
+    return p.has_kvs || p.has_header;
 }
 
 /* Returns why a well-formed document cannot be loaded, or NULL. */
@@ -335,25 +473,23 @@ static const char *find_doubt(const struct parser *p)
     return NULL;
 }
 
-int load_json(struct load_pairs *pairs, struct slice text, struct err *err)
+int load_export(struct load_pairs *pairs, struct slice text, struct err *err)
 {
     struct parser p = {.pairs = pairs,
                        .text = text,
                        .explicit = pairs->format != LOAD_DETECT,
                        .scratch = {.max = LIMIT_CLIENT_ARENA}};
-    int rc = take_document(&p, err);
-    size_t line = 1;
+    int rc = finish(&p, take_document(&p, err), err);
 
     arena_close(&p.scratch);
     if (rc != 0) {
-        for (size_t i = 0; i < p.blame && i < text.len; i++) {
-            line += text.ptr[i] == '\n';
-        }
-        return line > 1 ? err_prefix(err, rc, "%s, line %zu", pairs->path, line)
-                        : err_prefix(err, rc, "%s, byte %zu", pairs->path, p.blame + 1);
+        return rc;
     }
     if (find_doubt(&p) != NULL) {
         return err_set(err, ERR_INVALID, "%s %s", pairs->path, find_doubt(&p));
+    }
+    if (p.folders > 0) {
+        fprintf(stderr, "note: kvd needs no folder keys; skipped: %zu\n", p.folders);
     }
     if (p.flagged > 0) {
         fprintf(stderr,

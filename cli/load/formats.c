@@ -14,19 +14,23 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "base/utf8.h"
-#include "cli/env_file.h"
+#include "base/mem.h"
+#include "cli/command.h"
 #include "cli/input.h"
+#include "cli/print/quote.h"
 
 #define PIPE_BYTES_MAX (256 * MIB)
-#define TEXT_BYTES_MAX (64 * MIB) /* of .env and properties files */
 
 bool load_format_parse(const char *name, enum load_format *out)
 {
     static const char *const names[LOAD_NFORMATS] = {
-        [LOAD_KVCTL] = "kvctl",           [LOAD_ETCDCTL] = "etcdctl",
-        [LOAD_CONSUL] = "consul",         [LOAD_ENV] = "env",
+        [LOAD_KVCTL] = "kvctl",
+        [LOAD_ETCDCTL] = "etcdctl",
+        [LOAD_CONSUL] = "consul",
+        [LOAD_ENV] = "env",
         [LOAD_PROPERTIES] = "properties",
+        [LOAD_YAML] = "yaml",
+        [LOAD_JSON] = "json",
     };
 
     for (enum load_format format = LOAD_KVCTL; format < LOAD_NFORMATS; format++) {
@@ -41,6 +45,17 @@ bool load_format_parse(const char *name, enum load_format *out)
 static bool begins(struct slice text, const char *start)
 {
     return text.len >= strlen(start) && memcmp(text.ptr, start, strlen(start)) == 0;
+}
+
+size_t load_line_at(struct slice text, size_t offset)
+{
+    size_t line = 1;
+
+    for (size_t i = 0; i < offset && i < text.len; i++) {
+        line += text.ptr[i] == '\r' ||
+                (text.ptr[i] == '\n' && (i == 0 || text.ptr[i - 1] != '\r'));
+    }
+    return line;
 }
 
 static int convert(struct load_pairs *pairs, const char *encoding, struct slice *text,
@@ -69,65 +84,87 @@ static int convert(struct load_pairs *pairs, const char *encoding, struct slice 
 
 static int detect(struct load_pairs *pairs, struct slice text, struct err *err)
 {
+    static const struct {
+        const char *pattern;
+        enum load_format format;
+    } names[] = {{"*.properties", LOAD_PROPERTIES},
+                 {"*.env", LOAD_ENV},
+                 {".env.*", LOAD_ENV},
+                 {"*.yaml", LOAD_YAML},
+                 {"*.yml", LOAD_YAML}};
     const char *slash = strrchr(pairs->path, '/');
     const char *name = slash != NULL ? slash + 1 : pairs->path;
+    bool json;
 
     while (text.len > 0 && isspace(text.ptr[0])) {
         text = slice_of(text.ptr + 1, text.len - 1);
     }
-    if (fnmatch("*.properties", name, FNM_CASEFOLD) == 0) {
-        pairs->format = LOAD_PROPERTIES;
-    } else if (fnmatch("*.env", name, FNM_CASEFOLD) == 0 ||
-               fnmatch(".env.*", name, FNM_CASEFOLD) == 0) {
-        pairs->format = LOAD_ENV;
-    } else if (!begins(text, "{") && !begins(text, "[")) {
+    json = begins(text, "{") || begins(text, "[");
+    for (size_t i = 0; i < ARRAY_LEN(names) && pairs->format == LOAD_DETECT; i++) {
+        if (fnmatch(names[i].pattern, name, FNM_CASEFOLD) == 0) {
+            pairs->format = names[i].format;
+        }
+    }
+    if (json && (pairs->format == LOAD_DETECT || pairs->format == LOAD_YAML)) {
+        pairs->format = load_is_export(text)         ? LOAD_DETECT
+                        : pairs->format == LOAD_YAML ? LOAD_YAML
+                                                     : LOAD_JSON;
+    } else if (pairs->format == LOAD_DETECT &&
+               fnmatch("*.json", name, FNM_CASEFOLD) == 0) {
+        pairs->format = LOAD_JSON; /* for the error with a line */
+    } else if (pairs->format == LOAD_DETECT) {
         return err_set(
             err, ERR_INVALID,
-            "%s is not JSON, and its name does not end in .env or .properties; "
-            "use --format env or --format properties, or export with -w json",
+            "%s is not JSON, and its name does not end in .env, .properties or "
+            ".yaml; if it is such a file, use --format env, properties or yaml",
             pairs->path);
     }
     return 0;
 }
 
-static int add_variable(void *owner, struct slice name, struct slice value,
-                        struct err *err)
+/* Returns the offset of the first byte that is zero or not UTF-8, or the length. */
+static size_t text_length(struct slice text)
 {
-    for (size_t i = 0; i < name.len; i++) {
-        uint8_t c = name.ptr[i];
+    size_t at = 0;
+    size_t len;
+    uint32_t rune;
 
-        if (c > 127 || (!isalnum(c) && c != '_' && c != '.' && c != '-')) {
-            return err_set(err, ERR_INVALID,
-                           "a name consists of letters, digits, _, . and -");
-        }
+    while ((len = utf8_decode(slice_of(text.ptr + at, text.len - at), &rune)) > 0 &&
+           rune != 0) {
+        at += len;
     }
-    return utf8_valid(value) ? load_pairs_add(owner, name, value, 0, err)
-                             : err_set(err, ERR_INVALID,
-                                       "the value is not UTF-8; save the file as UTF-8");
+    return at;
 }
 
-static int load_lines(struct load_pairs *pairs, struct slice text, struct err *err)
+static int load_settings(struct load_pairs *pairs, struct slice text, struct err *err)
 {
-    const struct env_file env = {pairs->path, &pairs->arena, add_variable, pairs};
+    enum load_format format = pairs->format;
+    size_t valid;
     int rc = 0;
 
-    if (text.len > TEXT_BYTES_MAX) {
+    if (text.len > LOAD_TEXT_MAX) {
         return err_set(err, ERR_TOO_BIG, "%s is larger than %llu MiB", pairs->path,
-                       TEXT_BYTES_MAX / MIB);
+                       LOAD_TEXT_MAX / MIB);
     }
     if (memchr(text.ptr, 0, text.len) != NULL) {
         return err_set(err, ERR_INVALID, "%s contains a zero byte; save it as UTF-8",
                        pairs->path);
     }
-    if (pairs->format == LOAD_ENV) {
-        rc = env_file_parse(&env, text, err);
-    } else {
-        if (!utf8_valid(text)) { /* as Java's resource bundles do */
-            fprintf(stderr, "warning: the file is not UTF-8; reading it as ISO-8859-1\n");
-            rc = convert(pairs, "ISO-8859-1", &text, err);
+    valid = text_length(text);
+    if (valid < text.len && format != LOAD_ENV) { /* whose comments may hold anything */
+        pairs->line = load_line_at(text, valid);
+        if (format != LOAD_PROPERTIES) {
+            return err_set(err, ERR_INVALID, "%s, line %zu: not UTF-8; save it as UTF-8",
+                           pairs->path, pairs->line);
         }
-        rc = rc == 0 ? load_properties(pairs, text, err) : rc;
+        load_warn(pairs, "not UTF-8; reading the file as ISO-8859-1, as Java does");
+        rc = convert(pairs, "ISO-8859-1", &text, err);
     }
+    rc = rc != 0                     ? rc
+         : format == LOAD_ENV        ? load_dotenv(pairs, text, err)
+         : format == LOAD_PROPERTIES ? load_properties(pairs, text, err)
+         : format == LOAD_YAML       ? load_yaml(pairs, text, err)
+                                     : load_json(pairs, text, err);
     return rc == 0 && pairs->n == 0
                ? err_set(err, ERR_INVALID, "%s contains no keys", pairs->path)
                : rc;
@@ -135,9 +172,12 @@ static int load_lines(struct load_pairs *pairs, struct slice text, struct err *e
 
 int load_text(struct load_pairs *pairs, struct slice bytes, struct err *err)
 {
+    bool wide = bytes.len >= 4 && (memcmp(bytes.ptr, "\xff\xfe\0\0", 4) == 0 ||
+                                   memcmp(bytes.ptr, "\0\0\xfe\xff", 4) == 0);
+
     /* Windows PowerShell writes redirected output as UTF-16. */
-    if ((begins(bytes, "\xff\xfe") || begins(bytes, "\xfe\xff")) &&
-        convert(pairs, "UTF-16", &bytes, err) != 0) {
+    if ((wide || begins(bytes, "\xff\xfe") || begins(bytes, "\xfe\xff")) &&
+        convert(pairs, wide ? "UTF-32" : "UTF-16", &bytes, err) != 0) {
         return ERR_INVALID;
     }
     if (begins(bytes, "\xef\xbb\xbf")) {
@@ -149,9 +189,8 @@ int load_text(struct load_pairs *pairs, struct slice bytes, struct err *err)
     if (pairs->format == LOAD_DETECT && detect(pairs, bytes, err) != 0) {
         return ERR_INVALID;
     }
-    return pairs->format == LOAD_ENV || pairs->format == LOAD_PROPERTIES
-               ? load_lines(pairs, bytes, err)
-               : load_json(pairs, bytes, err);
+    return pairs->format >= LOAD_ENV ? load_settings(pairs, bytes, err)
+                                     : load_export(pairs, bytes, err);
 }
 
 /* A regular file is mapped, so that a dump of any size can be read back. */
@@ -195,4 +234,38 @@ int load_file(struct load_pairs *pairs, bool from_stdin, struct err *err)
         close(fd);
     }
     return rc;
+}
+
+enum exit_code load_read(struct load_pairs *pairs, const char *path,
+                         const struct load_options *options, struct err *err)
+{
+    bool from_stdin = strcmp(path, "-") == 0;
+    int rc;
+
+    load_pairs_open(pairs, from_stdin ? "stdin" : path, LOAD_DETECT);
+    if (options->format != NULL && !load_format_parse(options->format, &pairs->format)) {
+        return command_fail(err, EXIT_ARGUMENTS, "--format: expected " LOAD_FORMAT_NAMES);
+    }
+    if (options->variables != NULL && strcmp(options->variables, "expand") == 0) {
+        pairs->variables = LOAD_VARIABLES_EXPAND;
+    } else if (options->variables != NULL && strcmp(options->variables, "literal") == 0) {
+        pairs->variables = LOAD_VARIABLES_LITERAL;
+    } else if (options->variables != NULL) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--variables: expected literal or expand");
+    }
+    rc = load_file(pairs, from_stdin, err);
+    if (rc == 0 && pairs->variables == LOAD_VARIABLES_EXPAND &&
+        pairs->format != LOAD_ENV) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--variables expand applies only to .env files");
+    }
+    if (rc == 0 && options->prefix == NULL && pairs->format >= LOAD_ENV) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "missing --prefix; example: kvctl load %s --prefix /app",
+                            path);
+    }
+    return exit_code_of(
+        rc == 0 ? load_pairs_finish(pairs, options->strip_prefix, options->prefix, err)
+                : rc);
 }

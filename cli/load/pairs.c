@@ -7,12 +7,33 @@
 #include "base/mem.h"
 #include "cli/print/quote.h"
 
-#define KEY_SHOWN 100
+#define KEY_SHOWN      100
+#define WARNINGS_SHOWN 100
 
 void load_pairs_open(struct load_pairs *pairs, const char *path, enum load_format format)
 {
     *pairs = (struct load_pairs){.path = path, .format = format};
     arena_init(&pairs->arena, SIZE_MAX / 2); /* the size of the file bounds it */
+}
+
+void load_warn(struct load_pairs *pairs, const char *text)
+{
+    struct err warning;
+
+    err_set(&warning, ERR_INVALID, "%s, line %zu: %s", pairs->path, pairs->line,
+            pairs->warnings < WARNINGS_SHOWN ? text : "further warnings are omitted");
+    if (pairs->warnings++ <= WARNINGS_SHOWN) {
+        fprintf(stderr, "warning: %s\n", warning.text);
+    }
+}
+
+int load_pairs_count_bytes(struct load_pairs *pairs, size_t bytes, struct err *err)
+{
+    pairs->bytes += bytes;
+    return pairs->bytes <= LOAD_MIB_MAX * MIB
+               ? 0
+               : err_set(err, ERR_TOO_BIG, "the keys and values expand to over %d MiB",
+                         LOAD_MIB_MAX);
 }
 
 int load_pairs_add(struct load_pairs *pairs, struct slice key, struct slice value,
@@ -25,12 +46,17 @@ int load_pairs_add(struct load_pairs *pairs, struct slice key, struct slice valu
         return err_set(err, ERR_TOO_BIG, "the key and value exceed %llu MiB",
                        LIMIT_CLIENT_SEND / MIB);
     }
+    if (pairs->format >= LOAD_ENV &&
+        load_pairs_count_bytes(pairs, key.len + value.len, err) != 0) {
+        return ERR_TOO_BIG;
+    }
     if (pairs->n == pairs->room) {
         pairs->room = pairs->room > 0 ? 2 * pairs->room : 64;
         pairs->items = mem_grow(pairs->items, pairs->room * sizeof(*pairs->items));
     }
-    pairs->items[pairs->n] = (struct load_pair){
-        arena_dup(&pairs->arena, key), arena_dup(&pairs->arena, value), lease, pairs->n};
+    pairs->items[pairs->n] =
+        (struct load_pair){arena_dup(&pairs->arena, key), arena_dup(&pairs->arena, value),
+                           lease, pairs->n, pairs->line};
     pairs->n++;
     return 0;
 }
@@ -100,16 +126,20 @@ int load_pairs_finish(struct load_pairs *pairs, const char *strip, const char *p
     }
     for (size_t i = 0; i < pairs->n; i++) {
         const struct load_pair *pair = &pairs->items[i];
-        struct err warning;
 
         if (i + 1 == pairs->n || !slice_eq(pair->key, pair[1].key)) {
             pairs->items[kept++] = *pair;
         } else if (!last_wins) {
             return fail_at_key(pairs, pair->key, "would be written twice", err);
         } else if (!slice_eq(pair->value, pair[1].value)) {
-            fail_at_key(pairs, pair->key, "is set again; the last value is used",
-                        &warning);
-            fprintf(stderr, "warning: %s\n", warning.text);
+            char *name = plain_text(pair->key, KEY_SHOWN);
+            char *text =
+                mem_printf("the key %s is set again; the last value is used", name);
+
+            pairs->line = pair[1].line;
+            load_warn(pairs, text);
+            free(text);
+            free(name);
         }
     }
     pairs->n = kept;

@@ -6,16 +6,32 @@
 
 #include "base/arena.h"
 #include "base/err.h"
+#include "base/limits.h"
 #include "base/slice.h"
+
+/* Limits of the formats other than exports, where aliases and variables multiply text. */
+#define LOAD_TEXT_MAX   (64 * MIB) /* the file */
+#define LOAD_DEPTH_MAX  64
+#define LOAD_VALUES_MAX 1000000 /* scalars, lists and mappings of a nested document */
+#define LOAD_MIB_MAX    256     /* all keys and values */
 
 enum load_format {
     LOAD_DETECT,
     LOAD_KVCTL, /* kvctl dump, or kvctl get -w json */
     LOAD_ETCDCTL,
     LOAD_CONSUL,
-    LOAD_ENV,
+    LOAD_ENV, /* from here on, keys are relative to --prefix */
     LOAD_PROPERTIES,
+    LOAD_YAML,
+    LOAD_JSON,
     LOAD_NFORMATS,
+};
+
+/* What ${NAME} means in a .env file. */
+enum load_variables {
+    LOAD_VARIABLES_REJECT,
+    LOAD_VARIABLES_LITERAL,
+    LOAD_VARIABLES_EXPAND,
 };
 
 struct load_pair {
@@ -23,11 +39,17 @@ struct load_pair {
     struct slice value;
     int64_t lease;
     size_t order; /* position in the file */
+    size_t line;  /* 0: unknown */
 };
 
 struct load_pairs {
     const char *path; /* for messages */
     enum load_format format;
+    enum load_variables variables;
+    size_t line; /* that the parser is at; 0: unknown */
+    size_t warnings;
+    size_t values; /* counted against LOAD_VALUES_MAX */
+    size_t bytes;  /* counted against LOAD_MIB_MAX */
     struct load_pair *items;
     size_t n;
     size_t room;
@@ -35,6 +57,12 @@ struct load_pairs {
 };
 
 void load_pairs_open(struct load_pairs *pairs, const char *path, enum load_format format);
+
+/* Prints a warning with the file and pairs->line. */
+void load_warn(struct load_pairs *pairs, const char *text);
+
+/* Returns ERR_TOO_BIG once the total exceeds LOAD_MIB_MAX. */
+int load_pairs_count_bytes(struct load_pairs *pairs, size_t bytes, struct err *err);
 
 /* Copies the bytes. Returns ERR_INVALID for an empty key, or ERR_TOO_BIG for a pair that
  * no cluster accepts. */

@@ -1,15 +1,25 @@
 /* Java properties, as java.util.Properties.load(Reader) specifies them: continuation
  * lines are joined, then the line is split at the first unescaped =, : or blank, and then
- * the escapes are decoded. */
+ * the escapes are decoded.
+ *
+ * Almost any text is valid by these rules, so the marks of other formats are errors. */
+#include <fnmatch.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cli/env_file.h"
 #include "cli/load/formats.h"
+
+#define START_MAX 256
 
 struct cursor {
     const uint8_t *at;
     const uint8_t *end;
     size_t line;
+    size_t indent;  /* of the last physical line */
+    size_t heading; /* 1 + the indent of the previous entry, if it was "name:" alone */
+    bool sections;  /* Spring's document separator has occurred */
 };
 
 static bool is_blank(uint8_t c)
@@ -22,7 +32,7 @@ static struct slice take_line(struct cursor *c)
 {
     struct slice line;
 
-    while (c->at < c->end && is_blank(*c->at)) {
+    for (c->indent = 0; c->at < c->end && is_blank(*c->at); c->indent++) {
         c->at++;
     }
     line = slice_of(c->at, 0);
@@ -35,7 +45,7 @@ static struct slice take_line(struct cursor *c)
     return line;
 }
 
-/* Writes the next logical line to out and returns its length; 0 for a comment. */
+/* Writes the next logical line to out and returns its length. */
 static size_t join_lines(struct cursor *c, uint8_t *out)
 {
     size_t len = 0;
@@ -45,7 +55,8 @@ static size_t join_lines(struct cursor *c, uint8_t *out)
         struct slice line = take_line(c);
 
         if (len == 0 && line.len > 0 && (line.ptr[0] == '#' || line.ptr[0] == '!')) {
-            return 0;
+            memcpy(out, line.ptr, line.len);
+            return line.len;
         }
         backslashes = 0;
         while (backslashes < line.len && line.ptr[line.len - 1 - backslashes] == '\\') {
@@ -113,6 +124,53 @@ static bool unescape(uint8_t *text, size_t len, struct slice *out)
     return true;
 }
 
+static bool matches(const char *pattern, const char *line)
+{
+    return fnmatch(pattern, line, FNM_EXTMATCH) == 0;
+}
+
+/* Returns an error if the line belongs to another format, and warns if it may. `start`
+ * is the beginning of the line, which bounds the cost of matching. */
+static int check_line(struct load_pairs *pairs, struct cursor *c, const char *start,
+                      struct err *err)
+{
+    static const struct {
+        const char *pattern;
+        const char *format;
+    } foreign[] = {
+        {"---", "YAML; use --format yaml"},
+        {"- *", "YAML; use --format yaml"},
+        {"[[{]", "JSON; use --format json"},
+        {"[[{][\"{]*", "JSON; use --format json"},
+        {"\\[*([!=:])]", "an INI or TOML section; use kvctl import"},
+        {"<[?!<]*", "XML or a merge conflict"},
+        {"<*>", "XML or HTML"},
+        {"export [A-Z_]*=*", "a .env file; use --format env"},
+    };
+    size_t key_len = strcspn(start, "=: \t");
+    const char *value = start + key_len + strspn(start + key_len, ": \t");
+    bool colon = start[key_len] == ':';
+    bool nested = colon && c->heading > 0 && c->indent >= c->heading;
+
+    c->heading = colon && *value == '\0' ? c->indent + 1 : 0;
+    for (size_t i = 0; i < ARRAY_LEN(foreign); i++) {
+        if (nested || matches(foreign[i].pattern, start)) {
+            return err_set(err, ERR_INVALID, "this is not a property but %s",
+                           foreign[i].format);
+        }
+    }
+    if (c->sections && matches("spring.@(config.activate.|profiles[=: ])*", start)) {
+        return err_set(err, ERR_INVALID,
+                       "Spring applies this section only to some profiles; load each "
+                       "section under a prefix of its own");
+    }
+    if (colon && matches("@([\"'[{|>]*|* #*)", value)) {
+        load_warn(pairs, "quotes, brackets and comments are part of the value; if this "
+                         "is YAML, use --format yaml");
+    }
+    return 0;
+}
+
 static int add_property(struct load_pairs *pairs, uint8_t *line, size_t len,
                         struct err *err)
 {
@@ -132,6 +190,10 @@ static int add_property(struct load_pairs *pairs, uint8_t *line, size_t len,
             break;
         }
     }
+    if (at < len && is_blank(line[len - 1]) && line[len - 2] != '\\') {
+        load_warn(pairs, "the spaces at the end are part of the value, as in Java; other "
+                         "readers remove them");
+    }
     if (!unescape(line, key_len, &key) || !unescape(line + at, len - at, &value)) {
         return err_set(err, ERR_INVALID,
                        "invalid \\uXXXX escape; write a backslash as two backslashes");
@@ -146,12 +208,24 @@ int load_properties(struct load_pairs *pairs, struct slice text, struct err *err
     int rc = 0;
 
     while (rc == 0 && cursor.at < cursor.end) {
-        size_t number = cursor.line + 1;
-        size_t len = join_lines(&cursor, line);
+        struct slice trimmed;
+        char start[START_MAX];
+        size_t len;
 
-        rc = len > 0 ? add_property(pairs, line, len, err) : 0;
+        pairs->line = cursor.line + 1;
+        len = join_lines(&cursor, line);
+        trimmed = slice_trim(slice_of(line, len));
+        snprintf(start, sizeof(start), "%.*s", (int)trimmed.len, trimmed.ptr);
+        if (cursor.indent == 0 && matches("[#!]---", start)) {
+            cursor.sections = true;
+            load_warn(pairs, "Spring starts another document here; Java and kvctl read "
+                             "the file as one");
+        } else if (len > 0 && line[0] != '#' && line[0] != '!') {
+            rc = check_line(pairs, &cursor, start, err);
+            rc = rc == 0 ? add_property(pairs, line, len, err) : rc;
+        }
         if (rc != 0) {
-            err_prefix(err, rc, "%s, line %zu", pairs->path, number);
+            err_prefix(err, rc, "%s, line %zu", pairs->path, pairs->line);
         }
     }
     free(line);

@@ -14,6 +14,10 @@ struct sample {
 #define ETCD_HEADER "\"header\":{\"cluster_id\":14841639068965178418,\"revision\":3}"
 
 static const struct sample good[] = {
+    {"a.yml", "b: &b {x: 1.10, y: ~}\nc:\n  <<: *b\n  y: [no, \"\\t\"]\n---\n",
+     "b/x=1.10|b/y=|c/x=1.10|c/y/0=no|c/y/1=\t|"},
+    {"x", "{\"a\":{\"b\":[1.10,null,\"c\"]},\"d\":18446744073709551616}",
+     "a/b/0=1.10|a/b/1=|a/b/2=c|d=18446744073709551616|"},
     {".env", "# c\nexport B = two words # c\nA=#1\nC= # c\nD=a#b\nE=pa$s\n",
      "A=#1|B=two words|C=|D=a#b|E=pa$s|"},
     {"a.env", "A=\"x\\n\\\"\\\\\\$Y\\d # \" # c\nB='${X}\\n'\nC=\"\"",
@@ -44,10 +48,22 @@ static const struct sample good[] = {
     {"x",
      "[{\"key\":\"a/\",\"flags\":18446744073709551615,\"value\":\"\"},\n"
      "{\"key\":\"a/b\",\"flags\":0,\"value\":\"MQ==\"}]\n",
-     "a/=|a/b=1|"},
+     "a/b=1|"},
 };
 
 static const struct sample bad[] = {
+    {"a.yml", "a: {b: secret}\na: {c: 2}", "line 2: the name a is repeated"},
+    {"a.yml", "a: &a [*a]", "no anchor"},
+    {"a.yml", "a: *secret", "no anchor"},
+    {"a.yml", "a: !secret", "tag is not supported"},
+    {"a.yml", "a: {{ secret }}", "a name must be"},
+    {"a.yml", "a:\n  <<: secret", "line 2: << needs a mapping"},
+    {"a.yml", "a: 1\n---\nb: secret", "line 3: a second document"},
+    {"a.yml", "a: 1\rb: secret\xe9", "line 2: not UTF-8"},
+    {"a.yml", "a: {b: secret}\na/b: 2", "written twice"},
+    {"a.yml", "A=secret\nB=2", "not a single value"},
+    {"a.json", "{\"a\":{\"b\":1},\n\"a\":{\"c\":2}}", "line 2: the name a is repeated"},
+    {"a.json", "// secret\n{}", "invalid JSON"},
     {".env", "A='1\n2'\nsecret\n", ".env, line 3: expected NAME=VALUE"},
     {".env", "\nA=\"secret\nB=1\n", "line 2: the closing quote is missing"},
     {".env", "A='sec'ret\n", "after the closing quote"},
@@ -61,8 +77,8 @@ static const struct sample bad[] = {
     {"a.properties", "=secret", "the key is empty"},
     {"a.txt", "A=secret", "--format env"},
     {"x", "", "is empty"},
-    {"x", "{}", "no key-value pairs"},
-    {"x", "{\"db\":\"secret\"}", "not an export"},
+    {"x", "{}", "contains no keys"},
+    {"x", "{\"db\":\"secret\",\"kvs\":[]}", "not an export"},
     {"x", "{\"kvs\":[{\"key\":\"/app\",\"value\":\"true\"}]}", "base64 or text"},
     {"x", "[{\"key\":\"/app\",\"value\":\"true\"}]", "specify --format"},
     {"x", "{" ETCD_HEADER ",\"count\":7}", "no key-value pairs"},
@@ -151,7 +167,7 @@ Test(load, rejects_json_that_is_cut_anywhere)
 
 Test(load, survives_mutations)
 {
-    static const char bytes[] = "\\\"'\r\n#=u${}[],:\xff";
+    static const char bytes[] = "\\\"'\r\n#=u${}[],:\xff&*<`-";
     unsigned seed = 1;
     char text[256], out[256];
 

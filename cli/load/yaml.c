@@ -1,0 +1,239 @@
+/* Builds a nested document from libyaml's events.
+ *
+ * An alias shares the node of its anchor. Each anchor records its size and height, so an
+ * alias that would exceed a limit is rejected before anything is expanded. */
+#include <yaml.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "cli/load/formats.h"
+#include "cli/load/nested.h"
+
+struct reader {
+    struct load_pairs *pairs;
+    struct slice text;
+    yaml_parser_t parser;
+    yaml_event_t event;
+    json_t *anchors; /* by name: [node, values, height] */
+    size_t deepest;  /* within the node being read */
+};
+
+static int advance(struct reader *r, struct err *err)
+{
+    const yaml_parser_t *parser = &r->parser;
+
+    yaml_event_delete(&r->event);
+    if (yaml_parser_parse(&r->parser, &r->event) == 1) {
+        r->pairs->line = r->event.start_mark.line + 1;
+        return 0;
+    }
+    r->pairs->line = parser->error == YAML_READER_ERROR
+                         ? load_line_at(r->text, parser->problem_offset)
+                         : parser->problem_mark.line + 1;
+    return err_set(err, ERR_INVALID, "invalid YAML: %s",
+                   parser->problem != NULL ? parser->problem : "out of memory");
+}
+
+static bool is_plain(const yaml_event_t *event, const char *text)
+{
+    return event->type == YAML_SCALAR_EVENT && event->data.scalar.tag == NULL &&
+           event->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
+           strcmp((const char *)event->data.scalar.value, text) == 0;
+}
+
+static bool is_null(const yaml_event_t *event)
+{
+    return is_plain(event, "") || is_plain(event, "~") || is_plain(event, "null") ||
+           is_plain(event, "Null") || is_plain(event, "NULL");
+}
+
+/* Other tags, such as !!binary and !vault, ask for a conversion. */
+static bool keeps_text(const char *tag)
+{
+    static const char *const tags[] = {YAML_STR_TAG,  YAML_INT_TAG,       YAML_FLOAT_TAG,
+                                       YAML_BOOL_TAG, YAML_TIMESTAMP_TAG, YAML_SEQ_TAG,
+                                       YAML_MAP_TAG};
+
+    for (size_t i = 0; tag != NULL && i < ARRAY_LEN(tags); i++) {
+        if (strcmp(tag, tags[i]) == 0) {
+            return true;
+        }
+    }
+    return tag == NULL;
+}
+
+static int read_node(struct reader *r, size_t depth, bool is_name, json_t **out,
+                     struct err *err);
+
+/* The value of "<<" is a mapping or a list of them, of which the first takes precedence.
+ */
+static int merge(json_t *object, json_t *from, struct err *err)
+{
+    size_t n = json_is_array(from) ? json_array_size(from) : 1;
+
+    for (size_t i = 0; i < n; i++) {
+        json_t *one = json_is_array(from) ? json_array_get(from, i) : from;
+
+        if (!json_is_object(one)) {
+            return err_set(err, ERR_INVALID, "<< needs a mapping or a list of mappings");
+        }
+        json_object_update_missing(object, one);
+    }
+    return 0;
+}
+
+static int read_mapping(struct reader *r, size_t depth, json_t *object, struct err *err)
+{
+    json_t *merged = NULL;
+    size_t merge_line = 0;
+    int rc = advance(r, err);
+
+    while (rc == 0 && r->event.type != YAML_MAPPING_END_EVENT) {
+        bool merges = is_plain(&r->event, "<<");
+        json_t *name = NULL;
+        json_t *value = NULL;
+
+        merge_line = merges ? r->pairs->line : merge_line;
+        rc = merges && merged != NULL
+                 ? err_set(err, ERR_INVALID, "<< is repeated; write <<: [*a, *b]")
+                 : read_node(r, depth + 1, true, &name, err);
+        rc = rc == 0 && !merges ? nested_check_name(object, name, err) : rc;
+        rc = rc == 0 ? advance(r, err) : rc;
+        rc =
+            rc == 0 ? read_node(r, depth + 1, false, merges ? &merged : &value, err) : rc;
+        if (rc == 0 && !merges) {
+            json_object_setn(object, json_string_value(name), json_string_length(name),
+                             value);
+        }
+        json_decref(name);
+        json_decref(value);
+        rc = rc == 0 ? advance(r, err) : rc;
+    }
+    if (rc == 0 && merged != NULL) {
+        r->pairs->line = merge_line;
+        rc = merge(object, merged, err);
+    }
+    json_decref(merged);
+    return rc;
+}
+
+static int read_list(struct reader *r, size_t depth, json_t *array, struct err *err)
+{
+    int rc = advance(r, err);
+
+    while (rc == 0 && r->event.type != YAML_SEQUENCE_END_EVENT) {
+        json_t *item = NULL;
+
+        rc = read_node(r, depth + 1, false, &item, err);
+        json_array_append_new(array, item);
+        rc = rc == 0 ? advance(r, err) : rc;
+    }
+    return rc;
+}
+
+static int read_alias(struct reader *r, size_t depth, json_t **out, struct err *err)
+{
+    const char *name = (const char *)r->event.data.alias.anchor;
+    const json_t *anchor = json_object_get(r->anchors, name);
+
+    if (anchor == NULL) {
+        return err_set(err, ERR_INVALID,
+                       "the alias has no anchor that ends before it; quote a value that "
+                       "begins with *");
+    }
+    *out = json_incref(json_array_get(anchor, 0));
+    depth += (size_t)json_integer_value(json_array_get(anchor, 2));
+    r->deepest = u64_max(r->deepest, depth);
+    return nested_count(r->pairs, (size_t)json_integer_value(json_array_get(anchor, 1)),
+                        depth, err);
+}
+
+static int read_content(struct reader *r, size_t depth, bool is_name, json_t **out,
+                        struct err *err)
+{
+    const yaml_event_t *event = &r->event;
+    int rc;
+
+    if (event->type == YAML_SCALAR_EVENT) {
+        *out = json_stringn_nocheck(
+            (const char *)event->data.scalar.value,
+            !is_name && is_null(event) ? 0 : event->data.scalar.length);
+        return 0;
+    }
+    *out = event->type == YAML_MAPPING_START_EVENT ? json_object() : json_array();
+    rc = json_is_object(*out) ? read_mapping(r, depth, *out, err)
+                              : read_list(r, depth, *out, err);
+    if (rc == 0 && depth > 0 && json_object_size(*out) + json_array_size(*out) == 0) {
+        load_warn(r->pairs, NESTED_EMPTY);
+    }
+    return rc;
+}
+
+/* Reads from the current event to the node's last one. The caller releases *out, also
+ * after a failure. */
+static int read_node(struct reader *r, size_t depth, bool is_name, json_t **out,
+                     struct err *err)
+{
+    /* The events of all nodes but aliases begin with the same two fields. */
+    const char *label = (const char *)r->event.data.scalar.anchor;
+    size_t before = r->pairs->values;
+    size_t outer = r->deepest;
+    json_t *name;
+    int rc;
+
+    if (r->event.type == YAML_ALIAS_EVENT) {
+        return read_alias(r, depth, out, err);
+    }
+    if (!keeps_text((const char *)r->event.data.scalar.tag)) {
+        return err_set(err, ERR_INVALID,
+                       "this tag is not supported; quote a value that begins with !");
+    }
+    name = json_string(label); /* NULL without an anchor */
+    json_object_del(r->anchors, label);
+    r->deepest = depth;
+    rc = nested_count(r->pairs, !is_name, depth, err);
+    rc = rc == 0 ? read_content(r, depth, is_name, out, err) : rc;
+    if (rc == 0 && name != NULL) {
+        json_object_set_new(r->anchors, json_string_value(name),
+                            json_pack("[OII]", *out,
+                                      (json_int_t)u64_max(r->pairs->values - before, 1),
+                                      (json_int_t)(r->deepest - depth)));
+    }
+    r->deepest = u64_max(r->deepest, outer);
+    json_decref(name);
+    return rc;
+}
+
+int load_yaml(struct load_pairs *pairs, struct slice text, struct err *err)
+{
+    struct reader r = {.pairs = pairs, .text = text, .anchors = json_object()};
+    json_t *document = NULL;
+    int ready = yaml_parser_initialize(&r.parser);
+    int rc;
+
+    CHECK(ready == 1);
+    yaml_parser_set_input_string(&r.parser, text.ptr, text.len);
+    while ((rc = advance(&r, err)) == 0 && r.event.type != YAML_STREAM_END_EVENT) {
+        if (r.event.type < YAML_ALIAS_EVENT || is_plain(&r.event, "")) {
+            continue; /* the boundary of a document, or an empty one */
+        }
+        rc = document == NULL ? read_node(&r, 0, false, &document, err)
+                              : err_set(err, ERR_INVALID,
+                                        "a second document begins here; load each one "
+                                        "under a prefix of its own");
+        if (rc != 0) {
+            break;
+        }
+    }
+    if (rc != 0) {
+        err_prefix(err, rc, "%s, line %zu", pairs->path, pairs->line);
+    } else if (document != NULL) {
+        rc = nested_flatten(pairs, document, err);
+    }
+    yaml_event_delete(&r.event);
+    yaml_parser_delete(&r.parser);
+    json_decref(r.anchors);
+    json_decref(document);
+    return rc;
+}

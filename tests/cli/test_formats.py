@@ -1,0 +1,255 @@
+#!/usr/bin/python3
+"""File formats of kvctl load and dump, template functions and file modes, against a server.
+
+Random values are checked with other parsers: PyYAML, Python's json and /bin/sh. ROUNDS scales
+their number, and SEED selects them."""
+
+import json
+import os
+import random
+import stat
+import subprocess
+from typing import Any
+
+import test_everyday as everyday
+import test_kvctl as kvctl
+import yaml
+from test_kvctl import ARGUMENTS, BASE, INPUT, OK
+
+ROUNDS = int(os.environ.get("ROUNDS", "3"))
+SEED = int(os.environ.get("SEED", "1"))
+PIECES = [*"\n\r\t \"'\\#:-,[]{}&*!|>%@`$;?~=.01aé😀\x85\u2028\u2029", "\r\n", ": ", " #", "- ",
+          "---", "...", "<<", "null", "no", "true", "1e3", "0x1F", "1.10", "-0", "0.5", "12",
+          "2024-01-02", "1:30", "$(echo x)", "\nother: 1", "{{host}}"]
+CONTROLS = ["\x01", "\x1b", "\x7f", "\x9b", "\ufeff", "\uffff"]
+
+
+def text(rng: random.Random, pieces: list[str]) -> str:
+    return "".join(rng.choices(pieces, k=rng.choice([0, 1, 1, 2, 3, 8])))
+
+
+def document(rng: random.Random, depth: int = 0) -> Any:
+    pieces = PIECES + CONTROLS + ["\0"]
+    kind = rng.randrange(5) if depth else 0
+    if depth == 4 or kind > 1:
+        return text(rng, pieces)
+    children = [document(rng, depth + 1) for _ in range(rng.choice([1, 2, 12]) if depth else 20)]
+    if kind == 1:
+        return children
+    return {(text(rng, pieces) or "k" * rng.choice([1, 1500])): child for child in children}
+
+
+def flatten(node: Any, key: str = "") -> dict[bytes, bytes]:
+    if isinstance(node, (dict, list)):
+        pairs: dict[bytes, bytes] = {}
+        for name, child in node.items() if isinstance(node, dict) else enumerate(node):
+            assert isinstance(node, list) or isinstance(name, str), name
+            pairs.update(flatten(child, f"{key}/{name}"))
+        return pairs
+    return {key[1:].encode(): (node if isinstance(node, str) else json.dumps(node)).encode()}
+
+
+class Case(everyday.Case):
+    def load(self, name: str, content: str | bytes, *options: str, code: int = OK) -> str:
+        """Loads the file into an empty prefix and returns stderr."""
+        self.out("del", "--prefix", BASE)
+        self.write(name, content.encode() if isinstance(content, str) else content)
+        result = self.expect(code, "load", self.path(name), "--prefix", BASE, *options)
+        return str(result.stderr.decode())
+
+
+class Nested(Case):
+    def test_documents_survive_load_and_dump(self) -> None:
+        for seed in range(SEED, SEED + ROUNDS):
+            tree = document(random.Random(seed))
+            pairs = flatten(tree)
+            files = [("a.json", json.dumps(tree, ensure_ascii=seed % 2 == 0)),
+                     ("a.yaml", yaml.safe_dump(tree, default_flow_style=seed % 2 == 0))]
+            for name, content in files:
+                self.assertEqual(self.load(name, content), "")
+                self.assertEqual(self.stored(), pairs, (seed, name))
+            for form, parse in (("json", json.loads), ("yaml", yaml.safe_load)):
+                dump = self.out("dump", BASE, "--format", form)
+                self.assertEqual(flatten(parse(dump)), pairs, (seed, form))
+                self.load("dump." + form, dump)
+                self.assertEqual(self.stored(), pairs, (seed, form))
+
+    def test_a_dump_looks_like_the_file(self) -> None:
+        content = 'db:\n  hosts:\n    - a\n    - "10.0.0.1"\n  port: 5432\n  tls: true\n'
+        self.load("a.yml", content)
+        self.out("put", BASE + "-beside", "1")
+        self.out("put", BASE + "/db/", "")
+        self.assertEqual(self.out("dump", BASE, "--format", "yaml").decode(), content)
+        self.assertEqual(self.out("dump", BASE, "--format", "json").decode(),
+                         json.dumps(yaml.safe_load(content), indent=2) + "\n")
+
+    def test_a_dump_that_would_lose_a_key_prints_nothing(self) -> None:
+        for pairs in ({b"a": b"1", b"a/b": b"2"}, {b"a": b"\xff"}, {b"a//b": b""}, {b"a/": b"1"},
+                      {b"a/" * 64 + b"a": b""}):
+            self.out("del", "--prefix", BASE)
+            self.store({b"0": b"first", **pairs})
+            result = self.expect(INPUT, "dump", BASE, "--format", "yaml")
+            self.assertEqual(result.stdout, b"")
+            self.assertIn(f"can hold the key {BASE}/a".encode(), result.stderr)
+        self.fails(ARGUMENTS, "needs a PREFIX", "dump", "--format", "json")
+
+    def test_limits(self) -> None:
+        def chain(n: int, item: str) -> str:
+            return "a0: &a0 {x: 1}\n" + "".join(
+                f"a{i + 1}: &a{i + 1} {item.replace('@', f'*a{i}')}\n" for i in range(n))
+
+        for name, content, limit in (
+                ("a.yml", chain(40, "[@, @, @]"), "1000000 values"),
+                ("a.yml", chain(40, "{<<: [@, @, @]}"), "1000000 values"),
+                ("a.yml", chain(100000, "[@]"), "64 levels"),
+                ("a.yml", "a: " + "[" * 1000000, "64 levels"),
+                ("a.yml", f"a: &a {'x' * 2**20}\nb: [{'*a, ' * 300}]", "256 MiB"),
+                ("a.json", '{"a":' * 1000000, "64 levels"),
+                (".env", "A=" + "${B:-" * 1000000, "64 nested"),
+                (".env", "A=12345678\n" + "A=$A$A\n" * 60, "64 MiB")):
+            options = ["--variables", "expand"] if name == ".env" else []
+            self.assertIn(limit, self.load(name, content, *options, code=INPUT))
+
+
+class Settings(Case):
+    def test_every_way_of_saving_gives_the_same_keys(self) -> None:
+        for name, content in ((".env", 'a="é\nb"\n# c\nd=1\n'),
+                              ("a.properties", "a=é\\n\\\n  b\n# c\nd=1\n"),
+                              ("a.yml", "a: |-\n  é\n  b\n# c\nd: 1\n"),
+                              ("a.json", '{\n"a": "é\\nb",\n"d": 1\n}\n')):
+            for ending, encoding in (("\n", "utf-8"), ("\r", "utf-8-sig"), ("\r\n", "utf-16"),
+                                     ("\r\n", "utf-32")):
+                saved = content.replace("\n", ending).encode(encoding)
+                self.assertEqual(self.load(name, saved), "")
+                self.assertEqual(self.stored(), {b"a": "é\nb".encode(), b"d": b"1"})
+
+    def test_disputed_lines_are_named(self) -> None:
+        for name, line, value in (
+                (".env", "B=# comment", ""), (".env", "B=#fff", "#fff"), (".env", "B=a#b", "a#b"),
+                (".env", "B=`[1,\n'2']`", "[1,\n'2']"), (".env", 'B="C:\\temp"', "C:\temp"),
+                (".env", "B=pa$s", "pa$s"), (".env", "B=a$$B", "a$$B"), (".env", "B=a\\", "a\\"),
+                (".env", "A=2\nB=", ""), ("a.properties", "#---\nB=2", "2"),
+                ("a.properties", "B=2 ", "2 "), ("a.properties", 'B: "2"', '"2"'),
+                ("a.properties", "B: 2 # c", "2 # c")):
+            self.assertRegex(self.load(name, f"A=1\n{line}\n"), f"^warning: .*{name}, line 2: ")
+            self.assertEqual(self.stored()[b"B"], value.encode())
+        self.assertIn("line 2: an empty", self.load("a.yml", "a: 1\nb: []\n"))
+        self.assertIn("line 3: an empty", self.load("a.json", '{"a": [],\n"b": 1,\n"c": {}}'))
+
+    def test_other_formats_are_not_properties(self) -> None:
+        for content, line in (("db:\n  port: 1", 2), ("a: 1\nhosts:\n- b", 3), ("---\na: 1", 1),
+                              ('{"a": 1}', 1), ("{\n", 1), ("a=1\n[db]\nb=1", 2),
+                              ("<?xml version", 1), ("a=1\n<<<<<<< HEAD", 2), ("export A=1", 1),
+                              ("a=1\n!---\nspring.config.activate.on-profile=test", 3)):
+            self.assertIn(f"line {line}: ", self.load("a.properties", content, code=INPUT))
+        self.assertEqual(self.load("a.properties", 'a:\n  b=1\nc[0]="x"\n#----\n[d]=[e]\nf:\ng: 1'),
+                         "")
+
+    def test_variables_expand_as_in_a_shell(self) -> None:
+        forms = ["$A", "${A}", "${E:-d}", "${E-d}", "${U-d}", "${U:-${A}x}", "${A:-$U}", "${A:?m}",
+                 "${lower}", "$lower", "\\$A", "${U:-}", "${HOME}", "/", "-", "$/"]
+        rng = random.Random(SEED)
+        lines = ["A='a $E'", "E=", "lower=l"]
+        for i in range(100 * ROUNDS):
+            quote = rng.choice(["", '"', "'"])
+            lines.append(f"V{i}={quote}{''.join(rng.choices(forms, k=3))}{quote}")
+        content = "\n".join(lines) + "\n"
+        output = subprocess.run(["sh", "-ac", content + "env -0"], capture_output=True, check=True,
+                                env={"HOME": "/home/é", "PATH": os.defpath}).stdout
+        expected = dict(entry.split(b"=", 1) for entry in output.split(b"\0")[:-1])
+        self.write(".env", content.encode())
+        self.out("load", self.path(".env"), "--prefix", BASE, "--variables", "expand",
+                 env={"HOME": "/home/é"})
+        stored = self.stored()
+        self.assertEqual(len(stored), len(lines))
+        self.assertEqual(stored, {name: expected[name] for name in stored})
+
+    def test_variables_are_never_guessed(self) -> None:
+        for value in ("${UNSET}", "$UNSET", "${A:?m}", "$(date)", "${A", "${A:+b}", "${A/b/c}"):
+            content = f'A=\nB="{value}"\n'
+            self.assertIn("--variables", self.load(".env", content, code=INPUT))
+            self.assertIn("line 2", self.load(".env", content, "--variables=expand", code=INPUT))
+            self.assertEqual(self.load(".env", content, "--variables=literal"), "")
+            self.assertEqual(self.stored()[b"B"], value.encode())
+        self.load("a.yml", "a: ${A}", "--variables=expand", code=ARGUMENTS)
+
+
+class Templates(Case):
+    def render(self, template: str, code: int = OK) -> tuple[bytes, str]:
+        """Returns the output and stderr. In the template, @ stands for the prefix."""
+        self.out("put", BASE + "/t/out.kvt", stdin=template.replace("@", BASE))
+        result = self.expect(code, "export", self.path("seen"), "--prefix", BASE + "/t",
+                             "--render", "--yes")
+        if code != OK:
+            return b"", result.stderr.decode()
+        with open(self.path("seen/out"), "rb") as file:
+            return file.read(), result.stderr.decode()
+
+    def values(self, pieces: list[str]) -> dict[str, str]:
+        rng = random.Random(SEED)
+        values = {f"{i:06}{text(rng, pieces)}": text(rng, pieces) for i in range(200 * ROUNDS)}
+        self.store({b"v/" + name.encode(): value.encode() for name, value in values.items()})
+        return values
+
+    def test_quoted_values_are_read_back_whole(self) -> None:
+        values = self.values(PIECES + CONTROLS)
+        output, _ = self.render('{{{each @/v/}}{{json name}}:{{json value}},{{end}}"":0}')
+        self.assertEqual(json.loads(output), {**values, "": 0})
+        output, _ = self.render("{{each @/v/}}{{yaml name}}: {{ yaml value }}\n{{end}}")
+        self.assertEqual(yaml.safe_load(output), values)
+        output, _ = self.render("{{each @/v/}}printf '%s\\0' x={{shell value}}\n{{end}}")
+        words = subprocess.run(["sh"], input=output, capture_output=True, check=True).stdout
+        self.assertEqual(words.decode().split("\0")[:-1], ["x=" + v for v in values.values()])
+
+    def test_an_indented_value_stays_in_its_block(self) -> None:
+        values = self.values(PIECES)
+        output, _ = self.render("{{each @/v/}}- a: |2+\n    {{indent value}}\n  b: 1\n{{end}}")
+        breaks = [(value + "\n").replace("\r\n", "\n").replace("\r", "\n").replace("\x85", "\n")
+                  for value in values.values()]
+        parsed = yaml.safe_load(output)
+        self.assertEqual([{**item, "a": item["a"].rstrip("\n")} for item in parsed],
+                         [{"a": value.rstrip("\n"), "b": 1} for value in breaks])
+
+    def test_what_cannot_be_inserted_safely_is_rejected(self) -> None:
+        self.store({b"bin": b"\0\xff", b"blank": b"\n  a\nb", b"a": b"1"})
+        for template in ("{{json @/bin}}", "{{shell @/bin}}", " {{indent @/bin}}",
+                         "a: |\n  {{indent @/blank}}", "a: {{indent @/a}}", "{{indent @/a}}",
+                         '"a {{json @/a}}"', "a: ' {{yaml @/a}}'", "a: b {{yaml @/a}}",
+                         'echo "a {{shell @/a}}"', "# {{shell @/a}}", "${{shell @/a}}",
+                         " {{indent 4 @/a}}", "{{ @/a | toJSON }}", "{{@/no|b64enc}}",
+                         "{{ @/a | indent 4 }}", "{{@/a|x|nindent(2)}}"):
+            self.assertRegex(self.render(template, INPUT)[1], r"out\.kvt:\d: ", template)
+
+    def test_defaults_stay_defaults(self) -> None:
+        self.assertEqual(
+            self.render("{{@/no|json}} {{@/no|today}} {{@/no|a|b}} {{raw @/no | toJSON}} "
+                        "{{json @/no|a b}}"), (b'json today a|b toJSON "a b"', ""))
+        for word in ("json", "quote"):
+            output, warning = self.render("{{ @/no | %s }}" % word)
+            self.assertEqual(output.decode(), word)
+            self.assertIn(f'warning: out.kvt:1: "{word}" after the bar is a default', warning)
+
+    def test_folder_keys_are_no_items(self) -> None:
+        self.store({b"v/": b"", b"v/a": b"", b"v/d/": b""})
+        self.assertEqual(self.render("{{each @/v/}}[{{name}}]{{end}}")[0], b"[a]")
+
+
+class Modes(Case):
+    def test_modes_hold_for_any_name(self) -> None:
+        names = [b"\xe9", "é".encode(), b"e9", b"a\n\"\\", b"\xed\xa0\x80/\xff"]
+        modes = {b"%o" % mode + name: mode for name in names
+                 for mode in (0o600, 0o644, 0o700, 0o755)}
+        self.addCleanup(os.umask, os.umask(0o022))
+        for name, mode in modes.items():
+            self.write("conf/" + os.fsdecode(name), b"secret")
+            os.chmod(self.path("conf/" + os.fsdecode(name)), mode)
+        self.out("import", self.path("conf"), "--prefix", BASE, "--release")
+        self.out("export", self.path("seen"), "--prefix", BASE)
+        for name, mode in modes.items():
+            found = os.stat(self.path("seen/" + os.fsdecode(name)))
+            self.assertEqual(stat.S_IMODE(found.st_mode), mode, name)
+        self.out("release", "diff", BASE, "current", self.path("conf") + "/")
+
+
+if __name__ == "__main__":
+    kvctl.main()
