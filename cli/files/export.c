@@ -18,6 +18,29 @@
 typedef int (*each_cb)(struct export *ex, size_t i, const Mvccpb__KeyValue *kv,
                        void *owner, struct err *err);
 
+/* Consul marks a folder with an empty key that ends with a slash. That is not a file.
+ * If `listed`, kv lacks its value. */
+static int check_folder_key(struct export *ex, const Mvccpb__KeyValue *kv, bool listed,
+                            bool *is_folder, struct err *err)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    Etcdserverpb__RangeResponse *res;
+    int rc;
+
+    *is_folder = !ex->release && kv->value.len == 0 && kv->key.len > 0 &&
+                 kv->key.data[kv->key.len - 1] == '/';
+    if (!*is_folder || !listed) {
+        return 0;
+    }
+    request.key = kv->key;
+    request.revision = ex->rev;
+    rc = client_call(ex->client, &client_range, &request.base, &arena, &res, err);
+    *is_folder = rc == 0 && res->n_kvs == 1 && res->kvs[0]->value.len == 0;
+    arena_close(&arena);
+    return rc;
+}
+
 /* Calls back for each key of a range, in order. */
 static int each_in(struct export *ex, struct key_range range, bool keys_only, size_t *n,
                    each_cb each, void *owner, struct err *err)
@@ -35,8 +58,11 @@ static int each_in(struct export *ex, struct key_range range, bool keys_only, si
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
         for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
             struct slice key = slice_of(page->kvs[i]->key.data, page->kvs[i]->key.len);
+            bool is_folder;
 
-            if (!ex->beside_releases || !layout_is_pointer(&ex->layout, key)) {
+            rc = check_folder_key(ex, page->kvs[i], keys_only, &is_folder, err);
+            if (rc == 0 && !is_folder &&
+                (!ex->beside_releases || !layout_is_pointer(&ex->layout, key))) {
                 rc = each(ex, (*n)++, page->kvs[i], owner, err);
             }
         }

@@ -61,12 +61,21 @@ static bool take(struct parser *p, int byte)
 
 static int invalid(struct parser *p, struct err *err)
 {
+    int next = peek(p);
+    bool nested = p->pairs->format == LOAD_JSON;
+
     p->blame = p->at;
-    return err_set(err, ERR_INVALID, "%s",
-                   peek(p) != EOF ? "invalid JSON"
-                   : p->pairs->format == LOAD_JSON
-                       ? "the file is incomplete"
-                       : "the file is incomplete; export it again");
+    if (next == EOF) {
+        return err_set(err, ERR_INVALID, "the file is incomplete%s",
+                       nested ? "" : "; export it again");
+    }
+    return err_set(err, ERR_INVALID, "invalid JSON%s",
+                   next == '/' || next == '#'   ? ": it has no comments"
+                   : next == '}' || next == ']' ? ": a trailing comma or a stray bracket"
+                   : next == '"'                ? ": a comma or colon may be missing"
+                   : next == '`'                ? ": remove the backticks"
+                   : isalpha(next) || next == '\'' ? ": text needs double quotes"
+                                                   : "");
 }
 
 static int take_value(struct parser *p, size_t flags, json_t **out, struct err *err)

@@ -161,12 +161,15 @@ static int check_line(struct load_pairs *pairs, struct cursor *c, const char *st
     }
     if (c->sections && matches("spring.@(config.activate.|profiles[=: ])*", start)) {
         return err_set(err, ERR_INVALID,
-                       "Spring applies this section only to some profiles; load each "
+                       "Spring applies this section only to some profiles; split the "
+                       "file and load each "
                        "section under a prefix of its own");
     }
     if (colon && matches("@([\"'[{|>]*|* #*)", value)) {
         load_warn(pairs, "quotes, brackets and comments are part of the value; if this "
                          "is YAML, use --format yaml");
+    } else if (matches("=*([ \t])@(\"*\"|'*')", value)) {
+        load_warn(pairs, "the quotes are part of the value, as in Java");
     }
     return 0;
 }

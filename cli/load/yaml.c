@@ -19,6 +19,28 @@ struct reader {
     size_t deepest;  /* within the node being read */
 };
 
+#define NO_BREAK_SPACE "\xc2\xa0"
+
+/* libyaml does not name these causes, which an editor does not show. */
+static const char *find_invisible(const struct reader *r)
+{
+    size_t line = 1;
+
+    for (size_t i = 0; i < r->text.len && line <= r->pairs->line; i++) {
+        const uint8_t *at = r->text.ptr + i;
+
+        line += *at == '\n';
+        if (line == r->pairs->line && *at == '\t') {
+            return "; this line has a tab, but YAML is indented with spaces";
+        }
+        if (line + 1 >= r->pairs->line && i > 0 &&
+            memcmp(at - 1, NO_BREAK_SPACE, 2) == 0) {
+            return "; this line or the one before has a no-break space";
+        }
+    }
+    return "";
+}
+
 static int advance(struct reader *r, struct err *err)
 {
     const yaml_parser_t *parser = &r->parser;
@@ -31,8 +53,9 @@ static int advance(struct reader *r, struct err *err)
     r->pairs->line = parser->error == YAML_READER_ERROR
                          ? load_line_at(r->text, parser->problem_offset)
                          : parser->problem_mark.line + 1;
-    return err_set(err, ERR_INVALID, "invalid YAML: %s",
-                   parser->problem != NULL ? parser->problem : "out of memory");
+    return err_set(err, ERR_INVALID, "invalid YAML: %s%s",
+                   parser->problem != NULL ? parser->problem : "out of memory",
+                   find_invisible(r));
 }
 
 static bool is_plain(const yaml_event_t *event, const char *text)
@@ -156,9 +179,14 @@ static int read_content(struct reader *r, size_t depth, bool is_name, json_t **o
     int rc;
 
     if (event->type == YAML_SCALAR_EVENT) {
+        const char *text = (const char *)event->data.scalar.value;
+
+        if (is_plain(event, text) && (strstr(text, ":" NO_BREAK_SPACE) != NULL ||
+                                      strncmp(text, NO_BREAK_SPACE, 2) == 0)) {
+            load_warn(r->pairs, "YAML reads a no-break space as text, not as a space");
+        }
         *out = json_stringn_nocheck(
-            (const char *)event->data.scalar.value,
-            !is_name && is_null(event) ? 0 : event->data.scalar.length);
+            text, !is_name && is_null(event) ? 0 : event->data.scalar.length);
         return 0;
     }
     *out = event->type == YAML_MAPPING_START_EVENT ? json_object() : json_array();
@@ -218,10 +246,12 @@ int load_yaml(struct load_pairs *pairs, struct slice text, struct err *err)
         if (r.event.type < YAML_ALIAS_EVENT || is_plain(&r.event, "")) {
             continue; /* the boundary of a document, or an empty one */
         }
-        rc = document == NULL ? read_node(&r, 0, false, &document, err)
-                              : err_set(err, ERR_INVALID,
-                                        "a second document begins here; load each one "
-                                        "under a prefix of its own");
+        rc = document == NULL
+                 ? read_node(&r, 0, false, &document, err)
+                 : err_set(
+                       err, ERR_INVALID,
+                       "a second document begins here; split the file and load each one "
+                       "under a prefix of its own");
         if (rc != 0) {
             break;
         }

@@ -130,9 +130,10 @@ class Settings(Case):
                 (".env", "B=pa$s", "pa$s"), (".env", "B=a$$B", "a$$B"), (".env", "B=a\\", "a\\"),
                 (".env", "A=2\nB=", ""), ("a.properties", "#---\nB=2", "2"),
                 ("a.properties", "B=2 ", "2 "), ("a.properties", 'B: "2"', '"2"'),
-                ("a.properties", "B: 2 # c", "2 # c")):
+                ("a.properties", "B: 2 # c", "2 # c"), ("a.properties", "B = '2'", "'2'")):
             self.assertRegex(self.load(name, f"A=1\n{line}\n"), f"^warning: .*{name}, line 2: ")
             self.assertEqual(self.stored()[b"B"], value.encode())
+        self.assertIn("line 2: YAML reads a no-break", self.load("a.yml", "a:\n  b:\xa01\n"))
         self.assertIn("line 2: an empty", self.load("a.yml", "a: 1\nb: []\n"))
         self.assertIn("line 3: an empty", self.load("a.json", '{"a": [],\n"b": 1,\n"c": {}}'))
 
@@ -142,7 +143,7 @@ class Settings(Case):
                               ("<?xml version", 1), ("a=1\n<<<<<<< HEAD", 2), ("export A=1", 1),
                               ("a=1\n!---\nspring.config.activate.on-profile=test", 3)):
             self.assertIn(f"line {line}: ", self.load("a.properties", content, code=INPUT))
-        self.assertEqual(self.load("a.properties", 'a:\n  b=1\nc[0]="x"\n#----\n[d]=[e]\nf:\ng: 1'),
+        self.assertEqual(self.load("a.properties", 'a:\n  b=1\nc[0]=x\n#----\n[d]=[e]\nf:\ng: 1'),
                          "")
 
     def test_variables_expand_as_in_a_shell(self) -> None:
@@ -229,8 +230,12 @@ class Templates(Case):
             self.assertEqual(output.decode(), word)
             self.assertIn(f'warning: out.kvt:1: "{word}" after the bar is a default', warning)
 
-    def test_folder_keys_are_no_items(self) -> None:
+    def test_folder_keys_are_neither_items_nor_files(self) -> None:
         self.store({b"v/": b"", b"v/a": b"", b"v/d/": b""})
+        self.out("export", self.path("plain"), "--prefix", BASE + "/v")
+        self.assertEqual(os.listdir(self.path("plain")), ["a"])
+        self.store({b"w/d/": b"value"})
+        self.fails(INPUT, "cannot be a file", "export", self.path("w"), "--prefix", BASE + "/w")
         self.assertEqual(self.render("{{each @/v/}}[{{name}}]{{end}}")[0], b"[a]")
 
 
