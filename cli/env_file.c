@@ -121,7 +121,7 @@ static int parse_line(const struct env_file *file, struct cursor *cursor, struct
     if (file->decode == NULL) {
         why = name.len > 0 && isblank(equals[-1]) ? "remove the spaces around ="
                                                   : find_ambiguity(value);
-    } else if (first.len > 0 && memchr("\"'`", first.ptr[0], 3) != NULL) {
+    } else if (first.len > 0 && strchr("\"'`", first.ptr[0]) != NULL) {
         value = first;
         quote = first.ptr[0];
         why = read_quoted(&value, cursor);

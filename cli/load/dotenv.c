@@ -138,7 +138,7 @@ static int decode(struct reader *r, struct buf *out, int depth, struct err *err)
     while (rc == 0 && r->rest.len > 0 && (depth == 0 || peek(r, 0) != '}')) {
         uint8_t c = *take(r, 1).ptr;
         const char *escape =
-            c == '\\' ? memchr(letters, peek(r, 0), strlen(letters)) : NULL;
+            c == '\\' && peek(r, 0) != 0 ? strchr(letters, peek(r, 0)) : NULL;
 
         if (c == '$' && !plain) {
             rc = decode_dollar(r, out, depth, err);

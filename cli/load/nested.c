@@ -182,7 +182,8 @@ static bool is_word(struct slice text)
     for (size_t i = 0; i < text.len; i++) {
         uint8_t c = text.ptr[i];
 
-        if (c > 127 || (!isalpha(c) && (i == 0 || !memchr("0123456789_.-/", c, 14)))) {
+        if (c == 0 || c > 127 ||
+            (!isalpha(c) && (i == 0 || strchr("0123456789_.-/", c) == NULL))) {
             return false;
         }
     }

@@ -24,7 +24,7 @@ int literal_string(struct buf *out, struct slice text)
 
     for (size_t at = 0, len; rc == 0 && at < text.len; at += len) {
         char escape[sizeof("\\uffffffff")];
-        const char *named = memchr(bytes, text.ptr[at], strlen(bytes));
+        const char *named = text.ptr[at] != 0 ? strchr(bytes, text.ptr[at]) : NULL;
         uint32_t rune;
 
         len = utf8_decode(slice_of(text.ptr + at, text.len - at), &rune);

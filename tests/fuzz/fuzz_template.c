@@ -35,7 +35,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t len)
     rc = template_parse(&template, "a.kvt", slice_of(bytes, len), &arena, &err);
     rc = rc == 0 ? template_render(&template, &values, "web-1", &out, &err) : rc;
     CHECK(rc == 0 || strncmp(err.text, "a.kvt:", 6) == 0);
-    if (len > 0 && memmem(bytes, len, "{{", 2) == NULL) {
+    if (len > 0 && memmem(bytes, len, "{\0{", 3) != NULL) {
+        CHECK(rc == ERR_INVALID); /* a placeholder in UTF-16 */
+    } else if (len > 0 && memmem(bytes, len, "{{", 2) == NULL) {
         CHECK(rc == 0 && slice_eq(buf_slice(&out), slice_of(bytes, len)));
     }
     values_close(&values);
