@@ -121,6 +121,7 @@ extern const struct command command_release_edit;
 extern const struct command command_release_promote;
 extern const struct command command_release_switch;
 extern const struct command command_release_rollback;
+extern const struct command command_release_delete;
 extern const struct command command_mirror;
 extern const struct command command_mirror_status;
 extern const struct command command_mirror_cutover;

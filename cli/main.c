@@ -236,6 +236,7 @@ const struct command *const commands[] = {
     &command_release_promote,
     &command_release_switch,
     &command_release_rollback,
+    &command_release_delete,
     &command_mirror,
     &command_mirror_status,
     &command_mirror_cutover,

@@ -13,15 +13,23 @@
 #include "cli/files/folder_swap.h"
 #include "cli/input.h"
 #include "cli/print/print_ops.h"
+#include "cli/release/preflight.h"
 #include "cli/release/staging.h"
 #include "cli/release/validate.h"
 #include "cli/requests.h"
 
 #define NAME_BYTES_MAX 100
 
+struct options {
+    bool create;
+    bool ignore_releases;
+};
+
 static const struct option_spec specs[] = {
-    {"create", 0, OPTION_FLAG, 0, NULL,
+    {"create", 0, OPTION_FLAG, offsetof(struct options, create), NULL,
      "start with an empty value if the key is missing"},
+    {"ignore-releases", 0, OPTION_FLAG, offsetof(struct options, ignore_releases), NULL,
+     PREFLIGHT_IGNORE_HELP},
 };
 
 struct edit {
@@ -57,6 +65,18 @@ static int read_original(struct edit *edit, bool create, struct err *err)
                        "the value is binary; use kvctl get -w raw and kvctl put --file");
     }
     return 0;
+}
+
+/* Runs before the editor opens, so the new value is binary, unlike the old one. */
+static int check_releases(const struct edit *edit, struct err *err)
+{
+    struct guard guard = {.client = session_client(edit->session), .authored = true};
+    int rc;
+
+    guard_add(&guard, GUARD_PUT, slice_str(edit->key), slice_of("", 1));
+    rc = guard_check(&guard, err);
+    guard_close(&guard);
+    return rc;
 }
 
 /* The draft is named after the key, so that the editor recognizes the file type. */
@@ -114,12 +134,8 @@ static int edit_once(struct edit *edit, struct err *err)
                        "the file is empty, so nothing was stored; kvctl put can store an "
                        "empty value");
     }
-    /* A value that was malformed before, such as JSON with comments, may stay so. */
-    if ((old.len == 0 || validate_syntax(edit->key, old, NULL) == 0) &&
-        validate_syntax(edit->key, edit->edited, err) != 0) {
-        return err_prefix(err, ERR_INVALID, "%s", edit->key);
-    }
-    return 0;
+    return validate_edit(session_client(edit->session), edit->key,
+                         old.len > 0 ? old : slice_of(NULL, 0), edit->edited, err);
 }
 
 static int edit_until_valid(struct edit *edit, struct err *err)
@@ -159,8 +175,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
                           size_t n_args, struct err *err)
 {
     struct edit edit = {.session = session, .key = args[0]};
-    int rc = read_original(&edit, *(const bool *)values, err);
+    const struct options *options = values;
+    int rc = options->ignore_releases ? 0 : check_releases(&edit, err);
 
+    rc = rc == 0 ? read_original(&edit, options->create, err) : rc;
     rc = rc == 0 ? write_draft(&edit, err) : rc;
     rc = rc == 0 ? edit_until_valid(&edit, err) : rc;
     if (rc == 0 && edit.changed) {
@@ -190,12 +208,14 @@ const struct command command_edit = {
         "An edit that makes the value of a .json, .yaml or .yml key invalid is\n"
         "rejected with exit code 3. In both cases nothing is stored, the edited\n"
         "file is kept, and its path is printed.\n\n"
+        "A key under a prefix that has releases is rejected with exit code 4, unless\n"
+        "a template of a live release reads it. Use kvctl release edit instead.\n\n"
         "Example:\n"
         "  kvctl edit /app/config.json\n",
     .output = OUTPUT_TEXT,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
-    .options_size = sizeof(bool),
+    .options_size = sizeof(struct options),
     .args_min = 1,
     .args_max = 1,
     .run = run,

@@ -90,12 +90,10 @@ static enum exit_code check_prune(const struct import *import, struct err *err)
     const char *parent;
     int rc;
 
-    if (!import->options->prune || len == 0 ||
-        !slice_eq(slice_of(base.ptr + len, base.len - len), slice_str(end))) {
+    if (!import->options->prune || len == 0 || !slice_ends_with(base, end)) {
         return EXIT_OK;
     }
-    parent =
-        (const char *)slice_join(slice_of(base.ptr, len), slice_of("", 1), arena).ptr;
+    parent = slice_text(slice_of(base.ptr, len), arena);
     rc = layout_read(&above, parent, 0, import->client, arena, err);
     if (rc == 0 && above.pointer.len > 0) {
         return command_fail(err, EXIT_INPUT,
@@ -329,10 +327,12 @@ static enum exit_code prepare(struct import *import, bool *release, struct err *
                : code;
 }
 
-int import_validate(const struct import_options *options, const struct tree *tree,
-                    const char *directory, struct err *err)
+int import_validate(struct session *session, const struct import_options *options,
+                    const struct tree *tree, const char *directory, struct err *err)
 {
-    int rc = validate_tree(tree, options->strict, err);
+    bool render = options->strict || options->dry_run;
+    int rc = validate_tree(render ? session_client(session) : NULL, tree, options->strict,
+                           err);
 
     return rc == 0 && options->check != NULL
                ? validate_command(tree, directory, options->check, err)
@@ -432,7 +432,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    rc = import_validate(options, &tree, args[0], err);
+    rc = import_validate(session, options, &tree, args[0], err);
     code = rc == 0 ? import_run(session, options, &tree, &live, err) : exit_code_of(rc);
     tree_close(&tree);
     return code == EXIT_OK ? import_wait(session, options, live, err) : code;
@@ -463,9 +463,11 @@ const struct command command_import = {
         "Symbolic links (without --follow), devices and pipes are rejected; .git\n"
         "and empty directories are skipped. A file that the cluster would not\n"
         "accept is rejected before anything is written.\n\n"
-        "Malformed .json, .yaml and .yml files and editor leftovers (such as *~,\n"
-        "*.swp and *.orig) cause a warning. With --strict, or if --check fails,\n"
-        "nothing is stored and the exit code is 3.\n\n"
+        "Malformed .json, .yaml, .yml and .kvt files, repeated keys, unknown YAML\n"
+        "aliases and editor leftovers (such as *~, *.swp and *.orig) cause a\n"
+        "warning. With --strict, or if --check fails, nothing is stored and the\n"
+        "exit code is 3. --strict and --dry-run also render templates with the\n"
+        "current keys. --dry-run checks the request size limit and quotas.\n\n"
         "Examples:\n"
         "  kvctl import conf/ --prefix /app --prune\n"
         "  kvctl import conf/ --prefix /app --release --message \"new port\" --dry-run\n"

@@ -19,6 +19,7 @@ struct options {
     bool overwrite;
     bool skip_existing;
     bool dry_run;
+    bool ignore_releases;
 };
 
 #define FIELD(name) offsetof(struct options, name)
@@ -40,6 +41,8 @@ static const struct option_spec specs[] = {
      "skip: omit keys whose lease does not exist; permanent: store keys without leases"},
     {"dry-run", 0, OPTION_FLAG, FIELD(dry_run), NULL,
      "list the changes without applying them"},
+    {"ignore-releases", 0, OPTION_FLAG, FIELD(ignore_releases), NULL,
+     PREFLIGHT_IGNORE_HELP},
 };
 
 static const struct {
@@ -58,6 +61,7 @@ static const struct {
 struct job {
     struct session *session;
     const struct options *options;
+    struct recover recover;
     struct recover_key *keys;
     size_t n;
     bool listing;
@@ -85,20 +89,25 @@ static void on_key(void *owner, struct kvd_bytes key, enum recover_outcome outco
     }
 }
 
+static int feed(void *owner, struct err *err)
+{
+    struct job *job = owner;
+
+    return recover_keys(&job->recover, job->keys, job->n, err);
+}
+
 static enum exit_code run_pass(struct job *job, bool write, struct err *err)
 {
-    struct recover recover = {.overwrite = job->options->overwrite,
-                              .dry_run = !write,
-                              .report = on_key,
-                              .owner = job};
-    enum exit_code code = session_kvd(job->session, &recover.client, err);
+    struct recover *recover = &job->recover;
+    enum exit_code code = session_kvd(job->session, &recover->client, err);
 
     job->done = 0;
     memset(job->counts, 0, sizeof(job->counts));
     progress_start(&job->progress, write ? "storing" : "comparing", job->n);
     job->progress.unit = "keys";
     if (code == EXIT_OK) {
-        code = session_kvd_exit_code(recover_keys(&recover, job->keys, job->n, err));
+        code = session_kvd_exit_code(write ? recover_write(recover, err)
+                                           : recover_plan(recover, err));
     }
     progress_stop(&job->progress);
     return code;
@@ -159,11 +168,15 @@ static void print_summary(const struct job *job)
 static enum exit_code store(struct job *job, struct err *err)
 {
     enum print_format format = job->session->printer.format;
+    struct preflight *check = &job->recover.check;
     enum exit_code code;
 
     job->listing =
         job->options->dry_run && format != PRINT_JSON && format != PRINT_JSON_BASE64;
-    code = run_pass(job, false, err);
+    code = exit_code_of(preflight_open(check, session_client(job->session), true, err));
+    check->ignore_releases = job->options->ignore_releases;
+    code = code == EXIT_OK ? run_pass(job, false, err) : code;
+    code = code == EXIT_OK ? exit_code_of(preflight_check(check, err)) : code;
     if (code == EXIT_OK && job->options->dry_run) {
         print_summary(job);
         return check_complete(job, err);
@@ -191,6 +204,10 @@ static enum exit_code store_pairs(struct session *session, const struct options 
     bool permanent = options->leased != NULL && strcmp(options->leased, "permanent") == 0;
     struct job job = {.session = session,
                       .options = options,
+                      .recover = {.overwrite = options->overwrite,
+                                  .feed = feed,
+                                  .report = on_key,
+                                  .owner = &job},
                       .keys = mem_alloc((pairs->n + 1) * sizeof(*job.keys)),
                       .n = pairs->n};
     enum exit_code code;
@@ -208,6 +225,7 @@ static enum exit_code store_pairs(struct session *session, const struct options 
     }
     code = store(&job, err);
     fflush(session->printer.out);
+    preflight_close(&job.recover.check);
     free(job.keys);
     return code;
 }
@@ -253,13 +271,16 @@ const struct command command_load = {
         "The whole file is checked first. Nothing is written if it is malformed\n"
         "(exit code 3), or if a key has another value or needs a lease that does\n"
         "not exist (exit code 4). Lock and election entries are always skipped.\n\n"
+        "Nothing is written either if a value is too large, a quota has no room, or\n"
+        "the keys would damage a release or be ignored by its hosts. To copy a\n"
+        "release to another prefix, use kvctl release promote.\n\n"
         "Up to 128 keys and 1.5 MiB are written atomically. A larger file takes\n"
         "several transactions; if the command is interrupted, repeat it. --dry-run\n"
-        "does not check write permission or quotas.\n\n"
+        "does not check write permission.\n\n"
         "Examples:\n"
         "  kvctl load .env --prefix /app --dry-run\n"
         "  consul kv export app/ | kvctl load - --prefix /\n"
-        "  kvctl load prod.json --strip-prefix /prod/ --prefix /staging --overwrite\n",
+        "  kvctl load flags.json --strip-prefix /flags/eu/ --prefix /flags/us\n",
     .output = OUTPUT_NO_TABLE,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

@@ -1,7 +1,7 @@
 /* kvctl recover: restores the keys of a prefix from the history or from a backup.
  *
- * The prefix is read page by page at one revision, and each page is written back
- * (recover.h) before the next is read, so memory does not grow with the prefix. */
+ * The prefix is read page by page at one revision, and each page is checked or written
+ * back (recover.h) before the next is read, so memory does not grow with the values. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +32,7 @@ struct options {
     bool overwrite;
     bool dry_run;
     bool yes;
+    bool ignore_releases;
 };
 
 #define FIELD(name) offsetof(struct options, name)
@@ -51,6 +52,8 @@ static const struct option_spec specs[] = {
      "list the changes without applying them"},
     {"yes", 0, OPTION_FLAG, FIELD(yes), NULL,
      "do not ask for confirmation before overwriting all keys"},
+    {"ignore-releases", 0, OPTION_FLAG, FIELD(ignore_releases), NULL,
+     PREFLIGHT_IGNORE_HELP},
 };
 
 static const struct {
@@ -150,15 +153,6 @@ static int read_page(struct job *job, const Etcdserverpb__RangeRequest *request,
     return rc;
 }
 
-static struct slice concatenate(struct arena *arena, struct slice head, struct slice tail)
-{
-    uint8_t *bytes = arena_alloc(arena, head.len + tail.len + 1);
-
-    memcpy(bytes, head.ptr, head.len);
-    memcpy(bytes + head.len, tail.ptr, tail.len);
-    return slice_of(bytes, head.len + tail.len);
-}
-
 /* Adds the size of the page to *bytes. */
 static int write_page(struct job *job, const Etcdserverpb__RangeResponse *page,
                       struct arena *arena, size_t *bytes, struct err *err)
@@ -171,9 +165,9 @@ static int write_page(struct job *job, const Etcdserverpb__RangeResponse *page,
         struct slice key = slice_of(kv->key.data, kv->key.len);
 
         if (to_prefix != NULL) {
-            key = concatenate(
-                arena, slice_str(to_prefix),
-                slice_of(key.ptr + job->prefix.len, key.len - job->prefix.len));
+            key = slice_join(
+                slice_str(to_prefix),
+                slice_of(key.ptr + job->prefix.len, key.len - job->prefix.len), arena);
         }
         keys[i] =
             (struct recover_key){kvd_bytes_of(key.ptr, key.len),
@@ -183,8 +177,9 @@ static int write_page(struct job *job, const Etcdserverpb__RangeResponse *page,
     return recover_keys(&job->recover, keys, page->n_kvs, err);
 }
 
-static int copy_pages(struct job *job, struct err *err)
+static int copy_pages(void *owner, struct err *err)
 {
+    struct job *job = owner;
     struct key_range range = key_range_of_prefix(job->prefix, &job->session->arena);
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
@@ -210,8 +205,8 @@ static int copy_pages(struct job *job, struct err *err)
             ProtobufCBinaryData last = page->kvs[page->n_kvs - 1]->key;
 
             arena_reset(&cursor);
-            request.key = binary_of(
-                concatenate(&cursor, slice_of(last.data, last.len), slice_of("", 1)));
+            request.key =
+                binary_of(slice_join(slice_of_binary(last), slice_of("", 1), &cursor));
             request.limit = (int64_t)u64_min(PAGE_KEYS_MAX, 1 + PAGE_BYTES * page->n_kvs /
                                                                     u64_max(bytes, 1));
         }
@@ -236,6 +231,24 @@ static int open_backup(struct job *job, struct err *err)
     if (rc == 0 && job->revision == 0) {
         job->revision = backup_read_revision(job->backup);
     }
+    return rc;
+}
+
+/* Checks all keys, then writes them. job->total counts the keys that are dealt with. */
+static int restore(struct job *job, struct err *err)
+{
+    struct recover *recover = &job->recover;
+    int rc = preflight_open(&recover->check, session_client(job->session), false, err);
+
+    recover->check.ignore_releases = job->options->ignore_releases;
+    rc = rc == 0 ? recover_plan(recover, err) : rc;
+    rc = rc == 0 ? preflight_check(&recover->check, err) : rc;
+    if (!job->options->dry_run) {
+        job->total = 0;
+        memset(job->counts, 0, sizeof(job->counts));
+        rc = rc == 0 ? recover_write(recover, err) : rc;
+    }
+    preflight_close(&recover->check);
     return rc;
 }
 
@@ -274,7 +287,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         .prefix = slice_str(args[0]),
         .revision = options->rev,
         .recover = {.overwrite = options->overwrite,
-                    .dry_run = options->dry_run,
+                    .feed = copy_pages,
                     .report = on_key,
                     .owner = &job},
     };
@@ -297,7 +310,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return code;
     }
     rc = options->from != NULL ? open_backup(&job, err) : 0;
-    rc = rc == 0 ? copy_pages(&job, err) : rc;
+    rc = rc == 0 ? restore(&job, err) : rc;
     backup_read_close(job.backup);
     scratch_dir_close();
     if (rc == 0 && job.total == 0) {
@@ -326,6 +339,7 @@ const struct command command_recover = {
         "value unless you pass --overwrite. Keys whose lease no longer exists and\n"
         "entries of locks are skipped and counted. If the source has no such key,\n"
         "kvctl exits with code 4.\n\n"
+        "Nothing is written if the keys would exceed a quota or damage a release.\n"
         "The keys are written in several transactions; after an interruption,\n"
         "repeat the command to resume. A backup is verified and read in a\n"
         "temporary copy in $TMPDIR (default: /var/tmp).\n\n"

@@ -145,33 +145,6 @@ static void close_side(struct side *side)
     free(side->name);
 }
 
-static int compare(struct session *session, const struct catalog *catalog,
-                   struct side *from, struct side *to, bool private, size_t *files,
-                   struct err *err)
-{
-    struct diff diff = {.printer = &session->printer,
-                        .left = from->name,
-                        .right = to->name,
-                        .show_private = private};
-    struct json *j = report_json(session, &catalog->pointers.layout);
-    int rc;
-
-    if (j != NULL) {
-        report_json_id(j, "from", slice_str(from->name));
-        report_json_id(j, "to", slice_str(to->name));
-        json_name(j, "differences");
-        json_open_array(j);
-    }
-    rc = diff_all(&diff, &from->source, &to->source, err);
-    rc = diff_end(&diff, rc, err);
-    if (j != NULL && rc == 0) {
-        json_close_array(j);
-        report_json_end(j);
-    }
-    *files = diff.files;
-    return rc;
-}
-
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
@@ -180,7 +153,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     const struct diff_options *options = values;
     const char *name = n_args > 1 ? args[1] : NULL;
     struct session source;
-    size_t files = 0;
+    enum exit_code code;
     int rc;
 
     if (source_option_open(&source, session, &options->source, err) != 0) {
@@ -199,12 +172,20 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     rc = rc == 0 ? open_side(&to, &catalog, n_args > 2 ? args[2] : LAYOUT_CURRENT, err)
                  : rc;
-    rc = rc == 0 ? compare(session, &catalog, &from, &to, options->private, &files, err)
-                 : rc;
+    code = exit_code_of(rc);
+    if (rc == 0) {
+        struct diff diff = {.printer = &session->printer,
+                            .left = from.name,
+                            .right = to.name,
+                            .show_private = options->private};
+
+        code = report_diff(session, &catalog.pointers.layout, &diff, &from.source,
+                           &to.source, err);
+    }
     close_side(&from);
     close_side(&to);
     session_close(&source);
-    return rc != 0 ? exit_code_of(rc) : files > 0 ? EXIT_CONDITION : EXIT_OK;
+    return code;
 }
 
 const struct command command_release_diff = {

@@ -94,7 +94,7 @@ static int prepare(struct edit *edit, struct err *err)
     if (rc != 0) {
         return rc;
     }
-    edit->import.onto = (const char *)slice_join(info->id, slice_of("", 1), arena).ptr;
+    edit->import.onto = slice_text(info->id, arena);
     rc = staging_open(&edit->staging, &catalog, prefix, info, arena, err);
     rc = rc == 0 ? find_original(edit, err) : rc;
     rc = rc == 0 ? staging_directory(&edit->drafts, err) : rc;
@@ -121,15 +121,14 @@ static int show_diff(const struct edit *edit, struct err *err)
     return rc;
 }
 
-/* A file that was malformed before, such as JSON with comments, may stay so. */
 static int stage_draft(const struct edit *edit, struct err *err)
 {
     char *staged;
-    int rc;
+    int rc = validate_edit(session_client(edit->session), edit->path,
+                           edit->original.content, edit->edited, err);
 
-    if (validate_syntax(edit->path, edit->original.content, NULL) == 0 &&
-        validate_syntax(edit->path, edit->edited, err) != 0) {
-        return err_prefix(err, ERR_INVALID, "%s", edit->path);
+    if (rc != 0) {
+        return rc;
     }
     staged = mem_printf("%s/%s", edit->staging.files, edit->path);
     rc = editor_write(staged, edit->edited, err);
@@ -232,9 +231,10 @@ const struct command command_release_edit = {
         "the result, prints the difference, asks for confirmation if stdin is a\n"
         "terminal, and stores a new release. With --to, it edits the release that\n"
         "those hosts run.\n\n"
-        "An edit that makes a valid JSON or YAML file invalid, or fails --check, is\n"
-        "rejected with exit code 3. If another release went live in the meantime,\n"
-        "the exit code is 4. The edited file is then kept, and its path is printed.\n\n"
+        "An edit that makes a valid JSON or YAML file or template invalid, or fails\n"
+        "--check, is rejected with exit code 3. If another release went live in the\n"
+        "meantime, the exit code is 4. The edited file is then kept, and its path is\n"
+        "printed.\n\n"
         "Example:\n"
         "  kvctl release edit /app server.ini --message \"raise the timeout\"\n",
     .output = OUTPUT_TEXT,

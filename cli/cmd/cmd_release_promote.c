@@ -24,11 +24,6 @@ static const struct option_spec specs[] = {
     SOURCE_SPECS(struct promote_options),
 };
 
-static const char *text_of(struct slice bytes, struct arena *arena)
-{
-    return (const char *)slice_join(bytes, slice_of("", 1), arena).ptr;
-}
-
 /* Stages the release and takes its ID and message as the defaults of the import. */
 static int fetch(struct client *client, const char *prefix, const char *name,
                  struct staging *staging, struct import_options *import,
@@ -51,10 +46,10 @@ static int fetch(struct client *client, const char *prefix, const char *name,
         return ERR_EXISTS;
     }
     if (import->release_id == NULL) {
-        import->release_id = text_of(info->id, arena);
+        import->release_id = slice_text(info->id, arena);
     }
     if (import->message == NULL) {
-        import->message = text_of(info->note.message, arena);
+        import->message = slice_text(info->note.message, arena);
     }
     return staging_open(staging, &catalog, prefix, info, arena, err);
 }
@@ -72,8 +67,9 @@ static enum exit_code store(struct session *session, const struct import_options
     }
     tree.name = name;
     code = import_check_options(import, err);
-    code = code == EXIT_OK ? exit_code_of(import_validate(import, &tree, directory, err))
-                           : code;
+    code = code == EXIT_OK
+               ? exit_code_of(import_validate(session, import, &tree, directory, err))
+               : code;
     code = code == EXIT_OK ? import_run(session, import, &tree, live, err) : code;
     tree_close(&tree);
     return code;

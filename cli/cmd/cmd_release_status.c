@@ -74,7 +74,7 @@ static int verify_uses(struct session *session, const struct hosts *hosts,
         if (used->damaged) {
             report_append(&used->who, "damaged", slice_str(""));
             result = err_set(err, rc, "hosts cannot apply a live release: %s", why.text);
-        } else if (switching_denied(rc, session)) {
+        } else if (switching_denied(rc, session_client(session))) {
             fprintf(stderr, "warning: the files were not verified: %s\n", why.text);
         } else if (rc != 0) {
             return err_set(err, rc, "verify the files: %s", why.text);

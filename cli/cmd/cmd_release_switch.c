@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "cli/print/quote.h"
 #include "cli/release/catalog.h"
@@ -75,23 +76,43 @@ static int check_meant(const struct catalog *catalog, const char *prefix,
     return rc;
 }
 
-/* info NULL: no release. */
-static int send(struct session *session, const struct catalog *catalog,
-                const struct release_info *info, const struct switching *plan,
-                struct err *err)
+static bool lacks_room(int rc, const struct err *err)
 {
-    struct txn_build txn;
+    return rc == ERR_REFUSED && (refusal_in(err->text) == REFUSAL_PREFIX_QUOTA ||
+                                 refusal_in(err->text) == REFUSAL_PREFIX_THROTTLED);
+}
+
+/* info NULL: no release. A quota accepts a transaction that does not grow the prefix. */
+static int send(struct session *session, const struct catalog *catalog,
+                const struct release_info *info, struct switching *plan, struct err *err)
+{
+    bool shrunk = false;
     int64_t revision = 0;
     int rc;
 
-    txn_build_init(&txn, &session->arena);
-    switching_add(plan, &txn);
-    if (info != NULL) {
-        switching_add_release(&txn, info->prefix, info->file, catalog->pointers.revision);
-    }
-    rc = switching_send(plan, session, &txn, &revision, err);
+    do {
+        struct txn_build txn;
+
+        txn_build_init(&txn, &session->arena);
+        switching_add(plan, &txn);
+        if (info != NULL) {
+            switching_add_release(&txn, info->prefix, info->file,
+                                  catalog->pointers.revision);
+        }
+        rc = switching_send(plan, session, &txn, &revision, err);
+    } while (lacks_room(rc, err) && (shrunk = switching_shrink(plan)));
     if (rc == 0) {
         print(session, plan, revision);
+    }
+    if (rc == 0 && shrunk) {
+        fprintf(stderr,
+                "warning: the quota is full, so %zu older record%s removed from the "
+                "release log%s\n",
+                plan->n_dropped, plan->n_dropped == 1 ? " was" : "s were",
+                plan->unrecorded ? ", and this rollback was not recorded"
+                : plan->brief && plan->note.message.len > 0
+                    ? ", and the message was not stored"
+                    : "");
     }
     return rc;
 }
@@ -330,7 +351,8 @@ const struct command command_release_rollback = {
                "release that was rolled back is never reactivated automatically:\n"
                "importing the same files is rejected until they change or you run kvctl\n"
                "release switch. The command fails if the files of the earlier release\n"
-               "are no longer the ones that the hosts ran.\n\n"
+               "are no longer the ones that the hosts ran. If a quota is full, older\n"
+               "records of the release log make room for the rollback.\n\n"
                "Example:\n"
                "  kvctl release rollback /app --message \"fails on web-3\"\n",
     .specs = rollback_specs,

@@ -14,6 +14,7 @@
 struct options {
     bool prefix;
     bool dry_run;
+    bool ignore_releases;
 };
 
 static const struct option_spec specs[] = {
@@ -21,6 +22,8 @@ static const struct option_spec specs[] = {
      "revert only keys with the prefix KEY"},
     {"dry-run", 0, OPTION_FLAG, offsetof(struct options, dry_run), NULL,
      "show the changes without applying them"},
+    {"ignore-releases", 0, OPTION_FLAG, offsetof(struct options, ignore_releases), NULL,
+     PREFLIGHT_IGNORE_HELP},
 };
 
 static int parse_revision(const char *text, int64_t *revision, struct err *err)
@@ -164,6 +167,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return EXIT_ARGUMENTS;
     }
     rc = undo_open(&undo, session, &range, revision, err);
+    undo.ignore_releases = options->ignore_releases;
     if (rc == 0) {
         rc = options->dry_run ? show_all(session, &undo, err) : revert(&undo, err);
     }
@@ -191,7 +195,8 @@ const struct command command_undo = {
                "state. Specify a key or range to restore only some of them. If any of\n"
                "these keys has changed since, kvctl writes nothing, reports who changed\n"
                "it and exits with code 4. Use kvctl log to find the revision; compacted\n"
-               "revisions cannot be undone.\n\n"
+               "revisions cannot be undone. Nothing is written if the result would\n"
+               "exceed a quota or damage a release.\n\n"
                "A key that had a lease is restored with that lease, or skipped if the\n"
                "lease no longer exists. Keys that do not fit in one transaction are\n"
                "restored in several; after an interruption, repeat the command to\n"

@@ -26,7 +26,7 @@
     {"onto", 0, OPTION_TEXT, IMPORT_FIELD(onto), "ID",                                   \
      "store only if this release is still current"},                                     \
     {"strict", 0, OPTION_FLAG, IMPORT_FIELD(strict), NULL,                               \
-     "reject invalid JSON or YAML and editor leftovers instead of warning"},             \
+     "reject invalid JSON, YAML or templates and editor leftovers instead of warning"},  \
     {"dry-run", 0, OPTION_FLAG, IMPORT_FIELD(dry_run), NULL,                             \
      "show the differences without changing anything"}
 /* clang-format on */
@@ -35,8 +35,8 @@ enum exit_code import_check_options(const struct import_options *options,
                                     struct err *err);
 
 /* Validates the tree, which is in directory, as --strict and --check specify. */
-int import_validate(const struct import_options *options, const struct tree *tree,
-                    const char *directory, struct err *err);
+int import_validate(struct session *session, const struct import_options *options,
+                    const struct tree *tree, const char *directory, struct err *err);
 
 /* Stores the tree and prints the result. *live is the ID of the release that the selected
  * hosts should now run; len 0: none. */

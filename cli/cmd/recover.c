@@ -15,7 +15,8 @@
 #include "cli/print/quote.h"
 #include "cli/txn/txn_build.h"
 
-#define TRIES 5 /* of a batch, while others change its keys or leases end */
+#define TRIES      5 /* of a batch, while others change its keys or leases end */
+#define OTHER_PASS RECOVER_NOUTCOMES /* another pass deals with the key */
 
 static struct slice slice_from(struct kvd_bytes bytes)
 {
@@ -87,8 +88,8 @@ static int decide(struct recover *recover, const struct recover_key *key,
 
 /* Adds the necessary writes to txn. */
 static int plan_batch(struct recover *recover, const struct recover_key *keys, size_t n,
-                      enum recover_outcome *outcomes, struct kvd_txn *txn,
-                      struct kvd_error *error)
+                      enum recover_outcome *outcomes, size_t *old_sizes,
+                      struct kvd_txn *txn, struct kvd_error *error)
 {
     struct kvd_txn *reads = kvd_txn_new();
     struct kvd_txn_result *found = NULL;
@@ -104,6 +105,13 @@ static int plan_batch(struct recover *recover, const struct recover_key *keys, s
         const struct kvd_put_options options = {.lease = keys[i].lease};
 
         rc = decide(recover, &keys[i], now, &outcomes[i], error);
+        old_sizes[i] = now != NULL ? now->value.len : PREFLIGHT_ABSENT;
+        if (is_write(outcomes[i])
+                ? preflight_stage(&recover->check, slice_from(keys[i].key), old_sizes[i],
+                                  keys[i].value.len) > recover->stage
+                : recover->resumed) {
+            outcomes[i] = OTHER_PASS;
+        }
         if (rc == 0 && is_write(outcomes[i])) {
             kvd_txn_if(txn, only(keys[i].key), KVD_IF_MOD_REVISION, KVD_EQUAL,
                        now != NULL ? now->mod_revision : 0);
@@ -139,21 +147,30 @@ static int run_batch(struct recover *recover, const struct recover_key *keys, si
                      struct kvd_error *error)
 {
     enum recover_outcome outcomes[LIMIT_TXN_OPS] = {0};
+    size_t old_sizes[LIMIT_TXN_OPS] = {0};
     struct kvd_txn *txn = kvd_txn_new();
     bool writes = false;
     int rc;
 
     recover->lease = 0; /* it may have ended since the last batch */
-    rc = plan_batch(recover, keys, n, outcomes, txn, error);
+    rc = plan_batch(recover, keys, n, outcomes, old_sizes, txn, error);
     for (size_t i = 0; rc == 0 && i < n; i++) {
         writes |= is_write(outcomes[i]);
     }
-    if (rc == 0 && writes && !recover->dry_run) {
+    if (rc == 0 && writes && !recover->planning) {
         rc = commit_batch(recover, keys, n, txn, error);
     }
     for (size_t i = 0; rc == 0 && i < n; i++) {
-        recover->report(recover->owner, keys[i].key, outcomes[i]);
+        if (recover->planning) {
+            preflight_add(&recover->check, is_write(outcomes[i]) ? GUARD_PUT : GUARD_KEEP,
+                          slice_from(keys[i].key), old_sizes[i],
+                          slice_from(keys[i].value));
+        }
+        if (outcomes[i] != OTHER_PASS) {
+            recover->report(recover->owner, keys[i].key, outcomes[i]);
+        }
     }
+    recover->batches += recover->planning;
     kvd_txn_free(txn);
     return rc;
 }
@@ -199,4 +216,36 @@ int recover_keys(struct recover *recover, const struct recover_key *keys, size_t
         }
     }
     return 0;
+}
+
+int recover_plan(struct recover *recover, struct err *err)
+{
+    int rc;
+
+    recover->planning = true;
+    recover->stage = PREFLIGHT_POINTER;
+    rc = recover->feed(recover->owner, err);
+    recover->planning = false;
+    return rc;
+}
+
+/* A single transaction needs no order. The last pass writes whatever is left. */
+int recover_write(struct recover *recover, struct err *err)
+{
+    unsigned stages = recover->batches > 1 ? recover->check.stages : 0;
+
+    for (unsigned stage = 0; stages >> (stage + 1) != 0; stage++) {
+        if ((stages >> stage & 1) != 0) {
+            int rc;
+
+            recover->stage = stage;
+            rc = recover->feed(recover->owner, err);
+            if (rc != 0) {
+                return rc;
+            }
+            recover->resumed = true;
+        }
+    }
+    recover->stage = PREFLIGHT_POINTER;
+    return recover->feed(recover->owner, err);
 }

@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "cli/lib/kvd.h"
+#include "cli/release/preflight.h"
 
 enum recover_outcome {
     RECOVER_CREATED,
@@ -28,19 +29,29 @@ struct recover_key {
 struct recover {
     struct kvd_client *client;
     bool overwrite;
-    bool dry_run;
-    /* Called once for each key, in order, when its outcome is final. */
+    struct preflight check; /* opened and closed by the caller */
+    /* Passes all keys to recover_keys. It is called once for each pass. */
+    int (*feed)(void *owner, struct err *err);
+    /* Called once for each key by recover_plan, and again by recover_write. */
     void (*report)(void *owner, struct kvd_bytes key, enum recover_outcome outcome);
     void *owner;
     size_t batch_max; /* private, as all below: keys per transaction; 0: the default */
     int64_t lease;    /* the most recently checked one */
     bool lease_exists;
+    bool planning;
+    size_t batches;             /* that the plan has read */
+    enum preflight_stage stage; /* later writes are left to a later pass */
+    bool resumed; /* an earlier pass has reported the keys without a write */
 };
 
 /* For a key with a lease: does it stand for a holder or waiter of a lock or election? */
 bool recover_is_lock_entry(const struct recover_key *key);
 
-/* Returns a libkvd error code. After an error, some keys may have been written. */
+/* All three return a libkvd error code. recover_plan compares the keys with the cluster
+ * and adds them to recover->check. After an error of recover_write, some keys may have
+ * been written. recover_keys is for the feed callback. */
+int recover_plan(struct recover *recover, struct err *err);
+int recover_write(struct recover *recover, struct err *err);
 int recover_keys(struct recover *recover, const struct recover_key *keys, size_t n,
                  struct err *err);
 

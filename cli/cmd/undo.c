@@ -344,30 +344,63 @@ static int judge(struct undo *undo, const struct undo_key *key, const struct pai
     return 0;
 }
 
+static void plan_key(struct preflight *check, struct undo_key *key,
+                     const struct pair *pair)
+{
+    struct slice name = slice_of(key->key.ptr, key->key.len);
+    size_t size = pair->now != NULL ? pair->now->value.len : PREFLIGHT_ABSENT;
+    const struct kvd_kv *was = pair->was;
+
+    preflight_add(check, was != NULL ? GUARD_PUT : GUARD_DELETE, name, size,
+                  was != NULL ? slice_of(was->value.ptr, was->value.len)
+                              : slice_of(NULL, 0));
+    key->stage = preflight_stage(check, name, size,
+                                 was != NULL ? was->value.len : PREFLIGHT_ABSENT);
+}
+
+static int by_stage(const void *a, const void *b)
+{
+    const struct undo_key *left = a;
+    const struct undo_key *right = b;
+
+    return left->stage != right->stage
+               ? (int)left->stage - (int)right->stage
+               : slice_cmp(slice_of(left->key.ptr, left->key.len),
+                           slice_of(right->key.ptr, right->key.len));
+}
+
 int undo_check(struct undo *undo, undo_cb each, void *owner, struct err *err)
 {
-    int rc = 0;
+    struct preflight check;
+    int rc = preflight_open(&check, session_client(undo->session), false, err);
 
+    check.ignore_releases = undo->ignore_releases;
     undo->ended = 0;
     for (size_t at = 0; rc == 0 && at < undo->n;) {
         struct batch batch;
 
         rc = batch_read(undo, at, &batch, err);
         for (size_t i = 0; rc == 0 && i < batch.n; i++) {
-            const struct undo_key *key = &undo->keys[at + i];
+            struct undo_key *key = &undo->keys[at + i];
             enum state state;
 
             rc = judge(undo, key, &batch.pairs[i], &state, err);
             undo->ended += state == KEY_ENDED;
             if (rc == 0 && state == KEY_CHANGED) {
                 rc = refuse_changed(undo, key->key, err);
-            } else if (rc == 0 && state == KEY_READY && each != NULL) {
-                rc = each(owner, batch.pairs[i].now, batch.pairs[i].was, err);
+            } else if (rc == 0 && state == KEY_READY) {
+                plan_key(&check, key, &batch.pairs[i]);
+                rc = each != NULL
+                         ? each(owner, batch.pairs[i].now, batch.pairs[i].was, err)
+                         : 0;
             }
         }
         at += rc == 0 ? batch.n : 0;
         batch_close(&batch);
     }
+    rc = rc == 0 ? preflight_check(&check, err) : rc;
+    preflight_close(&check);
+    qsort(undo->keys, undo->n, sizeof(*undo->keys), by_stage);
     return rc;
 }
 

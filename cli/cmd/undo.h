@@ -9,12 +9,14 @@
 #ifndef KVD_CLI_CMD_UNDO_H
 #define KVD_CLI_CMD_UNDO_H
 
+#include "cli/release/preflight.h"
 #include "cli/release/whose.h"
 #include "cli/session.h"
 
 struct undo_key {
     struct kvd_bytes key;
     bool deleted; /* by the revision */
+    enum preflight_stage stage;
 };
 
 struct undo {
@@ -23,7 +25,8 @@ struct undo {
     struct kvd_client *client;
     struct kvd_keys range;
     int64_t revision;
-    struct whose by; /* author of the change; empty if a lease expired */
+    struct whose by;      /* author of the change; empty if a lease expired */
+    bool ignore_releases; /* may be set before undo_check */
     struct undo_key *keys;
     size_t n;
     size_t done;     /* keys restored by undo_do */
@@ -46,7 +49,8 @@ int undo_open(struct undo *undo, struct session *session, const struct key_range
               int64_t revision, struct err *err);
 void undo_close(struct undo *undo);
 
-/* `each` may be NULL. Returns KVD_EXISTS, naming the user, if a key has changed since. */
+/* `each` may be NULL. Returns KVD_EXISTS, naming the user, if a key has changed since, or
+ * an error of preflight_check. */
 int undo_check(struct undo *undo, undo_cb each, void *owner, struct err *err);
 int undo_do(struct undo *undo, struct err *err);
 

@@ -23,6 +23,19 @@ bool slice_starts_with(struct slice s, struct slice prefix)
     return s.len >= prefix.len && slice_eq(slice_of(s.ptr, prefix.len), prefix);
 }
 
+bool slice_ends_with(struct slice s, const char *suffix)
+{
+    size_t len = strlen(suffix);
+
+    return s.len >= len &&
+           slice_eq(slice_of(s.ptr + s.len - len, len), slice_str(suffix));
+}
+
+const char *slice_text(struct slice s, struct arena *arena)
+{
+    return (const char *)slice_join(s, slice_of("", 1), arena).ptr;
+}
+
 void layout_name(struct layout *layout, const char *prefix, struct arena *arena)
 {
     struct slice trimmed = slice_str(prefix);
@@ -65,12 +78,8 @@ struct slice layout_pointer(const struct layout *layout, struct slice value,
 
 bool layout_like_pointer(struct slice value)
 {
-    struct slice folder = slice_before_last(trim_end(value), '/');
-    size_t len = strlen("/" LAYOUT_RELEASES);
-
-    return value.len > 0 && value.ptr[value.len - 1] == '/' && folder.len >= len &&
-           slice_eq(slice_of(folder.ptr + folder.len - len, len),
-                    slice_str("/" LAYOUT_RELEASES));
+    return slice_ends_with(value, "/") &&
+           slice_ends_with(slice_before_last(trim_end(value), '/'), "/" LAYOUT_RELEASES);
 }
 
 int layout_read(struct layout *layout, const char *prefix, int64_t rev,

@@ -71,5 +71,9 @@ bool layout_reserved(const char *path);
 
 struct slice slice_join(struct slice a, struct slice b, struct arena *arena);
 bool slice_starts_with(struct slice s, struct slice prefix);
+bool slice_ends_with(struct slice s, const char *suffix);
+
+/* A NUL-terminated copy. */
+const char *slice_text(struct slice s, struct arena *arena);
 
 #endif

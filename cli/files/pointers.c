@@ -37,7 +37,7 @@ static void set_name(json_t *object, const struct release_name *name)
     json_object_set_new(object, "sha256", json_text_new(name->sum));
 }
 
-struct slice release_switch_text(const struct release_switch *done, struct arena *arena)
+static json_t *switch_json(const struct release_switch *done)
 {
     json_t *steps = json_array();
     json_t *pointers = json_array();
@@ -63,6 +63,28 @@ struct slice release_switch_text(const struct release_switch *done, struct arena
         set_name(back, &done->back);
         json_object_set_new(note, "back", back);
     }
+    return note;
+}
+
+struct slice release_switch_text(const struct release_switch *done, struct arena *arena)
+{
+    return json_text_dump(switch_json(done), arena);
+}
+
+struct slice release_rollback_text(const struct release_switch *done, struct arena *arena)
+{
+    json_t *note = switch_json(done);
+
+    json_object_del(note, "message");
+    json_object_del(json_object_get(note, "back"), "sha256");
+    for (size_t i = 0; i < done->n_steps; i++) {
+        json_t *step = json_array_get(json_object_get(note, "steps"), i);
+
+        json_object_del(step, "from");
+        if (done->steps[i].who.len == 0) {
+            json_object_del(step, "who");
+        }
+    }
     return json_text_dump(note, arena);
 }
 
@@ -82,6 +104,7 @@ static void read_switch(struct release_switch *out, const Mvccpb__KeyValue *kv,
     *out = (struct release_switch){
         .key = arena_dup(arena, slice_of(kv->key.data, kv->key.len)),
         .rev = kv->mod_revision,
+        .size = kv->value.len,
         .message = json_text_in(note, "message", arena),
         .n_steps = json_array_size(steps),
         .n_after = json_array_size(pointers),
@@ -95,6 +118,9 @@ static void read_switch(struct release_switch *out, const Mvccpb__KeyValue *kv,
         out->steps[i] = (struct release_step){.who = json_text_in(step, "who", arena),
                                               .from = json_text_in(step, "from", arena),
                                               .to = json_text_in(step, "to", arena)};
+        if (json_object_get(step, "from") == NULL) {
+            out->steps[i].from = out->back.id;
+        }
     }
     for (size_t i = 0; i < out->n_after; i++) {
         const json_t *pointer = json_array_get(pointers, i);

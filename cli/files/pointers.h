@@ -38,6 +38,7 @@ struct release_step {
 struct release_switch {
     struct slice key;
     int64_t rev;
+    size_t size; /* of the stored value */
     struct slice message;
     struct release_step *steps;
     size_t n_steps;
@@ -73,6 +74,11 @@ struct slice release_pointer_key(const struct layout *layout, struct slice who,
 
 /* The value of a note; key and rev play no part. */
 struct slice release_switch_text(const struct release_switch *done, struct arena *arena);
+
+/* The record of a rollback without its message and without what readers can infer. It is
+ * smaller than the record that activated the withdrawn release. */
+struct slice release_rollback_text(const struct release_switch *done,
+                                   struct arena *arena);
 
 /* The id in "<prefix>/releases/ID/". */
 struct slice release_id_of(const struct layout *layout, struct slice release);

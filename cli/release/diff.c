@@ -324,6 +324,7 @@ int diff_all(struct diff *diff, struct file_source *left, struct file_source *ri
                     : b->path.ptr == NULL ? -1
                                           : slice_cmp(a->path, b->path);
 
+        diff->compared++;
         if (order != 0 || a->modes != b->modes || !slice_eq(a->content, b->content)) {
             rc = diff_file(diff, order <= 0 ? a : &none, order >= 0 ? b : &none, err);
         }

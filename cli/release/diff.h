@@ -13,6 +13,7 @@ struct diff {
     const char *right;
     bool show_private;
     size_t files;    /* out: that differ */
+    size_t compared; /* out: paths that diff_all has seen */
     bool no_program; /* out: there is no diff, so only names were printed */
     struct difference
         *gathered; /* private, as what follows: to be compared and printed */

@@ -12,6 +12,14 @@ void file_source_nothing(struct file_source *source)
     *source = (struct file_source){.arena = {.max = LIMIT_CLIENT_ARENA}};
 }
 
+void file_source_pairs(struct file_source *source, const struct load_pairs *pairs,
+                       size_t skip)
+{
+    file_source_nothing(source);
+    source->pairs = pairs;
+    source->base = skip;
+}
+
 void file_source_folder(struct file_source *source, const struct tree *tree)
 {
     file_source_nothing(source);
@@ -74,6 +82,13 @@ static int next_of_release(struct file_source *source, struct err *err)
 int file_source_next(struct file_source *source, struct err *err)
 {
     source->item = (struct file_item){0};
+    if (source->pairs != NULL && source->next < source->pairs->n) {
+        const struct load_pair *pair = &source->pairs->items[source->next++];
+
+        source->item.path =
+            slice_of(pair->key.ptr + source->base, pair->key.len - source->base);
+        source->item.content = pair->value;
+    }
     if (source->tree != NULL) {
         return next_of_folder(source, err);
     }

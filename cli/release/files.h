@@ -7,6 +7,7 @@
 #include "cli/files/folder_read.h"
 #include "cli/files/release.h"
 #include "cli/files/release_sum.h"
+#include "cli/load/pairs.h"
 #include "cli/pages.h"
 
 enum file_mode {
@@ -23,6 +24,7 @@ struct file_item {
 struct file_source {
     struct file_item item;   /* the current one, until the next is asked for */
     const struct tree *tree; /* private, as what follows: of a folder */
+    const struct load_pairs *pairs;
     size_t next;
     struct arena arena;
     struct pages pages; /* of a release */
@@ -36,6 +38,10 @@ void file_source_folder(struct file_source *source, const struct tree *tree);
 /* release: "<prefix>/releases/ID/"; modes: as in its note. Both must live as long. */
 void file_source_release(struct file_source *source, struct client *client,
                          struct slice release, struct slice modes, int64_t rev);
+
+/* Sorted pairs; a path is a key without its first `skip` bytes. */
+void file_source_pairs(struct file_source *source, const struct load_pairs *pairs,
+                       size_t skip);
 
 /* Without any file. */
 void file_source_nothing(struct file_source *source);

@@ -47,14 +47,6 @@ static enum host_state state_of(struct slice name)
     return state;
 }
 
-static const char *text_in(struct arena *arena, struct slice bytes)
-{
-    char *text = arena_zero(arena, bytes.len + 1);
-
-    memcpy(text, bytes.ptr, bytes.len);
-    return text;
-}
-
 static void read_labels(struct host *host, const json_t *labels, struct arena *arena)
 {
     const char **texts = arena_alloc(arena, HOST_LABELS_MAX * sizeof(*texts));
@@ -104,9 +96,9 @@ static void read_report(struct host_info *info, const struct hosts *hosts,
     const uint8_t *layer = memchr(name.ptr, '/', name.len);
 
     *info = (struct host_info){
-        .name = text_in(arena, name),
-        .host.name =
-            text_in(arena, layer != NULL ? slice_of(name.ptr, layer - name.ptr) : name),
+        .name = slice_text(name, arena),
+        .host.name = slice_text(
+            layer != NULL ? slice_of(name.ptr, layer - name.ptr) : name, arena),
         .release = json_text_in(report, "release", arena),
         .wanted = json_text_in(report, "wanted", arena),
         .trying = json_text_in(report, "trying", arena),

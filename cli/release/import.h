@@ -72,12 +72,6 @@ int import_plain(struct import *import, struct import_result *result, struct err
  * switched first, or it must not be; what was stored is removed again. */
 int import_release(struct import *import, struct import_result *result, struct err *err);
 
-/* Deletes all but the newest releases; those that somebody runs and the new one count and
- * stay, one that is not whole does not count. They are those of the moment of the switch.
- */
-int import_drop_old(struct import *import, struct slice new_id, int64_t switched,
-                    size_t *gone, struct err *err);
-
 /* ---- the files of a release ---- */
 
 struct storing {
@@ -92,9 +86,5 @@ struct storing {
 /* In as many transactions as it takes. ERR_TOO_BIG: the server does not take a file;
  * ERR_EXISTS: there are keys already. */
 int import_store(struct storing *storing, struct err *err);
-
-/* Deletes files and note, if no pointer was changed after rev. */
-int import_delete(struct import *import, struct slice release, int64_t rev, bool *done,
-                  struct err *err);
 
 #endif

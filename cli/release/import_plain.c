@@ -12,6 +12,7 @@
 #include "cli/files/owned.h"
 #include "cli/pages.h"
 #include "cli/print/key_range.h"
+#include "cli/release/preflight.h"
 #include "cli/txn/txn_build.h"
 
 #define ROUNDS_MAX 10
@@ -38,6 +39,7 @@ struct merge {
     struct import *import;
     struct import_result *result;
     struct txn_build txn;
+    struct preflight check;
     struct arena *arena;               /* of this round */
     size_t next;                       /* file */
     struct slice gone_from, gone_last; /* a run of keys to delete; from.len 0: none */
@@ -54,8 +56,8 @@ static int no_room(const struct merge *m, struct err *err)
                    LIMIT_REQUEST_BYTES);
 }
 
-static int add_put(struct merge *m, const struct tree_file *file, struct slice content,
-                   struct err *err)
+static int add_put(struct merge *m, const struct tree_file *file, size_t old_size,
+                   struct slice content, struct err *err)
 {
     struct slice key = import_key(m->import->layout.base, file, m->arena);
 
@@ -63,6 +65,7 @@ static int add_put(struct merge *m, const struct tree_file *file, struct slice c
         return no_room(m, err);
     }
     txn_build_put(&m->txn, key, content);
+    preflight_add(&m->check, GUARD_PUT, key, old_size, content);
     return 0;
 }
 
@@ -113,7 +116,7 @@ static int add_new(struct merge *m, struct err *err)
     int rc = end_run(m, err);
 
     rc = rc == 0 ? tree_read(m->import->tree, file, m->arena, &content, err) : rc;
-    rc = rc == 0 ? add_put(m, file, content, err) : rc;
+    rc = rc == 0 ? add_put(m, file, PREFLIGHT_ABSENT, content, err) : rc;
     m->result->created += rc == 0;
     return rc == 0 ? show(m, NULL, file, content, err) : rc;
 }
@@ -133,7 +136,7 @@ static int add_existing(struct merge *m, const Mvccpb__KeyValue *kv, struct err 
         m->result->unchanged++;
         return 0;
     }
-    rc = add_put(m, file, content, err);
+    rc = add_put(m, file, kv->value.len, content, err);
     m->result->changed += rc == 0;
     return rc == 0 ? show(m, kv, file, content, err) : rc;
 }
@@ -148,6 +151,7 @@ static int add_stale(struct merge *m, const Mvccpb__KeyValue *kv, struct err *er
         return 0;
     }
     m->result->deleted++;
+    preflight_add(&m->check, GUARD_DELETE, key, kv->value.len, slice_of(NULL, 0));
     m->gone_from = m->gone_from.len == 0 ? key : m->gone_from;
     m->gone_last = key;
     return show(m, kv, NULL, slice_of(NULL, 0), err);
@@ -251,7 +255,16 @@ static int import_once(struct import *import, struct arena *arena, bool *done,
 
     *result = (struct import_result){0};
     txn_build_init(&m.txn, arena);
-    rc = merge_all(&m, err);
+    rc = preflight_open(&m.check, import->client, false, err);
+    rc = rc == 0 ? merge_all(&m, err) : rc;
+    if (rc == 0 && import->diff != NULL) {
+        m.check.envelope = protobuf_c_message_get_packed_size(&m.txn.request.base) -
+                           m.check.largest_key.len - m.check.largest_value;
+        rc = preflight_check(&m.check, err);
+    } else if (rc == 0) { /* the server judges the one transaction itself */
+        rc = preflight_releases(&m.check, err);
+    }
+    preflight_close(&m.check);
     if (rc != 0) {
         return rc;
     }

@@ -114,14 +114,15 @@ static struct slice sum_after(const struct release_switch *done,
 }
 
 static int refuse_back(const struct import_plan *plan, const struct release_switch *done,
-                       struct err *err)
+                       bool stored, struct err *err)
 {
     char *id = switching_id_text(done->back.id);
     char *message = quote_unless_plain(done->message);
     int rc = err_set(err, ERR_EXISTS,
                      "these files were rolled back as %s%s%s; change them, or restore "
-                     "that release manually: kvctl release switch %s %s",
+                     "that release manually: %skvctl release switch %s %s",
                      id, *message != '\0' ? ": " : "", message,
+                     stored ? "" : "import it with --to none and the same ID, then ",
                      plan->import->options->prefix, id);
 
     free(id);
@@ -144,16 +145,19 @@ static int check_back(struct import_plan *plan, struct err *err)
                 return 0;
             }
         }
-        if (slice_eq(done->back.sum, sum)) {
+        /* A rollback at a full quota records no sum; the manifest has it. */
+        if (done->back.id.len > 0 &&
+            (done->back.sum.len == 0 || slice_eq(done->back.sum, sum))) {
             int rc = catalog_look(plan->import->client, pointers, done->back.id,
                                   &plan->import->session->arena, &info, err);
 
             if (rc != 0) {
                 return rc;
             }
-            if (info.note.revision == 0 ||
-                slice_eq(info.note.modes, plan->contents.modes)) {
-                return refuse_back(plan, done, err);
+            if ((done->back.sum.len > 0 || slice_eq(info.note.sum, sum)) &&
+                (info.note.revision == 0 ||
+                 slice_eq(info.note.modes, plan->contents.modes))) {
+                return refuse_back(plan, done, info.files > 0, err);
             }
         }
     }
@@ -299,5 +303,6 @@ int import_plan(struct import *import, struct import_plan *plan, struct err *err
         rc = switching_plan(&plan->switching, &plan->pointers, plan->who, name,
                             message_of(import), arena, err);
     }
-    return rc == 0 ? write_note(plan, err) : rc;
+    rc = rc == 0 ? write_note(plan, err) : rc;
+    return rc == 0 ? import_room(plan, err) : rc;
 }

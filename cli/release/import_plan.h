@@ -22,10 +22,18 @@ struct import_plan {
     bool to_none;     /* it is stored only */
     struct slice who; /* gets it; len 0: all */
     struct switching switching;
+    struct key_range freed[LIMIT_TXN_OPS]; /* deleted early to make room under a quota */
+    size_t n_freed;
+    size_t freed_releases;
+    size_t freed_keys; /* outside the releases */
+    bool atomic;       /* they are deleted in the transaction of the switch */
 };
 
 /* ERR_EXISTS: another release is in place than --onto says, a rollback took just these
  * files away, some hosts try another release, or the id is in use. */
 int import_plan(struct import *import, struct import_plan *plan, struct err *err);
+
+/* The last step of import_plan. Returns the errors of preflight_check. */
+int import_room(struct import_plan *plan, struct err *err);
 
 #endif

@@ -14,12 +14,30 @@
 #include "cli/files/copy_mark.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/key_range.h"
+#include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
+#include "cli/release/retention.h"
 
 #define TRIES    6     /* while others store the same release */
 #define ASIDE_US 50000 /* at most, the first time */
 
 /* ---- storing and switching ---- */
+
+/* Adds the deletions that make room under a quota. Plain keys must be as they were. */
+static void add_freed(const struct import_plan *plan, struct txn_build *txn)
+{
+    struct slice base = plan->import->layout.base;
+
+    if (plan->freed_keys > 0) {
+        txn_build_if_unchanged(
+            txn, base, slice_of_binary(key_range_of_prefix(base, txn->arena).range_end),
+            plan->pointers.revision);
+    }
+    for (size_t i = 0; i < plan->n_freed; i++) {
+        txn_build_del(txn, slice_of_binary(plan->freed[i].key),
+                      slice_of_binary(plan->freed[i].range_end));
+    }
+}
 
 /* Files, note and switch at once. *done: false when they do not fit, or when this user
  * may store, but not switch. */
@@ -42,6 +60,9 @@ static int store_at_once(struct import_plan *plan, bool *done, int64_t *revision
     txn_build_if_empty(&txn, plan->release,
                        slice_of(range.range_end.data, range.range_end.len));
     switching_add(&plan->switching, &txn);
+    if (plan->atomic) {
+        add_freed(plan, &txn);
+    }
     txn_build_put(&txn, release_note_key(plan->release, arena), plan->note);
     for (size_t i = 0; i < tree->n; i++) {
         struct slice key = import_key(plan->release, &tree->files[i], arena);
@@ -58,7 +79,7 @@ static int store_at_once(struct import_plan *plan, bool *done, int64_t *revision
     }
     rc = switching_send(&plan->switching, import->session, &txn, revision, err);
     *done = rc == 0;
-    return refusal_txn_too_large(rc, err->text) || switching_denied(rc, import->session)
+    return refusal_txn_too_large(rc, err->text) || switching_denied(rc, import->client)
                ? 0
                : rc;
 }
@@ -79,7 +100,9 @@ static bool drop_new(struct import_plan *plan)
         }
     }
     return rc == 0 &&
-           import_delete(import, plan->release, now.revision, &gone, NULL) == 0 && gone;
+           retention_delete(import->client, &import->layout, plan->release, now.revision,
+                            &gone, NULL) == 0 &&
+           gone;
 }
 
 static int clean_up(struct import_plan *plan, int rc, struct err *err)
@@ -147,6 +170,9 @@ static int switch_to(struct import_plan *plan, int64_t *revision, struct err *er
 
     txn_build_init(&txn, &import->session->arena);
     switching_add(&plan->switching, &txn);
+    if (plan->atomic) {
+        add_freed(plan, &txn);
+    }
     switching_add_release(&txn, plan->release,
                           import_key(plan->release, &import->tree->files[0], txn.arena),
                           plan->revision);
@@ -154,14 +180,34 @@ static int switch_to(struct import_plan *plan, int64_t *revision, struct err *er
     if (rc == ERR_EXISTS && !plan->stored && !is_crowded(plan)) {
         drop_new(plan);
     }
-    return switching_denied(rc, import->session) ? explain_denied(plan, rc, err) : rc;
+    return switching_denied(rc, import->client) ? explain_denied(plan, rc, err) : rc;
+}
+
+/* Each release is a range of files followed by its manifest. */
+static int free_first(struct import_plan *plan, struct err *err)
+{
+    struct import *import = plan->import;
+    bool done = true;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && done && i < plan->n_freed; i += 2) {
+        rc = retention_delete(import->client, &import->layout,
+                              slice_of_binary(plan->freed[i].key),
+                              plan->pointers.revision, &done, err);
+    }
+    return rc == 0 && !done ? err_set(err, ERR_EXISTS,
+                                      "another client switched first; nothing was stored")
+                            : rc;
 }
 
 static int bring(struct import_plan *plan, struct import_result *result, struct err *err)
 {
-    bool done;
-    int rc = store_at_once(plan, &done, &result->revision, err);
+    bool done = false;
+    int rc = plan->atomic ? 0 : free_first(plan, err);
 
+    result->releases_gone = plan->freed_releases;
+    result->deleted = plan->freed_keys;
+    rc = rc == 0 ? store_at_once(plan, &done, &result->revision, err) : rc;
     if (rc != 0 || done) {
         return rc;
     }
@@ -187,7 +233,7 @@ static int drop_plain(struct import *import, struct import_result *result,
 
     plain.tree = &nothing;
     rc = import_plain(&plain, &dropped, err);
-    result->deleted = dropped.deleted;
+    result->deleted += dropped.deleted;
     result->nested = dropped.nested;
     result->n_nested = dropped.n_nested;
     return rc;
@@ -215,6 +261,31 @@ static int show_diff(struct import_plan *plan, struct err *err)
     return rc;
 }
 
+/* Implements --keep. It stops if another client switches meanwhile. */
+static int drop_old(struct import *import, int64_t now, struct import_result *result,
+                    struct err *err)
+{
+    struct slice id = release_id_of(&import->layout, result->release);
+    struct retention retention;
+    struct slice *expired = NULL;
+    bool done = true;
+    size_t n = 0;
+    int rc =
+        retention_open(&retention, import->session, import->options->prefix, now, err);
+
+    if (rc == 0) {
+        expired = retention_expired(&retention, id, import->options->keep,
+                                    &import->session->arena, &n);
+    }
+    for (size_t i = 0; rc == 0 && done && i < n; i++) {
+        rc = retention_delete(import->client, &import->layout, expired[i], now, &done,
+                              err);
+        result->releases_gone += done;
+    }
+    retention_close(&retention);
+    return rc;
+}
+
 /* now: the revision up to which releases are old. */
 static int tidy(struct import *import, int64_t now, struct import_result *result,
                 struct err *err)
@@ -227,8 +298,7 @@ static int tidy(struct import *import, int64_t now, struct import_result *result
             err, rc, "the release is active, but the keys outside it were not deleted");
     }
     if (options->keep > 0) {
-        rc = import_drop_old(import, release_id_of(&import->layout, result->release), now,
-                             &result->releases_gone, err);
+        rc = drop_old(import, now, result, err);
     }
     return rc == 0
                ? 0

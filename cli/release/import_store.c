@@ -177,24 +177,3 @@ int import_store(struct storing *storing, struct err *err)
     free(b.places);
     return rc;
 }
-
-int import_delete(struct import *import, struct slice release, int64_t rev, bool *done,
-                  struct err *err)
-{
-    struct arena *arena = &import->session->arena;
-    struct key_range files = key_range_of_prefix(release, arena);
-    struct key_range pointers = key_range_of_prefix(import->layout.current, arena);
-    Etcdserverpb__TxnResponse *res;
-    struct txn_build txn;
-    int rc;
-
-    txn_build_init(&txn, arena);
-    txn_build_if_unchanged(&txn, import->layout.current,
-                           slice_of(pointers.range_end.data, pointers.range_end.len),
-                           rev);
-    txn_build_del(&txn, release, slice_of(files.range_end.data, files.range_end.len));
-    txn_build_del(&txn, release_note_key(release, arena), slice_of(NULL, 0));
-    rc = client_call(import->client, &client_txn, &txn.request.base, arena, &res, err);
-    *done = rc == 0 && res->succeeded;
-    return rc;
-}

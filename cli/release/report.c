@@ -58,6 +58,31 @@ void report_json_steps(struct json *j, const struct release_switch *done)
     json_close_array(j);
 }
 
+enum exit_code report_diff(struct session *session, const struct layout *layout,
+                           struct diff *diff, struct file_source *left,
+                           struct file_source *right, struct err *err)
+{
+    struct json *j = report_json(session, layout);
+    int rc;
+
+    if (j != NULL) {
+        report_json_id(j, "from", slice_str(diff->left));
+        report_json_id(j, "to", slice_str(diff->right));
+        json_name(j, "differences");
+        json_open_array(j);
+    }
+    rc = diff_end(diff, diff_all(diff, left, right, err), err);
+    if (rc != 0) {
+        return exit_code_of(rc);
+    }
+    if (j != NULL) {
+        json_close_array(j);
+        report_json_end(j);
+    }
+    *err = (struct err){0}; /* differences are no error */
+    return diff->files > 0 ? EXIT_CONDITION : EXIT_OK;
+}
+
 void report_add_whose(struct rows *rows, const struct whose *whose)
 {
     char time[WHOSE_TIME];

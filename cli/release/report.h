@@ -4,6 +4,7 @@
 
 #include "cli/files/pointers.h"
 #include "cli/print/rows.h"
+#include "cli/release/diff.h"
 #include "cli/release/whose.h"
 
 /* -w json: begins the object that the command prints; NULL: it is not wanted. */
@@ -18,6 +19,11 @@ void report_json_id(struct json *j, const char *name, struct slice id);
 
 /* What a switch changed: an array of who, from and to. */
 void report_json_steps(struct json *j, const struct release_switch *done);
+
+/* Prints all differences. Returns EXIT_CONDITION if there are any. */
+enum exit_code report_diff(struct session *session, const struct layout *layout,
+                           struct diff *diff, struct file_source *left,
+                           struct file_source *right, struct err *err);
 
 /* Two cells: when and who. */
 void report_add_whose(struct rows *rows, const struct whose *whose);

@@ -32,11 +32,10 @@ int staging_open(struct staging *staging, const struct catalog *catalog,
                  const char *prefix, const struct release_info *info, struct arena *arena,
                  struct err *err)
 {
-    struct layers_choice choice = {
-        .prefixes = &prefix,
-        .n = 1,
-        .release_id = (const char *)slice_join(info->id, slice_of("", 1), arena).ptr,
-        .rev = catalog->pointers.revision};
+    struct layers_choice choice = {.prefixes = &prefix,
+                                   .n = 1,
+                                   .release_id = slice_text(info->id, arena),
+                                   .rev = catalog->pointers.revision};
     struct layers layers;
     struct slice sum;
     mode_t mask;

@@ -19,7 +19,6 @@
 #define NAME_TIME      "%Y%m%dT%H%M%SZ"
 #define WHO_MAX        200
 #define POINTERS_MAX   64 /* a transaction must be able to change them all */
-#define NOTES_DROPPED  8  /* old ones, by one switch */
 
 static struct slice name_at(time_t at, struct arena *arena)
 {
@@ -134,6 +133,10 @@ static void begin(struct switching *out, const struct release_pointers *before,
     out->key = next_key(before, arena);
     out->note.steps = arena_zero(arena, most * sizeof(*out->note.steps));
     out->note.after = arena_zero(arena, most * sizeof(*out->note.after));
+    for (size_t i = before->n_log;
+         i >= POINTERS_NOTES && out->n_dropped < SWITCHING_DROPPED; i--) {
+        out->dropped[out->n_dropped++] = &before->log[i - 1];
+    }
 }
 
 static void add_step(struct switching *s, struct slice who, struct slice from,
@@ -223,12 +226,69 @@ void switching_plan_back(struct switching *out, const struct release_pointers *b
     }
 }
 
+static bool drop_record(struct switching *s, const struct release_switch *record)
+{
+    for (size_t i = 0; i < s->n_dropped; i++) {
+        if (s->dropped[i] == record) {
+            return false;
+        }
+    }
+    if (s->n_dropped == SWITCHING_DROPPED) {
+        return false;
+    }
+    s->dropped[s->n_dropped++] = record;
+    return true;
+}
+
+/* The newest record that activated the withdrawn release, or NULL. */
+static const struct release_switch *activation(const struct switching *s)
+{
+    for (size_t i = 0; s->note.back.id.len > 0 && i < s->before->n_log; i++) {
+        const struct release_switch *record = &s->before->log[i];
+
+        if (record->back.id.len == 0 && record->n_steps > 0 &&
+            slice_eq(record->steps[0].to, s->note.back.id)) {
+            return record;
+        }
+    }
+    return NULL;
+}
+
+/* The first two steps keep all that further rollbacks need. Records of rollbacks go last,
+ * so that no remaining record presents a withdrawn release as usable. */
+bool switching_shrink(struct switching *s)
+{
+    const struct release_pointers *before = s->before;
+    bool rollback = s->note.back.id.len > 0;
+
+    if (activation(s) != NULL && drop_record(s, activation(s))) {
+        return true;
+    }
+    if (rollback && !s->brief) {
+        s->brief = true;
+        return true;
+    }
+    for (int rollbacks = 0; rollbacks <= 1; rollbacks++) {
+        for (size_t i = before->n_log; i > 0; i--) {
+            if ((before->log[i - 1].back.id.len > 0) == rollbacks &&
+                drop_record(s, &before->log[i - 1])) {
+                return true;
+            }
+        }
+    }
+    if (rollback && !s->unrecorded && s->n_dropped == before->n_log) {
+        s->unrecorded = true;
+        return true;
+    }
+    return false;
+}
+
 /* ---- the transaction ---- */
 
-static bool stays(const struct release_switch *note, struct slice who)
+bool switching_keeps(const struct switching *s, struct slice who)
 {
-    for (size_t i = 0; i < note->n_after; i++) {
-        if (slice_eq(note->after[i].who, who)) {
+    for (size_t i = 0; i < s->note.n_after; i++) {
+        if (slice_eq(s->note.after[i].who, who)) {
             return true;
         }
     }
@@ -252,7 +312,7 @@ static void drop_pointers(const struct switching *s, struct txn_build *txn)
         return;
     }
     for (size_t i = 0; i < before->n; i++) {
-        if (!stays(&s->note, before->items[i].who) && before->items[i].who.len > 0) {
+        if (!switching_keeps(s, before->items[i].who) && before->items[i].who.len > 0) {
             txn_build_del(
                 txn,
                 release_pointer_key(&before->layout, before->items[i].who, txn->arena),
@@ -281,9 +341,13 @@ void switching_add(const struct switching *s, struct txn_build *txn)
         }
     }
     drop_pointers(s, txn);
-    txn_build_put(txn, s->key, release_switch_text(&s->note, txn->arena));
-    for (size_t i = 0; i < NOTES_DROPPED && before->n_log - i >= POINTERS_NOTES; i++) {
-        txn_build_del(txn, before->log[before->n_log - 1 - i].key, slice_of(NULL, 0));
+    if (!s->unrecorded) {
+        txn_build_put(txn, s->key,
+                      s->brief ? release_rollback_text(&s->note, txn->arena)
+                               : release_switch_text(&s->note, txn->arena));
+    }
+    for (size_t i = 0; i < s->n_dropped; i++) {
+        txn_build_del(txn, s->dropped[i]->key, slice_of(NULL, 0));
     }
 }
 
@@ -298,10 +362,9 @@ void switching_add_release(struct txn_build *txn, struct slice release, struct s
     txn_build_if_there(txn, file);
 }
 
-bool switching_denied(int rc, struct session *session)
+bool switching_denied(int rc, struct client *client)
 {
-    return rc == ERR_REFUSED &&
-           client_status_code(session_client(session)) == GRPC_PERMISSION_DENIED;
+    return rc == ERR_REFUSED && client_status_code(client) == GRPC_PERMISSION_DENIED;
 }
 
 /* The revision at which a switch without an answer took place; 0: it did not. */
@@ -340,12 +403,10 @@ int switching_explain(const struct switching *s, struct session *session, struct
     struct whose_source source = {.session = session};
     struct release_pointers now;
     struct whose whose = {.user = "", .address = ""};
-    char *base, *message, *who;
+    const char *base = slice_text(slice_before_last(layout->base, '/'), &session->arena);
+    char *message, *who;
     int rc;
 
-    base = (char *)slice_join(slice_of(layout->base.ptr, layout->base.len - 1),
-                              slice_of("", 1), &session->arena)
-               .ptr;
     rc = release_pointers_read(&now, session_client(session), base, 0, &session->arena,
                                err);
     if (rc != 0) {

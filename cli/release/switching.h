@@ -9,6 +9,7 @@
 #include "cli/txn/txn_build.h"
 
 #define SWITCHING_OPS      16 /* at most, in a transaction */
+#define SWITCHING_DROPPED  8  /* old records that one switch deletes */
 #define SWITCHING_COMPARES 1
 #define MESSAGE_MAX        1024 /* bytes */
 
@@ -16,6 +17,10 @@ struct switching {
     const struct release_pointers *before;
     struct release_switch note;
     struct slice key; /* of the note: TIME-RANDOM at its end */
+    const struct release_switch *dropped[SWITCHING_DROPPED]; /* records that it deletes */
+    size_t n_dropped;
+    bool brief;      /* the record is that of release_rollback_text */
+    bool unrecorded; /* no record is written */
 };
 
 /* Sorts by time, and differs when made twice in a second: "20261218T170511Z-1a2b3c4d".
@@ -39,6 +44,13 @@ void switching_plan_back(struct switching *out, const struct release_pointers *b
                          struct release_name back, struct release_name to,
                          struct slice message, struct arena *arena);
 
+/* Changes the plan so that it takes less space under a quota, at the cost of the switch
+ * log. Returns false if there is nothing left to give up. */
+bool switching_shrink(struct switching *switching);
+
+/* Does the pointer of these hosts exist after the switch? */
+bool switching_keeps(const struct switching *switching, struct slice who);
+
 /* Adds it to a transaction that has room for SWITCHING_OPS. */
 void switching_add(const struct switching *switching, struct txn_build *txn);
 
@@ -57,7 +69,7 @@ int switching_explain(const struct switching *switching, struct session *session
                       struct err *err);
 
 /* Was it refused since this user may not do it? */
-bool switching_denied(int rc, struct session *session);
+bool switching_denied(int rc, struct client *client);
 
 /* "none" for no release; quoted if it must be. To be freed. */
 char *switching_id_text(struct slice id);

@@ -1,5 +1,6 @@
-/* JSON is parsed by jansson and YAML by libyaml. Only the syntax is checked, so custom
- * tags and multiple documents are accepted. */
+/* JSON is parsed by jansson, YAML by libyaml, and templates by the code that hosts run.
+ * Custom YAML tags and multiple documents are accepted. Messages about JSON and YAML
+ * never quote the content, which may be secret. */
 #include "cli/release/validate.h"
 
 #include <fcntl.h>
@@ -12,6 +13,8 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/filter/filter.h"
+#include "cli/filter/template.h"
 #include "cli/release/files.h"
 #include "cli/run/child.h"
 
@@ -20,6 +23,16 @@
 static const char *const leftovers[] = {"*~",     ".*.sw[a-p]", "#*#",   ".#*",
                                         "*.orig", "*.rej",      "*.bak", ".DS_Store"};
 
+static const char *const parsed[] = {"*.json", "*.yaml", "*.yml", ("*" FILTER_TEMPLATE)};
+
+/* In order of severity. */
+enum fault {
+    FAULT_NONE,
+    FAULT_MEANING, /* a repeated key, an unknown alias, or a template that does not render
+                    */
+    FAULT_SYNTAX,
+};
+
 static bool is_named(const char *path, const char *pattern)
 {
     const char *slash = strrchr(path, '/');
@@ -27,38 +40,109 @@ static bool is_named(const char *path, const char *pattern)
     return fnmatch(pattern, slash != NULL ? slash + 1 : path, FNM_CASEFOLD) == 0;
 }
 
-static int parse_json(struct slice text, struct err *err)
+static enum fault parse_json(struct slice text, size_t flags, struct err *err)
 {
     size_t skip =
         slice_starts_with(text, slice_str(BYTE_ORDER_MARK)) ? strlen(BYTE_ORDER_MARK) : 0;
     json_error_t error;
-    json_t *value =
-        json_loadb((const char *)text.ptr + skip, text.len - skip,
-                   JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, &error);
+    json_t *value = json_loadb(
+        (const char *)text.ptr + skip, text.len - skip,
+        JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL | flags, &error);
     char *quotation;
 
     if (value != NULL) {
         json_decref(value);
-        return 0;
+        return FAULT_NONE;
     }
     quotation = strstr(error.text, " near '");
     if (quotation != NULL) {
         *quotation = '\0';
     }
-    return err_set(err, ERR_INVALID, "line %d: invalid JSON: %s", error.line, error.text);
+    err_set(err, ERR_INVALID, "line %d: invalid JSON: %s", error.line, error.text);
+    return flags != 0 ? FAULT_MEANING : FAULT_SYNTAX;
 }
 
-static int parse_yaml(struct slice text, struct err *err)
+/* What a YAML document has defined so far. */
+struct yaml_names {
+    json_t *anchors;
+    json_t *open; /* per open collection: {"keys": {...}, "in_value": bool}, or null */
+};
+
+/* Returns the problem of an event that begins a node, or NULL. */
+static const char *take_node(struct yaml_names *names, const yaml_event_t *event)
 {
+    json_t *parent = json_array_get(names->open, json_array_size(names->open) - 1);
+    json_t *keys = json_object_get(parent, "keys");
+    bool is_key = keys != NULL && !json_is_true(json_object_get(parent, "in_value"));
+    const yaml_char_t *anchor = NULL;
+    const char *problem = NULL;
+
+    if (keys != NULL) {
+        json_object_set_new(parent, "in_value", json_boolean(is_key));
+    }
+    if (event->type == YAML_ALIAS_EVENT) {
+        return json_object_get(names->anchors, (const char *)event->data.alias.anchor) ==
+                       NULL
+                   ? "an alias has no anchor"
+                   : NULL;
+    }
+    if (event->type == YAML_SCALAR_EVENT) {
+        const char *key = (const char *)event->data.scalar.value;
+        size_t len = event->data.scalar.length;
+
+        anchor = event->data.scalar.anchor;
+        if (is_key && strcmp(key, "<<") != 0) { /* merges may be repeated */
+            problem =
+                json_object_getn(keys, key, len) != NULL ? "a key is repeated" : NULL;
+            json_object_setn_new_nocheck(keys, key, len, json_true());
+        }
+    } else if (event->type == YAML_MAPPING_START_EVENT) {
+        anchor = event->data.mapping_start.anchor;
+        json_array_append_new(names->open, json_pack("{s:{}}", "keys"));
+    } else {
+        anchor = event->data.sequence_start.anchor;
+        json_array_append_new(names->open, json_null());
+    }
+    if (anchor != NULL) {
+        json_object_set_new_nocheck(names->anchors, (const char *)anchor, json_true());
+    }
+    return problem;
+}
+
+static const char *take_event(struct yaml_names *names, const yaml_event_t *event)
+{
+    yaml_event_type_t type = event->type;
+
+    if (type == YAML_DOCUMENT_START_EVENT) {
+        json_object_clear(names->anchors);
+    } else if (type == YAML_MAPPING_END_EVENT || type == YAML_SEQUENCE_END_EVENT) {
+        json_array_remove(names->open, json_array_size(names->open) - 1);
+    }
+    return type == YAML_ALIAS_EVENT || type == YAML_SCALAR_EVENT ||
+                   type == YAML_MAPPING_START_EVENT || type == YAML_SEQUENCE_START_EVENT
+               ? take_node(names, event)
+               : NULL;
+}
+
+static enum fault parse_yaml(struct slice text, struct err *err)
+{
+    struct yaml_names names = {json_object(), json_array()};
+    enum fault fault = FAULT_NONE;
     yaml_parser_t parser;
     yaml_event_t event;
     bool ended = false;
     int ready = yaml_parser_initialize(&parser);
-    int rc = 0;
 
     CHECK(ready == 1);
     yaml_parser_set_input_string(&parser, text.ptr, text.len);
     while (!ended && yaml_parser_parse(&parser, &event) == 1) {
+        const char *problem = take_event(&names, &event);
+
+        if (problem != NULL && fault == FAULT_NONE) {
+            fault = FAULT_MEANING;
+            err_set(err, ERR_INVALID, "line %zu: invalid YAML: %s",
+                    event.start_mark.line + 1, problem);
+        }
         ended = event.type == YAML_STREAM_END_EVENT;
         yaml_event_delete(&event);
     }
@@ -69,36 +153,84 @@ static int parse_yaml(struct slice text, struct err *err)
         for (size_t i = 0; i < parser.problem_offset && i < text.len; i++) {
             line += text.ptr[i] == '\n';
         }
-        rc = err_set(err, ERR_INVALID, "line %zu: invalid YAML: %s", line,
-                     parser.problem != NULL ? parser.problem : "out of memory");
+        fault = FAULT_SYNTAX;
+        err_set(err, ERR_INVALID, "line %zu: invalid YAML: %s", line,
+                parser.problem != NULL ? parser.problem : "out of memory");
     }
     yaml_parser_delete(&parser);
-    return rc;
+    json_decref(names.anchors);
+    json_decref(names.open);
+    return fault;
 }
 
-typedef int (*parse_cb)(struct slice text, struct err *err);
-
-static parse_cb parser_of(const char *path)
+static enum fault parse_data(const char *path, struct slice content, struct err *err)
 {
+    struct slice text = content.len > 0 ? content : slice_str("");
+
     if (is_named(path, "*.json")) {
-        return parse_json;
+        return parse_json(text, 0, err) != FAULT_NONE
+                   ? FAULT_SYNTAX
+                   : parse_json(text, JSON_REJECT_DUPLICATES, err);
     }
-    return is_named(path, "*.yaml") || is_named(path, "*.yml") ? parse_yaml : NULL;
+    return is_named(path, "*.yaml") || is_named(path, "*.yml") ? parse_yaml(text, err)
+                                                               : FAULT_NONE;
 }
 
-int validate_syntax(const char *path, struct slice content, struct err *err)
+/* A key that this user cannot read is no fault of the template. */
+static enum fault render(struct client *client, const char *path, struct slice content,
+                         struct arena *arena, struct err *err)
 {
-    parse_cb parse = parser_of(path);
+    struct filter *filter =
+        filter_open(&(struct filter_options){.render = true, .host = "host"}, client, 0);
+    struct filter_file file = {.path = slice_str(path), .content = content};
+    int rc = filter_apply(filter, &file, err);
+    bool faulty = rc == ERR_NOT_FOUND || rc == ERR_INVALID || rc == ERR_TOO_BIG;
 
-    return parse != NULL ? parse(content.len > 0 ? content : slice_str(""), err) : 0;
+    if (rc == 0 &&
+        parse_data(slice_text(file.path, arena), file.content, err) != FAULT_NONE) {
+        err_prefix(err, ERR_INVALID, "after rendering");
+        faulty = true;
+    }
+    filter_close(filter);
+    return faulty ? FAULT_MEANING : FAULT_NONE;
+}
+
+static enum fault find_fault(struct client *client, const char *path,
+                             struct slice content, struct err *err)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    enum fault fault = FAULT_NONE;
+    struct template template;
+
+    if (!slice_ends_with(slice_str(path), FILTER_TEMPLATE)) {
+        return parse_data(path, content, err);
+    }
+    if (template_parse(&template, path, content, &arena, err) != 0) {
+        fault = FAULT_SYNTAX;
+    } else if (client != NULL) {
+        fault = render(client, path, content, &arena, err);
+    }
+    arena_close(&arena);
+    return fault;
+}
+
+int validate_edit(struct client *client, const char *path, struct slice old,
+                  struct slice edited, struct err *err)
+{
+    enum fault before = old.ptr != NULL ? find_fault(client, path, old, err) : FAULT_NONE;
+
+    return find_fault(client, path, edited, err) > before
+               ? err_prefix(err, ERR_INVALID, "%s", path)
+               : 0;
 }
 
 /* Sets warning->code if the file deserves a warning. */
-static int inspect(const struct tree *tree, const struct tree_file *file,
-                   struct err *warning, struct err *err)
+static int inspect(struct client *client, const struct tree *tree,
+                   const struct tree_file *file, struct err *warning, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     struct slice content;
+    bool known = false;
     int rc;
 
     for (size_t i = 0; i < ARRAY_LEN(leftovers); i++) {
@@ -107,18 +239,22 @@ static int inspect(const struct tree *tree, const struct tree_file *file,
             return 0;
         }
     }
-    if (parser_of(file->path) == NULL) {
+    for (size_t i = 0; i < ARRAY_LEN(parsed); i++) {
+        known |= is_named(file->path, parsed[i]);
+    }
+    if (!known) {
         return 0;
     }
     rc = tree_read(tree, file, &arena, &content, err);
-    if (rc == 0) {
-        validate_syntax(file->path, content, warning);
+    if (rc == 0 && find_fault(client, file->path, content, warning) == FAULT_NONE) {
+        warning->code = 0;
     }
     arena_close(&arena);
     return rc;
 }
 
-int validate_tree(const struct tree *tree, bool strict, struct err *err)
+int validate_tree(struct client *client, const struct tree *tree, bool strict,
+                  struct err *err)
 {
     size_t n = 0;
     int rc = 0;
@@ -126,7 +262,7 @@ int validate_tree(const struct tree *tree, bool strict, struct err *err)
     for (size_t i = 0; rc == 0 && i < tree->n; i++) {
         struct err warning = {0};
 
-        rc = inspect(tree, &tree->files[i], &warning, err);
+        rc = inspect(client, tree, &tree->files[i], &warning, err);
         if (warning.code != 0) {
             char *path = tree_path_text(tree, tree->files[i].path);
 

@@ -4,14 +4,20 @@
 #define KVD_CLI_RELEASE_VALIDATE_H
 
 #include "cli/files/folder_read.h"
+#include "cli/lib/client.h"
 
-/* Returns ERR_INVALID, with "line N: reason", if the path ends in .json, .yaml or .yml
- * and the content is malformed. The reason never quotes the content. */
-int validate_syntax(const char *path, struct slice content, struct err *err);
+/* Files are checked by the suffix of their path: .json, .yaml, .yml or .kvt. If client is
+ * not NULL, a template is also rendered with the cluster's keys, as a host would. */
 
-/* Prints a warning for each malformed file and each editor leftover. If strict, any
- * warning results in ERR_INVALID. */
-int validate_tree(const struct tree *tree, bool strict, struct err *err);
+/* Returns ERR_INVALID if an edit adds a kind of fault that the old content did not have.
+ * JSON with comments, for example, may stay so. old.ptr is NULL for a new file. */
+int validate_edit(struct client *client, const char *path, struct slice old,
+                  struct slice edited, struct err *err);
+
+/* Prints a warning for each faulty file and each editor leftover. If strict, any warning
+ * results in ERR_INVALID. */
+int validate_tree(struct client *client, const struct tree *tree, bool strict,
+                  struct err *err);
 
 /* Runs a shell command with KVD_RELOAD_DIR set to the directory, which holds the tree.
  * Returns ERR_INVALID if the command fails or changes a file. */

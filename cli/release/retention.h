@@ -1,0 +1,37 @@
+/* Decides which releases are still needed, and deletes the others. */
+#ifndef KVD_CLI_RELEASE_RETENTION_H
+#define KVD_CLI_RELEASE_RETENTION_H
+
+#include "cli/release/catalog.h"
+#include "cli/session.h"
+
+struct retention {
+    struct catalog catalog;
+    const struct release_info *target; /* of a rollback, or NULL */
+    json_t *reported;                  /* private: the IDs that hosts report */
+};
+
+/* rev 0: now. Close it after a failure too. */
+int retention_open(struct retention *retention, struct session *session,
+                   const char *prefix, int64_t rev, struct err *err);
+
+/* Continues as if the switch had taken place. */
+void retention_assume(struct retention *retention, const struct release_switch *done,
+                      struct arena *arena);
+
+/* Why a release is needed, such as "the rollback target"; NULL if it is not. */
+const char *retention_use(const struct retention *retention,
+                          const struct release_info *info);
+
+/* Lists the releases that --keep deletes, the newest first. Live releases and new_id
+ * count toward keep, and incomplete ones do not. */
+struct slice *retention_expired(const struct retention *retention, struct slice new_id,
+                                int64_t keep, struct arena *arena, size_t *n);
+
+void retention_close(struct retention *retention);
+
+/* Deletes files and manifest. *done is false if a pointer changed after rev. */
+int retention_delete(struct client *client, const struct layout *layout,
+                     struct slice release, int64_t rev, bool *done, struct err *err);
+
+#endif
