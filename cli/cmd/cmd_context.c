@@ -58,7 +58,7 @@ static int save(const struct contexts *contexts, struct err *err)
         (target != NULL && stat(target, &facts) == 0 && !S_ISREG(facts.st_mode))) {
         rc = err_set(err, ERR_IO, "cannot store contexts in %s", contexts->path);
     } else {
-        rc = file_replace(target != NULL ? target : contexts->path, text, err);
+        rc = file_replace(target != NULL ? target : contexts->path, text, 0600, err);
     }
     free(text);
     free(json);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/files/folder_swap.h"
 #include "cli/print/quote.h"
 
 #define MARK_MAX 4096 /* bytes */
@@ -65,21 +66,11 @@ int copy_mark_write(const char *folder, const char *prefix, struct slice id,
                     struct err *err)
 {
     char *path = path_of(folder, "release");
-    char *part = mem_printf("%s.part", path != NULL ? path : "");
-    FILE *file = path != NULL ? fopen(part, "we") : NULL;
-    bool good =
-        file != NULL && fprintf(file, "%.*s\n%.*s\n", (int)id.len, (const char *)id.ptr,
-                                (int)trimmed(prefix), prefix) > 0;
-    int rc = 0;
+    char *text = mem_printf("%.*s\n%.*s\n", (int)id.len, (const char *)id.ptr,
+                            (int)trimmed(prefix), prefix);
+    int rc = path != NULL ? file_replace(path, text, 0666, err) : 0;
 
-    good = file != NULL && fclose(file) == 0 && good && rename(part, path) == 0;
-    if (!good && path != NULL) {
-        char *text = quote_unless_plain(slice_str(path));
-
-        rc = err_set(err, ERR_IO, "write %s: %s", text, strerror(errno));
-        free(text);
-    }
-    free(part);
+    free(text);
     free(path);
     return rc;
 }

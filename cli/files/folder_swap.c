@@ -69,36 +69,36 @@ char *folder_beside(const char *folder, const char *suffix)
     return path;
 }
 
-/* Makes renames beside the path durable. */
-static void sync_parent(const char *path)
+/* Makes renames beside the path durable, if the directory can be opened and synced. */
+static int sync_parent(const char *path)
 {
     char *copy = mem_strdup(path);
     int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rc = fd >= 0 && fsync(fd) != 0 && errno != EINVAL ? -1 : 0;
 
     if (fd >= 0) {
-        fsync(fd);
         close(fd);
     }
     free(copy);
+    return rc;
 }
 
-int file_replace(const char *path, const char *text, struct err *err)
+int file_replace(const char *path, const char *text, mode_t mode, struct err *err)
 {
     char *part = mem_printf("%s.part", path);
     int rc = 0;
     int fd;
 
     unlink(part);
-    fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     if (fd < 0 || dprintf(fd, "%s", text) < 0 || fsync(fd) != 0 ||
-        rename(part, path) != 0) {
+        rename(part, path) != 0 || sync_parent(path) != 0) {
         rc = err_set(err, ERR_IO, "write %s: %s", path, strerror(errno));
         unlink(part);
     }
     if (fd >= 0) {
         close(fd);
     }
-    sync_parent(path);
     free(part);
     return rc;
 }
@@ -216,7 +216,7 @@ static int write_mark(const struct folder_swap *swap, const char *folder,
                       const char *note, struct err *err)
 {
     char *text = mem_printf(MARK_BEGINS "%s" MARK_INODE "%ju\n", note, inode_of(folder));
-    int rc = file_replace(swap->mark, text, err);
+    int rc = file_replace(swap->mark, text, 0600, err);
 
     free(text);
     return rc;

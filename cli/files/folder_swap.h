@@ -15,6 +15,7 @@
 #define KVD_CLI_FILES_FOLDER_SWAP_H
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "base/err.h"
 
@@ -24,8 +25,8 @@ void folder_remove(const char *path);
 /* ".<name><suffix>" beside the folder; to be freed. */
 char *folder_beside(const char *folder, const char *suffix);
 
-/* Replaces a file atomically and durably; only its owner may read it. ERR_IO. */
-int file_replace(const char *path, const char *text, struct err *err);
+/* Replaces a file atomically and durably. The umask applies to mode. ERR_IO. */
+int file_replace(const char *path, const char *text, mode_t mode, struct err *err);
 
 struct folder_swap {
     char *folder; /* without trailing slashes */

@@ -12,6 +12,7 @@
 #include "api/timeline.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "cli/files/folder_swap.h"
 #include "cli/lib/socket.h"
 #include "cli/print/print_ops.h"
 
@@ -187,25 +188,15 @@ char *report_metrics(const struct report *report)
     return text;
 }
 
-static bool write_file(const char *path, const char *text)
-{
-    char *part = mem_printf("%s.part", path);
-    FILE *out = fopen(part, "we");
-    bool good = out != NULL && fputs(text, out) >= 0;
-
-    good = out != NULL && fclose(out) == 0 && good && rename(part, path) == 0;
-    free(part);
-    return good;
-}
-
 static void file_metrics(struct report *report)
 {
     char *text = report_metrics(report);
-    bool good = text != NULL && write_file(report->metrics_file, text);
+    struct err err = {.text = "out of memory"};
+    bool good = text != NULL && file_replace(report->metrics_file, text, 0666, &err) == 0;
 
     if (!good && !report->file_failed) {
         report_say(report, "--metrics-file %s cannot be written: %s",
-                   report->metrics_file, strerror(errno));
+                   report->metrics_file, err.text);
     }
     report->file_failed = !good;
     free(text);

@@ -50,7 +50,7 @@ void failures_save(const struct reload_options *options, const struct rollout *s
     char *text = mem_printf("%s%s", wanted, other);
     struct err err;
 
-    if (path != NULL && file_replace(path, text, &err) != 0) {
+    if (path != NULL && file_replace(path, text, 0600, &err) != 0) {
         fprintf(stderr, "%s\n", err.text);
     }
     free(text);

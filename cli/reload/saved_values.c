@@ -59,7 +59,7 @@ static char *name_of(const struct values_read *read)
 static int write_all(const char *path, const json_t *all, struct err *err)
 {
     char *text = json_dumps(all, JSON_COMPACT);
-    int rc = file_replace(path, text, err);
+    int rc = file_replace(path, text, 0600, err);
 
     free(text);
     return rc;

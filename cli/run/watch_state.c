@@ -1,19 +1,15 @@
-/* Four lines of text; kvctl 0.3.0 writes and reads only the first three.
- * Happy path of writing: a temporary file beside it, fsync,
- * rename, fsync of the folder. */
+/* Four lines of text; kvctl 0.3.0 writes and reads only the first three. */
 #include "cli/run/watch_state.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/files/folder_swap.h"
 
 #define MAGIC "kvctl watch state 1"
 
@@ -87,55 +83,15 @@ int watch_state_read(struct watch_state *state, struct err *err)
 
 /* ---- writing ---- */
 
-static int write_file(const struct watch_state *state, const char *path)
-{
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
-    int rc;
-
-    if (fd < 0) {
-        return -1;
-    }
-    rc = dprintf(fd,
-                 "%s\n%s\nrevision %" PRId64 " events %" PRId64 "\ncluster %" PRIx64
-                 " timeline %" PRIx64 " at %" PRId64 "\n",
-                 MAGIC, state->watched, state->revision, state->events,
-                 state->anchor.cluster_id, state->anchor.timeline,
-                 state->anchor.revision) < 0 ||
-                 fsync(fd) != 0
-             ? -1
-             : 0;
-    return close(fd) != 0 ? -1 : rc;
-}
-
-/* The name is on the disk when its folder is. */
-static int sync_folder(const char *path)
-{
-    char *copy = mem_strdup(path);
-    int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc = fd < 0 ? -1 : fsync(fd);
-
-    free(copy);
-    if (fd >= 0) {
-        close(fd);
-    }
-    return rc;
-}
-
 int watch_state_write(const struct watch_state *state, struct err *err)
 {
-    char *temporary = mem_printf("%s.new", state->path);
-    int rc = 0;
+    char *text = mem_printf("%s\n%s\nrevision %" PRId64 " events %" PRId64
+                            "\ncluster %" PRIx64 " timeline %" PRIx64 " at %" PRId64 "\n",
+                            MAGIC, state->watched, state->revision, state->events,
+                            state->anchor.cluster_id, state->anchor.timeline,
+                            state->anchor.revision);
+    int rc = file_replace(state->path, text, 0644, err);
 
-    if (write_file(state, temporary) != 0) {
-        rc = fail(state, "write", err);
-    } else if (rename(temporary, state->path) != 0) {
-        rc = fail(state, "rename to", err);
-    } else if (sync_folder(state->path) != 0) {
-        rc = fail(state, "sync the directory of", err);
-    }
-    if (rc != 0) {
-        unlink(temporary);
-    }
-    free(temporary);
-    return rc;
+    free(text);
+    return rc == 0 ? 0 : err_prefix(err, rc, "--state");
 }
