@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "api/bytes.h"
+#include "api/cluster_version.h"
 #include "base/mem.h"
 #include "kv/kv_private.h"
 
@@ -259,6 +260,20 @@ static enum api_status judge(struct kv *kv, struct ops *ops)
     return status;
 }
 
+/* A transaction that removes a key, as the rollback of a release does, may use the first
+ * half of a throttled prefix's grace without a lease. The rest is kept for locks. */
+static void favor_cleanup(struct kv *kv, const Etcdserverpb__DeleteRangeRequest *req)
+{
+    struct quotas *quotas = &kv->quotas;
+    struct prefix_quota *quota = quotas_find(quotas, api_slice(req->key));
+
+    if (kv->meta.version >= CLUSTER_VERSION_7 && quota != NULL && quotas->space != NULL &&
+        req->range_end.len == 0 && quota->grace_used < quotas->space->grace_bytes / 2 &&
+        quotas_live_bytes(index_find(&kv->index, api_slice(req->key))) > 0) {
+        quota->demand.unleased = false;
+    }
+}
+
 enum api_status quota_check_put(struct kv *kv, const Etcdserverpb__PutRequest *req)
 {
     struct ops none = {0};
@@ -279,6 +294,11 @@ enum api_status quota_check_ops(struct kv *kv, const Etcdserverpb__RequestOp **o
         if (ops[i]->request_case == PUT) {
             pause_here(kv);
             ask(kv, ops[i]->request_put);
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (ops[i]->request_case == DELETE) {
+            favor_cleanup(kv, ops[i]->request_delete_range);
         }
     }
     return judge(kv, &all);

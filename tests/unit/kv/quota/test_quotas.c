@@ -177,6 +177,36 @@ Test(quotas, in_a_full_store_a_prefix_gets_a_bounded_part_of_the_reserve)
     cr_expect_eq(put_within(put_sized(&fx, "a/k", 1, 1), 0, 10000), API_OK);
 }
 
+/* Replaces a key by another one, on a member without space for history. */
+static enum api_status replace_in_full_store(const char *old, const char *new)
+{
+    Kvd__Command__Command *command = command_new(
+        &fx, KVD__COMMAND__COMMAND__REQUEST_TXN,
+        txn_new(&fx, NULL, THEN(op_delete(&fx, old, NULL), op_put(&fx, new, "1")), NULL));
+
+    command->quota_space = message_new(&fx, &kvd__command__quota_space__descriptor);
+    command->quota_space->grace_bytes = 1000;
+    kv_begin(fx.kv);
+    fixture_entry(&fx, batch_of(&fx, &command, 1));
+    kv_commit(fx.kv);
+    return fx.status;
+}
+
+Test(quotas, from_version_7_a_transaction_that_deletes_gets_half_of_the_grace)
+{
+    set_quota(&fx, "a/", 0, 0);
+    put(&fx, "a/1", "1");
+    cr_expect_eq(replace_in_full_store("a/1", "a/2"), API_PREFIX_THROTTLED);
+
+    raise_to(&fx, 7);
+
+    cr_expect_eq(replace_in_full_store("a/none", "a/2"), API_PREFIX_THROTTLED);
+    cr_expect_eq(replace_in_full_store("a/1", "a/2"), API_OK);
+    cr_expect_eq(replace_in_full_store("a/2", "a/3"), API_OK);
+    cr_expect_eq(replace_in_full_store("a/3", "a/4"), API_PREFIX_THROTTLED);
+    cr_expect_eq(put_within(put_sized(&fx, "a/lock", 1, 1), 0, 1000), API_OK);
+}
+
 static bool pause_always(void *owner, size_t steps)
 {
     return true;
