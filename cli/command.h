@@ -44,6 +44,7 @@ extern const struct command command_grep;
 extern const struct command command_edit;
 extern const struct command command_load;
 extern const struct command command_dump;
+extern const struct command command_diff;
 extern const struct command command_txn;
 extern const struct command command_watch;
 extern const struct command command_log;

@@ -160,6 +160,7 @@ const struct command *const commands[] = {
     &command_edit,
     &command_load,
     &command_dump,
+    &command_diff,
     &command_txn,
     &command_watch,
     &command_log,

@@ -99,7 +99,7 @@ SECOND_STAGE = (
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
     "cluster/proxies", "interop/etcd_snapshot", "interop/json_mapping",
     "cluster/listeners", "cluster/tls_options", "cluster/store_life", "cluster/storage_io",
-    "cluster/client_failover", "cluster/endpoint_errors", "cli/waits",
+    "cluster/client_failover", "cluster/endpoint_errors", "cli/waits", "cli/release_writes",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 

@@ -207,6 +207,9 @@ static enum fault find_fault(struct client *client, const char *path,
     }
     if (template_parse(&template, path, content, &arena, err) != 0) {
         fault = FAULT_SYNTAX;
+    } else if (template.warning.code != 0) {
+        *err = template.warning;
+        fault = FAULT_MEANING;
     } else if (client != NULL) {
         fault = render(client, path, content, &arena, err);
     }

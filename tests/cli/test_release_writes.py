@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Commands that write keys, used on prefixes with releases and under quotas.
 
-Environment: KVCTL and SERVER as for test_kvctl.py. STEPS and SEED control the random test.
+Environment: KVCTL and SERVER as for test_kvctl.py. STEPS and SEED control the random test;
+LONG=1 makes it 30 times longer.
 """
 
 import json
@@ -16,7 +17,7 @@ from test_kvctl import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK, run
 APP = BASE + "/app"
 OTHER = BASE + "/other"
 QUOTA = BASE + "/"
-STEPS = int(os.environ.get("STEPS", "150"))
+STEPS = int(os.environ.get("STEPS", "3000" if os.environ.get("LONG") == "1" else "100"))
 EDITOR = {"VISUAL": "sed -i 1s/^/x/"}
 
 Files = dict[str, bytes]
