@@ -233,7 +233,8 @@ class Load(Case):
     def test_a_value_that_the_server_rejects_is_reported(self):
         dump = {"kvctl_dump": 1, "kvs": [{"key": BASE + "/a"},
                                          {"key": BASE + "/b", "value": "x" * 2000000}]}
-        self.fails(INPUT, "incomplete after 1 of 2 keys", "load", "-", stdin=json.dumps(dump))
+        self.fails(INPUT, "nothing was written", "load", "-", stdin=json.dumps(dump))
+        self.assertEqual(self.stored(), {})
 
 
 if __name__ == "__main__":

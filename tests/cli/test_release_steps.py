@@ -239,7 +239,7 @@ class Validation(Case):
         self.write("conf/scalar.json", b'"a\\u0000b"')
         self.write("conf/two.yaml", b"\xef\xbb\xbfa: !Ref b\r\n---\r\nc: &x [1]\r\nd: *x\r\n")
         self.write("conf/empty.yml")
-        self.write("conf/template.json.kvt", b"{{/key}}")
+        self.write("conf/template.json.kvt", b"{{/key|1}}")
         self.assertNotIn("warning", self.bring("--strict"))
 
     def test_a_check_decides_before_anything_is_stored(self):
