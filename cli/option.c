@@ -1,11 +1,10 @@
-/* Option tables onto libpopt: rows become poptOptions whose return value is the row's
- * number. Fails, with the word and a suggestion, on unknown options and on values that
+/* Parses a command line against option tables, in one pass that depends on nothing but
+ * the words. Fails, with the word and a suggestion, on unknown options and on values that
  * are not what the row expects. */
 #include "cli/option.h"
 
 #include <ctype.h>
 #include <errno.h>
-#include <popt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,8 +15,7 @@
 #include "base/suggest.h"
 #include "cli/lease_id.h"
 
-#define OPTION_ROWS_MAX 64 /* rows of all groups of one command line */
-#define OPTION_ENV_MAX  64 /* characters of a variable's name */
+#define OPTION_ENV_MAX 64 /* characters of a variable's name */
 
 static bool name_is(const struct option_spec *spec, const char *name, size_t len)
 {
@@ -188,46 +186,6 @@ int option_read_env(const struct option_group *group, const char *const *prefixe
 
 /* ---- the command line ---- */
 
-struct row {
-    const struct option_spec *spec;
-    const struct option_group *group;
-};
-
-/* popt knows no --flag=false: such words are taken out of the list before it looks. */
-static int take_flag_values(const struct option_group *groups, size_t n_groups,
-                            const char **words, size_t *n, struct arena *arena,
-                            struct err *err)
-{
-    size_t kept = 0;
-    bool options = true; /* until a -- */
-
-    for (size_t i = 0; i < *n; i++) {
-        const char *equals = strchr(words[i], '=');
-        const struct option_spec *spec =
-            options ? option_of_word(groups, n_groups, words[i]) : NULL;
-        bool taken = false;
-
-        options = options && strcmp(words[i], "--") != 0;
-        for (size_t g = 0; spec != NULL && equals != NULL && g < n_groups; g++) {
-            bool ours = spec >= groups[g].specs && spec < groups[g].specs + groups[g].n;
-
-            if (ours && spec->type == OPTION_FLAG && words[i][1] == '-') {
-                int rc = set_in_group(&groups[g], spec, equals + 1, arena, err);
-
-                if (rc != 0) {
-                    return rc;
-                }
-                taken = true;
-            }
-        }
-        if (!taken) {
-            words[kept++] = words[i];
-        }
-    }
-    *n = kept;
-    return 0;
-}
-
 static int unknown_option(const struct option_group *groups, size_t n_groups,
                           const char *word, struct err *err)
 {
@@ -255,92 +213,89 @@ static int unknown_option(const struct option_group *groups, size_t n_groups,
                    strlen(name) == 1 ? "-" : "--", name);
 }
 
-/* popt's options: the number of the row, from 1, is what poptGetNextOpt returns. */
-static void list_rows(const struct option_group *groups, size_t n_groups,
-                      struct row *rows, struct poptOption *options)
+struct parser {
+    const struct option_group *groups;
+    size_t n_groups;
+    const char *const *next; /* the first unread word */
+    const char *const *end;
+    struct arena *arena;
+};
+
+/* `value` is what the option's own word holds; NULL if it holds none. */
+static int read_value(struct parser *p, const struct option_spec *spec, const char *value,
+                      struct err *err)
 {
-    size_t n = 0;
+    const struct option_group *group = p->groups;
 
-    for (size_t g = 0; g < n_groups; g++) {
-        for (size_t i = 0; i < groups[g].n; i++) {
-            const struct option_spec *spec = &groups[g].specs[i];
-
-            CHECK(n < OPTION_ROWS_MAX);
-            rows[n] = (struct row){.spec = spec, .group = &groups[g]};
-            options[n] = (struct poptOption){
-                .longName = spec->name,
-                .shortName = spec->letter,
-                .argInfo = spec->type == OPTION_FLAG ? POPT_ARG_NONE : POPT_ARG_STRING,
-                .val = (int)n + 1,
-            };
-            n++;
-        }
+    while (option_find(group, 1, spec->name, strlen(spec->name)) != spec) {
+        group++;
     }
-    options[n] = (struct poptOption){0};
+    if (value == NULL && spec->type == OPTION_FLAG) {
+        value = "true";
+    } else if (value == NULL && p->next < p->end) {
+        value = *p->next++;
+    } else if (value == NULL) {
+        return err_set(err, ERR_INVALID, "option --%s: missing argument", spec->name);
+    }
+    return set_in_group(group, spec, value, p->arena, err);
 }
 
-static int read_options(poptContext popt, const struct option_group *groups,
-                        size_t n_groups, const struct row *rows, struct arena *arena,
-                        struct err *err)
+/* --name or --name=value */
+static int read_long(struct parser *p, const char *word, struct err *err)
 {
-    int got;
+    const struct option_spec *spec = option_of_word(p->groups, p->n_groups, word);
+    const char *equals = strchr(word, '=');
 
-    while ((got = poptGetNextOpt(popt)) > 0) {
-        const struct row *row = &rows[got - 1];
-        char *text = poptGetOptArg(popt);
-        int rc =
-            set_in_group(row->group, row->spec, text != NULL ? text : "true", arena, err);
+    if (spec == NULL || !name_is(spec, word + 2, strcspn(word + 2, "="))) {
+        return unknown_option(p->groups, p->n_groups, word, err);
+    }
+    return read_value(p, spec, equals != NULL ? equals + 1 : NULL, err);
+}
 
-        free(text);
-        if (rc != 0) {
-            return rc;
+/* Any number of flags, then perhaps an option with a value: -iw json, -wjson, -w=json. */
+static int read_letters(struct parser *p, const char *word, struct err *err)
+{
+    int rc = 0;
+
+    for (const char *at = word + 1; rc == 0 && *at != '\0'; at++) {
+        const struct option_spec *spec = option_find(p->groups, p->n_groups, at, 1);
+
+        if (spec == NULL) {
+            return unknown_option(p->groups, p->n_groups, word, err);
         }
+        if (at[1] == '=' || (at[1] != '\0' && spec->type != OPTION_FLAG)) {
+            return read_value(p, spec, at + 1 + (at[1] == '='), err);
+        }
+        rc = read_value(p, spec, NULL, err);
     }
-    if (got == POPT_ERROR_BADOPT) {
-        return unknown_option(groups, n_groups, poptBadOption(popt, 0), err);
-    }
-    if (got < -1) {
-        return err_set(err, ERR_INVALID, "option %s: %s", poptBadOption(popt, 0),
-                       poptStrerror(got));
-    }
-    return 0;
+    return rc;
 }
 
 int option_parse(const struct option_group *groups, size_t n_groups, const char **words,
                  size_t n, struct arena *arena, const char ***args, size_t *n_args,
                  struct err *err)
 {
-    struct row rows[OPTION_ROWS_MAX];
-    struct poptOption options[OPTION_ROWS_MAX + 1];
-    const char **left;
-    poptContext popt;
+    struct parser p = {groups, n_groups, words, words + n, arena};
+    const char **found = arena_zero(arena, (n + 1) * sizeof(*found));
+    bool options = true; /* until -- */
     size_t count = 0;
-    int rc = take_flag_values(groups, n_groups, words, &n, arena, err);
 
-    if (rc != 0) {
-        return rc;
-    }
-    if (n == 0) { /* popt makes no context of nothing */
-        *args = arena_zero(arena, sizeof(**args));
-        *n_args = 0;
-        return 0;
-    }
-    list_rows(groups, n_groups, rows, options);
-    popt = poptGetContext("kvctl", (int)n, words, options, POPT_CONTEXT_KEEP_FIRST);
-    CHECK(popt != NULL);
-    rc = read_options(popt, groups, n_groups, rows, arena, err);
-    if (rc == 0) {
-        left = poptGetArgs(popt);
-        while (left != NULL && left[count] != NULL) {
-            count++;
+    while (p.next < p.end) {
+        const char *word = *p.next++;
+        int rc = 0;
+
+        if (!options || word[0] != '-' || word[1] == '\0') {
+            found[count++] = arena_text(arena, word);
+        } else if (strcmp(word, "--") == 0) {
+            options = false;
+        } else {
+            rc = word[1] == '-' ? read_long(&p, word, err) : read_letters(&p, word, err);
         }
-        *n_args = count;
-        *args = arena_alloc(arena, (count + 1) * sizeof(**args));
-        for (size_t i = 0; i < count; i++) {
-            (*args)[i] = arena_text(arena, left[i]);
+        if (rc != 0) {
+            return rc;
         }
-        (*args)[count] = NULL;
     }
-    poptFreeContext(popt);
-    return rc;
+    *args = found;
+    *n_args = count;
+    return 0;
 }

@@ -1,5 +1,5 @@
 /* Command line options as tables: one row per option, naming the field of a struct that
- * it fills. The same tables drive parsing (libpopt), the environment, the help texts and
+ * it fills. The same tables drive parsing, the environment, the help texts and
  * the suggestions for typos.
  *
  * As etcdctl's: --name value, --name=value, flags also --name=true and --name=false, one

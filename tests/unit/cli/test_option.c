@@ -98,6 +98,22 @@ Test(option, flags_take_true_and_false)
     cr_assert_eq(n_args, 1);
 }
 
+Test(option, letters_can_be_joined_with_each_other_and_with_a_value)
+{
+    static const char *const forms[][WORDS_MAX] = {
+        {"-kf", "x"}, {"-kfx"}, {"-kf=x"}, {"-k=true", "-fx"}};
+
+    for (size_t i = 0; i < ARRAY_LEN(forms); i++) {
+        sample = (struct sample){0};
+
+        cr_assert_eq(parse(forms[i]), 0);
+
+        cr_assert(sample.keys_only);
+        cr_assert_str_eq(sample.file, "x");
+        cr_assert_eq(n_args, 0);
+    }
+}
+
 Test(option, two_dashes_end_the_options)
 {
     cr_assert_eq(
