@@ -161,6 +161,13 @@ const struct command *command_take(const char **words, size_t *n, const char **u
     return NULL;
 }
 
+const char **command_word(const char **words, size_t n, size_t index)
+{
+    struct plain plain = find_plain(words, n);
+
+    return index < plain.n ? &words[plain.at[index]] : NULL;
+}
+
 const char *command_second_words(const char *first, size_t len, char *out, size_t room)
 {
     size_t used = 0;

@@ -9,6 +9,9 @@
  * valid command; *unknown is then the unrecognized word, or NULL if none was given. */
 const struct command *command_take(const char **words, size_t *n, const char **unknown);
 
+/* The first or second word (index 0 or 1) that is not an option or its value, or NULL. */
+const char **command_word(const char **words, size_t n, size_t index);
+
 /* Lists the subcommands of a group, such as "grant, revoke, list". The group name is the
  * first len characters of `first`. */
 const char *command_second_words(const char *first, size_t len, char *out, size_t room);

@@ -6,8 +6,14 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "cli/command_find.h"
+#include "cli/requests.h"
 #include "node/config/version.h"
 #include "node/etcd_layout.h"
+
+/* etcdctl's exit codes, where they mean something else than kvctl's. */
+#define ETCD_EXIT_BAD_FEATURE ((enum exit_code)4)
+#define ETCD_EXIT_INTERRUPTED ((enum exit_code)5)
 
 const char *etcd_names_find(const char *program)
 {
@@ -33,6 +39,80 @@ static size_t count_ignored(const char *const *words, size_t n)
     return 0;
 }
 
+/* etcdctl's commands. It accepts any abbreviation that is unique among them. */
+static const struct etcd_command {
+    const char *name;
+    const char *subcommands[8];
+    const char *missing; /* what to do instead, if kvctl lacks the command */
+} etcd_commands[] = {
+    {"alarm", {"disarm", "list"}},
+    {"auth", {"disable", "enable", "status"}},
+    {"check", .missing = "use etcd's own etcdctl, which works with kvd"},
+    {"compaction"},
+    {"completion"},
+    {"defrag"},
+    {"del"},
+    {"downgrade", .missing = "see kvctl upgrade status --help"},
+    {"elect"},
+    {"endpoint", {"hashkv", "health", "status"}},
+    {"get"},
+    {"help"},
+    {"lease", {"grant", "keep-alive", "list", "revoke", "timetolive"}},
+    {"lock"},
+    {"make-mirror", .missing = "use kvctl mirror --from SOURCE --endpoints DESTINATION"},
+    {"member", {"add", "list", "promote", "remove", "update"}},
+    {"move-leader"},
+    {"put"},
+    {"role", {"add", "delete", "get", "grant-permission", "list", "revoke-permission"}},
+    {"snapshot", {"restore", "save", "status"}},
+    {"txn"},
+    {"user", {"add", "delete", "get", "grant-role", "list", "passwd", "revoke-role"}},
+    {"version"},
+    {"watch"},
+};
+
+/* Replaces *word if it begins exactly one of the names. Returns its index, or else n. */
+static size_t expand(const char **word, const char *const *names, size_t n)
+{
+    size_t found = n;
+
+    for (size_t i = 0; word != NULL && i < n && names[i] != NULL; i++) {
+        if (**word != '\0' && strncmp(names[i], *word, strlen(*word)) == 0) {
+            if (found < n) {
+                return n;
+            }
+            found = i;
+        }
+    }
+    if (found < n) {
+        *word = names[found];
+    }
+    return found;
+}
+
+static int expand_command(const char **words, size_t n, struct err *err)
+{
+    const char *names[ARRAY_LEN(etcd_commands)];
+    const struct etcd_command *command;
+    size_t found;
+
+    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+        names[i] = etcd_commands[i].name;
+    }
+    found = expand(command_word(words, n, 0), names, ARRAY_LEN(names));
+    if (found == ARRAY_LEN(names)) {
+        return 0;
+    }
+    command = &etcd_commands[found];
+    if (command->missing != NULL) {
+        return err_set(err, ERR_INVALID, "kvd's etcdctl has no %s; %s", command->name,
+                       command->missing);
+    }
+    expand(command_word(words, n, 1), command->subcommands,
+           ARRAY_LEN(command->subcommands));
+    return 0;
+}
+
 int etcd_names_begin(struct session *session, const char **words, size_t *n,
                      struct err *err)
 {
@@ -55,26 +135,49 @@ int etcd_names_begin(struct session *session, const char **words, size_t *n,
                 (*n - i) * sizeof(*words));
         i += ignored == 0;
     }
-    return 0;
+    return expand_command(words, *n, err);
 }
 
-void etcd_names_adapt(struct session *session, const struct command *command)
+static bool has_protobuf(const struct command *command)
+{
+    return command == &command_get || command == &command_put ||
+           command == &command_del || command == &command_txn ||
+           command == &command_watch || command == &command_member_list;
+}
+
+static bool ignores_format(const struct command *command)
+{
+    return command->output == OUTPUT_TEXT || command == &command_snapshot_save ||
+           command == &command_compaction || command == &command_auth_enable ||
+           command == &command_auth_disable;
+}
+
+enum exit_code etcd_names_adapt(struct session *session, const struct command *command,
+                                struct err *err)
 {
     struct settings *set = &session->settings;
-    bool json = strcmp(set->write_out, "json") == 0;
-    bool table = strcmp(set->write_out, "table") == 0;
+    enum print_format format;
 
-    /* etcdctl ignores -w where a command has no such format. */
-    if (((json || table) &&
-         (command->output == OUTPUT_TEXT || command == &command_snapshot_save)) ||
-        (table && command->output == OUTPUT_NO_TABLE)) {
+    if (!print_format_parse(set->write_out, &format) ||
+        (format == PRINT_PROTOBUF && !has_protobuf(command) &&
+         !ignores_format(command))) {
+        return command_fail(err, ETCD_EXIT_BAD_FEATURE,
+                            "%s has no output format \"%s\"; use -w simple or -w json",
+                            command->name, set->write_out);
+    }
+    if (ignores_format(command) ||
+        (format == PRINT_TABLE && command->output == OUTPUT_NO_TABLE)) {
         set->write_out = settings_defaults.write_out;
-    } else if (json) {
+    } else if (format == PRINT_JSON) {
         set->write_out = "json-base64";
     }
     if (command->offline) { /* scripts pass endpoints that etcdctl never parses */
         set->endpoints = settings_defaults.endpoints;
     }
+    if (set->dial_timeout_ms == 0) { /* no limit of its own */
+        set->dial_timeout_ms = set->command_timeout_ms;
+    }
+    return EXIT_OK;
 }
 
 /* ---- commands ---- */
@@ -123,6 +226,41 @@ static enum exit_code run_restore(struct session *session, void *options,
     return code;
 }
 
+/* Whether get failed because of an option's value, and not because of its keys. */
+static bool has_bad_value(struct session *session, const struct get_options *options)
+{
+    struct get_options values = *options;
+    struct slice key = slice_str("key");
+    Etcdserverpb__RangeRequest request;
+
+    values.prefix = values.from_key = values.count_only = false;
+    return get_request(&values, &key, 1, &session->arena, &request, NULL) != 0;
+}
+
+static enum exit_code translate(struct session *session, const struct command *command,
+                                const void *options, enum exit_code code)
+{
+    if (code == EXIT_ARGUMENTS && command == &command_get &&
+        has_bad_value(session, options)) {
+        return ETCD_EXIT_BAD_FEATURE;
+    }
+    if (code == EXIT_OK || code == EXIT_ARGUMENTS) {
+        return code;
+    }
+    if ((command == &command_watch && code == EXIT_COMPACTED) ||
+        command == &command_snapshot_save) {
+        return ETCD_EXIT_INTERRUPTED;
+    }
+    if (command == &command_lease_list || command == &command_lease_timetolive ||
+        command == &command_lease_keep_alive) {
+        return EXIT_CONNECTION;
+    }
+    /* The exit code of a child command is passed on. */
+    return session->child != NULL || (command == &command_txn && code == EXIT_INPUT)
+               ? code
+               : EXIT_ERROR;
+}
+
 enum exit_code etcd_names_run(const char *name, struct session *session,
                               const struct command *command, void *options,
                               const char **args, size_t n_args, struct err *err)
@@ -145,8 +283,8 @@ enum exit_code etcd_names_run(const char *name, struct session *session,
     } else {
         code = command->run(session, options, args, n_args, err);
     }
-    /* The exit code of a child command is passed on. */
-    return code == EXIT_OK || code == EXIT_ARGUMENTS || session->child != NULL
+    /* etcdctl lock NAME COMMAND needs no -- */
+    return command == &command_lock && n_args > 1
                ? code
-               : EXIT_ERROR;
+               : translate(session, command, options, code);
 }

@@ -7,14 +7,17 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "cli/print/terminal.h"
 
 void exit_explain(const char *text)
 {
     const char *no_color = getenv("NO_COLOR");
     bool color = isatty(STDERR_FILENO) && (no_color == NULL || *no_color == '\0');
 
-    fprintf(stderr, "%sError:%s %s\n", color ? "\033[1;31m" : "", color ? "\033[0m" : "",
-            text);
+    if (color) {
+        terminal_control("\033[1;31mError:\033[0m");
+    }
+    fprintf(stderr, "%s %s\n", color ? "" : "Error:", text);
 }
 
 enum exit_code exit_code_of(int rc)

@@ -2,6 +2,7 @@
  * an exit code and one sentence on stderr. Data go to stdout, everything else to stderr.
  */
 #include <errno.h>
+#include <langinfo.h>
 #include <locale.h>
 #include <signal.h>
 #include <string.h>
@@ -42,6 +43,7 @@ static enum exit_code run_command(struct session *session, const struct command 
                                   .values = &session->settings,
                                   .given = &session->from_environment};
     size_t first = etcd_name != NULL ? 1 : 0; /* etcd's names ignore KVCTL_* */
+    enum exit_code code;
     void *options;
     struct settings usual;
     const char **args;
@@ -59,7 +61,7 @@ static enum exit_code run_command(struct session *session, const struct command 
     global.given = &session->from_arguments;
     if (command_parse(command, &global, words, n, &session->arena, &options, &args,
                       &n_args, err) != 0) {
-        return EXIT_ARGUMENTS;
+        return etcd_name != NULL ? EXIT_ERROR : EXIT_ARGUMENTS;
     }
     if (session->settings.help) {
         help_command(stdout, command);
@@ -67,8 +69,9 @@ static enum exit_code run_command(struct session *session, const struct command 
     }
     session_put_typed_first(session, &usual);
     session->offline = command->offline;
-    if (etcd_name != NULL) {
-        etcd_names_adapt(session, command);
+    code = etcd_name != NULL ? etcd_names_adapt(session, command, err) : EXIT_OK;
+    if (code != EXIT_OK) {
+        return code;
     }
     /* A script for etcdctl must not reach the cluster of kvctl's current context. */
     if (!command->offline &&
@@ -122,10 +125,20 @@ static enum exit_code run(struct session *session, const char **words, size_t n,
         }
     }
     if (unknown != NULL) {
-        return command_unknown(words, n, unknown, err);
+        enum exit_code code = command_unknown(words, n, unknown, err);
+
+        return etcd_name != NULL ? EXIT_ERROR : code;
     }
     help_overview(stderr);
     return command_fail(err, EXIT_ARGUMENTS, "no command given");
+}
+
+/* Tables need to know only whether the terminal uses UTF-8. A language's own rules would
+ * change how words are parsed: in Turkish, I is not the capital of i. */
+static void choose_locale(void)
+{
+    setlocale(LC_CTYPE, "");
+    setlocale(LC_CTYPE, strcmp(nl_langinfo(CODESET), "UTF-8") == 0 ? "C.UTF-8" : "C");
 }
 
 int main(int argc, char **argv)
@@ -135,7 +148,8 @@ int main(int argc, char **argv)
     enum exit_code code;
 
     prctl(PR_SET_DUMPABLE, 0); /* passwords and keys: no core file, no tracing */
-    setlocale(LC_CTYPE, "");
+    choose_locale();
+    terminal_guard_stderr();
     signal(SIGPIPE, SIG_DFL);
     etcd_name = etcd_names_find(argv[0]);
     session_open(&session);

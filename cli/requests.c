@@ -52,6 +52,41 @@ int consistency_parse(const char *level, bool *serializable, struct err *err)
                                 level);
 }
 
+bool get_is_filtered(const struct get_options *options)
+{
+    return options->min_create_rev > 0 || options->max_create_rev > 0 ||
+           options->min_mod_rev > 0 || options->max_mod_rev > 0;
+}
+
+static int check_bounds(const char *kind, int64_t min, int64_t max, struct err *err)
+{
+    if (min < 0 || max < 0 || (max > 0 && min > max)) {
+        return err_set(err, ERR_INVALID,
+                       "--min-%s-rev and --max-%s-rev must be positive, and the minimum "
+                       "must not exceed the maximum",
+                       kind, kind);
+    }
+    return 0;
+}
+
+static int set_filters(const struct get_options *options, Etcdserverpb__RangeRequest *out,
+                       struct err *err)
+{
+    int rc = check_bounds("mod", options->min_mod_rev, options->max_mod_rev, err);
+
+    if (options->count_only && get_is_filtered(options)) {
+        return err_set(err, ERR_INVALID,
+                       "--count-only would ignore the revision filters; use --keys-only");
+    }
+    out->min_create_revision = options->min_create_rev;
+    out->max_create_revision = options->max_create_rev;
+    out->min_mod_revision = options->min_mod_rev;
+    out->max_mod_revision = options->max_mod_rev;
+    return rc != 0 ? rc
+                   : check_bounds("create", options->min_create_rev,
+                                  options->max_create_rev, err);
+}
+
 int get_request(const struct get_options *options, const struct slice *args,
                 size_t n_args, struct arena *arena, Etcdserverpb__RangeRequest *out,
                 struct err *err)
@@ -97,7 +132,7 @@ int get_request(const struct get_options *options, const struct slice *args,
     out->serializable = serializable;
     out->keys_only = options->keys_only;
     out->count_only = options->count_only;
-    return 0;
+    return set_filters(options, out, err);
 }
 
 int del_request(const struct del_options *options, const struct slice *args,

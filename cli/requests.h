@@ -14,6 +14,8 @@ struct get_options {
     const char *sort_by;
     int64_t limit;
     int64_t rev;
+    int64_t min_create_rev, max_create_rev; /* 0: no bound, as for the next two */
+    int64_t min_mod_rev, max_mod_rev;
     const char *at; /* the caller resolves it to rev */
     bool prefix;
     bool from_key;
@@ -21,6 +23,7 @@ struct get_options {
     bool count_only;
     bool value_only;
     bool must_exist;
+    bool stream; /* has no effect */
 };
 
 struct put_options {
@@ -38,11 +41,15 @@ struct del_options {
     bool prefix;
     bool from_key;
     bool prev_kv;
+    bool range; /* has no effect */
     bool yes;
     bool dry_run;
     const char *fence; /* NAME:TOKEN */
     struct conditions conditions;
 };
+
+/* Whether keys are selected by revision. A reply's count includes the omitted keys. */
+bool get_is_filtered(const struct get_options *options);
 
 /* l (or NULL) or s. ERR_INVALID with a sentence. */
 int consistency_parse(const char *level, bool *serializable, struct err *err);

@@ -205,7 +205,8 @@ int session_configure(struct session *session, struct err *err)
 {
     const struct settings *set = &session->settings;
 
-    if (!print_format_parse(set->write_out, &session->printer.format)) {
+    if (!print_format_parse(set->write_out, &session->printer.format) ||
+        (session->printer.format == PRINT_PROTOBUF && !session->printer.etcd)) {
         return err_set(err, ERR_INVALID,
                        "-w \"%s\": the formats are simple, table, json, json-base64, "
                        "fields and raw",

@@ -17,6 +17,8 @@ static const struct option_spec specs[] = {
      "delete all keys with the prefix KEY"},
     {"from-key", 0, OPTION_FLAG, FIELD(from_key), NULL,
      "delete all keys greater than or equal to KEY, in byte order"},
+    {"range", 0, OPTION_FLAG, FIELD(range), NULL,
+     "no effect; accepted for etcdctl compatibility"},
     {"prev-kv", 0, OPTION_FLAG, FIELD(prev_kv), NULL,
      "print the deleted key-value pairs"},
     {"if-rev", 0, OPTION_NUMBER, FIELD(conditions.if_rev), "N",

@@ -18,6 +18,7 @@
 #include "cli/command.h"
 #include "cli/lib/refusal.h"
 #include "cli/majority.h"
+#include "cli/print/print_etcd.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
 #include "cli/requests.h"
@@ -457,11 +458,6 @@ const struct command command_endpoint_health = {
 
 /* ---- hashkv ---- */
 
-struct endpoint_hash {
-    const char *endpoint;
-    const Etcdserverpb__HashKVResponse *res;
-};
-
 static void table_hashes(struct printer *p, const struct endpoint_hash *list, size_t n)
 {
     static const char *const headings[] = {"ENDPOINT", "HASH", "REVISION", "COMPACTED",
@@ -480,6 +476,9 @@ static void table_hashes(struct printer *p, const struct endpoint_hash *list, si
 
 static void write_hashes(struct printer *p, const struct endpoint_hash *list, size_t n)
 {
+    if (print_etcd_hashes(p, list, n)) {
+        return;
+    }
     if (p->format == PRINT_TABLE) {
         table_hashes(p, list, n);
         return;

@@ -15,6 +15,14 @@ static const struct option_spec specs[] = {
     {"rev", 0, OPTION_NUMBER, FIELD(rev), "N", "read as of revision N"},
     {"at", 0, OPTION_TEXT, FIELD(at), "TIME", AT_OPTION_HELP},
     {"limit", 0, OPTION_NUMBER, FIELD(limit), "N", "return at most N keys"},
+    {"min-create-rev", 0, OPTION_NUMBER, FIELD(min_create_rev), "N",
+     "omit keys created before revision N"},
+    {"max-create-rev", 0, OPTION_NUMBER, FIELD(max_create_rev), "N",
+     "omit keys created after revision N"},
+    {"min-mod-rev", 0, OPTION_NUMBER, FIELD(min_mod_rev), "N",
+     "omit keys last modified before revision N"},
+    {"max-mod-rev", 0, OPTION_NUMBER, FIELD(max_mod_rev), "N",
+     "omit keys last modified after revision N"},
     {"order", 0, OPTION_TEXT, FIELD(order), "ORDER", "sort order: ASCEND or DESCEND"},
     {"sort-by", 0, OPTION_TEXT, FIELD(sort_by), "TARGET",
      "sort by CREATE, KEY, MODIFY, VALUE or VERSION"},
@@ -27,6 +35,8 @@ static const struct option_spec specs[] = {
      "print values without keys (simple format)"},
     {"must-exist", 0, OPTION_FLAG, FIELD(must_exist), NULL,
      "exit with code 4 if no key matches"},
+    {"stream", 0, OPTION_FLAG, FIELD(stream), NULL,
+     "no effect; accepted for etcdctl compatibility"},
 };
 
 /* What must hold of the first page before anything is printed. */
@@ -35,13 +45,16 @@ static enum exit_code check_first(const struct session *session,
                                   const Etcdserverpb__RangeResponse *page,
                                   struct err *err)
 {
-    if (options->must_exist && page->count == 0) {
+    bool filtered = get_is_filtered(options);
+    int64_t count = filtered ? (int64_t)page->n_kvs + page->more : page->count;
+
+    if (options->must_exist && count == 0) {
         return command_fail(err, EXIT_CONDITION, "no such key: \"%s\"", key);
     }
-    if (session->printer.format == PRINT_RAW && page->count > 1 && !options->count_only) {
+    if (session->printer.format == PRINT_RAW && count > 1 && !options->count_only) {
         return command_fail(err, EXIT_INPUT,
-                            "-w raw prints the value of one key, but %lld match",
-                            (long long)page->count);
+                            "-w raw prints the value of one key, but %s%lld match",
+                            filtered ? "at least " : "", (long long)count);
     }
     return EXIT_OK;
 }

@@ -72,7 +72,7 @@ static enum exit_code show_key(struct session *session, const struct held_lock *
     struct printer *p = &session->printer;
     struct slice key = held_lock_key(tenure);
 
-    if (p->format == PRINT_SIMPLE || p->format == PRINT_RAW) {
+    if ((p->format == PRINT_SIMPLE && !p->etcd) || p->format == PRINT_RAW) {
         fprintf(p->out, "%.*s\ntoken %" PRId64 "\n", (int)key.len, (const char *)key.ptr,
                 held_lock_token(tenure));
         return EXIT_OK;

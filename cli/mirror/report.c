@@ -15,6 +15,7 @@
 #include "cli/files/folder_swap.h"
 #include "cli/lib/socket.h"
 #include "cli/print/print_ops.h"
+#include "cli/print/terminal.h"
 
 #define REDRAW_MS 250
 #define LINE_MS   60000 /* where it is no terminal */
@@ -40,7 +41,7 @@ void report_open(struct report *report, const char *metrics_file)
 void report_wipe(struct report *report)
 {
     if (report->visible) {
-        fputs("\r\033[K", stderr);
+        terminal_control("\r\033[K");
         report->visible = false;
     }
 }

@@ -23,6 +23,7 @@ static const struct {
     [PRINT_JSON_BASE64] = {"json-base64", &print_json_ops},
     [PRINT_FIELDS] = {"fields", &print_fields_ops},
     [PRINT_RAW] = {"raw", &print_raw_ops},
+    [PRINT_PROTOBUF] = {"protobuf", &print_protobuf_ops},
 };
 
 static const struct print_ops *ops_of(struct printer *p)

@@ -22,6 +22,7 @@ enum print_format {
     PRINT_JSON_BASE64,
     PRINT_FIELDS,
     PRINT_RAW,
+    PRINT_PROTOBUF, /* only as etcdctl, and for the commands in cli/etcd_names.c */
 };
 
 struct printer {
@@ -49,6 +50,11 @@ struct endpoint_health {
     const char *error; /* "" when healthy */
 };
 
+struct endpoint_hash {
+    const char *endpoint;
+    const Etcdserverpb__HashKVResponse *res;
+};
+
 struct backup_status {
     struct backup_about about;
     uint64_t file_size;
@@ -68,6 +74,8 @@ void print_txn(struct printer *p, const Etcdserverpb__TxnResponse *res);
 void print_members(struct printer *p, const Etcdserverpb__MemberListResponse *res);
 /* The reply to member add as etcdctl's JSON object. */
 void print_json_member_add(struct printer *p, const Etcdserverpb__MemberAddResponse *res);
+/* The replies to endpoint hashkv as etcdctl's JSON array. */
+void print_json_hashes(struct printer *p, const struct endpoint_hash *list, size_t n);
 void print_statuses(struct printer *p, const struct endpoint_status *list, size_t n);
 void print_healths(struct printer *p, const struct endpoint_health *list, size_t n);
 

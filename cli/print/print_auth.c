@@ -214,6 +214,10 @@ void print_auth_role(struct printer *p, const char *name,
         return;
     }
     fprintf(p->out, "Role %s\n", name);
+    if (p->etcd && res->n_perm == 0 && strcmp(name, "root") == 0) {
+        fputs("KV Read:\n\t[, <open ended>\nKV Write:\n\t[, <open ended>\n", p->out);
+        return;
+    }
     text_permissions(p, "KV Read:", res, AUTHPB__PERMISSION__TYPE__WRITE);
     text_permissions(p, "KV Write:", res, AUTHPB__PERMISSION__TYPE__READ);
 }

@@ -221,6 +221,28 @@ bool print_etcd_healths(struct printer *p, const struct endpoint_health *list, s
     return true;
 }
 
+bool print_etcd_hashes(struct printer *p, const struct endpoint_hash *list, size_t n)
+{
+    static const char *const headings[] = {"ENDPOINT", "HASH", "HASH REVISION"};
+    struct grid grid;
+
+    if (p->etcd && p->format == PRINT_JSON_BASE64) {
+        print_json_hashes(p, list, n);
+        return true;
+    }
+    if (!is_etcd_text(p)) {
+        return false;
+    }
+    grid = grid_open(headings, ARRAY_LEN(headings), n);
+    for (size_t i = 0; i < n; i++) {
+        grid_add(&grid, list[i].endpoint);
+        grid_give(&grid, mem_printf("%" PRIu32, list[i].res->hash));
+        grid_give(&grid, mem_printf("%" PRId64, list[i].res->hash_revision));
+    }
+    grid_print_and_close(&grid, p);
+    return true;
+}
+
 bool print_etcd_backup(struct printer *p, const struct backup_status *backup)
 {
     static const char *const headings[] = {"HASH", "REVISION", "TOTAL KEYS",

@@ -12,6 +12,7 @@
 bool print_etcd_members(struct printer *p, const Etcdserverpb__MemberListResponse *res);
 bool print_etcd_statuses(struct printer *p, const struct endpoint_status *list, size_t n);
 bool print_etcd_healths(struct printer *p, const struct endpoint_health *list, size_t n);
+bool print_etcd_hashes(struct printer *p, const struct endpoint_hash *list, size_t n);
 bool print_etcd_backup(struct printer *p, const struct backup_status *backup);
 
 /* As text, includes the ETCD_* variables that start the new member. */

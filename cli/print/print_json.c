@@ -218,21 +218,21 @@ static void write_op(struct printer *p, const Etcdserverpb__ResponseOp *op)
 {
     switch (op->response_case) {
     case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE:
-        json_name(&p->json, "ResponseRange");
+        json_name(&p->json, p->etcd ? "response_range" : "ResponseRange");
         json_range_begin(p, op->response_range->header);
         json_range_kvs(p, op->response_range->kvs, op->response_range->n_kvs);
         finish_range(p, op->response_range->more, op->response_range->count);
         break;
     case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT:
-        json_name(&p->json, "ResponsePut");
+        json_name(&p->json, p->etcd ? "response_put" : "ResponsePut");
         write_put(p, op->response_put);
         break;
     case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE:
-        json_name(&p->json, "ResponseDeleteRange");
+        json_name(&p->json, p->etcd ? "response_delete_range" : "ResponseDeleteRange");
         write_del(p, op->response_delete_range);
         break;
     case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_TXN:
-        json_name(&p->json, "ResponseTxn");
+        json_name(&p->json, p->etcd ? "response_txn" : "ResponseTxn");
         write_txn(p, op->response_txn);
         break;
     case ETCDSERVERPB__RESPONSE_OP__RESPONSE__NOT_SET:
@@ -306,47 +306,71 @@ static void write_member(struct json *j, const Etcdserverpb__Member *m, bool hex
     json_close_object(j);
 }
 
-static void write_members(struct json *j, Etcdserverpb__Member *const *members, size_t n,
-                          bool hex)
+/* `added` is NULL except in the reply to member add. */
+static void write_member_list(struct printer *p,
+                              const Etcdserverpb__ResponseHeader *header,
+                              const Etcdserverpb__Member *added,
+                              Etcdserverpb__Member *const *members, size_t n)
 {
+    struct json *j = &p->json;
+    bool hex = p->etcd && p->hex && header != NULL;
+
+    print_json_open(p, hex ? NULL : header);
+    if (hex) {
+        json_name(j, "header");
+        json_open_object(j);
+        write_hex_id(j, "cluster_id", header->cluster_id);
+        write_hex_id(j, "member_id", header->member_id);
+        opt_int(j, "revision", header->revision);
+        opt_uint(j, "raft_term", header->raft_term);
+        json_close_object(j);
+    }
+    if (added != NULL) {
+        json_name(j, "member");
+        write_member(j, added, hex);
+    }
     json_name(j, "members");
     json_open_array(j);
     for (size_t i = 0; i < n; i++) {
         write_member(j, members[i], hex);
     }
     json_close_array(j);
+    print_json_close(p);
 }
 
 static void json_members(struct printer *p, const Etcdserverpb__MemberListResponse *res)
 {
-    struct json *j = &p->json;
-    bool hex = p->etcd && p->hex && res->header != NULL;
-
-    json_open_object(j);
-    if (hex) {
-        json_name(j, "header");
-        json_open_object(j);
-        write_hex_id(j, "cluster_id", res->header->cluster_id);
-        write_hex_id(j, "member_id", res->header->member_id);
-        opt_uint(j, "raft_term", res->header->raft_term);
-        json_close_object(j);
-    } else {
-        print_json_header(j, res->header);
-    }
-    write_members(j, res->members, res->n_members, hex);
-    print_json_close(p);
+    write_member_list(p, res->header, NULL, res->members, res->n_members);
 }
 
 void print_json_member_add(struct printer *p, const Etcdserverpb__MemberAddResponse *res)
 {
-    print_json_open(p, res->header);
-    json_name(&p->json, "member");
-    write_member(&p->json, res->member, false);
-    write_members(&p->json, res->members, res->n_members, false);
-    print_json_close(p);
+    write_member_list(p, res->header, res->member, res->members, res->n_members);
 }
 
-static void write_status(struct json *j, const Etcdserverpb__StatusResponse *s)
+void print_json_hashes(struct printer *p, const struct endpoint_hash *list, size_t n)
+{
+    struct json *j = &p->json;
+
+    j->out = p->out;
+    json_open_array(j);
+    for (size_t i = 0; i < n; i++) {
+        json_open_object(j);
+        opt_text(j, "Endpoint", list[i].endpoint);
+        json_name(j, "HashKV");
+        json_open_object(j);
+        print_json_header(j, list[i].res->header);
+        opt_uint(j, "hash", list[i].res->hash);
+        opt_int(j, "compact_revision", list[i].res->compact_revision);
+        opt_int(j, "hash_revision", list[i].res->hash_revision);
+        json_close_object(j);
+        json_close_object(j);
+    }
+    json_close_array(j);
+    end_document(p);
+}
+
+static void write_status(struct json *j, const Etcdserverpb__StatusResponse *s, bool etcd)
 {
     json_open_object(j);
     print_json_header(j, s->header);
@@ -361,6 +385,13 @@ static void write_status(struct json *j, const Etcdserverpb__StatusResponse *s)
     opt_bool(j, "isLearner", s->islearner);
     opt_text(j, "storageVersion", s->storageversion);
     opt_int(j, "dbSizeQuota", s->dbsizequota);
+    if (etcd && s->downgradeinfo != NULL) {
+        json_name(j, "downgradeInfo");
+        json_open_object(j);
+        opt_bool(j, "enabled", s->downgradeinfo->enabled);
+        opt_text(j, "targetVersion", s->downgradeinfo->targetversion);
+        json_close_object(j);
+    }
     json_close_object(j);
 }
 
@@ -374,7 +405,7 @@ static void json_statuses(struct printer *p, const struct endpoint_status *list,
         json_name(j, "Endpoint");
         json_text(j, slice_str(list[i].endpoint));
         json_name(j, "Status");
-        write_status(j, list[i].status);
+        write_status(j, list[i].status, p->etcd);
         json_close_object(j);
     }
     json_close_array(j);
@@ -452,17 +483,25 @@ static void json_watch(struct printer *p, const Etcdserverpb__WatchResponse *res
     write_header_fields(j, res->header);
     json_close_object(j);
     json_name(j, "Events");
-    json_open_array(j);
-    for (size_t i = 0; i < res->n_events; i++) {
-        write_event(p, res->events[i]);
+    if (p->etcd && res->n_events == 0) {
+        json_none(j);
+    } else {
+        json_open_array(j);
+        for (size_t i = 0; i < res->n_events; i++) {
+            write_event(p, res->events[i]);
+        }
+        json_close_array(j);
     }
-    json_close_array(j);
     json_name(j, "CompactRevision");
     json_int(j, res->compact_revision);
     json_name(j, "Canceled");
     json_bool(j, res->canceled);
     json_name(j, "Created");
     json_bool(j, res->created);
+    if (p->etcd) {
+        json_name(j, "CancelReason");
+        json_text(j, slice_str(res->cancel_reason));
+    }
     json_close_object(j);
     end_document(p);
 }

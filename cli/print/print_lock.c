@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/utf8.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
 
@@ -37,12 +38,16 @@ void lock_mode_text(const Kvd__V1__LockHold *hold, char out[LOCK_TEXT_MAX])
 
 void make_printable(char *text)
 {
+    struct slice all = slice_str(text);
     char *to = text;
 
-    for (const char *from = text; *from != '\0'; from++) {
-        if ((unsigned char)*from >= ' ' && *from != 0x7f) {
-            *to++ = *from;
+    for (size_t i = 0; i < all.len;) {
+        size_t control = utf8_control_len(all, i);
+
+        if (control == 0) {
+            *to++ = text[i++];
         }
+        i += control;
     }
     *to = '\0';
 }

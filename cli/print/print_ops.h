@@ -36,6 +36,7 @@ extern const struct print_ops print_table_ops;
 extern const struct print_ops print_json_ops;
 extern const struct print_ops print_fields_ops;
 extern const struct print_ops print_raw_ops;
+extern const struct print_ops print_protobuf_ops;
 
 /* json: a document of its own, for what is in no table of functions: true when json is
  * wanted, and begins it, with its header. */

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "cli/lib/socket.h"
+#include "cli/print/terminal.h"
 
 #define PROGRESS_DELAY_MS  500
 #define PROGRESS_REDRAW_MS 100
@@ -31,7 +32,8 @@ void progress_show(struct progress *progress, uint64_t done)
         return;
     }
     cells = progress->total > 0 ? (int)(done * PROGRESS_CELLS / progress->total) : 0;
-    fprintf(stderr, "\r%s [%-*.*s] %" PRIu64 " of %" PRIu64 " %s", progress->what,
+    terminal_control("\r");
+    fprintf(stderr, "%s [%-*.*s] %" PRIu64 " of %" PRIu64 " %s", progress->what,
             PROGRESS_CELLS, cells, full, done, progress->total, progress->unit);
     progress->drawn_ms = now;
     progress->visible = true;
@@ -40,7 +42,7 @@ void progress_show(struct progress *progress, uint64_t done)
 void progress_stop(struct progress *progress)
 {
     if (progress->visible) {
-        fputs("\r\033[K", stderr);
+        terminal_control("\r\033[K");
     }
     progress->visible = false;
 }

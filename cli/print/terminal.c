@@ -1,5 +1,5 @@
-/* Replaces stdout with a filtering stream. A multibyte character that is split across
- * writes is buffered until the next write. */
+/* Replaces stdout and stderr with filtering streams. A multibyte character that is split
+ * across writes is buffered until the next write. */
 #include "cli/print/terminal.h"
 
 #include <stdio.h>
@@ -55,17 +55,36 @@ static ssize_t write_guarded(void *cookie, const char *bytes, size_t n)
     return fflush(guard->out) == 0 && ferror(guard->out) == 0 ? (ssize_t)n : 0;
 }
 
+static FILE *guard_open(struct guard *guard, FILE *out, int buffering)
+{
+    FILE *guarded =
+        fopencookie(guard, "w", (cookie_io_functions_t){.write = write_guarded});
+
+    CHECK(guarded != NULL);
+    guard->out = out;
+    setvbuf(guarded, NULL, buffering, 0);
+    return guarded;
+}
+
 void terminal_guard(void)
 {
     static struct guard guard;
-    FILE *guarded;
 
-    if (!isatty(STDOUT_FILENO)) {
-        return;
+    if (isatty(STDOUT_FILENO)) {
+        stdout = guard_open(&guard, stdout, _IOLBF);
     }
-    guard.out = stdout;
-    guarded = fopencookie(&guard, "w", (cookie_io_functions_t){.write = write_guarded});
-    CHECK(guarded != NULL);
-    setvbuf(guarded, NULL, _IOLBF, 0);
-    stdout = guarded;
+}
+
+void terminal_guard_stderr(void)
+{
+    static struct guard guard;
+    static char buffer[BUFSIZ];
+
+    setvbuf(stderr, buffer, _IOFBF, sizeof(buffer)); /* one write for each message */
+    stderr = guard_open(&guard, stderr, _IONBF);
+}
+
+void terminal_control(const char *sequence)
+{
+    dprintf(STDERR_FILENO, "%s", sequence);
 }

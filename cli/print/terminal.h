@@ -6,4 +6,11 @@
  * further output. Pipes and files receive the bytes unchanged. */
 void terminal_guard(void);
 
+/* The same for stderr, whatever it is: messages also end up in logs. Call it before the
+ * first use of stderr. */
+void terminal_guard_stderr(void);
+
+/* Writes one of kvctl's own control sequences to stderr, unescaped. */
+void terminal_control(const char *sequence);
+
 #endif

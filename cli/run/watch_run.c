@@ -302,6 +302,17 @@ static enum exit_code take_progress(struct watching *w, const struct kvd_news *n
     return note(w, news->revision, 0, err);
 }
 
+/* Scripts for etcdctl read the revision to resume at from a last response. */
+static void print_compacted(struct watching *w, const struct kvd_news *news)
+{
+    Etcdserverpb__WatchResponse res = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+
+    res.header = header_of(w, news);
+    res.compact_revision = news->compact_revision;
+    res.canceled = true;
+    print_watch(&w->session->printer, &res);
+}
+
 enum exit_code watching_take(struct watching *w, const struct kvd_news *news,
                              struct err *err)
 {
@@ -318,6 +329,9 @@ enum exit_code watching_take(struct watching *w, const struct kvd_news *news,
         fprintf(stderr, "Reconnected; no event was missed.\n");
         return EXIT_OK;
     case KVD_NEWS_COMPACTED:
+        if (w->session->printer.etcd) {
+            print_compacted(w, news);
+        }
         return command_fail(err, EXIT_COMPACTED,
                             "events before revision %" PRId64
                             " were compacted away before they were read: read the keys "

@@ -99,16 +99,18 @@ static struct slice cut(struct slice value)
     return slice_of(value.ptr, len);
 }
 
-static bool is_shown(uint8_t byte, bool is_text)
+static bool is_shown(struct slice value, size_t at, bool is_text)
 {
-    return byte < 0x80 ? byte >= ' ' && byte != 0x7f : is_text;
+    return utf8_control_len(value, at) == 0 &&
+           (at == 0 || utf8_control_len(value, at - 1) < 2) &&
+           (value.ptr[at] < 0x80 || is_text);
 }
 
 /* Needs no quotes. */
 static bool is_word(struct slice value, bool is_text)
 {
     for (size_t i = 0; i < value.len; i++) {
-        if (!is_shown(value.ptr[i], is_text) || strchr(" '\"\\=", value.ptr[i]) != NULL) {
+        if (!is_shown(value, i, is_text) || strchr(" '\"\\=", value.ptr[i]) != NULL) {
             return false;
         }
     }
@@ -126,7 +128,7 @@ static void add_bytes(struct about *about, struct slice value)
         uint8_t byte = shown.ptr[i];
         char piece[8] = {(char)byte};
 
-        if (!is_shown(byte, is_text)) {
+        if (!is_shown(shown, i, is_text)) {
             snprintf(piece, sizeof(piece), "\\x%02x", byte);
         } else if (byte == '\'' || byte == '\\') {
             add(about, "\\");

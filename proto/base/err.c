@@ -4,14 +4,14 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/utf8.h"
+
 void err_one_line(char *text)
 {
-    for (unsigned char *c = (unsigned char *)text; *c != '\0'; c++) {
-        if (*c < ' ' || *c == 0x7f) {
-            *c = '?';
-        } else if (c[0] == 0xc2 && c[1] >= 0x80 && c[1] < 0xa0) { /* control, in UTF-8 */
-            c[0] = c[1] = '?';
-        }
+    struct slice all = slice_str(text);
+
+    for (size_t i = 0; i < all.len; i++) {
+        memset(text + i, '?', utf8_control_len(all, i));
     }
 }
 

@@ -48,10 +48,12 @@ static void put_str(struct line *line, const char *text)
  * need not be, shows that bytes are there, but not which. */
 static void put_escaped(struct line *line, const char *text)
 {
-    bool readable = utf8_valid(slice_str(text));
+    struct slice all = slice_str(text);
+    bool readable = utf8_valid(all);
 
-    for (; *text != '\0'; text++) {
-        unsigned char c = (unsigned char)*text;
+    for (size_t i = 0; i < all.len; i++) {
+        size_t control = utf8_control_len(all, i);
+        unsigned char c = all.ptr[i];
         char code[8];
 
         if (line->len + 16 > LOG_LINE_MAX) {
@@ -61,13 +63,14 @@ static void put_escaped(struct line *line, const char *text)
             code[0] = '\\';
             code[1] = (char)c;
             put(line, code, 2);
-        } else if (c < 0x20) {
-            snprintf(code, sizeof(code), "\\u%04x", c);
+        } else if (control > 0) {
+            i += control - 1;
+            snprintf(code, sizeof(code), "\\u%04x", all.ptr[i]);
             put_str(line, code);
         } else if (c >= 0x80 && !readable) {
             put_str(line, "\\ufffd");
         } else {
-            put(line, text, 1);
+            put(line, text + i, 1);
         }
     }
 }

@@ -9,4 +9,17 @@
 
 bool utf8_valid(struct slice text);
 
+/* The length in bytes of the control character (C0, DEL or C1) at text.ptr[at], or 0.
+ * Terminals obey these, so text from users must not reach one, or a log, with them. The
+ * last byte of a control character equals its code point. */
+static inline size_t utf8_control_len(struct slice text, size_t at)
+{
+    if (text.ptr[at] < ' ' || text.ptr[at] == 0x7f) {
+        return 1;
+    }
+    return text.ptr[at] == 0xc2 && at + 1 < text.len && (text.ptr[at + 1] & 0xe0) == 0x80
+               ? 2
+               : 0;
+}
+
 #endif
