@@ -40,8 +40,8 @@ get a --prefix --from-key
 get a --order sideways
 get a --consistency x
 get a -w xml
-get a --no-such-option
-get a --rev x
++get a --no-such-option
++get a --rev x
 get
 no-such-command
 +get a --dial-timeout 0s
@@ -140,7 +140,8 @@ class Side:
         line, _, text = line.partition(" < ")
         words = [self.ids.get(word, word) for word in shlex.split(line)]
         ended = subprocess.run(
-            [self.program, "--endpoints", self.member.endpoint, "--command-timeout=60s", *words],
+            [self.program, "--endpoints", self.member.endpoint, "--command-timeout=60s",
+             "--dial-timeout=60s", *words],
             input=text.replace(r"\n", "\n").encode(), capture_output=True, timeout=120,
             env=etcdctl.etcdctl_environment(), cwd=self.member.folder, check=False)
         for name, pattern in (("LEASE", rb"lease (\w+) granted"),
@@ -183,9 +184,12 @@ class Commands(unittest.TestCase):
                 with self.subTest(line):
                     self.assertEqual(ours.run(line.lstrip("+")), real.run(line.lstrip("+")))
 
-    def accepts(self, *words: str) -> bool:
-        return subprocess.run([self.ours, *words, "--help"], capture_output=True, timeout=120,
-                              env=etcdctl.etcdctl_environment(), check=False).returncode == 0
+    def accepts(self, command: list[str], *options: str) -> bool:
+        """An unknown command also gets help, but not its own."""
+        ended = subprocess.run([self.ours, *command, *options, "--help"], capture_output=True,
+                               text=True, timeout=120, env=etcdctl.etcdctl_environment(),
+                               check=False)
+        return "usage: kvctl " + " ".join(command) in ended.stdout.lower()
 
     def real_help(self, *words: str) -> str:
         return subprocess.check_output([self.real, *words], stderr=subprocess.STDOUT, text=True,
@@ -194,7 +198,7 @@ class Commands(unittest.TestCase):
     def missing_options(self, command: list[str], text: str) -> set[str]:
         options = re.findall(r"^ +(?:(-\w), )?(--[\w-]+)", text, re.M)
         return {name for names in options for name in names
-                if name and not self.accepts(*command, name + "=1")}
+                if name and not self.accepts(command, name + "=1")}
 
     def missing_below(self, command: list[str]) -> set[str]:
         text = self.real_help(*command, "--help")
@@ -203,7 +207,7 @@ class Commands(unittest.TestCase):
         if below:
             return set().union(*(self.missing_below(command + [name]) for name in below
                                  if name != "help"))
-        if self.accepts(*command):
+        if self.accepts(command):
             return self.missing_options(command, text)
         return {" ".join(command)}
 
