@@ -50,9 +50,10 @@ static int open_prefix(struct side *side, struct session *session, const char *p
         return err_prefix(err, rc, "%s", side->name);
     }
     if (side->layout.pointer.len > 0) {
-        fputs("warning: the prefix has releases; kvctl release diff compares the files "
-              "that hosts receive\n",
-              stderr);
+        fprintf(stderr,
+                "warning: %s has releases; kvctl release diff compares the files that "
+                "hosts receive\n",
+                side->name);
     }
     file_source_release(&side->keys, client, side->layout.base, slice_of(NULL, 0),
                         side->layout.revision);

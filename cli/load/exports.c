@@ -69,8 +69,13 @@ static int invalid(struct parser *p, struct err *err)
         return err_set(err, ERR_INVALID, "the file is incomplete%s",
                        nested ? "" : "; export it again");
     }
+    if (next == '{' && !nested) {
+        return err_set(err, ERR_INVALID,
+                       "invalid JSON for an export; for a nested document, use --format "
+                       "json");
+    }
     return err_set(err, ERR_INVALID, "invalid JSON%s",
-                   next == '/' || next == '#'   ? ": it has no comments"
+                   next == '/' || next == '#'   ? ": JSON allows no comments"
                    : next == '}' || next == ']' ? ": a trailing comma or a stray bracket"
                    : next == '"'                ? ": a comma or colon may be missing"
                    : next == '`'                ? ": remove the backticks"

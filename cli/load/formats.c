@@ -89,9 +89,9 @@ static int detect(struct load_pairs *pairs, struct slice text, struct err *err)
         enum load_format format;
     } names[] = {{"*.properties", LOAD_PROPERTIES},
                  {"*.env", LOAD_ENV},
-                 {".env.*", LOAD_ENV},
                  {"*.yaml", LOAD_YAML},
-                 {"*.yml", LOAD_YAML}};
+                 {"*.yml", LOAD_YAML},
+                 {".env.!(json|*.json)", LOAD_ENV}};
     const char *slash = strrchr(pairs->path, '/');
     const char *name = slash != NULL ? slash + 1 : pairs->path;
     bool json;
@@ -101,7 +101,7 @@ static int detect(struct load_pairs *pairs, struct slice text, struct err *err)
     }
     json = begins(text, "{") || begins(text, "[");
     for (size_t i = 0; i < ARRAY_LEN(names) && pairs->format == LOAD_DETECT; i++) {
-        if (fnmatch(names[i].pattern, name, FNM_CASEFOLD) == 0) {
+        if (fnmatch(names[i].pattern, name, FNM_CASEFOLD | FNM_EXTMATCH) == 0) {
             pairs->format = names[i].format;
         }
     }
@@ -115,8 +115,8 @@ static int detect(struct load_pairs *pairs, struct slice text, struct err *err)
     } else if (pairs->format == LOAD_DETECT) {
         return err_set(
             err, ERR_INVALID,
-            "%s is not JSON, and its name does not end in .env, .properties or "
-            ".yaml; if it is such a file, use --format env, properties or yaml",
+            "%s is not JSON, and other formats are detected only by a file name "
+            "suffix; use --format env, properties or yaml",
             pairs->path);
     }
     return 0;

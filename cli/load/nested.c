@@ -61,7 +61,9 @@ int nested_check_name(const json_t *object, const json_t *name, struct err *err)
     char *shown;
 
     if (text.len == 0) {
-        return err_set(err, ERR_INVALID, "a name must be a non-empty text");
+        return err_set(err, ERR_INVALID,
+                       "a name must be non-empty text; quote a value that begins with "
+                       "{{, or render the template first");
     }
     if (json_object_getn(object, (const char *)text.ptr, text.len) == NULL) {
         return 0;

@@ -15,9 +15,10 @@
 #include "cli/release/switching.h"
 #include "cli/requests.h"
 
-#define PROBES    64   /* directories per transaction */
-#define PLAIN_MAX 1000 /* restored keys outside any layout that are kept for a warning   \
-                        */
+#define PROBES 64 /* directories per transaction */
+#define PLAIN_MAX                                                                        \
+    1000 /* restored keys outside any layout that are kept for a warning                 \
+          */
 #define KEY_SHOWN 120
 
 struct guard_change {
@@ -363,10 +364,13 @@ static int check_pointer(struct prefix *p, struct slice who, struct err *err)
     if (rc != 0 || (!usable && (is == NULL || find_write(p->guard, key) == NULL))) {
         return rc;
     }
-    return reject(
-        p->name, key,
-        "would not name a complete, unmodified release, so hosts could not start",
-        "release switch", " ID or kvctl release rollback", err);
+    if (is == NULL) {
+        return reject(p->name, key, "would be deleted, so hosts could not start",
+                      "release switch", " ID, or --ignore-releases to delete it", err);
+    }
+    return reject(p->name, key,
+                  "must name a complete, unmodified release, or hosts could not start",
+                  "release switch", " ID or kvctl release rollback", err);
 }
 
 static int check_pointers(struct prefix *p, struct err *err)

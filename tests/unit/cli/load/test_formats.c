@@ -26,6 +26,8 @@ static const struct sample good[] = {
      "\xef\xbb\xbf"
      "A=\"1\r\n\r\n2\"\r\nB=3\r\nB=4\r\n",
      "A=1\n\n2|B=4|"},
+    {".env.yaml", "A: {b: 1}", "A/b=1|"},
+    {".env.prod.json", "{\"A\": 1}", "A=1|"},
     {".env", "A='1\r2'\rB=3", "A=1\n2|B=3|"},
     {"a.properties",
      "! c\\\na : 1 \n  b\\ c\\=\\\r\n   d = = 2\re\nf \\\\\ng=x\\\n  #y\\",
@@ -79,6 +81,7 @@ static const struct sample bad[] = {
     {"a.properties", "=secret", "the key is empty"},
     {"a.txt", "A=secret", "--format env"},
     {"x", "", "is empty"},
+    {"x", "{\"kvs\":{\"a\":\"secret\"}}", "--format json"},
     {"x", "{}", "contains no keys"},
     {"x", "{\"db\":\"secret\",\"kvs\":[]}", "not an export"},
     {"x", "{\"kvs\":[{\"key\":\"/app\",\"value\":\"true\"}]}", "base64 or text"},
