@@ -100,7 +100,7 @@ SECOND_STAGE = (
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
     "cluster/proxies", "interop/etcd_snapshot", "interop/json_mapping",
     "cluster/listeners", "cluster/tls_options", "cluster/store_life", "cluster/storage_io",
-    "cluster/client_failover", "cluster/endpoint_errors", "cli/waits",
+    "cluster/client_failover", "cluster/endpoint_errors", "cli/waits", "cli/release_writes",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
@@ -234,8 +234,8 @@ def clients(effort):
 
 def newest(effort):
     """The same comparisons with the newest etcd of its makers, which takes Go and a network."""
-    names = ("alarms", "auth", "etcd_snapshot", "json_gateway", "json_mapping", "large_reads",
-             "leases", "lock_service", "moving", "random_requests", "same_answers",
+    names = ("alarms", "auth", "etcd_snapshot", "etcdctl_commands", "json_gateway", "json_mapping",
+             "large_reads", "leases", "lock_service", "moving", "random_requests", "same_answers",
              "watch") if effort == "soak" else ()
     return [script("newest/" + name, "tests/interop/test_%s.py" % name, 3600,
                    variables={"ETCD": "newest", "SEEDS": "4", "CALLS": "2500", "LONG": "1",

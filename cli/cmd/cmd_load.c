@@ -1,4 +1,4 @@
-/* kvctl load: stores the pairs of a dump, an export, or a .env or properties file.
+/* kvctl load: stores the pairs of a dump, an export or a settings file.
  *
  * The whole file is parsed, then compared with the cluster, and only then written
  * (recover.h). A malformed file or an unresolved conflict therefore changes nothing. */
@@ -14,23 +14,24 @@
 #include "cli/print/quote.h"
 
 struct options {
-    const char *format;
-    const char *prefix;
-    const char *strip_prefix;
+    struct load_options file;
     const char *leased;
     bool overwrite;
     bool skip_existing;
     bool dry_run;
+    bool ignore_releases;
 };
 
 #define FIELD(name) offsetof(struct options, name)
 
 static const struct option_spec specs[] = {
-    {"format", 0, OPTION_TEXT, FIELD(format), "NAME",
-     "kvctl, etcdctl, consul, env or properties (default: detected)"},
-    {"prefix", 0, OPTION_TEXT, FIELD(prefix), "PREFIX",
-     "store each key under PREFIX/; required for env and properties"},
-    {"strip-prefix", 0, OPTION_TEXT, FIELD(strip_prefix), "PREFIX",
+    {"format", 0, OPTION_TEXT, FIELD(file.format), "NAME",
+     LOAD_FORMAT_NAMES " (default: detected)"},
+    {"variables", 0, OPTION_TEXT, FIELD(file.variables), "MODE",
+     "literal: store ${NAME} in a .env file as written; expand: substitute it"},
+    {"prefix", 0, OPTION_TEXT, FIELD(file.prefix), "PREFIX",
+     "store each key under PREFIX/; required except for dumps and exports"},
+    {"strip-prefix", 0, OPTION_TEXT, FIELD(file.strip_prefix), "PREFIX",
      "first remove this prefix from each key"},
     {"overwrite", 0, OPTION_FLAG, FIELD(overwrite), NULL,
      "replace keys that have another value"},
@@ -40,6 +41,8 @@ static const struct option_spec specs[] = {
      "skip: omit keys whose lease does not exist; permanent: store keys without leases"},
     {"dry-run", 0, OPTION_FLAG, FIELD(dry_run), NULL,
      "list the changes without applying them"},
+    {"ignore-releases", 0, OPTION_FLAG, FIELD(ignore_releases), NULL,
+     PREFLIGHT_IGNORE_HELP},
 };
 
 static const struct {
@@ -58,6 +61,7 @@ static const struct {
 struct job {
     struct session *session;
     const struct options *options;
+    struct recover recover;
     struct recover_key *keys;
     size_t n;
     bool listing;
@@ -85,20 +89,25 @@ static void on_key(void *owner, struct kvd_bytes key, enum recover_outcome outco
     }
 }
 
+static int feed(void *owner, struct err *err)
+{
+    struct job *job = owner;
+
+    return recover_keys(&job->recover, job->keys, job->n, err);
+}
+
 static enum exit_code run_pass(struct job *job, bool write, struct err *err)
 {
-    struct recover recover = {.overwrite = job->options->overwrite,
-                              .dry_run = !write,
-                              .report = on_key,
-                              .owner = job};
-    enum exit_code code = session_kvd(job->session, &recover.client, err);
+    struct recover *recover = &job->recover;
+    enum exit_code code = session_kvd(job->session, &recover->client, err);
 
     job->done = 0;
     memset(job->counts, 0, sizeof(job->counts));
     progress_start(&job->progress, write ? "storing" : "comparing", job->n);
     job->progress.unit = "keys";
     if (code == EXIT_OK) {
-        code = session_kvd_exit_code(recover_keys(&recover, job->keys, job->n, err));
+        code = session_kvd_exit_code(write ? recover_write(recover, err)
+                                           : recover_plan(recover, err));
     }
     progress_stop(&job->progress);
     return code;
@@ -159,11 +168,15 @@ static void print_summary(const struct job *job)
 static enum exit_code store(struct job *job, struct err *err)
 {
     enum print_format format = job->session->printer.format;
+    struct preflight *check = &job->recover.check;
     enum exit_code code;
 
     job->listing =
         job->options->dry_run && format != PRINT_JSON && format != PRINT_JSON_BASE64;
-    code = run_pass(job, false, err);
+    code = exit_code_of(preflight_open(check, session_client(job->session), true, err));
+    check->ignore_releases = job->options->ignore_releases;
+    code = code == EXIT_OK ? run_pass(job, false, err) : code;
+    code = code == EXIT_OK ? exit_code_of(preflight_check(check, err)) : code;
     if (code == EXIT_OK && job->options->dry_run) {
         print_summary(job);
         return check_complete(job, err);
@@ -191,6 +204,10 @@ static enum exit_code store_pairs(struct session *session, const struct options 
     bool permanent = options->leased != NULL && strcmp(options->leased, "permanent") == 0;
     struct job job = {.session = session,
                       .options = options,
+                      .recover = {.overwrite = options->overwrite,
+                                  .feed = feed,
+                                  .report = on_key,
+                                  .owner = &job},
                       .keys = mem_alloc((pairs->n + 1) * sizeof(*job.keys)),
                       .n = pairs->n};
     enum exit_code code;
@@ -208,15 +225,13 @@ static enum exit_code store_pairs(struct session *session, const struct options 
     }
     code = store(&job, err);
     fflush(session->printer.out);
+    preflight_close(&job.recover.check);
     free(job.keys);
     return code;
 }
 
-static const char *usage_error(const struct options *options, enum load_format *format)
+static const char *usage_error(const struct options *options)
 {
-    if (options->format != NULL && !load_format_parse(options->format, format)) {
-        return "--format: expected kvctl, etcdctl, consul, env or properties";
-    }
     if (options->leased != NULL && strcmp(options->leased, "skip") != 0 &&
         strcmp(options->leased, "permanent") != 0) {
         return "--leased-keys: expected skip or permanent";
@@ -230,26 +245,14 @@ static enum exit_code run(struct session *session, const void *values, const cha
                           size_t n_args, struct err *err)
 {
     const struct options *options = values;
-    bool from_stdin = strcmp(args[0], "-") == 0;
-    enum load_format format = LOAD_DETECT;
-    const char *problem = usage_error(options, &format);
+    const char *problem = usage_error(options);
     struct load_pairs pairs;
     enum exit_code code;
 
     if (problem != NULL) {
         return command_fail(err, EXIT_ARGUMENTS, "%s", problem);
     }
-    load_pairs_open(&pairs, from_stdin ? "stdin" : args[0], format);
-    code = exit_code_of(load_file(&pairs, from_stdin, err));
-    if (code == EXIT_OK && options->prefix == NULL &&
-        (pairs.format == LOAD_ENV || pairs.format == LOAD_PROPERTIES)) {
-        code = command_fail(err, EXIT_ARGUMENTS,
-                            "missing --prefix; example: kvctl load .env --prefix /app");
-    }
-    if (code == EXIT_OK) {
-        code = exit_code_of(
-            load_pairs_finish(&pairs, options->strip_prefix, options->prefix, err));
-    }
+    code = load_read(&pairs, args[0], &options->file, err);
     code = code == EXIT_OK ? store_pairs(session, options, &pairs, err) : code;
     load_pairs_close(&pairs);
     return code;
@@ -258,21 +261,26 @@ static enum exit_code run(struct session *session, const void *values, const cha
 const struct command command_load = {
     .name = "load",
     .args = "FILE",
-    .summary = "store keys from a dump, an export, or a .env or .properties file",
+    .summary =
+        "store keys from a dump or export, or a .env, properties, YAML or JSON file",
     .details =
         "Reads the output of kvctl dump, kvctl get -w json, etcdctl get -w json or\n"
-        "consul kv export, a .env file or a Java properties file. If FILE is -,\n"
-        "it reads stdin. Keys that are not in the file are never deleted.\n\n"
+        "consul kv export, a .env or Java properties file, or nested YAML or JSON,\n"
+        "in which db: {port: 5432} is the key db/port. If FILE is -, it reads\n"
+        "stdin. Keys that are not in the file are never deleted.\n\n"
         "The whole file is checked first. Nothing is written if it is malformed\n"
         "(exit code 3), or if a key has another value or needs a lease that does\n"
         "not exist (exit code 4). Lock and election entries are always skipped.\n\n"
+        "Nothing is written either if a value is too large, a quota has no room, or\n"
+        "the keys would damage a release or be ignored by its hosts. To copy a\n"
+        "release to another prefix, use kvctl release promote.\n\n"
         "Up to 128 keys and 1.5 MiB are written atomically. A larger file takes\n"
         "several transactions; if the command is interrupted, repeat it. --dry-run\n"
-        "does not check write permission or quotas.\n\n"
+        "does not check write permission.\n\n"
         "Examples:\n"
         "  kvctl load .env --prefix /app --dry-run\n"
         "  consul kv export app/ | kvctl load - --prefix /\n"
-        "  kvctl load prod.json --strip-prefix /prod/ --prefix /staging --overwrite\n",
+        "  kvctl load flags.json --strip-prefix /flags/eu/ --prefix /flags/us\n",
     .output = OUTPUT_NO_TABLE,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
