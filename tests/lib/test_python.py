@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""The Python package. With LONG it is also installed from a git URL, which needs pip."""
+"""The Python package. With LONG it is also installed, which needs pip."""
 
+import glob
 import os
 import shutil
 import subprocess
@@ -43,13 +44,20 @@ class Python(packages.Behavior, unittest.TestCase):
         self.run_example(sys.executable, PYTHONPATH=drivers.PYTHON_PATH)
 
     @unittest.skipUnless(os.environ.get("LONG"), "for make soak")
-    def test_installation_from_a_git_url(self):
+    def test_installation_from_a_git_url_and_from_a_wheel(self):
         with tempfile.TemporaryDirectory() as folder:
-            url = packages.git_repository(folder + "/kvd", "cli/python")
+            url = "git+%s#subdirectory=cli/python" % packages.git_repository(folder + "/kvd",
+                                                                             "cli/python")
+            pip = [folder + "/env/bin/pip", "-q"]
             subprocess.run([sys.executable, "-m", "venv", folder + "/env"], check=True)
-            subprocess.run([folder + "/env/bin/pip", "install", "-q",
-                            "git+%s#subdirectory=cli/python" % url], check=True)
+            subprocess.run([*pip, "install", url], check=True)
             self.run_example(folder + "/env/bin/python")
+
+            subprocess.run([*pip, "wheel", "--no-deps", "-w", folder, url], check=True)
+            wheel, = glob.glob(folder + "/kvd-*-py3-none-any.whl")
+            subprocess.run([*pip, "install", "--force-reinstall", "--no-deps", wheel], check=True)
+            self.run_example(folder + "/env/bin/python")
+            self.assertTrue(glob.glob(folder + "/env/lib/*/site-packages/kvd/py.typed"))
 
     def test_keys_and_transactions_agree_with_an_etcd_client_in_the_same_process(self):
         client, other = self.client(), self.members[0].client
@@ -97,7 +105,7 @@ class Python(packages.Behavior, unittest.TestCase):
             client.get("key")
 
     def test_invalid_arguments_are_reported(self):
-        for endpoints in ("", [], "host", "host:0", "a:1,,b:1", "unix://a:1", "a:1/path"):
+        for endpoints in ("", [], "host", "host:0", "a:1,,b:1", "unix://", "a:1/path"):
             self.assertRaises(ValueError, kvd.Client, endpoints)
         for options in ({"user": "a"}, {"key_file": "a"}, {"timeout": 0}, {"ca_file": "a"}):
             self.assertRaises(ValueError, kvd.Client, "http://" + packages.DEAD, **options)
@@ -126,11 +134,11 @@ class PythonCertificates(unittest.TestCase):
             time.sleep(max(0, expired - time.time()))
             member.kill()
             cluster.start_and_wait()
-            failovers = client._cluster._turn
+            failovers = client._core._cluster.turn
 
             client.put("key", "after")
 
-            self.assertEqual(client._cluster._turn, failovers)
+            self.assertEqual(client._core._cluster.turn, failovers)
 
 
 class PythonFaults(package_faults.Faults, unittest.TestCase):

@@ -1,16 +1,21 @@
-"""Locks, fenced writes and exactly-once writes for kvd.
+"""A client for kvd: keys, watches, leases, locks and elections. kvd.aio has it for asyncio.
 
     with kvd.Client("10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379") as client:
         with client.lock("deploy", wait=60) as lock:
             lock.put("app/version", "42")  # raises LockLost if the lock was lost
 """
 
-from ._client import Client
-from ._errors import Error, LockBusy, LockLost, Rejected, ReplyLost, Unavailable, UnknownOutcome
+from . import aio
+from ._client import Client, Leadership, Lease, Lock, Observer, Session, View, Watch
+from ._errors import (Compacted, Deadlock, Error, LeaseLost, LockBusy, LockLost, Rejected,
+                      ReplyLost, Restored, Unavailable, UnknownOutcome)
+from ._feeds import Leader
 from ._keys import Compare, Delete, Get, KeyValue, Put, Result, TxnResult
-from ._lock import Lock
+from ._watch import Event
 
 __all__ = [
-    "Client", "Compare", "Delete", "Error", "Get", "KeyValue", "Lock", "LockBusy", "LockLost",
-    "Put", "Rejected", "ReplyLost", "Result", "TxnResult", "Unavailable", "UnknownOutcome",
+    "Client", "Compacted", "Compare", "Deadlock", "Delete", "Error", "Event", "Get", "KeyValue",
+    "Leader", "Leadership", "Lease", "LeaseLost", "Lock", "LockBusy", "LockLost", "Observer", "Put",
+    "Rejected", "ReplyLost", "Restored", "Result", "Session", "TxnResult", "Unavailable",
+    "UnknownOutcome", "View", "Watch", "aio",
 ]

@@ -37,3 +37,19 @@ class LockBusy(Error):
 
 class LockLost(Error):
     """The lock, or the position in its queue, was lost. A fenced write changed nothing."""
+
+
+class Deadlock(Rejected):
+    """The session would wait for a lock forever. It keeps the locks that it holds."""
+
+
+class LeaseLost(Error):
+    """The lease has ended, or may have. Its keys are deleted when it ends."""
+
+
+class Compacted(Error):
+    """The history that a watch or scan needs is gone. Read the keys again."""
+
+
+class Restored(Compacted):
+    """The cluster was restored, so events that a watch has delivered may have been undone."""

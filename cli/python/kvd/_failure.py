@@ -1,6 +1,7 @@
 """Classifies a failed attempt. No other module looks at the text of an error."""
 
 import enum
+import re
 from typing import Optional
 
 import grpc
@@ -90,7 +91,33 @@ class Failure(Exception):
         """Whether the client should leave the member."""
         return self.kind in (Kind.ELSEWHERE, Kind.OLD_CLUSTER, Kind.INTERRUPTED)
 
+    def is_deadlock(self) -> bool:
+        return self.code == Code.FAILED_PRECONDITION and (
+            "this would be a deadlock" in self.message or "would wait for itself" in self.message)
+
+    def is_compacted(self) -> bool:
+        """Whether the revision of a read is not available."""
+        return self.code is Code.OUT_OF_RANGE
+
+    def is_denied(self) -> bool:
+        return self.code == Code.PERMISSION_DENIED and self.kind is Kind.REJECTED
+
+    def is_too_large(self) -> bool:
+        return self.code == Code.RESOURCE_EXHAUSTED and self.kind in (Kind.APPLIED, Kind.REJECTED)
+
+    def is_refused_connection(self) -> bool:
+        return self.message.endswith(("Connection refused", "No such file or directory"))
+
     def is_unsupported(self) -> bool:
         """Whether the server, or a proxy before it, does not offer the method."""
         return self.kind is Kind.OLD_CLUSTER or \
             self.code in (Code.UNIMPLEMENTED, Code.PERMISSION_DENIED)
+
+
+def of_canceled_watch(reason: str) -> Failure:
+    """The reason is plain text, or a gRPC status as Go prints it."""
+    status = re.fullmatch(r"rpc error: code = (\w+) desc = (.*)", reason, re.S)
+    if status is None:
+        return Failure(Code.FAILED_PRECONDITION if reason else Code.CANCELLED, reason)
+    name = re.sub(r"(?<=.)(?=[A-Z])", "_", status[1]).upper()
+    return Failure(Code.__members__.get(name, Code.UNKNOWN), status[2])

@@ -1,17 +1,23 @@
 """Reads, writes and transactions. Keys and values are bytes; a str is encoded as UTF-8."""
 
 from dataclasses import dataclass
-from typing import Literal, Optional, Sequence
+from typing import AsyncIterator, Literal, Optional, Sequence
 
-from ._cluster import Cluster
+from ._cluster import Attempt, Cluster
+from ._errors import Compacted, Restored, Unavailable
+from ._failure import Failure
+from ._tasks import now
 from ._wire import Message, as_bytes, encode
 from ._write import write
 
 _KV = "/etcdserverpb.KV/"
+RANGE, TXN = _KV + "Range", _KV + "Txn"
 # Compare.CompareTarget and the number of the field that holds the operand.
 _TARGETS = {"version": (0, 4), "create_revision": (1, 5), "mod_revision": (2, 6),
             "value": (3, 7), "lease": (4, 8)}
 _OPERATORS = {"==": 0, ">": 1, "<": 2, "!=": 3}
+_PAGE_FIRST, _PAGE_MAX = 256, 2048  # keys
+_PAGE_BYTES = 4 << 20
 
 
 @dataclass(frozen=True)
@@ -39,7 +45,7 @@ class TxnResult:
     results: Sequence[Result]  # one for each operation of the executed branch
 
 
-def _range(key: str | bytes, prefix: bool) -> bytes:
+def key_range(key: str | bytes, prefix: bool) -> bytes:
     start = as_bytes(key)
     if not prefix:
         return encode((1, start))
@@ -47,10 +53,67 @@ def _range(key: str | bytes, prefix: bool) -> bytes:
     return encode((1, start or b"\0"), (2, stem[:-1] + bytes([stem[-1] + 1]) if stem else b"\0"))
 
 
-def _kvs(response: Message) -> list[KeyValue]:
-    return [KeyValue(key=kv.binary(1), value=kv.binary(5), create_revision=kv.integer(2),
-                     mod_revision=kv.integer(3), version=kv.integer(4), lease=kv.integer(6))
-            for kv in response.messages(2)]
+def key_value(kv: Message) -> KeyValue:
+    return KeyValue(key=kv.binary(1), value=kv.binary(5), create_revision=kv.integer(2),
+                    mod_revision=kv.integer(3), version=kv.integer(4), lease=kv.integer(6))
+
+
+def kvs_of(response: Message) -> list[KeyValue]:
+    return [key_value(kv) for kv in response.messages(2)]
+
+
+class Pages:
+    """Reads a prefix in pages, all at the revision of the first."""
+
+    def __init__(self, cluster: Cluster, prefix: str | bytes, timeout: Optional[float]) -> None:
+        self._cluster = cluster
+        self._timeout = timeout
+        bounds = Message(key_range(prefix, True))
+        self._start, self._end = bounds.binary(1), bounds.binary(2)
+        self._limit = _PAGE_FIRST
+        self.cluster_id = self.revision = 0
+        self.more = True
+
+    async def next(self) -> list[KeyValue]:
+        response = await self._cluster.retry(self._ask, self._cluster.deadline(self._timeout))
+        if not self.revision:
+            self.cluster_id, self.revision = response.cluster_id(), response.revision()
+        if response.cluster_id() != self.cluster_id:
+            raise Restored("the cluster was restored during the read")
+        kvs, self.more = kvs_of(response), bool(response.integer(3))
+        if kvs:
+            self._start = kvs[-1].key + b"\0"
+            size = sum(len(kv.key) + len(kv.value) for kv in kvs)
+            self._limit = max(1, min(_PAGE_BYTES * len(kvs) // size, _PAGE_MAX))
+        return kvs
+
+    async def _ask(self, attempt: Attempt) -> Message:
+        while True:
+            try:
+                return await attempt.call(RANGE, encode(
+                    (1, self._start), (2, self._end), (3, self._limit), (4, self.revision)))
+            except Failure as failure:
+                if failure.is_compacted():
+                    raise Compacted(f"revision {self.revision} was compacted during the read") \
+                        from None
+                if not failure.is_too_large() or self._limit == 1:
+                    raise
+                self._limit = max(1, self._limit // 8)
+
+
+async def read_prefix(cluster: Cluster, prefix: str | bytes,
+                      timeout: Optional[float]) -> tuple[list[KeyValue], Pages]:
+    """Starts again if a compaction overtakes the read."""
+    deadline = cluster.deadline(timeout)
+    while True:
+        kvs, pages = [], Pages(cluster, prefix, timeout)
+        try:
+            while pages.more:
+                kvs += await pages.next()
+            return kvs, pages
+        except Compacted as error:
+            if now() >= deadline:
+                raise Unavailable(str(error)) from None
 
 
 @dataclass(frozen=True)
@@ -60,7 +123,7 @@ class Get:
 
     def _field(self) -> tuple[int, bytes]:
         """Its field number in RequestOp, and its request."""
-        return 1, _range(self.key, self.prefix)
+        return 1, key_range(self.key, self.prefix)
 
 
 @dataclass(frozen=True)
@@ -79,7 +142,7 @@ class Delete:
     prefix: bool = False
 
     def _field(self) -> tuple[int, bytes]:
-        return 3, _range(self.key, self.prefix)
+        return 3, key_range(self.key, self.prefix)
 
 
 @dataclass(frozen=True)
@@ -102,6 +165,13 @@ class Compare:
                       (field, self.operand))
 
 
+def txn_request(compare: Sequence[Compare], success: Sequence[Get | Put | Delete],
+                failure: Sequence[Get | Put | Delete] = ()) -> bytes:
+    return encode(*((1, condition._encode()) for condition in compare),
+                  *((2, encode(operation._field())) for operation in success),
+                  *((3, encode(operation._field())) for operation in failure))
+
+
 class Keys:
     """The operations of a Client and a Lock. Reads are linearizable. Each method retries for
     timeout seconds, by default the client's, and a write is applied at most once."""
@@ -109,39 +179,45 @@ class Keys:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
-    def get(self, key: str | bytes, *, timeout: Optional[float] = None) -> Optional[KeyValue]:
-        found = self._read(_range(key, False), timeout)
+    async def get(self, key: str | bytes, *, timeout: Optional[float] = None) -> Optional[KeyValue]:
+        """Returns None if the key does not exist."""
+        found = kvs_of(await self._cluster.call(RANGE, key_range(key, False), timeout))
         return found[0] if found else None
 
-    def get_prefix(self, prefix: str | bytes, *, timeout: Optional[float] = None) -> list[KeyValue]:
-        """Returns all keys that begin with the prefix, in order and at one revision."""
-        return self._read(_range(prefix, True), timeout)
+    async def get_prefix(self, prefix: str | bytes, *,
+                         timeout: Optional[float] = None) -> list[KeyValue]:
+        """Returns all keys that begin with the prefix, in order and at one revision. It reads
+        them in pages, and timeout applies to each."""
+        return (await read_prefix(self._cluster, prefix, timeout))[0]
 
-    def put(self, key: str | bytes, value: str | bytes, *, lease: int = 0,
-            timeout: Optional[float] = None) -> int:
+    async def scan(self, prefix: str | bytes, *,
+                   timeout: Optional[float] = None) -> AsyncIterator[KeyValue]:
+        """Iterates over what get_prefix returns, with one page in memory. Raises Compacted if a
+        compaction overtakes its revision."""
+        pages = Pages(self._cluster, prefix, timeout)
+        while pages.more:
+            for kv in await pages.next():
+                yield kv
+
+    async def put(self, key: str | bytes, value: str | bytes, *, lease: int = 0,
+                  timeout: Optional[float] = None) -> int:
         """Returns the revision of the write."""
-        return self._write(_KV + "Put", Put(key, value, lease)._field()[1], timeout).revision()
+        request = Put(key, value, lease)._field()[1]
+        return (await self._write(_KV + "Put", request, timeout)).revision()
 
-    def delete(self, key: str | bytes, *, prefix: bool = False,
-               timeout: Optional[float] = None) -> int:
+    async def delete(self, key: str | bytes, *, prefix: bool = False,
+                     timeout: Optional[float] = None) -> int:
         """Returns the number of deleted keys."""
-        return self._write(_KV + "DeleteRange", _range(key, prefix), timeout).integer(2)
+        return (await self._write(_KV + "DeleteRange", key_range(key, prefix), timeout)).integer(2)
 
-    def txn(self, compare: Sequence[Compare] = (), success: Sequence[Get | Put | Delete] = (),
-            failure: Sequence[Get | Put | Delete] = (), *,
-            timeout: Optional[float] = None) -> TxnResult:
+    async def txn(self, compare: Sequence[Compare] = (), success: Sequence[Get | Put | Delete] = (),
+                  failure: Sequence[Get | Put | Delete] = (), *,
+                  timeout: Optional[float] = None) -> TxnResult:
         """Atomically runs success if all comparisons are true, and failure otherwise."""
-        response = self._write(_KV + "Txn", encode(
-            *((1, condition._encode()) for condition in compare),
-            *((2, encode(operation._field())) for operation in success),
-            *((3, encode(operation._field())) for operation in failure)), timeout)
+        response = await self._write(TXN, txn_request(compare, success, failure), timeout)
         return TxnResult(bool(response.integer(2)), response.revision(), [
-            Result(_kvs(result.message(1)), result.message(3).integer(2))
+            Result(kvs_of(result.message(1)), result.message(3).integer(2))
             for result in response.messages(3)])
 
-    def _read(self, request: bytes, timeout: Optional[float]) -> list[KeyValue]:
-        return _kvs(self._cluster.retry(lambda attempt: attempt.call(_KV + "Range", request),
-                                        self._cluster.deadline(timeout)))
-
-    def _write(self, method: str, request: bytes, timeout: Optional[float]) -> Message:
-        return write(self._cluster, method, request, [], self._cluster.deadline(timeout))
+    async def _write(self, method: str, request: bytes, timeout: Optional[float]) -> Message:
+        return await write(self._cluster, method, request, [], self._cluster.deadline(timeout))

@@ -5,24 +5,21 @@ separate connections. A connection is closed only when it has no users, because 
 its calls, and a member may release the hold of a canceled Acquire.
 """
 
-import contextlib
 import enum
 import os
-import pathlib
-import threading
-from typing import Optional, Sequence
+import urllib.parse
+from typing import Any, Callable, Coroutine, Optional, Sequence
 
 import grpc
 
-from ._errors import Unavailable
+from ._channel import Channel, Options
 from ._members import Member
-
-Path = str | os.PathLike[str]
+from ._tls import Tls
 
 _WAITS_MAX = 16  # users of one connection; far below the server's default limit of open calls
 
 # No pings: when one times out, gRPC cancels the open calls.
-_CHANNEL_OPTIONS = [
+_CHANNEL_OPTIONS: Options = [
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 1000),
     ("grpc.max_receive_message_length", -1),
@@ -32,35 +29,23 @@ _CHANNEL_OPTIONS = [
 
 class Lane(enum.Enum):
     CALLS = enum.auto()  # the application's reads and writes
-    UPKEEP = enum.auto()  # renewals, releases and checks of held locks
+    UPKEEP = enum.auto()  # releases and checks of held locks
+    RENEWALS = enum.auto()  # one stream, on the connection of UPKEEP
     WAITS = enum.auto()  # calls without a timeout, on as many connections as they need
 
 
-class Tls:
-    """Reads the files again for each connection, so that renewed certificates are used."""
-
-    def __init__(self, ca: Optional[Path], key: Optional[Path], cert: Optional[Path]) -> None:
-        self._paths = [None if path is None else pathlib.Path(path).absolute()
-                       for path in (ca, key, cert)]
-        self._contents = self._read()
-
-    def _read(self) -> list[Optional[bytes]]:
-        return [path.read_bytes() if path else None for path in self._paths]
-
-    def contents(self) -> list[Optional[bytes]]:
-        with contextlib.suppress(OSError):  # a file is being replaced, or was a temporary one
-            self._contents = self._read()
-        return self._contents
-
-
 class Link:
-    def __init__(self, member: Member, lane: Lane, tls: Tls) -> None:
+    def __init__(self, member: Member, lane: Lane, tls: Tls, transport: type[Channel]) -> None:
         self.member = member
         self.lane = lane
         self._tls, self._files = tls, tls.contents()
-        self.channel = grpc.secure_channel(
-            member.address, grpc.ssl_channel_credentials(*self._files), _CHANNEL_OPTIONS) \
-            if member.secure else grpc.insecure_channel(member.address, _CHANNEL_OPTIONS)
+        target, options = member.address, _CHANNEL_OPTIONS
+        if member.path:
+            target = "unix://" + urllib.parse.quote(os.fsencode(member.path))
+            options = [*options, ("grpc.default_authority", member.host if member.secure else
+                                  "localhost")]
+        self.channel = transport(
+            target, grpc.ssl_channel_credentials(*self._files) if member.secure else None, options)
         self.users = 1 if lane is Lane.WAITS else 0  # the first is the probe
         self.retired = False  # it gets no new users
 
@@ -70,55 +55,45 @@ class Link:
 
 
 class Links:
-    def __init__(self, tls: Tls) -> None:
+    def __init__(self, tls: Tls, transport: type[Channel],
+                 spawn: Callable[[Coroutine[Any, Any, None]], object]) -> None:
         self._tls = tls
-        self._mutex = threading.Lock()
+        self._transport = transport
+        self._spawn = spawn
         self._open: list[Link] = []
-        self._closed = False
 
     def use(self, member: Member, lane: Lane) -> tuple[Link, bool]:
         """Returns a connection to release later, and whether it is new."""
-        with self._mutex:
-            if self._closed:
-                raise Unavailable("the client is closed")
-            link = next((link for link in self._open
-                         if link.member is member and link.lane is lane and not link.retired
-                         and (lane is not Lane.WAITS or link.users < _WAITS_MAX)), None)
-            new = link is None
-            if link is None:
-                link = Link(member, lane, self._tls)
-                self._open.append(link)
-            link.users += 1
-            return link, new
+        lane = Lane.UPKEEP if lane is Lane.RENEWALS else lane
+        link = next((link for link in self._open
+                     if link.member is member and link.lane is lane and not link.retired
+                     and (lane is not Lane.WAITS or link.users < _WAITS_MAX)), None)
+        new = link is None
+        if link is None:
+            link = Link(member, lane, self._tls, self._transport)
+            self._open.append(link)
+        link.users += 1
+        return link, new
 
     def release(self, link: Link) -> None:
-        with self._mutex:
-            link.users -= 1
-            if link.users or not link.retired or self._closed:
-                return
+        link.users -= 1
+        if not link.users and link.retired and link in self._open:
             self._open.remove(link)
-        link.channel.close()
+            self._spawn(link.channel.close())
 
     def retire(self, link: Link, users_max: Optional[int] = None) -> bool:
         """For a user of the connection. Returns whether this call retired it."""
-        with self._mutex:
-            if link.retired or users_max is not None and link.users > users_max:
-                return False
-            link.retired = True
-            return True
+        if link.retired or users_max is not None and link.users > users_max:
+            return False
+        link.retired = True
+        return True
 
     def keep_only(self, members: Sequence[Member]) -> None:
-        with self._mutex:
-            others = [link for link in self._open if link.member not in members]
-            for link in others:
-                link.users += 1
-                link.retired = True
-        for link in others:
+        for link in [link for link in self._open if link.member not in members]:
+            link.users += 1
+            link.retired = True
             self.release(link)
 
-    def close(self) -> None:
-        with self._mutex:
-            self._closed = True
-            links, self._open = self._open, []
-        for link in links:
-            link.channel.close()
+    async def close(self) -> None:
+        while self._open:
+            await self._open.pop().channel.close()

@@ -1,171 +1,315 @@
-"""Locks through kvd.v1.Lock.
+"""Locks through kvd.v1.Lock, sessions and elections.
 
-Each lock has a lease of its own, so revoking that lease undoes whatever an interrupted call left
-behind. One thread renews the lease, and another watches the lock's key for a forced release.
+Every acquisition that does not return a lock is undone, whether it failed or was canceled. With
+a lease of its own, revoking that lease undoes whatever an interrupted call left behind. In a
+session, the hold is released until no request for it can still be applied.
 """
 
+import asyncio
 import contextlib
 import getpass
 import math
 import os
 import socket
-import threading
 import urllib.parse
-from typing import Any, Callable, Iterator, Optional, TypeVar
+from typing import Any, AsyncIterator, Awaitable, Callable, Optional, TypeVar
 
-import grpc
-
-from ._cluster import Attempt, Cluster, now
-from ._errors import Error, LockBusy, LockLost, Rejected, Unavailable
+from ._cluster import Attempt, Cluster, not_responding, outcome
+from ._errors import (Compacted, Deadlock, Error, LockBusy, LockLost, Rejected, Unavailable,
+                      UnknownOutcome)
 from ._failure import Code, Failure, Kind
-from ._keys import Keys
+from ._feeds import Observer
+from ._keys import RANGE, TXN, Compare, Delete, Keys, Put, key_range, kvs_of, txn_request
+from ._lease import CLEANUP_SECONDS, Lease, Losable, Renewer
 from ._links import Lane, Link
-from ._wire import Message, encode
+from ._tasks import Gate, first, later, now, opening, until
+from ._watch import Cursor, Watcher
+from ._wire import Message, as_bytes, encode
 from ._write import write
 
 T = TypeVar("T")
+Self = TypeVar("Self", bound="Hold")
 
-_LEASE = "/etcdserverpb.Lease/"
-_HOLD = "python"  # unique within the lock's lease
-_MARGIN_MAX = 2.0  # seconds by which a loss is reported before the lease can expire
-_CLEANUP_SECONDS = 2.0  # for which a caller waits for the revocation of a lease
+_EXCLUSIVE, _SHARED, _SLOTS = range(3)
+_WAIT_MAX = 1e9  # seconds; longer waits are unlimited
+_STARTING_MAX = 14  # acquisitions; with the probe and the watch stream they fit one connection
+_STARTING_SECONDS = 0.05  # after which an unanswered request counts as a waiter
+_GUARD_SECONDS = 0.1  # a shorter hold is not watched
 
 
-def _owner(name: Optional[str]) -> bytes:
-    if name is None:
+class Services:
+    """What the locks of one client share."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.renewer = Renewer(cluster)
+        self.watcher = Watcher(cluster)
+        self._starting = Gate(_STARTING_MAX)
+        self._progress = -math.inf  # when an acquisition last reached a member
+
+    @contextlib.asynccontextmanager
+    async def admission(self) -> AsyncIterator[tuple[float, Callable[[], None]]]:
+        """Lets acquisitions begin a few at a time, so that a burst opens no further connections.
+        Yields a deadline, and a function that ends the turn early. The time behind other
+        acquisitions counts only while the cluster serves none."""
+        began, inside = now(), False
+
+        def deadline() -> float:
+            return max(began, self._progress) + self.cluster.timeout
+
+        def leave(progressed: bool = True) -> None:
+            nonlocal inside
+            if inside:
+                inside, self._progress = False, now() if progressed else self._progress
+                self._starting.leave()
+
+        self.cluster.bind()
+        inside = await self._starting.enter(deadline)
+        if not inside:
+            raise Unavailable("no member served this client's earlier requests in time")
         try:
-            name = getpass.getuser()
+            yield deadline(), leave
+            leave()
+        finally:
+            leave(False)
+
+
+def wait_deadline(wait: Optional[float]) -> float:
+    if wait is not None and not wait >= 0:
+        raise ValueError("wait must not be negative; None waits indefinitely")
+    return math.inf if wait is None or wait > _WAIT_MAX else now() + wait
+
+
+def lock_request(shared: bool, slots: Optional[int], owner: Optional[str]) -> bytes:
+    if slots is not None and (shared or not 1 <= slots < 2**32):
+        raise ValueError("slots must be at least 1, and cannot be combined with shared")
+    if owner is None:
+        try:
+            owner = getpass.getuser()
         except (KeyError, OSError):  # a user ID without a name, as in many containers
-            name = "?"
-    return encode((1, name), (2, socket.gethostname()), (3, os.getpid()))
+            owner = "?"
+    return encode((4, _SLOTS if slots else _SHARED if shared else _EXCLUSIVE), (5, slots or 0),
+                  (6, encode((1, owner), (2, socket.gethostname()), (3, os.getpid()))))
 
 
-class Lock(Keys):
-    """A held lock, from Client.lock(). Its put, delete and txn are fenced: the cluster applies
-    them only while the lock is held. A with statement releases it."""
+class Hold(Keys, Losable):
+    """What a lock and a leadership have in common."""
+
+    name: bytes
 
     token: int
     """The fencing token. Send it to external resources, which must reject smaller ones."""
 
-    lost: threading.Event
-    """Set when the lock can no longer be relied on, and on release. Stop the protected work."""
+    lease: int
+    """The ID of its lease."""
 
-    def __init__(self, cluster: Cluster, name: bytes) -> None:
-        super().__init__(cluster)
-        self.name = name
-        self.token = 0
-        self.lease = 0
-        self.lost = threading.Event()
-        self._label = "the lock " + repr(name.decode(errors="replace"))
-        self._mutex = threading.Lock()
-        self._reason = ""  # of the loss
-        self._released = False
-        self._valid_until = math.inf
-        self._interrupt: Callable[[], object] = lambda: None  # ends the wait or the watch
-        self._acquires: list[tuple[Link, Any]] = []  # the Acquire calls that are open
-        self._ttl = 0
+    _noun: str
 
-    def __enter__(self) -> "Lock":
+    def __init__(self, services: Services, name: str | bytes,
+                 session: Optional[Lease] = None) -> None:
+        Losable.__init__(self, services.cluster)
+        self.name = as_bytes(name)
+        self.token = self.lease = 0
+        self._services = services
+        self._lease = session or Lease(services.renewer)
+        self._in_session = session is not None
+        self._key = b""
+        self._label = f"the {self._noun} {self.name.decode(errors='replace')!r}"
+
+    async def __aenter__(self: Self) -> Self:
         return self
 
-    def __exit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
+    async def __aexit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
         with contextlib.suppress(Error) if error else contextlib.nullcontext():
-            self.release()
+            await self._give_up()
 
     def check(self) -> None:
-        """Raises LockLost if the lock can no longer be relied on."""
-        if now() >= self._valid_until:
-            self._lose("its lease was not renewed in time")
-        if self.lost.is_set():
-            raise LockLost(f"{self._label} was lost: {self._reason}")
+        """Raises LockLost if it can no longer be relied on."""
+        of_lease = self._lease._why_lost()
+        if self._reason or of_lease:
+            raise LockLost(f"{self._label} was lost: "
+                           f"{self._reason or 'its lease ended: ' + of_lease}")
 
-    def release(self) -> None:
-        """Releases the lock; further calls do nothing. Raises LockLost if the lock was lost
-        before, and Unavailable if it remains held until its lease expires."""
-        with self._mutex:
-            if self._released:
-                return
-            self._released = True
-        try:
-            self.check()
-            self._lose("it was released")
-            if not self._release_hold():
-                raise LockLost(f"{self._label} was lost: it was no longer held at its release")
-        finally:
-            self._revoke()
-
-    def _write(self, method: str, request: bytes, timeout: Optional[float]) -> Message:
+    async def _write(self, method: str, request: bytes, timeout: Optional[float]) -> Message:
         fence = f"{urllib.parse.quote(self.name)}:{self.token}"
         try:
-            return write(self._cluster, method, request, [("kvd-fence", fence)],
-                         self._cluster.deadline(timeout))
+            if not self._given_up:  # another hold of the session may have the same token
+                return await write(self._cluster, method, request, [("kvd-fence", fence)],
+                                   self._cluster.deadline(timeout))
         except LockLost:
             self._lose("the cluster rejected its fencing token")
         raise LockLost(f"{self._label} was lost, and nothing was written: {self._reason}")
 
+    def _on_lease_lost(self) -> None:
+        self._lose("its lease ended: " + self._lease._reason)
+
     def _lose(self, reason: str) -> None:
-        with self._mutex:
-            self._reason = self._reason or reason
-            self.lost.set()
-        self._interrupt()
+        self._lease._listeners.pop(self._on_lease_lost, None)
+        super()._lose(reason)
 
-    @contextlib.contextmanager
-    def _interruptible(self, turn: int, interrupt: Callable[[], object]) -> Iterator[None]:
-        """For a gRPC call without a timeout: calls interrupt on a loss or a failover."""
-        self._interrupt = interrupt
-        if self.lost.is_set():
-            interrupt()
+    async def _acquire(self, ttl: int, on_lost: Optional[Callable[[Any], object]],
+                       join: Callable[[Callable[[], None]], Awaitable[None]]) -> None:
         try:
-            with self._cluster.on_failover(turn, interrupt):
-                yield
-        except grpc.FutureCancelledError:
-            raise Failure(Code.CANCELLED, None) from None
-        except grpc.RpcError as error:
-            raise Failure(error.code(), error.details()) from None
-
-    # Acquiring and releasing
-
-    def _acquire(self, mode: int, slots: int, wait: float, ttl: int, owner: Optional[str]) -> None:
-        wait_until = now() + wait
-        request = encode((1, self.name), (3, _HOLD), (4, mode), (5, slots), (6, _owner(owner)))
-        sent, lease = self._cluster.retry(
-            lambda attempt: (attempt.began, attempt.call(_LEASE + "LeaseGrant", encode((1, ttl)))),
-            self._cluster.deadline(None))
-        self.lease, self._ttl = lease.integer(2), lease.integer(3)
-        try:
-            self._renewed(sent, self._ttl)
-            threading.Thread(target=self._keep_alive, args=(sent, self._ttl),
-                             name="kvd-lease", daemon=True).start()
-            granted = self._wait(request + encode((2, self.lease)), wait_until)
-            self.token = granted.integer(3)
+            async with self._services.admission() as (deadline, started):
+                if not self._in_session:
+                    await self._lease._grant(ttl, deadline)
+                self.lease = self._lease.id
+                self._lease._listen(self._on_lease_lost)
+                self.check()
+                await join(started)
             self.check()
-            threading.Thread(target=self._watch, args=(granted.binary(4), granted.revision()),
-                             name="kvd-watch", daemon=True).start()
-        except BaseException:
-            self._lose("it was not acquired")
-            self._revoke()
+            self._report_to(on_lost)
+        except BaseException as error:
+            if self.lease and not isinstance(error, GeneratorExit):
+                self._given_up = True
+                self._lose("it was not acquired")
+                await first([self._cluster.spawn(self._clean_up(False))], now() + CLEANUP_SECONDS)
             raise
 
-    def _wait(self, request: bytes, wait_until: float) -> Message:
+    async def _give_up(self) -> None:
+        """The work is done by a task, so canceling the caller does not interrupt it."""
+        async def finish(error: Optional[Error]) -> Optional[Error]:
+            try:
+                if not error and not await self._remove(self._cluster.deadline(None)):
+                    raise LockLost(f"{self._label} was lost: it was no longer held at its release")
+            except Error as failed:
+                error = failed
+            removed = error is None
+            await first([self._cluster.spawn(self._clean_up(removed))], now() + CLEANUP_SECONDS)
+            return error
+
+        self._cluster.bind()
+        if self._given_up:
+            return
+        error: Optional[Error] = None
+        try:
+            self.check()
+        except LockLost as lost:
+            error = lost
+            self._lose("its lease ended: it was not renewed in time")
+        self._given_up = True
+        self._lose("it was released")
+        task = self._cluster.spawn(finish(error))
+        await first([task], math.inf)
+        if error := outcome(task):
+            raise error
+
+    async def _remove(self, deadline: float) -> bool:
+        """Returns whether it was in the queue, or may have been."""
+        attempts = 0
+
+        async def ask(attempt: Attempt) -> Message:
+            nonlocal attempts
+            attempts += 1
+            return await attempt.call(*self._removal())
+
+        removed = (await self._upkeep(ask, deadline)).integer(2)
+        return bool(removed) or attempts > 1  # an earlier attempt may have removed it
+
+    def _removal(self) -> tuple[str, bytes]:
+        """A method and its request. Field 2 of the response is whether it removed the hold."""
+        raise NotImplementedError
+
+    async def _clean_up(self, removed: bool) -> None:
+        await first([self._lease._revoke()], math.inf)
+
+    async def _upkeep(self, operation: Callable[[Attempt], Awaitable[T]], deadline: float) -> T:
+        """Retries a call often enough to reach several members within the TTL."""
+        return await self._cluster.retry(operation, deadline, Lane.UPKEEP,
+                                         lambda: self._lease.ttl / 6)
+
+    def _guard(self, header: Message) -> None:
+        task = self._cluster.spawn(self._watch(header.cluster_id(), header.revision()))
+        self._listen(task.cancel)
+
+    async def _watch(self, cluster_id: int, revision: int) -> None:
+        """Reads the key whenever its watch reports anything, even a compaction."""
+        request = key_range(self._key, False)
+        reason = "it was released by another client, or its lease ended"
+        try:
+            while True:
+                await asyncio.sleep(_GUARD_SECONDS)
+                with contextlib.suppress(Compacted):
+                    await self._await_change(Cursor(self._services.watcher, request, cluster_id,
+                                                    revision))
+                found = await self._upkeep(lambda attempt: attempt.call(RANGE, request), math.inf)
+                cluster_id, revision = found.cluster_id(), found.revision()
+                if [(kv.create_revision, kv.lease) for kv in kvs_of(found)] != \
+                        [(self.token, self.lease)]:
+                    break
+        except Exception as error:
+            reason = f"its key could not be watched: {error}"
+        self._lose(reason)
+
+    @staticmethod
+    async def _await_change(cursor: Cursor) -> None:
+        try:
+            await cursor.wait()
+        finally:
+            cursor.end()
+
+
+class Lock(Hold):
+    """A held lock. Its put, delete and txn are fenced: the cluster applies them only while the
+    lock is held. A with statement releases it."""
+
+    _noun = "lock"
+
+    def __init__(self, services: Services, name: str | bytes, session: Optional[Lease] = None,
+                 hold: str = "python") -> None:
+        super().__init__(services, name, session)
+        self._hold = hold  # unique within the lease
+        self._calls: dict[asyncio.Future[bytes], Link] = {}  # the open Acquire calls
+        self._asked = 0  # counts all of them
+        self._in_doubt = False  # an Acquire call ended without an answer
+        self._wake = asyncio.Event()
+
+    async def release(self) -> None:
+        """Releases the lock; further calls do nothing. Raises LockLost if the lock was lost
+        before, and Unavailable if the release has not reached the cluster."""
+        await self._give_up()
+
+    async def _take(self, request: bytes, wait_until: float, ttl: int,
+                    on_lost: Optional[Callable[[Any], object]]) -> "Lock":
+        async def join(started: Callable[[], None]) -> None:
+            granted = await self._wait(request + self._identity(), wait_until, started)
+            self.token, self._key = granted.integer(3), granted.binary(4)
+            self._guard(granted)
+
+        await self._acquire(ttl, on_lost, join)
+        return self
+
+    def _identity(self) -> bytes:
+        return encode((1, self.name), (2, self.lease), (3, self._hold))
+
+    def _removal(self) -> tuple[str, bytes]:
+        return "/kvd.v1.Lock/Release", self._identity()
+
+    async def _wait(self, request: bytes, wait_until: float,
+                    started: Callable[[], None]) -> Message:
         """Returns the grant. After a failover the request is repeated on the next member. The
         earlier call stays open until the release, because a kvd 0.3.0 member that is only
         slow would release the hold when it sees a cancellation or an expired deadline."""
         deadline = max(wait_until, now()) + self._cluster.timeout
 
-        def ask(attempt: Attempt) -> Message:
-            link, call = self._ask(attempt, request, wait_until)
-            woken = threading.Event()
-            call.add_done_callback(lambda _: woken.set())
-            with self._interruptible(attempt.turn, woken.set):
-                woken.wait(None if deadline == math.inf else deadline - now())
-                if not call.done():
-                    raise Failure(Code.UNAVAILABLE, "the member is not responding", Kind.ELSEWHERE)
-                self._acquires.remove((link, call))
-                self._cluster.links.release(link)
+        async def ask(attempt: Attempt) -> Message:
+            call = self._ask(attempt, request, wait_until)
+            later(now() + _STARTING_SECONDS, started)
+            with self._cluster.on_failover(attempt.turn, self._wake.set):
+                while not call.done():
+                    if self._reason or now() >= deadline or self._cluster.turn != attempt.turn:
+                        raise Failure(Code.UNAVAILABLE, not_responding().message, Kind.ELSEWHERE)
+                    await until(self._wake, deadline)
+            try:
                 return Message(call.result())
+            except Failure as failure:
+                if failure.is_deadlock():
+                    raise Deadlock(failure.message, failure.code) from None
+                raise
 
+        self._listen(self._wake.set)
         try:
-            response = self._cluster.retry(ask, deadline, Lane.WAITS, stop=self.lost)
+            response = await self._cluster.retry(ask, deadline, Lane.WAITS, check=self.check)
         except Unavailable:
             self.check()
             raise
@@ -174,6 +318,8 @@ class Lock(Keys):
                 raise LockBusy(f"{self._label} is held by another client") from None
             if error.code not in (Code.ABORTED, Code.NOT_FOUND):
                 raise
+            if error.code == Code.NOT_FOUND:
+                self._lease._lose("it has expired or was revoked")
             raise LockLost(f"the position in the queue of {self._label} was lost: {error}") \
                 from None
         if not response.integer(2):
@@ -182,106 +328,161 @@ class Lock(Keys):
                 f"{who.text(1)!r} on {who.text(2)!r}" if who.text(1) else "another client"))
         return response
 
-    def _ask(self, attempt: Attempt, request: bytes, wait_until: float) -> tuple[Link, Any]:
+    def _ask(self, attempt: Attempt, request: bytes, wait_until: float) -> "asyncio.Future[bytes]":
         """Returns the Acquire call that is still open on the member, or a new one."""
-        for link, call in list(self._acquires):
-            if call.done():  # a new call gets the current answer
-                self._acquires.remove((link, call))
-                self._cluster.links.release(link)
-            elif link.member is attempt.member and not link.retired:
-                return link, call
+        def ended(call: "asyncio.Future[bytes]") -> None:
+            self._cluster.links.release(self._calls.pop(call))
+            error = None if call.cancelled() else call.exception()
+            self._in_doubt |= isinstance(error, Failure) and error.kind is Kind.INTERRUPTED
+            self._wake.set()
+
+        for call, link in self._calls.items():
+            if link.member is attempt.member and not link.retired and not call.done():
+                return call
         left = max(wait_until - now(), 0)
-        call = attempt.link.channel.unary_unary("/kvd.v1.Lock/Acquire").future(
-            request + encode((7, -1 if left == math.inf else math.ceil(left * 1000))),
-            metadata=attempt.metadata())
+        call = attempt.channel().call(
+            "/kvd.v1.Lock/Acquire",
+            request + encode((7, -1 if left == math.inf else math.ceil(left * 1000))), None,
+            attempt.metadata())
         attempt.keeps_link = True
-        self._acquires.append((attempt.link, call))
-        return attempt.link, call
+        self._calls[call] = attempt.link
+        call.add_done_callback(ended)
+        self._asked += 1
+        return call
 
-    def _upkeep(self, operation: Callable[[Attempt], T], deadline: float,
-                stop: Optional[threading.Event] = None) -> T:
-        """Retries a call often enough to reach several members within the TTL."""
-        return self._cluster.retry(operation, deadline, Lane.UPKEEP, self._ttl / 6, stop)
+    async def _clean_up(self, removed: bool) -> None:
+        if not self._in_session:
+            await super()._clean_up(removed)
+        elif self._asked > (1 if removed else 0):  # or else no request can be outstanding
+            task = self._cluster.spawn(self._withdraw())
+            self._lease._listen(task.cancel)
+            await first([task], math.inf)
+            self._lease._listeners.pop(task.cancel, None)
+        for call in self._calls:
+            call.cancel()
 
-    def _release_hold(self) -> bool:
-        attempts = 0
-
-        def ask(attempt: Attempt) -> Message:
-            nonlocal attempts
-            attempts += 1
-            return attempt.call("/kvd.v1.Lock/Release",
-                                encode((1, self.name), (2, self.lease), (3, _HOLD)))
-
-        released = self._upkeep(ask, self._cluster.deadline(None)).integer(2)
-        return bool(released) or attempts > 1  # an earlier attempt may have released it
-
-    def _revoke(self) -> None:
-        """Continues in the background if no member answers soon: until the lease ends, a waiter
-        that gave up would block the queue."""
-        def revoke() -> None:
-            with contextlib.suppress(Error):
-                self._cluster.retry(
-                    lambda attempt: attempt.call(_LEASE + "LeaseRevoke", encode((1, self.lease))),
-                    now() + self._ttl, Lane.UPKEEP, _CLEANUP_SECONDS / 2)
-            for link, call in self._acquires:
-                call.cancel()
-                self._cluster.links.release(link)
-
-        thread = threading.Thread(target=revoke, name="kvd-revoke", daemon=True)
-        try:
-            thread.start()
-        except RuntimeError:  # the interpreter is exiting
-            revoke()
-        else:
-            thread.join(_CLEANUP_SECONDS)
-
-    # Background threads
-
-    def _renewed(self, sent: float, ttl: int) -> None:
-        """A lease lasts for its TTL from when the acknowledged request was sent."""
-        self._valid_until = sent + ttl - min(ttl / 5, _MARGIN_MAX)
-
-    def _keep_alive(self, sent: float, ttl: int) -> None:
-        def renew(attempt: Attempt) -> tuple[float, int]:
-            # A stream with one request and one response is a unary call on the wire.
-            response = attempt.call(_LEASE + "LeaseKeepAlive", encode((1, self.lease)))
-            attempt.member.renewed = now()
-            return attempt.began, response.integer(3)
-
-        reason = "its lease has expired or was revoked"
-        try:
-            while ttl > 0 and not self.lost.wait(max(sent + ttl / 3 - now(), 0)):
-                sent, ttl = self._upkeep(renew, self._valid_until, self.lost)
-                self._renewed(sent, ttl)
-        except Exception as error:
-            reason = f"its lease could not be renewed: {error}"
-        self._lose(reason)
-
-    def _watch(self, key: bytes, revision: int) -> None:
-        """Reads the key whenever the watch ends or reports anything, even a compaction."""
-        def await_change(attempt: Attempt) -> None:
-            create = encode((1, encode((1, key), (3, revision + 1))))
-            stream = attempt.link.channel.stream_stream("/etcdserverpb.Watch/Watch")(
-                iter([create]), metadata=attempt.metadata())
-            # The read that follows reports or overcomes any error.
-            with contextlib.suppress(Failure), self._interruptible(attempt.turn, stream.cancel):
-                for encoded in stream:
-                    response = Message(encoded)
-                    if response.integer(4) or response.messages(11):
-                        stream.cancel()
-
-        def read(attempt: Attempt) -> Message:
-            return attempt.call("/etcdserverpb.KV/Range", encode((1, key)))
-
-        reason = "it was released by another client, or its lease ended"
+    async def _withdraw(self) -> None:
+        """A request can be applied after the release: as long as its call is open, and at any
+        time if that call was interrupted."""
+        pause = _GUARD_SECONDS
         try:
             while True:
-                self._cluster.retry(await_change, math.inf, Lane.WAITS, stop=self.lost)
-                found = self._upkeep(read, math.inf, self.lost)
-                revision, held = found.revision(), found.message(2)
-                if (held.integer(2), held.integer(6)) != (self.token, self.lease) or \
-                        self.lost.wait(0.1):
+                calls = list(self._calls)
+                released = await self._release_again()
+                if not calls:
                     break
-        except Exception as error:
-            reason = f"its key could not be watched: {error}"
-        self._lose(reason)
+                await first(calls, now() + pause)
+                pause = min(pause * 2, self._lease.ttl)
+        except Error as error:
+            return await self._abandon_session(error)
+        if self._in_doubt:
+            self._lease._listen(self._cluster.spawn(self._patrol(released)).cancel)
+
+    async def _patrol(self, released: Message) -> None:
+        """Releases the hold again whenever the session's key for this lock changes."""
+        request = key_range(b"%s/%x" % (self.name, self.lease), True)
+        try:
+            while True:
+                with contextlib.suppress(Compacted):
+                    await self._await_change(Cursor(self._services.watcher, request,
+                                                    released.cluster_id(), released.revision()))
+                released = await self._release_again()
+        except Error as error:
+            await self._abandon_session(error)
+
+    async def _release_again(self) -> Message:
+        return await self._upkeep(lambda attempt: attempt.call(*self._removal()), math.inf)
+
+    async def _abandon_session(self, error: Error) -> None:
+        """A hold that cannot be released must end with its lease. If every request was rejected,
+        as for an invalid name or a missing permission, there is no hold."""
+        if self.token or self._in_doubt or self._calls:
+            self._lease._lose(f"{self._label} could not be released: {error}")
+
+
+class Session(Lease):
+    """A lease for many locks, which are lost together. A with statement closes it.
+
+    The session is the owner of its locks: it can acquire a lock again while it holds it, so it
+    does not exclude threads or tasks that share it."""
+
+    def __init__(self, services: Services) -> None:
+        super().__init__(services.renewer)
+        self._services = services
+        self._holds = 0
+
+    async def close(self) -> None:
+        """Releases all its locks by revoking the lease."""
+        await self.revoke()
+
+    def _renewed(self, sent: float, response: Message) -> None:
+        """A restore can bring back holds that the session has released."""
+        if response.cluster_id() != self._cluster_id:
+            self._lose("the cluster was restored")
+        else:
+            super()._renewed(sent, response)
+
+    @opening
+    async def lock(self, name: str | bytes, *, shared: bool = False, slots: Optional[int] = None,
+                   wait: Optional[float] = None, owner: Optional[str] = None,
+                   on_lost: Optional[Callable[[Any], object]] = None) -> Lock:
+        """Like Client.lock(), but reentrant: the lock is free when each call's result has been
+        released. Raises Deadlock instead of completing a cycle of waiting sessions."""
+        self._holds += 1
+        return await Lock(self._services, name, self, f"python-{self._holds}")._take(
+            lock_request(shared, slots, owner), wait_deadline(wait), self.ttl, on_lost)
+
+
+class Leadership(Hold):
+    """A won election. Its put, delete and txn are fenced: the cluster applies them only while
+    this candidate leads. A with statement resigns."""
+
+    _noun = "leadership of"
+
+    async def proclaim(self, value: str | bytes) -> None:
+        """Publishes another value. Raises LockLost if this candidate no longer leads."""
+        await self.put(self._key, value, lease=self.lease)
+
+    async def resign(self) -> None:
+        """Lets the next candidate lead. It raises the same errors as Lock.release()."""
+        await self._give_up()
+
+    def _removal(self) -> tuple[str, bytes]:
+        return TXN, txn_request([Compare(self._key, "create_revision", "==", self.token)],
+                                [Delete(self._key)])
+
+    async def _campaign(self, value: bytes, wait_until: float, ttl: int,
+                        on_lost: Optional[Callable[[Any], object]]) -> "Leadership":
+        """The candidate writes its key itself. The Campaign RPC would give up its position in the
+        queue when the connection breaks."""
+        async def join(started: Callable[[], None]) -> None:
+            observer = Observer(self._services.watcher, self.name)
+            await observer._start()  # first, because etcd, which ignores fences, rejects it
+            self._listen(observer._end)
+            await self._enqueue(value)
+            started()
+            try:
+                await observer._read()
+                while (leader := await observer._next(wait_until)) is None or \
+                        (leader.key, leader.token) != (self._key, self.token):
+                    pass
+            except TimeoutError:
+                raise LockBusy(f"{self._label} is held by another candidate") from None
+            except Error:
+                self.check()
+                raise
+            observer._end()
+
+        await self._acquire(ttl, on_lost, join)
+        return self
+
+    async def _enqueue(self, value: bytes) -> None:
+        self._key = b"%s/%x" % (self.name, self.lease)
+        try:
+            response = await write(self._cluster, TXN, txn_request(
+                [Compare(self._key, "create_revision", "==", 0)],
+                [Put(self._key, value, self.lease)]), [], self._cluster.deadline(None))
+        except UnknownOutcome as error:  # revoking the lease undoes it
+            raise Unavailable(str(error)) from None
+        self.token = response.revision()
+        self._guard(response)

@@ -1,40 +1,53 @@
-"""Which member to call, and which cluster it must belong to. This module does no I/O, and its
-caller serializes all access."""
+"""Which member to call, and which cluster it must belong to. This module does no I/O."""
 
 import ipaddress
 import math
+import os
 import re
-import threading
 from typing import Optional, Sequence
 
+from ._tasks import Gate
 from ._wire import Message
 
 _ENDPOINT = re.compile(r"(?:(https?)://)?((?:[\w.-]+|\[[\w:.%]+\]):(\d{1,5}))/?")
+_SOCKET = re.compile(r"(unixs?)://([^\0]+)")
+_PATH_MAX = 107
 
 
 class Member:
-    def __init__(self, address: str, secure: bool) -> None:
+    def __init__(self, address: str, secure: bool, path: str = "") -> None:
         self.address = address
+        self.path = path  # of a Unix socket
+        self.host = os.path.basename(path).partition(":")[0] if path else \
+            address.rpartition(":")[0].strip("[]")  # the name in its certificate
         self.secure = secure
         self.id = 0  # of the member that last answered here; 0: not recognized yet
         self.greeted = -math.inf  # when it last showed that it belongs to the cluster
         self.request_id = ""  # from that time; empty: not supported
         self.renewed = -math.inf  # when it last renewed a lease
-        self.login = threading.Lock()  # concurrent calls share one login, and one greeting
-        self.greeting = threading.Lock()
+        self.login = Gate(1)  # concurrent calls share one login, and one greeting
+        self.greeting = Gate(1)
+        self.diagnosed = -math.inf  # when its TLS setup was last examined
+        self.diagnosis = ""
 
 
 def parse(endpoint: str, has_tls_files: bool) -> Member:
+    if match := _SOCKET.fullmatch(endpoint.strip()):
+        path = os.path.abspath(match[2])
+        if len(os.fsencode(path)) > _PATH_MAX:
+            raise ValueError(f"the socket path {path!r} is longer than {_PATH_MAX} bytes")
+        return Member("unix://" + path, match[1] == "unixs" or has_tls_files, path)
     match = _ENDPOINT.fullmatch(endpoint.strip())
     if match is None or not 0 < int(match[3]) < 65536:
-        raise ValueError(f"invalid endpoint {endpoint!r}: use HOST:PORT or https://HOST:PORT")
+        raise ValueError(f"invalid endpoint {endpoint!r}: use HOST:PORT, https://HOST:PORT or "
+                         "unix://PATH")
     if match[1] == "http" and has_tls_files:
         raise ValueError(f"the endpoint {endpoint!r} is unencrypted, but TLS files are given")
     return Member(match[2], match[1] == "https" or has_tls_files)
 
 
 def _ip(member: Member) -> Optional[ipaddress.IPv4Address | ipaddress.IPv6Address]:
-    host = member.address.rpartition(":")[0].strip("[]")
+    host = "localhost" if member.path else member.host
     try:
         ip = ipaddress.ip_address("127.0.0.1" if host.lower() == "localhost" else host)
     except ValueError:
@@ -49,7 +62,7 @@ def _discover(url: str, source: Member) -> Optional[Member]:
     except ValueError:
         return None
     ip, source_ip = _ip(member), _ip(source)
-    if member.secure != source.secure or ip and (
+    if member.path or member.secure != source.secure or ip and (
             ip.is_unspecified or ip.is_loopback and not (source_ip and source_ip.is_loopback)):
         return None
     return member

@@ -1,8 +1,8 @@
 """Applies a write at most once, by the retry rules of docs/idempotency.md."""
 
 import uuid
-from typing import Sequence
 
+from ._channel import Metadata
 from ._cluster import Attempt, Cluster
 from ._errors import LockLost, Rejected, ReplyLost, Unavailable, UnknownOutcome
 from ._failure import Code, Failure, Kind
@@ -12,16 +12,16 @@ from ._wire import Message
 class _Write:
     """The attempts of one write."""
 
-    def __init__(self, method: str, request: bytes, metadata: Sequence[tuple[str, str]]) -> None:
+    def __init__(self, method: str, request: bytes, metadata: Metadata) -> None:
         self.method = method
         self.request = request
         self.metadata = metadata
         self.request_id = ""
         self.in_doubt = False  # an attempt may have been applied
 
-    def send(self, attempt: Attempt) -> Message:
+    async def send(self, attempt: Attempt) -> Message:
         if self.in_doubt:  # the member must confirm its support again
-            attempt.cluster.greet(attempt, attempt.began)
+            await attempt.cluster.greet(attempt, attempt.began)
         base = attempt.member.request_id
         if not self.in_doubt:
             self.request_id = base and f"{base}.{uuid.uuid4().hex}"
@@ -34,7 +34,7 @@ class _Write:
         else:
             attempt.limit = attempt.deadline  # there can be no second attempt
         try:
-            return attempt.call(self.method, self.request, metadata)
+            return await attempt.call(self.method, self.request, metadata)
         except Failure as failure:
             if failure.kind is Kind.APPLIED:
                 raise ReplyLost(failure.message) from None
@@ -53,12 +53,12 @@ class _Write:
             raise
 
 
-def write(cluster: Cluster, method: str, request: bytes, metadata: Sequence[tuple[str, str]],
-          deadline: float) -> Message:
+async def write(cluster: Cluster, method: str, request: bytes, metadata: Metadata,
+                deadline: float) -> Message:
     """Raises LockLost if the cluster rejects a fence in the metadata."""
     attempts = _Write(method, request, metadata)
     try:
-        return cluster.retry(attempts.send, deadline)
+        return await cluster.retry(attempts.send, deadline)
     except (Rejected, Unavailable) as error:
         if attempts.in_doubt:
             raise UnknownOutcome(f"the write may have been applied: {error}") from None

@@ -1,0 +1,177 @@
+"""A gRPC channel as the event loop sees it. This is all that the two clients do differently.
+
+The asyncio client uses grpc.aio. The blocking client does not, although it runs an event loop of
+its own: grpc.aio logs errors when two loops of a process use it, and hangs after a fork.
+"""
+
+import abc
+import asyncio
+import contextlib
+import queue
+import threading
+from typing import Any, Callable, Optional, Sequence
+
+import grpc
+import grpc.aio
+
+from ._failure import Code, Failure
+from ._tasks import post, settle
+
+Metadata = Sequence[tuple[str, str]]
+Options = Sequence[tuple[str, int | str]]
+Receiver = Callable[[bytes | Failure], None]
+
+_READ_AHEAD = 32  # responses that a thread may pass to a busy event loop
+
+
+class Stream(abc.ABC):
+    """A bidirectional call. Its receiver gets each response, and last a Failure."""
+
+    @abc.abstractmethod
+    def send(self, request: bytes) -> None:
+        ...
+
+    @abc.abstractmethod
+    def cancel(self) -> None:
+        ...
+
+
+class Channel(abc.ABC):
+    library: Any
+
+    def __init__(self, target: str, credentials: Optional[grpc.ChannelCredentials],
+                 options: Options) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._channel = self.library.secure_channel(target, credentials, options) \
+            if credentials else self.library.insecure_channel(target, options)
+
+    def call(self, method: str, request: bytes, timeout: Optional[float],
+             metadata: Metadata) -> "asyncio.Future[bytes]":
+        """The future fails with Failure. Canceling it cancels the call."""
+        future: asyncio.Future[bytes] = self._loop.create_future()
+        call = self._start(self._channel.unary_unary(method), future, request,
+                           timeout=timeout, metadata=tuple(metadata))
+        future.add_done_callback(lambda _: future.cancelled() and call.cancel())
+        return future
+
+    @abc.abstractmethod
+    def _start(self, stub: Any, future: "asyncio.Future[bytes]", request: bytes,
+               **options: Any) -> Any:
+        """Returns an object that can cancel the call."""
+
+    @abc.abstractmethod
+    def stream(self, method: str, metadata: Metadata, receive: Receiver) -> Stream:
+        ...
+
+    @abc.abstractmethod
+    async def close(self) -> None:
+        ...
+
+
+def _failure(error: BaseException) -> Failure:
+    if isinstance(error, grpc.RpcError):
+        return Failure(error.code(), error.details())
+    return Failure(Code.CANCELLED, None)
+
+
+def _ended() -> Failure:
+    return Failure(Code.UNAVAILABLE, "the member ended the stream")
+
+
+class _AioStream(Stream):
+    def __init__(self, call: Any, receive: Receiver) -> None:
+        self._call = call
+        self._requests: asyncio.Queue[bytes] = asyncio.Queue()
+        self._tasks = [asyncio.create_task(self._write()), asyncio.create_task(self._read(receive))]
+
+    async def _write(self) -> None:
+        with contextlib.suppress(Exception):  # the reader gets the status
+            while True:
+                await self._call.write(await self._requests.get())
+
+    async def _read(self, receive: Receiver) -> None:
+        try:
+            while (response := await self._call.read()) is not grpc.aio.EOF:
+                receive(response)
+            receive(_ended())
+        except (grpc.RpcError, asyncio.CancelledError) as error:
+            receive(_failure(error))
+
+    def send(self, request: bytes) -> None:
+        self._requests.put_nowait(request)
+
+    def cancel(self) -> None:
+        for one in (self._call, *self._tasks):
+            one.cancel()
+
+
+class AioChannel(Channel):
+    library = grpc.aio
+
+    def _start(self, stub: Any, future: "asyncio.Future[bytes]", request: bytes,
+               **options: Any) -> Any:
+        async def finish() -> None:
+            try:
+                settle(future, await call)
+            except (grpc.RpcError, asyncio.CancelledError) as error:
+                settle(future, _failure(error))
+
+        call = stub(request, **options)
+        return asyncio.create_task(finish())
+
+    def stream(self, method: str, metadata: Metadata, receive: Receiver) -> Stream:
+        return _AioStream(self._channel.stream_stream(method)(metadata=tuple(metadata)), receive)
+
+    async def close(self) -> None:
+        await self._channel.close()
+
+
+class _ThreadStream(Stream):
+    def __init__(self, stub: Any, metadata: Metadata, receive: Receiver) -> None:
+        self._requests: queue.SimpleQueue[Optional[bytes]] = queue.SimpleQueue()
+        self._call = stub(iter(self._requests.get, None), metadata=tuple(metadata))
+        self._credit = threading.Semaphore(_READ_AHEAD)
+        threading.Thread(target=self._read, args=(asyncio.get_running_loop(), receive),
+                         name="kvd-stream", daemon=True).start()
+
+    def _read(self, loop: asyncio.AbstractEventLoop, receive: Receiver) -> None:
+        def deliver(response: bytes) -> None:
+            self._credit.release()
+            receive(response)
+
+        try:
+            for response in self._call:
+                self._credit.acquire()
+                post(loop, deliver, response)
+            post(loop, receive, _ended())
+        except (grpc.RpcError, ValueError) as error:  # ValueError: the channel was closed
+            post(loop, receive, _failure(error))
+
+    def send(self, request: bytes) -> None:
+        self._requests.put(request)
+
+    def cancel(self) -> None:
+        self._call.cancel()
+        self._requests.put(None)
+
+
+class ThreadChannel(Channel):
+    library = grpc
+
+    def _start(self, stub: Any, future: "asyncio.Future[bytes]", request: bytes,
+               **options: Any) -> Any:
+        def finish(call: Any) -> None:
+            try:
+                settle(future, call.result())
+            except (grpc.RpcError, grpc.FutureCancelledError) as error:
+                settle(future, _failure(error))
+
+        call = stub.future(request, **options)
+        call.add_done_callback(lambda done: post(self._loop, finish, done))
+        return call
+
+    def stream(self, method: str, metadata: Metadata, receive: Receiver) -> Stream:
+        return _ThreadStream(self._channel.stream_stream(method), metadata, receive)
+
+    async def close(self) -> None:
+        self._channel.close()

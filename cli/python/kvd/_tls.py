@@ -1,0 +1,91 @@
+"""TLS files, and the cause of a failed handshake, which gRPC does not report."""
+
+import contextlib
+import os
+import pathlib
+import socket
+import ssl
+from typing import Optional
+
+from ._members import Member
+
+Path = str | os.PathLike[str]
+
+_SECONDS = 2.0
+_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0"  # and empty settings
+
+
+class Tls:
+    """Reads the files again for each connection, so that renewed certificates are used."""
+
+    def __init__(self, ca: Optional[Path], key: Optional[Path], cert: Optional[Path]) -> None:
+        self._paths = [None if path is None else pathlib.Path(path).absolute()
+                       for path in (ca, key, cert)]
+        self._contents = self._read()
+
+    def _read(self) -> list[Optional[bytes]]:
+        return [path.read_bytes() if path else None for path in self._paths]
+
+    def contents(self) -> list[Optional[bytes]]:
+        with contextlib.suppress(OSError):  # a file is being replaced, or was a temporary one
+            self._contents = self._read()
+        return self._contents
+
+    def diagnose(self, member: Member) -> str:
+        """Repeats the handshake, and blocks meanwhile. Returns "" if TLS is not the problem."""
+        ca, key, cert = self._paths
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.set_alpn_protocols(["h2"])
+        try:
+            files = f"ca_file {ca} is not a PEM certificate"
+            context.load_verify_locations(ca) if ca else context.load_default_certs()
+            files = f"cert_file {cert} and key_file {key} are not a PEM certificate and its " \
+                    "unencrypted key"
+            if cert:
+                context.load_cert_chain(cert, key, lambda: b"")
+        except ssl.SSLError as error:
+            return f"{files} ({error.reason or 'cannot be parsed'})"
+        except OSError:
+            return ""
+        try:
+            with _connect(member) as raw, \
+                    context.wrap_socket(raw, server_hostname=member.host) as connection:
+                connection.sendall(_PREFACE)
+                connection.recv(1)  # TLS 1.3 rejects a client's certificate after the handshake
+        except ssl.SSLError as error:
+            return self._explain(error) if member.secure else _needs_tls(error)
+        except OSError:
+            return ""
+        return "" if member.secure else _NEEDS_TLS
+
+    def _explain(self, error: ssl.SSLError) -> str:
+        if isinstance(error, ssl.SSLCertVerificationError):
+            return f"the member's certificate is not trusted: {error.verify_message.rstrip('.')}" \
+                "; check ca_file and the host name of the endpoint"
+        reason = (error.reason or "").lower().replace("_", " ")
+        if "alert" in reason:
+            return f"the member rejected the certificate in cert_file: {reason}" if self._paths[2] \
+                else f"the member requires a client certificate ({reason}); pass cert_file"
+        if isinstance(error, ssl.SSLEOFError) or "wrong version" in reason or "record" in reason:
+            return "the member did not answer the TLS handshake; it may not use TLS"
+        return f"the TLS handshake failed: {reason or error}"
+
+
+_NEEDS_TLS = "the member uses TLS; use https:// and pass ca_file"
+
+
+def _needs_tls(error: ssl.SSLError) -> str:
+    answered = isinstance(error, ssl.SSLCertVerificationError) or "ALERT" in (error.reason or "")
+    return _NEEDS_TLS if answered else ""
+
+
+def _connect(member: Member) -> socket.socket:
+    if not member.path:
+        port = int(member.address.rpartition(":")[2])
+        return socket.create_connection((member.host, port), _SECONDS)
+    with contextlib.ExitStack() as cleanup:
+        connection = cleanup.enter_context(socket.socket(socket.AF_UNIX))
+        connection.settimeout(_SECONDS)
+        connection.connect(member.path)
+        cleanup.pop_all()
+    return connection

@@ -1,0 +1,151 @@
+"""The asyncio client, on grpc.aio. The blocking client runs these same classes on a thread.
+
+    async with kvd.aio.Client("10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379") as client:
+        async with client.lock("deploy", wait=60) as lock:
+            await lock.put("app/version", "42")
+
+Whatever can follow `async with` can also be awaited. Errors and data types are those of kvd.
+"""
+
+import os
+from typing import Any, Callable, Optional, Sequence
+
+from ._channel import AioChannel, Channel
+from ._cluster import Cluster, Password
+from ._feeds import Leader, Observer, View, Watch, election_name, read_leader
+from ._keys import RANGE, Keys, key_range
+from ._lease import Lease, check_ttl
+from ._lock import Leadership, Lock, Services, Session, lock_request, wait_deadline
+from ._members import parse
+from ._tasks import opening
+from ._tls import Path, Tls
+from ._watch import Cursor
+from ._wire import Message, as_bytes, encode
+
+__all__ = ["Client", "Leadership", "Lease", "Lock", "Observer", "Session", "View", "Watch"]
+
+
+class Client(Keys):
+    """A client of a cluster for one event loop. It connects on the first call.
+
+    endpoints lists all members, as a sequence or separated by commas. TLS is used for https://
+    and unixs:// endpoints and if a file is given; key_file defaults to cert_file. The files are
+    read again for each new connection. password may be a function, which is called for each
+    login. timeout is the time in seconds for which a call is retried.
+    """
+
+    _transport: type[Channel] = AioChannel
+
+    def __init__(self, endpoints: str | Sequence[str] = "127.0.0.1:2379", *,
+                 user: Optional[str] = None, password: Optional[Password] = None,
+                 ca_file: Optional[Path] = None, cert_file: Optional[Path] = None,
+                 key_file: Optional[Path] = None, timeout: float = 30.0) -> None:
+        listed = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+        parsed = [parse(endpoint, bool(ca_file or cert_file)) for endpoint in listed]
+        if not parsed:
+            raise ValueError("at least one endpoint is required")
+        if key_file and not cert_file:
+            raise ValueError("key_file requires cert_file")
+        if not timeout > 0:
+            raise ValueError("timeout must be a positive number of seconds")
+        if (user is None) != (password is None) or user == "":
+            raise ValueError("give both a user name and a password, or neither")
+        tls = Tls(ca_file, key_file or cert_file, cert_file)
+        super().__init__(Cluster(parsed, tls, user, password or "", timeout, self._transport))
+        self._services = Services(self._cluster)
+
+    async def __aenter__(self) -> "Client":
+        return self
+
+    async def __aexit__(self, kind: object, error: object, trace: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Ends all calls. Locks and leases that were not given up are lost, and then expire."""
+        if self._cluster.pid in (None, os.getpid()):
+            self._cluster.closed = True
+            for lease in list(self._services.renewer.leases):
+                lease._lose("the client was closed")
+            self._services.watcher.close()
+            await self._cluster.close()
+
+    @opening
+    async def lock(self, name: str | bytes, *, shared: bool = False, slots: Optional[int] = None,
+                   wait: Optional[float] = None, ttl: int = 30, owner: Optional[str] = None,
+                   on_lost: Optional[Callable[[Any], object]] = None) -> Lock:
+        """Acquires a lock: exclusive, shared, or one of the slots of a semaphore.
+
+        Raises LockBusy after wait seconds; 0 only tries, and None waits indefinitely. If this
+        process dies, the lock becomes free after ttl seconds. owner is shown by kvctl lock show.
+        on_lost is called with the lock if it is lost before its release. A second call waits for
+        the first lock like any other client; a session's locks are reentrant.
+        """
+        check_ttl(ttl)
+        return await Lock(self._services, name)._take(lock_request(shared, slots, owner),
+                                                      wait_deadline(wait), ttl, on_lost)
+
+    @opening
+    async def lease(self, ttl: int = 30, *,
+                    on_lost: Optional[Callable[[Any], object]] = None) -> Lease:
+        """Creates a lease and renews it. on_lost is called with the lease if it is lost."""
+        lease = Lease(self._services.renewer)
+        await self._grant(lease, ttl, on_lost)
+        return lease
+
+    @opening
+    async def session(self, ttl: int = 30, *,
+                      on_lost: Optional[Callable[[Any], object]] = None) -> Session:
+        """Creates a lease for many locks. on_lost is called with the session if it is lost."""
+        session = Session(self._services)
+        await self._grant(session, ttl, on_lost)
+        return session
+
+    async def _grant(self, lease: Lease, ttl: int,
+                     on_lost: Optional[Callable[[Any], object]]) -> None:
+        check_ttl(ttl)
+        async with self._services.admission() as (deadline, _):
+            await lease._grant(ttl, deadline)
+        lease._report_to(on_lost)
+
+    @opening
+    async def campaign(self, name: str | bytes, value: str | bytes, *,
+                       wait: Optional[float] = None, ttl: int = 30,
+                       on_lost: Optional[Callable[[Any], object]] = None) -> Leadership:
+        """Waits until this candidate leads the election, and publishes the value to observers.
+        The options are those of lock()."""
+        check_ttl(ttl)
+        return await Leadership(self._services, election_name(name))._campaign(
+            as_bytes(value), wait_deadline(wait), ttl, on_lost)
+
+    async def leader(self, name: str | bytes, *,
+                     timeout: Optional[float] = None) -> Optional[Leader]:
+        """Returns the leader of an election, or None if it has no candidate."""
+        return (await read_leader(self._cluster, election_name(name), timeout))[0]
+
+    @opening
+    async def observe(self, name: str | bytes) -> Observer:
+        """Follows the leader of an election."""
+        observer = Observer(self._services.watcher, election_name(name))
+        await observer._start()
+        return observer
+
+    @opening
+    async def view(self, prefix: str | bytes) -> View:
+        """Loads all keys that begin with the prefix, and keeps them up to date."""
+        view = View(self._services.watcher, prefix)
+        await view._start()
+        return view
+
+    @opening
+    async def watch(self, key: str | bytes, *, prefix: bool = False, start_revision: int = 0,
+                    prev_kv: bool = False) -> Watch:
+        """Watches a key or prefix from start_revision, by default for all changes after this
+        call returns. With prev_kv, events include the previous state of their key."""
+        if not isinstance(start_revision, int) or not 0 <= start_revision < 2**63:
+            raise ValueError("start_revision must be a revision, or 0 for the next one")
+        request = key_range(key, prefix)
+        # The member that serves the watch may lag, so a linearizable read defines the present.
+        present = await self._cluster.call(RANGE, encode((1, Message(request).binary(1)), (9, 1)))
+        watcher = self._services.watcher
+        return Watch(Cursor(watcher, request + encode((6, prev_kv)), present.cluster_id(),
+                            present.revision(), start_revision), watcher)

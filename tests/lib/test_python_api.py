@@ -1,0 +1,471 @@
+#!/usr/bin/python3
+"""Watches, views, leases, sessions and elections of the Python package, blocking and in asyncio.
+
+    LOCKS=10000 WAITERS=1100    the sizes of the load test; these are the defaults with LONG
+    SEED=7                      repeats the randomized tests
+"""
+
+import asyncio
+import os
+import queue
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import unittest
+
+import drivers
+import packages  # makes the cluster library importable
+import kvctl
+import report
+import secure
+from client import etcdrpc
+from cluster import Cluster, eventually
+
+sys.path.insert(0, drivers.PYTHON_PATH)
+
+import kvd  # noqa: E402
+
+SECONDS = 60
+LONG = bool(os.environ.get("LONG"))
+SEED = int(os.environ.get("SEED", random.randrange(10**6)))
+ENVIRONMENT = dict(os.environ, PYTHONPATH=drivers.PYTHON_PATH)
+
+
+class Case(unittest.TestCase):
+    def own_cluster(self, name, size=1, options=None, kind=Cluster):
+        cluster = kind("python-" + name, size, options)
+        self.addCleanup(cluster.close)
+        return cluster.start_and_wait()
+
+    def client(self, endpoints=None, **options):
+        client = kvd.Client(endpoints or self.endpoints, **{"timeout": SECONDS, **options})
+        self.addCleanup(client.close)
+        return client
+
+    def await_item(self, feed, expected):
+        while feed.next(SECONDS) != expected:
+            pass
+
+
+class OneMember(Case):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster("python-api", 1, {"--max-response-bytes": str(8 << 20)})
+        cls.addClassCleanup(cls.cluster.close)
+        cls.member = cls.cluster.start_and_wait().members[0]
+        cls.endpoints = cls.member.endpoint
+        packages.await_request_ids([cls.member])
+
+    def await_queue(self, name, length):
+        eventually("%d in the queue of %s" % (length, name), lambda: len(
+            self.member.client.prefix(name.encode() + b"/").kvs) == length, SECONDS)
+
+    def run_program(self, text):
+        ended = subprocess.run([sys.executable, "-c", text, self.endpoints], env=ENVIRONMENT,
+                               capture_output=True, text=True, timeout=5 * SECONDS, check=False)
+        self.assertEqual(ended.returncode, 0, ended.stderr)
+        return ended
+
+
+class Blocking(OneMember):
+    def test_a_watch_reports_events_timeouts_compaction_and_its_end(self):
+        client = self.client()
+        before = client.put("w/a", "1")
+        watch = client.watch("w/", prefix=True, prev_kv=True)
+        client.txn(success=[kvd.Put("w/a", "2"), kvd.Put("x", "unwatched"), kvd.Put("w/b", "3")])
+        last = client.put("x", "") + client.delete("w/a")
+        events = [watch.next(SECONDS) for _ in range(3)]
+        self.assertEqual([(one.type, one.kv.key, one.kv.value, one.prev_kv and one.prev_kv.value)
+                          for one in events], [("put", b"w/a", b"2", b"1"),
+                                               ("put", b"w/b", b"3", None),
+                                               ("delete", b"w/a", b"", b"2")])
+        self.assertRaises(TimeoutError, watch.next, 0.01)
+        self.assertEqual(next(client.watch("w/a", start_revision=before)).kv.value, b"1")
+        self.member.client.compact(last)
+        self.assertRaises(kvd.Compacted, client.watch("w/a", start_revision=before).next, SECONDS)
+        threading.Timer(0.05, watch.close).start()
+        self.assertEqual(list(watch), [])
+        feeds = client.watch("w/a"), client.view("w/"), client.observe("w")
+        client.close()
+        for feed in feeds:
+            self.assertRaisesRegex(kvd.Unavailable, "closed", list, feed)
+            self.assertFalse(feed.connected)
+
+    def test_a_slow_reader_misses_nothing_and_delays_no_other_watch(self):
+        client = self.client()
+        slow, fast = client.watch("slow"), client.watch("slow")
+        revisions = []
+        for _ in range(12):
+            revisions.append(client.put("slow", b"v" * 1_000_000))
+            self.assertEqual(fast.next(SECONDS).kv.mod_revision, revisions[-1])
+        self.assertLess(len(slow._core._cursor.events), 6)
+        self.assertEqual([slow.next(SECONDS).kv.mod_revision for _ in revisions], revisions)
+
+    def test_a_prefix_above_the_response_limit_is_read_at_one_revision(self):
+        client = self.client()
+        keys = [b"big/%04d" % number for number in range(600)]
+        for start in range(0, 600, 50):
+            client.txn(success=[kvd.Put(key, b"v" * 20_000) for key in keys[start:start + 50]])
+        for key in keys[:6]:
+            client.put(key, b"v" * 1_000_000)
+        scan, overtaken = client.scan("big/"), client.scan("big/")
+        found = [next(scan)]
+        next(overtaken)
+        client.delete(keys[-1])
+        revision = client.put("big/new", "")
+        self.assertEqual([kv.key for kv in found + list(scan)], keys)
+        self.member.client.compact(revision)
+        self.assertRaises(kvd.Compacted, list, overtaken)
+        self.assertEqual([kv.key for kv in client.get_prefix("big/")], keys[:-1] + [b"big/new"])
+
+    def test_a_lease_reports_its_loss_but_not_its_revocation(self):
+        client, losses = self.client(), queue.SimpleQueue()
+        with client.lease(600, on_lost=losses.put) as lease:
+            client.put("leased", "", lease=lease.id)
+        self.assertIsNone(client.get("leased"))
+        lease = client.lease(6, on_lost=lambda lost: losses.put((lost, client.get("leased"))))
+        kvctl.must([self.member], "lease", "revoke", "%x" % lease.id)
+        self.assertEqual(losses.get(timeout=SECONDS), (lease, None))
+        self.assertRaises(kvd.LeaseLost, lease.check)
+
+    def test_a_session_is_reentrant_detects_deadlocks_and_loses_its_locks_together(self):
+        client, losses = self.client(), queue.SimpleQueue()
+        one, other = client.session(), client.session()
+        outer = one.lock("s-a", on_lost=losses.put)
+        with one.lock("s-a") as inner:
+            self.assertEqual(inner.token, outer.token)
+        self.assertRaises(kvd.LockLost, inner.put, "s", "")
+        outer.put("s", "")
+        self.assertRaises(kvd.LockBusy, other.lock, "s-a", wait=0)
+        self.assertRaises(kvd.Rejected, one.lock, "invalid/")
+
+        other.lock("s-b")
+        waiter = threading.Thread(target=other.lock, args=["s-a"])
+        waiter.start()
+        self.await_queue("s-a", 2)
+        self.assertRaises(kvd.Deadlock, one.lock, "s-b")
+        outer.check()
+        one.close()
+        waiter.join()
+        self.assertIs(losses.get(timeout=SECONDS), outer)
+        self.assertRaises(kvd.LockLost, one.lock, "s-c")
+
+    def test_an_election_is_won_observed_fenced_and_passed_on(self):
+        client, won = self.client(), queue.SimpleQueue()
+        observer = client.observe("e")
+        self.assertEqual((observer.next(0), client.leader("e")), (None, None))
+        first = client.campaign("e", "first", wait=0)
+        self.assertEqual(observer.next(SECONDS).value, b"first")
+        first.proclaim("moved")
+        self.assertEqual(observer.next(SECONDS), kvd.Leader(b"e/%x" % first.lease, b"moved",
+                                                            first.token))
+        self.assertRaises(kvd.LockBusy, client.campaign, "e", "impatient", wait=0.1)
+        self.await_queue("e", 1)
+        self.assertRaises(ValueError, client.campaign, "invalid/", "")
+        threading.Thread(target=lambda: won.put(client.campaign("e", "second"))).start()
+        self.await_queue("e", 2)
+
+        first.resign()
+        second = won.get(timeout=SECONDS)
+        self.assertEqual(observer.next(SECONDS).value, b"second")
+        self.assertRaises(kvd.LockLost, first.proclaim, "late")
+        client.delete(client.leader("e").key)
+        self.assertRaises(kvd.LockLost, second.put, "e-result", "late")
+        self.assertIsNone(observer.next(SECONDS))
+
+    def test_an_interrupted_wait_leaves_the_queue(self):
+        client, main = self.client(), threading.get_ident()
+        client.lock("interrupted")
+        for owner in (client, client.session()):
+            threading.Thread(target=lambda: (self.await_queue("interrupted", 2),
+                                             signal.pthread_kill(main, signal.SIGINT))).start()
+            self.addCleanup(signal.signal, signal.SIGINT,
+                            signal.signal(signal.SIGINT, signal.default_int_handler))
+            self.assertRaises(KeyboardInterrupt, owner.lock, "interrupted")
+            self.await_queue("interrupted", 1)
+
+    def test_a_fork_harms_neither_process(self):
+        ended = self.run_program("""if True:
+            import os, signal, sys, threading, kvd
+            def child(client, lock):
+                signal.alarm(60)
+                with lock:
+                    for call in (lambda: client.get("k"), lock.check, lock.release):
+                        try:
+                            call()
+                            sys.exit("the parent's client was usable")
+                        except kvd.Error as error:
+                            assert "parent process" in str(error), error
+                try:
+                    kvd.Client(sys.argv[1]).lock("child").release()
+                except kvd.Error as error:
+                    assert "spawn" in str(error), error
+                os._exit(0)
+            client = kvd.Client(sys.argv[1])
+            if os.fork() == 0:  # before the first call
+                os._exit(client.put("k", "") and 0)
+            assert os.wait()[1] == 0
+            lock = client.lock("forked")
+            for number in range(40):
+                writer = threading.Timer(number % 4 / 1000, lock.put, ["k", ""])
+                writer.start()
+                if os.fork() == 0:
+                    child(client, lock)
+                assert os.wait()[1] == 0
+                writer.join()
+            lock.release()
+        """)
+        self.assertNotIn("Traceback", ended.stderr)
+
+    def test_many_locks_and_waiters_use_few_threads_and_starve_no_renewal(self):
+        locks = int(os.environ.get("LOCKS", 10000 if LONG else 400))
+        waiters = int(os.environ.get("WAITERS", 1100 if LONG else 100))
+        self.run_program("""if True:
+            import concurrent.futures, os, sys, kvd
+            def count(what):
+                return len(os.listdir("/proc/self/" + what))
+            client = kvd.Client(sys.argv[1], timeout=120)
+            short = client.lock("many-short", ttl=10)
+            threads, files = count("task"), count("fd")
+            with concurrent.futures.ThreadPoolExecutor(32) as pool:
+                held = list(pool.map(lambda n: client.lock("many-%%d" %% n), range(%d)))
+            client.delete("many-0/", prefix=True)
+            assert held[0].lost.wait(120)
+            assert count("task") < threads + 30 and count("fd") < files + 30
+            with concurrent.futures.ThreadPoolExecutor(%d) as pool:
+                jobs = [pool.submit(lambda: client.lock("many-1").release())
+                        for _ in range(pool._max_workers)]
+                while len(client.get_prefix("many-1/")) <= len(jobs):
+                    assert not short.lost.wait(0.5), short.check()
+                held[1].release()
+                for job in jobs:
+                    job.result()
+            for lock in [short] + held[2:]:
+                lock.check()
+        """ % (locks, waiters))
+
+
+class Asyncio(OneMember):
+    def in_loop(self, test):
+        async def main():
+            asyncio.get_running_loop().set_exception_handler(lambda _, what: logged.append(what))
+            async with kvd.aio.Client(self.endpoints, timeout=SECONDS) as client:
+                await asyncio.wait_for(test(client), 2 * SECONDS)
+            self.assertEqual([task for task in asyncio.all_tasks() if "kvd" in repr(task)
+                              and task is not asyncio.current_task() and not task.cancelling()], [])
+
+        logged = []
+        asyncio.run(main())
+        self.assertEqual(logged, [])
+
+    def test_a_cancellation_at_any_moment_leaves_no_hold(self):
+        choice = random.Random(SEED)
+
+        async def use(opening):
+            async with opening():
+                await asyncio.sleep(0)
+
+        async def test(client):
+            session = await client.session(600)
+            kinds = [lambda: client.lock("c", ttl=600), lambda: session.lock("c"),
+                     lambda: client.campaign("c", "", ttl=600)]
+            for number in range(600 if LONG else 60):
+                began = asyncio.get_running_loop().time()
+                blocker = await client.lock("c", wait=SECONDS)
+                usual = asyncio.get_running_loop().time() - began
+                task = asyncio.create_task(use(kinds[number % 3]))
+                release = asyncio.create_task(blocker.release()) if number % 4 else None
+                for _ in range(choice.choice((1, 2))):
+                    await asyncio.sleep(choice.uniform(0, 2 * usual))
+                    task.cancel()
+                await asyncio.wait([task])
+                self.assertTrue(task.cancelled() or task.result() is None)
+                await (release or blocker.release())
+            while await client.get_prefix("c/"):
+                await asyncio.sleep(0.05)
+            session.check()
+
+        with self.subTest(SEED=SEED):
+            self.in_loop(test)
+
+    def test_a_burst_of_locks_opens_few_connections_and_a_loss_is_awaited(self):
+        async def test(client):
+            losses = asyncio.Queue()
+            async with client.session() as session:
+                files = len(os.listdir("/proc/self/fd"))
+                held = await asyncio.gather(*(session.lock("burst-%d" % number, on_lost=losses.put)
+                                              for number in range(10000 if LONG else 600)))
+                self.assertLess(len(os.listdir("/proc/self/fd")), files + 30)
+                await client.delete("burst-7/", prefix=True)
+                self.assertIs(await losses.get(), held[7])
+                self.assertEqual(sum(lock.lost.is_set() for lock in held), 1)
+            self.assertEqual([kv async for kv in client.scan("burst-")], [])
+
+        self.in_loop(test)
+
+    def test_a_client_refuses_a_second_loop(self):
+        client, loop = kvd.aio.Client(self.endpoints), asyncio.new_event_loop()
+        loop.run_until_complete(client.get("key"))
+        self.assertRaisesRegex(RuntimeError, "another event loop", asyncio.run, client.get("key"))
+        loop.run_until_complete(client.close())
+        loop.close()
+
+
+class Faults(Case):
+    def start_example(self, name, *arguments):
+        """Returns the process, and a function that waits for a line with that beginning."""
+        path = os.path.join(drivers.ROOT, "examples", "python", name + ".py")
+        self.assertLess(len(secure.read(path).splitlines()), 30)
+        process = subprocess.Popen([sys.executable, path, self.endpoints, *arguments],
+                                   env=ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                   text=True)
+        lines = []
+        reader = threading.Thread(target=lambda: lines.extend(process.stdout))
+        reader.start()
+        self.addCleanup(lambda: (process.kill(), reader.join(), process.communicate()))
+        return process, lambda text: eventually(
+            "%s prints %s" % (name, text), lambda: lines[-1].startswith(text), SECONDS)
+
+    def test_the_examples_a_watch_and_a_view_survive_a_paused_and_killed_members(self):
+        cluster = self.own_cluster("failover", 3)
+        packages.await_request_ids(cluster.members)
+        members = cluster.followers() + [cluster.leader()]
+        self.endpoints = ",".join(member.endpoint for member in members)
+        first, first_prints = self.start_example("worker", "first")
+        first_prints("leading")
+        _, second_prints = self.start_example("worker", "second")
+        _, config_prints = self.start_example("config")
+        _, registry_prints = self.start_example("registry", "a", "a:1")
+        registry_prints("a:1\n")
+        config_prints("[]")
+        client, choice, model, expected = self.client(), random.Random(SEED), {}, []
+        watch, view = client.watch("m/", prefix=True), client.view("m/")
+
+        def change():
+            for _ in range(15):
+                keys = choice.sample([b"m/%d" % number for number in range(6)], 3)
+                puts = {key: b"%d" % len(expected) for key in keys
+                        if key not in model or choice.random() < 0.6}
+                revision = client.txn(success=[kvd.Put(key, puts[key]) if key in puts else
+                                               kvd.Delete(key) for key in keys]).revision
+                expected.extend((revision, key, puts.get(key, b"")) for key in keys)
+                for key in keys:
+                    model.pop(key, None)
+                model.update(puts)
+
+        change()
+        members[0].pause()
+        change()
+        client.put("/config/a", "1")
+        config_prints("[(b'/config/a', b'1')]")
+        client.put("/services/web/b", "b:1")
+        registry_prints("a:1 b:1\n")
+        first.send_signal(signal.SIGINT)
+        second_prints("leading")
+        members[0].resume()
+        for member in members[1:]:
+            member.kill()
+            change()
+            cluster.start(member)
+        events = [watch.next(SECONDS).kv for _ in expected]
+        self.assertEqual([(kv.mod_revision, kv.key, kv.value) for kv in events], expected, SEED)
+        self.await_item(view, model)
+
+    def test_a_rollback_or_restore_ends_watches_and_sessions_and_reloads_views(self):
+        cluster = self.own_cluster("restore")
+        member, copy = cluster.members[0], os.path.join(cluster.folder, "copy")
+        packages.await_request_ids([member])
+        client = self.client(member.endpoint)
+        watch, view, session = client.watch("r"), client.view("r"), client.session(18)
+        client.put("r", "kept")
+        backup = os.path.join(cluster.folder, "backup")
+        with session.lock("released"):
+            kvctl.must([member], "snapshot", "save", backup)
+        member.terminate()
+        shutil.copytree(member.data_dir, copy)
+        cluster.start_and_wait()
+        client.put("r", "undone")
+        self.assertEqual([watch.next(SECONDS).kv.value for _ in range(2)], [b"kept", b"undone"])
+        self.await_item(view, {b"r": b"undone"})
+
+        # The same cluster ID, and by the time the client returns, a higher revision.
+        member.kill()
+        shutil.rmtree(member.data_dir)
+        shutil.copytree(copy, member.data_dir)
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        path = folder.name + "/kvd.sock"
+        member.start(dict(cluster.options_of(member), **{"--listen-client-urls": "unix://" + path}))
+        local = self.client("unix://" + path)
+        for _ in range(5):
+            local.put("other", "")
+        member.terminate()
+        cluster.start_and_wait()
+        self.assertRaises(kvd.Restored, watch.next, SECONDS)
+        self.await_item(view, {b"r": b"kept"})
+
+        watch = client.watch("r")
+        client.put("r", "undone again")
+        self.await_item(view, {b"r": b"undone again"})
+        member.kill()
+        shutil.rmtree(member.data_dir)
+        kvctl.must([member], "snapshot", "restore", backup, "--name", member.name, "--data-dir",
+                   member.data_dir, "--initial-cluster", cluster.initial_cluster(),
+                   "--initial-advertise-peer-urls", member.peer_url)
+        cluster.start_and_wait()
+        self.assertRaises(kvd.Restored, lambda: [watch.next(SECONDS) for _ in range(2)])
+        self.await_item(view, {b"r": b"kept"})
+        self.assertTrue(session.lost.wait(SECONDS))  # or else "released" would stay held
+        session.close()
+        client.lock("released", wait=SECONDS)
+
+    def test_tls_errors_name_the_cause_and_a_password_is_fetched_for_each_login(self):
+        cluster = self.own_cluster("tls", 1, {"--bcrypt-cost": "4"}, secure.SecureCluster)
+        member, pki, other = cluster.members[0], cluster.pki + "/", cluster.folder + "/other/"
+        secure.cert("init", other, "--members", member.name)
+        good = {"ca_file": pki + "ca.crt", "cert_file": pki + "root.crt",
+                "key_file": pki + "root.key"}
+        for cause, options in (
+                ("certificate is not trusted", dict(good, ca_file=other + "ca.crt")),
+                ("requires a client certificate", {"ca_file": pki + "ca.crt"}),
+                ("rejected the certificate", dict(good, cert_file=other + "root.crt",
+                                                  key_file=other + "root.key")),
+                ("key_file .* key", dict(good, key_file=other + "root.key")),
+                ("uses TLS", {})):
+            client, texts = self.client(member.endpoint, **options), []
+
+            def names_cause():
+                try:
+                    client.get("key", timeout=0.3)
+                except kvd.Unavailable as error:
+                    texts.append(str(error))
+                self.assertRegex(texts[-1], cause)
+                return True
+
+            eventually(cause, names_cause, SECONDS)
+
+        for words in ("user add root:root", "user grant-role root root", "user add app:one",
+                      "role add app", "role grant-permission app readwrite app --prefix",
+                      "user grant-role app app", "auth enable"):
+            cluster.etcdctl(*words.split())
+        passwords = ["one"]
+        client = self.client(member.endpoint, user="app", password=lambda: passwords[-1], **good)
+        watch = client.watch("app")
+        self.assertRaisesRegex(kvd.Rejected, "permission denied", client.watch, "other")
+        self.assertRaisesRegex(kvd.Rejected, "permission denied", client.view, "a")
+        passwords.append("two")
+        member.client.sign_in("root", "root")
+        member.client.call("Auth/UserChangePassword",
+                           etcdrpc.AuthUserChangePasswordRequest(name="app", password="two"))
+        revision = client.put("app", "")
+        self.assertEqual(watch.next(SECONDS).kv.mod_revision, revision)
+        broken = self.client(member.endpoint, user="app", password=lambda: {}["vault"], **good)
+        self.assertRaisesRegex(kvd.Unavailable, "password callback", broken.get, "app", timeout=1)
+
+
+if __name__ == "__main__":
+    report.main()
