@@ -57,6 +57,8 @@ def rows() -> list[Row]:
     report = """sh -c 'echo start $HOST; sleep 0.5; echo end $HOST'"""
     singleton = Contest("elect", "exec " + edit(elect, r"-- .*", "-- job.sh"), lock="scheduler")
     campaign = Contest("c-campaign", "exec library campaign $ROW", library=True)
+    python = "PYTHONPATH=%s/cli/python exec holder.py " % ROOT
+    py_campaign = Contest("py-campaign", python + "aio-campaign", library=True, hosts=2)
     return [
         Contest("lock", "exec kvctl lock $ROW --owner $HOST -- job.sh"),
         Contest("semaphore", "exec kvctl lock $ROW --owner $HOST --slots 2 -- job.sh", slots=2,
@@ -85,7 +87,14 @@ def rows() -> list[Row]:
         Watchers("c-cache", "exec library cache /$ROW/", exact=False),
         Rollout("c-config", "exec library config /$ROW"),
         Contest("go", "exec holder-go", library=True, needs="go"),
-        Contest("python", "PYTHONPATH=%s/cli/python exec holder.py" % ROOT, library=True),
+        Contest("python", python + "lock", library=True),
+        Contest("py-session", python + "session", library=True, hosts=2),
+        py_campaign,
+        Listeners("py-observe", python + "observe py-campaign", py_campaign, hosts=1),
+        Watchers("py-watch", python + "watch /$ROW/key", hosts=1),
+        Watchers("py-view", python + "aio-view /$ROW/", exact=False, hosts=1),
+        Registrations("py-lease", python + "register /py-alive/", "/py-alive/", own_lease=True,
+                      hosts=1),
     ]
 
 

@@ -9,11 +9,12 @@ import asyncio
 import contextlib
 import queue
 import threading
-from typing import Any, Callable, Optional, Sequence
+from typing import Any, Callable, Iterator, Optional, Sequence
 
 import grpc
 import grpc.aio
 
+from . import _fork
 from ._failure import Code, Failure
 from ._tasks import post, settle
 
@@ -22,6 +23,15 @@ Options = Sequence[tuple[str, int | str]]
 Receiver = Callable[[bytes | Failure], None]
 
 _READ_AHEAD = 32  # responses that a thread may pass to a busy event loop
+
+
+@contextlib.contextmanager
+def _active() -> Iterator[None]:
+    _fork.begin(activity := object())
+    try:
+        yield
+    finally:
+        _fork.end(activity)
 
 
 class Stream(abc.ABC):
@@ -42,8 +52,9 @@ class Channel(abc.ABC):
     def __init__(self, target: str, credentials: Optional[grpc.ChannelCredentials],
                  options: Options) -> None:
         self._loop = asyncio.get_running_loop()
-        self._channel = self.library.secure_channel(target, credentials, options) \
-            if credentials else self.library.insecure_channel(target, options)
+        with _active():
+            self._channel = self.library.secure_channel(target, credentials, options) \
+                if credentials else self.library.insecure_channel(target, options)
 
     def call(self, method: str, request: bytes, timeout: Optional[float],
              metadata: Metadata) -> "asyncio.Future[bytes]":
@@ -129,6 +140,7 @@ class AioChannel(Channel):
 class _ThreadStream(Stream):
     def __init__(self, stub: Any, metadata: Metadata, receive: Receiver) -> None:
         self._requests: queue.SimpleQueue[Optional[bytes]] = queue.SimpleQueue()
+        _fork.begin(self)
         self._call = stub(iter(self._requests.get, None), metadata=tuple(metadata))
         self._credit = threading.Semaphore(_READ_AHEAD)
         threading.Thread(target=self._read, args=(asyncio.get_running_loop(), receive),
@@ -146,6 +158,7 @@ class _ThreadStream(Stream):
             post(loop, receive, _ended())
         except (grpc.RpcError, ValueError) as error:  # ValueError: the channel was closed
             post(loop, receive, _failure(error))
+        _fork.end(self)
 
     def send(self, request: bytes) -> None:
         self._requests.put(request)
@@ -161,11 +174,13 @@ class ThreadChannel(Channel):
     def _start(self, stub: Any, future: "asyncio.Future[bytes]", request: bytes,
                **options: Any) -> Any:
         def finish(call: Any) -> None:
+            _fork.end(future)
             try:
                 settle(future, call.result())
             except (grpc.RpcError, grpc.FutureCancelledError) as error:
                 settle(future, _failure(error))
 
+        _fork.begin(future)
         call = stub.future(request, **options)
         call.add_done_callback(lambda done: post(self._loop, finish, done))
         return call
@@ -174,4 +189,5 @@ class ThreadChannel(Channel):
         return _ThreadStream(self._channel.stream_stream(method), metadata, receive)
 
     async def close(self) -> None:
-        self._channel.close()
+        with _active():
+            self._channel.close()

@@ -143,7 +143,7 @@ class Cluster:
         """The first call ties the client to its process and event loop."""
         _fork.check(self.pid)
         if self._loop is None:
-            self.pid, self._loop = _fork.claim(self._aio), asyncio.get_running_loop()
+            self.pid, self._loop = _fork.claim(self, self._aio), asyncio.get_running_loop()
         if self._loop is not asyncio.get_running_loop():
             raise RuntimeError("this client belongs to another event loop; create one per loop")
 

@@ -1,30 +1,69 @@
-"""What a process may do after a fork. A child must never touch its parent's connections."""
+"""What a process may do after a fork. A child must never touch its parent's connections.
 
+gRPC prepares for a fork only if no thread is inside it. Otherwise the child shares the parent's
+poller, and crashes or hangs at random.
+"""
+
+import ctypes
+import math
 import os
+import time
+import weakref
 from typing import Optional
-
-import grpc
 
 from ._errors import Error
 
-# Older versions of grpcio cannot make calls in the child of a process that has made any.
-_FORKS_SAFELY = tuple(map(int, grpc.__version__.split(".")[:2])) >= (1, 86)
-_ADVICE = 'fork before the first call, or use the "spawn" or "forkserver" start method of ' \
-          "multiprocessing"
+_SETTLE_SECONDS = 0.2  # for gRPC's own threads to finish the work of a call
 
-_first_user: dict[bool, int] = {}  # the process that first used gRPC, by whether it was grpc.aio
+_clusters: weakref.WeakSet[object] = weakref.WeakSet()
+_activities: set[object] = set()  # for which a thread may be inside gRPC
+_last_activity = -math.inf
+_settled = -math.inf  # the last activity that a fork has waited for
+_used_aio = False
+_obstacle = ""
 
 
-def claim(aio: bool) -> int:
+def begin(activity: object) -> None:
+    _activities.add(activity)
+
+
+def end(activity: object) -> None:
+    global _last_activity
+    _last_activity = time.monotonic()
+    _activities.remove(activity)
+
+
+def _before_fork() -> None:
+    global _settled
+    if not _activities and not _used_aio:
+        _settled = _last_activity
+        time.sleep(max(_settled + _SETTLE_SECONDS - time.monotonic(), 0))
+
+
+def _in_child() -> None:
+    """The inherited objects are never freed, not even at exit: their finalizers would cancel the
+    parent's calls."""
+    global _obstacle
+    if _clusters or _activities:
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object([*_clusters, *_activities]))
+    if _used_aio:
+        _obstacle = "after its parent had used kvd.aio"
+    elif _activities or _settled != _last_activity:
+        _obstacle = "while its parent had a call, lock or watch in progress"
+
+
+os.register_at_fork(before=_before_fork, after_in_child=_in_child)
+
+
+def claim(cluster: object, aio: bool) -> int:
     """Returns the ID of this process, if it can use gRPC."""
-    pid = os.getpid()
-    for used_aio, user in _first_user.items():
-        if user != pid and (used_aio or not _FORKS_SAFELY):
-            library = "grpc.aio" if used_aio else f"grpcio {grpc.__version__}"
-            raise Error(f"{library} does not work in a process that was forked after its parent "
-                        f"had used it; {_ADVICE}")
-    _first_user.setdefault(aio, pid)
-    return pid
+    global _used_aio
+    if _obstacle:
+        raise Error(f"gRPC does not work in a process that was forked {_obstacle}; fork before the "
+                    'first call, or use the "spawn" start method of multiprocessing')
+    _clusters.add(cluster)
+    _used_aio |= aio
+    return os.getpid()
 
 
 def check(owner: Optional[int]) -> None:
