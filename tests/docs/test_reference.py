@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Compares the error, API and guarantee pages with the source. Needs no build and no cluster."""
+"""Compares the error, API, libkvd and guarantee pages with the source. Needs no build."""
 
 import glob
 import os
@@ -70,14 +70,31 @@ class Errors(unittest.TestCase):
                           if name.startswith("TIMEOUT") or name == "STOPPED"}, {"unknown outcome"})
 
 
+def own_files() -> list[str]:
+    texts = map(read, glob.glob(os.path.join(ROOT, "proto", "api", "*.proto")))
+    return [text for text in texts if re.search(r"^package kvd\.v1;", text, re.MULTILINE)]
+
+
 def own_rpcs():
-    """The methods of package kvd.v1, as SERVICE/METHOD."""
-    for path in glob.glob(os.path.join(ROOT, "proto", "api", "*.proto")):
-        text = read(path)
-        if re.search(r"^package kvd\.v1;", text, re.MULTILINE):
-            for service, body in re.findall(r"^service (\w+) \{(.*?)^\}", text, re.M | re.S):
-                for method in re.findall(r"^\s*rpc (\w+)\(", body, re.MULTILINE):
-                    yield "%s/%s" % (service, method)
+    """The request and response types of the methods of package kvd.v1, by SERVICE/METHOD."""
+    return {"%s/%s" % (service, method): types for text in own_files()
+            for service, body in re.findall(r"^service (\w+) \{(.*?)^\}", text, re.M | re.S)
+            for method, *types in re.findall(r"^\s*rpc (\w+)\((.*?)\)\s+returns \((.*?)\)", body,
+                                             re.MULTILINE)}
+
+
+def code_words(text: str) -> set[str]:
+    """The identifiers in the code spans of a text."""
+    return set(re.findall(r"\w+", " ".join(re.findall(r"`([^`\n]+)`", text))))
+
+
+def own_types() -> dict[str, list[tuple[str, str]]]:
+    """The type and name of each field or value, by message or enum of package kvd.v1."""
+    types = {}
+    for text in own_files():
+        for name, body in re.findall(r"^(?:message|enum) (\w+) \{(.*?)^\}", text, re.M | re.S):
+            types[name] = re.findall(r"^ +(?:repeated )?(?:([\w.]+) )?(\w+) = \d+;", body, re.M)
+    return types
 
 
 class Api(unittest.TestCase):
@@ -99,6 +116,61 @@ class Api(unittest.TestCase):
         self.assertEqual(set(re.findall(r"`/v3/([\w/-]+)`", self.text)), set(
             re.findall(r'^PATH\("(.*?)"', read("node/gateway/paths.def"), re.MULTILINE) +
             ["kvd/" + rpc.lower() for rpc in self.rpcs]))
+
+    def test_every_method_that_the_server_offers_has_a_row(self) -> None:
+        served = set(re.findall(r"^RPC_METHOD\(\w+, (\w+),", read("node/rpc/rpc.def"), re.M))
+        self.assertGreater(len(served), 60)
+        listed = [row[0] for row in rows(self.text, "Method") + rows(self.text, "RPC")]
+        self.assertEqual(served - set(re.findall(r"\w+", " ".join(listed))), set())
+
+    def test_the_fields_of_every_message_are_described_in_one_section(self) -> None:
+        types, sections = own_types(), {}
+        for rpc, pending in own_rpcs().items():
+            words = code_words(self.text.split("\n### %s\n" % rpc)[1].split("\n#")[0])
+            while pending:
+                name = pending.pop()
+                sections.setdefault(name, []).append(words | {"header"})
+                pending += [kind for kind, _ in types[name] if kind in types]
+        self.assertGreater(len(sections), 50)
+        missing = {name: min(({field for _, field in types[name]} - words for words in found),
+                             key=len) for name, found in sections.items()}
+        self.assertEqual({name: fields for name, fields in missing.items() if fields}, {})
+
+
+class Libkvd(unittest.TestCase):
+    maxDiff = None
+
+    def setUp(self) -> None:
+        self.text = read("docs/libkvd.md")
+        self.header = re.sub(r"/\*.*?\*/", "", read("cli/lib/kvd.h"), flags=re.S)
+
+    def test_every_function_and_callback_is_listed_with_its_parameters(self) -> None:
+        declared = re.findall(r"^(?:KVD_API|static inline|typedef) [^;{]*?(kvd_\w+)\)?\((.*?)\)",
+                              self.header, re.M | re.S)
+        self.assertEqual(len(declared), len(re.findall(r"^(?:KVD_API|static inline|typedef) ",
+                                                       self.header, re.M)))
+        calls = {"%s(%s)" % (name, ", ".join(re.findall(r"[ *](\w+)(?:,|$)", parameters)))
+                 for name, parameters in declared}
+        self.assertEqual(calls - set(re.findall(r"`(kvd_\w+\(.*?\))`", self.text)), set())
+
+    def test_the_page_has_the_names_of_the_header_and_no_others(self) -> None:
+        def names(text: str) -> set[str]:
+            return set(re.findall(r"\b(?:kvd|KVD)_\w+\b(?<!_)", text))
+
+        self.assertEqual(names(self.text) - names(self.header), set())
+        self.assertEqual({name for name in names(self.header) - names(self.text) if name.isupper()},
+                         {"KVD_API", "KVD_KVD_H"})
+
+    def test_every_field_is_described_with_its_struct(self) -> None:
+        structs = re.findall(r"^struct (kvd_\w+) \{(.*?)^\};", self.header, re.M | re.S)
+        self.assertGreater(len(structs), 25)
+        for name, body in structs:
+            fields = {re.findall(r"\(\*(\w+)\)|(\w+)(?:\[\d+\])?$", one.strip())[0]
+                      for one in body.split(";")[:-1]}
+            told = re.search(r"^\| `%s`(?: \|.*| field (?:.*\n\|)+.*)" % name, self.text, re.M)
+            words = code_words(told[0]) if told else set()
+            self.assertEqual({"".join(field).removeprefix("n_") for field in fields} - words, set(),
+                             name)
 
 
 def named_tests(text):
