@@ -3,9 +3,10 @@
 import select
 import socket
 import threading
-from typing import Optional
+from typing import Dict, Optional
 
 import ports
+from cluster import Cluster, Member, eventually
 
 
 class Relay:
@@ -47,3 +48,31 @@ class Relay:
     def close(self) -> None:
         self.cut = True
         self.listener.shutdown(socket.SHUT_RDWR)
+
+
+class RelayedMember(Member):
+    """The other members reach it through a relay."""
+
+    def __init__(self, name: str, folder: str, server: str) -> None:
+        super().__init__(name, folder, server)
+        self.relay = Relay(self.peer_port)
+
+    def options(self, initial_cluster: str, token: str) -> Dict[str, str]:
+        return dict(super().options(initial_cluster, token),
+                    **{"--listen-peer-urls": super().peer_url})
+
+    @property
+    def peer_url(self) -> str:
+        return "http://127.0.0.1:%d" % self.relay.port
+
+    def isolate(self) -> None:
+        self.relay.cut = True
+        eventually("it has lost its leader", lambda: self.client.status().leader == 0)
+
+    def close(self, keep: bool = False) -> None:
+        super().close(keep)
+        self.relay.close()
+
+
+class RelayedCluster(Cluster):
+    member_type = RelayedMember

@@ -15,40 +15,12 @@ import kvctl
 import libkvd
 import report
 from cluster import SERVER, Cluster, Member, eventually, reference_etcd
-from relay import Relay
+from relay import Relay, RelayedCluster, RelayedMember
 from secure import SecureCluster
 
 SECONDS = 30  # for a reaction that takes a few seconds on an idle machine
 DISCOVERY_SECONDS = 3
 ODD = "%s: the address now belongs to another cluster"
-
-
-class RelayedMember(Member):
-    """The other members reach it through a relay."""
-
-    def __init__(self, name: str, folder: str, server: str) -> None:
-        super().__init__(name, folder, server)
-        self.relay = Relay(self.peer_port)
-
-    def options(self, initial_cluster: str, token: str) -> Dict[str, str]:
-        return dict(super().options(initial_cluster, token),
-                    **{"--listen-peer-urls": super().peer_url})
-
-    @property
-    def peer_url(self) -> str:
-        return "http://127.0.0.1:%d" % self.relay.port
-
-    def isolate(self) -> None:
-        self.relay.cut = True
-        eventually("it has lost its leader", lambda: self.client.status().leader == 0)
-
-    def close(self, keep: bool = False) -> None:
-        super().close(keep)
-        self.relay.close()
-
-
-class RelayedCluster(Cluster):
-    member_type = RelayedMember
 
 
 class Base(unittest.TestCase):

@@ -27,8 +27,8 @@ DEAD = "127.0.0.1:%d" % ports.take()
 
 
 def manual_example(language):
-    """The first program in that language on the page about the packages."""
-    with open(os.path.join(ROOT, "docs", "go-and-python.md"), encoding="utf-8") as file:
+    """The first program on the page about the package for that language."""
+    with open(os.path.join(ROOT, "docs", language + ".md"), encoding="utf-8") as file:
         return re.search(r"^```%s\n(.*?)^```" % language, file.read(), re.M | re.S).group(1)
 
 

@@ -1,104 +1,136 @@
 package kvd
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"os"
+	"slices"
+	"strconv"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 )
 
-// holdID is unique within a lock's lease, because each lock has a lease of its own.
-const holdID = "go"
+const holdOptions = optionShared | optionSlots | optionWait | optionOwner
 
-type lockOptions struct {
-	shared    bool
-	semaphore bool
-	slots     int
-	limited   bool
-	wait      time.Duration
-	ttl       time.Duration
-	owner     string
+// Lock waits for a lock, which is exclusive by default. ctx limits the wait, but not the time for
+// which the lock is held. The position in the queue survives the failure of a member. The lock has
+// a lease of its own, so a second call waits for the first lock like any other client.
+//
+// The lock "jobs" stores its keys under "jobs/". Keep other data out of that prefix.
+func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
+	o, err := parseOptions("Lock", opts, holdOptions|optionTTL)
+	if err != nil {
+		return nil, err
+	}
+	s, err := c.newSession(ctx, strconv.Quote(name), o)
+	if err != nil {
+		return nil, err
+	}
+	return s.newHold(ctx, name, o).acquire(ctx)
 }
-
-// LockOption configures Lock and TryLock.
-type LockOption func(*lockOptions)
-
-// Shared acquires a read lock, which excludes only exclusive holders.
-func Shared() LockOption { return func(o *lockOptions) { o.shared = true } }
-
-// Slots acquires one of the n slots of a semaphore. All clients must use the same n.
-func Slots(n int) LockOption { return func(o *lockOptions) { o.semaphore, o.slots = true, n } }
-
-// Wait makes Lock return ErrLockBusy if the lock is not granted within d.
-func Wait(d time.Duration) LockOption { return func(o *lockOptions) { o.limited, o.wait = true, d } }
-
-// TTL sets the time after which the lock becomes free if this process dies. It is rounded up to
-// whole seconds, and the default is 30 seconds.
-func TTL(d time.Duration) LockOption { return func(o *lockOptions) { o.ttl = d } }
-
-// Owner sets the name that "kvctl lock show" prints. The default is $USER.
-func Owner(name string) LockOption { return func(o *lockOptions) { o.owner = name } }
 
 // TryLock is like Lock, but returns ErrLockBusy instead of waiting for another holder.
 func (c *Client) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	return c.Lock(ctx, name, append(opts[:len(opts):len(opts)], Wait(0))...)
+	return c.Lock(ctx, name, append(slices.Clip(opts), Wait(0))...)
 }
 
-// Lock waits for a lock, which is exclusive by default. ctx limits the wait, but not the time for
-// which the lock is held. The position in the queue survives the failure of a member. Locks are
-// not reentrant: a second call waits for the first lock like any other client.
-func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
-	o := lockOptions{ttl: 30 * time.Second, owner: cmp.Or(os.Getenv("USER"), "?")}
-	for _, opt := range opts {
-		opt(&o)
-	}
-	req, err := o.request(name)
+// Lock is like Client.Lock, but uses the session's lease and therefore does not accept TTL. If the
+// session holds the lock already, the call succeeds at once with the same token, and the lock is
+// free when every result has been unlocked. A semaphore takes another slot instead. A wait that
+// could never end returns ErrDeadlock.
+func (s *Session) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
+	o, err := parseOptions("Session.Lock", append([]LockOption{Owner(s.owner)}, opts...), holdOptions)
 	if err != nil {
 		return nil, err
 	}
-	var waitUntil time.Time
-	if o.limited {
-		waitUntil = time.Now().Add(o.wait)
+	if s.held.Err() != nil {
+		return nil, context.Cause(s.held)
 	}
-	l, err := c.newLock(ctx, name, o.ttl)
-	if err != nil {
-		return nil, err
-	}
-	req.Lease = l.lease
-	res, err := l.await(ctx, req, waitUntil)
-	if err != nil {
-		l.cancel(err)
-		l.close()
-		return nil, err
-	}
-	l.token = res.Token
-	l.KV = clientv3.NewKVFromKVClient(newKV(c, l), c.etcd)
-	go l.watch(res.Key, res.Header.Revision)
-	return l, nil
+	h := s.newHold(ctx, name, o)
+	h.lock.cleanUp = h.withdraw
+	return h.acquire(ctx)
 }
 
-func (o lockOptions) request(name string) (acquireRequest, error) {
+// TryLock is like Lock, but returns ErrLockBusy instead of waiting for another holder.
+func (s *Session) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
+	return s.Lock(ctx, name, append(slices.Clip(opts), Wait(0))...)
+}
+
+// hold is one request for a lock, with all the Acquire calls that were made for it.
+type hold struct {
+	lock  *Lock
+	req   acquireRequest
+	until time.Time     // the end of the wait; zero: none
+	ended chan struct{} // a call has ended
+	moved bool          // a call was left open, so it may have been applied after a Release
+
+	mu      sync.Mutex
+	open    int  // calls without a result
+	inDoubt bool // a call was interrupted, so a member may still apply it at any time
+	mayHold bool // a call has returned something other than "busy"
+}
+
+func (s *Session) newHold(ctx context.Context, name string, o lockOptions) *hold {
 	host, _ := os.Hostname() // only for display
-	req := acquireRequest{Name: []byte(name), Hold: holdID,
+	h := &hold{lock: s.newLock(ctx, name), until: o.waitUntil, ended: make(chan struct{}, 1)}
+	h.req = acquireRequest{Name: []byte(name), Lease: s.lease, Hold: fmt.Sprint("go-", s.holds.Add(1)),
 		Owner: &lockOwner{o.owner, host, int64(os.Getpid())}}
-	switch {
-	case o.ttl <= 0:
-		return req, errors.New("kvd: the TTL of a lock must be positive")
-	case o.semaphore && (o.shared || o.slots < 1 || o.slots > math.MaxInt32):
-		return req, errors.New("kvd: Slots must be at least 1, and cannot be combined with Shared")
-	case o.semaphore:
-		req.Mode, req.Slots = modeSlots, uint32(o.slots)
-	case o.shared:
-		req.Mode = modeShared
+	if o.has(optionSlots) {
+		h.req.Mode, h.req.Slots = modeSlots, uint32(o.slots)
+	} else if o.has(optionShared) {
+		h.req.Mode = modeShared
 	}
-	return req, nil
+	h.lock.release = h.release
+	return h
+}
+
+func (h *hold) acquire(ctx context.Context) (*Lock, error) {
+	if err := h.lock.join(ctx, h.await); err != nil {
+		return nil, err
+	}
+	go h.lock.monitor()
+	return h.lock, nil
+}
+
+func (h *hold) expired() bool { return !h.until.IsZero() && !time.Now().Before(h.until) }
+
+// await records the grant. Waits need connections, so when many calls are in progress, each first
+// tries whether it has to wait at all.
+func (h *hold) await(ctx context.Context) (err error) {
+	l, c := h.lock, h.lock.client
+	crowded := c.acquiring.Add(1) > maxWaits/2
+	defer c.acquiring.Add(-1)
+	var res acquireResponse
+	tries := crowded || h.expired()
+	if tries {
+		err = c.queue(ctx, c.tries, anyPatience, h.attempts(&res))
+	}
+	if !tries || err == nil && !res.Acquired && !h.expired() {
+		err = c.retry(ctx, laneWaits, anyPatience, h.attempts(&res))
+	}
+	switch s := statusOf(err); {
+	case s.Code() == codes.Aborted && h.expired():
+		return fmt.Errorf("%w: %q", ErrLockBusy, l.name) // the wait expired on another member
+	case s.Code() == codes.Aborted || s.Code() == codes.NotFound:
+		return l.lost(s.Message())
+	case isDeadlock(err):
+		return fmt.Errorf("%w: %q: %s", ErrDeadlock, l.name, s.Message())
+	case err != nil:
+		return rpctypes.Error(err)
+	case res.Acquired:
+		l.key, l.token = string(res.Key), res.Token
+		return nil
+	case res.Holder != nil && res.Holder.Owner != nil:
+		return fmt.Errorf("%w: %q is held by %q on %q", ErrLockBusy, l.name,
+			res.Holder.Owner.Owner, res.Holder.Owner.Host)
+	}
+	return fmt.Errorf("%w: %q is held by another client", ErrLockBusy, l.name)
 }
 
 // acquireCall is an Acquire call on one member.
@@ -109,49 +141,33 @@ type acquireCall struct {
 	err  error
 }
 
-// await returns the grant. When the client moves to another member, the request is repeated there.
-// The earlier call stays open until the lock is closed, because a kvd 0.3.0 member that is only slow
-// would release the hold when it sees a cancellation.
-func (l *Lock) await(ctx context.Context, req acquireRequest, until time.Time) (*acquireResponse, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(l.held, cancel)()
-
-	var res acquireResponse
+// attempts returns the operation to retry. When the client moves to another member, the request is
+// repeated there. The earlier call stays open until the session ends, because a kvd 0.3.0 member
+// that is only slow would release the hold when it sees a cancellation.
+func (h *hold) attempts(res *acquireResponse) func(*attempt) error {
 	calls := map[*member]*acquireCall{}
-	err := l.client.retry(ctx, laneWaits, anyPatience, func(a *attempt) error {
+	return func(a *attempt) error {
 		call := calls[a.member]
-		if call == nil || !l.client.stillWaits(call) {
-			call = l.ask(a, req, until)
+		if call == nil || !a.client.stillWaits(call) {
+			call = h.ask(a)
 			calls[a.member] = call
+		}
+		ctx := a.ctx
+		if a.link.lane == laneWaits {
+			ctx = a.unlimited
 		}
 		select {
 		case <-call.done:
-			res = call.res
+			*res = call.res
 			return call.err
 		case <-a.ended.Done():
-			return failure{kindElsewhere, "the member is not responding"}
+			h.moved = true
+			return errMoved
 		case <-ctx.Done():
+			h.moved = true
 			return ctx.Err()
 		}
-	})
-	code := statusOf(err).Code()
-	switch {
-	case l.held.Err() != nil:
-		return nil, context.Cause(l.held)
-	case code == codes.Aborted && !until.IsZero() && time.Now().After(until):
-		return nil, fmt.Errorf("%w: %q", ErrLockBusy, l.name) // the wait expired on another member
-	case code == codes.Aborted || code == codes.NotFound:
-		return nil, l.lost(statusOf(err).Message())
-	case err != nil:
-		return nil, rpctypes.Error(err)
-	case res.Acquired:
-		return &res, nil
-	case res.Holder != nil && res.Holder.Owner != nil:
-		return nil, fmt.Errorf("%w: %q is held by %q on %q", ErrLockBusy, l.name,
-			res.Holder.Owner.Owner, res.Holder.Owner.Host)
 	}
-	return nil, fmt.Errorf("%w: %q is held by another client", ErrLockBusy, l.name)
 }
 
 func (c *Client) stillWaits(call *acquireCall) bool {
@@ -165,17 +181,31 @@ func (c *Client) stillWaits(call *acquireCall) bool {
 	}
 }
 
-func (l *Lock) ask(a *attempt, req acquireRequest, until time.Time) *acquireCall {
-	req.WaitMs = -1
-	if !until.IsZero() {
-		req.WaitMs = int64(math.Ceil(max(time.Until(until), 0).Seconds() * 1000))
+func (h *hold) ask(a *attempt) *acquireCall {
+	req := h.req
+	if a.link.lane == laneWaits {
+		req.WaitMs = -1
+		if !h.until.IsZero() {
+			req.WaitMs = int64(math.Ceil(max(time.Until(h.until), 0).Seconds() * 1000))
+		}
 	}
 	call := &acquireCall{link: a.link, done: make(chan struct{})}
 	a.keepsLink = true
+	h.mu.Lock()
+	h.open++
+	h.mu.Unlock()
 	go func() {
-		defer l.client.release(call.link)
-		defer close(call.done)
-		call.err = call.link.invoke(l.calls, "/kvd.v1.Lock/Acquire", &req, &call.res)
+		var reached peer.Peer // stays empty if the request was not sent
+		call.err = call.link.invoke(h.lock.session.calls, "/kvd.v1.Lock/Acquire", &req, &call.res,
+			grpc.Peer(&reached))
+		h.mu.Lock()
+		h.open--
+		h.mayHold = h.mayHold || call.err != nil || call.res.Acquired
+		h.inDoubt = h.inDoubt || call.err != nil && classify(call.err) == kindInterrupted && reached.Addr != nil
+		h.mu.Unlock()
+		notify(h.ended)
+		close(call.done)
+		a.client.release(call.link)
 	}()
 	return call
 }

@@ -1,4 +1,5 @@
-// Package kvd adds kvd's locks, fenced writes and exactly-once writes to an etcd client.
+// Package kvd adds kvd's locks, sessions, elections, fenced writes and exactly-once writes to an
+// etcd client.
 //
 //	client := kvd.New(etcdClient)
 //	defer client.Close()
@@ -14,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -27,8 +29,12 @@ var (
 	ErrReplyLost = errors.New("kvd: the write was applied, but its response is not available")
 	// ErrLockBusy means that another client held the lock for the whole wait.
 	ErrLockBusy = errors.New("kvd: the lock is busy")
-	// ErrLockLost means that a lock, or the position in its queue, was lost.
+	// ErrLockLost means that a lock, a leadership, a session or a position in a queue was lost.
 	ErrLockLost = errors.New("kvd: the lock was lost")
+	// ErrDeadlock means that a session would wait for itself, directly or through other sessions.
+	ErrDeadlock = errors.New("kvd: the wait would never end")
+	// ErrNoLeader means that an election has no leader.
+	ErrNoLeader = errors.New("kvd: the election has no leader")
 	// ErrClosed means that the Client or its etcd client was closed.
 	ErrClosed = errors.New("kvd: the client is closed")
 )
@@ -42,6 +48,10 @@ type Client struct {
 	dialer clientv3.Client // a copy of etcd, which dial copies again
 	open   context.Context
 	cancel context.CancelFunc
+
+	grants, tries, checks, releases gate
+	acquiring                       atomic.Int32 // calls of Lock in progress
+	watches                         watches
 
 	mu      sync.Mutex
 	members members
@@ -61,6 +71,9 @@ type turn struct {
 // client; wrap the KV of the new one instead.
 func New(etcd *clientv3.Client) *Client {
 	c := &Client{etcd: etcd, dialer: *etcd, members: members{all: map[string]*member{}}}
+	c.grants, c.tries = newGate(laneCalls), newGate(laneCalls)
+	c.checks, c.releases = newGate(laneUpkeep), newGate(laneUpkeep)
+	c.watches = watches{bySpan: map[span]*watch{}, byID: map[int64]*watch{}, wake: make(chan struct{}, 1)}
 	c.open, c.cancel = context.WithCancel(etcd.Ctx())
 	c.KV = clientv3.NewKVFromKVClient(newKV(c, nil), etcd)
 	return c

@@ -69,6 +69,9 @@ type failure struct {
 
 func (f failure) Error() string { return f.message }
 
+// errMoved ends a call without a timeout when the client leaves its member.
+var errMoved = failure{kindElsewhere, "the member is not responding"}
+
 func statusOf(err error) *status.Status {
 	var etcdErr rpctypes.EtcdError
 	if errors.As(err, &etcdErr) {
@@ -111,6 +114,12 @@ func classify(err error) kind {
 		}
 	}
 	return kindRejected
+}
+
+func isDeadlock(err error) bool {
+	s := statusOf(err)
+	return s.Code() == codes.FailedPrecondition && (strings.Contains(s.Message(), "would be a deadlock") ||
+		strings.Contains(s.Message(), "would wait for itself"))
 }
 
 // ofMember reports whether the client should leave the member.

@@ -4,19 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"strconv"
 	"sync"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-)
-
-const (
-	maxMargin    = 2 * time.Second // by which a loss is reported before the lease can expire
-	cleanupLimit = 2 * time.Second // for which a caller waits for the revocation of a lease
-	watchPause   = 100 * time.Millisecond
 )
 
 // Lock is a held lock. Its KV methods Put, Delete, Txn and Do are fenced: the cluster applies them
@@ -24,16 +16,17 @@ const (
 type Lock struct {
 	clientv3.KV
 
-	client *Client
-	name   string
-	lease  int64
-	ttl    time.Duration
-	token  int64
+	client  *Client
+	session *Session
+	name    string
+	key     string
+	token   int64
 
-	held     context.Context
-	cancel   context.CancelCauseFunc
-	calls    context.Context // of the Acquire calls
-	endCalls context.CancelFunc
+	release func(*attempt) (existed bool, err error)
+	cleanUp func(released bool) // leaves nothing of this lock in the cluster
+
+	held   context.Context
+	cancel context.CancelCauseFunc
 
 	unlock    sync.Once
 	unlockErr error
@@ -47,165 +40,92 @@ func (l *Lock) Context() context.Context { return l.held }
 // Token returns the fencing token. Send it to external resources, which must reject smaller ones.
 func (l *Lock) Token() int64 { return l.token }
 
-// Lease returns the lock's lease. Keys that are attached to it are deleted by Unlock.
-func (l *Lock) Lease() clientv3.LeaseID { return clientv3.LeaseID(l.lease) }
+// Key returns the key that represents the lock in the cluster.
+func (l *Lock) Key() string { return l.key }
+
+// Lease returns the lock's lease. Keys that are attached to it are deleted by Unlock, unless it is
+// the lease of a Session.
+func (l *Lock) Lease() clientv3.LeaseID { return l.session.Lease() }
 
 // Unlock releases the lock, and must also be called after a loss. It returns ErrLockLost if the
-// lock was lost before. After another error the lock remains held until its lease expires. Further
-// calls return the same result.
+// lock was lost before. After another error the lock remains held until its lease expires, or until
+// its Session has released it in the background. Further calls return the same result.
 func (l *Lock) Unlock() error {
 	l.unlock.Do(func() {
-		defer l.close()
 		l.cancel(nil)
 		if l.unlockErr = context.Cause(l.held); !errors.Is(l.unlockErr, ErrLockLost) {
-			l.unlockErr = l.release()
+			l.unlockErr = l.session.remove(l.lost("it was no longer held at its release"), l.release)
 		}
+		l.cleanUp(l.unlockErr == nil)
 	})
 	return l.unlockErr
 }
 
-// upkeep retries a call often enough to reach several members within the TTL.
-func (l *Lock) upkeep(ctx context.Context, operation func(*attempt) error) error {
-	return l.client.retry(ctx, laneUpkeep, l.ttl/6, operation)
+// withValues is a context with the values of another, which must not be cancelable.
+type withValues struct {
+	context.Context
+	values context.Context
 }
 
-func (l *Lock) release() error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.held), l.ttl)
+func (c withValues) Value(key any) any {
+	if value := c.values.Value(key); value != nil {
+		return value
+	}
+	return c.Context.Value(key)
+}
+
+// newLock returns a lock that is not in the queue yet, and whose cleanup ends the session.
+func (s *Session) newLock(ctx context.Context, name string) *Lock {
+	l := &Lock{client: s.client, session: s, name: name, cleanUp: func(bool) { s.abandon() }}
+	l.held, l.cancel = context.WithCancelCause(withValues{s.held, context.WithoutCancel(ctx)})
+	l.KV = l.fenced()
+	return l
+}
+
+func (l *Lock) fenced() clientv3.KV {
+	return clientv3.NewKVFromKVClient(newKV(l.client, l), l.client.etcd)
+}
+
+// ownKey begins every key that the session can have in the lock's queue.
+func (l *Lock) ownKey() string { return fmt.Sprintf("%s/%x", l.name, uint64(l.session.lease)) }
+
+// join runs a wait for the lock, which also ends with the session, and undoes it if it fails.
+func (l *Lock) join(ctx context.Context, wait func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var res releaseResponse
-	attempts := 0
-	err := l.upkeep(ctx, func(a *attempt) error {
-		attempts++
-		return a.invoke(a.ctx, "/kvd.v1.Lock/Release", &releaseRequest{[]byte(l.name), l.lease, holdID}, &res)
-	})
-	if err == nil && !res.Released && attempts == 1 { // else an earlier attempt may have released it
-		return l.lost("it was no longer held at its release")
+	defer context.AfterFunc(l.held, cancel)()
+	err := wait(ctx)
+	if l.held.Err() != nil {
+		err = context.Cause(l.held)
 	}
-	return rpctypes.Error(err)
+	if err != nil {
+		l.cancel(err)
+		l.cleanUp(false)
+	}
+	return err
 }
 
-// close revokes the lease, which undoes whatever an interrupted call left behind. It continues in
-// the background if no member answers soon: until the lease ends, a waiter that gave up would block
-// the queue.
-func (l *Lock) close() {
-	go func() {
-		defer l.endCalls()
-		ctx, cancel := context.WithTimeout(l.calls, l.ttl)
-		defer cancel()
-		_ = l.client.retry(ctx, laneUpkeep, cleanupLimit/2, func(a *attempt) error {
-			return a.invoke(a.ctx, "/etcdserverpb.Lease/LeaseRevoke", &pb.LeaseRevokeRequest{ID: l.lease},
-				&pb.LeaseRevokeResponse{})
-		})
-	}()
-	select {
-	case <-l.calls.Done():
-	case <-time.After(cleanupLimit):
-	}
-}
-
-func (l *Lock) lost(reason string) error {
-	return fmt.Errorf("%w: %q: %s", ErrLockLost, l.name, reason)
-}
+func (l *Lock) lost(reason string) error { return lostError(strconv.Quote(l.name), reason) }
 
 func (l *Lock) lose(reason string) { l.cancel(l.lost(reason)) }
 
-// newLock grants the lock's lease and starts to renew it.
-func (c *Client) newLock(ctx context.Context, name string, ttl time.Duration) (*Lock, error) {
-	var res pb.LeaseGrantResponse
-	var sent time.Time
-	req := pb.LeaseGrantRequest{TTL: int64(math.Ceil(ttl.Seconds()))}
-	err := c.retry(ctx, laneCalls, anyPatience, func(a *attempt) error {
-		sent = a.began
-		return a.invoke(a.ctx, "/etcdserverpb.Lease/LeaseGrant", &req, &res)
-	})
-	if err != nil {
-		return nil, rpctypes.Error(err)
+// monitor detects a forced release. A lock that is held only briefly needs no watch.
+func (l *Lock) monitor() {
+	if !sleep(l.held, watchPause) {
+		return
 	}
-	l := &Lock{client: c, name: name, lease: res.ID, ttl: time.Duration(res.TTL) * time.Second}
-	l.held, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	l.calls, l.endCalls = context.WithCancel(context.WithoutCancel(ctx))
-	go l.keepAlive(sent)
-	return l, nil
-}
-
-// keepAlive renews the lease, which lasts for its TTL from when the last acknowledged request was
-// sent.
-func (l *Lock) keepAlive(sent time.Time) {
-	for {
-		select {
-		case <-time.After(time.Until(sent.Add(l.ttl / 3))):
-		case <-l.client.open.Done():
-			l.lose("the client was closed")
-			return
-		case <-l.held.Done():
-			return
-		}
-		var res pb.LeaseKeepAliveResponse
-		ctx, cancel := context.WithDeadline(l.held, sent.Add(l.ttl-min(l.ttl/5, maxMargin)))
-		err := l.upkeep(ctx, func(a *attempt) error {
-			// A stream with one request and one response is a unary call on the wire.
-			sent = a.began
-			return a.invoke(a.ctx, "/etcdserverpb.Lease/LeaseKeepAlive",
-				&pb.LeaseKeepAliveRequest{ID: l.lease}, &res)
-		})
-		cancel()
-		if err != nil {
-			l.lose("its lease could not be renewed: " + statusOf(err).Message())
-			return
-		}
-		if res.TTL <= 0 {
-			l.lose("its lease has expired or was revoked")
-			return
-		}
-	}
-}
-
-// watch detects a forced release. It reads the key whenever the watch ends or reports anything,
-// even a compaction.
-func (l *Lock) watch(key []byte, revision int64) {
-	for l.held.Err() == nil {
+	changes := l.client.subscribe(span{key: l.key})
+	defer changes.close()
+	for changes.await(l.held) {
 		var res pb.RangeResponse
-		err := l.client.retry(l.held, laneWaits, anyPatience, func(a *attempt) error {
-			return l.awaitChange(a, key, revision)
+		err := l.client.queue(l.held, l.client.checks, l.session.patience(), func(a *attempt) error {
+			return a.invoke(a.ctx, "/etcdserverpb.KV/Range", &pb.RangeRequest{Key: []byte(l.key)}, &res)
 		})
-		if err == nil {
-			err = l.upkeep(l.held, func(a *attempt) error {
-				return a.invoke(a.ctx, "/etcdserverpb.KV/Range", &pb.RangeRequest{Key: key}, &res)
-			})
-		}
-		if err != nil {
+		switch {
+		case err != nil:
 			l.lose("its key could not be watched: " + statusOf(err).Message())
-			return
-		}
-		if len(res.Kvs) == 0 || res.Kvs[0].CreateRevision != l.token || res.Kvs[0].Lease != l.lease {
+		case len(res.Kvs) == 0 || res.Kvs[0].CreateRevision != l.token || res.Kvs[0].Lease != l.session.lease:
 			l.lose("it was released by another client, or its lease ended")
-			return
-		}
-		revision = res.Header.Revision
-		time.Sleep(watchPause)
-	}
-}
-
-// awaitChange ignores the errors of the stream, because the read that follows reports or overcomes
-// them.
-func (l *Lock) awaitChange(a *attempt, key []byte, revision int64) error {
-	if err := a.link.ready(a.ctx); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(l.held))
-	defer cancel()
-	defer context.AfterFunc(a.ended, cancel)()
-	stream, err := pb.NewWatchClient(a.link.conn).Watch(ctx)
-	if err != nil {
-		return nil
-	}
-	err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
-		CreateRequest: &pb.WatchCreateRequest{Key: key, StartRevision: revision + 1}}})
-	for err == nil {
-		var res *pb.WatchResponse
-		if res, err = stream.Recv(); err == nil && (res.Canceled || len(res.Events) > 0) {
-			break
 		}
 	}
-	return nil
 }

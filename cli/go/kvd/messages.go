@@ -18,7 +18,11 @@ type lockOwner struct {
 }
 
 type lockHold struct {
-	Owner *lockOwner `protobuf:"bytes,7,opt,name=owner,proto3"`
+	Key     []byte     `protobuf:"bytes,1,opt,name=key,proto3"`
+	Token   int64      `protobuf:"varint,2,opt,name=token,proto3"`
+	Granted bool       `protobuf:"varint,3,opt,name=granted,proto3"`
+	Owner   *lockOwner `protobuf:"bytes,7,opt,name=owner,proto3"`
+	Value   []byte     `protobuf:"bytes,12,opt,name=value,proto3"`
 }
 
 type responseHeader struct {
@@ -55,6 +59,15 @@ type releaseResponse struct {
 	Released bool            `protobuf:"varint,2,opt,name=released,proto3"`
 }
 
+type inspectRequest struct {
+	Name []byte `protobuf:"bytes,1,opt,name=name,proto3"`
+}
+
+type inspectResponse struct {
+	Header *responseHeader `protobuf:"bytes,1,opt,name=header,proto3"`
+	Line   []*lockHold     `protobuf:"bytes,2,rep,name=line,proto3"`
+}
+
 type timelines struct {
 	Origin uint64 `protobuf:"fixed64,1,opt,name=origin,proto3"`
 }
@@ -79,6 +92,10 @@ func clusterOf(res any) uint64 {
 		if res.Header != nil {
 			return res.Header.ClusterID
 		}
+	case *inspectResponse:
+		if res.Header != nil {
+			return res.Header.ClusterID
+		}
 	}
 	return 0
 }
@@ -97,6 +114,12 @@ func (*releaseRequest) ProtoMessage()   {}
 func (m *releaseResponse) Reset()       { *m = releaseResponse{} }
 func (*releaseResponse) String() string { return "ReleaseResponse" }
 func (*releaseResponse) ProtoMessage()  {}
+func (m *inspectRequest) Reset()        { *m = inspectRequest{} }
+func (*inspectRequest) String() string  { return "LockInspectRequest" }
+func (*inspectRequest) ProtoMessage()   {}
+func (m *inspectResponse) Reset()       { *m = inspectResponse{} }
+func (*inspectResponse) String() string { return "LockInspectResponse" }
+func (*inspectResponse) ProtoMessage()  {}
 
 func (m *timelinesResponse) Reset()       { *m = timelinesResponse{} }
 func (*timelinesResponse) String() string { return "ListTimelinesResponse" }

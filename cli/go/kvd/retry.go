@@ -18,6 +18,7 @@ const (
 	firstPause      = 10 * time.Millisecond
 	maxPause        = 500 * time.Millisecond
 	triesPerMember  = 3 // after refusals that the same member may overcome
+	gateWidth       = 32
 )
 
 // attempt is one try of an operation on one member.
@@ -88,12 +89,38 @@ func (c *Client) retry(ctx context.Context, ln lane, maxPatience time.Duration, 
 		} else if ln == laneWaits { // a long wait must not accumulate patience
 			patience = defaultPatience
 		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause/2)):
-		case <-ctx.Done():
-		}
+		sleep(ctx, pause/2+rand.N(pause/2))
 	}
 	return fmt.Errorf("kvd: %w; last error: %s", ctx.Err(), last)
+}
+
+// gate limits the concurrent calls of one kind. Thousands of locks would otherwise delay the renewals,
+// and time out in each other's way.
+type gate struct {
+	lane  lane
+	slots chan struct{}
+}
+
+func newGate(ln lane) gate { return gate{ln, make(chan struct{}, gateWidth)} }
+
+// queue is like retry, but first waits at a gate.
+func (c *Client) queue(ctx context.Context, g gate, maxPatience time.Duration, operation func(*attempt) error) error {
+	select {
+	case g.slots <- struct{}{}:
+		defer func() { <-g.slots }()
+	case <-ctx.Done():
+	}
+	return c.retry(ctx, g.lane, maxPatience, operation)
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // judge decides whether there is another attempt, and whether it goes to another member.

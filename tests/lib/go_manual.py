@@ -1,0 +1,146 @@
+"""Builds and runs the programs of docs/go.md. With LONG the package comes from a git URL."""
+
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+from typing import Callable
+
+import packages  # makes the cluster library importable
+import kvctl
+from cluster import Member, eventually
+from drivers import ROOT
+from relay import RelayedCluster
+
+SECONDS = 90
+MAIN = """package main
+
+import (
+    "context"
+    "os"
+
+    clientv3 "go.etcd.io/etcd/client/v3"
+    "kvd.invalid/kvd.git/cli/go/kvd"
+)
+
+%s
+func main() {
+    etcd, err := clientv3.NewFromURLs(os.Args[2:])
+    if err == nil {
+        err = deploy(context.Background(), kvd.New(etcd))
+    }
+    if err == nil {
+        err = transfer(context.Background(), kvd.New(etcd), "alice", "bob")
+    }
+    if err != nil {
+        panic(err)
+    }
+}
+"""
+
+
+def examples(heading: str) -> list[str]:
+    with open(os.path.join(ROOT, "docs", "go.md"), encoding="utf-8") as file:
+        section = file.read().split("\n## %s\n" % heading)[1].split("\n## ")[0]
+    return re.findall(r"^```go\n(.*?)^```", section, re.M | re.S)
+
+
+PROGRAMS = {"worker": examples("Leader-elected worker")[0],
+            "config": examples("Live configuration")[0],
+            "registry": examples("Service registry")[0]}
+
+
+def build(folder: str) -> None:
+    module, environment = os.path.join(ROOT, "cli", "go"), dict(os.environ)
+    if os.environ.get("LONG"):
+        module, url = folder + "/app", packages.git_repository(folder + "/kvd", "cli/go")
+        environment.update(GOPRIVATE="kvd.invalid", GIT_CONFIG_COUNT="1",
+                           GIT_CONFIG_KEY_0="url.%s.insteadOf" % url,
+                           GIT_CONFIG_VALUE_0="https://kvd.invalid/kvd",
+                           GOMODCACHE=folder + "/cache", GOFLAGS="-modcacherw")
+        os.mkdir(module)
+        for words in (["mod", "init", "app"], ["get", "kvd.invalid/kvd.git/cli/go/kvd"]):
+            subprocess.run(["go", *words], cwd=module, env=environment, check=True)
+    for name, text in dict(PROGRAMS, locks=MAIN % "".join(examples("Locks and sessions"))).items():
+        program = os.path.join(folder, name)
+        with open(program + ".go", "w", encoding="utf-8") as file:
+            file.write(text)
+        subprocess.run(["go", "build", "-ldflags=-s -w", "-o", program, program + ".go"],
+                       cwd=module, env=environment, check=True)
+
+
+@unittest.skipUnless(shutil.which("go"), "Go is not installed")
+class Manual(unittest.TestCase):
+    folder: str
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        folder = tempfile.TemporaryDirectory()
+        cls.addClassCleanup(folder.cleanup)
+        cls.folder = folder.name
+        build(cls.folder)
+
+    def start(self, name: str, argument: str, members: list[Member]) -> "subprocess.Popen[bytes]":
+        program = os.path.join(self.folder, name)
+        with open(program + ".log", "wb") as log:
+            process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", program, argument,
+                                        *(one.endpoint for one in members)], stderr=log)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+    def has_printed(self, name: str, text: str) -> bool:
+        with open(os.path.join(self.folder, name + ".log"), encoding="utf-8") as log:
+            return text in log.read()
+
+    def survive(self, impair: Callable[[Member], None]) -> None:
+        cluster = RelayedCluster("go-manual")
+        self.addCleanup(cluster.close)
+        leader, victim = cluster.start_and_wait().leader(), cluster.followers()[0]
+        members = sorted(cluster.members, key=lambda one: one is not victim)
+        store = leader.client
+
+        def wait(what: str, condition: Callable[[], object]) -> None:
+            eventually(what, condition, SECONDS, 0.1)
+
+        def works(name: bytes) -> bool:
+            found = store.get(b"work/done-by")
+            return bool(found and found.value == name)
+
+        self.assertEqual(self.start("locks", "", members).wait(SECONDS), 0)
+        self.assertEqual(store.get(b"app/version").value, b"42")
+        first = self.start("worker", "first", members)
+        wait("the first worker leads", lambda: works(b"first"))
+        self.start("worker", "second", members)
+        self.start("registry", "web-1", members)
+        self.start("config", "services/", members)
+        wait("the service is found", lambda: self.has_printed("config", "web-1"))
+        wait("the second worker waits", lambda: store.prefix(b"worker/").count == 2)
+        registered = store.get(b"services/web-1")
+
+        impair(victim)
+        self.addCleanup(victim.resume)
+        store.put(b"services/web-2", b"up")
+        store.delete(b"work/done-by")
+        wait("the first worker continues", lambda: works(b"first"))
+        wait("the change is printed", lambda: self.has_printed("config", "web-2"))
+        self.assertEqual(store.get(b"services/web-1"), registered)
+        first.kill()
+        leases = [min(store.prefix(b"worker/").kvs, key=lambda kv: kv.create_revision).lease,
+                  registered.lease]
+        for lease in leases:  # instead of waiting for the expiry
+            kvctl.must([leader], "--command-timeout=60s", "lease", "revoke", "%x" % lease)
+        wait("the second worker takes over", lambda: works(b"second"))
+        wait("the service registers again", lambda: store.get(b"services/web-1"))
+
+    def test_each_program_has_fewer_than_30_lines(self) -> None:
+        for name, text in PROGRAMS.items():
+            self.assertLess(len(text.splitlines()), 30, name)
+
+    def test_the_programs_survive_a_paused_member(self) -> None:
+        self.survive(lambda member: member.pause())
+
+    def test_the_programs_survive_an_isolated_member(self) -> None:
+        self.survive(lambda member: getattr(member, "isolate")())
