@@ -57,6 +57,7 @@ def rows() -> list[Row]:
     report = """sh -c 'echo start $HOST; sleep 0.5; echo end $HOST'"""
     singleton = Contest("elect", "exec " + edit(elect, r"-- .*", "-- job.sh"), lock="scheduler")
     campaign = Contest("c-campaign", "exec library campaign $ROW", library=True)
+    go_campaign = Contest("go-campaign", "exec holder-go campaign", library=True, needs="go")
     return [
         Contest("lock", "exec kvctl lock $ROW --owner $HOST -- job.sh"),
         Contest("semaphore", "exec kvctl lock $ROW --owner $HOST --slots 2 -- job.sh", slots=2,
@@ -84,7 +85,10 @@ def rows() -> list[Row]:
         Listeners("c-observe", "exec library observe c-campaign", campaign),
         Watchers("c-cache", "exec library cache /$ROW/", exact=False),
         Rollout("c-config", "exec library config /$ROW"),
-        Contest("go", "exec holder-go", library=True, needs="go"),
+        Contest("go", "exec holder-go lock", library=True, needs="go"),
+        Contest("go-session", "exec holder-go session", hosts=2, library=True, needs="go"),
+        go_campaign,
+        Listeners("go-observe", "exec holder-go observe go-campaign", go_campaign, needs="go"),
         Contest("python", "PYTHONPATH=%s/cli/python exec holder.py" % ROOT, library=True),
     ]
 
