@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 """The Python package. With LONG it is also installed, which needs pip."""
 
+import concurrent.futures
 import glob
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -18,6 +20,7 @@ import package_faults
 import report
 import secure
 from cluster import eventually
+from python_api import Asyncio, Blocking, Disruptions
 
 sys.path.insert(0, drivers.PYTHON_PATH)
 
@@ -150,5 +153,32 @@ class PythonErrors(package_errors.Errors, unittest.TestCase):
     table = "cli/python/kvd/_failure.py"
 
 
+# The tests mostly wait for timeouts, so each of these groups runs in a process of its own.
+GROUPS = ([Python], [PythonFaults], [Disruptions, PythonCertificates],
+          [Blocking, Asyncio, PythonErrors])
+
+
+def run_groups():
+    def run(group):
+        return subprocess.run(
+            ["setpriv", "--pdeathsig", "KILL", sys.executable, __file__,
+             *(case.__name__ for case in group)],
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+
+    totals = [0, 0, 0]
+    with concurrent.futures.ThreadPoolExecutor(len(GROUPS)) as pool:
+        for ended in pool.map(run, GROUPS):
+            print(ended.stdout, flush=True)
+            found = re.search(r"^(\d+) passed, (\d+) failed, (\d+) skipped$", ended.stdout, re.M)
+            passed, failed, skipped = map(int, found.groups()) if found else (0, 1, 0)
+            failed = failed or int(ended.returncode != 0)
+            totals = [sum(pair) for pair in zip(totals, (passed, failed, skipped))]
+    print("%d passed, %d failed, %d skipped" % tuple(totals))
+    sys.exit(1 if totals[1] else 0)
+
+
 if __name__ == "__main__":
-    report.main()
+    if sys.argv[1:]:
+        report.main()
+    else:
+        run_groups()

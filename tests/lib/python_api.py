@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Watches, views, leases, sessions and elections of the Python package, blocking and in asyncio.
 
     LOCKS=10000 WAITERS=1100    the sizes of the load test; these are the defaults with LONG
@@ -20,10 +19,10 @@ import unittest
 import drivers
 import packages  # makes the cluster library importable
 import kvctl
-import report
 import secure
 from client import etcdrpc
 from cluster import Cluster, eventually
+from relay import RelayedCluster
 
 sys.path.insert(0, drivers.PYTHON_PATH)
 
@@ -204,20 +203,32 @@ class Blocking(OneMember):
                     kvd.Client(sys.argv[1]).lock("child").release()
                 except kvd.Error as error:
                     assert "spawn" in str(error), error
-                os._exit(0)
+                else:
+                    sys.exit("the child used gRPC while its parent held a lock")
+                sys.exit(0)  # runs finalizers
             client = kvd.Client(sys.argv[1])
             if os.fork() == 0:  # before the first call
                 os._exit(client.put("k", "") and 0)
             assert os.wait()[1] == 0
+            client.get("k")
+            if os.fork() == 0:  # while the parent is idle
+                os._exit(kvd.Client(sys.argv[1]).put("k", "") and 0)
+            assert os.wait()[1] == 0
             lock = client.lock("forked")
-            for number in range(40):
+            waiter = threading.Thread(target=lambda: client.lock("forked").release())
+            waiter.start()
+            while len(client.get_prefix("forked/")) < 2:
+                pass
+            for number in range(5):
                 writer = threading.Timer(number % 4 / 1000, lock.put, ["k", ""])
                 writer.start()
                 if os.fork() == 0:
                     child(client, lock)
                 assert os.wait()[1] == 0
                 writer.join()
+            assert len(client.get_prefix("forked/")) == 2 and client._core._cluster.turn == 0
             lock.release()
+            waiter.join()
         """)
         self.assertNotIn("Traceback", ended.stderr)
 
@@ -315,7 +326,7 @@ class Asyncio(OneMember):
         loop.close()
 
 
-class Faults(Case):
+class Disruptions(Case):
     def start_example(self, name, *arguments):
         """Returns the process, and a function that waits for a line with that beginning."""
         path = os.path.join(drivers.ROOT, "examples", "python", name + ".py")
@@ -330,8 +341,8 @@ class Faults(Case):
         return process, lambda text: eventually(
             "%s prints %s" % (name, text), lambda: lines[-1].startswith(text), SECONDS)
 
-    def test_the_examples_a_watch_and_a_view_survive_a_paused_and_killed_members(self):
-        cluster = self.own_cluster("failover", 3)
+    def test_the_examples_and_watches_survive_a_paused_isolated_and_killed_member(self):
+        cluster = self.own_cluster("failover", 3, kind=RelayedCluster)
         packages.await_request_ids(cluster.members)
         members = cluster.followers() + [cluster.leader()]
         self.endpoints = ",".join(member.endpoint for member in members)
@@ -367,10 +378,18 @@ class Faults(Case):
         first.send_signal(signal.SIGINT)
         second_prints("leading")
         members[0].resume()
-        for member in members[1:]:
-            member.kill()
-            change()
-            cluster.start(member)
+        members[1].isolate()
+        change()
+        client.put("/config/a", "2")
+        config_prints("[(b'/config/a', b'2')]")
+        client.delete("/services/web/b")
+        registry_prints("a:1\n")
+        revision = client.put("/last-run", "")
+        eventually("the leader works", lambda: client.get("/last-run").mod_revision > revision,
+                   SECONDS)
+        members[1].relay.cut = False
+        members[2].kill()
+        change()
         events = [watch.next(SECONDS).kv for _ in expected]
         self.assertEqual([(kv.mod_revision, kv.key, kv.value) for kv in events], expected, SEED)
         self.await_item(view, model)
@@ -465,7 +484,3 @@ class Faults(Case):
         self.assertEqual(watch.next(SECONDS).kv.mod_revision, revision)
         broken = self.client(member.endpoint, user="app", password=lambda: {}["vault"], **good)
         self.assertRaisesRegex(kvd.Unavailable, "password callback", broken.get, "app", timeout=1)
-
-
-if __name__ == "__main__":
-    report.main()
