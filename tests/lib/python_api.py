@@ -332,8 +332,8 @@ class Disruptions(Case):
         path = os.path.join(drivers.ROOT, "examples", "python", name + ".py")
         self.assertLess(len(secure.read(path).splitlines()), 30)
         process = subprocess.Popen([sys.executable, path, self.endpoints, *arguments],
-                                   env=ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                   text=True)
+                                   env=ENVIRONMENT, stdout=subprocess.PIPE, text=True,
+                                   stderr=subprocess.STDOUT)
         lines = []
         reader = threading.Thread(target=lambda: lines.extend(process.stdout))
         reader.start()

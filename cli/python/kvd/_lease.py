@@ -148,7 +148,8 @@ class Lease(Losable):
         else:
             self._stop_timers()
             self.ttl, self._valid_until = ttl, sent + ttl - min(ttl / 5, _MARGIN_MAX)
-            self._timers = [later(sent + ttl / 3, lambda: self._renewer.renew(self)),
+            due = sent + ttl * 3 / 8  # rounded down, so that renewals share a stream
+            self._timers = [later(due - due % (ttl / 12), lambda: self._renewer.renew(self)),
                             later(self._valid_until, self._expire)]
 
     def _expire(self) -> None:
