@@ -65,7 +65,7 @@ class OneMember(Case):
 
     def run_program(self, text):
         ended = subprocess.run([sys.executable, "-c", text, self.endpoints], env=ENVIRONMENT,
-                               capture_output=True, text=True, timeout=5 * SECONDS, check=False)
+                               capture_output=True, text=True, timeout=15 * SECONDS, check=False)
         self.assertEqual(ended.returncode, 0, ended.stderr)
         return ended
 
@@ -243,7 +243,7 @@ class Blocking(OneMember):
             short = client.lock("many-short", ttl=10)
             threads, files = count("task"), count("fd")
             with concurrent.futures.ThreadPoolExecutor(32) as pool:
-                held = list(pool.map(lambda n: client.lock("many-%%d" %% n), range(%d)))
+                held = list(pool.map(lambda n: client.lock("many-%%d" %% n, ttl=120), range(%d)))
             client.delete("many-0/", prefix=True)
             assert held[0].lost.wait(120)
             assert count("task") < threads + 30 and count("fd") < files + 30

@@ -257,18 +257,22 @@ class Observer(_Follower[Optional[Leader]]):
         super().__init__(watcher)
         self._name = name
         self._leader: Optional[Leader] = None
+        self._revision = 0
 
     def _state(self) -> Optional[Leader]:
         return self._leader
 
     async def _read(self) -> Message:
         leader, response = await read_leader(self._cluster, self._name)
-        if leader != self._leader:
-            self._leader = leader
-            self._notify()
+        if response.revision() >= self._revision:  # a candidate reads beside the task
+            self._revision = response.revision()
+            if leader != self._leader:
+                self._leader = leader
+                self._notify()
         return response
 
     async def _load(self) -> Cursor:
+        self._revision = 0  # a rollback lowers it
         response = await self._read()
         return Cursor(self._watcher, key_range(self._name + b"/", True), response.cluster_id(),
                       response.revision())

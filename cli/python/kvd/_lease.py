@@ -229,7 +229,8 @@ class Renewer:
                     self._sent.append((now(), lease))
                     attempt.limit = min(attempt.limit, now() + lease.ttl / 6)
                     stream.send(encode((1, lease.id)))
-                await until(self._wake, attempt.limit)
+                if not inbox:
+                    await until(self._wake, attempt.limit)
                 if not inbox and now() >= attempt.limit:
                     await asyncio.sleep(_GRACE_SECONDS)
                     if not inbox:

@@ -35,6 +35,7 @@ _WAIT_MAX = 1e9  # seconds; longer waits are unlimited
 _STARTING_MAX = 14  # acquisitions; with the probe and the watch stream they fit one connection
 _STARTING_SECONDS = 0.05  # after which an unanswered request counts as a waiter
 _GUARD_SECONDS = 0.1  # a shorter hold is not watched
+_POLL_SECONDS = 1.0
 
 
 class Services:
@@ -229,9 +230,7 @@ class Hold(Keys, Losable):
         try:
             while True:
                 await asyncio.sleep(_GUARD_SECONDS)
-                with contextlib.suppress(Compacted):
-                    await self._await_change(Cursor(self._services.watcher, request, cluster_id,
-                                                    revision))
+                await self._await_change(request, cluster_id, revision)
                 found = await self._upkeep(lambda attempt: attempt.call(RANGE, request), math.inf)
                 cluster_id, revision = found.cluster_id(), found.revision()
                 if [(kv.create_revision, kv.lease) for kv in kvs_of(found)] != \
@@ -241,10 +240,14 @@ class Hold(Keys, Losable):
             reason = f"its key could not be watched: {error}"
         self._lose(reason)
 
-    @staticmethod
-    async def _await_change(cursor: Cursor) -> None:
+    async def _await_change(self, request: bytes, cluster_id: int, revision: int) -> None:
+        """May return without a change, so the caller polls if the member refuses the watch."""
+        cursor = Cursor(self._services.watcher, request, cluster_id, revision)
         try:
-            await cursor.wait()
+            with contextlib.suppress(Compacted):
+                await cursor.wait()
+        except Rejected:
+            await asyncio.sleep(_POLL_SECONDS)
         finally:
             cursor.end()
 
@@ -383,9 +386,7 @@ class Lock(Hold):
         request = key_range(b"%s/%x" % (self.name, self.lease), True)
         try:
             while True:
-                with contextlib.suppress(Compacted):
-                    await self._await_change(Cursor(self._services.watcher, request,
-                                                    released.cluster_id(), released.revision()))
+                await self._await_change(request, released.cluster_id(), released.revision())
                 released = await self._release_again()
         except Error as error:
             await self._abandon_session(error)

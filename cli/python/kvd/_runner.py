@@ -19,7 +19,7 @@ class _Runner:
         os.register_at_fork(after_in_child=self.reset)
 
     def reset(self) -> None:
-        self._mutex = threading.Lock()
+        self._mutex = threading.RLock()  # a signal handler may call a client
         self._loop: Optional[asyncio.AbstractEventLoop] = None
 
     def loop(self) -> asyncio.AbstractEventLoop:
