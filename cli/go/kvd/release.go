@@ -47,10 +47,8 @@ func (h *hold) keepReleasing(settled func()) {
 			_, err := h.release(a)
 			return err
 		})
-		// Either nothing was acquired, or the lease cannot be renewed any longer.
-		if code := statusOf(err).Code(); code == codes.InvalidArgument || code == codes.PermissionDenied ||
-			code == codes.Unimplemented {
-			return
+		if h.lock.token == 0 && (statusOf(err).Code() == codes.InvalidArgument || unsupported(err)) {
+			return // the Acquire was rejected for the same reason
 		}
 		if err != nil {
 			sleep(s.held, time.Second)
