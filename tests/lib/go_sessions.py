@@ -1,6 +1,7 @@
 """Sessions and elections of the Go package, as tests against real members (see test_go.py)."""
 
 import os
+import shutil
 import socket
 import subprocess
 import threading
@@ -108,6 +109,29 @@ class Sessions(Base):
             driver("lock", "revoked", session="s", lock="a")
         with self.fails("lost"):
             driver("close", session="s")
+
+    def test_a_restore_ends_a_session_and_the_hold_that_it_brings_back(self) -> None:
+        with Cluster("go-restore", size=1) as cluster:
+            member, backup = cluster.start_and_wait().members[0], cluster.folder + "/backup"
+            driver = self.driver([member.endpoint])
+            driver("session", session="s", ttl=30)
+            for lock in ("released", "kept"):
+                driver("lock", lock, session="s", lock=lock)
+            kvctl.must([member], "snapshot", "save", backup)
+            driver("unlock", lock="released")
+            kvctl.must([member], "snapshot", "restore", backup, "--name", member.name, "--data-dir",
+                       backup + ".data", "--initial-cluster", cluster.initial_cluster(),
+                       "--initial-advertise-peer-urls", member.peer_url, "--initial-cluster-token",
+                       cluster.token)
+            member.kill()
+            shutil.rmtree(member.data_dir)
+            os.rename(backup + ".data", member.data_dir)
+            cluster.start_and_wait()
+
+            self.assertTrue(driver("lost", lock="kept"))
+            with self.fails("lost: .*restored"):
+                driver("close", session="s")
+            driver("lock", "released", lock="a", wait=20)
 
     def test_a_cycle_and_an_upgrade_are_deadlocks(self) -> None:
         first, second = self.sessions("s"), self.sessions("s")

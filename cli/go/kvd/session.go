@@ -1,6 +1,7 @@
 package kvd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,8 @@ const (
 // concurrent use, but goroutines that share a session do not exclude each other.
 type Session struct {
 	client  *Client
-	subject string // of the errors
+	lock    string // the quoted name of its only lock; empty if it came from NewSession
+	cluster uint64 // that granted the lease
 	owner   string
 	lease   int64
 	ttl     time.Duration
@@ -47,7 +49,7 @@ func (c *Client) NewSession(ctx context.Context, opts ...LockOption) (*Session, 
 	if err != nil {
 		return nil, err
 	}
-	return c.newSession(ctx, "the session", o)
+	return c.newSession(ctx, "", o)
 }
 
 // Context is canceled when the session is lost or closed. context.Cause then returns an
@@ -78,7 +80,7 @@ func (s *Session) Close() error {
 	return s.closeErr
 }
 
-func (s *Session) lost(reason string) error { return lostError(s.subject, reason) }
+func (s *Session) lost(reason string) error { return lostError(cmp.Or(s.lock, "the session"), reason) }
 
 func lostError(subject, reason string) error {
 	return fmt.Errorf("%w: %s: %s", ErrLockLost, subject, reason)
@@ -130,7 +132,7 @@ func (s *Session) abandon() {
 }
 
 // newSession grants the lease and starts to renew it.
-func (c *Client) newSession(ctx context.Context, subject string, o lockOptions) (*Session, error) {
+func (c *Client) newSession(ctx context.Context, lock string, o lockOptions) (*Session, error) {
 	var res pb.LeaseGrantResponse
 	var sent time.Time
 	req := pb.LeaseGrantRequest{TTL: int64(math.Ceil(o.ttl.Seconds()))}
@@ -141,7 +143,7 @@ func (c *Client) newSession(ctx context.Context, subject string, o lockOptions) 
 	if err != nil {
 		return nil, rpctypes.Error(err)
 	}
-	s := &Session{client: c, subject: subject, owner: o.owner, lease: res.ID,
+	s := &Session{client: c, lock: lock, cluster: clusterOf(&res), owner: o.owner, lease: res.ID,
 		ttl: time.Duration(res.TTL) * time.Second}
 	s.held, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	s.calls, s.endCalls = context.WithCancel(context.WithoutCancel(ctx))
@@ -174,6 +176,9 @@ func (s *Session) keepAlive(sent time.Time) error {
 		}
 		if res.TTL <= 0 {
 			return errors.New("its lease has expired or was revoked")
+		}
+		if s.lock == "" && clusterOf(&res) != s.cluster { // the backup may have holds that were released
+			return errors.New("the cluster was restored")
 		}
 	}
 }
