@@ -265,7 +265,7 @@ class Asyncio(OneMember):
         async def main():
             asyncio.get_running_loop().set_exception_handler(lambda _, what: logged.append(what))
             async with kvd.aio.Client(self.endpoints, timeout=SECONDS) as client:
-                await asyncio.wait_for(test(client), 10 * SECONDS)
+                await asyncio.wait_for(test(client), 2 * SECONDS)
             self.assertEqual([task for task in asyncio.all_tasks() if "kvd" in repr(task)
                               and task is not asyncio.current_task() and not task.cancelling()], [])
 
@@ -306,7 +306,7 @@ class Asyncio(OneMember):
     def test_a_burst_of_locks_opens_few_connections_and_a_loss_is_awaited(self):
         async def test(client):
             losses = asyncio.Queue()
-            async with client.session(300) as session:
+            async with client.session() as session:
                 files = len(os.listdir("/proc/self/fd"))
                 held = await asyncio.gather(*(session.lock("burst-%d" % number, on_lost=losses.put)
                                               for number in range(10000 if LONG else 600)))
