@@ -186,6 +186,15 @@ class Behavior:
         with self.fails("lost"):
             driver("unlock", lock="a")
 
+    def test_the_lease_of_a_lost_lock_expires_without_a_release(self):
+        driver = self.driver()
+        token = driver("lock", "abandoned", lock="a", ttl=8)
+        lease = self.await_queue("abandoned", 1)[0].lease
+        kvctl.must(self.members, "--command-timeout=60s", "put", "abandoned-data", "v", "--lease",
+                   "%x" % lease)
+        self.force_release("abandoned", token)
+        eventually("the lease expires", lambda: driver("get", "abandoned-data") is None, 60, 0.5)
+
     def test_a_waiter_that_is_removed_fails(self):
         holder, waiter = self.driver(), self.driver()
         holder("lock", "removed", lock="a")

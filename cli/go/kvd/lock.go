@@ -107,7 +107,13 @@ func (l *Lock) join(ctx context.Context, wait func(context.Context) error) error
 
 func (l *Lock) lost(reason string) error { return lostError(strconv.Quote(l.name), reason) }
 
-func (l *Lock) lose(reason string) { l.cancel(l.lost(reason)) }
+// lose also stops renewing a lease of the lock's own, which then expires even without Unlock.
+func (l *Lock) lose(reason string) {
+	l.cancel(l.lost(reason))
+	if l.session.lock != "" {
+		l.session.cancel(l.lost(reason))
+	}
+}
 
 // monitor detects a forced release. A lock that is held only briefly needs no watch.
 func (l *Lock) monitor() {

@@ -147,6 +147,8 @@ class Hold(Keys, Losable):
     def _lose(self, reason: str) -> None:
         self._lease._listeners.pop(self._on_lease_lost, None)
         super()._lose(reason)
+        if not self._in_session:  # it expires even if the application never releases the hold
+            self._lease._lose(reason)
 
     async def _acquire(self, ttl: int, on_lost: Optional[Callable[[Any], object]],
                        join: Callable[[Callable[[], None]], Awaitable[None]]) -> None:
