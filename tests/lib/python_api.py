@@ -187,6 +187,42 @@ class Blocking(OneMember):
             self.assertRaises(KeyboardInterrupt, owner.lock, "interrupted")
             self.await_queue("interrupted", 1)
 
+    def test_a_loss_is_reported_after_the_main_thread_has_returned(self):
+        ended = self.run_program("""if True:
+            import sys, threading, kvd
+            client, told = kvd.Client(sys.argv[1]), threading.Event()
+            client.lock("orphan", on_lost=lambda lock: told.set())
+            def work():
+                threading.main_thread().join()
+                client.delete("orphan/", prefix=True)
+                print(told.wait(30))
+            threading.Thread(target=work).start()
+        """)
+        self.assertEqual(ended.stdout, "True\n", ended.stderr)
+
+    def test_a_finalizer_can_leave_a_block_on_any_thread_and_at_exit(self):
+        ended = self.run_program("""if True:
+            import signal, sys, kvd
+            from kvd._runner import run
+            signal.alarm(60)
+            def holding(name):
+                with kvd.Client(sys.argv[1]) as client, client.lock(name):
+                    yield
+            async def collect():
+                del generators[0]
+            generators = [holding("at-exit")]
+            client = kvd.Client(sys.argv[1])
+            def borrowing():
+                with client.lock("collected", ttl=600):
+                    yield
+            generators.insert(0, borrowing())
+            for generator in generators:
+                next(generator)
+            run(collect)
+            client.lock("collected", wait=30)
+        """)
+        self.assertNotIn("Traceback", ended.stderr)
+
     def test_a_fork_harms_neither_process(self):
         ended = self.run_program("""if True:
             import os, signal, sys, threading, kvd

@@ -1,8 +1,6 @@
 """The blocking client. Each class waits for the methods of its counterpart in kvd.aio."""
 
-import concurrent.futures
 import functools
-import logging
 import os
 import threading
 from typing import (Any, Awaitable, Callable, Concatenate, Generic, Iterator, Optional, ParamSpec,
@@ -12,7 +10,7 @@ from . import _feeds, _fork, _keys, _lock, aio
 from ._channel import ThreadChannel
 from ._feeds import Leader
 from ._keys import KeyValue, Pages
-from ._runner import run
+from ._runner import Callbacks, give_up, run
 from ._tls import Path
 from ._watch import Event
 
@@ -22,7 +20,7 @@ Self = TypeVar("Self", bound="_Blocking")
 
 
 class _Blocking:
-    def __init__(self, core: Any, callbacks: concurrent.futures.Executor) -> None:
+    def __init__(self, core: Any, callbacks: Callbacks) -> None:
         self._core = core
         self._callbacks = callbacks
 
@@ -31,7 +29,7 @@ class _Blocking:
 
     def __exit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
         if self._core._cluster.pid in (None, os.getpid()):  # a child gives up nothing
-            self._run(functools.partial(self._core.__aexit__, kind, error, trace))
+            give_up(functools.partial(self._core.__aexit__, kind, error, trace))
 
     def _run(self, start: Callable[[], Awaitable[T]]) -> T:
         _fork.check(self._core._cluster.pid)
@@ -57,19 +55,12 @@ def _opening(method: Callable[Concatenate[Any, P], Awaitable[Any]],
             core = await method(self._core, *values, **options)
             result = kind(core, self._callbacks)
             if on_lost:
-                core._report_to(lambda _: self._callbacks.submit(_call_back, on_lost, result))
+                core._report_to(lambda _: self._callbacks.submit(lambda: on_lost(result)))
             return result
 
         return self._run(start)
 
     return wrapper
-
-
-def _call_back(callback: Callable[[object], object], lost: object) -> None:
-    try:
-        callback(lost)
-    except Exception:
-        logging.getLogger("kvd").exception("on_lost raised an exception")
 
 
 class Keys(_Blocking):
@@ -93,7 +84,7 @@ class _Losable(_Blocking):
     lost: threading.Event
     """Set when it can no longer be relied on, also after giving it up. Stop the work."""
 
-    def __init__(self, core: Any, callbacks: concurrent.futures.Executor) -> None:
+    def __init__(self, core: Any, callbacks: Callbacks) -> None:
         super().__init__(core, callbacks)
         self.lost = threading.Event()
         core._listen(self.lost.set)
@@ -111,7 +102,7 @@ class _Hold(Keys, _Losable):
     token: int
     """The fencing token. Send it to external resources, which must reject smaller ones."""
 
-    def __init__(self, core: _lock.Hold, callbacks: concurrent.futures.Executor) -> None:
+    def __init__(self, core: _lock.Hold, callbacks: Callbacks) -> None:
         super().__init__(core, callbacks)
         self.name, self.token, self.lease = core.name, core.token, core.lease
 
@@ -132,7 +123,7 @@ class Leadership(_Hold):
 class Lease(_Losable):
     __doc__ = aio.Lease.__doc__
 
-    def __init__(self, core: aio.Lease, callbacks: concurrent.futures.Executor) -> None:
+    def __init__(self, core: aio.Lease, callbacks: Callbacks) -> None:
         super().__init__(core, callbacks)
         self.id, self.ttl = core.id, core.ttl
 
@@ -218,7 +209,7 @@ class Client(Keys):
                  key_file: Optional[Path] = None, timeout: float = 30.0) -> None:
         super().__init__(_Core(endpoints, user=user, password=password, ca_file=ca_file,
                                cert_file=cert_file, key_file=key_file, timeout=timeout),
-                         concurrent.futures.ThreadPoolExecutor(1, "kvd-callback"))
+                         Callbacks())
 
     def close(self) -> None:
         """Ends all calls. Locks and leases that were not given up are lost, and then expire."""

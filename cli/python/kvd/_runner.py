@@ -1,13 +1,16 @@
-"""The thread whose event loop runs all blocking clients of a process."""
+"""The thread whose event loop runs all blocking clients of a process, and those of callbacks."""
 
 import asyncio
+import collections
 import concurrent.futures
 import contextlib
+import logging
 import os
+import sys
 import threading
-from typing import Awaitable, Callable, Optional, TypeVar
+from typing import Any, Awaitable, Callable, Coroutine, Optional, TypeVar
 
-from ._errors import Error
+from ._errors import Error, Unavailable
 from ._lease import CLEANUP_SECONDS
 
 T = TypeVar("T")
@@ -29,12 +32,52 @@ class _Runner:
                 self._thread = threading.Thread(target=loop.run_forever, name="kvd", daemon=True)
                 self._thread.start()
                 self._loop = loop
-        if threading.current_thread() is self._thread:
-            raise RuntimeError("a finalizer must not call a blocking client")
         return self._loop
+
+    def is_current(self) -> bool:
+        """The garbage collector can run an application's finalizer on this thread."""
+        return self._loop is not None and threading.current_thread() is self._thread
 
 
 _RUNNER = _Runner()
+
+
+class Callbacks:
+    """Calls functions one at a time, on a thread that lives while there are any. An executor
+    would refuse them as soon as the main thread has returned."""
+
+    def __init__(self) -> None:
+        self._mutex = threading.Lock()
+        self._calls: collections.deque[Callable[[], object]] = collections.deque()
+
+    def submit(self, call: Callable[[], object]) -> None:
+        with self._mutex:
+            if not self._calls:
+                threading.Thread(target=self._run, name="kvd-callback", daemon=False).start()
+            self._calls.append(call)
+
+    def _run(self) -> None:
+        while True:
+            with self._mutex:
+                call = self._calls[0]
+            try:
+                call()
+            except BaseException:
+                logging.getLogger("kvd").exception("on_lost raised an exception")
+            with self._mutex:
+                self._calls.popleft()
+                if not self._calls:
+                    return
+
+
+def give_up(start: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    """Like run(), but also for a finalizer, which may be unable to wait for the loop."""
+    if sys.is_finalizing():
+        return
+    if _RUNNER.is_current():
+        asyncio.run_coroutine_threadsafe(start(), _RUNNER.loop())
+    else:
+        run(start)
 
 
 def run(start: Callable[[], Awaitable[T]]) -> T:
@@ -62,6 +105,10 @@ def run(start: Callable[[], Awaitable[T]]) -> T:
     def begin() -> None:
         tasks.append(loop.create_task(work()))
 
+    if sys.is_finalizing():  # the loop's thread has stopped
+        raise Unavailable("the interpreter is exiting")
+    if _RUNNER.is_current():
+        raise RuntimeError("a finalizer must not call a blocking client")
     loop = _RUNNER.loop()
     try:
         loop.call_soon_threadsafe(begin)
