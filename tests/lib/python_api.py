@@ -354,6 +354,25 @@ class Asyncio(OneMember):
 
         self.in_loop(test)
 
+    def test_a_burst_on_a_slow_member_opens_few_connections(self):
+        async def test(client):
+            async with client.session() as session:
+                blocker = await client.lock("slow-149")
+                self.member.pause()
+                self.addCleanup(self.member.resume)
+                burst = [asyncio.create_task(session.lock("slow-%d" % n)) for n in range(150)]
+                for _ in range(10):  # ten times as long as a request needs to count as a wait
+                    await asyncio.sleep(0.05)
+                asked = sum(link.users for link in client._cluster.links._open)
+                self.member.resume()
+                self.assertLess(asked, 90)
+                await asyncio.gather(*burst[:-1])
+                await asyncio.to_thread(self.await_queue, "slow-149", 2)
+                await blocker.release()
+                await burst[-1]
+
+        self.in_loop(test)
+
     def test_a_client_refuses_a_second_loop(self):
         client, loop = kvd.aio.Client(self.endpoints), asyncio.new_event_loop()
         loop.run_until_complete(client.get("key"))

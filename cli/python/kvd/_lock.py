@@ -48,6 +48,9 @@ class Services:
         self._starting = Gate(_STARTING_MAX)
         self._progress = -math.inf  # when an acquisition last reached a member
 
+    def is_crowded(self) -> bool:
+        return self._starting.is_full()
+
     @contextlib.asynccontextmanager
     async def admission(self) -> AsyncIterator[tuple[float, Callable[[], None]]]:
         """Lets acquisitions begin a few at a time, so that a burst opens no further connections.
@@ -294,12 +297,17 @@ class Lock(Hold):
                     started: Callable[[], None]) -> Message:
         """Returns the grant. After a failover the request is repeated on the next member. The
         earlier call stays open until the release, because a kvd 0.3.0 member that is only
-        slow would release the hold when it sees a cancellation or an expired deadline."""
+        slow would release the hold when it sees a cancellation or an expired deadline.
+
+        A slow answer looks like a wait, and waits need connections. So in a burst, each request
+        first tries whether it has to wait at all."""
         deadline = max(wait_until, now()) + self._cluster.timeout
+        trying = self._services.is_crowded() or now() >= wait_until
 
         async def ask(attempt: Attempt) -> Message:
-            call = self._ask(attempt, request, wait_until)
-            later(now() + _STARTING_SECONDS, started)
+            call = self._ask(attempt, request, now() if trying else wait_until)
+            if not trying:
+                later(now() + _STARTING_SECONDS, started)
             with self._cluster.on_failover(attempt.turn, self._wake.set):
                 while not call.done():
                     if self._reason or now() >= deadline or self._cluster.turn != attempt.turn:
@@ -314,7 +322,12 @@ class Lock(Hold):
 
         self._listen(self._wake.set)
         try:
-            response = await self._cluster.retry(ask, deadline, Lane.WAITS, check=self.check)
+            while True:
+                response = await self._cluster.retry(ask, deadline, Lane.WAITS, check=self.check)
+                if response.integer(2) or now() >= wait_until:
+                    break
+                trying = False
+                started()
         except Unavailable:
             self.check()
             raise

@@ -83,6 +83,9 @@ class Gate:
         self._free = places
         self._queue: collections.deque[asyncio.Future[bool]] = collections.deque()
 
+    def is_full(self) -> bool:
+        return not self._free
+
     async def enter(self, deadline: Callable[[], float]) -> bool:
         """Returns False at the deadline, which may move meanwhile."""
         if self._free:
