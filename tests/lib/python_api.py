@@ -15,6 +15,7 @@ import sys
 import tempfile
 import threading
 import unittest
+import unittest.mock
 
 import drivers
 import packages  # makes the cluster library importable
@@ -27,6 +28,8 @@ from relay import RelayedCluster
 sys.path.insert(0, drivers.PYTHON_PATH)
 
 import kvd  # noqa: E402
+from kvd._watch import _Exchange  # noqa: E402
+from kvd._wire import Message, encode  # noqa: E402
 
 SECONDS = 60
 LONG = bool(os.environ.get("LONG"))
@@ -370,6 +373,23 @@ class Asyncio(OneMember):
                 await asyncio.to_thread(self.await_queue, "slow-149", 2)
                 await blocker.release()
                 await burst[-1]
+
+        self.in_loop(test)
+
+    def test_progress_that_a_new_watch_has_overtaken_skips_none_of_its_events(self):
+        async def test(client):
+            revision = await client.put("overtaken", "")
+            watch = await client.watch("overtaken", start_revision=revision)
+            handle = _Exchange._handle
+
+            async def with_stale_progress(exchange, response):
+                await handle(exchange, response)
+                if Message(response).integer(3):
+                    await handle(exchange, encode((1, encode((3, revision))), (2, -1)))
+
+            with unittest.mock.patch.object(_Exchange, "_handle", with_stale_progress):
+                await client.put("overtaken", "")
+                self.assertEqual((await watch.next(SECONDS)).kv.mod_revision, revision)
 
         self.in_loop(test)
 

@@ -193,6 +193,7 @@ class _Exchange:
         self._inbox: collections.deque[bytes | Failure] = collections.deque()
         self._began = False  # a create request was answered
         self._hasty = False
+        self._settled = 0  # the last ID that was created before the previous progress response
         self._stream: Stream = attempt.channel().stream("/etcdserverpb.Watch/Watch",
                                                         attempt.metadata(), self._receive)
         # Older etcd versions report progress that they have not made, even without a watch.
@@ -270,14 +271,20 @@ class _Exchange:
             self._hasty = True
         elif number == _NO_ID and not self._hasty:
             self._attempt.progressed = True
-            for one in self._created.values():
-                one.advance(header.integer(3))
-                one.history = self._timelines.history
+            self._on_progress(header.integer(3))
         elif cursor := self._created.get(number):
             cursor.history = self._timelines.history
             cursor.deliver([_event(event) for event in response.messages(11)], len(encoded))
             if response.integer(4):
                 self._on_canceled(cursor, response)
+
+    def _on_progress(self, revision: int) -> None:
+        """On etcd, a create response can overtake a progress response that does not cover it."""
+        for number, cursor in self._created.items():
+            if number <= self._settled:
+                cursor.advance(revision)
+            cursor.history = self._timelines.history
+        self._settled = max(self._created, default=0)
 
     def _on_created(self, response: Message) -> None:
         number, cursor = self._creating.popleft()
