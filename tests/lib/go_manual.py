@@ -142,5 +142,6 @@ class Manual(unittest.TestCase):
     def test_the_programs_survive_a_paused_member(self) -> None:
         self.survive(lambda member: member.pause())
 
+    @unittest.skipUnless(os.environ.get("LONG"), "for make soak")
     def test_the_programs_survive_an_isolated_member(self) -> None:
         self.survive(lambda member: getattr(member, "isolate")())

@@ -14,7 +14,7 @@ import kvctl
 from cluster import Cluster, Member, eventually, reference_etcd
 from drivers import Driver, Failed
 
-MANY = 10_000
+MANY = 10_000 if os.environ.get("LONG") else 1_000
 NO_LEADER = {"Key": "", "Value": "", "Token": 0}
 
 
@@ -218,7 +218,7 @@ class ManyLocks(Base):
         self.hold("session-", MANY, session="s")
 
     def test_a_client_holds_them_on_a_few_connections(self) -> None:
-        self.hold("client-", MANY if os.environ.get("LONG") else MANY // 10, ttl=60)
+        self.hold("client-", MANY if os.environ.get("LONG") else 300, ttl=60)
 
 
 class Elections(Base):

@@ -272,8 +272,8 @@ class Blocking(OneMember):
         self.assertNotIn("Traceback", ended.stderr)
 
     def test_many_locks_and_waiters_use_few_threads_and_starve_no_renewal(self):
-        locks = int(os.environ.get("LOCKS", 10000 if LONG else 400))
-        waiters = int(os.environ.get("WAITERS", 1100 if LONG else 100))
+        locks = int(os.environ.get("LOCKS", 10000 if LONG else 150))
+        waiters = int(os.environ.get("WAITERS", 1100 if LONG else 40))
         self.run_program("""if True:
             import concurrent.futures, os, sys, kvd
             def count(what):
@@ -348,7 +348,7 @@ class Asyncio(OneMember):
             async with client.session() as session:
                 files = len(os.listdir("/proc/self/fd"))
                 held = await asyncio.gather(*(session.lock("burst-%d" % number, on_lost=losses.put)
-                                              for number in range(10000 if LONG else 600)))
+                                              for number in range(10000 if LONG else 200)))
                 self.assertLess(len(os.listdir("/proc/self/fd")), files + 30)
                 await client.delete("burst-7/", prefix=True)
                 self.assertIs(await losses.get(), held[7])
