@@ -50,6 +50,7 @@ type Client struct {
 	cancel context.CancelFunc
 
 	grants, tries, checks, releases gate
+	renewals                        [64]gate     // by the bit length of the TTL: short leases cannot wait for long ones
 	acquiring                       atomic.Int32 // calls of Lock in progress
 	watches                         watches
 
@@ -71,8 +72,11 @@ type turn struct {
 // client; wrap the KV of the new one instead.
 func New(etcd *clientv3.Client) *Client {
 	c := &Client{etcd: etcd, dialer: *etcd, members: members{all: map[string]*member{}}}
-	c.grants, c.tries = newGate(laneCalls), newGate(laneCalls)
-	c.checks, c.releases = newGate(laneUpkeep), newGate(laneUpkeep)
+	c.grants, c.tries = newGate(laneCalls, gateWidth), newGate(laneCalls, gateWidth)
+	c.checks, c.releases = newGate(laneUpkeep, gateWidth), newGate(laneUpkeep, gateWidth)
+	for i := range c.renewals {
+		c.renewals[i] = newGate(laneUpkeep, renewalsWidth)
+	}
 	c.watches = watches{bySpan: map[span]*watch{}, byID: map[int64]*watch{}, wake: make(chan struct{}, 1)}
 	c.open, c.cancel = context.WithCancel(etcd.Ctx())
 	c.KV = clientv3.NewKVFromKVClient(newKV(c, nil), etcd)

@@ -19,6 +19,7 @@ const (
 	maxPause        = 500 * time.Millisecond
 	triesPerMember  = 3 // after refusals that the same member may overcome
 	gateWidth       = 32
+	renewalsWidth   = 512 // half of the server's default limit of open calls
 )
 
 // attempt is one try of an operation on one member.
@@ -101,7 +102,7 @@ type gate struct {
 	slots chan struct{}
 }
 
-func newGate(ln lane) gate { return gate{ln, make(chan struct{}, gateWidth)} }
+func newGate(ln lane, width int) gate { return gate{ln, make(chan struct{}, width)} }
 
 // queue is like retry, but first waits at a gate.
 func (c *Client) queue(ctx context.Context, g gate, maxPatience time.Duration, operation func(*attempt) error) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -154,6 +155,7 @@ func (c *Client) newSession(ctx context.Context, lock string, o lockOptions) (*S
 // keepAlive renews the lease, which lasts for its TTL from when the last acknowledged request was
 // sent. It returns the reason for stopping.
 func (s *Session) keepAlive(sent time.Time) error {
+	renewals := s.client.renewals[bits.Len64(uint64(s.ttl/time.Second))%len(s.client.renewals)]
 	for {
 		select {
 		case <-time.After(time.Until(sent.Add(s.ttl / 3))):
@@ -164,7 +166,7 @@ func (s *Session) keepAlive(sent time.Time) error {
 		}
 		var res pb.LeaseKeepAliveResponse
 		ctx, cancel := context.WithDeadline(s.held, sent.Add(s.ttl-min(s.ttl/5, maxMargin)))
-		err := s.client.retry(ctx, laneUpkeep, s.patience(), func(a *attempt) error {
+		err := s.client.queue(ctx, renewals, s.patience(), func(a *attempt) error {
 			// A stream with one request and one response is a unary call on the wire.
 			sent = a.began
 			return a.invoke(a.ctx, "/etcdserverpb.Lease/LeaseKeepAlive",
