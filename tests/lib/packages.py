@@ -27,8 +27,8 @@ DEAD = "127.0.0.1:%d" % ports.take()
 
 
 def manual_example(language):
-    """The first program in that language on the page about the packages."""
-    with open(os.path.join(ROOT, "docs", "go-and-python.md"), encoding="utf-8") as file:
+    """The first program on the page about the package for that language."""
+    with open(os.path.join(ROOT, "docs", language + ".md"), encoding="utf-8") as file:
         return re.search(r"^```%s\n(.*?)^```" % language, file.read(), re.M | re.S).group(1)
 
 
@@ -185,6 +185,15 @@ class Behavior:
         self.assertEqual((driver("get", "fenced"), driver("get", "fenced-new")), ("held", None))
         with self.fails("lost"):
             driver("unlock", lock="a")
+
+    def test_the_lease_of_a_lost_lock_expires_without_a_release(self):
+        driver = self.driver()
+        token = driver("lock", "abandoned", lock="a", ttl=8)
+        lease = self.await_queue("abandoned", 1)[0].lease
+        kvctl.must(self.members, "--command-timeout=60s", "put", "abandoned-data", "v", "--lease",
+                   "%x" % lease)
+        self.force_release("abandoned", token)
+        eventually("the lease expires", lambda: driver("get", "abandoned-data") is None, 60, 0.5)
 
     def test_a_waiter_that_is_removed_fails(self):
         holder, waiter = self.driver(), self.driver()
