@@ -54,13 +54,15 @@ static void on_durable(void *owner, uint64_t applied)
     raftlog_durable(node->log, applied);
 }
 
-/* Growth counts from the log's smallest size since then, which follows the truncation. */
+/* Growth counts from the log's smallest size since then, which follows the truncation.
+ * Syncing starts at half a step, because writes continue until the segments are removed.
+ */
 static bool log_has_grown(struct upkeep *upkeep, const struct raftlog_status *log)
 {
     uint64_t step = u64_min(LIMIT_SEGMENT_BYTES, GROWTH_SEGMENTS * log->segment_bytes);
 
     upkeep->durable_log_bytes = u64_min(upkeep->durable_log_bytes, log->log_bytes);
-    return log->log_bytes > upkeep->durable_log_bytes + step;
+    return log->log_bytes > upkeep->durable_log_bytes + step / 2;
 }
 
 /* A diverged database is kept for diagnosis, so it must hold every applied entry. */
