@@ -506,6 +506,13 @@ static bool has_share(const struct account *account, const struct proposals *pro
                             proposals_bytes_max(proposals));
 }
 
+/* A release must not wait behind its own user's burst. */
+static bool is_small_and_urgent(const struct call *call)
+{
+    return (rpc_get(call->method)->flags & RPC_URGENT) != 0 &&
+           call->arena.used <= 2 * LIMIT_LOCK_NAME;
+}
+
 void call_make_command(struct call *call, ProtobufCMessage *request)
 {
     command_set_request(&call->command, request);
@@ -530,7 +537,8 @@ void call_propose_delayed(struct call *call, ProtobufCMessage *request,
     struct account *account = call_account(call);
 
     call->op.over_share = !has_share(account, call->node->proposals);
-    call->op.in_backlog = pacing_is_backlog(account->user == NULL, account->command_bytes,
+    call->op.in_backlog = !is_small_and_urgent(call) &&
+                          pacing_is_backlog(account->user == NULL, account->command_bytes,
                                             call->arena.used);
     call_make_command(call, request);
     if (INJECTED(call->node->authn.plants, KV_PLANT_EARLY_RIGHTS) &&

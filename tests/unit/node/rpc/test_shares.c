@@ -252,6 +252,37 @@ Test(shares, a_large_write_passes_the_flood_of_another_user)
     cr_expect_eq(account->command_bytes, 0);
 }
 
+Test(shares, a_revocation_passes_the_flood_of_its_own_user)
+{
+    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    Etcdserverpb__PutRequest req = put_of(MIB);
+    int64_t before = kv_revision(node->kv);
+    struct other flood[N_FLOOD];
+
+    grant.id = revoke.id = 1;
+    grant.ttl = 3600;
+    cr_assert_eq(ask_as(careless, "/etcdserverpb.Lease/LeaseGrant", &grant), GRPC_OK);
+    for (size_t i = 0; i < N_FLOOD; i++) {
+        other_open(&flood[i], careless);
+    }
+    for (size_t i = 0; i < N_FLOOD; i++) {
+        sim_rpc_call(&flood[i].rpc, "/etcdserverpb.KV/Put", &req.base, 60000);
+    }
+    run_stalled_ms(1, 1000);
+    begin_as(careless, "/etcdserverpb.Lease/LeaseRevoke", &revoke,
+             &etcdserverpb__lease_revoke_response__descriptor);
+    run_stalled_ms(1, 1000);
+
+    cr_assert_eq(wait_answer(), GRPC_OK, "%s", answer_text);
+    cr_expect_eq(((Etcdserverpb__LeaseRevokeResponse *)answer_reply)->header->revision,
+                 before + 4);
+    run_ms(2000);
+    for (size_t i = 0; i < N_FLOOD; i++) {
+        sim_rpc_close(&flood[i].rpc);
+    }
+}
+
 /* ---- leases ---- */
 
 static int grant_as(const char *token, int64_t id)
