@@ -321,7 +321,8 @@ static void apply_command(struct kv *kv, const Kvd__Command__Command *cmd,
     }
 }
 
-/* The result of a command with a request ID must be recorded, or be the recorded one. */
+/* A retry gets its recorded result. The rejection itself is not recorded, so it says
+ * nothing about an attempt that is still on its way (docs/idempotency.md). */
 enum api_status kv_quota_predict(struct kv *kv, const Kvd__Command__Command *command,
                                  char text[KV_QUOTA_REFUSAL_MAX])
 {
@@ -331,7 +332,7 @@ enum api_status kv_quota_predict(struct kv *kv, const Kvd__Command__Command *com
     const Etcdserverpb__TxnRequest *txn = command->txn;
     enum api_status status = API_OK;
 
-    if (kv->dead || !kv_is_whole(kv) || command->request_id.len > 0) {
+    if (kv->dead || !kv_is_whole(kv)) {
         return API_OK;
     }
     if (command->request_case == KVD__COMMAND__COMMAND__REQUEST_PUT) {
@@ -344,7 +345,7 @@ enum api_status kv_quota_predict(struct kv *kv, const Kvd__Command__Command *com
     kv->client = command->client;
     kv->quotas.space = command->quota_space;
     if (auth_may_command(kv, command, &kv->auth.acting) == API_OK &&
-        alarm_check(kv, command) == API_OK) {
+        alarm_check(kv, command) == API_OK && requests_would_execute(kv, command)) {
         status = txn_predict_quota(kv, txn, text);
     }
     kv->auth.acting = NULL;

@@ -107,10 +107,9 @@ static void make_room(struct kv *kv, size_t bytes)
 /* ---- the first attempt ---- */
 
 /* A position from a lost or foreign history says nothing about this one. */
-static bool is_new(const struct kv *kv, const struct request_id *id)
+static bool is_new(const struct kv *kv, const struct request_id *id, uint64_t entry)
 {
-    return id->index >= kv->requests.floor && id->index < kv->meta.applied_index &&
-           id->timeline != 0 &&
+    return id->index >= kv->requests.floor && id->index < entry && id->timeline != 0 &&
            id->timeline == request_id_timeline(kv_timelines(kv), id->index);
 }
 
@@ -272,7 +271,7 @@ enum api_status requests_apply(struct kv *kv, const Kvd__Command__Command *cmd,
         status = record.fingerprint == attempt.id.fingerprint
                      ? replay(cmd, result, reply->arena, out)
                      : API_REQUEST_ID_REUSED;
-    } else if (is_new(kv, &attempt.id)) {
+    } else if (is_new(kv, &attempt.id, kv->meta.applied_index)) {
         status = execute_first(kv, &attempt, execute, reply, out);
     } else {
         status = API_REQUEST_ID_EXPIRED;
@@ -282,6 +281,21 @@ enum api_status requests_apply(struct kv *kv, const Kvd__Command__Command *cmd,
     }
     arena_reset(&kv->request_scratch);
     return status;
+}
+
+bool requests_would_execute(struct kv *kv, const Kvd__Command__Command *cmd)
+{
+    struct attempt attempt = {.cmd = cmd, .user = user_of(kv, cmd)};
+    struct request_record record;
+    struct slice result;
+
+    if (cmd->request_id.len == 0) {
+        return true;
+    }
+    kv->request_scratch.max = SIZE_MAX;
+    return request_id_decode(api_slice(cmd->request_id), &attempt.id) &&
+           is_new(kv, &attempt.id, kv_applied_index(kv) + 1) &&
+           !find(kv, &attempt, &record, &result);
 }
 
 void requests_evict_old(struct kv *kv)

@@ -30,6 +30,9 @@ enum api_status requests_apply(struct kv *kv, const Kvd__Command__Command *cmd,
                                command_cb execute, struct reply *reply,
                                ProtobufCMessage **out);
 
+/* The command has no request ID, or one that is neither used nor expired. */
+bool requests_would_execute(struct kv *kv, const Kvd__Command__Command *cmd);
+
 /* Called at the start of each entry. Evicts some records that are old enough. */
 void requests_evict_old(struct kv *kv);
 

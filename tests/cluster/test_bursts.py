@@ -77,6 +77,29 @@ class EarlyRejection(unittest.TestCase):
             client.txn(success=[op_put(b"/a/2", VALUE), op_delete(b"/a/1")])
             client.txn(success=[op_put(b"/a/3", VALUE), op_put(b"/a/2", b"")])
 
+    def test_a_new_request_id_skips_the_log_and_a_used_one_gets_its_result(self) -> None:
+        with Cluster("bursts-ids", size=1) as cluster:
+            member = cluster.start_and_wait().members[0]
+            client = member.client
+            kvctl.must([member], "quota", "set", "/a/", "--keys", "1")
+            issued = client.channel.unary_unary("/kvd.v1.History/NewRequestID")(b"", SECONDS)[2:]
+
+            def put(request_id: bytes) -> Any:
+                return client.channel.unary_unary("/etcdserverpb.KV/Put").future(
+                    etcdrpc.PutRequest(key=b"/a/1").SerializeToString(), SECONDS,
+                    metadata=(("kvd-request-id", request_id.decode()),))
+
+            first = etcdrpc.PutResponse.FromString(put(issued).result()).header.revision
+            client.txn(success=[op_delete(b"/a/1"), op_put(b"/a/2", b"")])
+            index = client.status().raftIndex
+
+            self.assertIn("uses 1 of 1 keys", put(issued + b".2").details())
+            self.assertIn("uses 1 of 1 keys", kvctl.run([member], "put", "/a/3", "x").stderr)
+            self.assertEqual(client.status().raftIndex, index)
+            self.assertEqual(etcdrpc.PutResponse.FromString(put(issued).result()).header.revision,
+                             first)
+            self.assertEqual(put(b"0" * 16 + issued[16:]).code(), grpc.StatusCode.ABORTED)
+
     def test_a_member_that_lags_does_not_reject_what_fits(self) -> None:
         with Cluster("bursts-lag") as cluster:
             cluster.start_and_wait()
