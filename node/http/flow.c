@@ -82,7 +82,7 @@ static bool hoards(const struct flow *flow)
     const struct wire_client *client = &flow->client;
     size_t expected = client->partial - client->waiting;
 
-    return flow->n_oversized > 0 || (expected > 0 && client->overdrawn) ||
+    return flow->n_oversized > 0 || client->overdrawn ||
            (expected > LIMIT_CLIENT_SMALL &&
             is_short_for(&flow->memory->received, &client->received)) ||
            (client->unsent.own - flow->building > LIMIT_CLIENT_SMALL &&

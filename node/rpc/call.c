@@ -494,6 +494,9 @@ static void on_applied(struct proposal *op, enum api_status status,
     } else if (call->events != NULL && call->events->on_late_result != NULL) {
         call->events->on_late_result(call, status, response);
     }
+    if (call->state != CALL_ENDED) {
+        wire_hold_long(call->stream); /* it may now wait for a lock */
+    }
     call_drop(call);
 }
 
@@ -598,6 +601,7 @@ void call_start(struct call *call)
 static void hear_later(struct call *call)
 {
     wire_pause(call->stream);
+    wire_hold_long(call->stream);
     list_add_tail(&call->node->calls.talking, &call->talking);
 }
 

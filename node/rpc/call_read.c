@@ -92,6 +92,7 @@ static void build_if_taken(struct call *call)
 
 void call_when_writable(struct call *call, void (*build)(struct call *call))
 {
+    wire_hold_long(call->stream); /* the client reads at its own pace */
     call->build = build;
     call->unbuilt = arena_mark(&call->arena);
     if (can_build(call)) {

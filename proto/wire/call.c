@@ -154,6 +154,9 @@ void call_input_ended(struct wire_call *call)
     struct wire *wire = call->wire;
 
     call->in_ended = true;
+    if (wire->memory->overdraft == call) {
+        wire->client->overdrawn = false;
+    }
     if (call->deaf) {
         return;
     }

@@ -12,8 +12,9 @@
  * line. Grants leave memory (pool.h) to calls that wait, and to small messages.
  *
  * Waiting calls alone may fill the memory, so one grant at a time may overdraw it: every
- * connection in the line gets its turn. A call is refused only if there is no memory for
- * what its client may send unasked. */
+ * connection in the line gets its turn. No grant outlasts a wait without a time limit
+ * (wire_hold_long). A call is refused if there is no memory for what its client may send
+ * unasked, or if messages that do not wait have taken all of it. */
 #include <stdio.h>
 
 #include "api/status.h"
@@ -190,6 +191,25 @@ void wire_memory_grant(struct wire_memory *memory)
     list_splice_tail(line, &passed);
 }
 
+static void refuse_for_memory(struct wire_call *call)
+{
+    call->wire->memory->refused++;
+    wire_retry_after(call, MEMORY_RETRY_MS);
+    call_refuse(call, api_status_code(API_TOO_MANY_REQUESTS),
+                api_status_text(API_TOO_MANY_REQUESTS));
+}
+
+/* Memory is full even without the calls that wait for a grant. */
+static bool is_exhausted(struct wire_memory *memory)
+{
+    size_t held = memory->received.held;
+
+    LIST_FOREACH (pos, line_of(memory)) {
+        held -= container_of(pos, struct wire, in_line)->client->waiting;
+    }
+    return held >= memory->received.max;
+}
+
 /* A message of this size has begun. False: there is no memory; the call was refused. */
 static bool make_room(struct wire_call *call, size_t size)
 {
@@ -200,10 +220,7 @@ static bool make_room(struct wire_call *call, size_t size)
                      : input_unregulated(wire) + size;
 
     if (!input_allows(wire, own)) {
-        wire->memory->refused++;
-        wire_retry_after(call, MEMORY_RETRY_MS);
-        call_refuse(call, api_status_code(API_TOO_MANY_REQUESTS),
-                    api_status_text(API_TOO_MANY_REQUESTS));
+        refuse_for_memory(call);
         return false;
     }
     input_count(wire, &call->partial, begun);
@@ -257,9 +274,8 @@ static void close_window(struct wire_call *call)
 /* The grant ends once the message is neither being received nor held. */
 static void settle(struct wire_call *call)
 {
-    if (call->grant > 0 && call->owned == 0 && !is_large(call->partial)) {
-        end_grant(call);
-        wire_memory_grant(call->wire->memory);
+    if (call->owned == 0) {
+        wire_hold_long(call);
     }
 }
 
@@ -312,7 +328,11 @@ static bool take_split(struct wire_call *call, struct slice *bytes)
     }
     close_window(call);
     input_count(call->wire, &call->partial, 0);
-    deliver(call, slice_of(buf_slice(&call->in).ptr + GRPC_PREFIX, size));
+    if (call->wire->memory->overdraft == call && is_exhausted(call->wire->memory)) {
+        refuse_for_memory(call);
+    } else {
+        deliver(call, slice_of(buf_slice(&call->in).ptr + GRPC_PREFIX, size));
+    }
     settle(call);
     if (call->secret) {
         buf_wipe(&call->in);
@@ -373,6 +393,14 @@ void wire_hold(struct wire_call *call, size_t bytes)
 
     pool_set(&wire->memory->received, &wire->client->received, &call->owned, bytes);
     settle(call);
+}
+
+void wire_hold_long(struct wire_call *call)
+{
+    if (call->grant > 0 && !is_large(call->partial)) {
+        end_grant(call);
+        wire_memory_grant(call->wire->memory);
+    }
 }
 
 void wire_pause(struct wire_call *call)

@@ -52,7 +52,7 @@ struct wire_client {
     struct pool_share unsent;
     size_t partial; /* of received: messages that are not whole */
     size_t waiting; /* of partial: the server does not let the client continue these */
-    bool overdrawn; /* it has the grant that other connections may be waiting for */
+    bool overdrawn; /* others may be waiting for a request that it has yet to end */
 };
 
 struct wire_limits {
@@ -185,6 +185,8 @@ void wire_retry_after(struct wire_call *call, uint64_t ms);
 /* The owner holds so many bytes for what came on this call, from now on; none once closed
  * was called. */
 void wire_hold(struct wire_call *call, size_t bytes);
+/* The owner may hold them for any time, so no other message is to wait for them. */
+void wire_hold_long(struct wire_call *call);
 /* Lets waiting large messages in, as far as there is memory. Call once a turn. */
 void wire_memory_grant(struct wire_memory *memory);
 /* The connection may make us hold more of what it sends; urgent: twice as much. */

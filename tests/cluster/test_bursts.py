@@ -2,8 +2,9 @@
 """Bursts of large writes wait, and writes over a quota stay out of the Raft log."""
 
 import os
+import threading
 import unittest
-from typing import Any, Callable
+from typing import Any, Callable, Iterator
 
 import grpc
 from etcd3 import etcdrpc
@@ -11,11 +12,14 @@ from etcd3 import etcdrpc
 import kvctl
 import report
 from client import Refused, op_put
-from cluster import Cluster, Member
+from cluster import Cluster, Member, eventually
+from wire import message
 
 SCALE = int(os.environ.get("SCALE", "1"))
 VALUE = b"v" * 500000
 SECONDS = 120
+HOLDER_SECONDS = 45
+MEMORY = "kvd_client_memory_received_bytes"
 OWN_CONNECTION = (("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0))
 
 
@@ -46,6 +50,45 @@ class Bursts(unittest.TestCase):
             self.assertEqual(members[2].client.range(b"large").kvs[0].version, 96 * SCALE)
             for channel in channels:
                 channel.close()
+
+
+class Holders(unittest.TestCase):
+    """With this little memory, only one large request at a time is let in."""
+
+    def setUp(self) -> None:
+        cluster = self.enterContext(
+            Cluster("bursts-holders", size=1, options={"--request-memory-bytes": "1MiB"}))
+        self.member = cluster.start_and_wait().members[0]
+        self.channel = self.enterContext(
+            grpc.insecure_channel(self.member.endpoint, OWN_CONNECTION))
+
+    def test_a_campaign_that_waits_does_not_block_large_writes(self) -> None:
+        client = self.member.client
+        campaign = self.channel.unary_unary("/v3electionpb.Election/Campaign")
+        for lease in (1, 2):
+            client.call("Lease/LeaseGrant", etcdrpc.LeaseGrantRequest(ID=lease, TTL=3600), SECONDS)
+        campaign(message((1, "job"), (2, 1)), SECONDS)
+        waiting = campaign.future(message((1, "job"), (2, 2), (3, VALUE)))
+        eventually("the candidate", lambda: client.range(b"job/2", count_only=True).count, SECONDS)
+
+        client.put(b"large", VALUE, HOLDER_SECONDS)
+
+        self.assertFalse(waiting.done())
+
+    def test_a_request_that_is_never_ended_does_not_block_large_writes(self) -> None:
+        over = threading.Event()
+        self.addCleanup(over.set)
+
+        def without_end() -> Iterator[bytes]:
+            yield etcdrpc.PutRequest(key=b"stalled", value=VALUE).SerializeToString()
+            over.wait()
+
+        stalled = self.channel.stream_unary("/etcdserverpb.KV/Put").future(without_end())
+        eventually("the request", lambda: metric(self.member, MEMORY) >= len(VALUE), SECONDS)
+
+        self.member.client.put(b"large", VALUE, HOLDER_SECONDS)
+
+        self.assertEqual(stalled.code(), grpc.StatusCode.UNAVAILABLE)
 
 
 class EarlyRejection(unittest.TestCase):

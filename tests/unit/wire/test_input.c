@@ -142,7 +142,7 @@ Test(input, closing_a_connection_passes_its_grant_on)
     send_request(burst.pairs[0], 1500000);
     send_request(burst.pairs[1], 1500000);
     run_all();
-    cr_assert(burst.clients[0].overdrawn);
+    cr_assert_not_null(burst.memory.overdraft);
     cr_assert_eq(burst.pairs[1]->server.n_messages, 0);
 
     pair_close(burst.pairs[0]);
@@ -150,5 +150,24 @@ Test(input, closing_a_connection_passes_its_grant_on)
     run_all();
 
     cr_assert_eq(burst.pairs[1]->server.n_messages, 1);
+    close_burst();
+}
+
+Test(input, messages_that_are_held_for_long_block_nobody_and_stay_within_the_memory)
+{
+    open_burst(MIB);
+    for (size_t i = 0; i < N_PAIRS; i++) {
+        send_request(burst.pairs[i], 600000);
+    }
+
+    for (size_t i = 0; i < N_PAIRS; i++) {
+        run_all();
+        if (i < burst.n_held) {
+            wire_hold_long(burst.held[i]);
+        }
+    }
+
+    cr_assert_eq(burst.n_held, 2);
+    cr_assert_eq(burst.memory.refused, N_PAIRS - 2);
     close_burst();
 }
