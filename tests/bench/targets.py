@@ -92,7 +92,7 @@ def go_benchmark(members: list[Member], total: int, options: list[str]) -> Resul
     done = subprocess.run(command, capture_output=True, text=True, check=False,
                           timeout=LIMIT_SECONDS)
     rate = re.search(r"Requests/sec:\s(\S+)", done.stdout)
-    if rate is None or "Error distribution" in done.stdout:
+    if done.returncode != 0 or rate is None or "Error distribution" in done.stdout:
         raise measure.LoadFailed("etcd's benchmark failed:\n" + done.stdout + done.stderr[-500:])
     result = {"per_second": float(rate[1]), "errors": 0,
               "server_cpu_us": (measure.cpu_seconds(members) - cpu) * 1e6 / total}
