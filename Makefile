@@ -28,7 +28,8 @@ RELEASE := -O2 -g $(HARDEN) -fPIC -fvisibility=hidden
 # which is quicker after a change. That is the default for clang, whose LTO needs another linker.
 LTO     ?= $(if $(findstring clang,$(shell $(CC) --version)),0,1)
 DAEMON  := $(if $(filter 1,$(LTO)),lto,rel)
-WHOLE   := -O2 -g $(HARDEN) -fPIE -flto=auto
+# Message fields are set through ProtobufCMessage ** and read by their own type in other files.
+WHOLE   := -O2 -g $(HARDEN) -fPIE -flto=auto -fno-strict-aliasing
 # The sanitizer build must fail on every finding, so nothing is recoverable. Line tables are
 # all that its reports need.
 SANITIZE := -O1 -g1 -fPIE -fno-omit-frame-pointer -fsanitize=address,undefined \
