@@ -132,12 +132,23 @@ static void stop_waiting(struct wire_call *call)
     }
 }
 
-/* As much stays free as the user holds. Anonymous clients count as one user. */
+/* Anonymous clients count as one user. A connection's only large message is spared the
+ * burst of the connection with the overdraft, which may be a slow sender. */
+static size_t anonymous_held(const struct wire *wire)
+{
+    const struct wire_call *overdraft = wire->memory->overdraft;
+    bool is_only = wire->granted == 0 && wire->client->waiting == STREAM_WINDOW;
+
+    return wire->memory->received.held -
+           (is_only && overdraft != NULL ? overdraft->wire->client->received.own : 0);
+}
+
+/* As much stays free as the user holds. */
 static bool has_memory_for(const struct wire *wire, size_t size)
 {
     const struct pool *pool = &wire->memory->received;
     const size_t *user = wire->client->received.user;
-    size_t held = user != NULL ? *user : pool->held;
+    size_t held = user != NULL ? *user : anonymous_held(wire);
 
     return 2 * size + u64_max(held, pool->max / RESERVE_SHARE) <= pool_left(pool);
 }

@@ -171,3 +171,20 @@ Test(input, messages_that_are_held_for_long_block_nobody_and_stay_within_the_mem
     cr_assert_eq(burst.memory.refused, N_PAIRS - 2);
     close_burst();
 }
+
+Test(input, a_single_request_does_not_wait_for_the_slow_burst_of_another_connection)
+{
+    open_burst(4 * MIB);
+    for (int i = 0; i < 4; i++) {
+        send_request(burst.pairs[0], 1900000);
+    }
+    run_all();
+    cr_assert_not_null(burst.memory.overdraft);
+
+    send_request(burst.pairs[1], 300000);
+    run_all();
+    run_all();
+
+    cr_assert_eq(burst.pairs[1]->server.n_messages, 1);
+    close_burst();
+}
