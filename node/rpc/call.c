@@ -491,6 +491,9 @@ static void on_applied(struct proposal *op, enum api_status status,
     } else if (call->events != NULL && call->events->on_late_result != NULL) {
         call->events->on_late_result(call, status, response);
     }
+    if (call->state != CALL_ENDED) {
+        wire_hold_long(call->stream); /* it may now wait for a lock */
+    }
     call_drop(call);
 }
 
@@ -501,6 +504,13 @@ static bool has_share(const struct account *account, const struct proposals *pro
            account_may_grow(account, account->command_bytes,
                             proposals_pending_bytes(proposals),
                             proposals_bytes_max(proposals));
+}
+
+/* A release must not wait behind its own user's burst. */
+static bool is_small_and_urgent(const struct call *call)
+{
+    return (rpc_get(call->method)->flags & RPC_URGENT) != 0 &&
+           call->arena.used <= 2 * LIMIT_LOCK_NAME;
 }
 
 void call_make_command(struct call *call, ProtobufCMessage *request)
@@ -527,7 +537,8 @@ void call_propose_delayed(struct call *call, ProtobufCMessage *request,
     struct account *account = call_account(call);
 
     call->op.over_share = !has_share(account, call->node->proposals);
-    call->op.in_backlog = pacing_is_backlog(account->user == NULL, account->command_bytes,
+    call->op.in_backlog = !is_small_and_urgent(call) &&
+                          pacing_is_backlog(account->user == NULL, account->command_bytes,
                                             call->arena.used);
     call_make_command(call, request);
     if (INJECTED(call->node->authn.plants, KV_PLANT_EARLY_RIGHTS) &&
@@ -587,6 +598,7 @@ void call_start(struct call *call)
 static void hear_later(struct call *call)
 {
     wire_pause(call->stream);
+    wire_hold_long(call->stream);
     list_add_tail(&call->node->calls.talking, &call->talking);
 }
 

@@ -2,8 +2,9 @@
 """Bursts of large writes wait, and writes over a quota stay out of the Raft log."""
 
 import os
+import threading
 import unittest
-from typing import Any, Callable
+from typing import Any, Callable, Iterator
 
 import grpc
 from etcd3 import etcdrpc
@@ -11,11 +12,14 @@ from etcd3 import etcdrpc
 import kvctl
 import report
 from client import Refused, op_put
-from cluster import Cluster, Member
+from cluster import Cluster, Member, eventually
+from wire import message
 
 SCALE = int(os.environ.get("SCALE", "1"))
 VALUE = b"v" * 500000
 SECONDS = 120
+HOLDER_SECONDS = 45
+MEMORY = "kvd_client_memory_received_bytes"
 OWN_CONNECTION = (("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0))
 
 
@@ -48,6 +52,45 @@ class Bursts(unittest.TestCase):
                 channel.close()
 
 
+class Holders(unittest.TestCase):
+    """With this little memory, only one large request at a time is let in."""
+
+    def setUp(self) -> None:
+        cluster = self.enterContext(
+            Cluster("bursts-holders", size=1, options={"--request-memory-bytes": "1MiB"}))
+        self.member = cluster.start_and_wait().members[0]
+        self.channel = self.enterContext(
+            grpc.insecure_channel(self.member.endpoint, OWN_CONNECTION))
+
+    def test_a_campaign_that_waits_does_not_block_large_writes(self) -> None:
+        client = self.member.client
+        campaign = self.channel.unary_unary("/v3electionpb.Election/Campaign")
+        for lease in (1, 2):
+            client.call("Lease/LeaseGrant", etcdrpc.LeaseGrantRequest(ID=lease, TTL=3600), SECONDS)
+        campaign(message((1, "job"), (2, 1)), SECONDS)
+        waiting = campaign.future(message((1, "job"), (2, 2), (3, VALUE)))
+        eventually("the candidate", lambda: client.range(b"job/2", count_only=True).count, SECONDS)
+
+        client.put(b"large", VALUE, HOLDER_SECONDS)
+
+        self.assertFalse(waiting.done())
+
+    def test_a_request_that_is_never_ended_does_not_block_large_writes(self) -> None:
+        over = threading.Event()
+        self.addCleanup(over.set)
+
+        def without_end() -> Iterator[bytes]:
+            yield etcdrpc.PutRequest(key=b"stalled", value=VALUE).SerializeToString()
+            over.wait()
+
+        stalled = self.channel.stream_unary("/etcdserverpb.KV/Put").future(without_end())
+        eventually("the request", lambda: metric(self.member, MEMORY) >= len(VALUE), SECONDS)
+
+        self.member.client.put(b"large", VALUE, HOLDER_SECONDS)
+
+        self.assertEqual(stalled.code(), grpc.StatusCode.UNAVAILABLE)
+
+
 class EarlyRejection(unittest.TestCase):
     def refusal(self, write: Callable[[], Any]) -> str:
         with self.assertRaises(Refused) as caught:
@@ -76,6 +119,29 @@ class EarlyRejection(unittest.TestCase):
                 client.txn(compare=[present], success=[op_put(b"/a/2", VALUE)]).succeeded)
             client.txn(success=[op_put(b"/a/2", VALUE), op_delete(b"/a/1")])
             client.txn(success=[op_put(b"/a/3", VALUE), op_put(b"/a/2", b"")])
+
+    def test_a_new_request_id_skips_the_log_and_a_used_one_gets_its_result(self) -> None:
+        with Cluster("bursts-ids", size=1) as cluster:
+            member = cluster.start_and_wait().members[0]
+            client = member.client
+            kvctl.must([member], "quota", "set", "/a/", "--keys", "1")
+            issued = client.channel.unary_unary("/kvd.v1.History/NewRequestID")(b"", SECONDS)[2:]
+
+            def put(request_id: bytes) -> Any:
+                return client.channel.unary_unary("/etcdserverpb.KV/Put").future(
+                    etcdrpc.PutRequest(key=b"/a/1").SerializeToString(), SECONDS,
+                    metadata=(("kvd-request-id", request_id.decode()),))
+
+            first = etcdrpc.PutResponse.FromString(put(issued).result()).header.revision
+            client.txn(success=[op_delete(b"/a/1"), op_put(b"/a/2", b"")])
+            index = client.status().raftIndex
+
+            self.assertIn("uses 1 of 1 keys", put(issued + b".2").details())
+            self.assertIn("uses 1 of 1 keys", kvctl.run([member], "put", "/a/3", "x").stderr)
+            self.assertEqual(client.status().raftIndex, index)
+            self.assertEqual(etcdrpc.PutResponse.FromString(put(issued).result()).header.revision,
+                             first)
+            self.assertEqual(put(b"0" * 16 + issued[16:]).code(), grpc.StatusCode.ABORTED)
 
     def test_a_member_that_lags_does_not_reject_what_fits(self) -> None:
         with Cluster("bursts-lag") as cluster:
