@@ -103,28 +103,6 @@ bool filter_renders(const struct filter *filter, struct slice path)
 
 /* ---- content ---- */
 
-static int render(struct filter *filter, const char *name, const struct filter_file *file,
-                  struct buf *out, struct err *err)
-{
-    const char *env = filter->options.env;
-    struct template template;
-    struct arena arena;
-    int rc;
-
-    arena_init(&arena, LIMIT_CLIENT_ARENA);
-    rc = template_parse(&template, name, file->content, &arena, err);
-    if (rc == 0 && template.warning.code != 0 && !file->secret) {
-        fprintf(stderr, "warning: %s\n", template.warning.text);
-    }
-    if (rc == 0) {
-        template.is_env =
-            env != NULL &&slice_eq(filter_name(filter, file->path), slice_str(env));
-        rc = template_render(&template, &filter->values, filter->options.host, out, err);
-    }
-    arena_close(&arena);
-    return rc;
-}
-
 /* Keeps only "NAME:LINE" of an error that may quote a decrypted template. */
 static int conceal(const char *name, int rc, struct err *err)
 {
@@ -138,6 +116,31 @@ static int conceal(const char *name, int rc, struct err *err)
                    : rc == ERR_INVALID ? "a placeholder or its value is invalid"
                    : rc == ERR_TOO_BIG ? "the output is too large"
                                        : "a key cannot be read");
+}
+
+static int render(struct filter *filter, const char *name, const struct filter_file *file,
+                  struct buf *out, struct err *err)
+{
+    const char *env = filter->options.env;
+    struct template template;
+    struct arena arena;
+    int rc;
+
+    arena_init(&arena, LIMIT_CLIENT_ARENA);
+    rc = template_parse(&template, name, file->content, &arena, err);
+    if (rc == 0 && template.warning.code != 0) {
+        if (file->secret) {
+            conceal(name, ERR_INVALID, &template.warning);
+        }
+        fprintf(stderr, "warning: %s\n", template.warning.text);
+    }
+    if (rc == 0) {
+        template.is_env =
+            env != NULL &&slice_eq(filter_name(filter, file->path), slice_str(env));
+        rc = template_render(&template, &filter->values, filter->options.host, out, err);
+    }
+    arena_close(&arena);
+    return rc;
 }
 
 static int take_step(struct filter *filter, const struct step *step,

@@ -65,6 +65,7 @@ struct template_part {
     struct slice text; /* as it is; the key; the prefix */
     struct slice instead;
     bool optional; /* there is an `instead` */
+    bool filtered; /* `instead` is a filter, which must never become the value */
     size_t end;    /* of PART_EACH: where its end is */
 };
 
@@ -74,7 +75,8 @@ struct template_part {
 struct context {
     uint8_t last;
     bool escaped;
-    uint8_t shell; /* the open quote, # in a comment, or 0 */
+    uint8_t shell; /* the open quote or backtick, # in a comment, or 0 */
+    size_t nested; /* open $( and ${ inside double quotes, which have their own quotes */
     uint8_t data;  /* the open quote, or 0 */
     uint8_t sign;  /* the last byte that is not blank */
 };
@@ -112,19 +114,28 @@ static void skip(struct parser *p, size_t len)
     p->rest = slice_of(p->rest.ptr + len, p->rest.len - len);
 }
 
+static void follow_shell(struct context *c, uint8_t byte, bool active)
+{
+    if (c->shell == '"' && active && (byte == '(' || byte == '{')) {
+        c->nested += c->nested > 0 || c->last == '$';
+    } else if (c->nested > 0) {
+        c->nested -= active && (byte == ')' || byte == '}');
+    } else if (byte == c->shell && byte != '#' && (active || byte == '\'')) {
+        c->shell = 0;
+    } else if (c->shell == 0 && active &&
+               (byte == '"' || byte == '\'' || byte == '`' ||
+                (byte == '#' && strchr(" \t;&|(", c->last) != NULL))) {
+        c->shell = byte;
+    }
+}
+
 static void follow(struct context *c, struct slice text)
 {
     for (size_t i = 0; i < text.len; i++) {
         uint8_t byte = text.ptr[i];
         bool active = !c->escaped;
 
-        if (byte == c->shell && byte != '#' && (active || byte == '\'')) {
-            c->shell = 0;
-        } else if (c->shell == 0 && active &&
-                   (byte == '"' || byte == '\'' ||
-                    (byte == '#' && (c->last == 0 || isblank(c->last))))) {
-            c->shell = byte;
-        }
+        follow_shell(c, byte, active);
         if (byte == c->data && (active || byte == '\'')) {
             c->data = 0;
         } else if (c->data == 0 &&
@@ -194,10 +205,13 @@ static int take_each(struct parser *p, struct slice place, struct err *err)
     return 0;
 }
 
-/* Checks each part of the text after the first bar. */
-static int check_default(struct parser *p, struct slice place, struct slice rest,
-                         bool spaced, struct err *err)
+/* Checks each part of the text after the first bar. A filter is only a warning here,
+ * because hosts must keep rendering the releases that are already stored. */
+static void check_default(struct parser *p, struct template_part *key, struct slice place,
+                          struct slice rest, bool spaced)
 {
+    struct template *template = p->template;
+
     while (rest.len > 0) {
         const uint8_t *bar = memchr(rest.ptr + 1, '|', rest.len - 1);
         size_t len = bar != NULL ? (size_t)(bar - rest.ptr) : rest.len;
@@ -205,21 +219,21 @@ static int check_default(struct parser *p, struct slice place, struct slice rest
         char word[PLACE_SHOWN];
 
         snprintf(word, sizeof(word), "%.*s", (int)part.len, (const char *)part.ptr);
-        if (fnmatch(FILTERS, word, FNM_EXTMATCH) == 0) {
-            return refuse(p, place,
-                          "has a filter where the default belongs: " USE_FUNCTION, err);
-        }
-        if (p->template->warning.code == 0 &&
-            (fnmatch(MAYBE_FILTERS, word, FNM_EXTMATCH) == 0 ||
-             (spaced && fnmatch(SPACED_FILTERS, word, FNM_EXTMATCH) == 0))) {
+        key->filtered |= fnmatch(FILTERS, word, FNM_EXTMATCH) == 0;
+        if (key->filtered && !template->has_filter) {
+            template->has_filter = true;
+            refuse(p, place, "has a filter, which is not applied: " USE_FUNCTION,
+                   &template->warning);
+        } else if (template->warning.code == 0 &&
+                   (fnmatch(MAYBE_FILTERS, word, FNM_EXTMATCH) == 0 ||
+                    (spaced && fnmatch(SPACED_FILTERS, word, FNM_EXTMATCH) == 0))) {
             err_set(
-                &p->template->warning, ERR_INVALID,
+                &template->warning, ERR_INVALID,
                 "%s:%zu: \"%s\" after the bar is a default, not a filter: " USE_FUNCTION,
-                p->template->name, p->line, word);
+                template->name, p->line, word);
         }
         rest = slice_of(rest.ptr + len, rest.len - len);
     }
-    return 0;
 }
 
 static int take_key(struct parser *p, struct slice place, struct err *err)
@@ -254,8 +268,9 @@ static int take_key(struct parser *p, struct slice place, struct err *err)
         begins_with(part->instead, "default(")) {
         return refuse(p, place, "has no functions: write {{/KEY|DEFAULT}}", err);
     }
-    return check_default(p, place, slice_of(place.ptr + len, place.len - len),
-                         key.len < len, err);
+    check_default(p, part, place, slice_of(place.ptr + len, place.len - len),
+                  key.len < len);
+    return 0;
 }
 
 /* Does the text before `end` finish with a block header, such as |, that has no digit? */
@@ -456,7 +471,7 @@ static int render_key(struct renderer *r, const struct template_part *part,
     if (rc != 0) {
         return err_prefix(err, rc, "%s:%zu", r->template->name, part->line);
     }
-    if (read.n == 0 && !part->optional) {
+    if (read.n == 0 && (!part->optional || part->filtered)) {
         key = plain_text(part->text, PLACE_SHOWN);
         rc = err_set(err, ERR_NOT_FOUND,
                      "%s:%zu: there is no key %s; if it is optional, use {{%s|DEFAULT}}",

@@ -30,8 +30,9 @@ struct template
 {
     const char *name; /* for messages: NAME:LINE */
     bool is_env;      /* reject values with line breaks; set after parsing */
-    struct err
-        warning; /* the first default that may be meant as a filter; code 0: none */
+    bool has_filter;  /* a default is certainly a filter; do not publish the template */
+    /* The first filter, or else the first default that may be one; code 0: none. */
+    struct err warning;
     struct template_part *parts; /* private */
     size_t n;                    /* private */
 };

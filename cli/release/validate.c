@@ -28,9 +28,10 @@ static const char *const parsed[] = {"*.json", "*.yaml", "*.yml", ("*" FILTER_TE
 /* In order of severity. */
 enum fault {
     FAULT_NONE,
-    FAULT_MEANING, /* a repeated key, an unknown alias, or a template that does not render
-                    */
+    FAULT_DOUBT,   /* a default that may be meant as a filter */
+    FAULT_MEANING, /* a repeated key, an unknown alias, or a failure to render */
     FAULT_SYNTAX,
+    FAULT_FILTER, /* never stored, because hosts would render it wrongly and not fail */
 };
 
 static bool is_named(const char *path, const char *pattern)
@@ -177,22 +178,24 @@ static enum fault parse_data(const char *path, struct slice content, struct err 
 }
 
 /* A key that this user cannot read is no fault of the template. */
-static enum fault render(struct client *client, const char *path, struct slice content,
-                         struct arena *arena, struct err *err)
+static bool renders(struct client *client, const struct template *template,
+                    struct arena *arena, struct err *err)
 {
-    struct filter *filter =
-        filter_open(&(struct filter_options){.render = true, .host = "host"}, client, 0);
-    struct filter_file file = {.path = slice_str(path), .content = content};
-    int rc = filter_apply(filter, &file, err);
-    bool faulty = rc == ERR_NOT_FOUND || rc == ERR_INVALID || rc == ERR_TOO_BIG;
+    struct slice result = slice_before_last(slice_str(template->name), '.');
+    struct store_moment moment = {.client = client};
+    struct buf out = BUF_SECRET(LIMIT_FILTERED);
+    struct values values;
+    int rc;
 
+    values_open(&values, values_of_store, &moment);
+    rc = template_render(template, &values, "host", &out, err);
     if (rc == 0 &&
-        parse_data(slice_text(file.path, arena), file.content, err) != FAULT_NONE) {
-        err_prefix(err, ERR_INVALID, "after rendering");
-        faulty = true;
+        parse_data(slice_text(result, arena), buf_slice(&out), err) != FAULT_NONE) {
+        rc = err_prefix(err, ERR_INVALID, "after rendering");
     }
-    filter_close(filter);
-    return faulty ? FAULT_MEANING : FAULT_NONE;
+    values_close(&values);
+    buf_close(&out);
+    return rc != ERR_NOT_FOUND && rc != ERR_INVALID && rc != ERR_TOO_BIG;
 }
 
 static enum fault find_fault(struct client *client, const char *path,
@@ -207,11 +210,12 @@ static enum fault find_fault(struct client *client, const char *path,
     }
     if (template_parse(&template, path, content, &arena, err) != 0) {
         fault = FAULT_SYNTAX;
+    } else if (!template.has_filter && client != NULL &&
+               !renders(client, &template, &arena, err)) {
+        fault = FAULT_MEANING;
     } else if (template.warning.code != 0) {
         *err = template.warning;
-        fault = FAULT_MEANING;
-    } else if (client != NULL) {
-        fault = render(client, path, content, &arena, err);
+        fault = template.has_filter ? FAULT_FILTER : FAULT_DOUBT;
     }
     arena_close(&arena);
     return fault;
@@ -222,7 +226,9 @@ int validate_edit(struct client *client, const char *path, struct slice old,
 {
     enum fault before = old.ptr != NULL ? find_fault(client, path, old, err) : FAULT_NONE;
 
-    return find_fault(client, path, edited, err) > before
+    /* An edit must remove a filter, and may not put another fault in its place. */
+    return find_fault(client, path, edited, err) >
+                   (before == FAULT_FILTER ? FAULT_NONE : before)
                ? err_prefix(err, ERR_INVALID, "%s", path)
                : 0;
 }
@@ -233,6 +239,7 @@ static int inspect(struct client *client, const struct tree *tree,
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     struct slice content;
+    enum fault fault;
     bool known = false;
     int rc;
 
@@ -249,7 +256,11 @@ static int inspect(struct client *client, const struct tree *tree,
         return 0;
     }
     rc = tree_read(tree, file, &arena, &content, err);
-    if (rc == 0 && find_fault(client, file->path, content, warning) == FAULT_NONE) {
+    fault = rc == 0 ? find_fault(client, file->path, content, warning) : FAULT_NONE;
+    if (fault == FAULT_FILTER) {
+        rc = err_set(err, ERR_INVALID, "%s; nothing was stored", warning->text);
+    }
+    if (fault == FAULT_NONE || fault == FAULT_FILTER) {
         warning->code = 0;
     }
     arena_close(&arena);

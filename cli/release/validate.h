@@ -15,7 +15,7 @@ int validate_edit(struct client *client, const char *path, struct slice old,
                   struct slice edited, struct err *err);
 
 /* Prints a warning for each faulty file and each editor leftover. If strict, any warning
- * results in ERR_INVALID. */
+ * results in ERR_INVALID. A filter in a template always does. */
 int validate_tree(struct client *client, const struct tree *tree, bool strict,
                   struct err *err);
 

@@ -2,7 +2,7 @@
 """File formats of kvctl load and dump, template functions and file modes, against a server.
 
 Random values are checked with other parsers: PyYAML, Python's json and /bin/sh. ROUNDS scales
-their number, and SEED selects them."""
+their number, LONG=1 makes it 30 times larger, and SEED selects them."""
 
 import json
 import os
@@ -14,9 +14,9 @@ from typing import Any
 import test_everyday as everyday
 import test_kvctl as kvctl
 import yaml
-from test_kvctl import ARGUMENTS, BASE, INPUT, OK
+from test_kvctl import ARGUMENTS, BASE, CONDITION, INPUT, OK
 
-ROUNDS = int(os.environ.get("ROUNDS", "3"))
+ROUNDS = int(os.environ.get("ROUNDS", "90" if os.environ.get("LONG") == "1" else "3"))
 SEED = int(os.environ.get("SEED", "1"))
 PIECES = [*"\n\r\t \"'\\#:-,[]{}&*!|>%@`$;?~=.01aé😀\x85\u2028\u2029", "\r\n", ": ", " #", "- ",
           "---", "...", "<<", "null", "no", "true", "1e3", "0x1F", "1.10", "-0", "0.5", "12",
@@ -217,9 +217,19 @@ class Templates(Case):
                          "a: |\n  {{indent @/blank}}", "a: {{indent @/a}}", "{{indent @/a}}",
                          '"a {{json @/a}}"', "a: ' {{yaml @/a}}'", "a: b {{yaml @/a}}",
                          'echo "a {{shell @/a}}"', "# {{shell @/a}}", "${{shell @/a}}",
-                         " {{indent 4 @/a}}", "{{ @/a | toJSON }}", "{{@/no|b64enc}}",
-                         "{{ @/a | indent 4 }}", "{{@/a|x|nindent(2)}}"):
+                         " {{indent 4 @/a}}", "a=`echo {{shell @/a}}`", "a=1;# {{shell @/a}}",
+                         'a="$(echo "{{shell @/a}}")"', 'a="${b:-"{{shell @/a}}"}"'):
             self.assertRegex(self.render(template, INPUT)[1], r"out\.kvt:\d: ", template)
+        line = 'echo "$(echo "(a)")" "{" `date` $# '
+        self.assertEqual(self.render(line + "{{shell @/a}}")[0].decode(), line + "'1'")
+
+    def test_hosts_render_a_stored_filter_unless_it_would_be_the_value(self) -> None:
+        self.store({b"a": b"1"})
+        for word in ("toJSON", "b64enc", "indent 4", "x|nindent(2)"):
+            output, warning = self.render("{{@/a|quote}}\n{{ @/a | %s }}" % word)
+            self.assertEqual(output, b"1\n1")
+            self.assertRegex(warning, r"warning: out\.kvt:2: .* has a filter")
+            self.assertIn("no key", self.render("{{ @/no | %s }}" % word, CONDITION)[1])
 
     def test_defaults_stay_defaults(self) -> None:
         self.assertEqual(
