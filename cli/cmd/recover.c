@@ -226,13 +226,14 @@ int recover_plan(struct recover *recover, struct err *err)
     recover->stage = PREFLIGHT_POINTER;
     rc = recover->feed(recover->owner, err);
     recover->planning = false;
+    recover->check.staged = recover->batches > 1;
     return rc;
 }
 
 /* A single transaction needs no order. The last pass writes whatever is left. */
 int recover_write(struct recover *recover, struct err *err)
 {
-    unsigned stages = recover->batches > 1 ? recover->check.stages : 0;
+    unsigned stages = recover->check.staged ? recover->check.stages : 0;
 
     for (unsigned stage = 0; stages >> (stage + 1) != 0; stage++) {
         if ((stages >> stage & 1) != 0) {

@@ -137,6 +137,7 @@ static int make_room(struct import_plan *plan, struct preflight *check, struct e
 
     plan->atomic = !plan->to_none && !plan->begun && used + 2 <= LIMIT_TXN_OPS &&
                    (plan->stored || import_fits_txn(import->tree, plan->release));
+    check->staged = !plan->atomic;
     max = LIMIT_TXN_OPS - (plan->atomic ? used : 0);
     if (import->options->keep > 0) {
         rc = free_releases(plan, check, max, err);

@@ -24,6 +24,7 @@ struct preflight_quota {
     const Kvd__V1__Quota *limits;
     int64_t bytes; /* net change */
     int64_t keys;
+    bool adds_bytes, adds_keys; /* a write of PREFLIGHT_ADDS does */
 };
 
 int preflight_open(struct preflight *check, struct client *client, bool authored,
@@ -67,14 +68,19 @@ enum preflight_stage preflight_stage(const struct preflight *check, struct slice
 void preflight_count(struct preflight *check, struct slice key, size_t old_size,
                      size_t new_size)
 {
-    check->stages |= 1U << preflight_stage(check, key, old_size, new_size);
+    enum preflight_stage stage = preflight_stage(check, key, old_size, new_size);
+    int64_t bytes = pair_bytes(key, new_size) - pair_bytes(key, old_size);
+    int keys = (new_size != PREFLIGHT_ABSENT) - (old_size != PREFLIGHT_ABSENT);
+
+    check->stages |= 1U << stage;
     for (size_t i = 0; i < check->n_quotas; i++) {
         struct preflight_quota *quota = &check->quotas[i];
 
         if (slice_starts_with(key, slice_of_binary(quota->limits->prefix))) {
-            quota->bytes += pair_bytes(key, new_size) - pair_bytes(key, old_size);
-            quota->keys +=
-                (new_size != PREFLIGHT_ABSENT) - (old_size != PREFLIGHT_ABSENT);
+            quota->bytes += bytes;
+            quota->keys += keys;
+            quota->adds_bytes |= stage == PREFLIGHT_ADDS && bytes > 0;
+            quota->adds_keys |= stage == PREFLIGHT_ADDS && keys > 0;
         }
     }
     if (pair_bytes(key, new_size) >
@@ -162,9 +168,11 @@ int preflight_size(struct preflight *check, struct err *err)
     return ERR_TOO_BIG;
 }
 
-static bool exceeds(uint64_t used, int64_t added, uint64_t max)
+/* Above its limit, a quota rejects every transaction that only adds. */
+static bool exceeds(uint64_t used, int64_t added, bool adds_alone, uint64_t max)
 {
-    return max != 0 && added > 0 && used + (uint64_t)added > max;
+    return max != 0 && (added > 0 || adds_alone) && (int64_t)used + added > 0 &&
+           used + (uint64_t)added > max;
 }
 
 int preflight_quotas(const struct preflight *check, struct err *err)
@@ -172,18 +180,22 @@ int preflight_quotas(const struct preflight *check, struct err *err)
     for (size_t i = 0; i < check->n_quotas; i++) {
         const struct preflight_quota *quota = &check->quotas[i];
         const Kvd__V1__Quota *q = quota->limits;
-        bool bytes = exceeds(q->bytes, quota->bytes, q->max_bytes);
+        bool bytes = exceeds(q->bytes, quota->bytes, check->staged && quota->adds_bytes,
+                             q->max_bytes);
+        int64_t added = bytes ? quota->bytes : quota->keys;
 
-        if (bytes || exceeds(q->keys, quota->keys, q->max_keys)) {
+        if (bytes || exceeds(q->keys, quota->keys, check->staged && quota->adds_keys,
+                             q->max_keys)) {
             char *prefix = quote_text(slice_of_binary(q->prefix), KEY_SHOWN);
 
             err_set(err, ERR_REFUSED,
                     "%s: %s uses %" PRIu64 " of %" PRIu64
-                    " %s, and this command adds %" PRId64
+                    " %s, and this command %s %" PRId64
                     "; delete keys or old releases, or raise the quota",
                     api_status_text(API_PREFIX_QUOTA), prefix, bytes ? q->bytes : q->keys,
                     bytes ? q->max_bytes : q->max_keys, bytes ? "bytes" : "keys",
-                    bytes ? quota->bytes : quota->keys);
+                    added > 0 ? "adds" : "needs several transactions and frees only",
+                    imaxabs(added));
             free(prefix);
             return ERR_REFUSED;
         }

@@ -22,6 +22,7 @@ enum preflight_stage {
 struct preflight {
     struct guard guard;
     bool ignore_releases;
+    bool staged;              /* the stages are written in separate transactions */
     size_t envelope;          /* bytes that share a request with the largest pair */
     unsigned stages;          /* out: a bit for each stage that has a write */
     struct slice largest_key; /* out: the largest pair */

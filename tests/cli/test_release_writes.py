@@ -227,6 +227,22 @@ class Quotas(Case):
         self.fill()
         self.assertIn(b"wrote 300 of 300 keys", self.out(*load(40, 2)))
         self.rejects(ERROR, "prefix quota exceeded", *load(41, 20))
+        self.fill(60)
+        self.rejects(ERROR, "needs several transactions", *load(30, 3))
+        self.out(*load(1, 3))
+
+    def test_a_large_import_frees_until_it_is_below_a_lowered_limit(self) -> None:
+        for name in ("v1", "v2"):
+            self.release(name, files={"f%d" % i: name.encode() * 99 for i in range(150)})
+        self.release("v3")
+        self.release("v4")
+        files = {"f%d" % i: b"y" for i in range(130)}
+        self.fill(25)
+        self.rejects(ERROR, "prefix quota exceeded", "import", self.stage(files),
+                     "--prefix", APP, "--keep", "2")
+        self.fill(60)
+        self.release("v5", "--keep", "2", files=files)
+        self.assertEqual((self.stored(), self.received()), (["v4", "v5"], files))
 
 
 class Checks(Case):
@@ -241,7 +257,8 @@ class Checks(Case):
         for name, content in [
                 ("a.yml", "a:\n  b: 1\n  c: [{b: 1}]\n  b: 2\n"), ("a.yml", "a: *b\n"),
                 ("a.yml", "a: &b 1\n---\nc: *b\n"), ("a.json", '{"a":{"b":1,"b":2}}'),
-                ("a.kvt", "{{/a}"), ("a.kvt", "{{%s/missing}}" % BASE),
+                ("a.kvt", "{{/a}"), ("a.kvt", "{{/a|quote}}"),
+                ("a.kvt", "{{%s/missing}}" % BASE),
                 ("a.json.kvt", '["{{%s/quote}}"]' % BASE)]:
             self.rejects(INPUT, "1 warning with --strict", "import",
                          self.stage({name: content.encode()}), "--prefix", APP, "--strict")
@@ -249,9 +266,17 @@ class Checks(Case):
             "a.yml": b"a: &a {k: k}\nb: {<<: *a, <<: *a, k: [k, k]}\n? [k]\n: a\n---\na: 1\n",
             "b.kvt": b"{{host}} {{/missing|1}}"})
 
+    def test_a_filter_is_not_published(self) -> None:
+        self.out("put", BASE + "/a", "1")
+        conf = self.stage({"a.kvt": b"{{ %s/a | toJSON }}" % BASE.encode()})
+        for options in ([], ["--release"], ["--release", "--strict"]):
+            self.rejects(INPUT, "has a filter", "import", conf, "--prefix", APP, *options)
+
     def test_release_edit_rejects_a_new_kind_of_fault(self) -> None:
-        self.release("v1", files={"a.yml": b"a: 1\na: 2\n", "b.kvt": b"{{/missing|1}}"})
+        self.release("v1", files={"a.yml": b"a: 1\na: 2\n", "b.kvt": b"{{/missing|1}}",
+                                  "c.kvt": b"{{/a|quote}}{{/missing|1}}"})
         for name, script, code in [("a.yml", "s/2/[/", INPUT), ("b.kvt", "s/.1//", INPUT),
+                                   ("b.kvt", "s/1/toJSON/", INPUT), ("c.kvt", "s/.1//", INPUT),
                                    ("a.yml", "s/2/3/", OK)]:
             self.expect(code, "release", "edit", APP, name, "--yes",
                         env={"VISUAL": "sed -i " + script, "TMPDIR": self.folder})
