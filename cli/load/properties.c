@@ -18,7 +18,7 @@ struct cursor {
     const uint8_t *end;
     size_t line;
     size_t indent;  /* of the last physical line */
-    size_t heading; /* 1 + the indent of the previous entry, if it was "name:" alone */
+    size_t heading; /* 1 + the indent of the previous entry, if it may open a mapping */
     bool sections;  /* Spring's document separator has occurred */
 };
 
@@ -152,7 +152,7 @@ static int check_line(struct load_pairs *pairs, struct cursor *c, const char *st
     bool colon = start[key_len] == ':';
     bool nested = colon && c->heading > 0 && c->indent >= c->heading;
 
-    c->heading = colon && *value == '\0' ? c->indent + 1 : 0;
+    c->heading = colon && matches("?(# *|&[A-Za-z]*)", value) ? c->indent + 1 : 0;
     for (size_t i = 0; i < ARRAY_LEN(foreign); i++) {
         if (nested || matches(foreign[i].pattern, start)) {
             return err_set(err, ERR_INVALID, "this is not a property but %s",

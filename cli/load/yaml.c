@@ -97,11 +97,20 @@ static int merge(json_t *object, json_t *from, struct err *err)
 
     for (size_t i = 0; i < n; i++) {
         json_t *one = json_is_array(from) ? json_array_get(from, i) : from;
+        const char *name;
+        json_t *value;
+        size_t len;
 
         if (!json_is_object(one)) {
             return err_set(err, ERR_INVALID, "<< needs a mapping or a list of mappings");
         }
-        json_object_update_missing(object, one);
+        /* json_object_update_missing cuts a name at a zero byte. */
+        json_object_keylen_foreach(one, name, len, value)
+        {
+            if (json_object_getn(object, name, len) == NULL) {
+                json_object_setn(object, name, len, value);
+            }
+        }
     }
     return 0;
 }

@@ -74,6 +74,10 @@ class Nested(Case):
                 self.load("dump." + form, dump)
                 self.assertEqual(self.stored(), pairs, (seed, form))
 
+    def test_a_merge_keeps_whole_names(self) -> None:
+        self.load("a.yml", 'a: {<<: {"k\\0z": 1, b: 2}, b: 3}')
+        self.assertEqual(self.stored(), {b"a/k\0z": b"1", b"a/b": b"3"})
+
     def test_a_dump_looks_like_the_file(self) -> None:
         content = 'db:\n  hosts:\n    - a\n    - "10.0.0.1"\n  port: 5432\n  tls: true\n'
         self.load("a.yml", content)
@@ -139,6 +143,7 @@ class Settings(Case):
 
     def test_other_formats_are_not_properties(self) -> None:
         for content, line in (("db:\n  port: 1", 2), ("a: 1\nhosts:\n- b", 3), ("---\na: 1", 1),
+                              ("db:  # main\n  port: 1", 2), ("db: &db\n  port: 1", 2),
                               ('{"a": 1}', 1), ("{\n", 1), ("a=1\n[db]\nb=1", 2),
                               ("<?xml version", 1), ("a=1\n<<<<<<< HEAD", 2), ("export A=1", 1),
                               ("a=1\n!---\nspring.config.activate.on-profile=test", 3)):
