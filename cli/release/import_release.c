@@ -176,6 +176,9 @@ static int switch_to(struct import_plan *plan, int64_t *revision, struct err *er
     switching_add_release(&txn, plan->release,
                           import_key(plan->release, &import->tree->files[0], txn.arena),
                           plan->revision);
+    if (!plan->stored) { /* the first file may have been stored after a deletion */
+        txn_build_if_there(&txn, release_note_key(plan->release, txn.arena));
+    }
     rc = switching_send(&plan->switching, import->session, &txn, revision, err);
     if (rc == ERR_EXISTS && !plan->stored && !is_crowded(plan)) {
         drop_new(plan);

@@ -10,6 +10,7 @@ import os
 import random
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import test_kvctl as kvctl
 from test_kvctl import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK, run
@@ -172,6 +173,17 @@ class Layout(Case):
         done = self.out("release", "delete", APP, "v10", "v2", "--force", "-w", "json")
         self.assertEqual(json.loads(done)["deleted"], ["v10", "v2"])
         self.assertEqual(self.out("get", "--prefix", APP + "/releases/", "--count-only"), b"2\n")
+
+    def test_a_release_that_is_deleted_during_its_import_does_not_go_live(self) -> None:
+        self.release("v1")
+        files = {"a": b"stored last", **{"z%d" % i: b"x" * 1566000 for i in range(12)}}
+        with ThreadPoolExecutor() as pool:
+            importing = pool.submit(run, ["import", self.stage(files), "--prefix", APP,
+                                          "--release-id", "v2"])
+            while not importing.done() and run(["release", "delete", APP, "v2"]).returncode != OK:
+                pass
+        live = files if importing.result().returncode == OK else {"app.ini": b"v1"}
+        self.assertTrue(self.received() == live)
 
 
 class Quotas(Case):
