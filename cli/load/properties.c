@@ -3,6 +3,7 @@
  * the escapes are decoded.
  *
  * Almost any text is valid by these rules, so the marks of other formats are errors. */
+#include <ctype.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -196,6 +197,15 @@ static int add_property(struct load_pairs *pairs, uint8_t *line, size_t len,
     if (at < len && is_blank(line[len - 1]) && line[len - 2] != '\\') {
         load_warn(pairs, "the spaces at the end are part of the value, as in Java; other "
                          "readers remove them");
+    }
+    for (size_t i = 0; i + 1 < len; i += 1 + (line[i] == '\\')) {
+        if (line[i] == '\\' && isalnum(line[i + 1]) &&
+            strchr("tnrfu", line[i + 1]) == NULL) {
+            load_warn(pairs,
+                      "the backslash is dropped, as in Java; write two backslashes "
+                      "to keep it");
+            break;
+        }
     }
     if (!unescape(line, key_len, &key) || !unescape(line + at, len - at, &value)) {
         return err_set(err, ERR_INVALID,

@@ -133,6 +133,7 @@ class Settings(Case):
                 (".env", "B=`[1,\n'2']`", "[1,\n'2']"), (".env", 'B="C:\\temp"', "C:\temp"),
                 (".env", "B=pa$s", "pa$s"), (".env", "B=a$$B", "a$$B"), (".env", "B=a\\", "a\\"),
                 (".env", "A=2\nB=", ""), ("a.properties", "#---\nB=2", "2"),
+                ("a.properties", "B=C:\\data", "C:data"),
                 ("a.properties", "B=2 ", "2 "), ("a.properties", 'B: "2"', '"2"'),
                 ("a.properties", "B: 2 # c", "2 # c"), ("a.properties", "B = '2'", "'2'")):
             self.assertRegex(self.load(name, f"A=1\n{line}\n"), f"^warning: .*{name}, line 2: ")
