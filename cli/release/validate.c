@@ -193,6 +193,9 @@ static bool renders(struct client *client, const struct template *template,
         parse_data(slice_text(result, arena), buf_slice(&out), err) != FAULT_NONE) {
         rc = err_prefix(err, ERR_INVALID, "after rendering");
     }
+    if (rc == ERR_REFUSED) {
+        fprintf(stderr, "note: the template was not checked: %s\n", err->text);
+    }
     values_close(&values);
     buf_close(&out);
     return rc != ERR_NOT_FOUND && rc != ERR_INVALID && rc != ERR_TOO_BIG;

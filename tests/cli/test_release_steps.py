@@ -90,6 +90,9 @@ class Integrity(Case):
         status = self.expect(OK, "release", "status", "/s", "--user", "monitor:pw",
                              endpoints=server)
         self.assertIn(b"the files were not verified", status.stderr)
+        self.write("secret/a.kvt", b"{{/secret}}")
+        self.fails(ERROR, "the template was not checked", "import", self.path("secret"), "--prefix",
+                   "/s", "--strict", "--user", "app:pw", endpoints=server)
         promote = ("release", "promote", "/s", PROD, "--from", server)
         self.fails(ERROR, "source /s", *promote)
         self.out(*promote, "--from-user", "root", "--check", "! printenv KVCTL_FROM_PASSWORD",
