@@ -3,6 +3,7 @@
  * the escapes are decoded.
  *
  * Almost any text is valid by these rules, so the marks of other formats are errors. */
+#include <ctype.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +19,7 @@ struct cursor {
     const uint8_t *end;
     size_t line;
     size_t indent;  /* of the last physical line */
-    size_t heading; /* 1 + the indent of the previous entry, if it was "name:" alone */
+    size_t heading; /* 1 + the indent of the previous entry, if it may open a mapping */
     bool sections;  /* Spring's document separator has occurred */
 };
 
@@ -152,7 +153,7 @@ static int check_line(struct load_pairs *pairs, struct cursor *c, const char *st
     bool colon = start[key_len] == ':';
     bool nested = colon && c->heading > 0 && c->indent >= c->heading;
 
-    c->heading = colon && *value == '\0' ? c->indent + 1 : 0;
+    c->heading = colon && matches("?(# *|&[A-Za-z]*)", value) ? c->indent + 1 : 0;
     for (size_t i = 0; i < ARRAY_LEN(foreign); i++) {
         if (nested || matches(foreign[i].pattern, start)) {
             return err_set(err, ERR_INVALID, "this is not a property but %s",
@@ -196,6 +197,15 @@ static int add_property(struct load_pairs *pairs, uint8_t *line, size_t len,
     if (at < len && is_blank(line[len - 1]) && line[len - 2] != '\\') {
         load_warn(pairs, "the spaces at the end are part of the value, as in Java; other "
                          "readers remove them");
+    }
+    for (size_t i = 0; i + 1 < len; i += 1 + (line[i] == '\\')) {
+        if (line[i] == '\\' && isalnum(line[i + 1]) &&
+            strchr("tnrfu", line[i + 1]) == NULL) {
+            load_warn(pairs,
+                      "the backslash is dropped, as in Java; write two backslashes "
+                      "to keep it");
+            break;
+        }
     }
     if (!unescape(line, key_len, &key) || !unescape(line + at, len - at, &value)) {
         return err_set(err, ERR_INVALID,
