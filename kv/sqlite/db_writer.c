@@ -20,6 +20,7 @@
 #include "kv/sqlite/schema.h"
 
 #define READERS_MS 250 /* a checkpoint waits this long for older read transactions */
+#define ATTEMPT_MS 10  /* of that time; see try_checkpoint */
 #define LONG_WAL   (4 * (int64_t)WAL_CHECKPOINT_BYTES) /* truncated after a checkpoint */
 
 static int run(struct db *db, enum db_stmt which, const char *what, struct err *err)
@@ -244,6 +245,20 @@ static int sync_wal(struct db_writer *writer, struct err *err)
     return error == 0 ? 0 : err_set(err, ERR_IO, "sync its -wal: %s", strerror(error));
 }
 
+/* SQLite waits for the lock of an older reader even after newer ones have taken it over,
+ * and a busy read worker hardly ever leaves it free. A new attempt ignores those. */
+static int try_checkpoint(sqlite3 *conn, int mode)
+{
+    int rc = SQLITE_BUSY;
+
+    sqlite3_busy_timeout(conn, ATTEMPT_MS);
+    for (int i = 0; i < READERS_MS / ATTEMPT_MS && rc == SQLITE_BUSY; i++) {
+        rc = sqlite3_wal_checkpoint_v2(conn, "main", mode, NULL, NULL);
+    }
+    sqlite3_busy_timeout(conn, READERS_MS);
+    return rc;
+}
+
 static int checkpoint(struct db_writer *writer, struct db_writer_task *task,
                       bool truncates)
 {
@@ -251,9 +266,8 @@ static int checkpoint(struct db_writer *writer, struct db_writer_task *task,
     int rc;
 
     FAILPOINT(CHECKPOINT);
-    rc = sqlite3_wal_checkpoint_v2(
-        writer->db.conn, "main",
-        truncates ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_RESTART, NULL, NULL);
+    rc = try_checkpoint(writer->db.conn, truncates ? SQLITE_CHECKPOINT_TRUNCATE
+                                                   : SQLITE_CHECKPOINT_RESTART);
     state->file_is_whole = rc == SQLITE_OK;
     if (rc == SQLITE_BUSY || (rc != SQLITE_OK && db_is_full(&writer->db))) {
         task->checkpoint_failed = true;

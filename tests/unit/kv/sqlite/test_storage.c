@@ -165,6 +165,41 @@ Test(storage, checkpoints_are_small_while_the_storage_thread_keeps_up)
     cr_expect_geq(stats().checkpoints, 8);
 }
 
+static struct db busy_reader;
+
+/* As a read worker does: the next transaction begins as soon as one has ended. */
+static int read_again(sqlite3_vfs *vfs, int us)
+{
+    cr_assert_eq(sqlite3_exec(busy_reader.conn, "COMMIT; BEGIN; SELECT seq FROM history",
+                              NULL, NULL, NULL),
+                 SQLITE_OK);
+    return us;
+}
+
+Test(storage, a_reader_without_pauses_does_not_block_checkpoints)
+{
+    const char *vfs = fx.env.disk->sqlite_vfs;
+
+    put_big(0);
+    fixture_turn(&fx, 100);
+    cr_assert_eq(db_open_reader(&busy_reader, fx.path, vfs, 512, &fx.err), 0);
+    cr_assert_eq(db_exec(&busy_reader, "BEGIN", "begin", &fx.err), 0);
+    sqlite3_vfs_find(vfs)->xSleep = read_again;
+
+    for (int i = 1; i < 30; i++) {
+        read_again(NULL, 0);
+        /* Which lock the reader has depends on the commits since the last checkpoint. */
+        for (int n = 0; n <= i / 10; n++) {
+            put_big(i);
+        }
+        fixture_turn(&fx, 300);
+        cr_expect_not(fx.kv->storage->task.checkpoint_failed, "round %d", i);
+    }
+
+    cr_expect_geq(stats().checkpoints, 8, "%" PRIu64, stats().checkpoints);
+    db_close(&busy_reader);
+}
+
 Test(storage, compaction_keeps_pace_with_writers)
 {
     for (int i = 0; i < 100; i++) {
