@@ -17,13 +17,11 @@
 #include "kv/pin.h"
 #include "kv/sqlite/fetcher.h"
 
-#define BY_REFERENCE                                                                     \
-    (2 * KIB) /* smaller records cost less to copy than to send apart                    \
-               */
-#define BLOCK_BYTES (64 * KIB)
-#define N_WINDOWS   3           /* open at a time */
-#define WINDOW_IDS  16384       /* more than a result of kv_range_part has */
-#define LOOK_AHEAD  ((size_t)6) /* records, for the processor's cache */
+#define BY_REFERENCE (2 * KIB) /* smaller records are cheaper to copy */
+#define BLOCK_BYTES  (64 * KIB)
+#define N_WINDOWS    3           /* open at a time */
+#define WINDOW_IDS   16384       /* more than a result of kv_range_part has */
+#define LOOK_AHEAD   ((size_t)6) /* records, for the processor's cache */
 
 /* Small rows share database pages, so a longer window reads each page less often. */
 #define LONG_WINDOW 2
@@ -95,10 +93,14 @@ static void add_record(struct kv_reader *reader, struct window *w,
                        const struct record_id *id)
 {
     struct fetch *fetch = &w->fetch;
-    struct record *found = record_cache_find(&reader->kv->cache, id->seq, fetch->use);
     struct fetch_row miss = {.id = *id};
+    struct record *found = NULL;
 
-    /* Sizes can differ only after a snapshot has replaced a diverged state. */
+    /* If a snapshot has replaced a diverged state, the row may be that of another key.
+     * Only a fetch checks that. */
+    if (fetch->n_replaced == reader->kv->n_replaced) {
+        found = record_cache_find(&reader->kv->cache, id->seq, fetch->use);
+    }
     if (found != NULL && found->size == id->size && id->size >= BY_REFERENCE) {
         add_piece(w, shared_hold(&found->shared), record_bytes(found));
         return;

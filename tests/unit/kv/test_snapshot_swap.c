@@ -1,6 +1,7 @@
 /* A store that goes on with the state of another one: whatever was open on it goes on
  * too, or is told. The other store begins as a copy of it and is written to alone. */
 #include "base/log.h"
+#include "kv/listing.h"
 #include "tests/unit/kv/copying.h"
 #include "tests/unit/kv/locks.h"
 #include "tests/unit/kv/watching.h"
@@ -88,6 +89,37 @@ static void expect_rescan(void)
     for (int i = 0; i < 50; i++) {
         cr_assert(kv_rescan_step(s.fx.kv));
     }
+}
+
+Test(replace, a_listing_of_a_diverged_state_yields_no_other_key)
+{
+    Etcdserverpb__RangeResponse *res = NULL;
+    struct kv_reader *reader;
+    enum kv_reader_step step;
+    struct piece piece;
+
+    fork_leader();
+    put(&s.fx, "secret", "1");
+    s.fx.kv = member;
+    put(&s.fx, "public", "2"); /* the same row number and size */
+    member->listing_max = GIB;
+    kv_set_listing_bytes(member, 1, KIB);
+    cr_assert_eq(run_range(&s.fx, range_new(&s.fx, "p", "q"), &res), API_OK);
+    reader = kv_reader_open(member, kv_listing_of(res));
+    member->listing_max = 0;
+    kv_set_listing_bytes(member, KIB, KIB);
+    s.fx.kv = leader;
+    join();
+    expect_get(&s.fx, "secret", NULL, 0, "@2 #1 secret=1(2,2,1)"); /* now cached */
+
+    while ((step = kv_reader_next(reader, &piece)) == KV_READER_WAITS) {
+        fixture_turn(&s.fx, 1);
+    }
+
+    cr_expect_eq(step, KV_READER_FAILED);
+    cr_expect_eq(kv_reader_status(reader), API_TIMEOUT);
+    cr_expect_eq(s.fx.n_fatal, 0, "%s", s.fx.fatal);
+    kv_reader_close(reader);
 }
 
 Test(replace, store_goes_on_with_the_new_state)
