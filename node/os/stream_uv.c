@@ -10,6 +10,7 @@
  * call is told from the tick. */
 #include "node/os/stream_uv.h"
 
+#include <malloc.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
@@ -24,6 +25,7 @@
 
 #define KEEPALIVE_SECONDS 30
 #define WRITE_PIECES      512 /* in one system call */
+#define HELD_SHARE        8   /* a smaller part of a shared block is copied */
 
 static const unsigned stream_next[STREAM_NSTATES] = {
     [STREAM_DIALING] = 1u << STREAM_OPEN | 1u << STREAM_ENDED | 1u << STREAM_CLOSING,
@@ -252,6 +254,12 @@ static void on_written(uv_write_t *req, int rc)
     }
 }
 
+/* The backlog counts only the bytes to send, but a hold keeps the whole block. */
+static bool is_worth_holding(const struct piece *piece, size_t len)
+{
+    return piece->shared != NULL && len >= malloc_usable_size(piece->shared) / HELD_SHARE;
+}
+
 /* bufs are what is left of the pieces. */
 static void stream_queue(struct stream *s, const struct piece *pieces, uv_buf_t *bufs,
                          size_t n)
@@ -262,7 +270,7 @@ static void stream_queue(struct stream *s, const struct piece *pieces, uv_buf_t 
     char *copy;
 
     for (size_t i = 0; i < n; i++) {
-        borrowed += pieces[i].shared == NULL ? bufs[i].len : 0;
+        borrowed += is_worth_holding(&pieces[i], bufs[i].len) ? 0 : bufs[i].len;
         bytes += bufs[i].len;
     }
     if (bytes > LIMIT_STREAM_BACKLOG - stream_uv_backlog(s)) {
@@ -274,7 +282,7 @@ static void stream_queue(struct stream *s, const struct piece *pieces, uv_buf_t 
     write->n_held = 0;
     copy = (char *)&write->held[n];
     for (size_t i = 0; i < n; i++) {
-        if (pieces[i].shared != NULL) {
+        if (is_worth_holding(&pieces[i], bufs[i].len)) {
             write->held[write->n_held++] = shared_hold(pieces[i].shared);
         } else {
             bufs[i].base = memcpy(copy, bufs[i].base, bufs[i].len);

@@ -7,11 +7,14 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-#define ROOM_MIN 16
+#define ROOM_MIN    16
+#define LARGE_PIECE 65536
+#define REST_SHARE  8 /* a smaller part of a large piece is copied */
 
 struct splice {
     size_t gap;
     struct piece piece;
+    size_t whole; /* length of the piece before any of it was consumed */
 };
 
 static void make_room(struct splices *s)
@@ -33,7 +36,7 @@ void splices_add(struct splices *s, const struct buf *buf, struct piece piece)
         make_room(s);
     }
     shared_hold(piece.shared);
-    s->items[s->end++] = (struct splice){buf_len(buf) - s->gaps, piece};
+    s->items[s->end++] = (struct splice){buf_len(buf) - s->gaps, piece, piece.bytes.len};
     s->gaps = buf_len(buf);
     s->bytes += piece.bytes.len;
 }
@@ -48,6 +51,18 @@ struct piece splices_front(const struct splices *s, const struct buf *buf)
                                   slice_of(buf_slice(buf).ptr, s->items[s->first].gap)};
     }
     return s->items[s->first].piece;
+}
+
+/* The owner accounts only for the rest, which a client may leave unread. */
+static void copy_rest(struct splice *splice)
+{
+    struct slice rest = splice->piece.bytes;
+    struct shared *copy = mem_alloc(sizeof(*copy) + rest.len);
+
+    copy->holds = 1;
+    rest.ptr = memcpy(copy + 1, rest.ptr, rest.len);
+    shared_drop(splice->piece.shared);
+    *splice = (struct splice){.piece = {rest, copy}, .whole = rest.len};
 }
 
 void splices_consume(struct splices *s, struct buf *buf, size_t len)
@@ -73,6 +88,9 @@ void splices_consume(struct splices *s, struct buf *buf, size_t len)
     if (first->piece.bytes.len == 0) {
         shared_drop(first->piece.shared);
         s->first++;
+    } else if (first->whole > LARGE_PIECE &&
+               first->piece.bytes.len < first->whole / REST_SHARE) {
+        copy_rest(first);
     }
 }
 

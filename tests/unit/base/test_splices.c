@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/limits.h"
 #include "base/mem.h"
 #include "tests/unit/kv/draw.h"
 
@@ -70,4 +71,25 @@ Test(splices, output_keeps_its_order_and_releases_its_holds)
     free(block);
     buf_close(&buf);
     buf_close(&model);
+}
+
+Test(splices, a_short_rest_does_not_keep_a_large_piece_in_memory)
+{
+    struct shared *large = mem_zero(sizeof(*large) + MIB);
+    uint8_t *bytes = (uint8_t *)(large + 1);
+    struct buf buf = BUF_INIT(KIB);
+    struct splices splices = {0};
+
+    large->holds = 1;
+    memcpy(bytes + MIB - 4, "rest", 4);
+    splices_add(&splices, &buf, (struct piece){slice_of(bytes, MIB), large});
+
+    splices_consume(&splices, &buf, MIB / 2);
+    cr_expect_eq(large->holds, 2);
+    splices_consume(&splices, &buf, MIB / 2 - 4);
+    cr_assert_eq(large->holds, 1);
+
+    free(large);
+    expect_listed(&splices, &buf, slice_str("rest"));
+    splices_close(&splices);
 }

@@ -656,6 +656,27 @@ Test(env_uv, backlog_is_counted_and_drained_is_told_once)
     bench_close(bench);
 }
 
+Test(env_uv, a_small_queued_piece_does_not_keep_a_large_block_in_memory)
+{
+    struct bench *bench = bench_open();
+    size_t size = 16 * MIB;
+    struct shared *block = mem_zero(sizeof(*block) + size);
+    const uint8_t *bytes = (const uint8_t *)(block + 1);
+    const struct piece pieces[] = {{slice_of(bytes, size), block},
+                                   {slice_of(bytes, KIB), block}};
+
+    block->holds = 1;
+    connect_pair(bench, AF_INET);
+
+    cr_assert(net_write_pieces(bench->env->net, bench->client, pieces, 2));
+
+    cr_expect_eq(block->holds, 2); /* for the first piece only */
+    bench_run(bench, client_drained_step);
+    cr_expect_eq(block->holds, 1);
+    free(block);
+    bench_close(bench);
+}
+
 static bool server_ended_step(struct bench *bench)
 {
     return bench->server_ended;
