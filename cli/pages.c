@@ -78,11 +78,9 @@ static void adapt_size(struct pages *pages)
 
 static bool is_too_large(int rc, const struct err *err)
 {
-    enum refusal refusal = rc == ERR_REFUSED ? refusal_in(err->text) : REFUSAL_OK;
-
-    /* The last one is this client's own limit, which is lower than the server's. */
-    return rc == ERR_TOO_BIG || refusal == REFUSAL_RESPONSE_TOO_LARGE ||
-           refusal == REFUSAL_RESPONSE_OVER_LIMIT || refusal == REFUSAL_MESSAGE_TOO_LARGE;
+    return rc == ERR_TOO_BIG ||
+           (rc == ERR_REFUSED && (refusal_in(err->text) == REFUSAL_RESPONSE_TOO_LARGE ||
+                                  refusal_in(err->text) == REFUSAL_RESPONSE_OVER_LIMIT));
 }
 
 static int ask(struct pages *pages, Etcdserverpb__RangeResponse **res, struct err *err)

@@ -71,7 +71,7 @@ static int code_of_status(int status, const char *text)
         return KVD_COMPACTED;
     }
     if (refusal == REFUSAL_REQUEST_TOO_LARGE || refusal == REFUSAL_RESPONSE_TOO_LARGE ||
-        refusal == REFUSAL_RESPONSE_OVER_LIMIT || refusal == REFUSAL_MESSAGE_TOO_LARGE) {
+        refusal == REFUSAL_RESPONSE_OVER_LIMIT) {
         return KVD_TOO_BIG;
     }
     if (refusal == REFUSAL_LEASE_EXIST) {

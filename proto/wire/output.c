@@ -359,7 +359,7 @@ uint8_t *wire_message_begin(struct wire_call *call, size_t size)
 
 bool wire_message_open(struct wire_call *call, size_t size)
 {
-    if (call->ending || size > UINT32_MAX ||
+    if (call->ending || size > request_reply_max(&call->request) ||
         wire_queued(call) + GRPC_PREFIX + size > call->out.max) {
         return false;
     }

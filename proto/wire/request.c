@@ -14,6 +14,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/limits.h"
 #include "base/mem.h"
 #include "base/utf8.h"
 #include "wire/timeout.h"
@@ -38,6 +39,7 @@ enum request_seen {
     SEEN_FENCE = 1 << 11,
     SEEN_AUTHORIZATION = 1 << 12,
     SEEN_WEB = 1 << 13, /* a path that is no method's */
+    SEEN_LIBKVD = 1 << 14,
 };
 
 /* Values that are kept as C strings must not hold control characters. */
@@ -202,6 +204,13 @@ static void take_gateway(struct request *request, struct slice value)
     request->md.from_gateway = true;
 }
 
+static void take_user_agent(struct request *request, struct slice value)
+{
+    if (value.len > 4 && memcmp(value.ptr, "kvd/", 4) == 0) {
+        request->seen |= SEEN_LIBKVD;
+    }
+}
+
 static void take_fence(struct request *request, struct slice value)
 {
     request->md.two_fences = (request->seen & SEEN_FENCE) != 0;
@@ -244,6 +253,7 @@ static const struct field {
     FIELD("grpcgateway-accept", 0, take_gateway),
     FIELD("kvd-fence", 0, take_fence),
     FIELD("kvd-request-id", 0, take_request_id),
+    FIELD("user-agent", 0, take_user_agent),
 #undef FIELD
 };
 
@@ -265,7 +275,7 @@ bool wire_is_metadata(struct slice name)
     const struct field *field = find_field(name);
 
     return field != NULL && field->once == 0 && field->take != take_content_type &&
-           field->take != take_encoding;
+           field->take != take_encoding && field->take != take_user_agent;
 }
 
 void request_init(struct request *request, size_t size_max)
@@ -339,6 +349,11 @@ bool request_malformed(const struct request *request)
         return false; /* not all of it was looked at */
     }
     return (request->seen & SEEN_MALFORMED) != 0 || (request->seen & needed) != needed;
+}
+
+size_t request_reply_max(const struct request *request)
+{
+    return (request->seen & SEEN_LIBKVD) != 0 ? LIMIT_RESPONSE_BYTES : UINT32_MAX;
 }
 
 bool request_is_web(const struct request *request)

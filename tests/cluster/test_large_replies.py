@@ -8,14 +8,17 @@ import json
 import re
 import socket
 import struct
+import subprocess
 import unittest
 from typing import Any, Iterator
 
 import hostile
+import kvctl
 import report
 from api import Api, methods
 from client import Failed
-from cluster import Cluster, eventually, is_kvd
+from cluster import Cluster, environment, eventually, is_kvd
+from secure import SecureCluster
 from transports import (GRPC, HOST, INITIAL_WINDOW_SIZE, OPEN_WINDOW, RANGE, TRANSPORTS, TXN,
                         WINDOW, Http1, Transport, frames)
 
@@ -81,14 +84,19 @@ class LargeReplies(unittest.TestCase):
         assert found, name
         return float(found.group(1))
 
-    def stall(self, transport: Any) -> socket.socket:
+    def stall(self, transport: Any, tls: Any = None) -> socket.socket:
         peer = socket.socket()
-        self.addCleanup(peer.close)
         peer.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
         peer.settimeout(60)
         peer.connect((HOST, self.member.client_port))
+        if tls:
+            tls.set_alpn_protocols(["http/1.1" if isinstance(transport, Http1) else "h2"])
+            peer = tls.wrap_socket(peer, server_hostname=HOST)
+        self.addCleanup(peer.close)
         peer.sendall(b"".join(transport.requests(RANGE, transport.encode(RANGE, **ALL), "")))
-        eventually("the reply begins", lambda: len(peer.recv(8192, socket.MSG_PEEK)) > 4096)
+        # The method of the base class, because a TLS socket cannot peek.
+        eventually("the reply begins",
+                   lambda: len(socket.socket.recv(peer, 8192, socket.MSG_PEEK)) > 4096)
         return peer
 
     def test_a_stalled_reply_holds_little_and_survives_compaction_and_defragmentation(self) -> None:
@@ -105,6 +113,59 @@ class LargeReplies(unittest.TestCase):
                 self.assertEqual(count_values(transport, peer, b"a"), KEYS)
         eventually("all memory is released",
                    lambda: self.metric("kvd_client_memory_unsent_bytes") == 0)
+
+    def test_replies_over_tls_are_whole_and_abandoned_ones_are_freed(self) -> None:
+        cluster = SecureCluster("large-replies", size=1, options={"--read-cache-bytes": "8MiB"})
+        self.addCleanup(cluster.close)
+        member = self.member = cluster.start_and_wait().members[0]
+        for number in range(KEYS):
+            member.client.put(b"k%02d" % number, value_of(b"a"), timeout=120)
+        transports = TRANSPORTS[:3]  # the console's origin is that of plain HTTP
+        peers = [self.stall(transport, member.trust()) for transport in transports]
+
+        for transport in transports:
+            self.stall(transport, member.trust()).close()
+
+        for transport, peer in zip(transports, peers):
+            with self.subTest(transport.name):
+                self.assertEqual(count_values(transport, peer, b"a"), KEYS)
+        eventually("all memory is released",
+                   lambda: self.metric("kvd_client_memory_unsent_bytes") == 0)
+        self.stall(GRPC, member.trust())
+        member.terminate()
+        self.assertEqual(member.process.returncode, 0)
+
+    def test_a_reply_survives_a_snapshot_unless_that_lacks_its_values(self) -> None:
+        cluster = Cluster("large-replies", options={
+            "--read-cache-bytes": "0", "--snapshot-count": "10", "--log-hold-entries": "10",
+            "--snapshot-catchup-entries": "1"})
+        self.addCleanup(cluster.close)
+        self.member = cluster.start_and_wait().followers()[0]
+        self.api = Api(cluster.leader().endpoint, 120)
+        self.addCleanup(self.api.close)
+        self.fill(b"a")
+        first, second = self.stall(GRPC), self.stall(GRPC)
+
+        self.install_snapshot(compact=False)
+        self.assertEqual(count_values(GRPC, first, b"a"), KEYS)
+
+        self.install_snapshot(compact=True)
+        with self.assertRaises(CutShort):
+            count_values(GRPC, second, b"a")
+        self.assertEqual({kv.value for kv in cluster.wait_equal().kvs}, {b"b"})
+
+    def install_snapshot(self, compact: bool) -> None:
+        """Overwrites the keys while the member falls behind the leader's log."""
+        before = self.member.log_text().count("snapshot-installed")
+        self.member.pause()
+        for number in range(6 * KEYS):
+            revision = self.api.call("etcdserverpb.KV/Put", key=b"k%02d" % (number % KEYS),
+                                     value=b"b").header.revision
+            if compact and number == KEYS:
+                self.api.call("etcdserverpb.KV/Compact", revision=revision, physical=True)
+        self.member.resume()
+        eventually("it installs a snapshot",
+                   lambda: self.member.log_text().count("snapshot-installed") > before)
 
     def test_a_reply_whose_values_were_removed_is_visibly_incomplete(self) -> None:
         self.start(read_cache_bytes="0", quota_backend_bytes=str((2 * KEYS + 16) * MIB),
@@ -142,8 +203,18 @@ class LargeReplies(unittest.TestCase):
         eventually("the key is a hit", lambda: self.metric("kvd_read_cache_hits_total") == hits + 1)
         self.assertLessEqual(self.metric("kvd_read_cache_bytes"), 8 * MIB)
 
-    def test_a_reply_beyond_the_limit_of_grpc_is_rejected_and_logged_within_a_rate(self) -> None:
+    def test_libkvd_gets_the_error_by_which_it_pages_for_a_reply_beyond_its_limit(self) -> None:
         self.start()
+
+        done = subprocess.run(kvctl.command([self.member], "--command-timeout=60s", "txn"),
+                              input="\n" + "get k l\n" * (512 // KEYS + 1) + "\n\n", text=True,
+                              capture_output=True, env=environment(), timeout=120, check=False)
+
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("the reply is larger than 512 MiB", done.stderr)
+
+    def test_a_reply_beyond_the_limit_of_grpc_is_rejected_and_logged_within_a_rate(self) -> None:
+        self.start(max_response_bytes="2GiB")
         for _ in range(30):
             with self.assertRaises(Failed) as caught:
                 self.api.call(TXN, success=[{"request_range": ALL}] * (2048 // KEYS + 1))
