@@ -637,12 +637,16 @@ Test(env_uv, backlog_is_counted_and_drained_is_told_once)
 {
     struct bench *bench = bench_open();
     size_t size = 16 * MIB;
-    uint8_t *bytes = mem_zero(size);
+    struct shared *block = mem_zero(sizeof(*block) + size);
+    const struct piece pieces[] = {{slice_of(block + 1, size / 2), block},
+                                   {slice_of(block + 1, KIB), block}};
 
+    block->holds = 1;
     connect_pair(bench, AF_INET);
     bench->env->net->ops->pause(bench->server, true);
-    bench->env->net->ops->write(bench->client, slice_of(bytes, size / 2));
-    bench->env->net->ops->write(bench->client, slice_of(bytes, size / 2));
+    bench->env->net->ops->write(bench->client, slice_of(block + 1, size / 2));
+    cr_assert(net_write_pieces(bench->env->net, bench->client, pieces, 2));
+    cr_assert_eq(block->holds, 2, "a small piece must not keep a large block");
     bench->turns = 0;
     bench_run(bench, turns_10);
     cr_assert_gt(bench->env->net->ops->backlog(bench->client), STREAM_LOW);
@@ -652,27 +656,7 @@ Test(env_uv, backlog_is_counted_and_drained_is_told_once)
     bench->env->net->ops->pause(bench->server, false);
     bench_run(bench, client_drained_step);
     cr_assert_eq(bench->drained, 1);
-    free(bytes);
-    bench_close(bench);
-}
-
-Test(env_uv, a_small_queued_piece_does_not_keep_a_large_block_in_memory)
-{
-    struct bench *bench = bench_open();
-    size_t size = 16 * MIB;
-    struct shared *block = mem_zero(sizeof(*block) + size);
-    const uint8_t *bytes = (const uint8_t *)(block + 1);
-    const struct piece pieces[] = {{slice_of(bytes, size), block},
-                                   {slice_of(bytes, KIB), block}};
-
-    block->holds = 1;
-    connect_pair(bench, AF_INET);
-
-    cr_assert(net_write_pieces(bench->env->net, bench->client, pieces, 2));
-
-    cr_expect_eq(block->holds, 2); /* for the first piece only */
-    bench_run(bench, client_drained_step);
-    cr_expect_eq(block->holds, 1);
+    cr_assert_eq(block->holds, 1);
     free(block);
     bench_close(bench);
 }
