@@ -399,6 +399,7 @@ static void conn_free(struct conn *conn, bool abort)
         wire_close(conn->wire);
     }
     if (conn->http1 != NULL) {
+        abort = abort || http1_needs_reset(conn->http1);
         http1_close(conn->http1);
     }
     flow_close(&conn->flow);

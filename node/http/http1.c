@@ -725,6 +725,12 @@ bool http1_is_cut_short(const struct http1 *http1)
     return http1->is_cut_short;
 }
 
+bool http1_needs_reset(const struct http1 *http1)
+{
+    return !has_chunks(http1) &&
+           (http1->is_cut_short || (http1->calling && http1->streaming));
+}
+
 void http1_woke(struct http1 *http1, uint64_t now_ms)
 {
     http1->since_ms = now_ms;

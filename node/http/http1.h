@@ -92,6 +92,9 @@ void http1_half_close(struct http1 *http1);
 bool http1_done(const struct http1 *http1);
 bool http1_is_cut_short(const struct http1 *http1); /* its last response is incomplete */
 
+/* HTTP/1.0: an orderly close would make an incomplete response look complete. */
+bool http1_needs_reset(const struct http1 *http1);
+
 /* Limits in time: on a request, between requests, on a probe. */
 void http1_tick(struct http1 *http1, uint64_t now_ms);
 

@@ -5,6 +5,7 @@
 #include "api/encode.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/log.h"
 #include "base/minmax.h"
 #include "node/http/conn.h"
 #include "node/node_parts.h"
@@ -129,11 +130,27 @@ bool call_send_rest(struct call *call)
     return large_reply_left(call->large) == 0;
 }
 
+/* Some clients show only that the response ended early. */
+static void log_abort(struct call *call, enum api_status status)
+{
+    struct node *node = call->node;
+
+    if (status != API_CANCELED && large_reply_has_begun(call->large) &&
+        log_limit_allows(&node->calls.rejections, "rejections", env_mono_ms(node->env))) {
+        log_warn("response-aborted", "values of a large response are no longer stored",
+                 LOG_TEXT("client", conn_address(call->conn)),
+                 LOG_TEXT("user", call->user != NULL ? call->user : ""),
+                 LOG_UINT("unsent_bytes", large_reply_left(call->large)),
+                 LOG_TEXT("error", api_status_text(status)));
+    }
+}
+
 void call_send_more(struct call *call)
 {
     enum api_status status = send_part(call);
 
     if (status != API_OK) {
+        log_abort(call, status);
         call_fail(call, status);
     } else if (large_reply_left(call->large) == 0) {
         call_drop_large(call);

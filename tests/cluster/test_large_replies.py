@@ -19,8 +19,9 @@ from api import Api, methods
 from client import Failed
 from cluster import Cluster, environment, eventually, is_kvd
 from secure import SecureCluster
-from transports import (GRPC, HOST, INITIAL_WINDOW_SIZE, OPEN_WINDOW, RANGE, TRANSPORTS, TXN,
-                        WINDOW, Http1, Transport, frames)
+from transports import (GRPC, HOST, INITIAL_WINDOW_SIZE, OPEN_WINDOW, RANGE, TXN, WINDOW, Http1,
+                        Transport, frames)
+from transports import TRANSPORTS as ALL_TRANSPORTS
 
 MIB = 1 << 20
 KEYS = 24  # far more than windows and sockets hold
@@ -29,6 +30,18 @@ ALL = {"key": b"k", "range_end": b"l"}
 
 class CutShort(Exception):
     """The transport itself shows that the reply is incomplete."""
+
+
+class Http10(Http1):
+    """The end of the connection is the end of a large response."""
+
+    name = "JSON on HTTP/1.0"
+
+    def request(self, *arguments: Any, **options: Any) -> bytes:
+        return super().request(*arguments, **options).replace(b"HTTP/1.1", b"HTTP/1.0", 1)
+
+
+TRANSPORTS = (*ALL_TRANSPORTS, Http10())
 
 
 def value_of(letter: bytes) -> bytes:
@@ -59,7 +72,7 @@ def count_values(transport: Transport, peer: socket.socket, letter: bytes) -> in
     try:
         body = transport.read(peer) if isinstance(transport, Http1) else b"".join(
             stream_frames(peer))
-    except http.client.IncompleteRead:
+    except (http.client.IncompleteRead, ConnectionResetError):
         raise CutShort from None
     return [base64.b64decode(kv["value"]) for kv in json.loads(body)["kvs"]].count(value_of(letter))
 
@@ -186,7 +199,17 @@ class LargeReplies(unittest.TestCase):
         with self.assertRaises(Failed) as caught:
             list(stream)
         self.assertIn("request timed out", caught.exception.text)
+        eventually("it is logged", lambda: "response-aborted" in self.member.log_text())
         self.assertEqual(len(self.api.call(RANGE, **ALL).kvs), KEYS)
+
+    def test_a_reply_is_visibly_incomplete_when_the_member_stops(self) -> None:
+        self.start()
+        peer = self.stall(TRANSPORTS[-1])
+
+        self.member.terminate()
+
+        with self.assertRaises(CutShort):
+            count_values(TRANSPORTS[-1], peer, b"a")
 
     def test_scans_larger_than_the_cache_leave_hot_keys_in_it(self) -> None:
         self.start(read_cache_bytes="8MiB")
