@@ -137,7 +137,8 @@ static enum exit_code run(struct session *session, const void *values, const cha
         code = report_diff(session, &from.layout, &diff, &from.keys, &to.keys, err);
     }
     if (code == EXIT_OK && diff.compared == 0) {
-        fputs("warning: neither side has any keys\n", stderr);
+        code =
+            command_fail(err, EXIT_INPUT, "neither side has any keys; check the prefix");
     }
     file_source_close(&from.keys);
     file_source_close(&to.keys);
@@ -157,7 +158,8 @@ const struct command command_diff = {
         "prints the differences as a unified diff. With --from-context or --from,\n"
         "the first prefix is read from that cluster, and the second defaults to the\n"
         "same name. With --file, the file is the new side. Leases and revisions are\n"
-        "not compared. Exits with code 4 if the sides differ.\n\n"
+        "not compared. Exits with code 4 if the sides differ, and with code 3 if\n"
+        "neither has any keys.\n\n"
         "Examples:\n"
         "  kvctl diff /staging /prod\n"
         "  kvctl diff /app --from-context staging --context prod\n"

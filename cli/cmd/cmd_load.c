@@ -9,6 +9,7 @@
 #include "cli/cmd/recover.h"
 #include "cli/command.h"
 #include "cli/load/formats.h"
+#include "cli/pages.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/progress.h"
 #include "cli/print/quote.h"
@@ -230,6 +231,74 @@ static enum exit_code store_pairs(struct session *session, const struct options 
     return code;
 }
 
+/* The directory of the outermost list that holds the pair, or nothing. */
+static struct slice list_of(const struct load_pair *pair)
+{
+    return slice_of(pair->key.ptr, pair->in_list > 0 && pair->in_list < pair->key.len
+                                       ? pair->key.len - pair->in_list
+                                       : 0);
+}
+
+/* Warns once for each list under which the cluster has a key that the file lacks. The
+ * pairs are sorted, so a pair of that list is next to the place of the key. */
+static void warn_if_stale(struct load_pairs *pairs, struct slice key, size_t *next,
+                          struct slice *warned)
+{
+    while (*next < pairs->n && slice_cmp(pairs->items[*next].key, key) < 0) {
+        ++*next;
+    }
+    if (*next < pairs->n && slice_eq(pairs->items[*next].key, key)) {
+        return;
+    }
+    for (size_t i = *next - (*next > 0); i <= *next && i < pairs->n; i++) {
+        struct slice list = list_of(&pairs->items[i]);
+
+        if (list.len > 0 && slice_starts_with(key, list) && !slice_eq(list, *warned)) {
+            char *name = plain_text(key, 100);
+            char *text = mem_printf(
+                "%s is not in this list but stays in the cluster; list "
+                "such keys with kvctl diff --file, and remove them with kvctl del",
+                name);
+
+            *warned = list;
+            pairs->line = pairs->items[i].line;
+            load_warn(pairs, text);
+            free(text);
+            free(name);
+        }
+    }
+}
+
+/* Reads the keys from the first list to the last, if the user may. */
+static int check_lists(struct session *session, struct load_pairs *pairs, struct err *err)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    struct slice first = {0}, last = {0}, warned = {0};
+    const Etcdserverpb__RangeResponse *page;
+    struct pages pages;
+    size_t next = 0;
+    int rc;
+
+    for (size_t i = 0; i < pairs->n; i++) {
+        last = list_of(&pairs->items[i]).len > 0 ? list_of(&pairs->items[i]) : last;
+        first = first.len > 0 ? first : last;
+    }
+    if (first.len == 0) {
+        return 0;
+    }
+    request.key = binary_of(first);
+    request.range_end = key_range_of_prefix(last, &session->arena).range_end;
+    request.keys_only = true;
+    pages_open(&pages, session_client(session), &request);
+    while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
+        for (size_t i = 0; i < page->n_kvs; i++) {
+            warn_if_stale(pairs, slice_of_binary(page->kvs[i]->key), &next, &warned);
+        }
+    }
+    pages_close(&pages);
+    return rc == ERR_REFUSED ? 0 : rc;
+}
+
 static const char *usage_error(const struct options *options)
 {
     if (options->leased != NULL && strcmp(options->leased, "skip") != 0 &&
@@ -253,6 +322,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return command_fail(err, EXIT_ARGUMENTS, "%s", problem);
     }
     code = load_read(&pairs, args[0], &options->file, err);
+    code = code == EXIT_OK ? exit_code_of(check_lists(session, &pairs, err)) : code;
     code = code == EXIT_OK ? store_pairs(session, options, &pairs, err) : code;
     load_pairs_close(&pairs);
     return code;

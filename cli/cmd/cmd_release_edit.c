@@ -150,6 +150,12 @@ static int edit_once(struct edit *edit, struct tree *tree, struct err *err)
     }
     rc = stage_draft(edit, err);
     rc = rc == 0 ? tree_open(tree, edit->staging.files, 0, err) : rc;
+    if (rc == 0) {
+        struct file_source files;
+
+        file_source_folder(&files, tree);
+        rc = validate_templates(&files, err);
+    }
     if (rc == 0 && edit->import.check != NULL) {
         rc = validate_command(tree, edit->staging.files, edit->import.check, err);
     }

@@ -13,6 +13,7 @@
 #include "cli/release/report.h"
 #include "cli/release/rollback.h"
 #include "cli/release/switching.h"
+#include "cli/release/validate.h"
 #include "cli/release/verify.h"
 
 struct switch_options {
@@ -88,8 +89,17 @@ static int send(struct session *session, const struct catalog *catalog,
 {
     bool shrunk = false;
     int64_t revision = 0;
+    struct file_source files;
     int rc;
 
+    if (info != NULL) {
+        file_source_release(&files, catalog->client, info->prefix, slice_of(NULL, 0),
+                            catalog->pointers.revision);
+        rc = validate_templates(&files, err);
+        if (rc != 0) {
+            return rc;
+        }
+    }
     do {
         struct txn_build txn;
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "cli/env_file.h"
 #include "cli/files/layout.h"
@@ -89,6 +90,9 @@ struct parser {
     const uint8_t *start;
     struct slice rest;
     struct context context;
+    struct buf written; /* the current line so far, with an x for each value */
+    size_t block;      /* the least indentation inside the open YAML block scalar, or 0 */
+    bool block_adapts; /* its next line sets its indentation */
     struct template_part next; /* the function of the placeholder being read */
     size_t line;
     bool in_each;
@@ -151,6 +155,67 @@ static void follow(struct context *c, struct slice text)
     }
 }
 
+static size_t skip_spaces(struct slice line, size_t at)
+{
+    while (at < line.len && line.ptr[at] == ' ') {
+        at++;
+    }
+    return at;
+}
+
+/* Opens a block if the line ends with a header such as | or >2-. Its content must be
+ * indented further than the key, or without one, than the last dash. */
+static void open_block(struct parser *p, struct slice line)
+{
+    size_t at = skip_spaces(line, 0);
+    size_t column = at;
+    size_t end = at;
+    size_t digit = 0;
+
+    while (end < line.len &&
+           (line.ptr[end] != '#' || (end > 0 && !isblank(line.ptr[end - 1])))) {
+        end++;
+    }
+    while (end > at && strchr(" \t+-123456789", line.ptr[end - 1]) != NULL) {
+        end--;
+        digit = isdigit(line.ptr[end]) ? (size_t)(line.ptr[end] - '0') : digit;
+    }
+    p->block = 0;
+    if (end == at || (line.ptr[end - 1] != '|' && line.ptr[end - 1] != '>') ||
+        (end - 1 > at && !isblank(line.ptr[end - 2]))) {
+        return;
+    }
+    for (; line.ptr[at] == '-' && line.ptr[at + 1] == ' ';
+         at = skip_spaces(line, at + 1)) {
+        column = at;
+    }
+    p->block = (at == end - 1 ? column : at) + (digit > 0 ? digit : 1);
+    p->block_adapts = digit == 0;
+}
+
+static void follow_blocks(struct parser *p, struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        struct slice line = buf_slice(&p->written);
+        size_t indentation;
+
+        if (text.ptr[i] != '\n' && text.ptr[i] != '\r') {
+            int rc = buf_append(&p->written, text.ptr + i, 1);
+
+            CHECK(rc == 0);
+            continue;
+        }
+        indentation = skip_spaces(line, 0);
+        if (indentation < line.len && (p->block == 0 || indentation < p->block)) {
+            open_block(p, line);
+        } else if (indentation < line.len && p->block_adapts) {
+            p->block = indentation;
+            p->block_adapts = false;
+        }
+        buf_clear(&p->written);
+    }
+}
+
 static struct template_part *add_part(struct parser *p, enum part_kind kind,
                                       struct slice text)
 {
@@ -164,7 +229,9 @@ static struct template_part *add_part(struct parser *p, enum part_kind kind,
     p->parts[p->n].text = text;
     p->next = (struct template_part){0};
     if (kind != PART_EACH && kind != PART_END) {
-        follow(&p->context, kind == PART_TEXT ? text : slice_str("x"));
+        text = kind == PART_TEXT ? text : slice_str("x");
+        follow(&p->context, text);
+        follow_blocks(p, text);
     }
     return &p->parts[p->n++];
 }
@@ -273,20 +340,6 @@ static int take_key(struct parser *p, struct slice place, struct err *err)
     return 0;
 }
 
-/* Does the text before `end` finish with a block header, such as |, that has no digit? */
-static bool follows_open_block(const uint8_t *start, const uint8_t *end)
-{
-    while (end > start && isspace(end[-1])) {
-        end--;
-    }
-    for (const uint8_t *at = end; at > start && at[-1] != '\n' && at[-1] != '\r'; at--) {
-        if (at[-1] == '|' || at[-1] == '>') {
-            return !isdigit(at[0]) && !((at[0] == '-' || at[0] == '+') && isdigit(at[1]));
-        }
-    }
-    return false;
-}
-
 static bool fits(const struct context *c, enum function function)
 {
     if (function == FUNCTION_SHELL) {
@@ -331,6 +384,13 @@ static int take_function(struct parser *p, struct slice *written, struct err *er
          (margin > p->start && margin[-1] != '\n' && margin[-1] != '\r'))) {
         return refuse(p, place, "must come first on an indented line", err);
     }
+    if (function == FUNCTION_INDENT &&
+        (p->block == 0 || skip_spaces(buf_slice(&p->written), 0) < p->block)) {
+        return refuse(p, place,
+                      "must be inside a YAML block: write KEY: | above it, and indent it "
+                      "further than KEY",
+                      err);
+    }
     if (!fits(&p->context, function)) {
         return refuse(
             p, place,
@@ -338,11 +398,10 @@ static int take_function(struct parser *p, struct slice *written, struct err *er
             "and comments",
             err);
     }
-    p->next =
-        (struct template_part){.function = function,
-                               .margin = slice_of(margin, (size_t)(open - margin)),
-                               .detects_margin = function == FUNCTION_INDENT &&
-                                                 follows_open_block(p->start, margin)};
+    p->next = (struct template_part){.function = function,
+                                     .margin = slice_of(margin, (size_t)(open - margin)),
+                                     .detects_margin =
+                                         function == FUNCTION_INDENT && p->block_adapts};
     *written = slice_of(operand.ptr, (size_t)(written->ptr + written->len - operand.ptr));
     return 0;
 }
@@ -422,7 +481,11 @@ static int take_part(struct parser *p, struct err *err)
 int template_parse(struct template *template, const char *name, struct slice text,
                    struct arena *arena, struct err *err)
 {
-    struct parser p = {.template = template, .start = text.ptr, .rest = text, .line = 1};
+    struct parser p = {.template = template,
+                       .start = text.ptr,
+                       .rest = text,
+                       .written = BUF_SECRET(SIZE_MAX / 2),
+                       .line = 1};
     size_t size;
     int rc = 0;
 
@@ -447,6 +510,7 @@ int template_parse(struct template *template, const char *name, struct slice tex
         rc = err_set(err, ERR_TOO_BIG, "%s is too large for a template", name);
     }
     free(p.parts);
+    buf_close(&p.written);
     return rc;
 }
 

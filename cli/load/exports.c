@@ -119,14 +119,14 @@ static int take_list(struct parser *p, const char *brackets,
     return rc != 0 || take(p, brackets[1]) ? rc : invalid(p, err);
 }
 
-static void warn(struct parser *p, const char *text)
+/* Advances pairs->line to p->blame. */
+static void locate(struct parser *p)
 {
     size_t len = p->blame - p->counted;
 
     p->pairs->line +=
         load_line_at(slice_of(p->text.ptr + p->counted, len), len) - (p->pairs->line > 0);
     p->counted = p->blame;
-    load_warn(p->pairs, text);
 }
 
 static int finish(struct parser *p, int rc, struct err *err)
@@ -158,7 +158,8 @@ static int take_child(struct parser *p, struct err *err)
 
     if (json_is_object(parent)) {
         rc = peek(p) == '"' ? take_value(p, 0, &name, err) : invalid(p, err);
-        rc = rc == 0 ? nested_check_name(parent, name, err) : rc;
+        locate(p);
+        rc = rc == 0 ? nested_check_name(p->pairs, parent, name, err) : rc;
         rc = rc == 0 && !take(p, ':') ? invalid(p, err) : rc;
     }
     rc = rc == 0 ? take_node(p, &child, err) : rc;
@@ -182,13 +183,14 @@ static int take_node(struct parser *p, json_t **out, struct err *err)
     int rc = nested_count(p->pairs, 1, p->depth, err);
 
     if (rc == 0 && (first == '{' || first == '[')) {
-        *out = p->parent = first == '{' ? json_object() : json_array();
+        locate(p);
+        *out = p->parent = first == '{' ? json_object() : nested_list(p->pairs);
         p->depth++;
         rc = take_list(p, first == '{' ? "{}" : "[]", take_child, err);
         p->depth--;
         if (rc == 0 && p->depth > 0 &&
             json_object_size(*out) + json_array_size(*out) == 0) {
-            warn(p, NESTED_EMPTY);
+            load_warn(p->pairs, NESTED_EMPTY);
         }
         return rc;
     }
@@ -332,7 +334,9 @@ static int add_entry(struct parser *p, json_t *entry, struct err *err)
             p->folders++;
             return 0;
         }
-        warn(p, "a key that ends with a slash has a value; it cannot become a file");
+        locate(p);
+        load_warn(p->pairs,
+                  "a key that ends with a slash has a value; it cannot become a file");
     }
     p->has_values = p->has_values || value.len > 0;
     return load_pairs_add(p->pairs, key, value, lease, err);

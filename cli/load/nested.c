@@ -55,7 +55,19 @@ int nested_count(struct load_pairs *pairs, size_t values, size_t depth, struct e
                          LOAD_VALUES_MAX);
 }
 
-int nested_check_name(const json_t *object, const json_t *name, struct err *err)
+json_t *nested_list(struct load_pairs *pairs)
+{
+    json_t *list = json_array();
+    uintptr_t address = (uintptr_t)list;
+
+    pairs->list_lines = pairs->list_lines != NULL ? pairs->list_lines : json_object();
+    json_object_setn_new_nocheck(pairs->list_lines, (const char *)&address,
+                                 sizeof(address), json_integer((json_int_t)pairs->line));
+    return list;
+}
+
+int nested_check_name(struct load_pairs *pairs, const json_t *object, const json_t *name,
+                      struct err *err)
 {
     struct slice text = text_of(name);
     char *shown;
@@ -64,6 +76,11 @@ int nested_check_name(const json_t *object, const json_t *name, struct err *err)
         return err_set(err, ERR_INVALID,
                        "a name must be non-empty text; quote a value that begins with "
                        "{{, or render the template first");
+    }
+    if (!pairs->has_slash && memchr(text.ptr, '/', text.len) != NULL) {
+        pairs->has_slash = true;
+        load_warn(pairs, "a slash in a name starts a directory, here and below, so dump "
+                         "returns it as nesting; to keep such names, use kvctl import");
     }
     if (json_object_getn(object, (const char *)text.ptr, text.len) == NULL) {
         return 0;
@@ -84,6 +101,8 @@ static int flatten(struct walk *w, json_t *node, size_t len, struct slice name,
                    struct err *err)
 {
     char index[INDEX_TEXT_SIZE];
+    size_t first = w->pairs->n;
+    uintptr_t address = (uintptr_t)node;
     int rc = load_pairs_count_bytes(w->pairs, name.len, err);
 
     if (rc != 0 || len + 1 + name.len > LIMIT_CLIENT_SEND) {
@@ -99,6 +118,13 @@ static int flatten(struct walk *w, json_t *node, size_t len, struct slice name,
     }
     for (size_t i = 0; rc == 0 && i < json_array_size(node); i++) {
         rc = flatten(w, json_array_get(node, i), len, index_text(i, index), err);
+    }
+    for (size_t i = first; i < w->pairs->n; i++) { /* an outer list overwrites these */
+        struct load_pair *pair = &w->pairs->items[i];
+
+        pair->in_list = pair->key.len - len - (len > 0);
+        pair->line = (size_t)json_integer_value(json_object_getn(
+            w->pairs->list_lines, (const char *)&address, sizeof(address)));
     }
     for (void *member = json_object_iter(node); rc == 0 && member != NULL;
          member = json_object_iter_next(node, member)) {

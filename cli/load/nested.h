@@ -17,8 +17,13 @@
  */
 int nested_count(struct load_pairs *pairs, size_t values, size_t depth, struct err *err);
 
-/* Returns ERR_INVALID if the name is empty or the object already has it. */
-int nested_check_name(const json_t *object, const json_t *name, struct err *err);
+/* Returns ERR_INVALID if the name is empty or the object already has it. Warns about
+ * the first name with a slash. */
+int nested_check_name(struct load_pairs *pairs, const json_t *object, const json_t *name,
+                      struct err *err);
+
+/* Creates a list that begins at pairs->line. */
+json_t *nested_list(struct load_pairs *pairs);
 
 /* Adds a pair for each scalar. */
 int nested_flatten(struct load_pairs *pairs, json_t *document, struct err *err);

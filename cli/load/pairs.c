@@ -54,9 +54,12 @@ int load_pairs_add(struct load_pairs *pairs, struct slice key, struct slice valu
         pairs->room = pairs->room > 0 ? 2 * pairs->room : 64;
         pairs->items = mem_grow(pairs->items, pairs->room * sizeof(*pairs->items));
     }
-    pairs->items[pairs->n] =
-        (struct load_pair){arena_dup(&pairs->arena, key), arena_dup(&pairs->arena, value),
-                           lease, pairs->n, pairs->line};
+    pairs->items[pairs->n] = (struct load_pair){arena_dup(&pairs->arena, key),
+                                                arena_dup(&pairs->arena, value),
+                                                lease,
+                                                pairs->n,
+                                                pairs->line,
+                                                0};
     pairs->n++;
     return 0;
 }
@@ -149,6 +152,7 @@ int load_pairs_finish(struct load_pairs *pairs, const char *strip, const char *p
 void load_pairs_close(struct load_pairs *pairs)
 {
     free(pairs->items);
+    json_decref(pairs->list_lines);
     arena_close(&pairs->arena);
     *pairs = (struct load_pairs){0};
 }

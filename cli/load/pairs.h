@@ -2,6 +2,7 @@
 #ifndef KVD_CLI_LOAD_PAIRS_H
 #define KVD_CLI_LOAD_PAIRS_H
 
+#include <jansson.h>
 #include <stdint.h>
 
 #include "base/arena.h"
@@ -38,8 +39,9 @@ struct load_pair {
     struct slice key;
     struct slice value;
     int64_t lease;
-    size_t order; /* position in the file */
-    size_t line;  /* 0: unknown */
+    size_t order;   /* position in the file */
+    size_t line;    /* 0: unknown. In a list: where the outermost one begins */
+    size_t in_list; /* bytes at the end of the key that are below that list */
 };
 
 struct load_pairs {
@@ -48,8 +50,10 @@ struct load_pairs {
     enum load_variables variables;
     size_t line; /* that the parser is at; 0: unknown */
     size_t warnings;
-    size_t values; /* counted against LOAD_VALUES_MAX */
-    size_t bytes;  /* counted against LOAD_MIB_MAX */
+    bool has_slash;     /* in a name of a nested document */
+    json_t *list_lines; /* while one is parsed: by the address of the list */
+    size_t values;      /* counted against LOAD_VALUES_MAX */
+    size_t bytes;       /* counted against LOAD_MIB_MAX */
     struct load_pair *items;
     size_t n;
     size_t room;

@@ -130,7 +130,7 @@ static int read_mapping(struct reader *r, size_t depth, json_t *object, struct e
         rc = merges && merged != NULL
                  ? err_set(err, ERR_INVALID, "<< is repeated; write <<: [*a, *b]")
                  : read_node(r, depth + 1, true, &name, err);
-        rc = rc == 0 && !merges ? nested_check_name(object, name, err) : rc;
+        rc = rc == 0 && !merges ? nested_check_name(r->pairs, object, name, err) : rc;
         rc = rc == 0 ? advance(r, err) : rc;
         rc =
             rc == 0 ? read_node(r, depth + 1, false, merges ? &merged : &value, err) : rc;
@@ -198,7 +198,8 @@ static int read_content(struct reader *r, size_t depth, bool is_name, json_t **o
             text, !is_name && is_null(event) ? 0 : event->data.scalar.length);
         return 0;
     }
-    *out = event->type == YAML_MAPPING_START_EVENT ? json_object() : json_array();
+    *out =
+        event->type == YAML_MAPPING_START_EVENT ? json_object() : nested_list(r->pairs);
     rc = json_is_object(*out) ? read_mapping(r, depth, *out, err)
                               : read_list(r, depth, *out, err);
     if (rc == 0 && depth > 0 && json_object_size(*out) + json_array_size(*out) == 0) {

@@ -13,6 +13,7 @@
 #include "cli/print/quote.h"
 #include "cli/release/files.h"
 #include "cli/release/switching.h"
+#include "cli/release/validate.h"
 #include "cli/requests.h"
 
 #define PROBES 64 /* directories per transaction */
@@ -27,6 +28,7 @@ struct guard_change {
     uint8_t hash[RELEASE_SUM_BYTES];
     struct slice ignored_by; /* "<prefix>/" whose hosts do not receive the key */
     bool in_release;
+    bool malformed; /* a template that hosts cannot parse */
 };
 
 struct changes {
@@ -45,6 +47,7 @@ struct prefix {
 struct release_state {
     struct release_note note;
     size_t files;
+    bool malformed; /* one of its templates is */
     char sum[RELEASE_SUM_TEXT];
 };
 
@@ -58,6 +61,13 @@ static bool contains(struct slice text, struct slice part)
 static struct slice key_of(const struct guard_change *change)
 {
     return slice_of_binary(change->kv.key);
+}
+
+static bool is_malformed(struct slice path, struct slice content)
+{
+    struct err ignored;
+
+    return validate_template(path, content, &ignored) != 0;
 }
 
 bool guard_is_pointer(struct slice key)
@@ -92,6 +102,7 @@ void guard_add(struct guard *guard, enum guard_action action, struct slice key,
     }
     if (!plain) {
         release_sum_hash(value, change->hash);
+        change->malformed = is_malformed(key, value);
     }
 }
 
@@ -185,6 +196,7 @@ static int read_release(struct prefix *p, struct slice release, int when,
         release_note_take(&out->note, slice_of_binary(manifest->kv.value), &p->arena);
     }
     out->files = 0;
+    out->malformed = false;
     release_sum_begin(&sum);
     file_source_release(&files, p->guard->client, release, slice_of(NULL, 0), rev);
     rc = rc == 0 ? file_source_next(&files, err) : rc;
@@ -198,9 +210,11 @@ static int read_release(struct prefix *p, struct slice release, int when,
 
         if (order >= 0 && next->action == GUARD_PUT) {
             release_sum_add_hash(&sum, path, next->hash);
+            out->malformed |= next->malformed;
             out->files++;
         } else if (order < 0 || (order == 0 && next->action == GUARD_KEEP)) {
             release_sum_add(&sum, files.item.path, files.item.content);
+            out->malformed |= is_malformed(files.item.path, files.item.content);
             out->files++;
         }
         next += order >= 0;
@@ -234,7 +248,8 @@ static int is_usable(struct prefix *p, const struct release_pointer *pointer, in
         return 0;
     }
     rc = read_release(p, pointer->release, when, &state, err);
-    *usable = rc == 0 && is_intact(&state) && has_sum(&state, pointer->name.sum);
+    *usable = rc == 0 && is_intact(&state) && !state.malformed &&
+              has_sum(&state, pointer->name.sum);
     return rc;
 }
 
@@ -266,6 +281,15 @@ static int reject(const char *prefix, struct slice key, const char *problem,
     return ERR_EXISTS;
 }
 
+/* New files without a manifest. An input with a pointer is a copy of the whole prefix. */
+static bool is_stray(const struct prefix *p, const struct release_state *before)
+{
+    struct changes pointers = changes_under(p->guard, p->pointers[BEFORE].layout.current);
+
+    return p->guard->authored && has_releases(p) && pointers.from == pointers.to &&
+           !before->note.valid && find_write(p->guard, before->note.key) == NULL;
+}
+
 static int check_release(struct prefix *p, struct slice release, struct slice key,
                          struct err *err)
 {
@@ -274,6 +298,11 @@ static int check_release(struct prefix *p, struct slice release, struct slice ke
     bool authored = p->guard->authored;
     int rc = read_release(p, release, BEFORE, &before, err);
 
+    if (rc == 0 && before.files == 0 && is_stray(p, &before)) {
+        return reject(p->name, key,
+                      "is in a release that does not exist, so no host receives it",
+                      "import DIR --release --prefix", "", err);
+    }
     if (rc != 0 || before.files == 0 || (before.note.sum.len == 0 && !has_releases(p))) {
         return rc;
     }
@@ -369,7 +398,8 @@ static int check_pointer(struct prefix *p, struct slice who, struct err *err)
                       "release switch", " ID, or --ignore-releases to delete it", err);
     }
     return reject(p->name, key,
-                  "must name a complete, unmodified release, or hosts could not start",
+                  "must name a complete, unmodified release with valid templates, or "
+                  "hosts could not start",
                   "release switch", " ID or kvctl release rollback", err);
 }
 

@@ -15,7 +15,6 @@
 #include "base/mem.h"
 #include "cli/filter/filter.h"
 #include "cli/filter/template.h"
-#include "cli/release/files.h"
 #include "cli/run/child.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
@@ -31,7 +30,7 @@ enum fault {
     FAULT_DOUBT,   /* a default that may be meant as a filter */
     FAULT_MEANING, /* a repeated key, an unknown alias, or a failure to render */
     FAULT_SYNTAX,
-    FAULT_FILTER, /* never stored, because hosts would render it wrongly and not fail */
+    FAULT_TEMPLATE, /* never stored: hosts would reject it, or ignore its filter */
 };
 
 static bool is_named(const char *path, const char *pattern)
@@ -201,6 +200,35 @@ static bool renders(struct client *client, const struct template *template,
     return rc != ERR_NOT_FOUND && rc != ERR_INVALID && rc != ERR_TOO_BIG;
 }
 
+int validate_template(struct slice path, struct slice content, struct err *err)
+{
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    struct template template;
+    int rc =
+        slice_ends_with(path, FILTER_TEMPLATE)
+            ? template_parse(&template, slice_text(path, &arena), content, &arena, err)
+            : 0;
+
+    arena_close(&arena);
+    return rc == 0 ? 0 : ERR_INVALID;
+}
+
+int validate_templates(struct file_source *files, struct err *err)
+{
+    int rc;
+
+    while ((rc = file_source_next(files, err)) == 0 && files->item.path.ptr != NULL) {
+        if (validate_template(files->item.path, files->item.content, err) != 0) {
+            rc = err_prefix(err, ERR_INVALID,
+                            "hosts would reject a template of this release; import a "
+                            "corrected one, or switch to another");
+            break;
+        }
+    }
+    file_source_close(files);
+    return rc;
+}
+
 static enum fault find_fault(struct client *client, const char *path,
                              struct slice content, struct err *err)
 {
@@ -212,13 +240,13 @@ static enum fault find_fault(struct client *client, const char *path,
         return parse_data(path, content, err);
     }
     if (template_parse(&template, path, content, &arena, err) != 0) {
-        fault = FAULT_SYNTAX;
+        fault = FAULT_TEMPLATE;
     } else if (!template.has_filter && client != NULL &&
                !renders(client, &template, &arena, err)) {
         fault = FAULT_MEANING;
     } else if (template.warning.code != 0) {
         *err = template.warning;
-        fault = template.has_filter ? FAULT_FILTER : FAULT_DOUBT;
+        fault = template.has_filter ? FAULT_TEMPLATE : FAULT_DOUBT;
     }
     arena_close(&arena);
     return fault;
@@ -229,9 +257,9 @@ int validate_edit(struct client *client, const char *path, struct slice old,
 {
     enum fault before = old.ptr != NULL ? find_fault(client, path, old, err) : FAULT_NONE;
 
-    /* An edit must remove a filter, and may not put another fault in its place. */
+    /* An edit must repair such a template, and may not add another fault instead. */
     return find_fault(client, path, edited, err) >
-                   (before == FAULT_FILTER ? FAULT_NONE : before)
+                   (before == FAULT_TEMPLATE ? FAULT_NONE : before)
                ? err_prefix(err, ERR_INVALID, "%s", path)
                : 0;
 }
@@ -260,10 +288,13 @@ static int inspect(struct client *client, const struct tree *tree,
     }
     rc = tree_read(tree, file, &arena, &content, err);
     fault = rc == 0 ? find_fault(client, file->path, content, warning) : FAULT_NONE;
-    if (fault == FAULT_FILTER) {
-        rc = err_set(err, ERR_INVALID, "%s; nothing was stored", warning->text);
+    if (fault == FAULT_TEMPLATE) {
+        rc = err_set(err, ERR_INVALID,
+                     "%s; nothing was stored. If the file is not a template, "
+                     "remove " FILTER_TEMPLATE " from its name",
+                     warning->text);
     }
-    if (fault == FAULT_NONE || fault == FAULT_FILTER) {
+    if (fault == FAULT_NONE || fault == FAULT_TEMPLATE) {
         warning->code = 0;
     }
     arena_close(&arena);

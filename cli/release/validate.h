@@ -3,8 +3,7 @@
 #ifndef KVD_CLI_RELEASE_VALIDATE_H
 #define KVD_CLI_RELEASE_VALIDATE_H
 
-#include "cli/files/folder_read.h"
-#include "cli/lib/client.h"
+#include "cli/release/files.h"
 
 /* Files are checked by the suffix of their path: .json, .yaml, .yml or .kvt. If client is
  * not NULL, a template is also rendered with the cluster's keys, as a host would. */
@@ -15,9 +14,15 @@ int validate_edit(struct client *client, const char *path, struct slice old,
                   struct slice edited, struct err *err);
 
 /* Prints a warning for each faulty file and each editor leftover. If strict, any warning
- * results in ERR_INVALID. A filter in a template always does. */
+ * results in ERR_INVALID. A malformed template, or one with a filter, always does. */
 int validate_tree(struct client *client, const struct tree *tree, bool strict,
                   struct err *err);
+
+/* Returns ERR_INVALID if the file is a template that no host can parse. */
+int validate_template(struct slice path, struct slice content, struct err *err);
+
+/* The same for all files of a release that is to be activated. Closes the source. */
+int validate_templates(struct file_source *files, struct err *err);
 
 /* Runs a shell command with KVD_RELOAD_DIR set to the directory, which holds the tree.
  * Returns ERR_INVALID if the command fails or changes a file. */

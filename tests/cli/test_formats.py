@@ -78,6 +78,24 @@ class Nested(Case):
         self.load("a.yml", 'a: {<<: {"k\\0z": 1, b: 2}, b: 3}')
         self.assertEqual(self.stored(), {b"a/k\0z": b"1", b"a/b": b"3"})
 
+    def test_a_slash_in_a_name_is_reported(self) -> None:
+        for name in ("a.yml", "a.json"):
+            self.assertRegex(self.load(name, '{"a": "/",\n"k.io/x": 1,\n"k.io/y": 1}'),
+                             f"^warning: .*{name}, line 2: a slash .*kvctl import\n$")
+
+    def test_items_that_stay_in_the_cluster_are_reported(self) -> None:
+        form = '{"a": [1],\n"l": %s,\n"z": [1]}'
+        for name in ("a.yml", "a.json"):
+            for old, new, stale in (("[1, 2, 3]", "[2, 3]", "l/2"), ("[1]", "[2,\n3]", None),
+                                    ('[{"a": 1, "b": 2}]', '[{"b": 3}]', "l/0/a"),
+                                    ("[[1, 2, 3], 4]", "[\n[1], 4]", "l/0/1"),
+                                    ('{"a": 1}', '{"b": 1}', None)):
+                self.load(name, form % old)
+                self.write(name, (form % new).encode())
+                result = self.expect(OK, "load", self.path(name), "--prefix", BASE, "--overwrite")
+                self.assertRegex(result.stderr.decode(), "^$" if stale is None else
+                                 f"^warning: .*{name}, line 2: {BASE}/{stale} is not .*del\n$")
+
     def test_a_dump_looks_like_the_file(self) -> None:
         content = 'db:\n  hosts:\n    - a\n    - "10.0.0.1"\n  port: 5432\n  tls: true\n'
         self.load("a.yml", content)
@@ -217,9 +235,20 @@ class Templates(Case):
         self.assertEqual([{**item, "a": item["a"].rstrip("\n")} for item in parsed],
                          [{"a": value.rstrip("\n"), "b": 1} for value in breaks])
 
+    def test_indent_is_accepted_only_inside_a_block(self) -> None:
+        self.store({b"a": b"admin: true"})
+        for before in ("c:\n  ", "c: # |\n  ", "# c: |\n  ", "c: a|\n  ", "- c: |\n  ",
+                       "c: |4\n  ", "c: |\n  x\nd:\n  ", "c:\n  d: |\n    x\n  ",
+                       "c: |\n    x\n  ", "c: |\n\t"):
+            self.assertIn("inside a YAML block", self.render(before + "{{indent @/a}}", INPUT)[1])
+        for before in ("c: |\r\n  ", "c: >- # d\n\n  ", "- |\n  ", "- c: |\n   ",
+                       "c: |\n  d:\n    ", "c: |\n{{each @/no/}}{{end}}\n  "):
+            output = self.render(before + "{{indent @/a}}")[0]
+            self.assertIn("admin: true", str(yaml.safe_load(output)), before)
+
     def test_what_cannot_be_inserted_safely_is_rejected(self) -> None:
         self.store({b"bin": b"\0\xff", b"blank": b"\n  a\nb", b"a": b"1"})
-        for template in ("{{json @/bin}}", "{{shell @/bin}}", " {{indent @/bin}}",
+        for template in ("{{json @/bin}}", "{{shell @/bin}}", "a: |\n {{indent @/bin}}",
                          "a: |\n  {{indent @/blank}}", "a: {{indent @/a}}", "{{indent @/a}}",
                          '"a {{json @/a}}"', "a: ' {{yaml @/a}}'", "a: b {{yaml @/a}}",
                          'echo "a {{shell @/a}}"', "# {{shell @/a}}", "${{shell @/a}}",

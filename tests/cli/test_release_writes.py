@@ -57,7 +57,7 @@ class Case(kvctl.Case):
         into = self.path("host/run")
         shutil.rmtree(self.path("host"), ignore_errors=True)
         os.mkdir(self.path("host"))
-        self.out("reload", "--prefix", prefix, "--into", into, "--", "true")
+        self.out("reload", "--prefix", prefix, "--into", into, "--render", "--", "true")
         found = {}
         for name in os.listdir(into):
             with open(os.path.join(into, name), "rb") as file:
@@ -121,6 +121,12 @@ class Layout(Case):
             self.rejects(CONDITION, "do not receive", "load", self.path(".env"), "--prefix", prefix)
         self.out("load", self.path(".env"), "--prefix", APP, "--ignore-releases")
         self.assertEqual(self.out("get", APP + "/A", "-w", "raw"), b"1")
+
+    def test_load_does_not_invent_a_release(self) -> None:
+        self.release("v1")
+        self.write(".env", b"A=1\n")
+        self.rejects(CONDITION, "does not exist", "load", self.path(".env"),
+                     "--prefix", APP + "/releases/v9")
 
     def test_import_does_not_write_into_a_release(self) -> None:
         self.release("v1")
@@ -269,7 +275,7 @@ class Checks(Case):
         for name, content in [
                 ("a.yml", "a:\n  b: 1\n  c: [{b: 1}]\n  b: 2\n"), ("a.yml", "a: *b\n"),
                 ("a.yml", "a: &b 1\n---\nc: *b\n"), ("a.json", '{"a":{"b":1,"b":2}}'),
-                ("a.kvt", "{{/a}"), ("a.kvt", "{{/a|quote}}"),
+                ("a.kvt", "{{/a|quote}}"),
                 ("a.kvt", "{{%s/missing}}" % BASE),
                 ("a.json.kvt", '["{{%s/quote}}"]' % BASE)]:
             self.rejects(INPUT, "1 warning with --strict", "import",
@@ -277,6 +283,29 @@ class Checks(Case):
         self.release("v1", "--strict", files={
             "a.yml": b"a: &a {k: k}\nb: {<<: *a, <<: *a, k: [k, k]}\n? [k]\n: a\n---\na: 1\n",
             "b.kvt": b"{{host}} {{/missing|1}}"})
+
+    def test_a_malformed_template_does_not_go_live(self) -> None:
+        self.rejects(INPUT, "remove .kvt from its name", "import", self.stage({"a.kvt": b"{{/a}"}),
+                     "--prefix", APP, "--release")
+        self.out("put", APP + "/releases/old/a.kvt", "{{/a}")
+        self.out("put", APP + "/releases/old.json", '{"files":1}')
+        self.out("put", APP + "/current", APP + "/releases/old/")
+        self.rejects(INPUT, "a.kvt:1", "release", "promote", APP, OTHER)
+        replaced = self.release("v1")
+        self.rejects(CONDITION, "valid templates", "undo", str(replaced))
+        self.fails(INPUT, "a.kvt:1", "release", "switch", APP, "old")
+        self.fails(INPUT, "a.kvt:1", "release", "rollback", APP)
+        self.assertEqual(self.received(), {"app.ini": b"v1"})
+
+    def test_release_edit_leaves_no_malformed_template(self) -> None:
+        self.release("v1", files={"a": b"1\n"})
+        self.out("put", APP + "/releases/old/a", "1")
+        self.out("put", APP + "/releases/old/b.kvt", "{{/a|1}")
+        self.out("put", APP + "/releases/old.json", '{"files":2}')
+        self.out("put", APP + "/current", APP + "/releases/old/")
+        for name, code in (("a", INPUT), ("b.kvt", OK)):
+            self.expect(code, "release", "edit", APP, name, "--yes",
+                        env={"VISUAL": "sed -i s/1/1}/", "TMPDIR": self.folder})
 
     def test_a_filter_is_not_published(self) -> None:
         self.out("put", BASE + "/a", "1")
@@ -316,6 +345,7 @@ class Diff(Case):
         found = json.loads(self.diff(APP, "--file", self.path(".env"), "-w", "json"))
         self.assertEqual([(one["path"], one["change"]) for one in found["differences"]],
                          [("a", "deleted"), ("new", "added")])
+        self.fails(INPUT, "neither side", "diff", BASE + "/no", BASE + "/none")
         self.fails(ARGUMENTS, "second PREFIX", "diff", APP)
 
 
@@ -337,6 +367,7 @@ class Random(Case):
         if kind == "import":
             new = "r%d" % rng.randint(step // 4, step)  # IDs are reused, also across prefixes
             files = {"f%d" % i: b"%d" % step for i in range(rng.choice([0, 1, 3, 3, 130]))}
+            files["t.kvt"] = rng.choice([b"{{host}}"] * 4 + [b"{{host}", b"{{end}}"])
             return ["import", self.stage({"id": new.encode(), **files}), "--release-id", new,
                     "--prefix", rng.choice([prefix] * 9 + [part]), *to,
                     *rng.choice([[], ["--keep", "2"]])]
