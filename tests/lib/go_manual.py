@@ -20,7 +20,9 @@ MAIN = """package main
 import (
     "context"
     "os"
+    "time"
 
+    "go.etcd.io/etcd/client/pkg/v3/transport"
     clientv3 "go.etcd.io/etcd/client/v3"
     "kvd.invalid/kvd.git/cli/go/kvd"
 )
@@ -63,7 +65,8 @@ def build(folder: str) -> None:
         os.mkdir(module)
         for words in (["mod", "init", "app"], ["get", "kvd.invalid/kvd.git/cli/go/kvd"]):
             subprocess.run(["go", *words], cwd=module, env=environment, check=True)
-    for name, text in dict(PROGRAMS, locks=MAIN % "".join(examples("Locks and sessions"))).items():
+    functions = "".join(examples("Connect") + examples("Locks and sessions"))
+    for name, text in dict(PROGRAMS, locks=MAIN % functions).items():
         program = os.path.join(folder, name)
         with open(program + ".go", "w", encoding="utf-8") as file:
             file.write(text)
