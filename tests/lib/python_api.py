@@ -97,6 +97,24 @@ class Blocking(OneMember):
             self.assertRaisesRegex(kvd.Unavailable, "closed", list, feed)
             self.assertFalse(feed.connected)
 
+    def test_a_watch_of_an_idle_cluster_stays_connected(self):
+        client = self.client()
+        watch, watcher = client.watch("idle"), client._core._services.watcher
+        eventually("the watch is created", lambda: watcher._exchange._created, SECONDS)
+        heard = watcher.heard
+        eventually("the member is heard again", lambda: watcher.heard > heard, SECONDS)
+        eventually("the watch is connected", lambda: watch.connected, SECONDS)
+
+    def test_a_loss_callback_may_be_a_coroutine_function(self):
+        client, told = self.client(), threading.Event()
+
+        async def on_lost(lock):
+            told.set()
+
+        client.lock("told", on_lost=on_lost)
+        client.delete("told/", prefix=True)
+        self.assertTrue(told.wait(SECONDS))
+
     def test_a_slow_reader_misses_nothing_and_delays_no_other_watch(self):
         client = self.client()
         slow, fast = client.watch("slow"), client.watch("slow")
@@ -393,6 +411,15 @@ class Asyncio(OneMember):
 
         self.in_loop(test)
 
+    def test_a_feed_can_be_iterated_without_a_with_statement(self):
+        async def test(client):
+            items = aiter(client.observe("unopened"))
+            self.assertIsNone(await anext(items))
+            await items.aclose()
+            self.assertEqual(client._services.watcher.cursors, {})
+
+        self.in_loop(test)
+
     def test_a_client_refuses_a_second_loop(self):
         client, loop = kvd.aio.Client(self.endpoints), asyncio.new_event_loop()
         loop.run_until_complete(client.get("key"))
@@ -551,11 +578,16 @@ class Disruptions(Case):
         watch = client.watch("app")
         self.assertRaisesRegex(kvd.Rejected, "permission denied", client.watch, "other")
         self.assertRaisesRegex(kvd.Rejected, "permission denied", client.view, "a")
-        passwords.append("two")
+        lock = client.lock("app-lock", ttl=600)
         member.client.sign_in("root", "root")
         member.client.call("Auth/UserChangePassword",
                            etcdrpc.AuthUserChangePasswordRequest(name="app", password="two"))
+        eventually("the old password is rejected", lambda: self.assertRaisesRegex(
+            kvd.Unavailable, "authentication failed", client.get, "app", timeout=3) or True,
+            SECONDS)
+        passwords.append("two")
         revision = client.put("app", "")
         self.assertEqual(watch.next(SECONDS).kv.mod_revision, revision)
+        lock.release()
         broken = self.client(member.endpoint, user="app", password=lambda: {}["vault"], **good)
         self.assertRaisesRegex(kvd.Unavailable, "password callback", broken.get, "app", timeout=1)

@@ -159,7 +159,7 @@ class _Feed(_Blocking, Generic[T]):
 
     @property
     def connected(self) -> bool:
-        """False if no member has confirmed for 5 seconds that nothing is missing."""
+        """False if no member with a quorum has responded for 5 seconds."""
         return self._core.connected
 
 

@@ -35,6 +35,7 @@ _GREETING_SECONDS = 5.0  # for which a greeting, and its request ID, are used
 _PROBE_SECONDS = 2.0
 _DIAGNOSIS_SECONDS = 5.0
 _BACKLOG_SECONDS = 1.0
+_LOGIN_PAUSE_SECONDS = 1.0  # after a rejection during a password rotation
 _NOTIFY_SECONDS = 0.005
 _PAUSE_FIRST, _PAUSE_MAX = 0.01, 0.5
 _TRIES_PER_MEMBER = 3  # after refusals that the same member may overcome
@@ -138,6 +139,8 @@ class Cluster:
         self._user, self._password = user, password
         self._asking: Optional[asyncio.Task[str | Failure]] = None  # for the password
         self._token: Optional[str] = None if user else ""  # None: must log in
+        self._may_rotate = False  # the password callback has returned a correct password before
+        self._login_rejected = -math.inf
 
     def bind(self) -> None:
         """The first call ties the client to its process and event loop."""
@@ -216,6 +219,8 @@ class Cluster:
         self.check_open()
         causes = "".join(f"{member.address}: {member.diagnosis}; "
                          for member in dict.fromkeys(self._members.all()) if member.diagnosis)
+        if self._may_rotate and self._login_rejected > -math.inf:
+            causes += "authentication failed; "
         raise Unavailable(f"no member served the request in time; {causes}last error: {reason}")
 
     def _moves_on(self, attempt: Attempt, failure: Failure, failures: int) -> bool:
@@ -246,6 +251,8 @@ class Cluster:
         # An unrelated cluster rejects the credentials before it can be recognized.
         if failure.kind in (Kind.CREDENTIALS, Kind.LOGIN) and self.id() and not member.id:
             return True
+        if failure.kind is Kind.CREDENTIALS and self._may_rotate:
+            return False
         raise Rejected(failure.message, failure.code) from None
 
     def _diagnose(self, member: Member, failure: Failure) -> None:
@@ -332,6 +339,7 @@ class Cluster:
                 try:
                     await self._log_in(attempt)
                     listed, failures = await attempt.call(_MEMBER_LIST, _LINEARIZABLE), 0
+                    link.probed = now()
                     self._members.learn(link.member, listed)
                 except Failure as failure:
                     failures += 1
@@ -350,13 +358,18 @@ class Cluster:
 
     async def _authenticate(self, attempt: Attempt) -> str:
         """A password hash is slow, so it does not count against the time of the attempt."""
+        if self._may_rotate and now() < self._login_rejected + _LOGIN_PAUSE_SECONDS:
+            raise Failure(Code.INVALID_ARGUMENT, "authentication failed", Kind.CREDENTIALS)
         left = attempt.limit - now()
         request = encode((1, self._user or ""), (2, await self._get_password(attempt.deadline)))
         attempt.limit = min(attempt.deadline, now() + max(left, PATIENCE))
         try:
             token = (await attempt.unchecked_call("/etcdserverpb.Auth/Authenticate",
                                                   request)).text(2)
+            self._may_rotate, self._login_rejected = callable(self._password), -math.inf
         except Failure as failure:
+            if failure.kind is Kind.CREDENTIALS:
+                self._login_rejected = now()
             if failure.kind is not Kind.AUTH_OFF:
                 raise
             token = ""

@@ -61,7 +61,7 @@ class Feed(abc.ABC, Generic[Item]):
     @property
     @abc.abstractmethod
     def connected(self) -> bool:
-        """False if no member has confirmed for 5 seconds that nothing is missing."""
+        """False if no member with a quorum has responded for 5 seconds."""
 
     @abc.abstractmethod
     async def _next(self, deadline: float) -> Item:

@@ -6,6 +6,7 @@ its calls, and a member may release the hold of a canceled Acquire.
 """
 
 import enum
+import math
 import os
 import urllib.parse
 from typing import Any, Callable, Coroutine, Optional, Sequence
@@ -48,6 +49,7 @@ class Link:
             target, grpc.ssl_channel_credentials(*self._files) if member.secure else None, options)
         self.users = 1 if lane is Lane.WAITS else 0  # the first is the probe
         self.retired = False  # it gets no new users
+        self.probed = -math.inf  # when a probe last succeeded
 
     def is_outdated(self) -> bool:
         """gRPC reconnects with the certificate that the channel was created with."""

@@ -61,7 +61,8 @@ class Callbacks:
             with self._mutex:
                 call = self._calls[0]
             try:
-                call()
+                if asyncio.iscoroutine(result := call()):
+                    asyncio.run(result)
             except BaseException:
                 logging.getLogger("kvd").exception("on_lost raised an exception")
             with self._mutex:

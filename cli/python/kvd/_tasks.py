@@ -11,8 +11,8 @@ import functools
 import math
 import threading
 import time
-from typing import (Any, AsyncContextManager, Callable, Coroutine, Generator, Iterable, Optional,
-                    ParamSpec, TypeVar)
+from typing import (Any, AsyncContextManager, AsyncIterator, Callable, Coroutine, Generator,
+                    Iterable, Optional, ParamSpec, TypeVar)
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -115,7 +115,8 @@ Resource = TypeVar("Resource", bound=AsyncContextManager[Any])
 
 
 class Opening(Coroutine[Any, Any, Resource]):
-    """A coroutine that can also be the subject of `async with`, which then closes its result."""
+    """A coroutine that can also be the subject of `async with` or `async for`, which then closes
+    its result."""
 
     def __init__(self, coroutine: Coroutine[Any, Any, Resource]) -> None:
         self._coroutine = coroutine
@@ -131,6 +132,12 @@ class Opening(Coroutine[Any, Any, Resource]):
 
     def close(self) -> None:
         self._coroutine.close()
+
+    async def __aiter__(self) -> AsyncIterator[Any]:
+        feed: Any
+        async with self as feed:
+            async for item in feed:
+                yield item
 
     async def __aenter__(self) -> Resource:
         self._resource = await self._coroutine

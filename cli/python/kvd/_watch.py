@@ -226,6 +226,8 @@ class _Exchange:
             while self.waiting and len(self._creating) < _CREATES_MAX:
                 self._create(self.waiting.popleft())
             if now() >= tick:
+                # There is no progress response while a watch begins after the current revision.
+                watcher.heard = max(watcher.heard, attempt.link.probed)
                 self._stream.send(_PROGRESS)
                 tick = now() + _PROGRESS_SECONDS
             if self._inbox:
