@@ -274,7 +274,8 @@ $(B)/kvd $(B)/kvctl:
 SONAME     := libkvd.so.$(firstword $(subst ., ,$(VERSION)))
 LIBKVD_USE := -lnghttp2 -lprotobuf-c -lssl -lcrypto -ljansson -lresolv -lpthread
 # kvd_config is made of what kvctl follows releases with.
-SRC_config := $(wildcard cli/files/*.c) cli/pages.c $(addprefix cli/print/,key_range.c progress.c quote.c)
+SRC_config := $(wildcard cli/files/*.c) cli/pages.c \
+              $(addprefix cli/print/,key_range.c progress.c quote.c terminal.c)
 
 # One object of all that it needs, in which only the public functions are left global.
 $(B)/rel/kvd.o: $(call libs,rel,lib wire api base) $(call obj,rel,$(SRC_config))
