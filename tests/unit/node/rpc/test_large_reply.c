@@ -15,6 +15,31 @@ static Etcdserverpb__ResponseHeader header;
 static Mvccpb__KeyValue pairs[N_PAIRS];
 static Mvccpb__KeyValue *list[N_PAIRS];
 
+/* A stream that collects the message. */
+static uint8_t *sent;
+static size_t sent_size, n_sent;
+
+bool wire_message_open(struct wire_call *call, size_t size)
+{
+    cr_assert_null(sent);
+    sent = malloc(size);
+    sent_size = size;
+    return true;
+}
+
+uint8_t *wire_message_part(struct wire_call *call, size_t len)
+{
+    cr_assert_leq(n_sent + len, sent_size);
+    n_sent += len;
+    return sent + n_sent - len;
+}
+
+bool wire_message_piece(struct wire_call *call, struct piece piece)
+{
+    cr_assert_fail("only listings are sent by reference");
+    return false;
+}
+
 static void make_reply(void)
 {
     etcdserverpb__range_response__init(&reply);
@@ -34,6 +59,7 @@ static void make_reply(void)
 
 static void free_values(void)
 {
+    free(sent);
     for (int i = 0; i < N_PAIRS; i++) {
         free(pairs[i].value.data);
     }
@@ -44,37 +70,35 @@ TestSuite(large_reply, .init = make_reply, .fini = free_values);
 Test(large_reply, parts_are_the_same_bytes_and_values_are_given_back)
 {
     struct large_reply *large;
-    uint8_t *usual, *parts;
-    size_t size, done = 0;
+    uint8_t *usual;
+    size_t size, n_parts = 0;
 
     size = protobuf_c_message_get_packed_size(&reply.base);
     cr_assert_geq(size, LARGE_REPLY);
     usual = malloc(size);
-    parts = malloc(size);
     protobuf_c_message_pack(&reply.base, usual);
-    large = large_reply_open(&reply.base, size);
-    for (size_t len = 1; done < size; done += len, len = 3 * len + 1) {
-        len = len < size - done ? len : size - done;
-        large_reply_pack(large, parts + done, len);
-        cr_assert_eq(large_reply_left(large), size - done - len);
+    large = large_reply_open(&reply.base, NULL, NULL);
+    for (; large_reply_left(large) > 0; n_parts++) {
+        cr_assert_eq(large_reply_send(large), API_OK);
+        cr_assert_eq(large_reply_left(large), size - n_sent);
     }
     large_reply_close(large);
 
-    cr_expect_eq(memcmp(usual, parts, size), 0);
+    cr_expect_gt(n_parts, N_PAIRS);
+    cr_assert_eq(sent_size, size);
+    cr_expect_eq(memcmp(usual, sent, size), 0);
     for (int i = 0; i < N_PAIRS; i++) {
         cr_expect_eq(pairs[i].value.data[VALUE_BYTES / 2], 0, "its memory is gone");
     }
     free(usual);
-    free(parts);
 }
 
 Test(large_reply, may_end_before_all_was_packed)
 {
-    size_t size = protobuf_c_message_get_packed_size(&reply.base);
-    struct large_reply *large = large_reply_open(&reply.base, size);
-    uint8_t some[1000];
+    struct large_reply *large = large_reply_open(&reply.base, NULL, NULL);
 
-    large_reply_pack(large, some, sizeof(some));
+    cr_assert_eq(large_reply_send(large), API_OK);
+    cr_expect_gt(large_reply_left(large), 0);
     large_reply_close(large);
-    large_reply_close(large_reply_open(&reply.base, size));
+    large_reply_close(large_reply_open(&reply.base, NULL, NULL));
 }
