@@ -88,7 +88,9 @@ class DiskStall(unittest.TestCase):
 class Failpoints(unittest.TestCase):
     def test_the_ordinary_build_has_none(self):
         symbols = subprocess.run(["nm", ORDINARY], capture_output=True, text=True, check=True)
-        self.assertNotIn("failpoint", symbols.stdout)
+        # With LTO, each source file has a symbol that anchors its debug information.
+        self.assertEqual([name for name in symbols.stdout.split()
+                          if "failpoint" in name and not name.startswith("failpoint.c.")], [])
         with open(ORDINARY, "rb") as program:
             self.assertNotIn(b"KVD_FAILPOINTS", program.read())
         listed = subprocess.run([ORDINARY, "--failpoints"], capture_output=True, check=False)

@@ -81,7 +81,7 @@ Test(splices, a_short_rest_does_not_keep_a_large_piece_in_memory)
     struct splices splices = {0};
 
     large->holds = 1;
-    memcpy(bytes + MIB - 4, "rest", 4);
+    memcpy(bytes + MIB - 4, (const uint8_t[]){'r', 'e', 's', 't'}, 4);
     splices_add(&splices, &buf, (struct piece){slice_of(bytes, MIB), large});
 
     splices_consume(&splices, &buf, MIB / 2);
