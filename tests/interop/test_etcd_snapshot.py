@@ -237,7 +237,7 @@ class RealEtcd(Case):
         saved = source.client.put(b"key", b"saved")
         self.save(source)
         lost = source.client.put(b"key", b"lost")
-        clock = int(time.time()) * 10 ** 6
+        clock = (int(time.time()) - 1735689600) * 150000  # ticks since 2025; see backup.md
 
         for name, options, least in ("clock", (), clock), \
                 ("bump", ("--bump-revision", "1000", "--mark-compacted"), saved + 1000):

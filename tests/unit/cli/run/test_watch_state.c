@@ -28,7 +28,7 @@ Test(watch_state, what_is_written_is_read_again)
 
     cr_assert_eq(read.revision, 9223372036854775807);
     cr_assert_eq(read.events, 3);
-    cr_assert_null(rig_read("state.new"), "no temporary file stays");
+    cr_assert_null(rig_read("state.part"), "no temporary file stays");
 }
 
 Test(watch_state, missing_file_is_no_failure_but_a_beginning)
@@ -76,7 +76,7 @@ Test(watch_state, failure_to_write_leaves_the_old_state)
     char missing[1000];
 
     cr_assert_eq(watch_state_write(&state, NULL), 0);
-    cr_assert_eq(mkdir(rig_path("state.new"), 0777), 0); /* in the way */
+    cr_assert_eq(mkdir(rig_path("state.part"), 0777), 0); /* in the way */
     state.revision = 5;
 
     cr_assert_eq(watch_state_write(&state, &err), ERR_IO);
@@ -92,9 +92,10 @@ Test(watch_state, a_link_in_the_place_of_the_new_file_is_not_followed)
     struct watch_state state = state_of("key \"a\"");
 
     rig_write("precious", "x", 1);
-    cr_assert_eq(symlink("precious", rig_path("state.new")), 0);
+    cr_assert_eq(symlink("precious", rig_path("state.part")), 0);
 
-    cr_assert_eq(watch_state_write(&state, &err), ERR_IO);
+    cr_assert_eq(watch_state_write(&state, &err), 0);
 
     cr_assert_str_eq(rig_read("precious"), "x");
+    cr_assert_eq(watch_state_read(&state, &err), 0);
 }
