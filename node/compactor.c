@@ -12,7 +12,7 @@
 #define REVISIONS_MS 300000 /* between two compactions by number of revisions */
 #define LOOKS        10     /* in such a pause, while nothing is old enough */
 #define RETRY_MS     1000
-#define ROOM_MS      200  /* between two for want of room: the sizes must be new */
+#define ROOM_MS      100  /* between two compactions for room */
 #define ROOM_SHARE   0.47 /* of the room beside live keys is left to old versions */
 
 /* ---- the proposal ---- */
@@ -101,9 +101,8 @@ static void compact_old(struct node *node, uint64_t now_ms)
 
 /* How much of the history has to go, so that old versions take less than half of the room
  * again that live keys leave; 0: nothing. */
-static double excess(const struct node *node)
+static double excess(const struct node *node, const struct kv_stats *stats)
 {
-    const struct kv_stats *stats = &node->upkeep.stats;
     double used = (double)stats->db_bytes_in_use;
     double room = (double)node->config->quota_bytes - used;
     double old =
@@ -114,12 +113,18 @@ static double excess(const struct node *node)
                : 1 - ROOM_SHARE * (old + room) / old;
 }
 
+/* Reads current sizes, because large writes fill much of a small quota between two of
+ * upkeep's samples. */
 static void compact_for_room(struct node *node, uint64_t now_ms)
 {
     int64_t newest = kv_revision(node->kv);
-    double share = excess(node);
-    int64_t revision = share > 0 ? kv_revision_after_share(node->kv, share) : 0;
+    struct kv_stats stats;
+    int64_t revision;
+    double share;
 
+    kv_get_stats(node->kv, &stats);
+    share = stats.compaction_left == 0 ? excess(node, &stats) : 0;
+    revision = share > 0 ? kv_revision_after_share(node->kv, share) : 0;
     if (revision <= 0 || revision <= kv_compact_revision(node->kv)) {
         return;
     }
@@ -129,7 +134,7 @@ static void compact_for_room(struct node *node, uint64_t now_ms)
                  "old versions use much of the quota; compacting the oldest before their "
                  "24-hour retention ends. To keep them, raise --quota-backend-bytes",
                  LOG_INT("revision", revision), LOG_INT("newest", newest),
-                 LOG_INT("used_bytes", node->upkeep.stats.db_bytes_in_use),
+                 LOG_INT("used_bytes", stats.db_bytes_in_use),
                  LOG_INT("quota_bytes", node->config->quota_bytes));
     }
     propose(node, revision);
@@ -168,8 +173,7 @@ void compactor_turn(struct node *node, uint64_t now_ms)
         compact_old(node, now_ms);
     }
     if (!compactor->own.under_way && now_ms >= compactor->room_ms &&
-        compactor->retention.kind == RETENTION_UNSET && kv_compacts_itself(node->kv) &&
-        node->upkeep.stats.compaction_left == 0) {
+        compactor->retention.kind == RETENTION_UNSET && kv_compacts_itself(node->kv)) {
         compact_for_room(node, now_ms);
     }
 }
