@@ -133,10 +133,13 @@ static inline void rig_decode(struct log_rig *rig, struct slice bytes,
     struct buf in = BUF_INIT(LIMIT_PEER_FRAME);
     struct err err = {0};
 
+    /* The frame borrows from these bytes, so they must live as long as the arena. */
+    in.bytes = arena_alloc(&rig->arena, bytes.len);
+    cr_assert_not_null(in.bytes);
+    in.room = bytes.len;
     cr_assert_eq(buf_append(&in, bytes.ptr, bytes.len), 0);
     cr_assert_eq(link_next(&in, &rig->arena, frame, &err), 1, "%s", err.text);
     cr_assert_eq(buf_len(&in), 0, "one frame a call");
-    buf_close(&in);
 }
 
 static void rig_send(void *owner, uint64_t to, struct slice bytes)
