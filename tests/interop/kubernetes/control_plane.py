@@ -199,6 +199,8 @@ class Kubernetes(unittest.TestCase):
         self.start_new_cluster()
         self.assertIn("/registry/pods/", self.steps("Sizing").run("kvctl du"))
         site, members = self.site, self.site.members
+        # A running API server panics if a restore removes the key of its compactor.
+        self.plane.wait("the API server compacts", lambda: self.compact_revision() > 0)
         self.create_secret("a")
         steps = self.steps("Backups")
         steps.run("kvctl snapshot save")
