@@ -536,7 +536,7 @@ static bool has_changes(const struct guard *guard, struct slice base, const char
     return found.from < found.to;
 }
 
-/* If the server rejects the batch, each directory is examined by itself. */
+/* If the server rejects the batch, each directory is examined separately. */
 static int examine_batch(struct guard *guard, const struct slice *bases, size_t n,
                          struct err *err)
 {

@@ -71,7 +71,6 @@
 #define LIMIT_TLS_UNASKED  (8 * KIB)   /* sent because the other side's TLS wanted it */
 #define LIMIT_TLS_SESSIONS 1000        /* that clients can go on with; 10 KiB each */
 #define LIMIT_TLS_KNOWN    1024        /* certificates of clients that were verified */
-#define TLS_LOOK_MS        1000        /* between looks at the files */
 
 /* The log. */
 #define LIMIT_ENTRY_BYTES       (10752 * KIB) /* payload of one log entry */
