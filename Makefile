@@ -38,7 +38,9 @@ SANITIZE := -O1 -g1 -fPIE -fno-omit-frame-pointer -fsanitize=address,undefined \
 # injected bugs (proto/base/injected.h): for tests that break things.
 FAIL    := -O1 -g1 $(HARDEN) -fPIE -DKVD_FAILPOINTS=1 -DKVD_INJECTED_BUGS=1
 # With failpoints too, so that every chaos fault works. Run it through tests/tsan/run.
-TSAN    := -O1 -g1 -fPIE -fsanitize=thread -DKVD_FAILPOINTS=1 -DKVD_INJECTED_BUGS=1
+# Chaos preloads libfaketime, whose pthread_cond_timedwait would hide the sanitizer's.
+TSAN    := -O1 -g1 -fPIE -fsanitize=thread -DKVD_FAILPOINTS=1 -DKVD_INJECTED_BUGS=1 \
+           -Dpthread_cond_timedwait=__interceptor_pthread_cond_timedwait
 # For tests/sim/coverage; only the files in COV_SRC are instrumented.
 COVERAGE := -O0 -g1 -fPIE --coverage -DKVD_FAILPOINTS=1 -DKVD_INJECTED_BUGS=1
 # libFuzzer comes with clang only; make check does without, see tests/fuzz/mutate.c. Compiling

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Proves that a data race fails a run of tests/tsan/run, and that kvd is instrumented."""
 
+import glob
 import os
 import subprocess
 import sys
@@ -23,6 +24,11 @@ def run(*command):
 class Canary(unittest.TestCase):
     def test_a_program_without_a_race_passes(self):
         ended = run(RACE, "locked")
+        self.assertEqual((ended.returncode, ended.stdout), (0, ""))
+
+    def test_a_timed_wait_is_no_race_under_a_faked_clock(self):
+        library, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+        ended = run("env", "LD_PRELOAD=" + library, "FAKETIME=+0", RACE, "waiting")
         self.assertEqual((ended.returncode, ended.stdout), (0, ""))
 
     def test_a_race_fails_even_if_the_test_ignores_output_and_exit_code(self):
