@@ -21,6 +21,7 @@ from .site import Site
 
 FINISHED, TERMINATED = 42, 43  # exit codes of the job
 LOST = 122
+OWNER_TAG = 0x0a  # of LockOwner.owner in lock.proto
 RECONNECT_SECONDS = 5  # after a restore, for a holder to renew its lease or to report its loss
 
 LIBRARY_ACTIONS = ("finish", "finish", "finish", "force", "revoke", "evict")
@@ -39,6 +40,14 @@ class Place:
     removed: bool = False  # by the operator, so the next holder need not wait
     expected: Optional[int] = None  # result
     result: Optional[int] = None
+
+
+def names(value: bytes, host: Host) -> bool:
+    """Whether a key's value is the host's candidacy, or a lock record with the host as its owner.
+    The name alone proves nothing: the Go package's hold IDs look like the hosts of its row."""
+    name = host.name.encode()
+    owner = bytes([OWNER_TAG, len(name)]) + name
+    return value.split(b" ")[0] == name or owner in value
 
 
 class Contest(Row):
@@ -200,7 +209,7 @@ class Contest(Row):
         """Moves a host to the end of the queue if it has made a new request."""
         for kv in keys:
             if kv.create_revision > place.key.create_revision and \
-                    (kv.key == place.key.key or place.host.name.encode() in kv.value):
+                    (kv.key == place.key.key or names(kv.value, place.host)):
                 place.host.note("queued again with token %d" % kv.create_revision)
                 place.key, place.expected, place.removed = kv, None, False
                 self.queue.sort(key=lambda one: one.key.create_revision)
