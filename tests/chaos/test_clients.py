@@ -152,10 +152,10 @@ def reap_orphans() -> None:
 
 
 def report_failure(run: Run, violation: Violation) -> None:
-    print("FAILED with seed %d: %s" % (run.seed, run.current))
-    print("  %s: %s" % (violation.subject, violation))
     for line in run.evidence:
         print("    " + line)
+    print("FAILED with seed %d: %s" % (run.seed, run.current))
+    print("  %s: %s" % (violation.subject, violation))
     if PACE.lost > 0:
         print("  the machine stalled for %.1f s in total" % PACE.lost)
     print("  journal and logs: " + run.folder)
