@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """The Go package."""
 
+import os
+import subprocess
 import unittest
 
 import drivers
@@ -8,6 +10,7 @@ import packages  # makes the cluster library importable
 import package_errors
 import package_faults
 import report
+from cluster import ROOT
 from go_manual import Manual  # noqa: F401
 from go_sessions import Elections, ManyLocks, Sessions  # noqa: F401
 
@@ -25,6 +28,13 @@ class Go(packages.Behavior, unittest.TestCase):
         self.addCleanup(driver.close)
         driver("lock", "blocking", lock="a")
         driver("unlock", lock="a")
+
+
+class GoUnits(unittest.TestCase):
+    def test_the_unit_tests_pass(self):
+        ended = subprocess.run(["go", "test", "-vet=off", "-ldflags=-s -w", "./kvd"], text=True,
+                               cwd=os.path.join(ROOT, "cli", "go"), capture_output=True)
+        self.assertRegex(ended.stdout, r"^ok ", ended.stderr)
 
 
 class GoFaults(package_faults.Faults, unittest.TestCase):

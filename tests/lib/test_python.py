@@ -4,6 +4,7 @@
 import concurrent.futures
 import glob
 import os
+import random
 import re
 import shutil
 import subprocess
@@ -25,6 +26,8 @@ from python_api import Asyncio, Blocking, Disruptions
 sys.path.insert(0, drivers.PYTHON_PATH)
 
 import kvd  # noqa: E402
+from kvd._members import Members, parse  # noqa: E402
+from kvd._wire import Message, encode  # noqa: E402
 
 
 class Python(packages.Behavior, unittest.TestCase):
@@ -142,6 +145,23 @@ class PythonCertificates(unittest.TestCase):
             client.put("key", "after")
 
             self.assertEqual(client._core._cluster.turn, failovers)
+
+
+class PythonEndpoints(unittest.TestCase):
+    def test_a_failover_tries_every_discovered_member_before_any_twice(self):
+        """A lease survives only two timeouts, so a silent member must not cost more than one."""
+        choice, gone = random.Random(1), parse("gone:2379", False)
+        members = Members([gone])
+        for _ in range(1000):
+            listed = [(2, encode((1, id), (4, "http://m%d:2379" % id)))
+                      for id in choice.sample(range(1, 7), choice.randint(3, 5))]
+            members.learn(members.current, Message(encode(*listed)))
+            tried = [members.current]
+            for _ in range(choice.randrange(2 * len(listed) - 1)):
+                members.advance()
+                self.assertTrue(members.current is gone or members.current not in tried,
+                                [member.address for member in [*tried, members.current]])
+                tried.append(members.current)
 
 
 class PythonFaults(package_faults.Faults, unittest.TestCase):

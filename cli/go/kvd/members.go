@@ -21,16 +21,19 @@ type member struct {
 	requestID string    // from that time; empty if the member does not support request IDs
 	links     []*link   // that are not retired
 	logins    logins
+	chosen    int           // the number of its last turn
 	greeting  chan struct{} // concurrent calls share one greeting
 }
 
 // members goes in rounds of all configured endpoints and then one discovered member, because
-// discovered addresses may be unreachable from here and must not use up the time of a call.
+// discovered addresses may be unreachable from here and must not use up the time of a call. That is
+// the one that was chosen longest ago, so a silent member costs one timeout before all others are
+// tried.
 type members struct {
 	all        map[string]*member
 	discovered []string
 	last       string
-	rounds     int
+	turns      int
 	clusterID  uint64 // 0: not known yet, like the origin
 	origin     uint64
 	recognized *member // the latest
@@ -43,8 +46,7 @@ func (ms *members) next(configured []string) *member {
 	ms.failovers++
 	at := slices.Index(configured, ms.last)
 	if at == len(configured)-1 && len(ms.discovered) > 0 {
-		ms.last = ms.discovered[ms.rounds%len(ms.discovered)]
-		ms.rounds++
+		ms.last = slices.MinFunc(ms.discovered, func(a, b string) int { return ms.chosen(a) - ms.chosen(b) })
 	} else {
 		ms.last = configured[(at+1)%len(configured)]
 	}
@@ -52,7 +54,16 @@ func (ms *members) next(configured []string) *member {
 		ms.all[ms.last] = &member{endpoint: ms.last, greeting: make(chan struct{}, 1),
 			logins: logins{slot: make(chan struct{}, 1)}}
 	}
+	ms.turns++
+	ms.all[ms.last].chosen = ms.turns
 	return ms.all[ms.last]
+}
+
+func (ms *members) chosen(endpoint string) int {
+	if m := ms.all[endpoint]; m != nil {
+		return m.chosen
+	}
+	return 0
 }
 
 // prune forgets and returns the members that are no longer configured, discovered or in use.

@@ -27,6 +27,7 @@ class Member:
         self.renewed = -math.inf  # when it last renewed a lease
         self.login = Gate(1)  # concurrent calls share one login, and one greeting
         self.greeting = Gate(1)
+        self.left = 0  # the number of the failover that last left it
         self.diagnosed = -math.inf  # when its TLS setup was last examined
         self.diagnosis = ""
 
@@ -70,7 +71,8 @@ def _discover(url: str, source: Member) -> Optional[Member]:
 
 class Members:
     """A round is all configured endpoints and then one discovered member, because discovered
-    addresses may be unreachable from here and must not use up the time of a call."""
+    addresses may be unreachable from here and must not use up the time of a call. That is the one
+    that was left longest ago, so a silent member costs one timeout before all others are tried."""
 
     def __init__(self, configured: Sequence[Member]) -> None:
         self._configured = list({member.address: member for member in configured}.values())
@@ -78,7 +80,7 @@ class Members:
         self.cluster_id = 0  # 0: not known yet, like the origin
         self._origin = 0
         self._discovered: list[Member] = []
-        self._rounds = 0
+        self._advances = 0
         self._recognized: Optional[Member] = None  # the latest
         self._failovers = 0  # since then
 
@@ -87,11 +89,12 @@ class Members:
 
     def advance(self) -> None:
         self._failovers += 1
+        self._advances += 1
+        self.current.left = self._advances
         if self.current not in self._configured:
             self.current = self._configured[0]
         elif self.current is self._configured[-1] and self._discovered:
-            self.current = self._discovered[self._rounds % len(self._discovered)]
-            self._rounds += 1
+            self.current = min(self._discovered, key=lambda member: member.left)
         else:
             after = self._configured.index(self.current) + 1
             self.current = self._configured[after % len(self._configured)]
