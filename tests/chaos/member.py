@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 import time
 
+import io_threads
 import world
 from disk import Disk
 from pace import PACE
@@ -111,7 +112,7 @@ class Member:
 
     def variables(self):
         """Of its environment, beside ours."""
-        found = dict(self.planted, KVD_FAILPOINT_FILE=self.failpoint_path)
+        found = dict(io_threads.variables(), **self.planted, KVD_FAILPOINT_FILE=self.failpoint_path)
         preloaded = [found["LD_PRELOAD"]] if "LD_PRELOAD" in found else []
         if self.has_clock:
             preloaded += FAKETIME[:1]

@@ -8,6 +8,7 @@ A fault hits a member that a client uses, and lasts until every client has acted
     PLAN=pause:standby:finish,restore    these faults instead: KIND[:TARGET[:ACTION]]
     CLIENTS=lock,watch   only these rows
     COMPACT=0            no compaction
+    IO_THREADS=2         I/O threads serve all clients
     BUILD=DIR            the directory of kvd, kvctl and libkvd.so; SERVER and KVCTL override it
 
 Needs root for network namespaces. A failed run keeps its files under build/chaos/.
@@ -27,6 +28,7 @@ import world
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
 
+import io_threads  # noqa: E402
 import secure  # noqa: E402
 from cluster import ROOT  # noqa: E402
 from fleet import faults  # noqa: E402
@@ -41,7 +43,8 @@ from pace import PACE  # noqa: E402
 FLEET = os.path.join(HERE, "fleet")
 BUILD = os.environ.get("BUILD", os.path.join(ROOT, "build"))
 GO_HOLDER = os.path.join(ROOT, "build", "drivers", "holder-go")
-SETTINGS = ("SEED", "FAULTS", "PLAN", "CLIENTS", "COMPACT", "BUILD", "SERVER", "KVCTL")
+SETTINGS = ("SEED", "FAULTS", "PLAN", "CLIENTS", "COMPACT", "BUILD", "SERVER", "KVCTL",
+            *io_threads.SWITCHES)
 
 MIRROR = """source=(--from "$KVCTL_ENDPOINTS" --from-cacert "$KVCTL_CACERT"
     --from-cert "$KVCTL_CERT" --from-key "$KVCTL_KEY" ${KVCTL_USER:+--from-user "$KVCTL_USER"})

@@ -32,6 +32,7 @@ import unittest
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.append(os.path.join(ROOT, "tests", "cluster"))
 
+import io_threads  # noqa: E402
 import ports  # noqa: E402
 import report  # noqa: E402
 import timing  # noqa: E402
@@ -61,7 +62,7 @@ class Server:
              "--listen-client-urls", client, "--advertise-client-urls", client,
              "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
              "--initial-cluster", "m1=" + peer],
-            stdout=self.log, stderr=self.log)
+            stdout=self.log, stderr=self.log, env=dict(os.environ, **io_threads.variables()))
         self.endpoint = "127.0.0.1:%d" % self.client_port
 
     def wait(self):

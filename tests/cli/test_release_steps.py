@@ -380,7 +380,7 @@ class Promote(Staged):
             [kvctl.SERVER, "--data-dir", self.path("data"), "--listen-client-urls", url,
              "--listen-peer-urls", "http://127.0.0.1:%d" % kvctl.ports.take(),
              "--cert-file", self.path("tls/m1.crt"), "--key-file", self.path("tls/m1.key")],
-            stderr=subprocess.DEVNULL)
+            stderr=subprocess.DEVNULL, env=dict(os.environ, **kvctl.io_threads.variables()))
         self.addCleanup(server.wait)
         self.addCleanup(server.terminate)
         eventually("the source responds", lambda: kvctl.run(

@@ -5,6 +5,7 @@ same options and answers the same calls, so the tests can be held against it. Lo
 under build/cluster-tests/ until the next run of the same test, data only where it failed.
 """
 
+import itertools
 import os
 import shutil
 import signal
@@ -13,6 +14,7 @@ import time
 import urllib.error
 import urllib.request
 
+import io_threads
 import ports
 from client import Client
 
@@ -26,6 +28,8 @@ LOG_TAIL = 6
 
 # A member must not outlive the test that started it.
 WRAPPER = ["setpriv", "--pdeathsig", "KILL"]
+# For each new member, a command that restricts it to some CPUs; tests/bench/run replaces this.
+PINNING = itertools.repeat([])
 
 
 def environment():
@@ -34,6 +38,7 @@ def environment():
             if not name.startswith(("ETCD_", "KVD_", "ETCDCTL_", "KVCTL_"))}
     # Without this, libfaketime ends every timed wait on the monotonic clock at once.
     kept["FAKETIME_FORCE_MONOTONIC_FIX"] = "0"
+    kept.update(io_threads.variables())
     return dict(kept, KVCTL_CONTEXTS_FILE=os.path.join(WORK, "no-contexts.json"))
 
 
@@ -87,6 +92,7 @@ class Member:
         self.paused = False
         self.variables = {}  # of its environment, beside ours
         self.wrapper = WRAPPER
+        self.pinning = next(PINNING)
         self.options_used = None  # at its last start
         self.client = Client(self.endpoint)
 
@@ -118,7 +124,7 @@ class Member:
     def start(self, options):
         assert not self.running(), self.name + " runs already"
         self.options_used = options
-        command = self.wrapper + [self.server]
+        command = self.pinning + self.wrapper + [self.server]
         for option, value in options.items():
             command += [option] if value is None else [option, value]
         with open(self.log_path, "ab") as log:
