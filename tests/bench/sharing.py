@@ -84,10 +84,10 @@ class SharedClient(Client):
 
 
 class CarefulTeam:
-    """Uses all members in turn, and retries only renewals."""
+    """Uses its clients in turn, and retries only renewals."""
 
-    def __init__(self, members):
-        self.clients = [signed_in(member, "careful") for member in members]
+    def __init__(self, clients):
+        self.clients = clients
         self.lease = self.clients[0].call("Lease/LeaseGrant",
                                           etcdrpc.LeaseGrantRequest(TTL=LOCK_TTL)).ID
         self.key = self.lock(self.clients[0], LOCK)
@@ -245,7 +245,8 @@ def sharing(kind, with_data=False):
             if is_kvd:
                 set_quota(members)
             prepare(members, with_data)
-            with MemoryLimit(members) as memory, CarefulTeam(members) as team:
+            clients = [signed_in(member, "careful") for member in members]
+            with MemoryLimit(members) as memory, CarefulTeam(clients) as team:
                 team.measure(arguments.warm_up)
                 quiet = team.measure(arguments.seconds)
                 cpu = measure.cpu_seconds(members)

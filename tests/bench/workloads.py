@@ -9,6 +9,7 @@ import threading
 import time
 import urllib.request
 
+import cores
 import measure
 from backups import back_up
 from changing import changing, replace_seconds
@@ -258,11 +259,12 @@ def backups(_, members, arguments):
 class Workload:
     """fresh: on a cluster of its own; alone: it makes that itself, of the program. secure: on one
     over TLS. beside: the workload that the other system runs. cluster: fresh workloads with the
-    same one share it. options: of that cluster's members. released: released versions of kvd run
-    it too."""
+    same one share it. options: of that cluster's members, or a function of the system and the
+    arguments that returns them. released: released versions of kvd run it too. baseline: the
+    workload that its figures are compared with."""
 
     def __init__(self, name, run, fresh=False, alone=False, secure=False, system=None,
-                 beside=None, cluster=None, options=None, released=False):
+                 beside=None, cluster=None, options=None, released=False, baseline=None):
         self.name = name
         self.run = run
         self.fresh = fresh
@@ -273,6 +275,7 @@ class Workload:
         self.cluster = cluster or name
         self.options = options
         self.released = released
+        self.baseline = baseline
 
     def runs_on(self, system):
         return self.system in (None, system) if system in ("kvd", "etcd") else self.released
@@ -322,6 +325,7 @@ WORKLOADS = (
     *(Workload("sharing: " + name, run, alone=True) for name, run in SHARING),
     Workload("full load", full_load, fresh=True, system="kvd"),
     *(Workload("target: " + name, run, **more) for name, run, more in TARGETS),
+    *(Workload(name, run, **more) for name, run, more in cores.workloads()),
     *(Workload("storage: " + name, run, fresh=True, **more) for name, run, more in STORAGE),
     *(Workload("storage: " + name, plain(*load), fresh=True, cluster="small", released=True)
       for name, load in (("small put, 1 at a time", ("put", "--connections", "1")),
