@@ -35,11 +35,12 @@
 #include "node/datadir/contents.h"
 #include "node/datadir/identity.h"
 #include "node/etcd_name.h"
+#include "node/io/io_threads.h"
 #include "node/node.h"
+#include "node/os/cgroup.h"
 #include "node/os/env_uv.h"
 #include "node/os/hardening.h"
 #include "node/os/heap_trim.h"
-#include "node/os/memory_limit.h"
 #include "node/os/notify.h"
 #include "node/os/resident.h"
 #include "node/peer/roster.h"
@@ -58,7 +59,8 @@ struct daemon {
     struct etcd_name etcd;
     struct env_uv *uv;
     struct env *env;
-    struct tls *tls; /* NULL: no URL is https */
+    struct tls *tls;       /* NULL: no URL is https */
+    struct io_threads *io; /* NULL: the loop serves the clients */
     struct node *node;
     struct env_job load; /* of its state, on another thread */
     bool loading;        /* meanwhile only the pages answer */
@@ -198,6 +200,9 @@ static void on_turn(void *owner)
     if (daemon->tls != NULL) {
         tls_tick(daemon->tls, now_ms);
     }
+    if (daemon->io != NULL) {
+        io_threads_receive(daemon->io);
+    }
     config_reload_tick(&daemon->config_reload, now_ms);
     if (daemon->loading) {
         node_wait(daemon->node);
@@ -208,6 +213,9 @@ static void on_turn(void *owner)
     if (!daemon->ready && node_ready(daemon->node)) {
         say_ready(daemon);
         end_forced(daemon);
+    }
+    if (daemon->io != NULL) {
+        io_threads_send(daemon->io);
     }
     failpoint_poll();
     tell_systemd(daemon, now_ms);
@@ -223,6 +231,9 @@ static uint64_t on_deadline(void *owner)
                                 config_reload_deadline_ms(&daemon->config_reload));
     uint64_t node_ms = UINT64_MAX; /* once stopped, the end of its jobs wakes the loop */
 
+    if (daemon->io != NULL) {
+        first_ms = u64_min(first_ms, io_threads_deadline_ms(daemon->io));
+    }
     if (daemon->loading) {
         node_ms = env_mono_ms(daemon->env) +
                   (node_joins(daemon->node) ? JOINING_MS : LOADING_MS);
@@ -235,9 +246,13 @@ static uint64_t on_deadline(void *owner)
 static bool on_stopped(void *owner)
 {
     struct daemon *daemon = owner;
+    bool stopped = node_stopped(daemon->node) && node_idle(daemon->node) &&
+                   tls_idle(daemon->tls) && config_reload_idle(&daemon->config_reload);
 
-    return node_stopped(daemon->node) && node_idle(daemon->node) &&
-           tls_idle(daemon->tls) && config_reload_idle(&daemon->config_reload);
+    if (stopped && daemon->io != NULL) {
+        io_threads_finish(daemon->io);
+    }
+    return stopped;
 }
 
 static void on_stop(void *owner, int signal_number)
@@ -293,7 +308,7 @@ static void raise_file_limit(void)
  * takes about an eighth of what it is allotted here. */
 static void fit_to_memory(struct config *config)
 {
-    uint64_t limit = memory_limit_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
+    uint64_t limit = cgroup_memory_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
     uint64_t n_calls = limit / (32 * KIB);
 
     /* A watch event holds a value and its predecessor. */
@@ -318,6 +333,25 @@ static int put_on_tls(struct daemon *daemon, struct err *err)
         daemon->env->net = tls_net(daemon->tls);
     }
     return rc;
+}
+
+static int start_io_threads(struct daemon *daemon, struct err *err)
+{
+    size_t n = io_threads_count(&daemon->config, cgroup_usable_cores());
+
+    return n == 0 ? 0
+                  : io_threads_open(&daemon->io, n, daemon->config.io_inline, daemon->uv,
+                                    daemon->tls, err);
+}
+
+static void read_threads(void *owner, struct metric_threads *out)
+{
+    struct daemon *daemon = owner;
+
+    out->loop_busy_ns = env_uv_busy_ns(daemon->uv);
+    if (daemon->io != NULL) {
+        io_threads_measure(daemon->io, out);
+    }
 }
 
 /* Members that DNS names are looked up while nothing runs yet that could not wait. */
@@ -348,6 +382,9 @@ static int begin(struct daemon *daemon, struct err *err)
         rc = discover(daemon, err);
     }
     if (rc == 0) {
+        rc = start_io_threads(daemon, err);
+    }
+    if (rc == 0) {
         rc = node_begin(&daemon->node, &daemon->config, daemon->env, err);
     }
     if (rc == 0) {
@@ -356,6 +393,8 @@ static int begin(struct daemon *daemon, struct err *err)
         }
         config_reload_init(&daemon->config_reload, &daemon->config, daemon->argc,
                            daemon->argv, daemon->env, node_metrics(daemon->node));
+        node_metrics(daemon->node)->read_threads = read_threads;
+        node_metrics(daemon->node)->threads_owner = daemon;
         if (daemon->tls != NULL) {
             tls_measure(daemon->tls, node_metrics(daemon->node));
         }
@@ -384,6 +423,7 @@ static int run(struct daemon *daemon)
                       LOG_TEXT("error", err.text));
         }
     }
+    io_threads_close(daemon->io);
     tls_close(daemon->tls);
     env_uv_close(daemon->uv);
     return rc == 0 ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -14,6 +14,9 @@
 #include "base/limits.h"
 #include "base/log.h"
 
+#define CONFIG_AUTO           UINT32_MAX /* a number that kvd derives from the machine */
+#define CONFIG_IO_THREADS_MAX 16
+
 #define CONFIG_URLS_MAX 8
 
 struct config_url {
@@ -87,6 +90,8 @@ struct config {
     uint64_t response_memory_bytes; /* that the cgroup allows one response; 0: any */
     uint64_t read_cache_bytes;
     uint32_t max_user_calls; /* 0: no limit */
+    uint32_t io_threads;     /* or CONFIG_AUTO */
+    bool io_inline;
     uint32_t max_streams;
     int64_t quota_bytes;  /* 0: no limit */
     char *retention;      /* --auto-compaction-retention; see config_retention.h */

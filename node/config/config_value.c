@@ -75,6 +75,22 @@ static int parse_u32(struct config *config, const struct option *option, void *f
     return rc;
 }
 
+static int parse_auto(struct config *config, const struct option *option, void *field,
+                      const char *text, struct err *err)
+{
+    uint64_t value = CONFIG_AUTO;
+    int rc = 0;
+
+    (void)config;
+    if (strcmp(text, "auto") != 0) {
+        rc = parse_bounded(option, text, number_parse, "number or auto", &value, err);
+    }
+    if (rc == 0) {
+        *(uint32_t *)field = (uint32_t)value;
+    }
+    return rc;
+}
+
 static int parse_u64(struct config *config, const struct option *option, void *field,
                      const char *text, struct err *err)
 {
@@ -429,13 +445,14 @@ int config_value_parse(struct config *config, const struct option *option,
 {
     static int (*const parsers[])(struct config * config, const struct option *option,
                                   void *field, const char *text, struct err *err) = {
-        [OPTION_TEXT] = parse_text,   [OPTION_URLS] = parse_urls,
-        [OPTION_PEERS] = parse_peers, [OPTION_STATE] = parse_state,
-        [OPTION_MS] = parse_ms,       [OPTION_U32] = parse_u32,
-        [OPTION_U64] = parse_u64,     [OPTION_QUOTA] = parse_quota,
-        [OPTION_LEVEL] = parse_level, [OPTION_FORMAT] = parse_format,
-        [OPTION_FILE] = parse_file,   [OPTION_BOOL] = parse_bool,
-        [OPTION_TLS] = parse_tls,     [OPTION_TOKEN] = parse_token,
+        [OPTION_TEXT] = parse_text,     [OPTION_URLS] = parse_urls,
+        [OPTION_PEERS] = parse_peers,   [OPTION_STATE] = parse_state,
+        [OPTION_MS] = parse_ms,         [OPTION_U32] = parse_u32,
+        [OPTION_AUTO] = parse_auto,     [OPTION_U64] = parse_u64,
+        [OPTION_QUOTA] = parse_quota,   [OPTION_LEVEL] = parse_level,
+        [OPTION_FORMAT] = parse_format, [OPTION_FILE] = parse_file,
+        [OPTION_BOOL] = parse_bool,     [OPTION_TLS] = parse_tls,
+        [OPTION_TOKEN] = parse_token,
     };
 
     CHECK(option->kind < ARRAY_LEN(parsers));

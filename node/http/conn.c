@@ -1,19 +1,19 @@
-/* Client connections and their listeners.
+/* One client connection.
  *
- * Happy path: conn_accepted sniffs the first bytes (an HTTP/2 client begins with a fixed
- * preface of 24 bytes; the first byte that differs means HTTP/1.1, and what was held back
- * is fed to it); what arrives is fed to wire or http1, whose events go to call.h and
- * pages.h; whoever has output marks the connection; conns_flush gathers it into one
- * buffer and writes once per connection. What can fail: the client breaks the protocol
- * (logged once for the connection, and not more often than conn_log allows), a limit is
- * passed (the connection is closed), the network (the calls are closed as reset).
+ * Happy path: a new connection sniffs the first bytes (an HTTP/2 client begins with a
+ * fixed preface of 24 bytes; the first byte that differs means HTTP/1.1, and what was
+ * held back is fed to it); what arrives is fed to wire or http1, whose events go to
+ * call.h and pages.h; whoever has output marks the connection; conns_flush gathers it
+ * into one buffer and writes once per connection. What can fail: the client breaks the
+ * protocol (logged once for the connection, and not more often than conn_log allows), a
+ * limit is passed (the connection is closed), the network (the calls are closed as
+ * reset).
  *
  * Back-pressure: while the socket holds STREAM_LOW bytes or more nothing is gathered and
  * nothing is read; drained resumes both.
  *
- * Without a place (places.h) a new connection is reset before it heard a word of HTTP/2:
- * gRPC's clients then go to another member, and come back ever more rarely; had they been
- * let in and sent away, they would be back at once. */
+ * With I/O threads the stream is one of node/io/io_hub.h. Once it is known to be HTTP/2,
+ * the thread does the framing, and the stream carries the records of a relayed wire. */
 #include "node/http/conn.h"
 
 #include <stdlib.h>
@@ -26,32 +26,15 @@
 #include "base/log_limit.h"
 #include "base/mem.h"
 #include "node/gateway/gateway.h"
-#include "node/http/doors.h"
-#include "node/http/http1.h"
-#include "node/http/places.h"
-#include "node/http/spliced.h"
-#include "node/http/web.h"
+#include "node/http/conn_private.h"
+#include "node/io/io_hub.h"
+#include "node/io/spliced.h"
 
 #define PREFACE        "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 #define PREFACE_LEN    (sizeof(PREFACE) - 1)
 #define FRAME_HEAD_LEN 9    /* of an HTTP/2 frame */
 #define TURN_CALLS     2048 /* begun in a turn, after which input waits ... */
 #define SHORT_INPUT    1024 /* ... unless it is this short */
-
-/*   SNIFFING ──▶ HTTP2 ──┐
- *       │ └────▶ HTTP1 ──┤
- *       ▼                ▼
- *      GONE ◀──────── LEAVING
- *   LEAVING: what is left goes out with the next flush, then the stream is closed.
- *   GONE: nothing goes out any more; the next flush frees it. */
-enum conn_state {
-    CONN_SNIFFING,
-    CONN_HTTP2,
-    CONN_HTTP1,
-    CONN_LEAVING,
-    CONN_GONE,
-    CONN_NSTATES,
-};
 
 static const unsigned conn_next[CONN_NSTATES] = {
     [CONN_SNIFFING] =
@@ -62,43 +45,6 @@ static const unsigned conn_next[CONN_NSTATES] = {
     [CONN_GONE] = 0,
 };
 
-struct conn {
-    struct conns *conns;
-    enum conn_use use;
-    struct stream *stream;
-    struct place place;
-    struct list marked; /* in conns->marked */
-    enum conn_state state;
-    struct buf early;    /* what an HTTP/2 client said that is not answered yet */
-    struct wire *wire;   /* once it is HTTP/2 */
-    struct webs webs;    /* of that, what is no call of gRPC */
-    struct http1 *http1; /* once it is HTTP/1.1 */
-    size_t n_calls;      /* open */
-    size_t n_sniffed;    /* bytes of the preface seen */
-    uint64_t n_received; /* bytes in all */
-    uint64_t n_sent;     /* the same, given to the stream */
-    struct flow flow;
-    struct wire_limits limits; /* of its wires */
-    bool paused;               /* reading */
-    bool ended;        /* the client will send nothing more, and drained is not told */
-    uint64_t since_ms; /* accepted */
-    uint64_t n_ticked; /* n_received at the last tick */
-};
-
-struct conns {
-    struct conns_options options;
-    struct places places; /* of all connections */
-    struct list marked;
-    struct doors doors;
-    size_t n_begun; /* calls, since the last flush began */
-    bool answers;   /* gRPC */
-    bool going_away;
-    uint64_t goodbye_ms;    /* when to press those that do not answer the goodbye */
-    struct buf out;         /* output of the connection being flushed */
-    struct splices splices; /* shared parts of it */
-    struct log_limit quiet; /* about clients that misbehave */
-};
-
 static void conn_move(struct conn *conn, enum conn_state to)
 {
     CHECK(conn_next[conn->state] & 1u << to);
@@ -106,14 +52,9 @@ static void conn_move(struct conn *conn, enum conn_state to)
     conn_mark(conn);
 }
 
-static uint64_t conns_now_ms(const struct conns *conns)
-{
-    return env_mono_ms(conns->options.env);
-}
-
 static const struct net_ops *conn_net(const struct conn *conn)
 {
-    return conn->conns->options.env->net->ops;
+    return conn->conns->net->ops;
 }
 
 /* ---- refusing ---- */
@@ -147,6 +88,9 @@ static void on_called(void *owner, struct wire_call *call, const struct wire_met
     }
     conn->n_calls++;
     conn->conns->n_begun++;
+    if (conn->conns->io_calls != NULL) {
+        io_calls_begin(conn->conns->io_calls, call);
+    }
     place_work(&conn->conns->places, &conn->place);
     conn->conns->options.calls->begin(conn->conns->options.node, conn, call, md);
 }
@@ -172,6 +116,9 @@ static void on_call_closed(void *owner, struct wire_call *call, bool reset)
 
     if (wire_get_owner(call) == NULL) {
         return; /* refused above */
+    }
+    if (conn->conns->io_calls != NULL) {
+        io_calls_end(conn->conns->io_calls, call);
     }
     if (--conn->n_calls == 0) {
         place_rest(&conn->conns->places, &conn->place);
@@ -248,6 +195,14 @@ static void receive_http2(struct conn *conn, struct slice bytes)
 static void become_http2(struct conn *conn, struct slice rest)
 {
     conn_move(conn, CONN_HTTP2);
+    if (conn->conns->options.env->io != NULL) {
+        conn->relayed = true;
+        conn->wire = wire_open_relayed(&conn->limits, &wire_events, conn);
+        io_stream_frame(conn->stream, &conn->limits);
+        io_stream_unread(conn->stream, slice_of(PREFACE, PREFACE_LEN));
+        io_stream_unread(conn->stream, rest);
+        return;
+    }
     conn->wire = wire_open(WIRE_SERVER, &conn->limits, &wire_events, conn);
     feed_http2(conn, slice_of(PREFACE, PREFACE_LEN));
     if (conn->state == CONN_HTTP2 && rest.len > 0) {
@@ -337,12 +292,53 @@ static void update_reading(struct conn *conn)
     }
 }
 
+static void count_buffered(struct conn *conn)
+{
+    size_t bytes = buf_len(&conn->early) + conn_net(conn)->backlog(conn->stream);
+
+    bytes +=
+        conn->http1 != NULL ? http1_buffered(conn->http1) : webs_buffered(&conn->webs);
+    flow_set_buffered(&conn->flow, bytes);
+}
+
+static void count_traffic(struct conn *conn, size_t received, size_t sent)
+{
+    metrics_add(conn->conns->options.metrics, METRIC_CLIENT_BYTES_RECEIVED, received);
+    metrics_add(conn->conns->options.metrics, METRIC_CLIENT_BYTES_SENT, sent);
+    conn->n_received += received;
+    conn->n_sent += sent;
+}
+
+/* Most records need no response by themselves, and a flush would cost another turn. */
+static void receive_records(struct conn *conn, struct slice records)
+{
+    size_t received, sent;
+
+    io_stream_take_traffic(conn->stream, &received, &sent);
+    count_traffic(conn, received, sent);
+    count_buffered(conn);
+    if (conn->state != CONN_HTTP2 || records.len == 0) {
+        return;
+    }
+    receive_http2(conn, records);
+    if (has_deferred(conn)) {
+        update_reading(conn);
+    }
+    if (wire_has_records(conn->wire) || wire_done(conn->wire) || conn->webs.n > 0 ||
+        conn->paused) {
+        conn_mark(conn);
+    }
+}
+
 static void on_received(void *owner, struct slice bytes)
 {
     struct conn *conn = owner;
 
-    metrics_add(conn->conns->options.metrics, METRIC_CLIENT_BYTES_RECEIVED, bytes.len);
-    conn->n_received += bytes.len;
+    if (conn->relayed) {
+        receive_records(conn, bytes);
+        return;
+    }
+    count_traffic(conn, bytes.len, 0);
     switch (conn->state) {
     case CONN_SNIFFING:
         sniff(conn, bytes);
@@ -392,7 +388,7 @@ static const struct stream_events stream_events = {
     .drained = mark,
 };
 
-static void conn_free(struct conn *conn, bool abort)
+void conn_free(struct conn *conn, bool abort)
 {
     conn->state = CONN_GONE; /* its calls may mark it while they end */
     if (conn->wire != NULL) {
@@ -453,31 +449,21 @@ static bool has_room(const struct conn *conn)
     return backlog < (conn->ended ? LIMIT_LAST_BYTES : STREAM_LOW);
 }
 
-static void count_buffered(struct conn *conn)
-{
-    size_t bytes = buf_len(&conn->early) + conn_net(conn)->backlog(conn->stream);
-
-    bytes +=
-        conn->http1 != NULL ? http1_buffered(conn->http1) : webs_buffered(&conn->webs);
-    flow_set_buffered(&conn->flow, bytes);
-}
-
 /* One write at most; true when there is more to say. */
 static bool conn_write(struct conn *conn)
 {
     struct conns *conns = conn->conns;
     bool more = conn_collect(conn);
-    size_t len = spliced_write(conns->options.env->net, conn->stream, &conns->out,
-                               &conns->splices);
+    size_t len = spliced_write(conns->net, conn->stream, &conns->out, &conns->splices);
 
-    metrics_add(conns->options.metrics, METRIC_CLIENT_BYTES_SENT, len);
-    conn->n_sent += len;
+    if (!conn->relayed) {
+        count_traffic(conn, 0, len);
+    }
     count_buffered(conn);
     return more;
 }
 
-/* Frees a connection that has ended. */
-static void conn_flush(struct conn *conn)
+void conn_flush(struct conn *conn)
 {
     bool more;
 
@@ -508,51 +494,17 @@ static void conn_flush(struct conn *conn)
     }
 }
 
-/* ---- the beginning of a connection ---- */
-
-/* Its client makes the next call on a new connection. */
-static void conn_give_way(struct conn *conn)
+bool conn_asks_for_page(const struct conn *conn)
 {
-    if (conn->wire != NULL) {
-        wire_go_away(conn->wire);
-        wire_go_away_now(conn->wire);
-    }
-    conn_write(conn);
-    conn_free(conn, false);
+    return conn->state == CONN_HTTP1 ? !http1_is_call(conn->http1) : conn->webs.n > 0;
 }
 
-/* A place for one more, whose stream it is. */
-static bool make_place(struct conns *conns, struct stream *stream)
+/* ---- beginning and end ---- */
+
+void conn_open(struct conns *conns, struct stream *stream, enum conn_use use)
 {
-    struct place *idle;
-    struct flow *excess;
+    struct conn *conn = mem_zero(sizeof(*conn));
 
-    if (conns->places.n < conns->places.n_max) {
-        return true;
-    }
-    metrics_add(conns->options.metrics, METRIC_CLIENT_REFUSED, 1);
-    limits_refuse(&conns->options.metrics->limits, LIMIT_KIND_CONNECTIONS);
-    idle = places_find_idle(&conns->places,
-                            conns->options.env->net->ops->peer_address(stream));
-    excess = flow_find_excess(conns->options.accounts, conns->places.n_max);
-    if (idle != NULL || excess != NULL) {
-        conn_give_way(idle != NULL ? container_of(idle, struct conn, place)
-                                   : container_of(excess, struct conn, flow));
-    }
-    return idle != NULL || excess != NULL;
-}
-
-static void conn_accepted(void *owner, struct stream *stream, enum conn_use use)
-{
-    struct conns *conns = owner;
-    const struct net_ops *net = conns->options.env->net->ops;
-    struct conn *conn;
-
-    if (!make_place(conns, stream)) {
-        net->close(stream, true);
-        return;
-    }
-    conn = mem_zero(sizeof(*conn));
     conn->conns = conns;
     conn->use = use;
     conn->stream = stream;
@@ -565,7 +517,27 @@ static void conn_accepted(void *owner, struct stream *stream, enum conn_use use)
     conn->early = BUF_SECRET(2 * LIMIT_CLIENT_SMALL);
     places_add(&conns->places, &conn->place, conn_address(conn));
     metrics_add(conns->options.metrics, METRIC_CLIENT_CONNECTIONS, 1);
-    net->attach(stream, &stream_events, conn);
+    conn_net(conn)->attach(stream, &stream_events, conn);
+}
+
+void conn_answer(struct conn *conn)
+{
+    if (conn->state == CONN_SNIFFING && conn->n_sniffed == PREFACE_LEN) {
+        become_http2(conn, buf_slice(&conn->early));
+        buf_close(&conn->early);
+    } else if (conn_is_up(conn)) {
+        conn_mark(conn); /* it may have a call that waited */
+    }
+}
+
+void conn_give_way(struct conn *conn)
+{
+    if (conn->wire != NULL) {
+        wire_go_away(conn->wire);
+        wire_go_away_now(conn->wire);
+    }
+    conn_write(conn);
+    conn_free(conn, false);
 }
 
 /* ---- limits in time ---- */
@@ -577,7 +549,7 @@ static bool is_shaking_hands(const struct conn *conn)
            (conn->state == CONN_HTTP2 && conn->n_received < PREFACE_LEN + FRAME_HEAD_LEN);
 }
 
-static void conn_tick(struct conn *conn, uint64_t now_ms)
+void conn_tick(struct conn *conn, uint64_t now_ms)
 {
     size_t backlog = conn_net(conn)->backlog(conn->stream);
     const char *stalled;
@@ -608,49 +580,6 @@ static void conn_tick(struct conn *conn, uint64_t now_ms)
 
 /* ---- public ---- */
 
-struct conns *conns_open(const struct conns_options *options)
-{
-    struct conns *conns = mem_zero(sizeof(*conns));
-
-    conns->options = *options;
-    conns->doors = (struct doors){
-        .net = options->env->net, .accepted = conn_accepted, .owner = conns};
-    places_init(&conns->places, options->env->net, conns_now_ms(conns));
-    list_init(&conns->marked);
-    conns->goodbye_ms = UINT64_MAX;
-    buf_init(&conns->out, 2 * LIMIT_FLUSH_BYTES);
-    return conns;
-}
-
-int conns_listen(struct conns *conns, const char *address, enum net_security security,
-                 enum conn_use use, struct err *err)
-{
-    return doors_listen(&conns->doors, address, security, use, err);
-}
-
-void conns_accept(struct conns *conns)
-{
-    doors_accept(&conns->doors);
-}
-
-void conns_answer(struct conns *conns)
-{
-    if (conns->answers) {
-        return;
-    }
-    conns->answers = true;
-    LIST_FOREACH (item, &conns->places.all) {
-        struct conn *conn = container_of(item, struct conn, place.link);
-
-        if (conn->state == CONN_SNIFFING && conn->n_sniffed == PREFACE_LEN) {
-            become_http2(conn, buf_slice(&conn->early));
-            buf_close(&conn->early);
-        } else if (conn_is_up(conn)) {
-            conn_mark(conn); /* it may have a call that waited */
-        }
-    }
-}
-
 void conn_mark(struct conn *conn)
 {
     if (list_empty(&conn->marked)) {
@@ -665,12 +594,12 @@ const char *conn_address(const struct conn *conn)
 
 const char *conn_peer_name(const struct conn *conn)
 {
-    return net_peer_name(conn->conns->options.env->net, conn->stream);
+    return net_peer_name(conn->conns->net, conn->stream);
 }
 
 bool conn_peer_is_privileged(const struct conn *conn)
 {
-    return net_peer_is_privileged(conn->conns->options.env->net, conn->stream);
+    return net_peer_is_privileged(conn->conns->net, conn->stream);
 }
 
 bool conn_is_up(const struct conn *conn)
@@ -681,119 +610,4 @@ bool conn_is_up(const struct conn *conn)
 struct flow *conn_flow(struct conn *conn)
 {
     return &conn->flow;
-}
-
-/* Clients that did not answer the goodbye are not waited for: their open calls are. */
-static void conns_press(struct conns *conns)
-{
-    conns->goodbye_ms = UINT64_MAX;
-    LIST_FOREACH (item, &conns->places.all) {
-        struct conn *conn = container_of(item, struct conn, place.link);
-
-        if (conn->state == CONN_HTTP2) {
-            wire_go_away_now(conn->wire);
-            conn_mark(conn);
-        }
-    }
-}
-
-static bool asks_for_page(const struct conn *conn)
-{
-    return conn->state == CONN_HTTP1 ? !http1_is_call(conn->http1) : conn->webs.n > 0;
-}
-
-void conns_flush(struct conns *conns)
-{
-    const struct pool *unsent = &conns->options.limits.memory->unsent;
-    size_t held = unsent->held;
-    size_t n_pages = 0;
-    struct list batch;
-
-    if (conns_now_ms(conns) >= conns->goodbye_ms) {
-        conns_press(conns);
-    }
-    conns->n_begun = 0;
-    list_init(&batch);
-    list_splice_tail(&batch, &conns->marked);
-    while (!list_empty(&batch)) {
-        struct conn *conn = container_of(batch.next, struct conn, marked);
-
-        list_del(&conn->marked);
-        if (asks_for_page(conn) && ++n_pages > LIMIT_PAGES) {
-            conn_mark(conn); /* pages cost more than answers, and nobody waits for them */
-        } else {
-            conn_flush(conn);
-        }
-    }
-    /* Calls may be waiting for the memory that was released. */
-    wire_memory_grant(conns->options.limits.memory);
-    if (!list_empty(&conns->marked) ||
-        (held > LIMIT_CLIENT_SMALL && unsent->held < held)) {
-        conns->options.env->ops->wake(conns->options.env);
-    }
-}
-
-void conns_tick(struct conns *conns, uint64_t now_ms)
-{
-    places_tick(&conns->places, now_ms);
-    LIST_FOREACH (item, &conns->places.all) {
-        conn_tick(container_of(item, struct conn, place.link), now_ms);
-    }
-}
-
-void conns_woke(struct conns *conns, uint64_t now_ms)
-{
-    LIST_FOREACH (item, &conns->places.all) {
-        struct conn *conn = container_of(item, struct conn, place.link);
-
-        conn->since_ms = now_ms;
-        flow_woke(&conn->flow, now_ms);
-        webs_woke(&conn->webs, now_ms);
-        if (conn->http1 != NULL) {
-            http1_woke(conn->http1, now_ms);
-        }
-    }
-}
-
-uint64_t conns_deadline_ms(const struct conns *conns)
-{
-    return conns->goodbye_ms;
-}
-
-void conns_go_away(struct conns *conns)
-{
-    conns->going_away = true;
-    conns->goodbye_ms = conns_now_ms(conns) + LIMIT_GOODBYE_MS;
-    doors_close(&conns->doors);
-    LIST_FOREACH (item, &conns->places.all) {
-        struct conn *conn = container_of(item, struct conn, place.link);
-
-        if (conn->state == CONN_HTTP2) {
-            wire_go_away(conn->wire);
-        } else if (conn->state == CONN_HTTP1) {
-            http1_finish(conn->http1);
-        }
-        conn_mark(conn);
-    }
-}
-
-size_t conns_count(const struct conns *conns)
-{
-    return conns->places.n;
-}
-
-size_t conns_count_max(const struct conns *conns)
-{
-    return conns->places.n_max;
-}
-
-void conns_close(struct conns *conns)
-{
-    doors_close(&conns->doors);
-    LIST_FOREACH_SAFE (item, &conns->places.all) {
-        conn_free(container_of(item, struct conn, place.link), false);
-    }
-    buf_close(&conns->out);
-    places_close(&conns->places);
-    free(conns);
 }

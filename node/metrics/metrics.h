@@ -8,6 +8,7 @@
 
 #include "api/status.h"
 #include "base/err.h"
+#include "node/config/config.h"
 #include "node/metrics/limits.h"
 #include "raftlog/raftlog.h"
 
@@ -107,6 +108,14 @@ enum metric_reload {
     METRIC_NRELOADS,
 };
 
+/* The event loop and the I/O threads, at the moment of a scrape. */
+struct metric_threads {
+    uint64_t loop_busy_ns;
+    uint64_t io_busy_ns[CONFIG_IO_THREADS_MAX];
+    size_t n_io;
+    size_t n_active; /* of these: the loop does not do their work at present */
+};
+
 #define METRIC_EXPIRIES_MAX 8
 #define METRIC_METHODS      128 /* at most: see rpc.def */
 
@@ -122,6 +131,8 @@ struct metrics {
     size_t n_expiries;
     struct err reload_errors[METRIC_NRELOADS]; /* code 0: the last load succeeded */
     struct limits limits;
+    void (*read_threads)(void *owner, struct metric_threads *out); /* may be NULL */
+    void *threads_owner;
     uint64_t fsyncs_seen;     /* private to metrics_watch_log */
     uint64_t fsync_ns_seen;   /* likewise */
     struct rusage turn_began; /* likewise to metrics_turn, as these: */

@@ -41,6 +41,7 @@ struct env_uv {
     bool stopping;           /* a signal asked to stop */
     bool stopped;            /* no turns any more */
     uint64_t flush_until_ms; /* once stopped */
+    uint64_t opened_ns;
 };
 
 static struct env_uv *uv_of(struct env *env)
@@ -224,6 +225,8 @@ int env_uv_open(struct env_uv **out, struct disk *disk, struct err *err)
         free(uv);
         return err_set(err, ERR_IO, "prepare the event loop: %s", uv_strerror(rc));
     }
+    CHECK(uv_loop_configure(&uv->loop, UV_METRICS_IDLE_TIME) == 0);
+    uv->opened_ns = uv_hrtime();
     env_uv_init_handles(uv);
     uv->net = net_uv_open(&uv->loop);
     uv->env = (struct env){
@@ -243,6 +246,16 @@ int env_uv_open(struct env_uv **out, struct disk *disk, struct err *err)
 struct env *env_uv_env(struct env_uv *uv)
 {
     return &uv->env;
+}
+
+struct net *env_uv_plain_net(struct env_uv *uv)
+{
+    return net_uv_net(uv->net);
+}
+
+uint64_t env_uv_busy_ns(struct env_uv *uv)
+{
+    return uv_hrtime() - uv->opened_ns - uv_metrics_idle_time(&uv->loop);
 }
 
 void env_uv_run(struct env_uv *uv, const struct env_uv_hooks *hooks, void *owner)

@@ -28,6 +28,12 @@ struct env_uv_hooks {
 int env_uv_open(struct env_uv **out, struct disk *disk, struct err *err);
 struct env *env_uv_env(struct env_uv *uv);
 
+/* The initial env->net, which has no TLS. */
+struct net *env_uv_plain_net(struct env_uv *uv);
+
+/* Time since env_uv_open that the loop has not spent waiting for events. */
+uint64_t env_uv_busy_ns(struct env_uv *uv);
+
 /* Returns once stopped says so and what closed streams still had to send is sent (at most
  * half a second). A second SIGTERM or SIGINT ends the process at once, with 128 + signal.
  */

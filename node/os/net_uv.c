@@ -45,12 +45,21 @@ struct net_uv *net_uv_open(uv_loop_t *loop)
 
     net->net = (struct net){&net_uv_ops, streams_allowed()};
     net->loop = loop;
+    net->first = net;
     net->input = mem_alloc(NET_UV_INPUT_BYTES);
     list_init(&net->streams);
     list_init(&net->telling);
     list_init(&net->lingering);
     list_init(&net->listeners);
     list_init(&net->dials);
+    return net;
+}
+
+struct net_uv *net_uv_open_beside(uv_loop_t *loop, struct net_uv *first)
+{
+    struct net_uv *net = net_uv_open(loop);
+
+    net->first = first;
     return net;
 }
 

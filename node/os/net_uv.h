@@ -21,10 +21,14 @@ struct net_uv {
     struct list lingering; /* the owner is gone; in order of their deadlines */
     struct list listeners;
     struct list dials;
-    size_t n_streams; /* with a socket */
+    struct net_uv *first;     /* the event loop's; may be this one */
+    _Atomic size_t n_streams; /* in the first: sockets of all nets */
 };
 
 struct net_uv *net_uv_open(uv_loop_t *loop);
+
+/* A net for another thread, which shares the limit of first. */
+struct net_uv *net_uv_open_beside(uv_loop_t *loop, struct net_uv *first);
 struct net *net_uv_net(struct net_uv *net);
 
 /* Once an iteration, before the turn: goes on with dials, tells what waits to be told,

@@ -10,6 +10,7 @@
  * call is told from the tick. */
 #include "node/os/stream_uv.h"
 
+#include <fcntl.h>
 #include <malloc.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -58,7 +59,7 @@ static struct stream *stream_new(struct net_uv *net, enum stream_state state)
     list_add_tail(&net->streams, &s->link);
     list_init(&s->telling);
     list_init(&s->lingering);
-    net->n_streams++;
+    net->first->n_streams++;
     return s;
 }
 
@@ -77,7 +78,7 @@ static void stream_end(struct stream *s, bool reset)
     bool was_open = s->state == STREAM_OPEN;
 
     stream_move(s, STREAM_CLOSING);
-    s->net->n_streams--;
+    s->net->first->n_streams--;
     list_del(&s->telling);
     list_del(&s->lingering);
     dial_uv_end(s);
@@ -179,6 +180,30 @@ struct stream *stream_uv_accepted(struct net_uv *net, int fd, const struct socka
     stream_set_options(s);
     address_format(s->address, peer);
     return s;
+}
+
+/* libuv cannot give a descriptor back, so it closes the original. */
+int stream_uv_detach(struct stream *s)
+{
+    uv_os_fd_t own;
+    int fd;
+
+    CHECK(s->state == STREAM_OPEN && s->events == NULL);
+    CHECK(uv_fileno((uv_handle_t *)&s->tcp, &own) == 0);
+    fd = fcntl(own, F_DUPFD_CLOEXEC, 0);
+    s->net->first->n_streams += fd >= 0;
+    stream_end(s, fd < 0);
+    return fd;
+}
+
+struct stream *stream_uv_adopt(struct net_uv *net, int fd)
+{
+    struct sockaddr_storage peer = {.ss_family = AF_INET};
+    socklen_t len = sizeof(peer);
+
+    getpeername(fd, (struct sockaddr *)&peer, &len);
+    net->first->n_streams--;
+    return stream_uv_accepted(net, fd, (struct sockaddr *)&peer);
 }
 
 struct stream *stream_uv_dialing(struct net_uv *net, const struct stream_events *events,

@@ -61,6 +61,11 @@ struct stream {
 struct stream *stream_uv_accepted(struct net_uv *net, int fd,
                                   const struct sockaddr *peer);
 
+/* Moves a stream that was never attached to another net. In between, its socket counts
+ * as a stream. Without a free descriptor, detach resets the connection and returns -1. */
+int stream_uv_detach(struct stream *s);
+struct stream *stream_uv_adopt(struct net_uv *net, int fd); /* as stream_uv_accepted */
+
 /* A stream without a socket yet, DIALING. */
 struct stream *stream_uv_dialing(struct net_uv *net, const struct stream_events *events,
                                  void *owner);

@@ -719,6 +719,34 @@ static void add_expiries(struct buf *out, const struct metrics *m)
     }
 }
 
+/* ---- threads ---- */
+
+static void add_threads(struct buf *out, const struct metrics *m)
+{
+    static const char busy[] = "kvd_thread_busy_seconds_total";
+    struct metric_threads threads = {0};
+
+    if (m->read_threads != NULL) {
+        m->read_threads(m->threads_owner, &threads);
+    }
+    add_head(out, "kvd_io_threads", "gauge", "I/O threads (--io-threads).");
+    buf_printf(out, "kvd_io_threads %zu\n", threads.n_io);
+    add_head(out, "kvd_io_threads_active", "gauge",
+             "I/O threads that serve their connections; under light load the main thread "
+             "does.");
+    buf_printf(out, "kvd_io_threads_active %zu\n", threads.n_active);
+    add_head(
+        out, busy, "counter",
+        "Time that a thread has not spent idle (label thread: main, io-0 and so on). "
+        "At a rate near 1, the thread is saturated.");
+    buf_printf(out, "%s{thread=\"main\"} %.6f\n", busy,
+               (double)threads.loop_busy_ns / NS_PER_SECOND);
+    for (size_t i = 0; i < threads.n_io; i++) {
+        buf_printf(out, "%s{thread=\"io-%zu\"} %.6f\n", busy, i,
+                   (double)threads.io_busy_ns[i] / NS_PER_SECOND);
+    }
+}
+
 void metrics_page_render(const struct metrics *m, const struct health *health,
                          struct buf *out)
 {
@@ -743,6 +771,7 @@ void metrics_page_render(const struct metrics *m, const struct health *health,
     for (size_t i = 0; i < METRIC_NTIMES; i++) {
         add_histogram(out, (enum metric_time)i, &m->times[i]);
     }
+    add_threads(out, m);
     add_limits(out, &facts);
     add_quotas(out, health);
     add_started(out, m);

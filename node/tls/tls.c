@@ -1,6 +1,7 @@
 /* The net that knows TLS: listeners, and the turn of all its streams. */
 #include "node/tls/tls.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -93,6 +94,74 @@ static const struct net_ops tls_ops = {
     .round_trip_us = tls_stream_round_trip_us,
 };
 
+/* ---- between the event loop and the I/O threads ---- */
+
+bool tls_may_log(struct tls *tls)
+{
+    bool may;
+
+    pthread_mutex_lock(&tls->common->lock);
+    may = log_limit_allows(&tls->common->quiet, "TLS", env_mono_ms(tls->env));
+    pthread_mutex_unlock(&tls->common->lock);
+    return may;
+}
+
+static bool is_in_step(const struct tls *tls)
+{
+    return tls->common->n_reloads == tls_reload_number(&tls->sides, NET_TLS_CLIENT);
+}
+
+static void replace_context(SSL_CTX **context, SSL_CTX *by)
+{
+    CHECK(by == NULL || SSL_CTX_up_ref(by) == 1);
+    SSL_CTX_free(*context);
+    *context = by;
+}
+
+/* Copies the context for clients from the event loop to common, or from there to an I/O
+ * thread. All threads use the same one, and so resume each other's sessions. */
+static void pass_context(struct tls *tls)
+{
+    struct tls_common *common = tls->common;
+    struct tls_reload_side *clients = &tls->sides.items[0];
+
+    pthread_mutex_lock(&common->lock);
+    if (tls->follows) {
+        replace_context(&clients->terms.accepting, common->accepting);
+        clients->n_reads = common->n_reloads;
+    } else {
+        replace_context(&common->accepting, clients->terms.accepting);
+        common->n_reloads = clients->n_reads;
+    }
+    pthread_mutex_unlock(&common->lock);
+}
+
+static void take_counts(struct tls *tls)
+{
+    _Atomic uint64_t *counts = tls->common->counts;
+
+    for (size_t i = 0; tls->metrics != NULL && i < ARRAY_LEN(tls->common->counts); i++) {
+        if (counts[i] > 0) {
+            metrics_add(tls->metrics, (enum metric)(METRIC_TLS_HANDSHAKES + i),
+                        atomic_exchange(&counts[i], 0));
+        }
+    }
+}
+
+uint64_t tls_reloads(const struct tls *tls)
+{
+    return tls->common->n_reloads;
+}
+
+struct stream *tls_adopt(struct tls *tls, enum net_security security,
+                         struct stream *below)
+{
+    if (!is_in_step(tls)) {
+        pass_context(tls);
+    }
+    return tls_stream_accepted(tls, security, below);
+}
+
 /* ---- life ---- */
 
 bool tls_wanted(const struct config *config)
@@ -120,16 +189,8 @@ int tls_check(const struct config *config, struct err *err)
     return rc;
 }
 
-int tls_open(struct tls **out, const struct config *config, struct env *env,
-             struct err *err)
+static void init_streams(struct tls *tls, struct env *env)
 {
-    struct tls *tls = mem_zero(sizeof(*tls));
-    int rc = tls_reload_open(&tls->sides, config, env, err);
-
-    if (rc != 0) {
-        free(tls);
-        return rc;
-    }
     tls->net = (struct net){&tls_ops, env->net->n_streams_max};
     tls->below = env->net;
     tls->env = env;
@@ -140,8 +201,40 @@ int tls_open(struct tls **out, const struct config *config, struct env *env,
     list_init(&tls->known[1]);
     buf_init(&tls->output, LIMIT_TLS_OUTPUT);
     tls->input = mem_alloc(LIMIT_TLS_INPUT);
+    pass_context(tls);
+}
+
+int tls_open(struct tls **out, const struct config *config, struct env *env,
+             struct err *err)
+{
+    struct tls *tls = mem_zero(sizeof(*tls));
+    int rc = tls_reload_open(&tls->sides, config, env, err);
+
+    if (rc != 0) {
+        free(tls);
+        return rc;
+    }
+    tls->common = mem_zero(sizeof(*tls->common));
+    pthread_mutex_init(&tls->common->lock, NULL);
+    init_streams(tls, env);
     *out = tls;
     return 0;
+}
+
+struct tls *tls_follow(struct tls *leader, struct env *env)
+{
+    struct tls *tls;
+
+    if (!leader->sides.items[0].used) {
+        return NULL;
+    }
+    tls = mem_zero(sizeof(*tls));
+    tls->follows = true;
+    tls->common = leader->common;
+    tls->sides.items[0].used = true;
+    tls->sides.look_ms = UINT64_MAX;
+    init_streams(tls, env);
+    return tls;
 }
 
 struct net *tls_net(struct tls *tls)
@@ -159,6 +252,9 @@ void tls_tick(struct tls *tls, uint64_t now_ms)
 {
     struct list due;
 
+    if (!is_in_step(tls)) {
+        pass_context(tls);
+    }
     list_init(&due);
     list_splice_tail(&due, &tls->due);
     while (!list_empty(&due)) {
@@ -168,13 +264,16 @@ void tls_tick(struct tls *tls, uint64_t now_ms)
         tls_stream_continue(tls_stream_of(tls->shaking.next));
     }
     tls_stream_judge_known(tls);
-    tls_reload_tick(&tls->sides, now_ms);
+    if (!tls->follows) {
+        take_counts(tls);
+        tls_reload_tick(&tls->sides, now_ms);
+    }
 }
 
 uint64_t tls_deadline_ms(const struct tls *tls)
 {
     bool idle = list_empty(&tls->due) && list_empty(&tls->shaking) &&
-                !tls_stream_has_to_judge(tls);
+                !tls_stream_has_to_judge(tls) && is_in_step(tls);
 
     return idle ? tls_reload_deadline_ms(&tls->sides) : 0;
 }
@@ -196,6 +295,11 @@ void tls_close(struct tls *tls)
     }
     CHECK(list_empty(&tls->due) && list_empty(&tls->shaking));
     tls_reload_close(&tls->sides);
+    if (!tls->follows) {
+        SSL_CTX_free(tls->common->accepting);
+        pthread_mutex_destroy(&tls->common->lock);
+        free(tls->common);
+    }
     BIO_meth_free(tls->method);
     buf_close(&tls->output);
     free(tls->input);

@@ -29,6 +29,17 @@ int tls_open(struct tls **out, const struct config *config, struct env *env,
              struct err *err);
 struct net *tls_net(struct tls *tls);
 
+/* The same for an I/O thread, on top of its env->net, with the certificates of leader,
+ * which must outlive it. It serves only clients; NULL if none of them uses TLS. */
+struct tls *tls_follow(struct tls *leader, struct env *env);
+
+/* A stream of that net around one that the net below has taken over. */
+struct stream *tls_adopt(struct tls *tls, enum net_security security,
+                         struct stream *below);
+
+/* When this number changes, the followers need a tick. */
+uint64_t tls_reloads(const struct tls *tls);
+
 /* Where to count from here on; before the first stream. */
 void tls_measure(struct tls *tls, struct metrics *metrics);
 

@@ -80,7 +80,9 @@ static const struct net_ops *below_of(const struct stream *s)
 
 static void count(const struct stream *s, enum metric which)
 {
-    if (s->tls->metrics != NULL) {
+    if (s->tls->follows) {
+        s->tls->common->counts[which - METRIC_TLS_HANDSHAKES]++;
+    } else if (s->tls->metrics != NULL) {
         metrics_add(s->tls->metrics, which, 1);
     }
 }
@@ -193,11 +195,9 @@ static void tell_end(struct stream *s, bool reset)
 /* Whoever dials says himself what became of it: see trouble. */
 static void log_failure(struct stream *s, const char *msg, const char *why)
 {
-    struct tls *tls = s->tls;
-
     s->why = why;
     count(s, METRIC_TLS_FAILURES);
-    if (!s->dialled && log_limit_allows(&tls->quiet, "TLS", env_mono_ms(tls->env))) {
+    if (!s->dialled && tls_may_log(s->tls)) {
         log_warn("tls-failed", msg, LOG_TEXT("address", tls_stream_peer_address(s)),
                  LOG_TEXT("reason", why));
     }

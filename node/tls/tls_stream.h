@@ -3,6 +3,7 @@
 #define KVD_NODE_TLS_TLS_STREAM_H
 
 #include <openssl/ssl.h>
+#include <pthread.h>
 
 #include "base/buf.h"
 #include "base/env.h"
@@ -10,7 +11,16 @@
 #include "base/log_limit.h"
 #include "node/tls/tls_reload.h"
 
-/* What all streams share. */
+/* What the event loop shares with the I/O threads. */
+struct tls_common {
+    _Atomic uint64_t n_reloads; /* of accepting; changed with the lock */
+    _Atomic uint64_t counts[METRIC_TLS_FAILURES - METRIC_TLS_HANDSHAKES + 1]; /* theirs */
+    pthread_mutex_t lock;   /* of the rest */
+    SSL_CTX *accepting;     /* clients; has a reference of its own */
+    struct log_limit quiet; /* about connections that failed */
+};
+
+/* What all streams of one thread share. */
 struct tls {
     struct net net;
     struct net *below;
@@ -23,7 +33,8 @@ struct tls {
     struct list known[2]; /* open, of clients and members with a certificate; see terms */
     struct buf output;    /* encrypted, of the stream at work */
     uint8_t *input;       /* decrypted, likewise: LIMIT_TLS_INPUT bytes */
-    struct log_limit quiet; /* about connections that failed */
+    struct tls_common *common;
+    bool follows; /* of an I/O thread: sides has only the context for clients */
 };
 
 /*   DIALLING --connected--> SHAKING --keys agreed--> OPEN --end--> ENDED
@@ -61,6 +72,9 @@ const char *tls_stream_peer_name(struct stream *s);
 bool tls_stream_peer_is(struct stream *s, const char *host);
 const char *tls_stream_trouble(struct stream *s);
 bool tls_stream_peer_is_privileged(struct stream *s);
+
+/* The rate limit of log lines about connections, which all threads share. */
+bool tls_may_log(struct tls *tls);
 
 /* ---- for tls.c ---- */
 struct stream *tls_stream_of(struct list *due);

@@ -22,6 +22,9 @@ struct known {
     int64_t until_s; /* seconds since 1970; 0: nobody */
 };
 
+/* Of all caches. Handshakes run on several threads. */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+
 static struct known *place_of(struct known *all, const uint8_t digest[DIGEST_SIZE])
 {
     uint32_t hash;
@@ -33,21 +36,27 @@ static struct known *place_of(struct known *all, const uint8_t digest[DIGEST_SIZ
 /* In place of X509_verify_cert. */
 static int verify(X509_STORE_CTX *store, void *all)
 {
-    uint8_t digest[DIGEST_SIZE];
+    struct known now, before;
     struct known *place;
-    bool good;
 
-    CHECK(X509_digest(X509_STORE_CTX_get0_cert(store), EVP_sha256(), digest, NULL) == 1);
-    place = place_of(all, digest);
-    if (place->until_s > time(NULL) && memcmp(place->digest, digest, DIGEST_SIZE) == 0) {
+    CHECK(X509_digest(X509_STORE_CTX_get0_cert(store), EVP_sha256(), now.digest, NULL) ==
+          1);
+    place = place_of(all, now.digest);
+    pthread_mutex_lock(&lock);
+    before = *place;
+    pthread_mutex_unlock(&lock);
+    if (before.until_s > time(NULL) &&
+        memcmp(before.digest, now.digest, DIGEST_SIZE) == 0) {
         return 1;
     }
-    good = X509_verify_cert(store) == 1;
-    if (good) {
-        memcpy(place->digest, digest, DIGEST_SIZE);
-        place->until_s = tls_end_of(X509_STORE_CTX_get0_chain(store)).at_s;
+    if (X509_verify_cert(store) != 1) {
+        return 0;
     }
-    return good;
+    now.until_s = tls_end_of(X509_STORE_CTX_get0_chain(store)).at_s;
+    pthread_mutex_lock(&lock);
+    *place = now;
+    pthread_mutex_unlock(&lock);
+    return 1;
 }
 
 /* ---- with the context ---- */

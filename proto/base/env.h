@@ -17,6 +17,7 @@
 #include "base/slice.h"
 
 struct env;
+struct io_hub;
 
 /* ---- work off the loop ---- */
 
@@ -229,6 +230,7 @@ struct env {
     const struct env_ops *ops;
     struct disk *disk;
     struct net *net;
+    struct io_hub *io; /* I/O threads for clients (node/io/io_hub.h); NULL: none */
 };
 
 static inline uint64_t env_mono_ns(struct env *env)

@@ -10,8 +10,8 @@
 #include "base/mem.h"
 #include "base/utf8.h"
 
-static enum log_level min_level = LOG_INFO;
-static enum log_format line_format = LOG_JSON;
+static _Atomic enum log_level min_level = LOG_INFO;
+static _Atomic enum log_format line_format = LOG_JSON;
 static void (*line_sink)(void *owner, const char *line);
 static void *line_owner;
 

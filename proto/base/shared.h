@@ -1,10 +1,10 @@
 /* Immutable bytes with several holders, which are sent without being copied.
  *
- * The count belongs to the event loop. Another thread may read a piece only while the
- * loop holds it on that thread's behalf. */
+ * The holders may be on different threads. */
 #ifndef KVD_BASE_SHARED_H
 #define KVD_BASE_SHARED_H
 
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
 
@@ -12,7 +12,7 @@
 
 /* The first member of a heap block, which is freed with its last holder. */
 struct shared {
-    uint32_t holds;
+    _Atomic uint32_t holds;
 };
 
 struct piece {
@@ -22,14 +22,14 @@ struct piece {
 
 static inline struct shared *shared_hold(struct shared *shared)
 {
-    shared->holds++;
+    atomic_fetch_add_explicit(&shared->holds, 1, memory_order_relaxed);
     return shared;
 }
 
 /* Accepts NULL. */
 static inline void shared_drop(struct shared *shared)
 {
-    if (shared != NULL && --shared->holds == 0) {
+    if (shared != NULL && atomic_fetch_sub(&shared->holds, 1) == 1) {
         free(shared);
     }
 }

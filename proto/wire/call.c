@@ -30,6 +30,7 @@ struct wire_call *call_new(struct wire *wire, int32_t stream_id)
         list_init(&call->link);
         list_init(&call->ungranted_link);
         list_init(&call->drained_link);
+        list_init(&call->relay_link);
         reply_init(&call->reply);
         call->wire = wire;
         call->in.max = wire->limits.message_bytes + GRPC_PREFIX;
@@ -66,6 +67,9 @@ void call_recycle(struct wire_call *call)
     struct wire *wire = call->wire;
 
     input_release(call);
+    if (wire->relay != NULL) {
+        relay_forget(call);
+    }
     wire->recent = NULL;
     wire->n_calls--;
     pool_set(&wire->memory->unsent, &wire->client->unsent, &wire->queued,
@@ -94,6 +98,7 @@ void call_recycle(struct wire_call *call)
                                .out = call->out};
     list_init(&call->ungranted_link);
     list_init(&call->drained_link);
+    list_init(&call->relay_link);
     list_add_head(&wire->spare, &call->link);
     wire->n_spare++;
 }
@@ -103,7 +108,12 @@ void call_recycle(struct wire_call *call)
 void call_reset(struct wire_call *call, uint32_t http2_error)
 {
     call->deaf = true;
-    nghttp2_submit_rst_stream(call->wire->ng, NGHTTP2_FLAG_NONE, call->id, http2_error);
+    if (call->wire->relay != NULL) {
+        relay_reset(call, http2_error);
+    } else {
+        nghttp2_submit_rst_stream(call->wire->ng, NGHTTP2_FLAG_NONE, call->id,
+                                  http2_error);
+    }
 }
 
 void call_headers_done(struct wire_call *call, bool whole)

@@ -73,6 +73,28 @@ static void deliver(struct wire_call *call, struct slice message)
     }
 }
 
+/* ---- the stream's window ---- */
+
+static void set_window(struct wire_call *call, size_t size)
+{
+    if (call->wire->relay != NULL) {
+        relay_set_window(call, size);
+    } else {
+        nghttp2_session_set_local_window_size(call->wire->ng, NGHTTP2_FLAG_NONE, call->id,
+                                              (int)size);
+    }
+}
+
+/* The client may send so many bytes more. */
+static void give_back(struct wire_call *call, size_t len)
+{
+    if (call->wire->relay != NULL) {
+        relay_consume(call, len);
+    } else {
+        nghttp2_session_consume_stream(call->wire->ng, call->id, len);
+    }
+}
+
 /* ---- memory ---- */
 
 void input_count(struct wire *wire, size_t *part, size_t bytes)
@@ -172,9 +194,8 @@ static bool grant_first(struct wire *wire)
     wire->granted += size;
     call->grant = size;
     input_count(wire, &call->partial, size);
-    nghttp2_session_set_local_window_size(wire->ng, NGHTTP2_FLAG_NONE, call->id,
-                                          (int)(size + STREAM_WINDOW));
-    nghttp2_session_consume_stream(wire->ng, call->id, call->held);
+    set_window(call, size + STREAM_WINDOW);
+    give_back(call, call->held);
     call->held = 0;
     buf_reserve(&call->in, GRPC_PREFIX + size - buf_len(&call->in));
     return true;
@@ -277,8 +298,7 @@ static void close_window(struct wire_call *call)
 {
     stop_waiting(call);
     if (call->grant > 0) {
-        nghttp2_session_set_local_window_size(call->wire->ng, NGHTTP2_FLAG_NONE, call->id,
-                                              STREAM_WINDOW);
+        set_window(call, STREAM_WINDOW);
     }
 }
 
@@ -358,7 +378,9 @@ void input_take(struct wire_call *call, struct slice bytes)
     struct wire *wire = call->wire;
     size_t len = bytes.len;
 
-    nghttp2_session_consume_connection(wire->ng, len);
+    if (wire->relay == NULL) {
+        nghttp2_session_consume_connection(wire->ng, len);
+    }
     if (call->web) {
         web_take_body(call, bytes);
         bytes.len = 0;
@@ -385,7 +407,7 @@ void input_take(struct wire_call *call, struct slice bytes)
     if (!list_empty(&call->ungranted_link) || call->paused) {
         call->held += len;
     } else {
-        nghttp2_session_consume_stream(wire->ng, call->id, len);
+        give_back(call, len);
     }
 }
 
@@ -423,7 +445,7 @@ void wire_resume(struct wire_call *call)
 {
     call->paused = false;
     if (call->held > 0 && list_empty(&call->ungranted_link)) {
-        nghttp2_session_consume_stream(call->wire->ng, call->id, call->held);
+        give_back(call, call->held);
         call->held = 0;
     }
 }

@@ -141,14 +141,27 @@ static void note_drained(struct wire_call *call)
     }
 }
 
-void output_taken(struct wire_call *call, size_t len)
+void output_remove(struct wire_call *call, size_t len)
 {
     splices_consume(&call->splices, &call->out, len);
     if (!call->secret) { /* else it is wiped when the call is gone */
         buf_trim(&call->out, OUTPUT_KEEP);
     }
+}
+
+void output_released(struct wire_call *call, size_t len)
+{
     count(call->wire, call->wire->queued - len);
     note_drained(call);
+}
+
+void output_taken(struct wire_call *call, size_t len)
+{
+    output_remove(call, len);
+    output_released(call, len);
+    if (call->wire->framer != NULL) {
+        framer_note_taken(call, len);
+    }
 }
 
 /* The next run of the queue, or its first max bytes. */
@@ -245,7 +258,10 @@ void output_begin(struct wire_call *call, const nghttp2_nv *nv, size_t n)
 static void wake(struct wire_call *call)
 {
     if (call->wire->ng == NULL) {
-        return; /* who made the call looks by itself */
+        if (call->wire->relay != NULL) { /* else who made the call looks by itself */
+            relay_mark(call);
+        }
+        return;
     }
     if (call->output == OUTPUT_NONE) {
         nghttp2_nv nv[2];
@@ -270,7 +286,8 @@ static void note_queued(struct wire_call *call, size_t len)
 /* Room for len more bytes of what goes out. */
 static uint8_t *queue(struct wire_call *call, size_t len)
 {
-    uint8_t *room = call->ending ? NULL : buf_reserve(&call->out, len);
+    bool is_full = call->relayed > 0 && wire_queued(call) + len > call->out.max;
+    uint8_t *room = call->ending || is_full ? NULL : buf_reserve(&call->out, len);
 
     if (room == NULL) {
         return NULL;
@@ -375,7 +392,7 @@ uint8_t *wire_message_part(struct wire_call *call, size_t len)
 /* An in-process client reads the queue as one run, so it gets a copy. */
 bool wire_message_piece(struct wire_call *call, struct piece piece)
 {
-    if (call->ending || call->wire->ng == NULL) {
+    if (call->ending || (call->wire->ng == NULL && call->wire->relay == NULL)) {
         return output_add(call, piece.bytes) == 0;
     }
     splices_add(&call->splices, &call->out, piece);
@@ -398,7 +415,7 @@ int wire_send(struct wire_call *call, struct slice message)
 
 size_t wire_queued(const struct wire_call *call)
 {
-    return buf_len(&call->out) + call->splices.bytes;
+    return buf_len(&call->out) + call->splices.bytes + call->relayed;
 }
 
 void wire_retry_after(struct wire_call *call, uint64_t ms)

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/utf8.h"
@@ -390,4 +391,64 @@ bool request_refused(const struct request *request, struct refusal *out)
         return true;
     }
     return false;
+}
+
+/* ---- between threads: the metadata, seen, and the texts that are not NULL ---- */
+
+static size_t text_size(const char *text)
+{
+    return text != NULL ? strlen(text) + 1 : 0;
+}
+
+size_t request_packed_size(const struct request *request)
+{
+    const struct wire_metadata *md = &request->md;
+
+    return sizeof(*md) + sizeof(request->seen) + text_size(md->token) +
+           text_size(md->fence) + text_size(md->request_id);
+}
+
+void request_pack(const struct request *request, uint8_t *to)
+{
+    const struct wire_metadata *md = &request->md;
+    const char *const texts[] = {md->token, md->fence, md->request_id};
+
+    to = mempcpy(to, md, sizeof(*md));
+    to = mempcpy(to, &request->seen, sizeof(request->seen));
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        if (texts[i] != NULL) {
+            to = mempcpy(to, texts[i], text_size(texts[i]));
+        }
+    }
+}
+
+/* *text is the other thread's pointer, which only tells whether there is a text. */
+static const char *unpack_text(const char *from, struct buf *buf, const char **text)
+{
+    size_t size;
+
+    if (*text == NULL) {
+        return from;
+    }
+    size = text_size(from);
+    *text = "";
+    if (size > 1) {
+        CHECK(buf_append(buf, from, size) == 0);
+        *text = (const char *)buf_slice(buf).ptr;
+    }
+    return from + size;
+}
+
+void request_unpack(struct request *request, struct slice packed)
+{
+    struct wire_metadata *md = &request->md;
+    const char *from = (const char *)packed.ptr + sizeof(*md) + sizeof(request->seen);
+
+    memcpy(md, packed.ptr, sizeof(*md));
+    memcpy(&request->seen, packed.ptr + sizeof(*md), sizeof(request->seen));
+    request->request_id.max = request->size_max;
+    from = unpack_text(from, &request->token, &md->token);
+    from = unpack_text(from, &request->fence, &md->fence);
+    from = unpack_text(from, &request->request_id, &md->request_id);
+    CHECK(from == (const char *)packed.ptr + packed.len);
 }

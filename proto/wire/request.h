@@ -49,4 +49,10 @@ bool request_is_web(const struct request *request);
 /* True when the call cannot be taken, with the answer. */
 bool request_refused(const struct request *request, struct refusal *out);
 
+/* A call that can be taken, as bytes for another thread of this process. */
+size_t request_packed_size(const struct request *request);
+void request_pack(const struct request *request, uint8_t *to);
+void request_unpack(struct request *request,
+                    struct slice packed); /* after request_init */
+
 #endif

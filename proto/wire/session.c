@@ -54,6 +54,11 @@ static struct wire_call *find_call(struct wire *wire, int32_t stream_id)
     return wire->recent;
 }
 
+struct wire_call *session_find_call(struct wire *wire, int32_t stream_id)
+{
+    return find_call(wire, stream_id);
+}
+
 static int on_begin_frame(nghttp2_session *ng, const nghttp2_frame_hd *head, void *owner)
 {
     struct wire *wire = owner;
@@ -118,8 +123,13 @@ static int on_header(nghttp2_session *ng, const nghttp2_frame *frame, const uint
 
 void wire_go_away_now(struct wire *wire)
 {
-    if (wire->draining) {
-        wire->draining = false; /* once */
+    if (!wire->draining) {
+        return;
+    }
+    wire->draining = false; /* once */
+    if (wire->relay != NULL) {
+        relay_go_away(wire->relay, true);
+    } else {
         nghttp2_submit_goaway(wire->ng, NGHTTP2_FLAG_NONE,
                               nghttp2_session_get_last_proc_stream_id(wire->ng),
                               NGHTTP2_NO_ERROR, NULL, 0);
@@ -180,7 +190,6 @@ static int on_data(nghttp2_session *ng, uint8_t flags, int32_t stream_id,
 {
     struct wire_call *call = find_call(owner, stream_id);
 
-    (void)flags;
     if (call == NULL) {
         nghttp2_session_consume(ng, stream_id, len);
         return 0;
@@ -189,7 +198,12 @@ static int on_data(nghttp2_session *ng, uint8_t flags, int32_t stream_id,
         nghttp2_session_consume(ng, stream_id, len);
         return 0; /* a page of something else: the outcome will tell */
     }
-    input_take(call, slice_of(bytes, len));
+    if (call->wire->framer != NULL && !call->web && !call->deaf) {
+        framer_pass_input(call, slice_of(bytes, len),
+                          (flags & NGHTTP2_FLAG_END_STREAM) != 0);
+    } else {
+        input_take(call, slice_of(bytes, len));
+    }
     return 0;
 }
 
@@ -359,6 +373,7 @@ void wire_close(struct wire *wire)
         call_gone(call, NGHTTP2_CANCEL);
     }
     nghttp2_session_del(wire->ng);
+    relay_free(wire->relay);
     input_count(wire, &wire->gathered, 0);
     wire_trim(wire);
     free(wire);
@@ -404,6 +419,9 @@ int wire_feed(struct wire *wire, struct slice bytes, uint64_t now_ms, struct err
     ssize_t n;
 
     CHECK(!wire->inside);
+    if (wire->relay != NULL) {
+        return relay_feed(wire, bytes, err);
+    }
     if (wire->broken) {
         return err_set(err, ERR_NETWORK, "HTTP/2: the connection has already failed");
     }
@@ -442,9 +460,12 @@ bool wire_collect_spliced(struct wire *wire, struct buf *out, struct splices *sp
     ssize_t n = 1;
 
     CHECK(!wire->inside);
-    wire->inside = true;
     *to = (struct collection){.out = out, .splices = splices};
     to->end = collection_len(to) + u64_min(max, SIZE_MAX / 2);
+    if (wire->relay != NULL) {
+        return relay_collect(wire, to);
+    }
+    wire->inside = true;
     while (n > 0 && move_unsent(wire, out) && collection_len(to) < to->end) {
         const uint8_t *bytes;
 
@@ -464,6 +485,9 @@ bool wire_collect_spliced(struct wire *wire, struct buf *out, struct splices *sp
 
 bool wire_done(const struct wire *wire)
 {
+    if (wire->relay != NULL) {
+        return relay_done(wire->relay);
+    }
     return wire->unsent.len == 0 && nghttp2_session_want_write(wire->ng) == 0 &&
            (wire->broken || nghttp2_session_want_read(wire->ng) == 0);
 }
@@ -483,8 +507,13 @@ bool wire_takes_calls(const struct wire *wire)
 void wire_go_away(struct wire *wire)
 {
     CHECK(wire->side == WIRE_SERVER);
-    if (!wire->draining) {
-        wire->draining = true;
+    if (wire->draining) {
+        return;
+    }
+    wire->draining = true;
+    if (wire->relay != NULL) {
+        relay_go_away(wire->relay, false);
+    } else {
         nghttp2_submit_shutdown_notice(wire->ng);
     }
 }

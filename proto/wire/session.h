@@ -6,6 +6,7 @@
  * output.c   messages to DATA, and the end of a call
  * web.c      requests that are no calls, and their answers
  * inside.c   calls of this process, which need no connection
+ * relay.c    a wire whose session is in a framer;  framer.c  that framer
  * request.c  headers of a request;  reply.c  headers and trailers of a reply
  * reuse.c    memory of nghttp2 */
 #ifndef KVD_WIRE_SESSION_H
@@ -15,6 +16,7 @@
 
 #include "base/buf.h"
 #include "base/list.h"
+#include "base/map.h"
 #include "wire/budget.h"
 #include "wire/reply.h"
 #include "wire/request.h"
@@ -38,8 +40,10 @@ static inline size_t collection_len(const struct collection *to)
 }
 
 struct wire {
-    nghttp2_session *ng; /* NULL: its calls are of this process */
-    struct reuse reuse;  /* its memory */
+    nghttp2_session *ng;   /* NULL: it is relayed, or its calls are of this process */
+    struct relay *relay;   /* NULL unless it is relayed */
+    struct framer *framer; /* NULL unless it belongs to one */
+    struct reuse reuse;    /* its memory */
     enum wire_side side;
     struct wire_limits limits;
     struct wire_events events;
@@ -117,6 +121,13 @@ struct wire_call {
     int status;             /* server: of the trailers */
     char *status_text;      /* or NULL */
     uint64_t retry_ms;      /* the same; 0: nothing is said of it */
+
+    struct list relay_link; /* there is something to tell the other thread; or alone */
+    struct map_link by_id;  /* relayed, as the next three */
+    size_t relayed;         /* unsent bytes that the framer has */
+    size_t consumed;        /* bytes to give back to the stream's window */
+    bool in_last;           /* the last DATA frame has begun: the window is irrelevant */
+    size_t taken;           /* framer: bytes of output that are not reported yet */
 };
 
 /* ---- session.c ---- */
@@ -124,6 +135,9 @@ struct wire_call {
 /* Without a session of nghttp2. */
 struct wire *wire_new(enum wire_side side, const struct wire_limits *limits,
                       const struct wire_events *events, void *owner);
+
+/* NULL: the stream is gone. */
+struct wire_call *session_find_call(struct wire *wire, int32_t stream_id);
 
 /* ---- call.c ---- */
 
@@ -182,6 +196,10 @@ void output_end(struct wire_call *call, int http_status, int grpc_code, const ch
 /* So many bytes of the queue are gone. */
 void output_taken(struct wire_call *call, size_t len);
 
+/* The same in two steps: they leave the queue, and they stop being charged. */
+void output_remove(struct wire_call *call, size_t len);
+void output_released(struct wire_call *call, size_t len);
+
 /* nghttp2's callback for a DATA frame that it has not copied. */
 int output_send_data(nghttp2_session *ng, nghttp2_frame *frame, const uint8_t *head,
                      size_t len, nghttp2_data_source *source, void *owner);
@@ -196,5 +214,25 @@ void output_close(struct wire_call *call);
 
 /* The provider of a client's DATA. */
 nghttp2_data_provider output_provider(struct wire_call *call);
+
+/* ---- relay.c: in place of the calls into nghttp2 ---- */
+
+int relay_feed(struct wire *wire, struct slice records, struct err *err);
+bool relay_collect(struct wire *wire, struct collection *to); /* true: there is more */
+bool relay_done(const struct relay *relay);
+void relay_mark(struct wire_call *call); /* it has output, or has ended */
+void relay_consume(struct wire_call *call, size_t len);
+void relay_set_window(struct wire_call *call, size_t size);
+void relay_reset(struct wire_call *call, uint32_t http2_error);
+void relay_answer(struct wire_call *call, struct slice head);
+void relay_go_away(struct relay *relay, bool now);
+void relay_forget(struct wire_call *call);
+void relay_free(struct relay *relay); /* accepts NULL */
+
+/* ---- framer.c ---- */
+
+/* In place of input_take. last: the frame ends the stream. */
+void framer_pass_input(struct wire_call *call, struct slice bytes, bool last);
+void framer_note_taken(struct wire_call *call, size_t len);
 
 #endif

@@ -245,6 +245,10 @@ void wire_web_answer(struct wire_call *call, struct slice head)
     nghttp2_nv nv[FIELDS_MAX];
     size_t n = 1;
 
+    if (call->wire->relay != NULL) {
+        relay_answer(call, head);
+        return;
+    }
     CHECK(buf_append(&copy, head.ptr, head.len) == 0);
     text = buf_slice(&copy);
     line = next_line(&text);

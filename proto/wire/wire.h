@@ -206,6 +206,16 @@ void wire_go_away(struct wire *wire);
 /* The second step without waiting longer: a client that does nothing may not answer. */
 void wire_go_away_now(struct wire *wire);
 
+/* ---- server: HTTP/2 is spoken on another thread ---- */
+
+/* wire_feed takes, and wire_collect gives, whole records of a framer (framer.h) instead
+ * of HTTP/2. Everything else is as after wire_open. */
+struct wire *wire_open_relayed(const struct wire_limits *limits,
+                               const struct wire_events *events, void *owner);
+
+/* A relayed wire has something to collect. */
+bool wire_has_records(const struct wire *wire);
+
 /* ---- server: calls of a client in this process, without HTTP/2 ---- */
 
 /* Only these functions, those of servers for calls, and wire_close may be used with it.

@@ -1,6 +1,6 @@
 /* A plain socket takes the pieces as they are. For TLS they are joined, a part at a time,
  * so that its records are full and the bytes are still in the processor's cache. */
-#include "node/http/spliced.h"
+#include "node/io/spliced.h"
 
 #include <string.h>
 

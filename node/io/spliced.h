@@ -1,6 +1,6 @@
 /* Writes output that consists of a buffer and shared pieces to a stream. */
-#ifndef KVD_NODE_HTTP_SPLICED_H
-#define KVD_NODE_HTTP_SPLICED_H
+#ifndef KVD_NODE_IO_SPLICED_H
+#define KVD_NODE_IO_SPLICED_H
 
 #include "base/env.h"
 #include "base/splices.h"

@@ -1,5 +1,5 @@
 /* Memory limits in a directory that imitates /sys/fs/cgroup. */
-#include "node/os/memory_limit.h"
+#include "node/os/cgroup.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -46,12 +46,12 @@ static void remove_all(void)
     rmdir(mount);
 }
 
-TestSuite(memory_limit, .init = create_all, .fini = remove_all);
+TestSuite(cgroup, .init = create_all, .fini = remove_all);
 
-Test(memory_limit, is_the_lowest_of_the_group_and_its_ancestors)
+Test(cgroup, is_the_lowest_of_the_group_and_its_ancestors)
 {
-    cr_assert_eq(memory_limit_bytes("v2", mount), 3000);
-    cr_assert_eq(memory_limit_bytes("v1", mount), 2000);
-    cr_assert_eq(memory_limit_bytes("none", mount), UINT64_MAX);
-    cr_assert_eq(memory_limit_bytes("missing", mount), UINT64_MAX);
+    cr_assert_eq(cgroup_memory_bytes("v2", mount), 3000);
+    cr_assert_eq(cgroup_memory_bytes("v1", mount), 2000);
+    cr_assert_eq(cgroup_memory_bytes("none", mount), UINT64_MAX);
+    cr_assert_eq(cgroup_memory_bytes("missing", mount), UINT64_MAX);
 }
