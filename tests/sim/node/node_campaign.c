@@ -67,7 +67,8 @@ struct campaign {
 
 static const char usage[] =
     "usage: sim node [--seeds N] [--from S] [--also S,S...] [--members M] [--seconds T]\n"
-    "                [--changes] [--producers] [--quotas] [--verbose] [--plant NAME]\n"
+    "                [--changes] [--producers] [--quotas] [--io-threads] [--verbose]\n"
+    "                [--plant NAME]\n"
     "plants:";
 
 static void print_usage(void)
@@ -106,6 +107,7 @@ static bool parse(struct campaign *campaign, int argc, char **argv)
                                             {"changes", no_argument, NULL, 'c'},
                                             {"producers", no_argument, NULL, 'i'},
                                             {"quotas", no_argument, NULL, 'q'},
+                                            {"io-threads", no_argument, NULL, 'o'},
                                             {"verbose", no_argument, NULL, 'v'},
                                             {NULL, 0, NULL, 0}};
     int option;
@@ -136,6 +138,9 @@ static bool parse(struct campaign *campaign, int argc, char **argv)
             break;
         case 'i':
             campaign->options.producers = true;
+            break;
+        case 'o':
+            campaign->options.io_threads = true;
             break;
         case 'v':
             campaign->options.verbose = true;

@@ -180,7 +180,9 @@ static void take_turn(struct node_member *member)
         sim_world_now(member->cluster->world) < member->stalled_until && !mark->busy;
 
     mark->busy |= holds;
+    sim_io_receive(&member->io);
     node_turn(member->node);
+    sim_io_send(&member->io);
     mark->busy &= !holds;
 }
 
@@ -205,6 +207,7 @@ static void program_turn(void *owner)
         member->cluster->turned(member->cluster->observer, member);
     }
     if (node_stopped(member->node)) {
+        sim_io_finish(&member->io);
         if (!member->stopping && !member->absent) {
             be_dismissed(member);
         }
@@ -242,7 +245,9 @@ static void asking_turn(void *owner)
     struct node_member *member = owner;
     struct err err;
 
+    sim_io_receive(&member->io);
     node_wait(member->node);
+    sim_io_send(&member->io);
     if (!node_joins(member->node)) {
         member->cluster->joins++;
         if (finish_start(member, &err) != 0) {
@@ -473,6 +478,9 @@ void node_member_start(struct node_member *member)
     if (member->cluster->forgets_sync) {
         forget_sync(member);
     }
+    if (member->cluster->io_threads) {
+        sim_io_open(&member->io, member->host, sim_rng_split(&member->cluster->io_rng));
+    }
     rc = node_begin(&member->node, &member->config, sim_host_env(member->host), &err);
     if (rc == 0 && node_joins(member->node)) {
         member->asking = true;
@@ -486,6 +494,7 @@ void node_member_start(struct node_member *member)
         }
     }
     if (rc != 0) {
+        sim_io_close(&member->io);
         member->node = NULL;
         cannot_start(member, rc, err.text);
         return;
@@ -519,6 +528,7 @@ void node_member_kill(struct node_member *member, bool silent, bool half)
     node_member_read_no_more(member); /* it was on the same machine */
     count_streams(member);
     node_close(member->node);
+    sim_io_close(&member->io);
     member->node = NULL;
     member->asking = false;
     fail_no_calls(member);

@@ -11,6 +11,7 @@
 #include "node/node.h"
 #include "tests/checkers/cluster_track.h"
 #include "tests/sim/world/sim_disk.h"
+#include "tests/sim/world/sim_io.h"
 #include "tests/sim/world/sim_world.h"
 
 #define CLUSTER_MEMBERS_MAX 5
@@ -42,6 +43,7 @@ struct node_member {
     uint32_t port;   /* of other members */
     sqlite3 *reader; /* another process that reads its live database; or NULL */
     char client_address[32];
+    struct sim_io io;
 };
 
 struct node_cluster {
@@ -62,6 +64,8 @@ struct node_cluster {
     uint64_t apply_lag;     /* entries, and ... */
     uint64_t waiting_bytes; /* ... bytes: see raftlog_set_limits; 0: as they are */
     uint32_t process_kills; /* per million kills: the power stays on */
+    bool io_threads;        /* members serve clients through sim_io.h ... */
+    struct sim_rng io_rng;  /* ... with these delays */
     struct cluster_track track;
     uint64_t rolled_back;                  /* members that were told so */
     uint64_t leaving[CLUSTER_LEAVING_MAX]; /* ids of members that may end by themselves */

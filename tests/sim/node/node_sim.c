@@ -413,6 +413,8 @@ static void set_up(struct run *run)
         members = sizes[sim_rng_between(&run->rng, 0, ARRAY_LEN(sizes) - 1)];
     }
     node_cluster_open(&run->cluster, run->world, members);
+    run->cluster.io_threads = run->options->io_threads;
+    run->cluster.io_rng = (struct sim_rng){~run->options->seed};
     if (run->options->mix == MIX_ANY) {
         swarm_draw(&run->swarm, &run->cluster, run->options->seed);
         member_admin_draw(&run->admin, &run->cluster, run->options->seed,

@@ -18,6 +18,7 @@ struct node_sim_options {
     bool changes;      /* members come and go in every seed */
     bool quotas;       /* the bulk writers set and delete quotas on their keys */
     bool producers;    /* clients that write with request IDs take part */
+    bool io_threads;   /* see sim_io.h */
     enum services_mix mix;
     bool verbose;
 };
