@@ -91,6 +91,15 @@ TSAN["soak"] = TSAN["check"] + (
     "cluster/state_streaming", "cluster/tls", "interop/large_reads")
 CHAOS_TSAN = "lag,member-replace,rolling-restart"
 
+# Suites whose members serve all clients on two I/O threads, or hand over to them under load; so do
+# all those under ThreadSanitizer. IO_THREADS in the environment applies to every suite instead.
+ON_THREADS = ("chaos/short", "chaos/clients", "cli/watch_lock", "cluster/hostile",
+              "cluster/json_gateway", "cluster/pages", "cluster/range_stream", "cluster/tls",
+              "cluster/watch_streams", "interop/large_reads", "sanitized/bad_input",
+              "sanitized/restarts")
+HANDING_OVER = ("chaos/delay", "chaos/long", "cluster/kills", "tsan/chaos")
+HAND_OVERS = {"check": "3", "soak": "300"}
+
 # Suites of the second stage, among those that are found by their file names.
 SECOND_STAGE = (
     "cluster/containers", "cluster/unit_filters",
@@ -99,6 +108,7 @@ SECOND_STAGE = (
     "cluster/large_replies", "cluster/large_requests", "cluster/other_files",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
     "cluster/proxies", "interop/etcd_snapshot", "interop/json_mapping",
+    "cluster/io_threads",
     "cluster/listeners", "cluster/tls_options", "cluster/store_life", "cluster/storage_io",
     "cluster/client_failover", "cluster/endpoint_errors", "cli/waits", "cli/release_writes",
     "interop/mirror", "lib/go", "lib/python", "lint",
@@ -159,7 +169,8 @@ def clusters(effort):
     limit = 300 if effort == "check" else 1800
     variables = {"KILLS": KILLS[effort], "PEER_FRAMES": PEER_FRAMES[effort],
                  "FLOOD_SECONDS": FLOOD_SECONDS[effort], "LEADERS": LEADERS[effort],
-                 "LONG": LONG[effort], "DRILLS": DRILLS[effort], "LIVES": LIVES[effort]}
+                 "LONG": LONG[effort], "DRILLS": DRILLS[effort], "LIVES": LIVES[effort],
+                 "HAND_OVERS": HAND_OVERS[effort]}
     limits = {name: max(limit, 900)
               for name in ("cluster/containers", "cluster/drills", "cluster/recovery",
                            "cluster/runbooks")}
@@ -368,6 +379,13 @@ def thread_sanitized(suites, effort):
          for suite in suites if suite.name in TSAN[effort]]
 
 
+def assign_threads(suite):
+    if suite.name in HANDING_OVER:
+        suite.variables = dict(suite.variables, IO_THREADS="2", IO_INLINE="true")
+    elif suite.name in ON_THREADS or suite.name.startswith("tsan/"):
+        suite.variables = dict(suite.variables, IO_THREADS="2")
+
+
 def targets(chosen):
     """What make has to build for some suites."""
     found = {"servers"}
@@ -391,5 +409,7 @@ def all_suites(effort):
     servers += sanitized(servers, effort) + thread_sanitized(servers, effort)
     for suite in servers:
         suite.members = True
+        if not os.environ.get("IO_THREADS"):
+            assign_threads(suite)
     own = simulations(effort) + units(effort) + fuzzing(effort)
     return repository(effort) + servers + cost() + own + time_limits(effort)
