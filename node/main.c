@@ -337,7 +337,8 @@ static int put_on_tls(struct daemon *daemon, struct err *err)
 
 static int start_io_threads(struct daemon *daemon, struct err *err)
 {
-    size_t n = io_threads_count(&daemon->config, cgroup_usable_cores());
+    size_t n = io_threads_count(&daemon->config, cgroup_usable_cores(),
+                                daemon->env->net->n_streams_max);
 
     return n == 0 ? 0
                   : io_threads_open(&daemon->io, n, daemon->config.io_inline, daemon->uv,

@@ -20,7 +20,8 @@
 #include "node/os/local_client.h"
 #include "node/os/poller_uv.h"
 
-#define AUTO_MAX      4    /* more than the loop can keep busy */
+#define AUTO_MAX      4    /* enough to saturate the loop */
+#define AUTO_SOCKETS  512  /* with fewer, clients need the descriptors more */
 #define PAUSED_MS     1400 /* between turns; just below what node_turn calls a sleep */
 #define CATCH_UP_MS   100  /* after that, the loop waits so long for the locks */
 #define CATCH_UP_STEP 200  /* microseconds between attempts */
@@ -272,12 +273,12 @@ static const struct io_hub_hooks hub_hooks = {detach, peer_is_privileged, wake_w
 
 /* ---- public ---- */
 
-size_t io_threads_count(const struct config *config, size_t n_cores)
+size_t io_threads_count(const struct config *config, size_t n_cores, size_t n_sockets)
 {
     if (config->io_threads != CONFIG_AUTO) {
         return config->io_threads;
     }
-    return n_cores <= 2 ? 0 : u64_min(n_cores / 2, AUTO_MAX);
+    return n_cores <= 2 || n_sockets < AUTO_SOCKETS ? 0 : u64_min(n_cores / 2, AUTO_MAX);
 }
 
 static int open_worker(struct io_thread *t, struct env_uv *uv, struct err *err)

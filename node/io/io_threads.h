@@ -13,8 +13,8 @@
 
 struct io_threads;
 
-/* The value of --io-threads, with auto resolved for so many usable cores. */
-size_t io_threads_count(const struct config *config, size_t n_cores);
+/* The value of --io-threads, with auto resolved for so many usable cores and sockets. */
+size_t io_threads_count(const struct config *config, size_t n_cores, size_t n_sockets);
 
 /* Sets env->io. tls is NULL without TLS; it must outlive the threads, like uv. */
 int io_threads_open(struct io_threads **out, size_t n, bool may_inline, struct env_uv *uv,

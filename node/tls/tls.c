@@ -250,6 +250,8 @@ void tls_measure(struct tls *tls, struct metrics *metrics)
 
 void tls_tick(struct tls *tls, uint64_t now_ms)
 {
+    /* An I/O thread's tick costs little, and its other clients wait for each step. */
+    int n_steps = tls->follows ? 1 : LIMIT_TLS_SHAKES;
     struct list due;
 
     if (!is_in_step(tls)) {
@@ -260,7 +262,7 @@ void tls_tick(struct tls *tls, uint64_t now_ms)
     while (!list_empty(&due)) {
         tls_stream_continue(tls_stream_of(due.next));
     }
-    for (int i = 0; i < LIMIT_TLS_SHAKES && !list_empty(&tls->shaking); i++) {
+    for (int i = 0; i < n_steps && !list_empty(&tls->shaking); i++) {
         tls_stream_continue(tls_stream_of(tls->shaking.next));
     }
     tls_stream_judge_known(tls);

@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "node/http/conn.h"
+#include "node/io/io_threads.h"
 #include "node/os/env_uv.h"
 #include "node/pages/pages.h"
 
@@ -136,6 +137,10 @@ static atomic_size_t n_open;
 static _Atomic uint64_t n_turns;
 static uint64_t begun_ms;
 static size_t n_streams_max;
+static size_t n_io_threads; /* that serve all connections */
+static struct io_threads *io_threads;
+static atomic_bool loop_hangs;
+static atomic_bool loop_is_hanging;
 static struct env_ops pretending; /* that it is later */
 static struct accounts accounts;
 static struct wire_memory memory = {.received.max = MIB, .unsent.max = 64 * MIB};
@@ -159,6 +164,13 @@ static inline void on_turn(void *owner)
     if (slept_ms != 0) {
         pretend_ms += slept_ms;
         conns_woke(node.conns, env_mono_ms(env));
+    }
+    while (loop_hangs) {
+        loop_is_hanging = true;
+        usleep(1000);
+    }
+    if (io_threads != NULL) {
+        io_threads_receive(io_threads);
     }
     conns_tick(node.conns, env_mono_ms(env));
     if (!keeps_grpc_waiting) {
@@ -258,6 +270,10 @@ static inline void open_all(void)
     if (n_streams_max != 0) {
         env->net->n_streams_max = n_streams_max;
     }
+    if (n_io_threads > 0) {
+        cr_assert_eq(io_threads_open(&io_threads, n_io_threads, false, uv, NULL, &err),
+                     0);
+    }
     options.env = env;
     options.calls = &echo_calls;
     options.pages = &pages;
@@ -272,6 +288,7 @@ static inline void close_all(void)
 {
     log_redirect(NULL, NULL);
     conns_close(node.conns);
+    io_threads_close(io_threads);
     env_uv_close(uv);
     cr_assert_eq(node.began, node.ended);
 }

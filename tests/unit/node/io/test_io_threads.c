@@ -1,0 +1,166 @@
+/* Real threads and sockets, with calls that echo. */
+#include <poll.h>
+
+#include "node/io/io_hub.h"
+#include "tests/unit/node/conn_rig.h"
+
+#define CLIENTS 6
+
+static void open_with_threads(void)
+{
+    n_io_threads = 2;
+    open_all();
+}
+
+TestSuite(io_threads, .init = open_with_threads, .fini = close_all, .timeout = 60);
+
+Test(io_threads, the_default_is_half_of_the_cores_within_limits)
+{
+    static const size_t by_cores[] = {0, 0, 0, 1, 2, 2, 3, 3, 4, 4, 4};
+    struct config config = {.io_threads = CONFIG_AUTO};
+
+    for (size_t n = 1; n < ARRAY_LEN(by_cores); n++) {
+        cr_assert_eq(io_threads_count(&config, n, 100000), by_cores[n]);
+    }
+    cr_assert_eq(io_threads_count(&config, 8, 200), 0);
+    config.io_threads = 7;
+    cr_assert_eq(io_threads_count(&config, 1, 200), 7);
+}
+
+/* A jump of the clock makes the loop take the workers over for one pass. */
+static void echo_during_handovers(void)
+{
+    struct client *clients[CLIENTS];
+    char text[32];
+
+    for (size_t i = 0; i < CLIENTS; i++) {
+        clients[i] = client_open();
+        client_echo(clients[i], "first");
+    }
+    for (int round = 0; round < 100; round++) {
+        for (size_t i = 0; i < CLIENTS; i++) {
+            snprintf(text, sizeof(text), "%d of %zu", round, i);
+            buf_clear(&clients[i]->got);
+            wire_half_close(client_call(clients[i], text));
+            sleep_ms = 1500;
+            client_flush(clients[i]);
+        }
+        for (size_t i = 0; i < CLIENTS; i++) {
+            snprintf(text, sizeof(text), "%d of %zu", round, i);
+            while (clients[i]->code == -1) {
+                cr_assert(client_pump(clients[i]));
+            }
+            cr_assert(slice_eq(buf_slice(&clients[i]->got), slice_str(text)));
+        }
+    }
+    for (size_t i = 0; i < CLIENTS; i++) {
+        client_close(clients[i]);
+    }
+    wait_until_open(0);
+}
+
+Test(io_threads, calls_survive_handovers_between_loop_and_threads)
+{
+    struct metric_threads threads = {0};
+
+    serve(echo_during_handovers);
+
+    io_threads_measure(io_threads, &threads);
+    cr_assert_eq(node.began, 101 * CLIENTS);
+    cr_assert_eq(node.ended_by_reset, 0);
+    cr_assert(threads.io_busy_ns[0] > 0 && threads.io_busy_ns[1] > 0);
+}
+
+static void hang_loop(void)
+{
+    loop_hangs = true;
+    while (!loop_is_hanging) {
+        usleep(1000);
+    }
+}
+
+static bool is_readable(int fd, int within_ms)
+{
+    struct pollfd readable = {.fd = fd, .events = POLLIN};
+
+    return poll(&readable, 1, within_ms) == 1;
+}
+
+static void ping_a_hanging_loop(void)
+{
+    struct client *client = client_open();
+    int n_answered = 0;
+
+    client_echo(client, "alive");
+    hang_loop();
+    do {
+        cr_assert_lt(n_answered++, 50, "the pings are still answered");
+        usleep(50000);
+        while (is_readable(client->fd, 0)) {
+            cr_assert(client_hear(client));
+        }
+        wire_ping(client->wire);
+        client_flush(client);
+    } while (is_readable(client->fd, 500));
+
+    loop_hangs = false;
+    client_echo(client, "alive again");
+    client_close(client);
+}
+
+Test(io_threads, pings_go_unanswered_while_the_loop_hangs)
+{
+    serve(ping_a_hanging_loop);
+}
+
+/* Never blocks, since the server may not be reading. False: nothing was sent. */
+static bool exchange_some(struct client *client, struct buf *out)
+{
+    ssize_t n = 0;
+
+    wire_collect(client->wire, out, MIB);
+    if (buf_len(out) > 0) {
+        n = send(client->fd, buf_slice(out).ptr, buf_len(out),
+                 MSG_NOSIGNAL | MSG_DONTWAIT);
+        buf_consume(out, n > 0 ? (size_t)n : 0);
+    }
+    if (is_readable(client->fd, 5)) {
+        cr_assert(client_hear(client));
+    }
+    return n > 0;
+}
+
+/* The windows of 100 new streams allow six megabytes without a word from the loop. */
+static void flood_a_hanging_loop(void)
+{
+    struct client *client = client_open();
+    struct buf out = BUF_INIT(64 * MIB);
+    char *text = memset(mem_zero(60001), 'x', 60000);
+    size_t waiting = 0;
+
+    client_echo(client, "alive");
+    hang_loop();
+    for (int i = 0; i < 100; i++) {
+        wire_half_close(client_call(client, text));
+    }
+    for (int n_quiet = 0; waiting == 0 || n_quiet < 20; n_quiet++) {
+        n_quiet = exchange_some(client, &out) ? 0 : n_quiet;
+        waiting = io_queue_waiting(&io_hub_channel(env->io, 0)->events);
+        cr_assert_lt(waiting, 2 * IO_QUEUE_BYTES);
+    }
+
+    loop_hangs = false;
+    while (wire_n_calls(client->wire) > 0) {
+        exchange_some(client, &out);
+    }
+    cr_assert_eq(buf_len(&client->got), strlen("alive") + 100 * 60000);
+    free(text);
+    buf_close(&out);
+    client_close(client);
+}
+
+Test(io_threads, a_full_queue_stops_the_reading_and_loses_nothing)
+{
+    memory.received.max = 64 * MIB;
+    serve(flood_a_hanging_loop);
+}
