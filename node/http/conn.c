@@ -91,7 +91,7 @@ static void on_called(void *owner, struct wire_call *call, const struct wire_met
     if (conn->conns->io_calls != NULL) {
         io_calls_begin(conn->conns->io_calls, call);
     }
-    place_work(&conn->conns->places, &conn->place);
+    conn_slot_busy(&conn->conns->slots, &conn->slot);
     conn->conns->options.calls->begin(conn->conns->options.node, conn, call, md);
 }
 
@@ -121,7 +121,7 @@ static void on_call_closed(void *owner, struct wire_call *call, bool reset)
         io_calls_end(conn->conns->io_calls, call);
     }
     if (--conn->n_calls == 0) {
-        place_rest(&conn->conns->places, &conn->place);
+        conn_slot_idle(&conn->conns->slots, &conn->slot);
     }
     conn->conns->options.calls->closed(wire_get_owner(call), reset);
 }
@@ -231,7 +231,7 @@ static bool on_asked(void *owner, struct wire_call *call, struct slice head,
     }
     webs_ask(&conn->webs, open_http1(conn), call, head, body_len);
     if (conn->n_calls == 0) {
-        place_rest(&conn->conns->places, &conn->place);
+        conn_slot_idle(&conn->conns->slots, &conn->slot);
     }
     return true;
 }
@@ -348,7 +348,7 @@ static void on_received(void *owner, struct slice bytes)
         break;
     case CONN_HTTP1:
         if (conn->n_calls == 0) {
-            place_rest(&conn->conns->places, &conn->place);
+            conn_slot_idle(&conn->conns->slots, &conn->slot);
         }
         http1_feed(conn->http1, bytes, conns_now_ms(conn->conns));
         break;
@@ -402,7 +402,7 @@ void conn_free(struct conn *conn, bool abort)
     conn_net(conn)->close(conn->stream, abort);
     buf_close(&conn->early);
     list_del(&conn->marked);
-    places_remove(&conn->conns->places, &conn->place);
+    conn_slots_remove(&conn->conns->slots, &conn->slot);
     free(conn);
 }
 
@@ -515,7 +515,7 @@ void conn_open(struct conns *conns, struct stream *stream, enum conn_use use)
     list_init(&conn->marked);
     webs_init(&conn->webs, conns->options.env);
     conn->early = BUF_SECRET(2 * LIMIT_CLIENT_SMALL);
-    places_add(&conns->places, &conn->place, conn_address(conn));
+    conn_slots_add(&conns->slots, &conn->slot, conn_address(conn));
     metrics_add(conns->options.metrics, METRIC_CLIENT_CONNECTIONS, 1);
     conn_net(conn)->attach(stream, &stream_events, conn);
 }

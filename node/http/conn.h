@@ -88,7 +88,7 @@ void conns_go_away(struct conns *conns);
 /* When conns_flush wants to be called although nothing arrived. */
 uint64_t conns_deadline_ms(const struct conns *conns);
 size_t conns_count(const struct conns *conns);
-size_t conns_count_max(const struct conns *conns); /* see places.h */
+size_t conns_count_max(const struct conns *conns); /* see conn_slots.h */
 void conns_close(struct conns *conns);
 
 #endif

@@ -5,8 +5,8 @@
 
 #include "base/log_limit.h"
 #include "node/http/conn.h"
-#include "node/http/doors.h"
-#include "node/http/places.h"
+#include "node/http/conn_slots.h"
+#include "node/http/listeners.h"
 #include "node/http/web.h"
 
 /*   SNIFFING ──▶ HTTP2 ──┐
@@ -28,7 +28,7 @@ struct conn {
     struct conns *conns;
     enum conn_use use;
     struct stream *stream;
-    struct place place;
+    struct conn_slot slot;
     struct list marked; /* in conns->marked */
     enum conn_state state;
     struct buf early;    /* what an HTTP/2 client said that is not answered yet */
@@ -52,9 +52,9 @@ struct conns {
     struct conns_options options;
     struct net *net;           /* of the connections */
     struct io_calls *io_calls; /* NULL without I/O threads */
-    struct places places;      /* of all connections */
+    struct conn_slots slots;   /* of all connections */
     struct list marked;
-    struct doors doors;
+    struct listeners listeners;
     size_t n_begun; /* calls, since the last flush began */
     bool answers;   /* gRPC */
     bool going_away;

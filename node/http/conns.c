@@ -14,20 +14,20 @@
 #define IO_BATCH_BYTES (64 * KIB) /* an I/O thread gets so much before the flush ends */
 
 /* Evicts a connection if all slots are in use. False: there is no slot for stream. */
-static bool make_place(struct conns *conns, struct stream *stream)
+static bool make_room(struct conns *conns, struct stream *stream)
 {
-    struct place *idle;
+    struct conn_slot *idle;
     struct flow *excess;
 
-    if (conns->places.n < conns->places.n_max) {
+    if (conns->slots.n < conns->slots.n_max) {
         return true;
     }
     metrics_add(conns->options.metrics, METRIC_CLIENT_REFUSED, 1);
     limits_refuse(&conns->options.metrics->limits, LIMIT_KIND_CONNECTIONS);
-    idle = places_find_idle(&conns->places, conns->net->ops->peer_address(stream));
-    excess = flow_find_excess(conns->options.accounts, conns->places.n_max);
+    idle = conn_slots_find_idle(&conns->slots, conns->net->ops->peer_address(stream));
+    excess = flow_find_excess(conns->options.accounts, conns->slots.n_max);
     if (idle != NULL || excess != NULL) {
-        conn_give_way(idle != NULL ? container_of(idle, struct conn, place)
+        conn_give_way(idle != NULL ? container_of(idle, struct conn, slot)
                                    : container_of(excess, struct conn, flow));
     }
     return idle != NULL || excess != NULL;
@@ -37,7 +37,7 @@ static void on_accepted(void *owner, struct stream *stream, enum conn_use use)
 {
     struct conns *conns = owner;
 
-    if (make_place(conns, stream)) {
+    if (make_room(conns, stream)) {
         conn_open(conns, stream, use);
     } else {
         conns->net->ops->close(stream, true);
@@ -54,9 +54,9 @@ struct conns *conns_open(const struct conns_options *options)
         conns->net = io_hub_net(options->env->io);
         conns->io_calls = io_hub_calls(options->env->io);
     }
-    conns->doors =
-        (struct doors){.net = conns->net, .accepted = on_accepted, .owner = conns};
-    places_init(&conns->places, conns->net, conns_now_ms(conns));
+    conns->listeners =
+        (struct listeners){.net = conns->net, .accepted = on_accepted, .owner = conns};
+    conn_slots_init(&conns->slots, conns->net, conns_now_ms(conns));
     list_init(&conns->marked);
     conns->goodbye_ms = UINT64_MAX;
     buf_init(&conns->out, 2 * LIMIT_FLUSH_BYTES);
@@ -66,12 +66,12 @@ struct conns *conns_open(const struct conns_options *options)
 int conns_listen(struct conns *conns, const char *address, enum net_security security,
                  enum conn_use use, struct err *err)
 {
-    return doors_listen(&conns->doors, address, security, use, err);
+    return listeners_add(&conns->listeners, address, security, use, err);
 }
 
 void conns_accept(struct conns *conns)
 {
-    doors_accept(&conns->doors);
+    listeners_accept(&conns->listeners);
 }
 
 void conns_answer(struct conns *conns)
@@ -80,8 +80,8 @@ void conns_answer(struct conns *conns)
         return;
     }
     conns->answers = true;
-    LIST_FOREACH (item, &conns->places.all) {
-        conn_answer(container_of(item, struct conn, place.link));
+    LIST_FOREACH (item, &conns->slots.all) {
+        conn_answer(container_of(item, struct conn, slot.link));
     }
 }
 
@@ -89,8 +89,8 @@ void conns_answer(struct conns *conns)
 static void conns_press(struct conns *conns)
 {
     conns->goodbye_ms = UINT64_MAX;
-    LIST_FOREACH (item, &conns->places.all) {
-        struct conn *conn = container_of(item, struct conn, place.link);
+    LIST_FOREACH (item, &conns->slots.all) {
+        struct conn *conn = container_of(item, struct conn, slot.link);
 
         if (conn->state == CONN_HTTP2) {
             wire_go_away_now(conn->wire);
@@ -139,16 +139,16 @@ void conns_flush(struct conns *conns)
 
 void conns_tick(struct conns *conns, uint64_t now_ms)
 {
-    places_tick(&conns->places, now_ms);
-    LIST_FOREACH (item, &conns->places.all) {
-        conn_tick(container_of(item, struct conn, place.link), now_ms);
+    conn_slots_tick(&conns->slots, now_ms);
+    LIST_FOREACH (item, &conns->slots.all) {
+        conn_tick(container_of(item, struct conn, slot.link), now_ms);
     }
 }
 
 void conns_woke(struct conns *conns, uint64_t now_ms)
 {
-    LIST_FOREACH (item, &conns->places.all) {
-        struct conn *conn = container_of(item, struct conn, place.link);
+    LIST_FOREACH (item, &conns->slots.all) {
+        struct conn *conn = container_of(item, struct conn, slot.link);
 
         conn->since_ms = now_ms;
         flow_woke(&conn->flow, now_ms);
@@ -168,9 +168,9 @@ void conns_go_away(struct conns *conns)
 {
     conns->going_away = true;
     conns->goodbye_ms = conns_now_ms(conns) + LIMIT_GOODBYE_MS;
-    doors_close(&conns->doors);
-    LIST_FOREACH (item, &conns->places.all) {
-        struct conn *conn = container_of(item, struct conn, place.link);
+    listeners_close(&conns->listeners);
+    LIST_FOREACH (item, &conns->slots.all) {
+        struct conn *conn = container_of(item, struct conn, slot.link);
 
         if (conn->state == CONN_HTTP2) {
             wire_go_away(conn->wire);
@@ -183,21 +183,21 @@ void conns_go_away(struct conns *conns)
 
 size_t conns_count(const struct conns *conns)
 {
-    return conns->places.n;
+    return conns->slots.n;
 }
 
 size_t conns_count_max(const struct conns *conns)
 {
-    return conns->places.n_max;
+    return conns->slots.n_max;
 }
 
 void conns_close(struct conns *conns)
 {
-    doors_close(&conns->doors);
-    LIST_FOREACH_SAFE (item, &conns->places.all) {
-        conn_free(container_of(item, struct conn, place.link), false);
+    listeners_close(&conns->listeners);
+    LIST_FOREACH_SAFE (item, &conns->slots.all) {
+        conn_free(container_of(item, struct conn, slot.link), false);
     }
     buf_close(&conns->out);
-    places_close(&conns->places);
+    conn_slots_close(&conns->slots);
     free(conns);
 }

@@ -1,4 +1,4 @@
-#include "node/http/places.h"
+#include "node/http/conn_slots.h"
 
 #include <netinet/tcp.h>
 
@@ -13,120 +13,120 @@ static void keep_line(void *owner, const char *text)
     n_lines++;
 }
 
-static struct places places;
+static struct conn_slots slots;
 
 static void close_places(void)
 {
-    while (places.n > 0) {
-        places_remove(&places, container_of(places.all.next, struct place, link));
+    while (slots.n > 0) {
+        conn_slots_remove(&slots, container_of(slots.all.next, struct conn_slot, link));
     }
-    if (places.n_max > 0) {
-        places_close(&places);
+    if (slots.n_max > 0) {
+        conn_slots_close(&slots);
     }
 }
 
-static size_t places_with(size_t n)
+static size_t slots_with(size_t n)
 {
     const struct net net = {.n_streams_max = n};
 
     close_places();
     line[0] = '\0';
     log_redirect(keep_line, NULL);
-    places_init(&places, &net, 1000);
-    return places.n_max;
+    conn_slots_init(&slots, &net, 1000);
+    return slots.n_max;
 }
 
-Test(places, members_have_theirs_at_any_limit)
+Test(slots, members_have_theirs_at_any_limit)
 {
-    cr_assert_eq(places_with(0), LIMIT_CONNECTIONS);
-    cr_assert_eq(places_with(1 << 20), LIMIT_CONNECTIONS);
+    cr_assert_eq(slots_with(0), LIMIT_CONNECTIONS);
+    cr_assert_eq(slots_with(1 << 20), LIMIT_CONNECTIONS);
     cr_assert_str_empty(line);
-    cr_assert_eq(places_with(4096), 4096 - LIMIT_PEER_STREAMS);
+    cr_assert_eq(slots_with(4096), 4096 - LIMIT_PEER_STREAMS);
     cr_assert_str_empty(line);
-    cr_assert_eq(places_with(256 - LIMIT_FILES), 128);
+    cr_assert_eq(slots_with(256 - LIMIT_FILES), 128);
     cr_assert_not_null(strstr(line, "raise it (LimitNOFILE, ulimit -n)"), "%s", line);
     cr_assert_not_null(strstr(line, "\"places\":128"), "%s", line);
-    cr_assert_eq(places_with(20), 10);
+    cr_assert_eq(slots_with(20), 10);
     close_places();
 }
 
-Test(places, who_was_idle_longest_gives_way)
+Test(slots, who_was_idle_longest_gives_way)
 {
-    struct place few[4];
+    struct conn_slot few[4];
 
-    places_with(8);
+    slots_with(8);
     for (size_t i = 0; i < 4; i++) {
-        places_tick(&places, 1000 + 10 * i);
-        places_add(&places, &few[i], i == 1 ? "[::1]:7" : "10.0.0.9:5");
+        conn_slots_tick(&slots, 1000 + 10 * i);
+        conn_slots_add(&slots, &few[i], i == 1 ? "[::1]:7" : "10.0.0.9:5");
     }
-    place_work(&places, &few[0]);
-    place_rest(&places, &few[1]); /* like a page that was asked for: anew */
-    places_tick(&places, 1019 + LIMIT_IDLE_MS);
-    cr_assert_null(places_find_idle(&places, "10.0.0.9:1"));
+    conn_slot_busy(&slots, &few[0]);
+    conn_slot_idle(&slots, &few[1]); /* like a page that was asked for: anew */
+    conn_slots_tick(&slots, 1019 + LIMIT_IDLE_MS);
+    cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.9:1"));
 
-    places_tick(&places, 1020 + LIMIT_IDLE_MS);
-    cr_assert_eq(places_find_idle(&places, "10.0.0.9:1"), &few[2]);
-    places_remove(&places, &few[2]);
-    places_tick(&places, 1030 + LIMIT_IDLE_MS);
-    cr_assert_eq(places_find_idle(&places, "10.0.0.9:1"), &few[3], "the first of two");
-    places_remove(&places, &few[3]);
-    cr_assert_eq(places_find_idle(&places, "10.0.0.9:1"), &few[1]);
-    places_remove(&places, &few[1]);
-    places_tick(&places, 1000000);
-    cr_assert_null(places_find_idle(&places, "10.0.0.9:1"), "the last one is at work");
-    place_rest(&places, &few[0]);
-    places_tick(&places, 1000000 + LIMIT_IDLE_MS);
-    cr_assert_eq(places_find_idle(&places, "10.0.0.9:1"), &few[0]);
+    conn_slots_tick(&slots, 1020 + LIMIT_IDLE_MS);
+    cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.9:1"), &few[2]);
+    conn_slots_remove(&slots, &few[2]);
+    conn_slots_tick(&slots, 1030 + LIMIT_IDLE_MS);
+    cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.9:1"), &few[3], "the first of two");
+    conn_slots_remove(&slots, &few[3]);
+    cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.9:1"), &few[1]);
+    conn_slots_remove(&slots, &few[1]);
+    conn_slots_tick(&slots, 1000000);
+    cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.9:1"), "the last one is at work");
+    conn_slot_idle(&slots, &few[0]);
+    conn_slots_tick(&slots, 1000000 + LIMIT_IDLE_MS);
+    cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.9:1"), &few[0]);
     close_places();
 }
 
-Test(places, of_the_address_that_has_most_one_gives_way_at_once)
+Test(slots, of_the_address_that_has_most_one_gives_way_at_once)
 {
-    struct place crowd[4];
-    struct place pair[2];
+    struct conn_slot crowd[4];
+    struct conn_slot pair[2];
 
-    places_with(12);
+    slots_with(12);
     for (size_t i = 0; i < 4; i++) {
-        places_add(&places, &crowd[i], "10.0.0.9:5");
+        conn_slots_add(&slots, &crowd[i], "10.0.0.9:5");
     }
-    places_add(&places, &pair[0], "10.0.0.7:5");
-    places_add(&places, &pair[1], "10.0.0.7:6");
-    cr_assert_eq(places_find_idle(&places, "10.0.0.8:1"), &crowd[0]);
-    cr_assert_eq(places_find_idle(&places, "10.0.0.7:7"), &crowd[0]);
-    cr_assert_null(places_find_idle(&places, "10.0.0.9:6"), "it has most itself");
+    conn_slots_add(&slots, &pair[0], "10.0.0.7:5");
+    conn_slots_add(&slots, &pair[1], "10.0.0.7:6");
+    cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.8:1"), &crowd[0]);
+    cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.7:7"), &crowd[0]);
+    cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.9:6"), "it has most itself");
 
     for (size_t i = 0; i < 4; i++) {
-        place_work(&places, &crowd[i]);
+        conn_slot_busy(&slots, &crowd[i]);
     }
-    cr_assert_eq(places_find_idle(&places, "10.0.0.8:1"), &pair[0], "the others work");
-    cr_assert_null(places_find_idle(&places, "10.0.0.7:7"));
-    place_rest(&places, &crowd[2]);
-    places_remove(&places, &crowd[3]);
-    cr_assert_eq(places_find_idle(&places, "10.0.0.8:1"), &crowd[2]);
-    places_remove(&places, &crowd[2]);
-    places_remove(&places, &pair[0]);
-    cr_assert_null(places_find_idle(&places, "10.0.0.8:1"), "it would have as many");
+    cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.8:1"), &pair[0], "the others work");
+    cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.7:7"));
+    conn_slot_idle(&slots, &crowd[2]);
+    conn_slots_remove(&slots, &crowd[3]);
+    cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.8:1"), &crowd[2]);
+    conn_slots_remove(&slots, &crowd[2]);
+    conn_slots_remove(&slots, &pair[0]);
+    cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.8:1"), "it would have as many");
     close_places();
 }
 
-Test(places, the_log_names_the_crowd_once_a_minute)
+Test(slots, the_log_names_the_crowd_once_a_minute)
 {
-    struct place many[9];
+    struct conn_slot many[9];
 
-    places_with(20);
+    slots_with(20);
     for (size_t i = 0; i < 9; i++) {
-        places_add(&places, &many[i], i % 2 == 0 ? "[fe80::1]:999" : "10.0.0.9:5");
+        conn_slots_add(&slots, &many[i], i % 2 == 0 ? "[fe80::1]:999" : "10.0.0.9:5");
     }
     n_lines = 0;
     for (int i = 0; i < 60; i++) {
-        places_tick(&places, 1000 + 1000 * (uint64_t)i);
-        places_find_idle(&places, "10.0.0.9:1");
+        conn_slots_tick(&slots, 1000 + 1000 * (uint64_t)i);
+        conn_slots_find_idle(&slots, "10.0.0.9:1");
     }
     cr_assert_eq(n_lines, 1);
     cr_assert_not_null(strstr(line, "\"client\":\"[fe80::1]\""), "%s", line);
     cr_assert_not_null(strstr(line, "\"connections-of-client\":5"), "%s", line);
-    places_tick(&places, 61000);
-    places_find_idle(&places, "10.0.0.9:1");
+    conn_slots_tick(&slots, 61000);
+    conn_slots_find_idle(&slots, "10.0.0.9:1");
     cr_assert_eq(n_lines, 2);
     close_places();
 }
@@ -135,7 +135,7 @@ Test(places, the_log_names_the_crowd_once_a_minute)
 
 #define FEW 3
 
-/* The same with places for three clients. */
+/* The same with slots for three clients. */
 static void open_few(void)
 {
     n_streams_max = 2 * FEW;
@@ -144,7 +144,7 @@ static void open_few(void)
 
 TestSuite(conn_places, .init = open_few, .fini = close_all, .timeout = 60);
 
-/* Three clients have all places: one waits for an answer, two are idle. */
+/* Three clients have all slots: one waits for an answer, two are idle. */
 static void fill(struct client *clients[FEW], struct wire_call **call)
 {
     for (int i = 0; i < FEW; i++) {

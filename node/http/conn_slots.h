@@ -6,8 +6,8 @@
  * the most. Otherwise the longest-idle connection overall is evicted, once it has been
  * idle long enough. Only calls count as activity; HTTP/2 keepalives do not. If all
  * connections are busy, the new one is rejected. Nothing here can fail. */
-#ifndef KVD_NODE_HTTP_PLACES_H
-#define KVD_NODE_HTTP_PLACES_H
+#ifndef KVD_NODE_HTTP_CONN_SLOTS_H
+#define KVD_NODE_HTTP_CONN_SLOTS_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -17,18 +17,18 @@
 #include "base/list.h"
 #include "base/map.h"
 
-struct place_host;
+struct slot_host;
 
 /* Embedded in a connection. */
-struct place {
-    struct list link;        /* in places->all */
-    struct place_host *host; /* private from here on */
-    struct list idle;        /* in places->idle, unless busy */
-    struct list own;         /* in host->idle, unless busy */
-    uint64_t idle_ms;        /* idle since */
+struct conn_slot {
+    struct list link;       /* in slots->all */
+    struct slot_host *host; /* private from here on */
+    struct list idle;       /* in slots->idle, unless busy */
+    struct list own;        /* in host->idle, unless busy */
+    uint64_t idle_ms;       /* idle since */
 };
 
-struct places {
+struct conn_slots {
     struct list all;
     size_t n;
     size_t n_max;
@@ -42,19 +42,21 @@ struct places {
 };
 
 /* Logs a warning if there are few slots. */
-void places_init(struct places *places, const struct net *net, uint64_t now_ms);
-void places_close(struct places *places); /* all slots must be free */
-void places_tick(struct places *places, uint64_t now_ms);
+void conn_slots_init(struct conn_slots *slots, const struct net *net, uint64_t now_ms);
+void conn_slots_close(struct conn_slots *slots); /* all slots must be free */
+void conn_slots_tick(struct conn_slots *slots, uint64_t now_ms);
 
 /* Adds a connection, initially idle. address is the client's, including the port. */
-void places_add(struct places *places, struct place *place, const char *address);
-void places_remove(struct places *places, struct place *place);
+void conn_slots_add(struct conn_slots *slots, struct conn_slot *slot,
+                    const char *address);
+void conn_slots_remove(struct conn_slots *slots, struct conn_slot *slot);
 
-void place_work(struct places *places, struct place *place);
-void place_rest(struct places *places, struct place *place); /* idle from now on */
+void conn_slot_busy(struct conn_slots *slots, struct conn_slot *slot);
+void conn_slot_idle(struct conn_slots *slots,
+                    struct conn_slot *slot); /* idle from now on */
 
 /* Called when all slots are in use and a client connects from address. Logs this,
  * rate-limited, and returns the connection to evict, or NULL. */
-struct place *places_find_idle(struct places *places, const char *address);
+struct conn_slot *conn_slots_find_idle(struct conn_slots *slots, const char *address);
 
 #endif
