@@ -555,6 +555,22 @@ static int make_dialling(struct load *load, struct err *err)
 
 /* ---- all of it ---- */
 
+/* OpenSSL parses a certificate's extensions and sorts a CRL when it first needs them.
+ * Done here, the threads that share these only read them. */
+static void prepare_for_threads(const struct tls_context *made)
+{
+    X509 *own = sk_X509_value(made->chain, 0);
+
+    for (int i = 0; i < sk_X509_num(made->cas); i++) {
+        X509_check_purpose(sk_X509_value(made->cas, i), -1, 0);
+    }
+    for (int i = 0; i < sk_X509_CRL_num(made->crls); i++) {
+        X509_REVOKED *entry = NULL;
+
+        X509_CRL_get0_by_cert(sk_X509_CRL_value(made->crls, i), &entry, own);
+    }
+}
+
 static int load_all(struct load *load, struct err *err)
 {
     int rc = load_certs(load, err);
@@ -569,6 +585,7 @@ static int load_all(struct load *load, struct err *err)
         rc = load_lists(load, err);
     }
     if (rc == 0) {
+        prepare_for_threads(load->out);
         rc = make_accepting(load, err);
     }
     if (rc == 0 && load->side == NET_TLS_PEER) {
