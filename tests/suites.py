@@ -20,6 +20,7 @@ RAFTLOG_SEEDS = {"check": "500", "soak": "300000"}
 NODE_SEEDS = {"check": "100", "soak": "100000"}
 QUOTA_SEEDS = {"check": "40", "soak": "10000"}
 PRODUCER_SEEDS = {"check": "20", "soak": "20000"}
+IO_THREAD_SEEDS = {"check": "30", "soak": "5000"}
 RARE_PATH_SEEDS = "800"  # enough to reach every mark several times
 # Beyond those: each of these once found a bug.
 NODE_SEEDS_FOUND = ("3624", "5113", "12272", "100287", "100438", "300079", "402214")
@@ -151,6 +152,8 @@ def simulations(effort):
               long=True),
         Suite("sim/producers", [sim, "node", "--producers", "--seeds", PRODUCER_SEEDS[effort],
                                 "--also", "168"], limit),
+        Suite("sim/io-threads", [sim, "node", "--io-threads", "--seeds", IO_THREAD_SEEDS[effort]],
+              limit, long=True),
         Suite("sim/raftlog", [sim, "raftlog", "--seeds", RAFTLOG_SEEDS[effort]], limit),
         Suite("sim/scripts", [sim, "raftlog", "--scripts"], limit),
         Suite("sim/rare-paths", [sim, "all", "--from", "1001", "--seeds", RARE_PATH_SEEDS], 900,
