@@ -19,6 +19,9 @@ struct framer {
     struct list taking;   /* calls whose taken output is not reported yet */
     size_t n_taken;       /* bytes, during this collection */
     struct record output; /* len > 0: its payload is the next run */
+    int32_t *free_slots;  /* has room for all n_slots */
+    size_t n_free;
+    size_t n_slots;
     bool failed;
     bool done; /* the wire needs no more records */
 };
@@ -43,18 +46,33 @@ static uint8_t *add_event(struct framer *framer, enum record_event kind, int32_t
                       (struct record){kind, id, (uint32_t)value, (uint32_t)len});
 }
 
+static uint8_t *add_beginning(struct wire_call *call, enum record_event kind, size_t len)
+{
+    struct framer *framer = call->wire->framer;
+
+    if (framer->n_free == 0) {
+        size_t n = 2 * framer->n_slots + 1;
+
+        framer->free_slots = mem_grow(framer->free_slots, n * sizeof(int32_t));
+        while (framer->n_slots < n) {
+            framer->free_slots[framer->n_free++] = (int32_t)framer->n_slots++;
+        }
+    }
+    call->slot = framer->free_slots[--framer->n_free];
+    return add_event(framer, kind, call->slot, (size_t)call->id, len);
+}
+
 static void on_called(void *owner, struct wire_call *call, const struct wire_metadata *md)
 {
     size_t len = request_packed_size(&call->request);
 
-    request_pack(&call->request, add_event(owner, RECORD_CALLED, call->id, 0, len));
+    request_pack(&call->request, add_beginning(call, RECORD_CALLED, len));
 }
 
 static bool on_asked(void *owner, struct wire_call *call, struct slice head,
                      int64_t body_len)
 {
-    uint8_t *room =
-        add_event(owner, RECORD_ASKED, call->id, 0, sizeof(body_len) + head.len);
+    uint8_t *room = add_beginning(call, RECORD_ASKED, sizeof(body_len) + head.len);
 
     memcpy(mempcpy(room, &body_len, sizeof(body_len)), head.ptr, head.len);
     return true;
@@ -62,7 +80,7 @@ static bool on_asked(void *owner, struct wire_call *call, struct slice head,
 
 static void add_input(struct wire_call *call, struct slice bytes, bool last)
 {
-    memcpy(add_event(call->wire->framer, RECORD_INPUT, call->id, last, bytes.len),
+    memcpy(add_event(call->wire->framer, RECORD_INPUT, call->slot, last, bytes.len),
            bytes.ptr, bytes.len);
 }
 
@@ -80,7 +98,7 @@ static void on_body(void *owner, struct wire_call *call, struct slice bytes)
 
 static void on_input_ended(void *owner, struct wire_call *call)
 {
-    add_event(owner, RECORD_INPUT_ENDED, call->id, 0, 0);
+    add_event(owner, RECORD_INPUT_ENDED, call->slot, 0, 0);
 }
 
 static void on_closed(void *owner, struct wire_call *call, bool reset)
@@ -88,8 +106,9 @@ static void on_closed(void *owner, struct wire_call *call, bool reset)
     struct framer *framer = owner;
 
     list_del(&call->relay_link);
+    framer->free_slots[framer->n_free++] = call->slot;
     if (!framer->done) {
-        add_event(framer, RECORD_CLOSED, call->id, reset, 0);
+        add_event(framer, RECORD_CLOSED, call->slot, reset, 0);
     }
 }
 
@@ -116,6 +135,7 @@ void framer_note_taken(struct wire_call *call, size_t len)
 {
     struct framer *framer = call->wire->framer;
 
+    CHECK(call->announced);
     if (list_empty(&call->relay_link)) {
         list_add_tail(&framer->taking, &call->relay_link);
     }
@@ -130,7 +150,7 @@ static void report_taken(struct framer *framer)
             container_of(framer->taking.next, struct wire_call, relay_link);
 
         list_del(&call->relay_link);
-        add_event(framer, RECORD_TAKEN, call->id, call->taken, 0);
+        add_event(framer, RECORD_TAKEN, call->slot, call->taken, 0);
         call->taken = 0;
     }
     framer->sink->urgent |= framer->n_taken >= URGENT_TAKEN;
@@ -314,6 +334,7 @@ void framer_close(struct framer *framer)
     if (framer != NULL) {
         framer->done = true;
         wire_close(framer->wire);
+        free(framer->free_slots);
         free(framer);
     }
 }

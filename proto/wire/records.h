@@ -9,10 +9,11 @@
 #include "base/buf.h"
 #include "base/check.h"
 
-/* From the framer. */
+/* From the framer. id is the call's slot: a small number that the framer reuses after
+ * RECORD_CLOSED, so that the wire finds the call in an array. */
 enum record_event {
-    RECORD_CALLED,      /* payload: request_pack */
-    RECORD_ASKED,       /* payload: the body's length, then the head */
+    RECORD_CALLED,      /* value: the stream ID; payload: request_pack */
+    RECORD_ASKED,       /* value: the stream ID; payload: body length, head */
     RECORD_INPUT,       /* payload: DATA; value: the stream ends with this frame */
     RECORD_INPUT_ENDED, /* END_STREAM */
     RECORD_TAKEN,       /* value: bytes of output that have been framed */
@@ -22,7 +23,7 @@ enum record_event {
     RECORD_DONE,        /* as wire_done */
 };
 
-/* To the framer. */
+/* To the framer. id is the stream ID, which is never reused. */
 enum record_command {
     RECORD_OUTPUT,  /* payload: bytes for DATA; value: they are secret */
     RECORD_FINISH,  /* value: the status; payload: the retry delay, then the text */
@@ -37,7 +38,7 @@ enum record_command {
 /* Followed by len bytes of payload. */
 struct record {
     uint32_t kind;
-    int32_t id; /* of the stream */
+    int32_t id;
     uint32_t value;
     uint32_t len;
 };

@@ -15,7 +15,8 @@
 #define COMMANDS_KEEP 1024 /* bytes of memory kept for the next commands */
 
 struct relay {
-    struct map calls;    /* by stream ID */
+    struct wire_call **calls; /* by slot; NULL: free, or ignored */
+    size_t n_slots;
     struct list pending; /* calls with output, an end, or window to give back */
     struct buf commands; /* all other records; they go first */
     int32_t last_id;     /* of the calls that were announced */
@@ -37,7 +38,7 @@ struct wire *wire_open_relayed(const struct wire_limits *limits,
 void relay_free(struct relay *relay)
 {
     if (relay != NULL) {
-        map_close(&relay->calls);
+        free(relay->calls);
         buf_close(&relay->commands);
         free(relay);
     }
@@ -45,18 +46,19 @@ void relay_free(struct relay *relay)
 
 /* ---- events ---- */
 
-static struct wire_call *find_call(struct wire *wire, int32_t id)
+static void put_in_slot(struct relay *relay, struct wire_call *call, int32_t slot)
 {
-    if (wire->recent == NULL || wire->recent->id != id) {
-        const struct map *calls = &wire->relay->calls;
-        struct map_link *at = map_first(calls, map_hash_number(calls, (uint64_t)id));
+    if ((size_t)slot >= relay->n_slots) {
+        size_t n = 2 * (size_t)slot + 1;
 
-        while (at != NULL && container_of(at, struct wire_call, by_id)->id != id) {
-            at = map_next(at);
+        relay->calls = mem_grow(relay->calls, n * sizeof(struct wire_call *));
+        while (relay->n_slots < n) {
+            relay->calls[relay->n_slots++] = NULL;
         }
-        wire->recent = at != NULL ? container_of(at, struct wire_call, by_id) : NULL;
     }
-    return wire->recent;
+    CHECK(relay->calls[slot] == NULL);
+    relay->calls[slot] = call;
+    call->slot = slot;
 }
 
 static void begin_web(struct wire_call *call, struct slice payload)
@@ -81,11 +83,9 @@ static void begin_call(struct wire *wire, struct record record, struct slice pay
     if (relay->refusing) {
         return;
     }
-    call = call_new(wire, record.id);
-    map_add(&relay->calls, &call->by_id,
-            map_hash_number(&relay->calls, (uint64_t)record.id));
-    relay->last_id = record.id;
-    wire->recent = call;
+    call = call_new(wire, (int32_t)record.value);
+    put_in_slot(relay, call, record.id);
+    relay->last_id = call->id;
     if (record.kind == RECORD_ASKED) {
         begin_web(call, payload);
         return;
@@ -125,6 +125,7 @@ static void count_refusals(struct wire_memory *memory, struct slice payload)
 
 int relay_feed(struct wire *wire, struct slice records, struct err *err)
 {
+    struct relay *relay = wire->relay;
     int rc = 0;
 
     wire->inside = true;
@@ -140,9 +141,10 @@ int relay_feed(struct wire *wire, struct slice records, struct err *err)
             rc = err_set(err, ERR_NETWORK, "%.*s", (int)payload.len,
                          (const char *)payload.ptr);
         } else if (record.kind == RECORD_DONE) {
-            wire->relay->done = true;
-        } else if (find_call(wire, record.id) != NULL) {
-            take_for_call(wire->recent, record, payload);
+            relay->done = true;
+        } else if ((size_t)record.id < relay->n_slots &&
+                   relay->calls[record.id] != NULL) {
+            take_for_call(relay->calls[record.id], record, payload);
         }
     }
     output_tell_drained(wire);
@@ -152,7 +154,7 @@ int relay_feed(struct wire *wire, struct slice records, struct err *err)
 
 void relay_forget(struct wire_call *call)
 {
-    map_remove(&call->wire->relay->calls, &call->by_id);
+    call->wire->relay->calls[call->slot] = NULL;
     list_del(&call->relay_link);
 }
 

@@ -16,7 +16,6 @@
 
 #include "base/buf.h"
 #include "base/list.h"
-#include "base/map.h"
 #include "wire/budget.h"
 #include "wire/reply.h"
 #include "wire/request.h"
@@ -123,11 +122,11 @@ struct wire_call {
     uint64_t retry_ms;      /* the same; 0: nothing is said of it */
 
     struct list relay_link; /* there is something to tell the other thread; or alone */
-    struct map_link by_id;  /* relayed, as the next three */
-    size_t relayed;         /* unsent bytes that the framer has */
-    size_t consumed;        /* bytes to give back to the stream's window */
-    bool in_last;           /* the last DATA frame has begun: the window is irrelevant */
-    size_t taken;           /* framer: bytes of output that are not reported yet */
+    int32_t slot;           /* names the call in the framer's records */
+    size_t relayed;  /* relayed, as the next two: unsent bytes that the framer has */
+    size_t consumed; /* bytes to give back to the stream's window */
+    bool in_last;    /* the last DATA frame has begun: the window is irrelevant */
+    size_t taken;    /* framer: bytes of output that are not reported yet */
 };
 
 /* ---- session.c ---- */
