@@ -168,6 +168,7 @@ class Traffic:
     def __init__(self, member: Any, stack: contextlib.ExitStack) -> None:
         self.member, self.stack, self.trust = member, stack, member.trust()
         self.dice = random.Random(SEED)
+        self.pause = 0.0  # seconds before a trickling request
         self.model: dict[bytes, tuple[bytes, int]] = {}
         self.unseen: dict[int, tuple[bytes, bytes]] = {}  # by the watch, by revision
         self.connections = [self.connect() for _ in range(4)]
@@ -210,9 +211,12 @@ class Traffic:
             connection.close()
         self.connections[2:] = [self.connect() for _ in range(self.dice.randint(4, 8))]
         self.batch(len(self.KEYS), 3)
+        self.pause = 0.02
 
     def trickle(self) -> None:
-        time.sleep(0.05)
+        """Ever more slowly, because a slow machine is busy with fewer requests."""
+        time.sleep(self.pause)
+        self.pause = min(1.3 * self.pause, 1.0)
         self.batch(1, 1)
 
     def check_watch(self) -> None:

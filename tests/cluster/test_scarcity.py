@@ -5,6 +5,7 @@ Its limits are lowered while it runs. Who was served before goes on being served
 on without it, and afterwards all are equal.
 """
 
+import os
 import socket
 import subprocess
 import time
@@ -16,7 +17,7 @@ from client import Client, Failed
 from cluster import WRAPPER, Cluster, eventually, is_kvd
 
 CONNECTIONS = 200
-DESCRIPTORS = 48
+SPARE = 18      # descriptors beyond those that a member has open, which depend on its threads
 FEW = 256       # files that a member may have open from the start
 HELLO = hostile.opening()  # all that a client says that makes no call
 MORE_MEMORY = 24 << 20  # bytes beyond what it has mapped
@@ -55,7 +56,7 @@ class Scarcity(unittest.TestCase):
         member = self.cluster.leader()
         with Client(member.endpoint) as early:
             early.put(b"early", b"before")
-            limit(member, "nofile", DESCRIPTORS)
+            limit(member, "nofile", len(os.listdir("/proc/%d/fd" % member.process.pid)) + SPARE)
             crowd = [socket.create_connection(("127.0.0.1", member.client_port))
                      for _ in range(CONNECTIONS)]
             end = time.monotonic() + 2
