@@ -11,8 +11,9 @@ import ssl
 import subprocess
 import threading
 
+import fetch
 import ports
-from cluster import ROOT, WRAPPER, eventually
+from cluster import WRAPPER, eventually
 from secure import cert
 
 VERSION = "1.34.3"
@@ -26,18 +27,9 @@ PODS_PER_NODE = 50
 def find_programs():
     """The directory that KUBERNETES_BIN names, or else conda-forge's build, which is installed
     under build/ on first use. None if that would need micromamba and there is none."""
-    directory = os.environ.get("KUBERNETES_BIN")
+    directory = os.environ.get("KUBERNETES_BIN") or fetch.conda("kubernetes-server", VERSION)
     if not directory:
-        prefix = os.path.join(ROOT, "build", "kubernetes-server-" + VERSION)
-        directory, complete = os.path.join(prefix, "bin"), os.path.join(prefix, "complete")
-        if not os.path.exists(complete):
-            if not shutil.which("micromamba"):
-                return None
-            shutil.rmtree(prefix, ignore_errors=True)
-            subprocess.run(["micromamba", "create", "--yes", "--quiet", "--prefix", prefix,
-                            "--override-channels", "--channel", "conda-forge",
-                            "kubernetes-server=" + VERSION], timeout=1200, check=True)
-            open(complete, "wb").close()
+        return None
     missing = [name for name in PROGRAMS if not shutil.which(name, path=directory)]
     if missing:
         raise SystemExit("%s lacks %s; set KUBERNETES_BIN to a directory with these programs"

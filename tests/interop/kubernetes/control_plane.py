@@ -16,7 +16,8 @@ import threading
 import time
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "cluster"))
+INTEROP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [os.path.join(INTEROP, "..", "cluster"), INTEROP]
 
 import report  # noqa: E402
 import runbook  # noqa: E402
