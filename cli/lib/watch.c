@@ -342,6 +342,19 @@ static void on_progress(struct watch *watch, struct watch_news *news,
     deliver(watch, news);
 }
 
+/* Delivering a part of the revision would move the position past the rest of it. */
+static void end_too_large(struct watch *watch, const Etcdserverpb__WatchResponse *res)
+{
+    struct err why = {0};
+
+    err_set(&why, ERR_TOO_BIG,
+            "Watch: the events of revision %lld need more than %zu MiB; watch a smaller "
+            "range, omit previous values, or read the keys again",
+            (long long)res->events[res->n_events - 1]->kv->mod_revision,
+            (size_t)(LIMIT_RESPONSE_BYTES / MIB));
+    end(watch, WATCH_ENDED, 0, &why);
+}
+
 static bool makes_sense(const Etcdserverpb__WatchResponse *res)
 {
     for (size_t i = 0; i < res->n_events; i++) {
@@ -373,8 +386,11 @@ static void on_message(struct feed *feed, struct slice bytes)
             watch->partial = news;
             return;
         }
-        on_events(watch, news);
-        return;
+        if (!res->fragment) {
+            on_events(watch, news);
+            return;
+        }
+        end_too_large(watch, res);
     } else if (watch->created) {
         on_progress(watch, news, res);
         return;
