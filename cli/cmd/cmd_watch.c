@@ -2,12 +2,14 @@
  * with -i; with --state resumed where an earlier run ended. */
 #include <signal.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
+#include "cli/run/watch_feed.h"
 #include "cli/run/watch_lines.h"
 
 #define SAVE_IDLE_MS 1000 /* between saves of an idle watch's position */
@@ -32,9 +34,18 @@ static const struct option_spec specs[] = {
      "save the position in FILE and resume from it"},
     {"on-compacted", 0, OPTION_TEXT, FIELD(on_compacted), "ACTION",
      "action if events were compacted: fail (default) or reread"},
+    {"initial", 0, OPTION_FLAG, FIELD(initial), NULL,
+     "deliver the current keys first, unless a position is saved"},
+    {"batch", 0, OPTION_NUMBER, FIELD(batch), "N",
+     "pass up to N records at a time to the command, as JSON Lines"},
+    {"batch-timeout", 0, OPTION_DURATION, FIELD(batch_timeout_ms), "DURATION",
+     "stop the command and fail if a batch takes longer (default 1m)"},
+    {"state-key", 0, OPTION_TEXT, FIELD(state_key), "KEY",
+     "with --batch: save the position in the cluster instead of a file"},
 };
 
-static const struct watch_options defaults = {.on_compacted = "fail"};
+static const struct watch_options defaults = {
+    .on_compacted = "fail", .batch = WATCH_NO_BATCH, .batch_timeout_ms = 60000};
 
 /* What is watched, on one line: the name of a state. */
 static char *describe(const struct watching *w)
@@ -60,38 +71,36 @@ static char *describe(const struct watching *w)
     return text;
 }
 
-/* Goes on where the state says, or begins it. */
-static enum exit_code open_state(struct watching *w, struct err *err)
+/* Loads the position, if one is saved. A file stays locked until *lock is closed. */
+static enum exit_code open_state(struct watching *w, int *lock, bool *resumes,
+                                 struct err *err)
 {
-    int rc = watch_state_read(w->state, err);
+    int rc = 0;
 
+    if (w->state->client == NULL) {
+        *lock = watch_state_lock(w->state, err);
+        rc = *lock < 0 ? *lock : 0;
+    }
+    rc = rc == 0 ? watch_state_read(w->state, err) : rc;
+    *resumes = rc == 0;
     if (rc == 0) {
         w->watch.start_revision = w->state->revision + 1;
     }
-    return rc == 0 || rc == ERR_NOT_FOUND ? EXIT_OK
-           : rc == ERR_INVALID            ? EXIT_INPUT
-                                          : EXIT_ERROR;
+    return rc == ERR_NOT_FOUND ? EXIT_OK : exit_code_of(rc);
 }
 
 /* One watch, from its establishment to its end. */
-static enum exit_code watch_once(struct watching *w, struct kvd_client *client,
-                                 struct err *err)
+static enum exit_code watch_once(struct watching *w, struct err *err)
 {
     struct kvd_error error = {0};
     struct kvd_watch *watch;
-    enum exit_code code;
-    int rc = kvd_watch_open(client, w->keys, &w->watch, &watch, &error);
+    enum exit_code code = watching_start(w, &watch, err);
+    int rc;
 
-    if (rc == KVD_COMPACTED) {
-        return command_fail(err, EXIT_COMPACTED,
-                            "%s: read the keys again and watch from there, or use "
-                            "--on-compacted reread",
-                            error.text);
+    if (code != EXIT_OK) {
+        return code;
     }
-    if (rc != 0) {
-        return command_fail(err, session_kvd_exit_code(rc), "%s", error.text);
-    }
-    code = watching_confirm(w, err);
+    code = watching_confirm(w, NULL, err);
     if (code == EXIT_OK && w->state != NULL && w->watch.start_revision == 0) {
         w->state->revision = kvd_watch_revision(watch);
         code = exit_code_of(watch_state_write(w->state, err));
@@ -112,13 +121,17 @@ static enum exit_code watch_once(struct watching *w, struct kvd_client *client,
     return code;
 }
 
-static enum exit_code watch_on(struct watching *w, bool reread, struct err *err)
+static enum exit_code watch_on(struct watching *w, bool initial, bool reread,
+                               struct err *err)
 {
     struct kvd_client *client;
     enum exit_code code = session_kvd(w->session, &client, err);
 
+    if (code == EXIT_OK && initial) {
+        code = watching_reread(w, err);
+    }
     while (code == EXIT_OK) {
-        code = watch_once(w, client, err);
+        code = watch_once(w, err);
         if (code == EXIT_COMPACTED && reread) {
             fprintf(stderr, "Unread events were compacted or lost; the current keys "
                             "follow as puts.\n");
@@ -128,11 +141,25 @@ static enum exit_code watch_on(struct watching *w, bool reread, struct err *err)
     return code;
 }
 
+static bool is_watched(const struct watching *w, struct slice key)
+{
+    struct slice end = slice_of_binary(w->range.range_end);
+    int order = slice_cmp(key, slice_of_binary(w->range.key));
+
+    if (end.len == 0) {
+        return order == 0;
+    }
+    return order >= 0 && ((end.len == 1 && end.ptr[0] == 0) || slice_cmp(key, end) < 0);
+}
+
 static enum exit_code run_watch(struct session *session,
                                 const struct watch_options *options, const char **args,
                                 size_t n_args, struct err *err)
 {
-    struct watch_state state = {.path = options->state};
+    struct watch_state state = {.path = options->state, .batched = options->batch > 0};
+    bool reread = strcmp(options->on_compacted, "reread") == 0;
+    bool resumes = false;
+    int lock = -1;
     struct watching w;
     sigset_t mask;
     char *watched = NULL;
@@ -141,17 +168,54 @@ static enum exit_code run_watch(struct session *session,
     pthread_sigmask(SIG_SETMASK, NULL, &mask);
     w.mask = &mask;
     w.command = session->child;
-    if (code == EXIT_OK && options->state != NULL) {
+    if (code == EXIT_OK && options->state_key != NULL) {
+        state.path = options->state_key;
+        if (is_watched(&w, slice_str(state.path))) {
+            code = command_fail(err, EXIT_ARGUMENTS,
+                                "--state-key %s must be outside the watched range",
+                                state.path);
+        } else {
+            state.client = session_client(session);
+        }
+    }
+    if (code == EXIT_OK && state.path != NULL) {
         state.watched = watched = describe(&w);
         w.state = &state;
-        code = open_state(&w, err);
+        code = open_state(&w, &lock, &resumes, err);
     }
     if (code == EXIT_OK) {
-        code = watch_on(&w, strcmp(options->on_compacted, "reread") == 0, err);
+        code = state.batched ? watch_feed_run(&w, options, resumes, reread, err)
+                             : watch_on(&w, options->initial && !resumes, reread, err);
+    }
+    if (lock >= 0) {
+        close(lock);
     }
     watching_close(&w);
     free(watched);
     return code;
+}
+
+/* Returns what is wrong with the options of a change feed, or NULL. */
+static const char *check_feed(const struct watch_options *options, bool has_command)
+{
+    if (options->initial && (options->rev != 0 || options->interactive)) {
+        return "--initial cannot be combined with --rev or -i";
+    }
+    if (options->batch == WATCH_NO_BATCH) {
+        return options->state_key != NULL ||
+                       options->batch_timeout_ms != defaults.batch_timeout_ms
+                   ? "--state-key and --batch-timeout require --batch"
+                   : NULL;
+    }
+    if (options->batch < 1 || options->batch_timeout_ms < 1) {
+        return "--batch and --batch-timeout must be greater than 0";
+    }
+    if (!has_command || (options->state == NULL) == (options->state_key == NULL)) {
+        return "--batch requires a command after --, and either --state or --state-key";
+    }
+    return options->interactive || options->progress_notify
+               ? "--batch cannot be combined with -i or --progress-notify"
+               : NULL;
 }
 
 /* As etcdctl: the keys may be in the environment. */
@@ -177,8 +241,14 @@ static enum exit_code run(struct session *session, const void *values, const cha
                           size_t n_args, struct err *err)
 {
     const struct watch_options *options = values;
+    const char *wrong = check_feed(options, session->child != NULL);
     const char *from_environment[2];
 
+    if (wrong != NULL) {
+        return command_fail(err, EXIT_ARGUMENTS, "%s", wrong);
+    }
+    /* If the parent ignored SIGCHLD, a command's exit code would be lost. */
+    signal(SIGCHLD, SIG_DFL);
     if (strcmp(options->on_compacted, "fail") != 0 &&
         strcmp(options->on_compacted, "reread") != 0) {
         return command_fail(err, EXIT_ARGUMENTS,
@@ -225,11 +295,17 @@ const struct command command_watch = {
         "again. If the required history has been compacted or the cluster was\n"
         "restored or rebuilt, the exit code is 6; with --on-compacted reread,\n"
         "kvctl instead delivers the current keys as puts and continues.\n\n"
+        "With --batch, the command instead receives JSON Lines on stdin, and the\n"
+        "position advances only when it has read them all and exits with 0.\n"
+        "Delivery is at least once and in order. The fields timeline, revision\n"
+        "and index identify a record. --initial and --on-compacted reread send\n"
+        "the current keys between a copy_begin and a copy_end record.\n\n"
         "The command inherits kvctl's cluster unless it names another; see kvctl\n"
         "help contexts.\n\n"
         "Examples:\n"
         "  kvctl watch --prefix /app/\n"
         "  kvctl watch --prefix /services/ --state services.state -- ./update-proxy\n"
+        "  kvctl watch --prefix /app/ --state app.state --batch 5000 -- ./store\n"
         "  kvctl watch /app/mode --rev 42 -w json\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "api/status.h"
-#include "api/timeline.h"
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "rpc.pb-c.h"
@@ -38,6 +37,7 @@ static int read_present(struct client *client, ProtobufCBinaryData key,
 
     if (rc == ERR_REFUSED && client_status_code(client) == GRPC_UNIMPLEMENTED) {
         *err = (struct err){0};
+        timelines->n = 0;
         rc = read_header(client, key, &arena, &header, err);
     } else if (rc == 0 && timelines_decode(timelines, res->timelines)) {
         header = res->header;
@@ -55,23 +55,26 @@ static int read_present(struct client *client, ProtobufCBinaryData key,
 }
 
 int watch_history_confirm(struct watch_state *state, struct client *client,
-                          ProtobufCBinaryData key, struct err *err)
+                          ProtobufCBinaryData key, struct timelines *timelines,
+                          struct err *err)
 {
     const struct watch_anchor *anchor = &state->anchor;
     int64_t reached = state->revision + (state->events > 0);
-    struct timelines timelines = {0};
     struct watch_anchor now = {0};
-    int rc = read_present(client, key, &timelines, &now, err);
+    int rc = read_present(client, key, timelines, &now, err);
 
     if (rc != 0) {
         return rc;
     }
-    /* The position can be later than the anchor, as after a --rev in the future. */
-    reached = anchor->cluster_id != 0 ? i64_min(reached, anchor->revision) : reached;
+    /* The position can be later than the anchor, as after a --rev in the future. An
+     * unacknowledged batch can have reached any revision up to the anchor. */
+    if (anchor->cluster_id != 0) {
+        reached = state->batched ? anchor->revision : i64_min(reached, anchor->revision);
+    }
     if (now.revision < reached ||
         (anchor->cluster_id != 0 && anchor->cluster_id != now.cluster_id) ||
         (anchor->timeline != 0 &&
-         !timelines_have_revision(&timelines, anchor->timeline, reached))) {
+         !timelines_have_revision(timelines, anchor->timeline, reached))) {
         return err_set(err, ERR_STALE,
                        "--state: the cluster's history does not include revision %" PRId64
                        " of %s, as after a restore or rebuild",

@@ -74,6 +74,7 @@ static enum exit_code parse_watch(struct lines *lines, const char **words, size_
     const char *const *command;
     const char **args;
     size_t n_args;
+    const struct watch_options *given;
     void *options;
     enum exit_code code;
 
@@ -82,10 +83,15 @@ static enum exit_code parse_watch(struct lines *lines, const char **words, size_
                       err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    if (((struct watch_options *)options)->state != NULL ||
-        ((struct watch_options *)options)->interactive) {
+    given = options;
+    if (given->state != NULL || given->interactive) {
         return command_fail(err, EXIT_ARGUMENTS,
                             "--state and -i are not supported in interactive commands");
+    }
+    if (given->batch != WATCH_NO_BATCH || given->state_key != NULL || given->initial) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--batch, --state-key and --initial are not supported in "
+                            "interactive commands");
     }
     if (n_args == 0 || n_args > 2) {
         return command_fail(err, EXIT_ARGUMENTS, "watch needs a key");

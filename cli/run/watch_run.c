@@ -5,10 +5,8 @@
  * the state file; the watch itself. */
 #include "cli/run/watch_run.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -21,6 +19,7 @@
 #include "cli/print/print_ops.h"
 #include "cli/requests.h"
 #include "cli/run/child.h"
+#include "cli/run/memory_file.h"
 #include "cli/run/watch_env.h"
 #include "cli/run/watch_history.h"
 
@@ -98,34 +97,30 @@ enum exit_code watching_open(struct watching *w, struct session *session,
     return read_keys(w, options, args, n_args, err);
 }
 
+enum exit_code watching_start(struct watching *w, struct kvd_watch **out, struct err *err)
+{
+    struct kvd_error error = {0};
+    struct kvd_client *client;
+    enum exit_code code = session_kvd(w->session, &client, err);
+    int rc =
+        code == EXIT_OK ? kvd_watch_open(client, w->keys, &w->watch, out, &error) : 0;
+
+    if (rc == KVD_COMPACTED) {
+        return command_fail(err, EXIT_COMPACTED,
+                            "%s: read the keys again and watch from there, or use "
+                            "--on-compacted reread",
+                            error.text);
+    }
+    return rc == 0 ? code
+                   : command_fail(err, session_kvd_exit_code(rc), "%s", error.text);
+}
+
 void watching_close(struct watching *w)
 {
     arena_close(&w->arena);
 }
 
 /* ---- the command ---- */
-
-/* The value as a file without a name, from its beginning. */
-static int open_value(ProtobufCBinaryData value, struct err *err)
-{
-    int fd = memfd_create("value", MFD_CLOEXEC);
-    size_t written = 0;
-
-    if (fd < 0) {
-        return err_set(err, ERR_IO, "memfd_create: %s", strerror(errno));
-    }
-    while (written < value.len) {
-        ssize_t n = write(fd, value.data + written, value.len - written);
-
-        if (n <= 0) {
-            close(fd);
-            return err_set(err, ERR_IO, "cannot buffer a value: %s", strerror(errno));
-        }
-        written += (size_t)n;
-    }
-    lseek(fd, 0, SEEK_SET);
-    return fd;
-}
 
 static enum exit_code run_command(struct watching *w, const Mvccpb__Event *event,
                                   int64_t revision, struct err *err)
@@ -136,7 +131,7 @@ static enum exit_code run_command(struct watching *w, const Mvccpb__Event *event
     struct child child;
     int rc;
 
-    spec.stdin_fd = open_value(event->kv->value, err);
+    spec.stdin_fd = memory_file_open(slice_of_binary(event->kv->value), false, err);
     if (spec.stdin_fd < 0) {
         return EXIT_ERROR;
     }
@@ -159,19 +154,22 @@ static enum exit_code run_command(struct watching *w, const Mvccpb__Event *event
 
 /* ---- the state ---- */
 
-enum exit_code watching_confirm(struct watching *w, struct err *err)
+enum exit_code watching_confirm(struct watching *w, struct timelines *timelines,
+                                struct err *err)
 {
-    int rc = w->state != NULL
-                 ? watch_history_confirm(w->state, session_client(w->session),
-                                         w->range.key, err)
-                 : 0;
+    struct timelines unused = {0};
+    int rc =
+        w->state != NULL
+            ? watch_history_confirm(w->state, session_client(w->session), w->range.key,
+                                    timelines != NULL ? timelines : &unused, err)
+            : 0;
 
     if (rc == ERR_STALE) {
         struct err why = *err;
 
         return command_fail(
             err, EXIT_COMPACTED,
-            "%s: read the keys again and remove the file, or use --on-compacted reread",
+            "%s: read the keys again and remove the state, or use --on-compacted reread",
             why.text);
     }
     return exit_code_of(rc);
@@ -185,7 +183,8 @@ static enum exit_code note(struct watching *w, int64_t revision, int64_t events,
         return EXIT_OK;
     }
     if (revision + (events > 0) > w->state->anchor.revision &&
-        clock_ms() >= w->confirm_ms && watching_confirm(w, &(struct err){0}) != EXIT_OK) {
+        clock_ms() >= w->confirm_ms &&
+        watching_confirm(w, NULL, &(struct err){0}) != EXIT_OK) {
         w->confirm_ms = clock_ms() + CONFIRM_PAUSE_MS;
     }
     w->state->revision = revision;
@@ -388,7 +387,7 @@ enum exit_code watching_reread(struct watching *w, struct err *err)
     if (w->state != NULL) {
         *w->state =
             (struct watch_state){.path = w->state->path, .watched = w->state->watched};
-        code = watching_confirm(w, err);
+        code = watching_confirm(w, NULL, err);
     }
     if (code != EXIT_OK) {
         return code;

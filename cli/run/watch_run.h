@@ -6,16 +6,23 @@
 #include <signal.h>
 #include <stdbool.h>
 
+#include "api/timeline.h"
 #include "cli/exit.h"
 #include "cli/lib/kvd.h"
 #include "cli/run/watch_state.h"
 #include "cli/session.h"
 
+#define WATCH_NO_BATCH INT64_MIN
+
 struct watch_options {
     const char *filter;       /* "put" or "delete": left out */
     const char *on_compacted; /* "fail" or "reread" */
     const char *state;        /* path */
+    const char *state_key;
     int64_t rev;
+    int64_t batch; /* records; WATCH_NO_BATCH: one command per event */
+    int64_t batch_timeout_ms;
+    bool initial;
     bool prefix;
     bool from_key;
     bool prev_kv;
@@ -42,8 +49,14 @@ enum exit_code watching_open(struct watching *w, struct session *session,
                              size_t n_args, struct err *err);
 void watching_close(struct watching *w);
 
-/* Returns EXIT_COMPACTED if the state belongs to another history than the cluster's. */
-enum exit_code watching_confirm(struct watching *w, struct err *err);
+/* Opens the watch at watch.start_revision. */
+enum exit_code watching_start(struct watching *w, struct kvd_watch **out,
+                              struct err *err);
+
+/* Returns EXIT_COMPACTED if the state belongs to another history than the cluster's.
+ * timelines, which may be NULL, receives the cluster's list. */
+enum exit_code watching_confirm(struct watching *w, struct timelines *timelines,
+                                struct err *err);
 
 /* EXIT_OK: handled, and there will be more. */
 enum exit_code watching_take(struct watching *w, const struct kvd_news *news,

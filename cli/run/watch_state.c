@@ -1,21 +1,81 @@
-/* Four lines of text; kvctl 0.3.0 writes and reads only the first three. */
+/* Four lines of text, and a checksum with --batch. kvctl 0.3.0 writes and reads only the
+ * first three, and rejects the third line of an unfinished copy. */
 #include "cli/run/watch_state.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
-#include <stdbool.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
 
+#include "base/check.h"
+#include "base/crc.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "cli/files/folder_swap.h"
+#include "cli/lib/socket.h"
+#include "cli/print/key_range.h"
 
-#define MAGIC "kvctl watch state 1"
+#define MAGIC        "kvctl watch state 1"
+#define LOCK_WAIT_MS 5000 /* longer than the command of a killed watch can last */
+#define LOCK_POLL_MS 20
 
 static int fail(const struct watch_state *state, const char *step, struct err *err)
 {
     return err_set(err, ERR_IO, "--state: %s %s: %s", step, state->path, strerror(errno));
+}
+
+/* The caller frees the result. */
+static char *format(const struct watch_state *state, bool checksum)
+{
+    char *text = NULL;
+    size_t len = 0;
+    FILE *out = open_memstream(&text, &len);
+
+    CHECK(out != NULL);
+    fprintf(out, "%s\n%s\n", MAGIC, state->watched);
+    if (state->copying) {
+        fprintf(out, "copy %" PRIx64 " ", state->copy_timeline);
+    }
+    fprintf(out,
+            "revision %" PRId64 " events %" PRId64 "\ncluster %" PRIx64
+            " timeline %" PRIx64 " at %" PRId64 "\n",
+            state->revision, state->events, state->anchor.cluster_id,
+            state->anchor.timeline, state->anchor.revision);
+    CHECK(fflush(out) == 0);
+    if (checksum) {
+        fprintf(out, "checksum %08" PRIx32 "\n", crc32c(0, text, len));
+    }
+    CHECK(fclose(out) == 0);
+    return text;
+}
+
+int watch_state_lock(const struct watch_state *state, struct err *err)
+{
+    char *path = mem_printf("%s.lock", state->path);
+    int fd = open(path, O_RDONLY | O_CREAT | (state->batched ? 0 : O_CLOEXEC), 0644);
+    int rc = fd >= 0 ? 0 : fail(state, "lock", err);
+    int64_t until_ms = clock_ms() + LOCK_WAIT_MS;
+
+    while (rc == 0 && flock(fd, LOCK_EX | LOCK_NB) != 0) {
+        if (errno != EWOULDBLOCK) {
+            rc = fail(state, "lock", err);
+        } else if (clock_ms() >= until_ms) {
+            rc = err_set(err, ERR_INVALID,
+                         "--state: %s is in use: another watch or its command holds %s",
+                         state->path, path);
+        }
+        poll(NULL, 0, LOCK_POLL_MS);
+    }
+    if (rc != 0 && fd >= 0) {
+        close(fd);
+    }
+    free(path);
+    return rc == 0 ? fd : rc;
 }
 
 /* ---- reading ---- */
@@ -29,6 +89,26 @@ static bool parse_anchor(struct watch_anchor *anchor, FILE *in)
         *anchor = (struct watch_anchor){0};
     }
     return n == EOF || (n == 3 && anchor->revision >= 0);
+}
+
+static bool parse_position(struct watch_state *state, FILE *in)
+{
+    state->copying = fscanf(in, "copy %" SCNx64 " ", &state->copy_timeline) == 1;
+    return fscanf(in, "revision %" SCNd64 " events %" SCNd64, &state->revision,
+                  &state->events) == 2 &&
+           state->revision >= 0 && state->revision < INT64_MAX && state->events >= 0;
+}
+
+/* The checksum is optional, since only --batch writes it. */
+static bool checksum_matches(const struct watch_state *state, FILE *in)
+{
+    char *text = format(state, false);
+    uint32_t checksum = 0;
+    int n = fscanf(in, " checksum %" SCNx32, &checksum);
+    bool matches = n == EOF || (n == 1 && checksum == crc32c(0, text, strlen(text)));
+
+    free(text);
+    return matches;
 }
 
 static int parse(struct watch_state *state, FILE *in, struct err *err)
@@ -52,9 +132,7 @@ static int parse(struct watch_state *state, FILE *in, struct err *err)
                      "for each watch",
                      state->path, len > 0 ? line : "");
     }
-    if (rc == 0 && (fscanf(in, "revision %" SCNd64 " events %" SCNd64, &state->revision,
-                           &state->events) != 2 ||
-                    state->revision < 0 || state->events < 0)) {
+    if (rc == 0 && !parse_position(state, in)) {
         rc = err_set(err, ERR_INVALID,
                      "--state: %s contains no revision; remove it to start again",
                      state->path);
@@ -64,15 +142,56 @@ static int parse(struct watch_state *state, FILE *in, struct err *err)
                      "--state: line 4 of %s is invalid; remove the file to start again",
                      state->path);
     }
+    if (rc == 0 && !checksum_matches(state, in)) {
+        rc = err_set(err, ERR_INVALID,
+                     "--state: %s is damaged (wrong checksum); remove it to start again",
+                     state->path);
+    }
+    if (rc == 0 && state->copying && !state->batched) {
+        rc = err_set(err, ERR_INVALID,
+                     "--state: %s records an unfinished copy; continue it with --batch",
+                     state->path);
+    }
     free(line);
+    return rc;
+}
+
+static int read_key(struct watch_state *state, struct err *err)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    const Etcdserverpb__RangeResponse *res;
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    int rc;
+
+    request.key = binary_of(slice_str(state->path));
+    rc = client_call(state->client, &client_range, &request.base, &arena, &res, err);
+    if (rc != 0) {
+        err_prefix(err, rc, "--state-key %s", state->path);
+    } else if (res->n_kvs == 0) {
+        state->key_revision = 0;
+        rc = ERR_NOT_FOUND;
+    } else {
+        FILE *in = fmemopen(res->kvs[0]->value.data, res->kvs[0]->value.len, "r");
+
+        state->key_revision = res->kvs[0]->mod_revision;
+        rc = in != NULL ? parse(state, in, err) : fail(state, "read", err);
+        if (in != NULL) {
+            fclose(in);
+        }
+    }
+    arena_close(&arena);
     return rc;
 }
 
 int watch_state_read(struct watch_state *state, struct err *err)
 {
-    FILE *in = fopen(state->path, "re");
+    FILE *in;
     int rc;
 
+    if (state->client != NULL) {
+        return read_key(state, err);
+    }
+    in = fopen(state->path, "re");
     if (in == NULL) {
         return errno == ENOENT ? ERR_NOT_FOUND : fail(state, "open", err);
     }
@@ -83,15 +202,63 @@ int watch_state_read(struct watch_state *state, struct err *err)
 
 /* ---- writing ---- */
 
-int watch_state_write(const struct watch_state *state, struct err *err)
+/* Returns the pair that a failed comparison found, or NULL. */
+static const Mvccpb__KeyValue *found_by(const Etcdserverpb__TxnResponse *res)
 {
-    char *text = mem_printf("%s\n%s\nrevision %" PRId64 " events %" PRId64
-                            "\ncluster %" PRIx64 " timeline %" PRIx64 " at %" PRId64 "\n",
-                            MAGIC, state->watched, state->revision, state->events,
-                            state->anchor.cluster_id, state->anchor.timeline,
-                            state->anchor.revision);
-    int rc = file_replace(state->path, text, 0644, err);
+    const Etcdserverpb__ResponseOp *op = res->n_responses > 0 ? res->responses[0] : NULL;
 
+    return op != NULL &&
+                   op->response_case ==
+                       ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE &&
+                   op->response_range->n_kvs > 0
+               ? op->response_range->kvs[0]
+               : NULL;
+}
+
+/* A compare-and-swap, so that a former leader cannot overwrite its successor's position.
+ * An equal value is the result of an earlier attempt whose outcome was unknown. */
+static int write_key(struct watch_state *state, struct slice text, struct err *err)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
+    Etcdserverpb__TxnRequest txn;
+    const Etcdserverpb__TxnResponse *res;
+    const Mvccpb__KeyValue *found;
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    int rc;
+
+    put.key = binary_of(slice_str(state->path));
+    put.value = binary_of(text);
+    op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    op.request_put = &put;
+    conditions_txn(&(struct conditions){.if_rev = state->key_revision}, put.key, &op,
+                   &arena, &txn);
+    rc = client_call(state->client, &client_txn, &txn.base, &arena, &res, err);
+    found = rc == 0 ? found_by(res) : NULL;
+    if (rc == 0 && res->succeeded && res->header != NULL) {
+        state->key_revision = res->header->revision;
+    } else if (found != NULL &&
+               slice_eq(slice_of(found->value.data, found->value.len), text)) {
+        state->key_revision = found->mod_revision;
+    } else if (rc == 0) {
+        rc = err_set(err, ERR_REFUSED,
+                     "another client or a restore has changed the key; run only one "
+                     "watch with it at a time");
+    }
+    arena_close(&arena);
+    return rc == 0 ? 0 : err_prefix(err, rc, "--state-key %s", state->path);
+}
+
+int watch_state_write(struct watch_state *state, struct err *err)
+{
+    char *text = format(state, state->batched);
+    int rc = 0;
+
+    if (state->client != NULL) {
+        rc = write_key(state, slice_str(text), err);
+    } else if (file_replace(state->path, text, 0644, err) != 0) {
+        rc = err_prefix(err, ERR_IO, "--state");
+    }
     free(text);
-    return rc == 0 ? 0 : err_prefix(err, rc, "--state");
+    return rc;
 }

@@ -1,12 +1,13 @@
-/* The file of `kvctl watch --state`: up to where events have been handled, so that a
- * later start goes on behind it, without a gap and without repeating one. It is replaced
- * as a whole: whoever reads it sees the old or the new state, also after a crash. */
+/* The position of `kvctl watch --state` or `--state-key`: up to where events have been
+ * handled, so that the next run continues without a gap. It is replaced atomically. */
 #ifndef KVD_CLI_RUN_WATCH_STATE_H
 #define KVD_CLI_RUN_WATCH_STATE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/err.h"
+#include "cli/lib/client.h"
 
 /* A point that the watched history is known to contain. */
 struct watch_anchor {
@@ -16,18 +17,32 @@ struct watch_anchor {
 };
 
 struct watch_state {
-    const char *path;
+    const char *path;      /* of the file, or the name of the key */
+    struct client *client; /* of the cluster that stores the key; NULL: it is a file */
+    int64_t key_revision;  /* private: of the key's last known value */
     const char *watched; /* what is watched, on one line; a file of another is refused */
+    bool batched;        /* it belongs to a watch with --batch */
     int64_t revision;    /* all events up to it are handled */
     int64_t events;      /* and so many of the next revision that has any */
     struct watch_anchor anchor;
+
+    /* A copy is unfinished: revision is the one that it reads, or 0 if it has not begun,
+     * and events counts its handled records. */
+    bool copying;
+    uint64_t copy_timeline;
 };
 
-/* Fills revision, events and anchor from the file at path. ERR_NOT_FOUND: there is none
- * yet. ERR_INVALID: it is of something else; ERR_IO. */
+/* Excludes other watches from the file, and returns the descriptor that holds the lock.
+ * The commands of a batched watch inherit it, so that a successor waits for them too.
+ * ERR_INVALID: the file is in use; ERR_IO. */
+int watch_state_lock(const struct watch_state *state, struct err *err);
+
+/* Loads the position. ERR_NOT_FOUND: there is none yet. ERR_INVALID: it is damaged or
+ * belongs to another watch. ERR_IO, or the error of a request. */
 int watch_state_read(struct watch_state *state, struct err *err);
 
-/* On return it is on the disk. ERR_IO. */
-int watch_state_write(const struct watch_state *state, struct err *err);
+/* Stores the position durably. ERR_REFUSED if another client has changed the key. After
+ * ERR_UNKNOWN, repeat the call with the same position. */
+int watch_state_write(struct watch_state *state, struct err *err);
 
 #endif
