@@ -68,6 +68,7 @@ static void act_entries(struct raftlog *log, const struct raft_update *update,
         RARE_PATH("conflicting entries are truncated");
         store_truncate_suffix(log->store, update->entries.index);
         configuration_cut(log, update->entries.index);
+        timing_truncated(&log->timing, update->entries.index);
     }
     for (unsigned i = 0; i < update->entries.n; i++) {
         struct raftlog_entry entry = {.type = RAFTLOG_NOOP};

@@ -28,6 +28,7 @@
 #include "raftlog/raftlog.h"
 #include "raftlog/readindex.h"
 #include "raftlog/replicate.h"
+#include "raftlog/timing.h"
 #include "raftlog/transfer.h"
 #include "raftlog/truncate.h"
 
@@ -99,6 +100,7 @@ struct raftlog {
     struct raftlog_entry *entries_full;
     uint64_t dropped_frames;
     uint64_t elections;
+    struct timing timing;
 };
 
 /* Loads what the store holds. */

@@ -21,6 +21,7 @@ static const ProtobufCMessageDescriptor *const descriptors[] = {
     [LINK_READ_INDEX] = &kvd__peer__read_index__descriptor,
     [LINK_READ_INDEX_RESULT] = &kvd__peer__read_index_result__descriptor,
     [LINK_NEED_STATE] = &kvd__peer__need_state__descriptor,
+    [LINK_SLOW_SYNC] = &kvd__peer__slow_sync__descriptor,
     [LINK_FORWARD] = &kvd__peer__forward__descriptor,
     [LINK_FORWARD_REFUSED] = &kvd__peer__forward_refused__descriptor,
     [LINK_STATE_HASH] = &kvd__peer__state_hash__descriptor,

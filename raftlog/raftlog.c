@@ -246,6 +246,8 @@ bool raftlog_holds_back(const struct raftlog *log)
 
 void raftlog_turn(struct raftlog *log)
 {
+    uint64_t now_ns;
+
     log->dirty = false;
     if (log->role == RAFTLOG_LEADER) {
         propose_turn(log);
@@ -255,7 +257,8 @@ void raftlog_turn(struct raftlog *log)
     core_persisted(log);
     install_turn(log);
     failover_turn(log);
-    if (env_mono_ms(log->env) >= timer_ms(log)) {
+    now_ns = env_mono_ns(log->env);
+    if (now_ns / 1000000 >= timer_ms(log)) {
         core_timeout(log);
     }
     readindex_turn(log);
@@ -264,6 +267,7 @@ void raftlog_turn(struct raftlog *log)
         store_retry(log->store);
     }
     store_flush(log->store);
+    timing_turn(log, now_ns);
     if (!raftlog_holds_back(log)) {
         replicate_turn(log);
         transfer_turn(log);

@@ -305,6 +305,19 @@ struct raftlog_status {
 
 void raftlog_get_status(const struct raftlog *log, struct raftlog_status *out);
 
+/* env_mono_ns at which an entry reached each step on this member; 0: not yet. */
+struct raftlog_times {
+    uint64_t index;
+    uint64_t appended_ns;
+    uint64_t stored_ns;
+    uint64_t committed_ns;
+    uint64_t peer;         /* the member that the commit waited for last; or 0 */
+    uint64_t peer_sync_ns; /* the entry's wait for that member's disk; 0: short */
+};
+
+/* NULL unless the entry is among the last few thousand. */
+const struct raftlog_times *raftlog_find_times(const struct raftlog *log, uint64_t index);
+
 /* What this member has to say to the others waits until its vote is durable. */
 bool raftlog_holds_back(const struct raftlog *log);
 

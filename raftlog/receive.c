@@ -177,6 +177,7 @@ static bool receive_append_result(struct raftlog *log, struct peer *peer,
     const Kvd__Peer__AppendEntriesResult *result =
         (const Kvd__Peer__AppendEntriesResult *)frame;
     struct raft_message message = message_from(peer, RAFT_APPEND_ENTRIES_RESULT);
+    uint64_t commit = log->commit;
 
     if (result->term == 0 || result->term > INDEX_MAX || result->rejected > INDEX_MAX ||
         result->last_log_index > INDEX_MAX) {
@@ -194,6 +195,9 @@ static bool receive_append_result(struct raftlog *log, struct peer *peer,
     core_receive(log, &message);
     if (log->role != RAFTLOG_LEADER || result->term != log->lead_term) {
         return true;
+    }
+    if (log->commit > commit) {
+        timing_committed(log, peer->id, env_mono_ns(log->env));
     }
     if (result->rejected > 0) {
         replicate_rejected(log, peer, result->rejected, result->last_log_index,
@@ -281,6 +285,18 @@ static bool receive_read_index_result(struct raftlog *log, struct peer *peer,
     return true;
 }
 
+static bool receive_slow_sync(struct raftlog *log, struct peer *peer,
+                              const ProtobufCMessage *frame)
+{
+    const Kvd__Peer__SlowSync *report = (const Kvd__Peer__SlowSync *)frame;
+
+    if (log->role == RAFTLOG_LEADER ? report->member == peer->id
+                                    : core_leader(log) == peer->id) {
+        timing_receive(log, report);
+    }
+    return true;
+}
+
 static const receive_fn receivers[] = {
     [LINK_REQUEST_VOTE] = receive_vote_request,
     [LINK_REQUEST_VOTE_RESULT] = receive_vote_result,
@@ -292,6 +308,7 @@ static const receive_fn receivers[] = {
     [LINK_READ_INDEX] = receive_read_index,
     [LINK_READ_INDEX_RESULT] = receive_read_index_result,
     [LINK_NEED_STATE] = receive_need_state,
+    [LINK_SLOW_SYNC] = receive_slow_sync,
 };
 
 void raftlog_receive(struct raftlog *log, uint64_t from, const struct link_frame *frame)

@@ -93,6 +93,7 @@ Test(link, every_type_has_a_message_and_only_those)
         LINK_FORWARD,
         LINK_FORWARD_REFUSED,
         LINK_NEED_STATE,
+        LINK_SLOW_SYNC,
         LINK_STATE_HASH,
         LINK_FITNESS,
         LINK_ALARMS,
