@@ -4,6 +4,7 @@
 #include "kv/facts.h"
 
 #include <string.h>
+#include <sys/sdt.h>
 
 #include "base/limits.h"
 #include "kv/kv_private.h"
@@ -78,6 +79,9 @@ void fact_lease(struct kv *kv, const struct lease *lease, enum kv_cause cause)
 
     if (!is_heard(kv)) {
         return;
+    }
+    if (cause == KV_CAUSE_EXPIRED) {
+        STAP_PROBE2(kvd, lease_expire, lease->id, lease->n_keys);
     }
     for (uint32_t i = 0; i < lease->n_keys; i++) {
         const struct key *key = lease->keys[i];

@@ -35,6 +35,7 @@
 #include "node/datadir/contents.h"
 #include "node/datadir/identity.h"
 #include "node/etcd_name.h"
+#include "node/metrics/trace_exporter.h"
 #include "node/node.h"
 #include "node/os/env_uv.h"
 #include "node/os/hardening.h"
@@ -43,6 +44,7 @@
 #include "node/os/notify.h"
 #include "node/os/resident.h"
 #include "node/peer/roster.h"
+#include "node/rpc/call_trace.h"
 #include "node/tls/tls.h"
 #include "node/verify.h"
 
@@ -58,7 +60,8 @@ struct daemon {
     struct etcd_name etcd;
     struct env_uv *uv;
     struct env *env;
-    struct tls *tls; /* NULL: no URL is https */
+    struct tls *tls;                 /* NULL: no URL is https */
+    struct trace_exporter *exporter; /* NULL: tracing is off */
     struct node *node;
     struct env_job load; /* of its state, on another thread */
     bool loading;        /* meanwhile only the pages answer */
@@ -119,6 +122,10 @@ static void on_loaded(struct env_job *job)
         log_output_exit(EXIT_FAILURE);
     }
     plant(daemon->node);
+    daemon->exporter = trace_exporter_start(&daemon->config, daemon->env);
+    if (daemon->exporter != NULL) {
+        call_trace_enable(daemon->node, trace_exporter_queue(daemon->exporter));
+    }
     daemon->loading = false;
 }
 
@@ -199,6 +206,9 @@ static void on_turn(void *owner)
         tls_tick(daemon->tls, now_ms);
     }
     config_reload_tick(&daemon->config_reload, now_ms);
+    if (daemon->exporter != NULL) {
+        trace_exporter_count(daemon->exporter, node_metrics(daemon->node));
+    }
     if (daemon->loading) {
         node_wait(daemon->node);
         load_state(daemon);
@@ -375,6 +385,7 @@ static int run(struct daemon *daemon)
         load_state(daemon);
         env_uv_run(daemon->uv, &hooks, daemon);
         rc = node_close_checked(daemon->node, &err);
+        trace_exporter_stop(daemon->exporter);
         if (rc == 0) {
             log_info("stopped", "stopped");
         } else {
@@ -414,6 +425,18 @@ static int check_files(const struct config *config, struct err *err)
     signer_close(signer);
     issuers_close(issuers);
     return rc;
+}
+
+/* A warning only, since a start continues without tracing. */
+static void check_tracing(const struct config *config)
+{
+    struct trace_settings settings;
+    struct err err;
+
+    if (trace_settings_open(&settings, config, &err) != 0) {
+        fprintf(stderr, "kvd: tracing will be disabled: %s\n", err.text);
+    }
+    trace_settings_close(&settings);
 }
 
 /* kvd verify --data-dir DIR: the word goes, and the options are those of a start. */
@@ -461,6 +484,7 @@ int main(int argc, char **argv)
         status = bootstrap_run(&daemon.config);
     } else if (verdict == CONFIG_CHECKED) {
         config_tell_more(&daemon.config, stderr);
+        check_tracing(&daemon.config);
         puts("the configuration is valid");
     } else if (verdict == CONFIG_RUN) {
         raise_file_limit();

@@ -77,6 +77,11 @@ static const struct {
     [FINDING_DISK_SLOW] = {"disk-slow",
                            "Every write waits for the disk: check for competing I/O, or "
                            "move the member to a faster disk."},
+    [FINDING_WRITES_SLOW] =
+        {"writes-slow",
+         "For log_sync, check this member's disk; for peer_sync, the other "
+         "member's disk; for forward and quorum, the network and the other "
+         "member's load; otherwise, the load shown by kvctl top."},
     [FINDING_STALLS] =
         {"stalls", "Check the host's disk latency and load at that time, and whether "
                    "it was paused or migrated."},

@@ -15,6 +15,7 @@
 #define CLOCK_MS       1000 /* more than a slow answer makes */
 #define SLOW_WRITE_MS  256  /* at most, of 99 in 100 writes: more than half of it */
 #define WRITES_MIN     200  /* before their times mean something */
+#define SLOW_SECONDS   5    /* with slow writes: one election causes fewer */
 #define QUOTA_PERCENT  80
 #define FILES_LEFT_MIN 500
 #define DISK_FREE_MIN  (256 * MIB)
@@ -298,6 +299,24 @@ static void judge_disk(const struct judging *judging, const struct source *sourc
                        "%" PRId64 " ms in the last %s",
                        source->name, report->write_p99_ms / 2,
                        story_span(report->writes_span_ms, span)));
+    }
+}
+
+static void check_write_latency(const struct judging *judging,
+                                const struct source *source)
+{
+    const Kvd__V1__WriteLatency *latency = checkup_of(source)->report->write_latency;
+
+    if (latency != NULL && latency->slow_seconds >= SLOW_SECONDS &&
+        latency->slow_writes >= latency->writes / 100) {
+        findings_add(
+            judging->out, FINDING_WRITES_SLOW,
+            mem_printf("%" PRIu64 " of %" PRIu64 " recent writes through %s were slow: "
+                       "on average %" PRIu64 " ms, of which %" PRIu64
+                       " ms in the stage %s%s%s",
+                       latency->slow_writes, latency->writes, source->name,
+                       latency->slow_mean_ms, latency->stage_mean_ms, latency->stage,
+                       latency->peer[0] != '\0' ? ", waiting for " : "", latency->peer));
     }
 }
 
@@ -620,6 +639,7 @@ static void judge_source(const struct judging *judging, const struct source *sou
     judge_prefixes(judging, source);
     if (checkup->report != NULL) {
         judge_disk(judging, source);
+        check_write_latency(judging, source);
         judge_limits(judging, source);
         judge_peers(judging, source);
     }

@@ -202,6 +202,10 @@ void config_close(struct config *config)
     free(config->retention_mode);
     free(config->log_outputs);
     free(config->audit_log);
+    free(config->tracing.address);
+    free(config->tracing.service_name);
+    free(config->tracing.instance_id);
+    free(config->tracing.sampling_rate);
     free(config->backup_dir);
     free(config->backup_pipe);
     free(config->backup_pipe_back);

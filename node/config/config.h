@@ -56,6 +56,16 @@ struct config_token {
     uint32_t ttl_s; /* of signed tokens */
 };
 
+/* The texts are NULL if not given, and are validated by trace_settings.h. */
+struct config_tracing {
+    bool enabled;
+    bool keys;
+    char *address;
+    char *service_name;
+    char *instance_id;
+    char *sampling_rate;
+};
+
 struct settings; /* settings.h: who set which option */
 
 struct config {
@@ -127,9 +137,10 @@ struct config {
     uint32_t min_password; /* characters of new ones; 0: any */
     enum log_level log_level;
     enum log_format log_format;
-    char *log_outputs;         /* comma-separated; see base/log_targets.h */
-    uint32_t slow_ms;          /* --warning-unary-request-duration; 0: nothing is slow */
-    char *audit_log;           /* a path with a slash, "stderr" or "off" */
+    char *log_outputs; /* comma-separated; see base/log_targets.h */
+    uint32_t slow_ms;  /* --warning-unary-request-duration; 0: nothing is slow */
+    char *audit_log;   /* a path with a slash, "stderr" or "off" */
+    struct config_tracing tracing;
     struct settings *settings; /* private: for config_log; NULL after config_defaults */
 };
 

@@ -191,6 +191,7 @@ void lock_wait_start(struct lock_wait *wait, const struct lock_wait_events *even
     wait->events = events;
     wait->due_ms = due_ms;
     call->is_stream = true;
+    call_stages_enter(call, STAGE_LOCK_WAIT);
     slow_call_park(call);
     status = authz_stay(call);
     if (status != API_OK) {

@@ -113,6 +113,11 @@ void metrics_handling(struct metrics *m, unsigned method, uint64_t ns)
     add_times(&m->handling[method], 1, ns);
 }
 
+void metrics_stage(struct metrics *m, enum stage stage, uint64_t ns)
+{
+    add_times(&m->stages[stage], 1, ns);
+}
+
 struct metric_peer *metrics_peer(struct metrics *m, uint64_t member)
 {
     struct metric_peer *peer = &m->peers[0];

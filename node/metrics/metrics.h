@@ -9,6 +9,7 @@
 #include "api/status.h"
 #include "base/err.h"
 #include "node/metrics/limits.h"
+#include "node/metrics/stage.h"
 #include "raftlog/raftlog.h"
 
 enum metric {
@@ -55,6 +56,8 @@ enum metric {
     METRIC_TLS_FAILURES,
     METRIC_TLS_RELOADS, /* of certificates and keys */
     METRIC_TLS_RELOADS_FAILED,
+    METRIC_SPANS_EXPORTED,
+    METRIC_SPANS_DROPPED,
     METRIC_NMETRICS,
 };
 
@@ -116,6 +119,7 @@ struct metrics {
     uint64_t started[METRIC_METHODS];
     uint64_t handled[METRIC_METHODS][GRPC_NCODES];
     struct metric_histogram handling[METRIC_METHODS]; /* of calls with one request */
+    struct metric_histogram stages[STAGE_NSTAGES];
     struct metric_peer peers[LIMIT_MEMBERS];
     uint64_t peer_lookups; /* private to metrics_peer */
     struct metric_expiry expiries[METRIC_EXPIRIES_MAX];
@@ -157,6 +161,8 @@ void metrics_handled(struct metrics *m, unsigned method, int grpc_code);
 
 /* It took so long since its only request was here. */
 void metrics_handling(struct metrics *m, unsigned method, uint64_t ns);
+
+void metrics_stage(struct metrics *m, enum stage stage, uint64_t ns);
 
 /* The counters of a member. A new member replaces the least recently used one, which has
  * left the cluster: metrics_round_trip is called for the others every second. */

@@ -132,6 +132,11 @@ static const struct row rows[] = {
     {"kvd_slow_requests_total", "counter",
      "Requests that took longer than --warning-unary-request-duration.", ROW_COUNTER,
      METRIC_SLOW_REQUESTS},
+    {"kvd_trace_spans_exported_total", "counter", "Spans that the collector accepted.",
+     ROW_COUNTER, METRIC_SPANS_EXPORTED},
+    {"kvd_trace_spans_dropped_total", "counter",
+     "Sampled spans lost to a full queue, the limit on callers, or a failed export.",
+     ROW_COUNTER, METRIC_SPANS_DROPPED},
     {"kvd_rate_limited_total", "counter",
      "Requests rejected by the per-address or per-user rate limit.", ROW_COUNTER,
      METRIC_RATE_LIMITED},
@@ -620,6 +625,20 @@ static void add_handling(struct buf *out, const struct metrics *m)
     }
 }
 
+static void add_stages(struct buf *out, const struct metrics *m)
+{
+    static const char name[] = "kvd_request_stage_duration_seconds";
+
+    add_head(out, name, "histogram",
+             "Time that requests spent in each stage (label stage).");
+    for (enum stage stage = STAGE_ADMISSION; stage < STAGE_NSTAGES; stage++) {
+        char label[32];
+
+        (void)snprintf(label, sizeof(label), "stage=\"%s\",", stage_name(stage));
+        add_times(out, name, label, &m->stages[stage]);
+    }
+}
+
 /* ---- limits ---- */
 
 static uint64_t refused(const struct facts *facts, enum limit_kind kind)
@@ -748,6 +767,7 @@ void metrics_page_render(const struct metrics *m, const struct health *health,
     add_started(out, m);
     add_calls(out, m);
     add_handling(out, m);
+    add_stages(out, m);
     add_round_trips(out, m);
     add_peers(out, m, health->member_id);
     add_expiries(out, m);

@@ -48,6 +48,8 @@ static bool send_batch(struct proposals *m, uint64_t leader, uint64_t term)
     sent = peers_send_message(m->options.peers, leader, LINK_FORWARD, &frame.base);
     for (size_t i = 0; sent && i < batch->n; i++) {
         batch->items[i].op->term = term;
+        batch->items[i].op->leader = leader;
+        batch->items[i].op->index = 0;
         proposals_move(m, batch->items[i].op, MACHINE_FORWARDED);
     }
     if (sent) {

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/sdt.h>
 
 #include "api/cluster_version.h"
 #include "base/check.h"
@@ -97,6 +98,9 @@ void proposals_move(struct proposals *m, struct proposal *op, enum proposal_stat
 {
     CHECK(proposals_next[op->state] & 1u << to);
     op->state = to;
+    if (op->sent_ns == 0 && (to == MACHINE_PROPOSED || to == MACHINE_FORWARDED)) {
+        op->sent_ns = env_mono_ns(m->options.env);
+    }
     list_del(&op->place);
     list_add_tail(place_of(m, to), &op->place);
 }
@@ -217,6 +221,9 @@ void proposals_submit(struct proposals *m, struct proposal *op)
     op->withdrawn = false;
     op->applying_ms = 0;
     op->apply_ns = 0;
+    op->sent_ns = 0;
+    op->leader = 0;
+    op->index = 0;
     bucket = bucket_of(m, command->sequence);
     op->next = *bucket;
     *bucket = op;
@@ -298,6 +305,7 @@ void proposals_propose_batch(struct proposals *m)
 
         if (op != NULL) {
             op->term = log.term;
+            op->index = index;
             proposals_move(m, op, MACHINE_PROPOSED);
         }
     }
@@ -342,6 +350,7 @@ static void note_leader(struct proposals *m, uint64_t leader, uint64_t term,
         log_warn("leader-lost", "lost the leader", LOG_HEX("leader", m->leader),
                  LOG_UINT("term", term));
     }
+    STAP_PROBE3(kvd, leader_change, leader, m->leader, term);
     m->leader = leader;
     m->hold_until_ms = 0;
 }
@@ -423,6 +432,7 @@ static void on_applied(void *owner, const Kvd__Command__Command *command,
     m->applying = NULL;
     if (op != NULL) {
         op->applying_ms = m->entry_ms;
+        op->index = m->entry_index;
         op->apply_ns = env_mono_ns(m->options.env) - m->applying_ns;
         proposals_decide(m, op, status, response);
     }

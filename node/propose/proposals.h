@@ -71,6 +71,9 @@ struct proposal {
     size_t size;          /* encoded */
     uint64_t applying_ms; /* when its entry began to be applied; 0: none was */
     uint64_t apply_ns;    /* how long its command took to apply */
+    uint64_t sent_ns;     /* when it was first proposed or forwarded; 0: never */
+    uint64_t leader;      /* to which it was last forwarded; or 0 */
+    uint64_t index;       /* of its entry; 0: not known */
     enum api_status status;
     ProtobufCMessage *response;
     struct proposal *next; /* in its bucket */

@@ -130,13 +130,14 @@ static void note(struct call *call, int code, const char *text, bool refused)
 }
 
 /* Every end of a call passes here, whoever ends it. */
-static void note_end(struct call *call, uint64_t now_ms, int code, const char *text,
+static void note_end(struct call *call, uint64_t now_ns, int code, const char *text,
                      bool refused)
 {
+    call_stages_end(call, code, now_ns);
     if (call->method < RPC_NMETHODS) {
         metrics_handled(&call->node->metrics, call->method, code);
         if (call->times.came_ms != 0) {
-            uint64_t ms = slow_call_latency_ms(&call->times, now_ms);
+            uint64_t ms = slow_call_latency_ms(&call->times, now_ns / 1000000);
 
             metrics_handling(&call->node->metrics, call->method, ms * 1000000);
         }
@@ -148,13 +149,16 @@ static void note_end(struct call *call, uint64_t now_ms, int code, const char *t
 /* A reply that has begun to go out is finished if it is in memory. */
 static void call_end(struct call *call, int code, const char *text, bool refused)
 {
+    uint64_t now_ns;
+
     if (call->large != NULL && call_send_rest(call)) {
         code = GRPC_OK;
         text = NULL;
         refused = false;
     }
-    call->times.ended_ms = env_mono_ms(call->node->env);
-    note_end(call, call->times.ended_ms, code, text, refused);
+    now_ns = env_mono_ns(call->node->env);
+    call->times.ended_ms = now_ns / 1000000;
+    note_end(call, now_ns, code, text, refused);
     call_stop(call);
     wire_finish(call->stream, code, text);
     if (call->owns_reply && !call->secret) { /* the request stays, for slow_call.h */
@@ -260,6 +264,8 @@ static void call_message(struct call *call, struct slice message)
 
 static void call_half_closed(struct call *call)
 {
+    uint64_t now_ns;
+
     if (is_bidi(call) && call->state != CALL_ENDED) {
         call->half_closed = true;
         list_del(&call->talking);
@@ -275,28 +281,24 @@ static void call_half_closed(struct call *call)
                        "non-client-streaming RPC");
         return;
     }
-    call->times.came_ms = env_mono_ms(call->node->env);
+    now_ns = env_mono_ns(call->node->env);
+    call->times.came_ms = now_ns / 1000000;
+    call_stages_begin(call, now_ns);
     call->arena.max = LIMIT_CALL_ARENA + LIMIT_RESPONSE_BYTES;
     call_move(call, CALL_READY);
     call_place(call, &call->node->calls.ready);
 }
 
-static void look_if_slow(struct call *call, uint64_t now_ms)
-{
-    if (call->times.came_ms != 0 &&
-        now_ms - call->times.came_ms >= call->node->calls.slow_ms) {
-        slow_call_note(call, now_ms);
-    }
-}
-
 static void call_closed(struct call *call, bool reset)
 {
-    uint64_t now_ms = env_mono_ms(call->node->env);
+    uint64_t now_ns = env_mono_ns(call->node->env);
 
-    look_if_slow(call, now_ms);
     if (call->state != CALL_ENDED) {
-        note_end(call, now_ms, GRPC_CANCELLED,
+        note_end(call, now_ns, GRPC_CANCELLED,
                  "the client disconnected before the response", false);
+    }
+    call_stages_close(call, now_ns);
+    if (call->state != CALL_ENDED) {
         call->canceled = conn_is_up(call->conn);
         call->disconnected = !call->canceled;
         call_stop(call);
@@ -486,6 +488,7 @@ static void on_applied(struct proposal *op, enum api_status status,
     }
     top_count_busy(call, op->apply_ns);
     if (call->state != CALL_ENDED) {
+        call_stages_end_command(call);
         call->permitted |= status == API_OK;
         call->applied(call, status, response);
     } else if (call->events != NULL && call->events->on_late_result != NULL) {

@@ -33,6 +33,7 @@ void call_read_index(struct call *call, void (*opened)(struct call *call))
 {
     struct node *node = call->node;
 
+    call_stages_enter(call, STAGE_READ_INDEX);
     call->opened = opened;
     call->limit_ms = node->turn_ms + proposals_timeout_ms(node->proposals);
     call_arm(call);
@@ -86,6 +87,7 @@ static void build_if_taken(struct call *call)
 {
     if (can_build(call)) {
         call_place(call, &call->node->calls.all);
+        call_stages_enter(call, STAGE_STORAGE_READ);
         call->build(call);
     }
 }
@@ -96,8 +98,11 @@ void call_when_writable(struct call *call, void (*build)(struct call *call))
     call->build = build;
     call->unbuilt = arena_mark(&call->arena);
     if (can_build(call)) {
+        call_stages_enter(call, STAGE_STORAGE_READ);
         build(call);
     } else {
+        call_stages_enter(call,
+                          flow_takes_more(call->flow) ? STAGE_STORAGE_READ : STAGE_SEND);
         call_wait(call, build_if_taken);
     }
 }
@@ -106,12 +111,14 @@ static void go_on_if_taken(struct call *call)
 {
     if (call_takes_more(call)) {
         call_place(call, &call->node->calls.all);
+        call_stages_enter(call, STAGE_STORAGE_READ);
         call->build(call);
     }
 }
 
 void call_resume_when_writable(struct call *call, void (*go_on)(struct call *call))
 {
+    call_stages_enter(call, STAGE_SEND);
     call->build = go_on;
     call_wait(call, go_on_if_taken);
 }
@@ -142,6 +149,7 @@ static void join_line(struct call *call)
 {
     struct calls *calls = &call->node->calls;
 
+    call_stages_enter(call, STAGE_STORAGE_READ);
     become_long(call);
     list_add_tail(&call_account(call)->long_reads, &call->in_line);
     call_place(call, is_first_in_line(call) ? &calls->scans : &calls->all);
@@ -178,6 +186,7 @@ static void join_if_taken(struct call *call)
 
 void call_read_more(struct call *call)
 {
+    call_stages_enter(call, STAGE_SEND);
     call_wait(call, join_if_taken);
 }
 

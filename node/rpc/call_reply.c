@@ -114,6 +114,7 @@ static void send_more_if_taken(struct call *call)
     bool takes_more = stream_takes_more(call);
     bool awaits_disk = takes_more && large_reply_awaits_disk(call->large);
 
+    call_stages_enter(call, takes_more ? STAGE_STORAGE_READ : STAGE_SEND);
     reply_memory_awaits_client(call, !awaits_disk);
     if (takes_more && !awaits_disk) {
         call_place(call, &call->node->calls.scans);

@@ -20,6 +20,7 @@
 #include "node/http/flow.h"
 #include "node/propose/proposals.h"
 #include "node/rpc/call.h"
+#include "node/rpc/call_stages.h"
 #include "node/rpc/reply_memory.h"
 #include "node/rpc/rpc.h"
 #include "node/rpc/slow_call.h"
@@ -82,6 +83,7 @@ struct call {
     enum call_state state; /* private, as all below */
     int holds;             /* the stream, and each operation in flight */
     struct call_times times;
+    struct call_stages stages;
     bool secret;         /* the arena is overwritten in the end */
     struct list inbox;   /* bidirectional: messages that were not heard yet */
     struct list talking; /* in calls' list while there are any, or news of the end */
@@ -138,6 +140,8 @@ struct calls {
     size_t response_max; /* memory of one reply */
     uint64_t slow_ms;    /* what takes longer is told; UINT64_MAX: nothing is */
     struct slow_writes slow_writes;
+    struct write_minute write_minutes[2]; /* by the parity of the minute */
+    struct trace_queue *traces;           /* NULL: tracing is off */
     struct log_limit rejections;
     struct list samples; /* that are counting: top_sample.h */
     size_t n_samples;    /* including those that prepare their response */

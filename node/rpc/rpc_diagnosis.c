@@ -313,9 +313,12 @@ void rpc_report(struct call *call)
 {
     const struct node *node = call->node;
     Kvd__V1__ReportResponse reply = KVD__V1__REPORT_RESPONSE__INIT;
+    Kvd__V1__WriteLatency latency = KVD__V1__WRITE_LATENCY__INIT;
     struct process_facts process;
     Kvd__Peer__Vitals vitals;
 
+    slow_call_report(node, &latency);
+    reply.write_latency = &latency;
     vitals_get_own(node, &vitals);
     reply.vitals = encode_vitals(call, &vitals);
     process_read(&process);

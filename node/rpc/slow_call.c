@@ -1,5 +1,6 @@
 #include "node/rpc/slow_call.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/log.h"
@@ -11,6 +12,8 @@
 
 #define WRITE_MS    10 /* a write of the log that is worth remembering */
 #define METHOD_TEXT 64
+#define STAGES_TEXT (STAGE_NSTAGES * 32)
+#define MINUTE_MS   60000
 
 /* ---- the disk ---- */
 
@@ -37,9 +40,8 @@ const struct slow_write *slow_writes_last(const struct slow_writes *writes)
     return &writes->items[(writes->next + SLOW_WRITES - 1) % SLOW_WRITES];
 }
 
-/* How long the log's disk was busy between the two. */
-static uint64_t written_between(const struct slow_writes *writes, uint64_t from_ms,
-                                uint64_t to_ms)
+uint64_t slow_writes_between(const struct slow_writes *writes, uint64_t from_ms,
+                             uint64_t to_ms)
 {
     uint64_t sum = 0;
 
@@ -57,7 +59,7 @@ static uint64_t written_between(const struct slow_writes *writes, uint64_t from_
 /* ---- the line ---- */
 
 /* The first key stands for a transaction. */
-static void describe(const struct call *call, char out[AUDIT_ABOUT_MAX])
+void slow_call_describe(const struct call *call, char out[AUDIT_ABOUT_MAX])
 {
     const Etcdserverpb__TxnRequest *txn = (const Etcdserverpb__TxnRequest *)call->request;
 
@@ -89,8 +91,31 @@ static uint64_t span(uint64_t from_ms, uint64_t to_ms)
     return from_ms != 0 && to_ms > from_ms ? to_ms - from_ms : 0;
 }
 
-static void tell(struct call *call, uint64_t now_ms)
+static const char *member_name(const struct node *node, uint64_t id)
 {
+    const struct member *member = membership_find(&node->members, id);
+
+    return member != NULL ? member->name : "";
+}
+
+/* "admission=0 log_sync=312 ...", in milliseconds. */
+static void list_stages(const struct stage_times *times, char out[STAGES_TEXT])
+{
+    size_t len = 0;
+
+    for (enum stage stage = STAGE_ADMISSION; stage < STAGE_NSTAGES; stage++) {
+        if (times->entered & 1u << stage) {
+            len += (size_t)snprintf(out + len, STAGES_TEXT - len, "%s%s=%" PRIu64,
+                                    len > 0 ? " " : "", stage_name(stage),
+                                    times->spent_ns[stage] / 1000000);
+        }
+    }
+}
+
+static void tell(struct call *call, uint64_t now_ms, const char *trace_id)
+{
+    enum stage stage = stage_longest(call->stages.times.spent_ns);
+    uint64_t peer = stage_peer(&call->stages.times, stage);
     const struct call_times *times = &call->times;
     const struct slow_writes *writes = &call->node->calls.slow_writes;
     bool writes_log = call->op.command != NULL;
@@ -100,29 +125,38 @@ static void tell(struct call *call, uint64_t now_ms)
     uint64_t log_ms = span(began_ms, ready_ms);
     char method[METHOD_TEXT];
     char about[AUDIT_ABOUT_MAX];
+    char stages[STAGES_TEXT];
 
+    list_stages(&call->stages.times, stages);
     snprintf(method, sizeof(method), "%s/%s", rpc_service_name(call->method),
              rpc_get(call->method)->name);
-    describe(call, about);
-    log_warn(
-        "slow-request", "slow request", LOG_TEXT("method", method),
-        LOG_TEXT("about", about),
-        LOG_UINT("bytes", call->request != NULL
-                              ? protobuf_c_message_get_packed_size(call->request)
-                              : 0),
-        LOG_TEXT("user", call->user != NULL ? call->user : ""),
-        LOG_TEXT("client", conn_address(call->conn)),
-        LOG_TEXT("traceparent", call->traceparent),
-        LOG_UINT("took_ms", now_ms - times->came_ms),
-        LOG_UINT("waited_ms", span(times->came_ms, began_ms)), LOG_UINT("log_ms", log_ms),
-        LOG_UINT("disk_ms", log_ms > 0 ? written_between(writes, began_ms, ready_ms) : 0),
-        LOG_UINT(writes_log ? "apply_ms" : "read_ms", span(ready_ms, ended_ms)),
-        LOG_UINT("send_ms", span(ended_ms, now_ms)),
-        LOG_TEXT("ended", times->ended_ms != 0 ? "answered" : "the client left"));
+    slow_call_describe(call, about);
+    log_warn("slow-request", "slow request", LOG_TEXT("method", method),
+             LOG_TEXT("about", about),
+             LOG_UINT("bytes", call->request != NULL
+                                   ? protobuf_c_message_get_packed_size(call->request)
+                                   : 0),
+             LOG_TEXT("user", call->user != NULL ? call->user : ""),
+             LOG_TEXT("client", conn_address(call->conn)),
+             LOG_TEXT("traceparent", call->traceparent),
+             LOG_UINT("took_ms", now_ms - times->came_ms),
+             LOG_UINT("waited_ms", span(times->came_ms, began_ms)),
+             LOG_UINT("log_ms", log_ms),
+             LOG_UINT("disk_ms",
+                      log_ms > 0 ? slow_writes_between(writes, began_ms, ready_ms) : 0),
+             LOG_UINT(writes_log ? "apply_ms" : "read_ms", span(ready_ms, ended_ms)),
+             LOG_UINT("send_ms", span(ended_ms, now_ms)),
+             LOG_TEXT("ended", times->ended_ms != 0 ? "answered" : "the client left"),
+             LOG_TEXT("stage", stage_name(stage)),
+             LOG_TEXT("peer", member_name(call->node, peer)),
+             LOG_TEXT("stages_ms", stages), LOG_TEXT("trace_id", trace_id));
 }
 
 void slow_call_park(struct call *call)
 {
+    if (call->stages.current != STAGE_LOCK_WAIT) {
+        call_stages_enter(call, STAGE_NSTAGES);
+    }
     if (call->times.parked_ms == 0) {
         call->times.parked_ms = env_mono_ms(call->node->env);
     }
@@ -133,15 +167,76 @@ uint64_t slow_call_latency_ms(const struct call_times *times, uint64_t now_ms)
     return (times->parked_ms != 0 ? times->parked_ms : now_ms) - times->came_ms;
 }
 
-void slow_call_note(struct call *call, uint64_t now_ms)
+static void count_write(const struct call *call, bool is_slow, uint64_t now_ms)
+{
+    const struct stage_times *times = &call->stages.times;
+    uint64_t minute = now_ms / MINUTE_MS;
+    struct write_minute *sums = &call->node->calls.write_minutes[minute % 2];
+
+    if (sums->minute != minute) {
+        *sums = (struct write_minute){.minute = minute};
+    }
+    sums->n++;
+    if (is_slow) {
+        enum stage longest = stage_longest(times->spent_ns);
+
+        sums->n_slow++;
+        sums->slow_seconds |= UINT64_C(1) << now_ms % MINUTE_MS / 1000;
+        sums->peers[longest] = stage_peer(times, longest);
+        for (enum stage stage = STAGE_ADMISSION; stage < STAGE_NSTAGES; stage++) {
+            sums->spent_ns[stage] += times->spent_ns[stage];
+        }
+    }
+}
+
+void slow_call_note(struct call *call, uint64_t now_ms, const char *trace_id)
 {
     struct node *node = call->node;
+    bool is_slow = now_ms - call->times.came_ms >= node->calls.slow_ms;
 
     if (call->is_stream || call->times.parked_ms != 0 || call->request == NULL) {
         return;
     }
+    if (call->op.command != NULL) {
+        count_write(call, is_slow, now_ms);
+    }
+    if (!is_slow) {
+        return;
+    }
     metrics_add(&node->metrics, METRIC_SLOW_REQUESTS, 1);
     if (log_limit_allows(&node->calls.slow_writes.quiet, "slow requests", now_ms)) {
-        tell(call, now_ms);
+        tell(call, now_ms, trace_id);
+    }
+}
+
+void slow_call_report(const struct node *node, Kvd__V1__WriteLatency *out)
+{
+    uint64_t now = env_mono_ms(node->env) / MINUTE_MS;
+    struct write_minute all = {0};
+    uint64_t total_ns = 0;
+    enum stage longest;
+
+    for (uint64_t minute = now - (now > 0); minute <= now; minute++) {
+        const struct write_minute *sums = &node->calls.write_minutes[minute % 2];
+
+        if (sums->minute != minute) {
+            continue;
+        }
+        out->writes += sums->n;
+        out->slow_writes += sums->n_slow;
+        out->slow_seconds += (uint32_t)__builtin_popcountll(sums->slow_seconds);
+        for (enum stage stage = STAGE_ADMISSION; stage < STAGE_NSTAGES; stage++) {
+            total_ns += sums->spent_ns[stage];
+            all.spent_ns[stage] += sums->spent_ns[stage];
+            all.peers[stage] =
+                sums->peers[stage] != 0 ? sums->peers[stage] : all.peers[stage];
+        }
+    }
+    if (out->slow_writes > 0) {
+        longest = stage_longest(all.spent_ns);
+        out->slow_mean_ms = total_ns / out->slow_writes / 1000000;
+        out->stage = (char *)stage_name(longest);
+        out->stage_mean_ms = all.spent_ns[longest] / out->slow_writes / 1000000;
+        out->peer = (char *)member_name(node, all.peers[longest]);
     }
 }

@@ -12,7 +12,9 @@
 #include "kv/kv_private.h"
 #include "kv/listing.h"
 #include "lock.pb-c.h"
+#include "node/metrics/trace_spans.h"
 #include "node/node_parts.h"
+#include "node/rpc/call_trace.h"
 #include "rpc.pb-c.h"
 #include "tests/sim/node/node_cluster.h"
 #include "tests/sim/world/sim_rpc.h"
@@ -56,6 +58,7 @@ struct run {
     struct sim_world *world;
     struct node_cluster cluster;
     struct client clients[CLIENTS + WATCHERS];
+    struct trace_queue traces; /* of all members */
 };
 
 /* ---- operations ---- */
@@ -361,6 +364,28 @@ static void issue_ids(struct run *run)
     work(run, ask_put_with_id, 1);
 }
 
+static void sample_one_percent(struct run *run)
+{
+    static const struct trace_settings settings = {
+        .rate = TRACE_RATE_ALL / 100, .queue_size = 64, .batch_size = 64};
+
+    CHECK(trace_queue_open(&run->traces, &settings, 1, NULL) == 0);
+    for (size_t i = 0; i < MEMBERS; i++) {
+        call_trace_enable(run->cluster.members[i].node, &run->traces);
+    }
+}
+
+/* The exporter's work, except sending. */
+static void encode_traces(struct run *run)
+{
+    struct arena arena = {.max = TRACE_SPANS_ARENA};
+    size_t n_spans = 0;
+
+    trace_spans_encode(&run->traces, trace_queue_len(&run->traces), 0, &arena, &n_spans);
+    CHECK(n_spans > 0);
+    arena_close(&arena);
+}
+
 static void close_run(struct run *run)
 {
     for (size_t i = 0; i < CLIENTS + WATCHERS; i++) {
@@ -368,6 +393,7 @@ static void close_run(struct run *run)
         sim_rpc_close(&run->clients[i].rpc);
     }
     node_cluster_close(&run->cluster);
+    trace_queue_close(&run->traces);
     sim_world_free(run->world);
 }
 
@@ -381,6 +407,7 @@ static const struct {
     {"range", ask_range, 8, NULL},
     {"put-id", ask_put_with_id, 16, issue_ids},
     {"mixed", ask_anything, 16, open_watches},
+    {"traced", ask_put, 16, sample_one_percent}, /* with the watches of mixed */
 };
 
 /* Callgrind knows these two by their names: it counts within the one, and writes down
@@ -388,6 +415,9 @@ static const struct {
 __attribute__((noinline)) static void node_cost_count(struct run *run, size_t story)
 {
     work(run, stories[story].ask, stories[story].n_each);
+    if (stories[story].prepare == sample_one_percent) {
+        encode_traces(run);
+    }
 }
 
 __attribute__((noinline)) static void node_cost_story(struct run *run, size_t story)

@@ -1,0 +1,23 @@
+/* A blocking gRPC client of an OpenTelemetry collector, for the exporter's thread.
+ *
+ * It connects on first use and keeps the connection. TLS files are read for each new
+ * connection, so renewed ones need no reload. Any failure closes the connection. */
+#ifndef KVD_NODE_METRICS_COLLECTOR_H
+#define KVD_NODE_METRICS_COLLECTOR_H
+
+#include "base/env.h"
+#include "node/config/trace_settings.h"
+
+struct collector;
+
+/* When stop_fd becomes readable, all remaining exports share a few hundred milliseconds.
+ * Only the clock of env is used. */
+struct collector *collector_new(const struct trace_settings *settings, struct env *env,
+                                int stop_fd);
+void collector_free(struct collector *collector);
+
+/* Sends an encoded export request. On success, err may still explain *n_rejected. */
+int collector_export(struct collector *collector, struct slice request,
+                     uint64_t *n_rejected, struct err *err);
+
+#endif

@@ -1,0 +1,54 @@
+#include "node/rpc/call_trace.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/utf8.h"
+#include "node/metrics/trace_queue.h"
+#include "node/node_parts.h"
+#include "node/rpc/audit_call.h"
+#include "node/rpc/calls.h"
+
+_Static_assert(AUDIT_ABOUT_MAX <= TRACE_KEYS_MAX, "a description fits a record");
+
+void call_trace_enable(struct node *node, struct trace_queue *queue)
+{
+    node->calls.traces = queue;
+}
+
+/* Audited requests name users, roles and fencing tokens, which no span may carry. */
+static void describe_keys(const struct call *call, char keys[TRACE_KEYS_MAX])
+{
+    keys[0] = '\0';
+    if (call->node->config->tracing.keys && !rpc_is_audited(call->method)) {
+        slow_call_describe(call, keys);
+    }
+    /* A collector may reject the whole batch for a character that was cut in two. */
+    for (size_t len = strlen(keys); !utf8_valid(slice_of(keys, len));) {
+        keys[--len] = '\0';
+    }
+}
+
+void call_trace(struct call *call, uint64_t now_ns, char trace_id[CALL_TRACE_ID_TEXT])
+{
+    static const char digits[] = "0123456789abcdef";
+    struct trace_queue *queue = call->node->calls.traces;
+    struct trace_record *record =
+        trace_queue_sample(queue, call->traceparent, &call->stages.times, now_ns);
+
+    if (record == NULL) {
+        return;
+    }
+    record->service = rpc_service_name(call->method);
+    record->method = rpc_get(call->method)->name;
+    record->grpc_code = call->stages.grpc_code;
+    (void)snprintf(record->client, sizeof(record->client), "%s",
+                   conn_address(call->conn));
+    describe_keys(call, record->keys);
+    for (size_t i = 0; i < sizeof(record->trace_id); i++) {
+        trace_id[2 * i] = digits[record->trace_id[i] >> 4];
+        trace_id[2 * i + 1] = digits[record->trace_id[i] & 0xf];
+    }
+    trace_id[CALL_TRACE_ID_TEXT - 1] = '\0';
+    trace_queue_push(queue);
+}
