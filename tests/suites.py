@@ -255,6 +255,13 @@ def kubernetes(effort):
     ] if effort == "soak" else []
 
 
+def tracing(effort):
+    """A real OpenTelemetry Collector, which needs Go; gdb and bpftrace, which need root."""
+    return [script("tracing/collector", "tests/interop/collector/run", 3600,
+                   needs=["build/fail/kvd"]),
+            script("tracing/usdt", "tests/interop/usdt.py", 900)] if effort == "soak" else []
+
+
 def released():
     """Commits of the released versions; make compat builds them."""
     with open(path("tests/compat/released"), encoding="ascii") as file:
@@ -386,7 +393,7 @@ def targets(chosen):
 def all_suites(effort):
     """Everything, in the order in which it should start."""
     servers = compatibility(effort) + chaos(effort) + clusters(effort) + clients(effort) + \
-        newest(effort) + kubernetes(effort) + \
+        tracing(effort) + newest(effort) + kubernetes(effort) + \
         documentation(effort) + endurance(effort) + packages(effort)
     servers += sanitized(servers, effort) + thread_sanitized(servers, effort)
     for suite in servers:
