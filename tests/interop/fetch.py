@@ -5,6 +5,7 @@ installed, and raises if a download or a build fails.
 """
 
 import os
+import shlex
 import shutil
 import subprocess
 from typing import Optional, Sequence
@@ -43,6 +44,6 @@ def go(name: str, modules: Sequence[str], commands: Sequence[str], sources: Sequ
         shutil.copy(source, directory)
     variables["GOFLAGS"] = os.environ.get("GOFLAGS", "") + " -mod=mod -buildvcs=false"
     for command in commands:
-        subprocess.run(["go", *command.split()], cwd=directory, env=dict(os.environ, **variables),
-                       timeout=SECONDS, check=True)
+        subprocess.run(["go", *shlex.split(command)], cwd=directory,
+                       env=dict(os.environ, **variables), timeout=SECONDS, check=True)
     return directory
