@@ -477,7 +477,8 @@ compat: all released $(CHAOS_BIN) ## test rolling upgrades and downgrades with e
 	@tests/run --soak --built compat
 
 interop: all ## test with Patroni, Kubernetes, Go, Java, a browser and latest etcd
-	@tests/run --soak --built interop/examples lib/go lib/python interop/patroni interop/console kubernetes newest govet
+	@tests/run --soak --built interop/examples lib/go lib/python interop/patroni interop/console \
+		interop/feed_recipes kubernetes systems tracing newest govet
 
 cost: $(B)/rel/sim ## compare instruction counts with the baseline [RECORD=1 updates it]
 	@tests/cost/run $(if $(RECORD),--record)
@@ -496,6 +497,7 @@ soak: ## run the full-length version of each test suite (takes hours)
 bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd $(B)/kvctl ## run benchmarks and timing tests [PEER=etcd compares with etcd]
 	@tests/bench/run $(BENCH)
 	@$(if $(BENCH),,tests/run --soak limits)
+	@$(if $(BENCH),,tests/bench/change_feed.py)
 
 check-bare: ## start and test kvd on fresh Debian 12 and 13 (root, debootstrap)
 	@tests/bare

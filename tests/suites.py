@@ -262,6 +262,12 @@ def tracing(effort):
             script("tracing/usdt", "tests/interop/usdt.py", 900)] if effort == "soak" else []
 
 
+def systems(effort):
+    """Other projects' systems that store their state in etcd. All fetch their programs."""
+    return [script("systems/" + name, "tests/interop/systems/%s.py" % name, 3600)
+            for name in ("vault",)] if effort == "soak" else []
+
+
 def released():
     """Commits of the released versions; make compat builds them."""
     with open(path("tests/compat/released"), encoding="ascii") as file:
@@ -393,7 +399,7 @@ def targets(chosen):
 def all_suites(effort):
     """Everything, in the order in which it should start."""
     servers = compatibility(effort) + chaos(effort) + clusters(effort) + clients(effort) + \
-        tracing(effort) + newest(effort) + kubernetes(effort) + \
+        tracing(effort) + newest(effort) + kubernetes(effort) + systems(effort) + \
         documentation(effort) + endurance(effort) + packages(effort)
     servers += sanitized(servers, effort) + thread_sanitized(servers, effort)
     for suite in servers:
