@@ -476,7 +476,7 @@ released-%: # one of them, by its commit
 compat: all released $(CHAOS_BIN) ## test rolling upgrades and downgrades with every released version
 	@tests/run --soak --built compat
 
-interop: all ## test with Patroni, Kubernetes, Go, Java, a browser and latest etcd
+interop: all $(B)/fail/kvd ## test with Patroni, Kubernetes, Go, Java, a browser and latest etcd
 	@tests/run --soak --built interop/examples lib/go lib/python interop/patroni interop/console \
 		interop/feed_recipes kubernetes systems tracing newest govet
 
