@@ -10,6 +10,7 @@
 
 #include <poll.h>
 
+#include "api/status.h"
 #include "cli/command.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/refusal.h"
@@ -20,8 +21,7 @@
 #define IDLE_KEY_MS  5000
 #define RETRY_MS     1000
 
-/* The index of copy_begin. A copy sorts after the events of the revision that it reads.
- */
+/* The index of copy_begin: a copy sorts after the events of its revision. */
 #define COPY_INDEX 1000000000
 
 struct change_feed {
@@ -39,7 +39,7 @@ struct change_feed {
 
 /* ---- delivery ---- */
 
-/* Records that were read before or after a restore must not pass for the other side's. */
+/* After a restore, the position and the anchor may belong to different histories. */
 static enum exit_code check_history(const struct change_feed *f, struct err *err)
 {
     return client_history(f->client) == f->history
@@ -49,11 +49,16 @@ static enum exit_code check_history(const struct change_feed *f, struct err *err
                               "reread to copy the keys again");
 }
 
-/* A restore explains why a key or a revision is not as expected. */
+/* The exit code of a request. A restore explains an unexpected key or revision, and a
+ * member without a leader counts as unreachable. */
 static enum exit_code explain(const struct change_feed *f, int rc, struct err *err)
 {
-    return rc == ERR_REFUSED && check_history(f, err) != EXIT_OK ? EXIT_COMPACTED
-                                                                 : exit_code_of(rc);
+    if ((rc == ERR_REFUSED || rc == ERR_STALE) && check_history(f, err) != EXIT_OK) {
+        return EXIT_COMPACTED;
+    }
+    return rc == ERR_REFUSED && client_status_code(f->client) == GRPC_UNAVAILABLE
+               ? EXIT_CONNECTION
+               : exit_code_of(rc);
 }
 
 static enum exit_code save(struct change_feed *f, struct err *err)
@@ -66,6 +71,9 @@ static enum exit_code confirm(struct change_feed *f, struct err *err)
 {
     enum exit_code code = watching_confirm(f->w, &f->timelines, err);
 
+    if (code == EXIT_ERROR) {
+        return explain(f, err->code, err);
+    }
     return code == EXIT_OK ? check_history(f, err) : code;
 }
 

@@ -96,7 +96,7 @@ static bool parse_position(struct watch_state *state, FILE *in)
     state->copying = fscanf(in, "copy %" SCNx64 " ", &state->copy_timeline) == 1;
     return fscanf(in, "revision %" SCNd64 " events %" SCNd64, &state->revision,
                   &state->events) == 2 &&
-           state->revision >= 0 && state->revision < INT64_MAX && state->events >= 0;
+           state->revision >= 0 && state->events >= 0;
 }
 
 /* The checksum is optional, since only --batch writes it. */
@@ -241,7 +241,7 @@ static int write_key(struct watch_state *state, struct slice text, struct err *e
                slice_eq(slice_of(found->value.data, found->value.len), text)) {
         state->key_revision = found->mod_revision;
     } else if (rc == 0) {
-        rc = err_set(err, ERR_REFUSED,
+        rc = err_set(err, ERR_STALE,
                      "another client or a restore has changed the key; run only one "
                      "watch with it at a time");
     }

@@ -41,7 +41,7 @@ int watch_state_lock(const struct watch_state *state, struct err *err);
  * belongs to another watch. ERR_IO, or the error of a request. */
 int watch_state_read(struct watch_state *state, struct err *err);
 
-/* Stores the position durably. ERR_REFUSED if another client has changed the key. After
+/* Stores the position durably. ERR_STALE if another client has changed the key. After
  * ERR_UNKNOWN, repeat the call with the same position. */
 int watch_state_write(struct watch_state *state, struct err *err);
 

@@ -11,7 +11,7 @@ import unittest
 import test_waits  # makes the cluster library importable
 import report
 from client import etcdrpc, op_put
-from cluster import eventually
+from cluster import Cluster, eventually
 from feed import COPY_INDEX, STORE, Record, deduplicate, field, read_records, recipe, replica
 
 ERROR, INPUT, COMPACTED, NOT_FOUND, ARGUMENTS = 1, 3, 6, 127, 128
@@ -299,6 +299,30 @@ class States(Case):
                          ["copy_begin"] + ["copy"] * 5 + ["copy_end", "delete", "delete", "put"])
         hosts[1].terminate()
         hosts[1].wait(30)
+
+
+class QuorumLoss(Case):
+    def start_cluster(self, name: str) -> Cluster:
+        cluster = Cluster(name, size=2)
+        self.addCleanup(cluster.close)
+        cluster.start_and_wait()
+        return cluster
+
+    def test_a_feed_waits_for_the_cluster_during_a_copy(self) -> None:
+        self.fill(200)  # more than a page
+        other = self.cluster.members[1]
+        for state in (FILE, KEY):
+            feed = self.feed("--initial", script=STALL, state=state, batch=30)
+            self.await_file("waits")
+            other.kill()
+            self.write("go")
+            self.await_output("feed", "Waiting for the cluster")
+            self.cluster.start(other)
+            self.cluster.wait_writable(self.member)
+            self.await_replica()
+            self.stop(feed)
+            for name in ("first", "waits", "go", "records"):
+                os.remove(self.path(name))
 
 
 class LostHistory(Case):
