@@ -389,8 +389,8 @@ class LostHistory(Case):
         feed = self.feed("--prev-kv", script="cut -c 1-200 >>heads")
         self.await_file("state")
         self.member.client.delete(b"/app/", b"/app0", timeout=60)
-        self.assertEqual(feed.wait(120), INPUT)
-        self.assertIn("more than 512 MiB", self.read("feed.out"))
+        self.assertEqual(feed.wait(120), ERROR)
+        self.assertIn("one revision are too large", self.read("feed.out"))
         self.assertFalse(os.path.exists(self.path("heads")))
 
 
