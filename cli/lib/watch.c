@@ -285,6 +285,7 @@ static void join(struct watch_news *news, Etcdserverpb__WatchResponse *res)
     *res = (Etcdserverpb__WatchResponse){.base = res->base,
                                          .header = res->header,
                                          .watch_id = res->watch_id,
+                                         .fragment = res->fragment,
                                          .cancel_reason = res->cancel_reason,
                                          .n_events = n,
                                          .events = events};

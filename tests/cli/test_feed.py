@@ -107,6 +107,14 @@ class Records(Case):
                          + [("put", 0)])
         self.assertEqual(self.records()[0]["lease"], "00000000000000ff")
 
+    def test_a_revision_of_many_fragments_arrives_whole(self) -> None:
+        for i in range(12):
+            self.member.client.put(b"/app/%d" % i, b"x" * 2**20, timeout=30)
+        self.member.client.delete(b"/app/", b"/app0", timeout=30)
+        self.feed("--rev", "14", "--prev-kv")
+        self.await_replica()
+        self.assertEqual(self.types(), ["delete"] * 12 + ["put"])
+
     def test_a_slow_command_does_not_make_kvctl_grow(self) -> None:
         self.fill(1)
         feed = self.feed("--rev", "1", script=WAIT + "; cut -c 1-200 >>heads", batch=5000)
