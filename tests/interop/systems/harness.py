@@ -38,6 +38,7 @@ def main(fetch: Callable[[], Optional[str]], tool: str) -> None:
         assert not subprocess.check_output(["ip", "-o", "link", "show", "up"]), \
             "not in a new network namespace"
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+        subprocess.run(["mount", "-t", "tmpfs", "none", "/run"], check=True)  # hides syslog
         report.main()
     directory = fetch()
     if not directory:
@@ -47,7 +48,7 @@ def main(fetch: Callable[[], Optional[str]], tool: str) -> None:
         return
     variables = {name: value for name, value in os.environ.items()
                  if not name.lower().endswith("_proxy")}
-    unshare = ["unshare", "--net"] + (["--map-root-user"] if os.geteuid() else [])
+    unshare = ["unshare", "--net", "--mount"] + (["--map-root-user"] if os.geteuid() else [])
     os.execvpe("unshare", [*unshare, sys.executable, *sys.argv], {**variables, PROGRAMS: directory})
 
 
@@ -185,7 +186,7 @@ def run_go_test(binary: str, name: str, store: Optional[Store] = None, **variabl
     """Runs one Go test, which must pass without a skip. harness_test.go is the other side."""
     if store:
         variables.update(ENDPOINTS=",".join(member.endpoint for member in store.members),
-                         PKI=store.pki, PASSWORD=PASSWORD)
+                         PKI=store.pki)
     output = ""
     with subprocess.Popen([*WRAPPER, program(binary), "-test.v", "-test.timeout=10m",
                            "-test.run=^%s$" % name], env={"PATH": os.defpath, **variables},
