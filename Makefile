@@ -273,9 +273,8 @@ $(B)/kvd $(B)/kvctl:
 
 SONAME     := libkvd.so.$(firstword $(subst ., ,$(VERSION)))
 LIBKVD_USE := -lnghttp2 -lprotobuf-c -lssl -lcrypto -ljansson -lresolv -lpthread
-# kvd_config is made of what kvctl follows releases with.
-SRC_config := $(wildcard cli/files/*.c) cli/pages.c \
-              $(addprefix cli/print/,key_range.c progress.c quote.c terminal.c)
+# What kvd_config needs besides cli/lib. tests/layers declares the same set.
+SRC_config := $(wildcard cli/files/*.c) cli/pages.c cli/print/key_range.c cli/print/quote.c
 
 # One object of all that it needs, in which only the public functions are left global.
 $(B)/rel/kvd.o: $(call libs,rel,lib wire api base) $(call obj,rel,$(SRC_config))

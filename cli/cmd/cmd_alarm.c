@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <strings.h>
 
-#include "cli/cmd/member.h"
+#include "cli/admin/member.h"
 #include "cli/cmd/read_only.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"

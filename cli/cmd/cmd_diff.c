@@ -3,11 +3,11 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "cli/cmd/source_option.h"
 #include "cli/command.h"
 #include "cli/load/formats.h"
 #include "cli/release/diff.h"
 #include "cli/release/report.h"
+#include "cli/source_option.h"
 
 struct options {
     const char *file;

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "cli/cmd/at_option.h"
 #include "cli/command.h"
 #include "cli/files/layout.h"
+#include "cli/history/at_option.h"
 #include "cli/load/formats.h"
 #include "cli/load/nested.h"
 #include "cli/pages.h"

@@ -8,7 +8,6 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "cli/cmd/editor.h"
 #include "cli/command.h"
 #include "cli/files/folder_swap.h"
 #include "cli/input.h"
@@ -17,6 +16,7 @@
 #include "cli/release/staging.h"
 #include "cli/release/validate.h"
 #include "cli/requests.h"
+#include "cli/run/editor.h"
 
 #define NAME_BYTES_MAX 100
 

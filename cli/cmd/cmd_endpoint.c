@@ -13,7 +13,7 @@
 #include "api/status.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "cli/cmd/member.h"
+#include "cli/admin/member.h"
 #include "cli/cmd/read_only.h"
 #include "cli/command.h"
 #include "cli/lib/refusal.h"

@@ -3,13 +3,13 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "cli/cmd/at_option.h"
-#include "cli/cmd/host_option.h"
 #include "cli/command.h"
 #include "cli/files/copy_mark.h"
 #include "cli/filter/filter_folder.h"
+#include "cli/history/at_option.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
+#include "cli/release/host_option.h"
 #include "cli/release/working_copy.h"
 #include "cli/requests.h"
 

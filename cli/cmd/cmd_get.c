@@ -1,8 +1,8 @@
 /* kvctl get: one key or a range, read in pages and printed as they come. Finding nothing
  * is not a failure, as in etcdctl, unless --must-exist asks for it. */
 #include "base/mem.h"
-#include "cli/cmd/at_option.h"
 #include "cli/command.h"
+#include "cli/history/at_option.h"
 #include "cli/pages.h"
 #include "cli/requests.h"
 

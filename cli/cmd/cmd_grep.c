@@ -5,8 +5,8 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "cli/cmd/at_option.h"
 #include "cli/command.h"
+#include "cli/history/at_option.h"
 #include "cli/pages.h"
 #include "cli/print/print_ops.h"
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "cli/cmd/recover.h"
 #include "cli/command.h"
+#include "cli/history/recover.h"
 #include "cli/load/formats.h"
 #include "cli/pages.h"
 #include "cli/print/print_ops.h"

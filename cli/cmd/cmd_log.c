@@ -3,8 +3,8 @@
 
 #include "base/mem.h"
 #include "cli/changes.h"
-#include "cli/cmd/at_option.h"
 #include "cli/command.h"
+#include "cli/history/at_option.h"
 #include "cli/print/blame.h"
 #include "cli/print/print_changes.h"
 #include "cli/print/quote.h"

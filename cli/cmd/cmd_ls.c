@@ -7,9 +7,9 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "cli/cmd/at_option.h"
 #include "cli/command.h"
 #include "cli/files/layout.h"
+#include "cli/history/at_option.h"
 #include "cli/pages.h"
 #include "cli/print/print_ops.h"
 

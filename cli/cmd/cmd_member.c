@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "api/status.h"
-#include "cli/cmd/member.h"
+#include "cli/admin/member.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
 #include "cli/requests.h"

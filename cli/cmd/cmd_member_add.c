@@ -7,7 +7,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "cli/cmd/member.h"
+#include "cli/admin/member.h"
 #include "cli/command.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "cli/cmd/source_option.h"
 #include "cli/command.h"
 #include "cli/mirror/check.h"
 #include "cli/mirror/cutover.h"
@@ -11,6 +10,7 @@
 #include "cli/mirror/users.h"
 #include "cli/print/quote.h"
 #include "cli/release/search.h"
+#include "cli/source_option.h"
 
 struct options {
     struct source_options source;

@@ -4,12 +4,12 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "cli/cmd/source_option.h"
 #include "cli/command.h"
 #include "cli/release/catalog.h"
 #include "cli/release/diff.h"
 #include "cli/release/report.h"
 #include "cli/release/switching.h"
+#include "cli/source_option.h"
 
 struct diff_options {
     bool private;

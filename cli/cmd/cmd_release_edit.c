@@ -10,13 +10,13 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "cli/cmd/editor.h"
 #include "cli/cmd/import_run.h"
 #include "cli/command.h"
 #include "cli/files/folder_swap.h"
 #include "cli/input.h"
 #include "cli/release/staging.h"
 #include "cli/release/validate.h"
+#include "cli/run/editor.h"
 
 struct edit_options {
     struct import_options import;

@@ -6,10 +6,10 @@
 
 #include "base/mem.h"
 #include "cli/cmd/import_run.h"
-#include "cli/cmd/source_option.h"
 #include "cli/command.h"
 #include "cli/release/staging.h"
 #include "cli/release/switching.h"
+#include "cli/source_option.h"
 
 struct promote_options {
     struct import_options import;

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "cli/cmd/host_option.h"
 #include "cli/command.h"
 #include "cli/files/folder_write.h"
+#include "cli/release/host_option.h"
 #include "cli/reload/reload.h"
 
 struct options {

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "cli/cmd/member.h"
+#include "cli/admin/member.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
 

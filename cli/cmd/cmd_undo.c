@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "cli/cmd/undo.h"
 #include "cli/command.h"
+#include "cli/history/undo.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
 #include "cli/release/diff.h"

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "cli/cmd/user_leases.h"
+#include "cli/admin/user_leases.h"
 #include "cli/command.h"
 #include "cli/need_kvd.h"
 #include "cli/print/print_auth.h"

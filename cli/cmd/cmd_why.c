@@ -2,9 +2,9 @@
  * current holder.
  *
  * Reads every member's diagnostic journal (cli/doctor/sources.h) and merges them into one
- * timeline (cli/doctor/story.h). Prints the most recent loss and the member events around
- * it. Members that do not respond or have no journal, such as etcd members, are listed,
- * and the report uses the remaining ones. */
+ * timeline (cli/doctor/story.h). Prints the most recent loss and the member
+ * events around it. Members that do not respond or have no journal, such as etcd members,
+ * are listed, and the report uses the remaining ones. */
 #include <stdlib.h>
 #include <string.h>
 

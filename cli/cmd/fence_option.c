@@ -3,10 +3,10 @@
 
 #include <string.h>
 
-#include "cli/cmd/fence_origin.h"
 #include "cli/lib/refusal.h"
 #include "cli/need_kvd.h"
 #include "cli/option.h"
+#include "cli/run/fence_origin.h"
 
 int fence_parse(const char *text, struct arena *arena, Kvd__V1__Fence **out,
                 struct err *err)

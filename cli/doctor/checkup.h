@@ -3,7 +3,7 @@
 #define KVD_CLI_DOCTOR_CHECKUP_H
 
 #include "cli/doctor/findings.h"
-#include "cli/doctor/knock.h"
+#include "cli/doctor/port_probe.h"
 #include "cli/doctor/sources.h"
 #include "diagnosis.pb-c.h"
 #include "sharing.pb-c.h"

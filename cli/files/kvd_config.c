@@ -13,9 +13,9 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/files/config_follow.h"
-#include "cli/files/config_place.h"
-#include "cli/files/held_files.h"
+#include "cli/files/config_install.h"
 #include "cli/files/hosts_report.h"
+#include "cli/files/memory_files.h"
 #include "cli/lib/kvd_parts.h"
 
 #define DEBOUNCE_MS 1000

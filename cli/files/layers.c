@@ -11,7 +11,6 @@
 #include "cli/files/file_modes.h"
 #include "cli/files/folder_read.h"
 #include "cli/files/folder_write.h"
-#include "cli/print/progress.h"
 
 #define HIDDEN SIZE_MAX /* a higher layer has a file of this path */
 
@@ -209,44 +208,6 @@ int layers_read(struct layers *layers, layers_cb each, void *owner, struct err *
     for (size_t i = 0; rc == 0 && i < layers->n; i++) {
         rc = layers->items[i].n > 0 ? read_layer(&reading, i, err) : 0;
     }
-    return rc;
-}
-
-/* ---- a folder ---- */
-
-struct writing {
-    struct tree_writer *writer;
-    struct progress progress;
-    size_t n; /* files so far */
-};
-
-static int write_file(void *owner, const struct layer_content *content, struct err *err)
-{
-    struct writing *w = owner;
-
-    progress_show(&w->progress, ++w->n);
-    return tree_writer_add(w->writer, content->i, content->bytes, content->mode, err);
-}
-
-int layers_write(struct layers *layers, const char *folder, bool overwrite,
-                 struct err *err)
-{
-    struct slice *paths = mem_alloc((layers->n_files + 1) * sizeof(*paths));
-    struct writing w = {0};
-    int rc;
-
-    for (size_t i = 0; i < layers->n_files; i++) {
-        paths[i] = layers->files[i].path;
-    }
-    rc = tree_writer_open(folder, paths, layers->n_files, overwrite, &w.writer, err);
-    if (rc == 0) {
-        progress_start(&w.progress, "reading", layers->n_files);
-        rc = layers_read(layers, write_file, &w, err);
-        progress_stop(&w.progress);
-        rc = rc == 0 ? tree_writer_commit(w.writer, err) : rc;
-        tree_writer_close(w.writer);
-    }
-    free(paths);
     return rc;
 }
 

@@ -7,7 +7,7 @@
  *     struct layers layers;
  *     int rc = layers_open(&layers, client, &choice, err);
  *
- *     rc = rc == 0 ? layers_write(&layers, "conf", false, err) : rc;
+ *     rc = rc == 0 ? layers_read(&layers, on_file, owner, err) : rc;
  *     layers_close(&layers);
  *
  * One prefix is one layer: there is no other way to write the keys of one to a folder. */
@@ -66,10 +66,6 @@ struct layer_content {
 typedef int (*layers_cb)(void *owner, const struct layer_content *content,
                          struct err *err);
 int layers_read(struct layers *layers, layers_cb each, void *owner, struct err *err);
-
-/* Writes them; those that exist are refused unless overwrite. */
-int layers_write(struct layers *layers, const char *folder, bool overwrite,
-                 struct err *err);
 
 /* What a folder's digest will be when they are written with this umask. Reads them only
  * when it is not known without. */

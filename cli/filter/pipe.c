@@ -10,8 +10,8 @@
 
 #include "cli/lib/socket.h"
 #include "cli/run/child.h"
-#include "cli/run/complaint.h"
 #include "cli/run/memory_file.h"
+#include "cli/run/stderr_capture.h"
 
 #define READ_BYTES 65536
 #define LOOK_MS    50 /* somebody whom it started may keep the pipes open */

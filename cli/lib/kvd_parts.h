@@ -9,7 +9,7 @@
 #include "cli/lib/dispatch.h"
 #include "cli/lib/keepalive.h"
 #include "cli/lib/kvd.h"
-#include "cli/lib/life.h"
+#include "cli/lib/refcount.h"
 #include "cli/lib/watch.h"
 #include "rpc.pb-c.h"
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "cli/mirror/diff.h"
-#include "cli/mirror/lines.h"
+#include "cli/mirror/lock_queues.h"
 #include "cli/mirror/state.h"
 #include "cli/print/quote.h"
 

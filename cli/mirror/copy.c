@@ -4,11 +4,11 @@
  * order. The state is MARK_COPYING throughout. */
 #include <stdlib.h>
 
+#include "cli/mirror/advance_revision.h"
 #include "cli/mirror/apply.h"
 #include "cli/mirror/continuity.h"
 #include "cli/mirror/diff.h"
-#include "cli/mirror/level.h"
-#include "cli/mirror/lines.h"
+#include "cli/mirror/lock_queues.h"
 #include "cli/mirror/state.h"
 
 #define KEYS_PER_TICK 256

@@ -7,9 +7,9 @@
 
 #include "api/cluster_version.h"
 #include "cli/command.h"
+#include "cli/mirror/advance_revision.h"
 #include "cli/mirror/alarm.h"
 #include "cli/mirror/check.h"
-#include "cli/mirror/level.h"
 #include "cli/mirror/state.h"
 #include "cli/pages.h"
 #include "cli/print/key_range.h"

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "cli/lib/socket.h"
+#include "cli/mirror/advance_revision.h"
 #include "cli/mirror/apply.h"
 #include "cli/mirror/continuity.h"
-#include "cli/mirror/level.h"
 #include "cli/mirror/state.h"
 
 #define IDLE_MS      250

@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "cli/files/owned.h"
 #include "cli/pages.h"
 #include "cli/print/key_range.h"
+#include "cli/release/ownership.h"
 #include "cli/release/preflight.h"
 #include "cli/txn/txn_build.h"
 

@@ -5,8 +5,8 @@
 #include "cli/release/import_plan.h"
 
 #include "base/limits.h"
-#include "cli/files/owned.h"
 #include "cli/print/print_ops.h"
+#include "cli/release/ownership.h"
 #include "cli/release/preflight.h"
 #include "cli/release/retention.h"
 

@@ -5,7 +5,7 @@
 #include "cli/files/pointers.h"
 #include "cli/print/rows.h"
 #include "cli/release/diff.h"
-#include "cli/release/whose.h"
+#include "cli/release/last_writer.h"
 
 /* -w json: begins the object that the command prints; NULL: it is not wanted. */
 struct json *report_json(struct session *session, const struct layout *layout);

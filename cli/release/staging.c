@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "cli/files/folder_swap.h"
 #include "cli/files/layers.h"
+#include "cli/filter/layers_write.h"
 #include "cli/release/switching.h"
 #include "cli/release/verify.h"
 

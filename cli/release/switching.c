@@ -13,7 +13,7 @@
 #include "base/utf8.h"
 #include "cli/print/key_range.h"
 #include "cli/print/quote.h"
-#include "cli/release/whose.h"
+#include "cli/release/last_writer.h"
 
 #define NAME_MAX_BYTES 64
 #define NAME_TIME      "%Y%m%dT%H%M%SZ"

@@ -5,7 +5,7 @@
 #define KVD_CLI_RELOAD_CHECK_H
 
 #include "cli/run/child.h"
-#include "cli/run/complaint.h"
+#include "cli/run/stderr_capture.h"
 
 #define CHECK_MAX_MS 60000
 

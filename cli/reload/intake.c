@@ -12,11 +12,12 @@
 
 #include "base/mem.h"
 #include "cli/files/config_follow.h"
+#include "cli/filter/layers_write.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/reload/key_watch.h"
+#include "cli/reload/rollout_slot.h"
 #include "cli/reload/saved_values.h"
 #include "cli/reload/stored.h"
-#include "cli/reload/turn.h"
 
 #define FIRST_MS 1000 /* without a response by then, a local copy is used */
 

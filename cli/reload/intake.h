@@ -5,7 +5,7 @@
 #ifndef KVD_CLI_RELOAD_INTAKE_H
 #define KVD_CLI_RELOAD_INTAKE_H
 
-#include "cli/files/config_place.h"
+#include "cli/files/config_install.h"
 #include "cli/files/hosts_report.h"
 #include "cli/reload/reload.h"
 #include "cli/reload/rollout.h"

@@ -4,10 +4,10 @@
 #ifndef KVD_CLI_RELOAD_PARTS_H
 #define KVD_CLI_RELOAD_PARTS_H
 
-#include "cli/files/config_place.h"
+#include "cli/files/config_install.h"
 #include "cli/reload/check.h"
-#include "cli/reload/edited.h"
 #include "cli/reload/intake.h"
+#include "cli/reload/local_edits.h"
 #include "cli/reload/reload.h"
 #include "cli/reload/rollout.h"
 #include "cli/run/signals.h"

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "cli/filter/filter_folder.h"
+#include "cli/filter/layers_write.h"
 #include "cli/reload/saved_values.h"
 
 struct path {

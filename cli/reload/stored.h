@@ -9,7 +9,7 @@
 #ifndef KVD_CLI_RELOAD_STORED_H
 #define KVD_CLI_RELOAD_STORED_H
 
-#include "cli/files/config_place.h"
+#include "cli/files/config_install.h"
 #include "cli/filter/filter.h"
 
 /* Stores the files of the layers and sets version->stored. */
