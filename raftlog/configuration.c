@@ -151,6 +151,12 @@ static void add(struct configurations *all, uint64_t index, struct slice bytes)
 
 void configuration_append(struct raftlog *log, uint64_t index, struct slice bytes)
 {
+    /* A leader has at most one uncommitted change, and none before its term's first
+     * commit. */
+    if (log->role == RAFTLOG_LEADER && !INJECTED(log->plants, ~0u)) {
+        CHECK(log->configurations.latest.index <= log->commit);
+        CHECK(core_settled(log));
+    }
     add(&log->configurations, index, bytes);
     follow(log);
 }

@@ -159,6 +159,7 @@ static uint64_t confirmed_round(const struct raftlog *log)
         rounds[at] = round;
         n++;
     }
+    CHECK(needed <= n);
     return rounds[needed - 1];
 }
 
@@ -179,6 +180,7 @@ static bool start_round(struct raftlog *log)
     struct readindex *readindex = &log->readindex;
     bool started = false;
 
+    CHECK(core_settled(log));
     for (unsigned i = readindex->n_remote; i > 0; i--) {
         struct remote_read *remote =
             &readindex->remote[(readindex->remote_first + i - 1) % LIMIT_REMOTE_READS];
@@ -210,6 +212,7 @@ static void end_rounds(struct raftlog *log, uint64_t confirmed)
 {
     struct readindex *readindex = &log->readindex;
 
+    CHECK(confirmed <= readindex->round);
     while (!list_empty(&readindex->asked) &&
            first_of(&readindex->asked)->sequence <= confirmed) {
         struct raftlog_read *read = first_of(&readindex->asked);

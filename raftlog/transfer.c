@@ -1,5 +1,6 @@
 #include "raftlog/transfer.h"
 
+#include "base/check.h"
 #include "base/injected.h"
 #include "base/rare_path.h"
 #include "peer.pb-c.h"
@@ -42,6 +43,7 @@ int raftlog_transfer(struct raftlog *log, uint64_t to)
     if (peer == NULL || !peer->votes) {
         return ERR_NOT_FOUND;
     }
+    CHECK(to != log->id);
     log->transfer =
         (struct transfer){.to = to, .until_ms = env_mono_ms(log->env) + log->election_ms};
     log->dirty = true;
@@ -58,6 +60,8 @@ static void tell(struct raftlog *log, uint64_t now_ms)
 {
     Kvd__Peer__TimeoutNow frame = KVD__PEER__TIMEOUT_NOW__INIT;
 
+    CHECK(log->role == RAFTLOG_LEADER);
+    CHECK(log->transfer.closed);
     frame.term = log->lead_term;
     frame.last_log_index = store_last_index(log->store);
     frame.last_log_term = store_term_of(log->store, frame.last_log_index);

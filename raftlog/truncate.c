@@ -91,6 +91,8 @@ static void drop_prefix(struct raftlog *log, uint64_t index)
     struct store_anchor anchor = core_anchor(log, index);
 
     CHECK(anchor.term != 0);
+    CHECK(index <= log->truncate.durable);
+    CHECK(index <= log->applied);
     FAILPOINT(LOG_TRUNCATE);
     core_truncated(log, index);
     store_truncate_prefix(log->store, &anchor);

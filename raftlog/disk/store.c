@@ -131,6 +131,7 @@ static void ballot_done(struct env_job *job)
         fatal(store, &b->err);
     }
     if (!store->dead) {
+        CHECK(b->ballot.term >= store->stored_ballot.term);
         store->stored_ballot = b->ballot;
         submit_ballot(store);
         if (store->flush_wanted && store->writing == NULL) {
@@ -212,6 +213,7 @@ static void batch_done(struct env_job *job)
     struct store *store = batch->store;
     bool moved = batch->last > store->stored;
 
+    CHECK(store->writing == batch);
     store->on_lane = false;
     if (batch->rc == ERR_FULL && !store->dead) {
         wait_for_room(store, &batch->err);
@@ -228,6 +230,7 @@ static void batch_done(struct env_job *job)
         return;
     }
     if (moved) {
+        CHECK(batch->last <= layout_last(&store->layout));
         store->stored = batch->last;
     }
     if (store->flush_wanted) {
@@ -240,6 +243,7 @@ static void batch_done(struct env_job *job)
 
 static void put_on_lane(struct store *store, struct batch *batch)
 {
+    CHECK(!store->on_lane);
     store->on_lane = true;
     store->on_lane_ms = env_mono_ms(store->env);
     batch->job = (struct env_job){.run = batch_run, .done = batch_done};
@@ -251,6 +255,7 @@ static void submit(struct store *store)
 {
     struct batch *batch = store->gathering;
 
+    CHECK(store->writing == NULL);
     store->flush_wanted = batch->n > 0 && !store_has_stored_vote(store);
     if (batch->n == 0 || store->flush_wanted) {
         return;
