@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/cluster_version.h"
+#include "base/check.h"
 #include "base/log.h"
 #include "base/rare_path.h"
 #include "node/config/config_value.h"
@@ -144,6 +145,7 @@ static void add_met(const struct node *node, struct membership *next)
     const struct membership *met = &node->following.met;
 
     for (size_t i = 0; i < met->n; i++) {
+        CHECK(met->items[i].learner); /* so it never counts toward a quorum */
         if (is_needed(node, next, met->items[i].id)) {
             make_room(node, next);
             if (next->n < LIMIT_MEMBERS) {

@@ -1,6 +1,7 @@
 #include "node/reconfigure.h"
 
 #include "api/cluster_version.h"
+#include "base/check.h"
 #include "base/injected.h"
 #include "base/log.h"
 #include "base/rare_path.h"
@@ -127,7 +128,11 @@ static void make(struct node *node, const struct step *step)
         [RAFTLOG_PROMOTE] = "a member has caught up and gets its vote",
         [RAFTLOG_REMOVE] = "a member takes part no more",
     };
+    const struct kv_member *listed = kv_member(node->kv, step->member);
 
+    /* The configuration only ever moves toward the member list. */
+    CHECK((step->change == RAFTLOG_REMOVE) == (listed == NULL));
+    CHECK(step->change != RAFTLOG_PROMOTE || !listed->learner);
     if (step->change == RAFTLOG_REMOVE && step->member == node->members.self) {
         if (raftlog_transfer(node->log, 0) == 0) {
             RARE_PATH("a removed leader transfers leadership");

@@ -91,6 +91,7 @@ void membership_remove(struct membership *m, uint64_t id)
 {
     struct member *member = find(m, id);
 
+    CHECK(member != NULL);
     close_member(member);
     m->n--;
     memmove(member, member + 1, (size_t)(&m->items[m->n] - member) * sizeof(*member));
@@ -116,6 +117,7 @@ unsigned membership_replace(struct membership *m, struct membership *next)
             place++;
         }
         next->items[i].place = known != NULL ? known->place : place;
+        CHECK(next->items[i].place < LIMIT_MEMBERS);
         taken |= 1u << next->items[i].place;
         fresh |= known == NULL ? 1u << place : 0;
         if (known != NULL) {

@@ -25,6 +25,7 @@
 static struct list *queue_again(struct proposals *m, struct proposal *op,
                                 struct list *from)
 {
+    CHECK(op->state == MACHINE_PROPOSED || op->state == MACHINE_FORWARDED);
     if (op->withdrawn) {
         RARE_PATH("a lost proposal was withdrawn");
         proposals_decide(m, op, API_CANCELED, NULL);
@@ -47,6 +48,8 @@ void resubmit_lost(struct proposals *m, uint64_t term)
 {
     struct list *const sent[] = {&m->proposed, &m->forwarded};
 
+    /* A command in the rest of an unfinished entry would be applied twice. */
+    CHECK(!m->unfinished);
     for (size_t i = 0; i < ARRAY_LEN(sent); i++) {
         struct list *from = m->queued.next;
 

@@ -1,5 +1,6 @@
 #include "node/rpc/member_wait.h"
 
+#include "base/check.h"
 #include "base/rare_path.h"
 #include "node/node_parts.h"
 
@@ -84,6 +85,9 @@ void member_wait_for_commit(struct call *call, enum api_status status,
 {
     const struct node *node = call->node;
 
+    CHECK(call->method == RPC_Cluster_MemberAdd ||
+          call->method == RPC_Cluster_MemberPromote ||
+          call->method == RPC_Cluster_MemberRemove);
     call->limit_ms = env_mono_ms(node->env) + proposals_timeout_ms(node->proposals);
     if (status == API_OK || repeats_pending_change(call, status)) {
         call->build = reply;
