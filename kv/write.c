@@ -26,6 +26,7 @@ void write_end(struct write *write)
 {
     ops_count(write->kv, &write->ops);
     if (write->n > 0) {
+        CHECK(write->rev == write->kv->meta.revision + 1);
         write->kv->meta.revision = write->rev;
     }
 }

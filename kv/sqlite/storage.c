@@ -119,6 +119,7 @@ static void take_results(struct kv *kv)
     s->lacks_space = s->task.err.code == ERR_FULL;
     s->is_discarded |= s->task.err.code != 0 && !s->lacks_space;
     if (s->task.committed && s->task.batch != NULL) {
+        CHECK(s->task.batch == s->tail.first);
         tail_drop_first(&s->tail);
     }
 }
@@ -159,6 +160,8 @@ static void on_task(struct env_job *job)
         kv->stored(kv->stored_owner, task->commit_ns);
     }
     if (task->syncs && task->committed && !kv->dead) {
+        /* The Raft log may now drop these entries. */
+        CHECK(s->state.stored.meta.applied_index >= s->durable_index);
         FAILPOINT(STATE_SYNCED);
         s->on_durable = NULL;
         on_durable(s->durable_owner, s->state.stored.meta.applied_index);

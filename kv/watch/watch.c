@@ -179,6 +179,7 @@ static enum watch_news pull_pending(struct kv *kv, struct watch *watch,
             gather_add(gather, &event.bytes);
         }
         watch->place = following;
+        CHECK(rev + 1 >= watch->next);
         watch->next = rev + 1;
     }
     if (watch->place == 0) {
