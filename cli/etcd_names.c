@@ -9,7 +9,7 @@
 #include "cli/command_find.h"
 #include "cli/requests.h"
 #include "node/config/version.h"
-#include "node/etcd_layout.h"
+#include "node/offline/etcd_layout.h"
 
 /* etcdctl's exit codes, where they mean something else than kvctl's. */
 #define ETCD_EXIT_BAD_FEATURE ((enum exit_code)4)

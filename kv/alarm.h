@@ -1,6 +1,6 @@
 /* Manually raised alarms, as in etcd. They are replicated state, so all members reject
  * the same commands until the alarm is cleared. For the alarms that a member raises about
- * itself, see node/alarms.h. */
+ * itself, see node/health/alarms.h. */
 #ifndef KVD_KV_ALARM_H
 #define KVD_KV_ALARM_H
 

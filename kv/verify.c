@@ -15,8 +15,8 @@
 #include "kv/sqlite/damage.h"
 #include "kv/sqlite/hash.h"
 #include "kv/sqlite/history.h"
+#include "kv/sqlite/readonly_vfs.h"
 #include "kv/sqlite/schema.h"
-#include "kv/sqlite/still.h"
 
 struct reading {
     struct kv *kv;

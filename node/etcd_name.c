@@ -14,7 +14,7 @@
 #include "node/datadir/atomic_file.h"
 #include "node/datadir/current.h"
 #include "node/datadir/identity.h"
-#include "node/etcd_layout.h"
+#include "node/offline/etcd_layout.h"
 
 #define MARK "FORCED"
 

@@ -21,11 +21,11 @@
 #include "node/datadir/replaced.h"
 #include "node/frames.h"
 #include "node/listen.h"
+#include "node/membership/force_new_cluster.h"
+#include "node/membership/quorum_probe.h"
 #include "node/node_parts.h"
 #include "node/pages/pages.h"
 #include "node/peer/roster.h"
-#include "node/quorum_probe.h"
-#include "node/survivor.h"
 
 static const unsigned node_next[NODE_NSTATES] = {
     [NODE_STARTING] = 1u << NODE_SERVING | 1u << NODE_STOPPING,

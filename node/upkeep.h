@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "kv/kv.h"
-#include "node/pressure.h"
+#include "node/health/pressure.h"
 
 struct node;
 

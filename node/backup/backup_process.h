@@ -1,5 +1,5 @@
-/* The backup process: the kvd binary, started by the member (node/backups.h). A hung disk
- * or command blocks only this process. */
+/* The backup process: the kvd binary, started by the member (node/maintenance/backups.h).
+ * A hung disk or command blocks only this process. */
 #ifndef KVD_NODE_BACKUP_BACKUP_PROCESS_H
 #define KVD_NODE_BACKUP_BACKUP_PROCESS_H
 

@@ -20,7 +20,7 @@
 #include "base/env.h"
 #include "node/metrics/metrics.h"
 #include "node/peer/peer_handshake.h"
-#include "node/peer/witness.h"
+#include "node/peer/rollback_check.h"
 #include "raftlog/link.h"
 
 struct peers;

@@ -1,7 +1,8 @@
 /* Delays the reply to a membership call until the Raft configuration that reflects the
  * change is committed. The command only updates the member list; the leader changes the
- * configuration afterwards (node/reconfigure.h). Until then the old voters form the
- * quorum, so an operator must not yet be told that a machine can be switched off. */
+ * configuration afterwards (node/membership/reconfigure.h). Until then the old voters
+ * form the quorum, so an operator must not yet be told that a machine can be switched
+ * off. */
 #ifndef KVD_NODE_RPC_MEMBER_WAIT_H
 #define KVD_NODE_RPC_MEMBER_WAIT_H
 

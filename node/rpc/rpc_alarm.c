@@ -1,6 +1,6 @@
-/* The Alarm RPC. It covers alarms that members raise about themselves (node/alarms.h),
- * which clear with their cause, and manually raised alarms (kv/alarm.h), which are
- * cleared manually.
+/* The Alarm RPC. It covers alarms that members raise about themselves
+ * (node/health/alarms.h), which clear with their cause, and manually raised alarms
+ * (kv/alarm.h), which are cleared manually.
  *
  * Listing is linearizable while there is a leader. Raising and clearing go through the
  * Raft log.

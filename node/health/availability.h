@@ -1,0 +1,33 @@
+/* Detects that this member cannot serve calls that need a quorum, and sends their clients
+ * to another member.
+ *
+ * A member is isolated when it has had no leader for longer than an election takes. It is
+ * lagging when the leader has committed entries that it is not applying: at once if its
+ * disk is full, and otherwise after three election timeouts without progress. In both
+ * states, linearizable reads and the methods marked RPC_QUORUM fail with Unavailable,
+ * including those that are already waiting. A lagging member also ends its watches; an
+ * isolated one ends only those that require a leader, as etcd does. */
+#ifndef KVD_NODE_HEALTH_AVAILABILITY_H
+#define KVD_NODE_HEALTH_AVAILABILITY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "api/status.h"
+
+struct call;
+struct node;
+
+struct availability {
+    enum api_status status; /* API_OK; API_NO_LEADER: isolated; otherwise lagging */
+    uint64_t applied_index; /* private, like the following */
+    uint64_t progress_ms;   /* when it last applied an entry or had none to apply */
+};
+
+/* Call once per loop iteration, after committed entries were applied and answered. */
+void availability_turn(struct node *node, uint64_t now_ms);
+
+/* Whether a call of this method must fail with availability.status. */
+bool availability_rejects(const struct call *call);
+
+#endif

@@ -1,0 +1,372 @@
+#include "node/maintenance/backups.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/log.h"
+#include "base/log_targets.h"
+#include "base/mem.h"
+#include "node/node_parts.h"
+
+#define WORD_MS   500   /* between two words to the process */
+#define AGAIN_MS  10000 /* until it is started again */
+#define SILENT_MS 30000 /* it may wait for a folder that does not answer */
+#define NO_LINK   0     /* no socket of ours: standard input has that number */
+
+extern char **environ;
+
+/* ---- the process ---- */
+
+/* NULL becomes "". */
+static void put_text(char out[LIMIT_BACKUP_TEXT], const char *text)
+{
+    snprintf(out, LIMIT_BACKUP_TEXT, "%s", text != NULL ? text : "");
+}
+
+static void write_setup(const struct node *node, struct backup_setup *setup)
+{
+    const struct config *config = node->config;
+
+    *setup = (struct backup_setup){
+        .cluster = node->members.cluster_id,
+        .member = node->members.self,
+        .store = node->dir.identity.store_id,
+        .interval_ms = config->backup_interval_ms,
+        .keep = config->backup_keep,
+        .log_level = config->log_level,
+        .log_format = config->log_format,
+    };
+    put_text(setup->dir, config->backup_dir);
+    put_text(setup->data_dir, node->dir.path);
+    put_text(setup->name, config->name);
+    put_text(setup->pipe, config->backup_pipe);
+    put_text(setup->pipe_back, config->backup_pipe_back);
+    put_text(setup->sync, config->backup_sync);
+    put_text(setup->log_outputs, config->log_outputs);
+}
+
+static int start(pid_t *pid, int theirs)
+{
+    static const char *const argv[] = {BACKUP_PROCESS, NULL};
+    posix_spawn_file_actions_t files;
+    posix_spawnattr_t how;
+    sigset_t none;
+    int rc;
+
+    sigemptyset(&none);
+    posix_spawnattr_init(&how);
+    posix_spawnattr_setsigmask(&how, &none);
+    posix_spawnattr_setflags(&how, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
+    posix_spawn_file_actions_init(&files);
+    posix_spawn_file_actions_adddup2(&files, theirs, BACKUP_LINK);
+    posix_spawn_file_actions_adddup2(&files, log_targets_stream(), STDERR_FILENO);
+    posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+    posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
+    rc = posix_spawn(pid, "/proc/self/exe", &files, &how, (char *const *)argv, environ);
+    posix_spawn_file_actions_destroy(&files);
+    posix_spawnattr_destroy(&how);
+    return rc;
+}
+
+static void run_start(struct env_job *job)
+{
+    struct backups *backups = container_of(job, struct backups, start);
+    const struct backup_setup *setup = backups->setup;
+    int ends[2];
+    int rc;
+
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+        err_set(&backups->err, ERR_IO, "create a socket: %s", strerror(errno));
+        return;
+    }
+    rc = start(&backups->pid, ends[1]);
+    close(ends[1]);
+    if (rc == 0 && send(ends[0], setup, sizeof(*setup), MSG_NOSIGNAL) < 0) {
+        rc = errno;
+    }
+    if (rc != 0) {
+        close(ends[0]);
+        err_set(&backups->err, ERR_IO, "start the backup process: %s", strerror(rc));
+        return;
+    }
+    backups->link = ends[0];
+}
+
+static void on_start(struct env_job *job)
+{
+    struct backups *backups = container_of(job, struct backups, start);
+
+    backups->starting = false;
+    free(backups->setup);
+    backups->setup = NULL;
+    backups->due_ms = backups->link != NO_LINK ? 0 : backups->due_ms;
+}
+
+static void begin(struct node *node, uint64_t now_ms)
+{
+    struct backups *backups = &node->backups;
+
+    if (backups->err.code != 0) {
+        log_warn("backup-failed", "the backup process is not running",
+                 LOG_TEXT("why", backups->err.text));
+        snprintf(backups->news.trouble, ERR_TEXT_MAX, "%s", backups->err.text);
+        backups->err.code = 0;
+    }
+    backups->due_ms = now_ms + AGAIN_MS;
+    backups->heard_ms = now_ms;
+    backups->setup = mem_alloc(sizeof(*backups->setup));
+    write_setup(node, backups->setup);
+    backups->start = (struct env_job){.run = run_start, .done = on_start};
+    backups->starting = true;
+    env_submit(node->env, ENV_LANE_WORK, &backups->start);
+}
+
+static void leave_copy(struct node *node, uint64_t now_ms)
+{
+    snapshot_source_leave(&node->snapshot_install.copy, node->backups.copy, now_ms);
+    node->backups.copy = 0;
+}
+
+static void end(struct node *node, uint64_t now_ms)
+{
+    struct backups *backups = &node->backups;
+
+    close(backups->link);
+    waitpid(backups->pid, NULL, WNOHANG);
+    leave_copy(node, now_ms);
+    backups->link = NO_LINK;
+    backups->pid = 0;
+    backups->wants = 0;
+}
+
+/* ---- what it says ---- */
+
+static void hear(struct node *node, uint64_t now_ms)
+{
+    struct backups *backups = &node->backups;
+    struct backup_report report;
+    ssize_t n;
+
+    while ((n = recv(backups->link, &report, sizeof(report), MSG_DONTWAIT)) ==
+           sizeof(report)) {
+        if (report.news.made > backups->news.made) {
+            self_notes_backup(node); /* kvctl doctor looks for it */
+        }
+        backups->news = report.news;
+        if (backups->copy_err.code != 0) {
+            snprintf(backups->news.trouble, ERR_TEXT_MAX, "%s", backups->copy_err.text);
+        }
+        backups->heard_ms = now_ms;
+        backups->silent = false;
+        if (report.wants != backups->wants) {
+            leave_copy(node, now_ms);
+            backups->wants = report.wants;
+            backups->at_least = kv_applied_index(node->kv);
+            backups->wished_ms = env_wall_ms(node->env);
+        }
+    }
+    if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
+        err_set(&backups->err, ERR_IO, "the backup process has exited");
+        end(node, now_ms);
+    }
+}
+
+static void look_at_silence(struct node *node, uint64_t now_ms)
+{
+    struct backups *backups = &node->backups;
+
+    if (!backups->silent && now_ms >= backups->heard_ms + SILENT_MS) {
+        backups->silent = true;
+        backups->news.failures++;
+        snprintf(backups->news.trouble, ERR_TEXT_MAX,
+                 "%s is not responding: is a disk or a mount hanging?",
+                 node->config->backup_dir);
+        log_warn("backup-stalled", "the backup directory is not responding",
+                 LOG_TEXT("folder", node->config->backup_dir));
+    }
+}
+
+/* The newest good one may be two intervals old: one that is under way, and one that
+ * failed and is tried again. Before there is any, the start of the member counts. */
+static void look_at_age(struct node *node)
+{
+    struct backups *backups = &node->backups;
+    int64_t newest_ms = backups->news.newest.taken_ms;
+    int64_t since_ms = newest_ms != 0 ? newest_ms : backups->began_ms;
+    bool was_late = backups->late;
+
+    backups->late =
+        env_wall_ms(node->env) > since_ms + 2 * (int64_t)node->config->backup_interval_ms;
+    if (backups->late && !was_late) {
+        log_warn("backup-late", "this member's latest verified backup is too old",
+                 LOG_INT("taken_ms", newest_ms),
+                 LOG_TEXT("trouble", backups->news.trouble));
+    }
+    backups->news.late = backups->late;
+}
+
+/* ---- what it is told ---- */
+
+/* A state that is damaged, or not there, is no backup. */
+static bool may_copy(const struct node *node)
+{
+    return !state_check_stops(&node->state_check) && !snapshot_install_needed(node) &&
+           node->state != NODE_STOPPING;
+}
+
+/* The copy that it wants, once it is whole. */
+static bool find_copy(struct node *node, uint64_t now_ms)
+{
+    struct snapshot_source *copy = &node->snapshot_install.copy;
+    struct backups *backups = &node->backups;
+
+    if (backups->wants == 0 || !may_copy(node)) {
+        return false;
+    }
+    if (backups->copy != 0 && copy->id != backups->copy) {
+        backups->copy = 0; /* it came to nothing */
+    }
+    if (backups->copy == 0) {
+        int rc = snapshot_source_use(copy, 0, backups->at_least, false, now_ms,
+                                     &backups->copy_err);
+
+        backups->copy = rc == 1 ? copy->id : 0;
+        backups->copy_err.code = rc == ERR_FULL ? rc : 0;
+    }
+    return backups->copy != 0 && copy->state == COPY_WHOLE;
+}
+
+/* A copy that was made for somebody else may be older, but holds all that there was. */
+static int64_t taken_ms(const struct backups *backups, const struct snapshot_source *copy)
+{
+    return copy->taken_ms > backups->wished_ms ? copy->taken_ms : backups->wished_ms;
+}
+
+static void describe_history(const struct kv *kv, struct backup_history *out)
+{
+    const struct kv_member *members;
+    size_t n = kv_members(kv, &members);
+
+    out->timelines = *kv_timelines(kv);
+    for (size_t i = 0; i < n && out->n_unstarted < LIMIT_MEMBERS; i++) {
+        if (members[i].store_id == 0) {
+            out->unstarted[out->n_unstarted++] = backup_history_name(members[i].name);
+        }
+    }
+}
+
+/* Changes when a restored cluster begins its history and when a member starts for the
+ * first time. A restore of the remaining members depends on both, so the process is told
+ * at once. */
+static size_t count_unstarted(const struct kv *kv)
+{
+    const struct kv_member *members;
+    size_t n = kv_members(kv, &members);
+    size_t count = kv_is_just_restored(kv);
+
+    for (size_t i = 0; i < n; i++) {
+        count += members[i].store_id == 0;
+    }
+    return count;
+}
+
+static void tell(struct node *node, uint64_t now_ms, bool last)
+{
+    const struct snapshot_source *copy = &node->snapshot_install.copy;
+    struct backups *backups = &node->backups;
+    struct backup_order order = {
+        .mark = {.index = kv_applied_index(node->kv),
+                 .revision = kv_applied_revision(node->kv),
+                 .hash = kv_state_hash(node->kv)},
+        .last = last,
+    };
+
+    if (node->status.leader != 0 && order.mark.index >= node->status.commit_index) {
+        /* A leader that is gone is missed after this time. */
+        backups->complete_ms = env_wall_ms(node->env) - node->config->election_ms;
+    }
+    order.complete_ms = backups->complete_ms;
+    describe_history(node->kv, &order.history);
+    if (!last && find_copy(node, now_ms)) {
+        order.copied = backups->wants;
+        order.about =
+            snapshot_source_about(copy, node->members.cluster_id, node->members.self);
+        order.about.taken_ms = taken_ms(backups, copy);
+    }
+    backups->told_index = order.mark.index;
+    backups->told_unstarted = count_unstarted(node->kv);
+    if (kv_is_just_restored(node->kv)) {
+        order.mark.index = 0; /* the new history has not begun: nothing to back up yet */
+    }
+    send(backups->link, &order, sizeof(order), MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+/* ---- by the turn ---- */
+
+void backups_turn(struct node *node, uint64_t now_ms)
+{
+    struct backups *backups = &node->backups;
+
+    if (node->config->backup_dir == NULL || backups->starting ||
+        node->state == NODE_STOPPING) {
+        return;
+    }
+    if (now_ms < backups->due_ms &&
+        (backups->link == NO_LINK || backups->told_unstarted == 0 ||
+         backups->told_unstarted == count_unstarted(node->kv))) {
+        return;
+    }
+    backups->news.on = true;
+    if (backups->began_ms == 0) {
+        backups->began_ms = env_wall_ms(node->env);
+    }
+    if (backups->link == NO_LINK) {
+        begin(node, now_ms);
+        return;
+    }
+    backups->due_ms = now_ms + WORD_MS;
+    hear(node, now_ms);
+    if (backups->link != NO_LINK) {
+        tell(node, now_ms, false);
+        look_at_silence(node, now_ms);
+    }
+    look_at_age(node);
+}
+
+/* Without news a turn each second is enough, and there is one. */
+uint64_t backups_deadline_ms(const struct node *node)
+{
+    const struct backups *backups = &node->backups;
+
+    /* While the start job runs, link belongs to its thread. */
+    return !backups->starting && backups->link != NO_LINK &&
+                   (backups->wants != 0 ||
+                    kv_applied_index(node->kv) != backups->told_index)
+               ? backups->due_ms
+               : UINT64_MAX;
+}
+
+bool backups_idle(const struct backups *backups)
+{
+    return !backups->starting;
+}
+
+void backups_close(struct node *node)
+{
+    struct backups *backups = &node->backups;
+
+    if (backups->link != NO_LINK) {
+        tell(node, env_mono_ms(node->env), true);
+        close(backups->link);
+        backups->link = NO_LINK;
+    }
+}

@@ -1,0 +1,50 @@
+/* The member's side of automatic backups (--backup-dir). It starts the backup process
+ * (node/backup/backup_process.h), reports progress to it, takes snapshots on its request
+ * and tracks its status. Nothing here blocks on that process or on the backup
+ * directory. */
+#ifndef KVD_NODE_MAINTENANCE_BACKUPS_H
+#define KVD_NODE_MAINTENANCE_BACKUPS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/env.h"
+#include "node/backup/backup_link.h"
+
+struct node;
+
+struct backups {
+    struct backup_news news; /* current status */
+    struct env_job start;    /* private from here on; starts the process */
+    bool starting;
+    int link;  /* the socket to it, while there is a process */
+    pid_t pid; /* 0: there is none */
+    struct backup_setup *setup;
+    struct err err;  /* of the start */
+    uint64_t due_ms; /* next message or next start attempt */
+    uint64_t heard_ms;
+    uint64_t told_index;
+    size_t told_unstarted;
+    int64_t complete_ms; /* Unix time: see backup_order */
+    int64_t began_ms;    /* Unix time at which the member started */
+    uint32_t wants;      /* the snapshot request being served */
+    uint64_t at_least;   /* its minimum index */
+    int64_t wished_ms;   /* Unix time of the request */
+    uint64_t copy;       /* ID of the snapshot in use; 0: none */
+    struct err copy_err; /* why there is none; code 0: pending */
+    bool silent;         /* an unresponsive process was logged */
+    bool late;           /* an overdue backup was logged */
+};
+
+/* Call once per loop iteration. */
+void backups_turn(struct node *node, uint64_t now_ms);
+uint64_t backups_deadline_ms(const struct node *node);
+
+/* True if no worker job is running. */
+bool backups_idle(const struct backups *backups);
+
+/* The backup process exits after archiving the last entries. */
+void backups_close(struct node *node);
+
+#endif

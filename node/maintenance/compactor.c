@@ -1,0 +1,184 @@
+#include "node/maintenance/compactor.h"
+
+#include "api/cluster_version.h"
+#include "base/check.h"
+#include "base/log.h"
+#include "base/minmax.h"
+#include "kv/rewrite.h"
+#include "node/node_parts.h"
+
+#define HOUR_MS      3600000
+#define DAY_MS       (24 * (uint64_t)HOUR_MS)
+#define REVISIONS_MS 300000 /* between two compactions by number of revisions */
+#define LOOKS        10     /* in such a pause, while nothing is old enough */
+#define RETRY_MS     1000
+#define ROOM_MS      100  /* between two compactions for room */
+#define ROOM_SHARE   0.47 /* of the room beside live keys is left to old versions */
+
+/* ---- the proposal ---- */
+
+static void on_applied(struct own_command *own, enum api_status status)
+{
+    struct compactor *compactor = container_of(own, struct compactor, own);
+
+    compactor->room_ms = env_mono_ms(compactor->env) + ROOM_MS;
+    if (status != API_OK && status != API_COMPACTED) {
+        compactor->due_ms = env_mono_ms(compactor->env) + RETRY_MS;
+    }
+}
+
+void compactor_init(struct compactor *compactor, const struct config *config,
+                    struct env *env)
+{
+    *compactor = (struct compactor){.env = env};
+    own_command_init(&compactor->own, 64 * KIB, on_applied);
+    CHECK(config_retention(config, &compactor->retention, NULL) == 0);
+}
+
+static void propose(struct node *node, int64_t revision)
+{
+    struct compactor *compactor = &node->compactor;
+
+    arena_reset(&compactor->own.arena);
+    etcdserverpb__compaction_request__init(&compactor->request);
+    compactor->request.revision = revision;
+    own_command_submit(&compactor->own, node->proposals, &compactor->request.base);
+}
+
+/* ---- how far ---- */
+
+static struct retention retention_of(const struct node *node)
+{
+    const struct retention *set = &node->compactor.retention;
+
+    if (set->kind != RETENTION_UNSET) {
+        return *set;
+    }
+    return kv_compacts_itself(node->kv)
+               ? (struct retention){.kind = RETENTION_AGE, .n = DAY_MS}
+               : (struct retention){.kind = RETENTION_ALL};
+}
+
+/* The newest revision that is far enough back; 0: there is none. Or
+ * KV_REVISION_LATER. */
+static int64_t revision_due(const struct node *node, const struct retention *retention)
+{
+    uint64_t cluster_ms = raftlog_cluster_ms(node->log);
+
+    switch (retention->kind) {
+    case RETENTION_AGE:
+        return cluster_ms < retention->n
+                   ? 0
+                   : i64_max(kv_revision_at(node->kv, cluster_ms - retention->n), 0);
+    case RETENTION_REVISIONS:
+        return kv_revision_before(node->kv, retention->n);
+    case RETENTION_UNSET:
+    case RETENTION_ALL:
+        break;
+    }
+    return 0;
+}
+
+static void compact_old(struct node *node, uint64_t now_ms)
+{
+    struct retention retention = retention_of(node);
+    int64_t revision = revision_due(node, &retention);
+    uint64_t pause_ms =
+        retention.kind == RETENTION_AGE ? u64_min(retention.n, HOUR_MS) : REVISIONS_MS;
+
+    if (revision == KV_REVISION_LATER) {
+        return;
+    }
+    if (revision <= 1 || revision <= kv_compact_revision(node->kv)) {
+        node->compactor.due_ms = now_ms + pause_ms / LOOKS;
+        return;
+    }
+    node->compactor.due_ms = now_ms + pause_ms;
+    log_info("history-compacted", "compacting history older than the retention period",
+             LOG_INT("revision", revision), LOG_INT("newest", kv_revision(node->kv)));
+    propose(node, revision);
+}
+
+/* How much of the history has to go, so that old versions take less than half of the room
+ * again that live keys leave; 0: nothing. */
+static double excess(const struct node *node, const struct kv_stats *stats)
+{
+    double used = (double)stats->db_bytes_in_use;
+    double room = (double)node->config->quota_bytes - used;
+    double old =
+        stats->versions > stats->keys ? (double)kv_footprint(node->kv).old_bytes : 0;
+
+    return node->config->quota_bytes == 0 || old <= room
+               ? 0
+               : 1 - ROOM_SHARE * (old + room) / old;
+}
+
+/* Reads current sizes, because large writes fill much of a small quota between two of
+ * upkeep's samples. */
+static void compact_for_room(struct node *node, uint64_t now_ms)
+{
+    int64_t newest = kv_revision(node->kv);
+    struct kv_stats stats;
+    int64_t revision;
+    double share;
+
+    kv_get_stats(node->kv, &stats);
+    share = stats.compaction_left == 0 ? excess(node, &stats) : 0;
+    revision = share > 0 ? kv_revision_after_share(node->kv, share) : 0;
+    if (revision <= 0 || revision <= kv_compact_revision(node->kv)) {
+        return;
+    }
+    if (now_ms >= node->compactor.told_ms) {
+        node->compactor.told_ms = now_ms + HOUR_MS;
+        log_warn("history-shortened",
+                 "old versions use much of the quota; compacting the oldest before their "
+                 "24-hour retention ends. To keep them, raise --quota-backend-bytes",
+                 LOG_INT("revision", revision), LOG_INT("newest", newest),
+                 LOG_INT("used_bytes", stats.db_bytes_in_use),
+                 LOG_INT("quota_bytes", node->config->quota_bytes));
+    }
+    propose(node, revision);
+}
+
+/* ---- by the turn ---- */
+
+static void advise(struct node *node)
+{
+    /* A new one is raised to the version that decides it before anything is written. */
+    bool is_open =
+        kv_cluster_version(node->kv) < CLUSTER_VERSION_5 && kv_revision(node->kv) == 1;
+
+    if (node->compactor.advised || is_open ||
+        node->compactor.retention.kind != RETENTION_UNSET) {
+        return;
+    }
+    node->compactor.advised = true;
+    if (!kv_compacts_itself(node->kv)) {
+        log_warn("history-kept",
+                 "automatic compaction is off, so this cluster keeps all old versions of "
+                 "its keys; set --auto-compaction-retention=24h on each member, or 0 if "
+                 "this is intended");
+    }
+}
+
+void compactor_turn(struct node *node, uint64_t now_ms)
+{
+    struct compactor *compactor = &node->compactor;
+
+    advise(node);
+    if (compactor->own.under_way || node->status.role != RAFTLOG_LEADER) {
+        return;
+    }
+    if (now_ms >= compactor->due_ms) {
+        compact_old(node, now_ms);
+    }
+    if (!compactor->own.under_way && now_ms >= compactor->room_ms &&
+        compactor->retention.kind == RETENTION_UNSET && kv_compacts_itself(node->kv)) {
+        compact_for_room(node, now_ms);
+    }
+}
+
+void compactor_close(struct compactor *compactor)
+{
+    own_command_close(&compactor->own);
+}

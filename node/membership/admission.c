@@ -1,0 +1,262 @@
+#include "node/membership/admission.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "api/cluster_version.h"
+#include "base/log.h"
+#include "base/rare_path.h"
+#include "node/config/config_value.h"
+#include "node/node_parts.h"
+#include "node/peer/peer_handshake.h"
+
+/* ---- who he may be ---- */
+
+static bool is_found_at(const struct kv_member *member, const Kvd__Peer__Hello *hello)
+{
+    for (size_t i = 0; i < member->n_peer_urls; i++) {
+        for (size_t k = 0; k < hello->n_peer_urls; k++) {
+            if (strcmp(member->peer_urls[i], hello->peer_urls[k]) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static bool has_vote(const struct node *node, uint64_t id)
+{
+    const struct raftlog_member *member =
+        raftlog_find_member(raftlog_configuration(node->log), id);
+
+    return member != NULL && member->role == RAFTLOG_VOTER;
+}
+
+/* It has published itself, or was met, or may have voted. */
+static bool has_started(const struct node *node, const struct kv_member *member)
+{
+    return member->store_id != 0 || has_vote(node, member->id) ||
+           identity_knows(&node->dir.identity, member->id, 0);
+}
+
+/* By his URLs; to replace one also by his name, for the new machine may have others. */
+static const struct kv_member *find(const struct node *node,
+                                    const Kvd__Peer__Hello *hello)
+{
+    const struct kv_member *members;
+    const struct kv_member *namesake = NULL;
+    size_t n = kv_members(node->kv, &members);
+
+    for (size_t i = 0; i < n; i++) {
+        if (is_found_at(&members[i], hello)) {
+            return &members[i];
+        }
+        if (strcmp(members[i].name, hello->name) == 0) {
+            namesake = &members[i];
+        }
+    }
+    return hello->replaces ? namesake : NULL;
+}
+
+/* One that waits for its first start, for the sentence that he is not. */
+static const struct kv_member *find_expected(const struct node *node)
+{
+    const struct kv_member *members;
+    size_t n = kv_members(node->kv, &members);
+
+    for (size_t i = 0; i < n; i++) {
+        if (members[i].n_peer_urls > 0 && !has_started(node, &members[i])) {
+            return &members[i];
+        }
+    }
+    return NULL;
+}
+
+static int refuse_stranger(const struct node *node, const Kvd__Peer__Hello *hello,
+                           struct err *err)
+{
+    const struct kv_member *expected = find_expected(node);
+    const char *url = hello->n_peer_urls > 0 ? hello->peer_urls[0] : "";
+
+    if (expected != NULL) {
+        return err_set(
+            err, ERR_REFUSED,
+            "no member has the peer URL %s; a member that was added but has not started "
+            "has %s: pass that URL as --initial-advertise-peer-urls, or run kvctl member "
+            "update %016" PRIx64 " --peer-urls %s",
+            url, expected->peer_urls[0], expected->id, url);
+    }
+    return err_set(err, ERR_REFUSED,
+                   "this member was not added to the cluster; run: kvctl member add %s "
+                   "--peer-urls %s",
+                   hello->name, url);
+}
+
+/* ---- is the state a current one? ---- */
+
+static void on_read(void *owner, bool ok)
+{
+    struct inquiry *inquiry = owner;
+
+    inquiry->probe = NULL;
+    inquiry->sure = ok;
+}
+
+static struct inquiry *find_inquiry(struct admission *admission, uint64_t epoch)
+{
+    for (size_t i = 0; i < ARRAY_LEN(admission->inquiries); i++) {
+        if (admission->inquiries[i].epoch == epoch) {
+            return &admission->inquiries[i];
+        }
+    }
+    return NULL;
+}
+
+/* Since he asked first; begins to find that out. */
+static bool is_current(struct node *node, const Kvd__Peer__Hello *hello)
+{
+    struct admission *admission = &node->admission;
+    struct inquiry *inquiry = find_inquiry(admission, hello->epoch);
+
+    if (inquiry == NULL) {
+        inquiry = &admission->inquiries[admission->next_inquiry];
+        admission->next_inquiry =
+            (admission->next_inquiry + 1) % ARRAY_LEN(admission->inquiries);
+        if (inquiry->probe != NULL) {
+            node_probe_cancel(inquiry->probe);
+        }
+        *inquiry = (struct inquiry){.epoch = hello->epoch};
+    }
+    if (!inquiry->sure && inquiry->probe == NULL) {
+        inquiry->probe = node_probe(node, on_read, inquiry);
+    }
+    return inquiry->sure;
+}
+
+/* ---- taking a place ---- */
+
+static void on_applied(struct own_command *own, enum api_status status)
+{
+    container_of(own, struct admission, own)->status = status;
+}
+
+void admission_init(struct admission *admission)
+{
+    *admission = (struct admission){.status = API_OK};
+    own_command_init(&admission->own, 64 * KIB, on_applied);
+}
+
+void admission_close(struct admission *admission)
+{
+    own_command_close(&admission->own);
+}
+
+static void replace(struct node *node, const struct kv_member *former,
+                    const struct config_urls *urls, const char *name)
+{
+    struct own_command *own = &node->admission.own;
+    struct arena *arena = &own->arena;
+    Kvd__Command__MemberReplace *request;
+    Kvd__Command__Member *member;
+
+    arena_reset(arena);
+    request = arena_alloc(arena, sizeof(*request));
+    member = arena_alloc(arena, sizeof(*member));
+    kvd__command__member__init(member);
+    member->id = members_new_id(node, urls);
+    member->n_peer_urls = urls->n;
+    member->peer_urls = config_urls_texts(urls, arena);
+    member->learner = former->learner;
+    kvd__command__member_replace__init(request);
+    request->id = former->id;
+    request->member = member;
+    RARE_PATH("a member that lost its disk is replaced");
+    log_warn("member-replaced",
+             "a member lost its data and is rejoining under a new member ID",
+             LOG_TEXT("name", name), LOG_HEX("member", former->id),
+             LOG_HEX("by", member->id));
+    own_command_submit(own, node->proposals, &request->base);
+}
+
+static int take_place(struct node *node, const struct kv_member *former,
+                      const Kvd__Peer__Hello *hello, struct err *err)
+{
+    struct admission *admission = &node->admission;
+    enum api_status before = admission->status;
+    struct config_urls urls = {0};
+    int rc;
+
+    if (former->id == node->members.self ||
+        peers_up_since(node->peers, former->id) != 0) {
+        return err_set(err, ERR_REFUSED,
+                       "member %s (%016" PRIx64
+                       ") is running and cannot be replaced: --name and "
+                       "--initial-advertise-peer-urls must be those of the member that "
+                       "lost its data",
+                       former->name, former->id);
+    }
+    rc = config_urls_add_all(&urls, hello->peer_urls, hello->n_peer_urls, err);
+    if (rc == 0 && !admission->own.under_way) {
+        admission->status = API_OK;
+        replace(node, former, &urls, hello->name);
+    }
+    config_urls_close(&urls);
+    if (rc != 0) {
+        return rc;
+    }
+    return err_set(err, ERR_REFUSED, "member %s is being replaced by this one%s%s",
+                   former->name, before != API_OK ? "; last attempt: " : "",
+                   before != API_OK ? api_status_text(before) : "");
+}
+
+/* Before CLUSTER_VERSION_5 nobody can take his place. The cluster is raised when all
+ * members know that version: so it counts that he does. */
+static int refuse_early(struct node *node, const Kvd__Peer__Hello *hello, struct err *err)
+{
+    for (size_t i = 0; i < node->members.n; i++) {
+        const struct member *member = &node->members.items[i];
+
+        if (hello->replaces && strcmp(member->name, hello->name) == 0 &&
+            member->id != node->members.self &&
+            peers_up_since(node->peers, member->id) == 0) {
+            peers_note_version(node->peers, member->id, hello_version(hello));
+        }
+    }
+    return err_set(err, ERR_REFUSED, "%s", api_status_text(API_MEMBERS_FIXED));
+}
+
+int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t *member,
+                     struct err *err)
+{
+    const struct kv_member *known;
+
+    if (kv_cluster_version(node->kv) < CLUSTER_VERSION_5) {
+        return refuse_early(node, hello, err);
+    }
+    if (raftlog_configuration(node->log)->n == 0) {
+        return err_set(err, ERR_REFUSED,
+                       "member %s has just joined and does not have the member list yet",
+                       node->config->name);
+    }
+    known = find(node, hello);
+    if (known == NULL) {
+        return refuse_stranger(node, hello, err);
+    }
+    if (!has_started(node, known)) {
+        *member = known->id;
+        return is_current(node, hello)
+                   ? 0
+                   : err_set(err, ERR_REFUSED,
+                             "confirming with a quorum whether member %016" PRIx64
+                             " has started before",
+                             known->id);
+    }
+    if (hello->replaces) {
+        return take_place(node, known, hello, err);
+    }
+    return err_set(err, ERR_REFUSED,
+                   "member %s (%016" PRIx64
+                   ") has started before, but this data directory is empty: correct "
+                   "--data-dir, or start with --rejoin if the data is lost",
+                   known->name, known->id);
+}

@@ -1,0 +1,195 @@
+#include "node/membership/force_new_cluster.h"
+
+#include <string.h>
+
+#include "api/cluster_version.h"
+#include "api/decode.h"
+#include "base/check.h"
+#include "base/limits.h"
+#include "base/log.h"
+#include "node/node_parts.h"
+#include "node/propose/own_command.h"
+
+static void forget_others(struct node *node)
+{
+    const struct member *self = membership_find(&node->members, node->members.self);
+    struct membership next = {0};
+
+    CHECK(self != NULL);
+    membership_add(&next, self->id, self->name, &self->peer_urls);
+    node->members.cluster_id = node->dir.identity.cluster_id;
+    membership_replace(&node->members, &next);
+    peers_follow(node->peers);
+}
+
+int survivor_begin(struct node *node, struct err *err)
+{
+    struct identity *identity = &node->dir.identity;
+    uint64_t old_id = identity->cluster_id;
+    int rc;
+
+    if (!identity->complete) {
+        return err_set(err, ERR_INVALID,
+                       "--force-new-cluster: %s has no data; specify the data directory "
+                       "of a surviving member",
+                       node->dir.path);
+    }
+    do {
+        identity->cluster_id = env_random_u64(node->env);
+    } while (identity->cluster_id == 0 || identity->cluster_id == old_id);
+    identity->n_pins = 0;
+    rc = identity_save(identity, node->env->disk, node->dir.path, err);
+    if (rc != 0) {
+        return rc;
+    }
+    log_warn("cluster-forced", "creating a new single-member cluster from this member",
+             LOG_HEX("old_cluster", old_id), LOG_HEX("cluster", identity->cluster_id));
+    forget_others(node);
+    return 0;
+}
+
+/* ---- the command ---- */
+
+static void append(struct buf *out, ProtobufCMessage *request)
+{
+    Kvd__Command__Command command = KVD__COMMAND__COMMAND__INIT;
+    Kvd__Command__Command *commands[] = {&command};
+    Kvd__Command__Batch batch = KVD__COMMAND__BATCH__INIT;
+    uint8_t *bytes;
+    size_t len;
+
+    command_set_request(&command, request);
+    command.internal = true;
+    batch.n_commands = 1;
+    batch.commands = commands;
+    len = kvd__command__batch__get_packed_size(&batch);
+    bytes = buf_reserve(out, len);
+    CHECK(bytes != NULL);
+    kvd__command__batch__pack(&batch, bytes);
+    buf_commit(out, len);
+}
+
+struct removals {
+    uint64_t self;
+    bool removes_self; /* the old cluster did */
+    struct buf *out;
+};
+
+/* Removing a member twice, or one that was never added, has no effect. */
+static void remove_other(struct removals *removals, uint64_t id)
+{
+    Kvd__Command__MemberRemove gone = KVD__COMMAND__MEMBER_REMOVE__INIT;
+
+    gone.id = id;
+    if (id != removals->self) {
+        append(removals->out, &gone.base);
+    }
+}
+
+static void undo_additions(struct removals *removals,
+                           const Kvd__Command__Command *command)
+{
+    const Kvd__Command__Member *added = NULL;
+
+    switch (command->request_case) {
+    case KVD__COMMAND__COMMAND__REQUEST_MEMBER_ADD:
+        added = command->member_add->member;
+        break;
+    case KVD__COMMAND__COMMAND__REQUEST_MEMBER_REPLACE:
+        added = command->member_replace->member;
+        removals->removes_self |= command->member_replace->id == removals->self;
+        break;
+    case KVD__COMMAND__COMMAND__REQUEST_MEMBER_REMOVE:
+        removals->removes_self |= command->member_remove->id == removals->self;
+        break;
+    case KVD__COMMAND__COMMAND__REQUEST_PUBLISH: /* adds it before cluster version 5 */
+        remove_other(removals, command->publish->member_id);
+        break;
+    case KVD__COMMAND__COMMAND__REQUEST_RAISE:
+        for (size_t i = 0; i < command->raise->n_members; i++) {
+            remove_other(removals, command->raise->members[i]->id);
+        }
+        break;
+    default:
+        break;
+    }
+    if (added != NULL) {
+        remove_other(removals, added->id);
+    }
+}
+
+static int visit(void *owner, const struct raftlog_entry *entry, struct err *err)
+{
+    struct arena arena = {.max = LIMIT_COMMAND_ARENA};
+    const Kvd__Command__Batch *batch;
+
+    if (entry->type != RAFTLOG_COMMAND) {
+        return 0;
+    }
+    batch = (const Kvd__Command__Batch *)api_decode_own(&kvd__command__batch__descriptor,
+                                                        entry->payload, &arena, err);
+    for (size_t i = 0; batch != NULL && i < batch->n_commands; i++) {
+        undo_additions(owner, batch->commands[i]);
+    }
+    arena_close(&arena);
+    return batch != NULL ? 0 : err->code;
+}
+
+/* The entries that the database lacks are applied before the command, and can add
+ * members. A log that does not continue the database is never applied. */
+static int scan_unapplied(const struct node *node, struct removals *removals,
+                          struct err *err)
+{
+    uint64_t applied = kv_applied_index(node->kv);
+    struct raftlog_replay replay = {
+        .first = applied + 1, .visit = visit, .owner = removals};
+    struct raftlog_contents log;
+    int rc = raftlog_verify(node->env, node->dir.path, applied, &log, err);
+
+    if (rc != 0 || log.last <= applied || log.begin > applied ||
+        log.asked_term != kv_applied_term(node->kv)) {
+        return rc;
+    }
+    replay.last = log.last;
+    rc = raftlog_verify(node->env, node->dir.path, replay.last, &log, err);
+    replay.last_term = log.asked_term;
+    return rc == 0 ? raftlog_replay(node->env, node->dir.path, &replay, err) : rc;
+}
+
+int survivor_command(const struct node *node, struct buf *out, struct err *err)
+{
+    struct arena arena = {.max = MIB};
+    const struct kv_member *members;
+    size_t n = kv_members(node->kv, &members);
+    Kvd__Command__MemberPromote self = KVD__COMMAND__MEMBER_PROMOTE__INIT;
+    Kvd__V1__AdvanceRevisionRequest advance = KVD__V1__ADVANCE_REVISION_REQUEST__INIT;
+    Kvd__Command__Raise raise;
+    struct removals removals = {
+        .self = node->members.self,
+        .removes_self = kv_member_was_removed(node->kv, node->members.self),
+        .out = out,
+    };
+    int rc;
+
+    /* The state of an earlier cluster version has no list of members yet. */
+    upgrade_fill(node, CLUSTER_VERSION_MAX, &arena, &raise);
+    append(out, &raise.base);
+    arena_close(&arena);
+    advance.lost_history = true; /* the lost members may have been ahead */
+    advance.compact = true;
+    append(out, &advance.base);
+    self.id = node->members.self;
+    append(out, &self.base);
+    for (size_t i = 0; i < n; i++) {
+        remove_other(&removals, members[i].id);
+    }
+    rc = scan_unapplied(node, &removals, err);
+    if (rc == 0 && removals.removes_self) {
+        rc = err_set(
+            err, ERR_INVALID,
+            "--force-new-cluster: the Raft log in %s removes this member from "
+            "the cluster; use another survivor, or restore a snapshot of this one",
+            node->dir.path);
+    }
+    return rc;
+}

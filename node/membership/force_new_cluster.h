@@ -1,0 +1,27 @@
+/* --force-new-cluster: turns this member's data directory into a single-member cluster
+ * after the other members are permanently lost.
+ *
+ * The directory first gets a new cluster ID, so that returning members of the old cluster
+ * are rejected. The Raft log then continues with a configuration of only this member, and
+ * a command that removes the others from the state and advances the revision. A crash
+ * between these steps leaves a member without a quorum; running the same command again
+ * completes the change. Every entry in the log is treated as committed, because other
+ * members may have acknowledged it. The member exits after applying them, so the next
+ * start is a normal one and a forgotten option cannot remove members that join later.
+ * Under the name etcd it keeps running; see etcd_name.h. */
+#ifndef KVD_NODE_MEMBERSHIP_FORCE_NEW_CLUSTER_H
+#define KVD_NODE_MEMBERSHIP_FORCE_NEW_CLUSTER_H
+
+#include "base/buf.h"
+#include "base/err.h"
+
+struct node;
+
+/* Call once the data directory is open. */
+int survivor_begin(struct node *node, struct err *err);
+
+/* Call once the database is open. Builds the command to append to the Raft log, which
+ * must not be open yet. Fails if that log removes this member. */
+int survivor_command(const struct node *node, struct buf *out, struct err *err);
+
+#endif

@@ -1,0 +1,353 @@
+#include "node/membership/members.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "api/cluster_version.h"
+#include "base/check.h"
+#include "base/log.h"
+#include "base/rare_path.h"
+#include "node/config/config_value.h"
+#include "node/datadir/replaced.h"
+#include "node/node_parts.h"
+#include "node/peer/peer_handshake.h"
+#include "raftlog/link.h"
+
+/* So long a removed member goes on answering. What then still waits is decided by others,
+ * and it will never hear how: its clients ask those at once. */
+#define LEAVE_MS 50
+
+/* A URL that this version cannot read is passed over: the others may do. */
+static void add_row(struct membership *next, const struct kv_member *row)
+{
+    struct config_urls urls = {0};
+    struct err err;
+
+    for (size_t i = 0; i < row->n_peer_urls; i++) {
+        if (config_urls_add(&urls, row->peer_urls[i], &err) != 0) {
+            log_warn("peer-url-unknown", "a member has an invalid peer URL",
+                     LOG_HEX("member", row->id), LOG_TEXT("why", err.text));
+        }
+    }
+    membership_add(next, row->id, row->name, &urls)->learner = row->learner;
+    config_urls_close(&urls);
+}
+
+/* Who is still in the configuration counts for majorities, and must be heard. */
+static void add_leaving(const struct node *node, uint64_t id, struct membership *next)
+{
+    static const struct config_urls nowhere;
+    const struct member *known = membership_find(&node->members, id);
+
+    if (next->n < LIMIT_MEMBERS) {
+        membership_add(next, id, known != NULL ? known->name : "",
+                       known != NULL ? &known->peer_urls : &nowhere);
+    }
+}
+
+/* After a snapshot install, the log learns the configuration only from the leader, and
+ * the state may already list that leader as removed. Until then nobody is dropped. */
+static void add_possibly_leaving(const struct node *node, struct membership *next)
+{
+    const struct raftlog_configuration *now = raftlog_configuration(node->log);
+    struct slice bytes;
+    uint64_t index;
+
+    kv_configuration(node->kv, &bytes, &index);
+    for (size_t i = 0; index > now->index && i < node->members.n; i++) {
+        if (membership_find(next, node->members.items[i].id) == NULL) {
+            add_leaving(node, node->members.items[i].id, next);
+        }
+    }
+}
+
+/* Who votes is what consensus says, not what shall be. */
+static void add_roles(const struct node *node, struct membership *next)
+{
+    const struct raftlog_configuration *now = raftlog_configuration(node->log);
+
+    for (size_t i = 0; i < now->n; i++) {
+        if (membership_find(next, now->members[i].id) == NULL) {
+            add_leaving(node, now->members[i].id, next);
+        }
+    }
+    add_possibly_leaving(node, next);
+    for (size_t i = 0; i < next->n && now->n > 0; i++) {
+        const struct raftlog_member *member = raftlog_find_member(now, next->items[i].id);
+
+        next->items[i].learner = member == NULL || member->role != RAFTLOG_VOTER;
+    }
+}
+
+static bool is_name(const struct membership *members, const char *name)
+{
+    for (size_t i = 0; i < members->n; i++) {
+        if (strcmp(members->items[i].name, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The peer is a member of its name, or any whose name is not known yet. */
+static void add_hint(struct membership *members, const struct config_peer *peer)
+{
+    const char *name = is_name(members, peer->name) ? peer->name : "";
+
+    for (size_t i = 0; i < members->n; i++) {
+        const struct member *member = &members->items[i];
+
+        for (size_t k = 0; k < peer->urls.n && strcmp(member->name, name) == 0; k++) {
+            membership_note_url(members, member->id, peer->urls.items[k].text);
+        }
+    }
+}
+
+/* All members may have moved at once, to where --initial-cluster has them. */
+static void add_hints(struct node *node)
+{
+    const struct config *config = node->config;
+
+    for (size_t i = 0; i < config->n_peers; i++) {
+        if (strcmp(config->peers[i].name, config->name) != 0) {
+            add_hint(&node->members, &config->peers[i]);
+        }
+    }
+}
+
+static void copy_member(struct membership *next, const struct member *member)
+{
+    membership_add(next, member->id, member->name, &member->peer_urls)->learner =
+        member->learner;
+}
+
+/* Somebody who does not answer gives way. */
+static void make_room(const struct node *node, struct membership *next)
+{
+    for (size_t i = next->n; i-- > 0 && next->n == LIMIT_MEMBERS;) {
+        uint64_t id = next->items[i].id;
+
+        if (id != node->members.self && peers_up_since(node->peers, id) == 0) {
+            membership_remove(next, id);
+        }
+    }
+}
+
+static bool is_needed(const struct node *node, const struct membership *next, uint64_t id)
+{
+    return membership_find(next, id) == NULL && !kv_member_was_removed(node->kv, id) &&
+           (node->status.leader == 0 || membership_find(&node->members, id) != NULL);
+}
+
+static void add_met(const struct node *node, struct membership *next)
+{
+    const struct membership *met = &node->following.met;
+
+    for (size_t i = 0; i < met->n; i++) {
+        CHECK(met->items[i].learner); /* so it never counts toward a quorum */
+        if (is_needed(node, next, met->items[i].id)) {
+            make_room(node, next);
+            if (next->n < LIMIT_MEMBERS) {
+                copy_member(next, &met->items[i]);
+            }
+        }
+    }
+}
+
+/* next is taken over. */
+static void adopt(struct node *node, struct membership *next)
+{
+    unsigned fresh;
+
+    add_met(node, next);
+    fresh = membership_replace(&node->members, next);
+    add_hints(node);
+    state_check_forget(&node->state_check, fresh);
+    disk_health_forget(&node->disk_health, fresh);
+    alarms_forget(&node->alarms, fresh);
+    peers_follow(node->peers);
+    roster_note(&node->following.roster, &node->members);
+    for (size_t i = 0; i < node->members.n; i++) {
+        members_tell(node, node->members.items[i].id);
+    }
+}
+
+static void follow(struct node *node)
+{
+    struct membership next = {0};
+    const struct kv_member *rows;
+    size_t n = kv_members(node->kv, &rows);
+
+    for (size_t i = 0; i < n; i++) {
+        add_row(&next, &rows[i]);
+    }
+    add_roles(node, &next);
+    adopt(node, &next);
+}
+
+/* The state is old, or there is none: the members stay those known so far. */
+static void stay(struct node *node)
+{
+    struct membership next = {0};
+
+    for (size_t i = 0; i < node->members.n; i++) {
+        copy_member(&next, &node->members.items[i]);
+    }
+    adopt(node, &next);
+}
+
+void members_leave(struct node *node)
+{
+    struct err err;
+
+    node->following.dismissed = true;
+    if (node->state >= NODE_STOPPING) {
+        return;
+    }
+    replaced_retire(node->env->disk, node->dir.path, ERR_NOT_FOUND,
+                    "it was removed from the cluster", &err);
+    log_warn("member-dismissed",
+             "this member was removed from the cluster and is stopping permanently",
+             LOG_HEX("member", node->members.self), LOG_TEXT("again", err.text));
+    node_stop(node);
+    node->stop_by_ms = env_mono_ms(node->env) + LEAVE_MS;
+}
+
+bool members_dismissed(const struct node *node, uint64_t id)
+{
+    const struct raftlog_configuration *now = raftlog_configuration(node->log);
+
+    return now->n > 0 && now->index <= node->status.commit_index &&
+           raftlog_find_member(now, id) == NULL && kv_member_was_removed(node->kv, id);
+}
+
+/* A state that does not know this member yet is older than it: until then the members are
+ * those who told it who it is. */
+static bool is_current(const struct node *node)
+{
+    return kv_cluster_version(node->kv) >= CLUSTER_VERSION_5 &&
+           (kv_member(node->kv, node->members.self) != NULL ||
+            kv_member_was_removed(node->kv, node->members.self));
+}
+
+static void look(struct node *node)
+{
+    struct members_view *following = &node->following;
+    uint64_t changes = kv_members_changes(node->kv);
+    uint64_t index = raftlog_configuration(node->log)->index;
+
+    if ((changes != following->seen || index != following->seen_index) &&
+        is_current(node)) {
+        following->seen = changes;
+        following->seen_index = index;
+        following->has_met = false;
+        follow(node);
+    } else if (following->has_met && node->status.leader == 0) {
+        following->has_met = false;
+        RARE_PATH("a lagging member meets members that it does not know");
+        log_info("member-met",
+                 "accepting connections from members that are not yet in the local "
+                 "member list",
+                 LOG_UINT("members", following->met.n));
+        stay(node);
+    }
+}
+
+void members_begin(struct node *node)
+{
+    node->following.seen = UINT64_MAX;
+    look(node);
+    add_hints(node);
+}
+
+void members_turn(struct node *node, uint64_t now_ms)
+{
+    look(node);
+    roster_turn(&node->following.roster, now_ms);
+    if (members_dismissed(node, node->members.self)) {
+        members_leave(node);
+    }
+}
+
+/* Those whom the state knows by now need not be remembered. */
+static void forget_known(struct node *node)
+{
+    struct membership *met = &node->following.met;
+
+    for (size_t i = met->n; i-- > 0;) {
+        uint64_t id = met->items[i].id;
+
+        if (kv_member(node->kv, id) != NULL || kv_member_was_removed(node->kv, id)) {
+            membership_remove(met, id);
+        }
+    }
+}
+
+void members_meet(struct node *node, uint64_t id, char *const *urls, size_t n_urls)
+{
+    struct members_view *following = &node->following;
+    struct config_urls parsed = {0};
+
+    forget_known(node);
+    if (membership_find(&node->members, id) != NULL ||
+        kv_member_was_removed(node->kv, id) || following->met.n == LIMIT_MEMBERS ||
+        membership_find(&following->met, id) != NULL) {
+        return;
+    }
+    if (config_urls_add_all(&parsed, urls, n_urls, NULL) == 0) {
+        membership_add(&following->met, id, "", &parsed)->learner = true;
+        following->has_met = true;
+    }
+    config_urls_close(&parsed);
+}
+
+void members_heard(struct node *node, const Kvd__Peer__Members *told)
+{
+    for (size_t i = 0; i < told->n_members; i++) {
+        const Kvd__Peer__Member *member = told->members[i];
+
+        members_meet(node, member->id, member->peer_urls, member->n_peer_urls);
+    }
+}
+
+void members_tell(struct node *node, uint64_t to)
+{
+    Kvd__Peer__Members message = KVD__PEER__MEMBERS__INIT;
+    struct shown_members shown;
+
+    hello_show_members(&node->members, &shown);
+    message.n_members = node->members.n;
+    message.members = shown.pointers;
+    peers_send_message(node->peers, to, LINK_MEMBERS, &message.base);
+}
+
+void members_end(struct members_view *following)
+{
+    membership_close(&following->met);
+}
+
+uint64_t members_new_id(const struct node *node, const struct config_urls *urls)
+{
+    int64_t second = env_wall_ms(node->env) / 1000;
+    char text[24];
+    uint64_t id;
+
+    do {
+        snprintf(text, sizeof(text), "%" PRId64, second++);
+        id = identity_member_id(urls, text);
+    } while (kv_member(node->kv, id) != NULL || kv_member_was_removed(node->kv, id));
+    return id;
+}
+
+size_t members_founders(const struct membership *members,
+                        struct raftlog_voter out[LIMIT_MEMBERS])
+{
+    uint64_t ids[LIMIT_MEMBERS];
+
+    for (size_t i = 0; i < members->n; i++) {
+        ids[i] = members->items[i].id;
+        out[i].id = ids[i];
+    }
+    return identity_cluster_id(ids, members->n) == members->cluster_id ? members->n : 0;
+}

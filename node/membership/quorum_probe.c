@@ -1,0 +1,188 @@
+/* Connects to every known URL of the other voters at once, and waits for one handshake
+ * frame on each connection. A connection that fails or stays silent is logged. */
+#include "node/membership/quorum_probe.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/limits.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "node/peer/peer_handshake.h"
+#include "raftlog/link.h"
+
+#define ANSWER_MS 5000
+
+struct request {
+    struct quorum_probe *probe;
+    const struct config_url *url;
+    struct stream *stream; /* NULL: finished */
+    struct buf in;
+    bool ended;
+};
+
+struct quorum_probe {
+    struct env *env;
+    const struct config *config;
+    const struct membership *members;
+    uint64_t deadline_ms;
+    bool running[LIMIT_MEMBERS]; /* by position in members */
+    struct request requests[LIMIT_MEMBERS * 2 * CONFIG_URLS_MAX];
+    size_t n_requests;
+};
+
+static void on_opened(void *owner, int rc, bool refused)
+{
+    struct request *request = owner;
+    struct env *env = request->probe->env;
+    struct buf frame = BUF_INIT(LIMIT_PEER_HELLO);
+
+    if (rc != 0) {
+        request->ended = true;
+        return;
+    }
+    hello_ask(request->probe->config, env_random_u64(env), false, &frame);
+    env->net->ops->write(request->stream, buf_slice(&frame));
+    buf_close(&frame);
+}
+
+static void on_received(void *owner, struct slice bytes)
+{
+    struct request *request = owner;
+
+    request->ended |= buf_append(&request->in, bytes.ptr, bytes.len) != 0;
+}
+
+static void on_ended(void *owner, bool reset)
+{
+    ((struct request *)owner)->ended = true;
+}
+
+static void start_request(struct quorum_probe *probe, const struct config_url *url)
+{
+    static const struct stream_events events = {
+        .opened = on_opened, .received = on_received, .ended = on_ended};
+    struct request *request = &probe->requests[probe->n_requests++];
+    struct net *net = probe->env->net;
+
+    *request =
+        (struct request){.probe = probe, .url = url, .in = BUF_INIT(LIMIT_PEER_HELLO)};
+    request->stream =
+        net->ops->connect(net, url->address, config_peer_security(url), &events, request);
+}
+
+static void close_request(struct request *request)
+{
+    if (request->stream != NULL) {
+        request->probe->env->net->ops->close(request->stream, true);
+        request->stream = NULL;
+    }
+    buf_close(&request->in);
+}
+
+/* The IDs in the answer count, not the URL: two URLs can lead to the same member, and an
+ * address can now belong to another cluster. */
+static bool read_answer(struct quorum_probe *probe, struct request *request)
+{
+    const struct membership *members = probe->members;
+    struct arena arena = {.max = 4 * LIMIT_PEER_HELLO};
+    struct link_frame frame;
+    struct err err;
+    bool answered =
+        link_next(&request->in, &arena, &frame, &err) > 0 && frame.type == LINK_HELLO;
+
+    for (size_t i = 0; answered && i < members->n; i++) {
+        const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
+
+        probe->running[i] |= hello->cluster_id == members->cluster_id &&
+                             hello->from == members->items[i].id;
+    }
+    arena_close(&arena);
+    return answered;
+}
+
+struct quorum_probe *quorum_probe_new(struct env *env, const struct config *config,
+                                      const struct membership *members)
+{
+    struct quorum_probe *probe = mem_zero(sizeof(*probe));
+
+    probe->env = env;
+    probe->config = config;
+    probe->members = members;
+    probe->deadline_ms = env_mono_ms(env) + ANSWER_MS;
+    for (size_t i = 0; i < members->n; i++) {
+        const struct member *member = &members->items[i];
+
+        if (member->id == members->self || member->learner) {
+            continue;
+        }
+        for (size_t k = 0; k < member->peer_urls.n + member->other_urls.n; k++) {
+            start_request(probe, member_url(member, k));
+        }
+    }
+    return probe;
+}
+
+bool quorum_probe_continue(struct quorum_probe *probe, uint64_t now_ms)
+{
+    bool done = true;
+
+    for (size_t i = 0; i < probe->n_requests; i++) {
+        struct request *request = &probe->requests[i];
+
+        if (request->stream == NULL) {
+            continue;
+        }
+        if (read_answer(probe, request)) {
+            close_request(request);
+        } else if (request->ended || now_ms >= probe->deadline_ms) {
+            const char *why = net_trouble(probe->env->net, request->stream);
+
+            log_warn("peer-unreachable", "member is unreachable and is assumed lost",
+                     LOG_TEXT("url", request->url->text),
+                     LOG_TEXT("detail", why != NULL ? why : "no response"));
+            close_request(request);
+        } else {
+            done = false;
+        }
+    }
+    return done;
+}
+
+int quorum_probe_result(const struct quorum_probe *probe, struct err *err)
+{
+    const struct membership *members = probe->members;
+    char names[128] = "";
+    size_t others = 0;
+    size_t own_vote = 0;
+
+    for (size_t i = 0; i < members->n; i++) {
+        const struct member *member = &members->items[i];
+        size_t len = strlen(names);
+
+        if (member->id == members->self) {
+            own_vote = !member->learner;
+        } else if (probe->running[i] && !member->learner) {
+            (void)snprintf(names + len, sizeof(names) - len, "%s%s",
+                           others++ > 0 ? ", " : "", member->name);
+        }
+    }
+    if (others == 0 || others + own_vote < membership_quorum(members)) {
+        return 0;
+    }
+    return err_set(err, ERR_REFUSED,
+                   "--force-new-cluster: the quorum is not lost, because other voters "
+                   "are running (%s); nothing was changed. Start this member without "
+                   "--force-new-cluster. To create a second, independent cluster on "
+                   "purpose, add --ignore-live-quorum",
+                   names);
+}
+
+void quorum_probe_free(struct quorum_probe *probe)
+{
+    for (size_t i = 0; probe != NULL && i < probe->n_requests; i++) {
+        close_request(&probe->requests[i]);
+    }
+    free(probe);
+}

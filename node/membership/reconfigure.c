@@ -1,0 +1,181 @@
+#include "node/membership/reconfigure.h"
+
+#include "api/cluster_version.h"
+#include "base/check.h"
+#include "base/injected.h"
+#include "base/log.h"
+#include "base/rare_path.h"
+#include "node/node_parts.h"
+#include "node/propose/promotion.h"
+
+/* A learner gets its vote when it lacks no more than was written within the last two
+ * heartbeats: writes may have to wait until it has that. One that never comes so near,
+ * since its disk or link is slower than the others', gets it all the same after a while.
+ */
+#define PATIENCE_MS 10000
+
+struct step {
+    enum raftlog_change change;
+    uint64_t member;
+};
+
+/* ---- the quorum afterwards ---- */
+
+static bool answers(const struct node *node, uint64_t member)
+{
+    return member == node->members.self || raftlog_answers(node->log, member);
+}
+
+/* Whether the voters of the latest configuration, without one or with one more, would
+ * have a majority that answers now. */
+static bool keeps_quorum(const struct node *node, const struct step *step)
+{
+    const struct raftlog_configuration *latest = raftlog_configuration(node->log);
+    size_t voters = step->change == RAFTLOG_PROMOTE;
+    size_t here = voters;
+
+    for (size_t i = 0; i < latest->n; i++) {
+        const struct raftlog_member *member = &latest->members[i];
+
+        if (member->role == RAFTLOG_VOTER &&
+            (step->change == RAFTLOG_PROMOTE || member->id != step->member)) {
+            voters++;
+            here += answers(node, member->id);
+        }
+    }
+    return here > voters / 2;
+}
+
+static void mark_end(struct node *node)
+{
+    struct reconfigure *reconfigure = &node->reconfigure;
+    uint64_t now_ms = env_mono_ms(node->env);
+    uint64_t between_ms = node->config->heartbeat_ms;
+    bool anew = now_ms >= reconfigure->marked_ms + 2 * between_ms;
+
+    if (now_ms >= reconfigure->marked_ms + between_ms) {
+        reconfigure->before = anew ? node->status.last_index : reconfigure->marked;
+        reconfigure->marked = node->status.last_index;
+        reconfigure->marked_ms = now_ms;
+    }
+}
+
+static bool lacks_little(struct node *node, uint64_t member)
+{
+    struct reconfigure *reconfigure = &node->reconfigure;
+    uint64_t match = raftlog_match(node->log, member);
+    uint64_t now_ms = env_mono_ms(node->env);
+    bool near = match + PROMOTION_LAG_MAX > node->status.last_index;
+
+    if (near != (reconfigure->near == member)) {
+        reconfigure->near = near ? member : 0;
+        reconfigure->near_ms = now_ms;
+    }
+    return match >= reconfigure->before ||
+           (near && now_ms >= reconfigure->near_ms + PATIENCE_MS);
+}
+
+/* It has also published itself: from then on everybody knows that its id is taken, and
+ * gives it to no empty disk. */
+static bool has_caught_up(struct node *node, uint64_t member)
+{
+    return kv_member(node->kv, member)->store_id != 0 &&
+           raftlog_answers(node->log, member) && lacks_little(node, member);
+}
+
+/* ---- what is to be done ---- */
+
+/* The first change that can be made now; false: there is none. *settled: there will be
+ * none until the state changes. */
+static bool choose(struct node *node, struct step *step, bool *settled)
+{
+    const struct raftlog_configuration *latest = raftlog_configuration(node->log);
+    const struct kv_member *members;
+    size_t n = kv_members(node->kv, &members);
+
+    *settled = true;
+    for (size_t i = 0; i < latest->n; i++) {
+        *step = (struct step){RAFTLOG_REMOVE, latest->members[i].id};
+        if (kv_member(node->kv, step->member) == NULL) {
+            *settled = false;
+            if (latest->members[i].role == RAFTLOG_LEARNER || keeps_quorum(node, step)) {
+                return true;
+            }
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        const struct raftlog_member *known = raftlog_find_member(latest, members[i].id);
+
+        *step = (struct step){known == NULL ? RAFTLOG_ADD_LEARNER : RAFTLOG_PROMOTE,
+                              members[i].id};
+        if (known != NULL && (known->role == RAFTLOG_VOTER || members[i].learner)) {
+            continue;
+        }
+        *settled = false;
+        if (known == NULL ||
+            INJECTED(node->reconfigure.plants, RAFTLOG_PLANT_HASTY_VOTES) ||
+            (has_caught_up(node, step->member) && keeps_quorum(node, step))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void make(struct node *node, const struct step *step)
+{
+    static const char *const said[] = {
+        [RAFTLOG_ADD_LEARNER] = "a new member takes part as a learner",
+        [RAFTLOG_PROMOTE] = "a member has caught up and gets its vote",
+        [RAFTLOG_REMOVE] = "a member takes part no more",
+    };
+    const struct kv_member *listed = kv_member(node->kv, step->member);
+
+    /* The configuration only ever moves toward the member list. */
+    CHECK((step->change == RAFTLOG_REMOVE) == (listed == NULL));
+    CHECK(step->change != RAFTLOG_PROMOTE || !listed->learner);
+    if (step->change == RAFTLOG_REMOVE && step->member == node->members.self) {
+        if (raftlog_transfer(node->log, 0) == 0) {
+            RARE_PATH("a removed leader transfers leadership");
+            log_info("leader-leaves",
+                     "this member was removed; transferring leadership before stopping");
+        }
+    } else if (raftlog_change(node->log, step->change, step->member) == 0) {
+        log_info("configuration-changed", said[step->change],
+                 LOG_HEX("member", step->member),
+                 LOG_UINT("index", raftlog_configuration(node->log)->index));
+    }
+}
+
+/* An earlier leader may have changed the configuration for any command before this term.
+ * Until all of those are applied here, the member list is older than the configuration,
+ * and following it would undo those changes. */
+static bool has_current_members(const struct node *node)
+{
+    return node->status.ready &&
+           (kv_applied_term(node->kv) == node->status.term ||
+            INJECTED(node->reconfigure.plants, RAFTLOG_PLANT_STALE_MEMBERS));
+}
+
+void reconfigure_turn(struct node *node)
+{
+    struct reconfigure *reconfigure = &node->reconfigure;
+    uint64_t configuration = raftlog_configuration(node->log)->index;
+    uint64_t changes = kv_members_changes(node->kv);
+    struct step step;
+    bool settled;
+
+    RARE_PATH_IF(node->status.ready && !has_current_members(node),
+                 "a new leader has an apply backlog");
+    if (!has_current_members(node) || kv_cluster_version(node->kv) < CLUSTER_VERSION_5 ||
+        (reconfigure->configuration == configuration &&
+         reconfigure->changes == changes)) {
+        return;
+    }
+    mark_end(node);
+    if (choose(node, &step, &settled)) {
+        make(node, &step);
+    } else if (settled) {
+        reconfigure->configuration = configuration;
+        reconfigure->changes = changes;
+    }
+}

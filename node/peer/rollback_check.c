@@ -1,0 +1,374 @@
+#include "node/peer/rollback_check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/injected.h"
+#include "base/log.h"
+#include "base/minmax.h"
+#include "base/rare_path.h"
+#include "node/datadir/twin_file.h"
+#include "node/peer/peer_handshake.h"
+
+#define NAME           "PEER_STARTS"
+#define WITNESS_FORMAT 1
+#define RETRY_MS       1000
+
+static struct witness_entry *find(const struct witness *witness, uint64_t member)
+{
+    for (size_t i = 0; i < witness->n; i++) {
+        if (witness->entries[i].member == member) {
+            return (struct witness_entry *)&witness->entries[i];
+        }
+    }
+    return NULL;
+}
+
+/* Of a member that is new here; where there is no room, whoever was not met for longest
+ * is a member no more. */
+static struct witness_entry *begin(struct witness *witness, uint64_t member)
+{
+    struct witness_entry *entry = &witness->entries[0];
+
+    if (witness->n < WITNESS_MAX) {
+        entry = &witness->entries[witness->n++];
+    } else {
+        for (size_t i = 1; i < witness->n; i++) {
+            if (witness->entries[i].met < entry->met) {
+                entry = &witness->entries[i];
+            }
+        }
+    }
+    *entry = (struct witness_entry){.member = member};
+    return entry;
+}
+
+/* ---- the file ---- */
+
+static void render(const struct witness *witness, char text[SMALLFILE_MAX])
+{
+    int len = snprintf(text, SMALLFILE_MAX, "kvd-peer-starts %d\n", WITNESS_FORMAT);
+
+    for (size_t i = 0; i < witness->n; i++) {
+        const struct witness_entry *entry = &witness->entries[i];
+
+        len += snprintf(text + len, SMALLFILE_MAX - (size_t)len,
+                        "member %016" PRIx64 " start %" PRIu64 " %016" PRIx64
+                        " term %" PRIu64 " stored %" PRIu64 "\n",
+                        entry->member, entry->start.number, entry->start.id, entry->term,
+                        entry->stored);
+    }
+    atomic_file_seal(text);
+}
+
+static int parse(struct witness *witness, const char *text, struct err *err)
+{
+    int format;
+    int at = 0;
+    int len = 0;
+
+    if (sscanf(text, "kvd-peer-starts %d%n", &format, &at) != 1 ||
+        format != WITNESS_FORMAT) {
+        return err_set(err, ERR_VERSION,
+                       "%s/" NAME
+                       " was written by a newer kvd: start it with that version",
+                       witness->dir);
+    }
+    while (witness->n < WITNESS_MAX) {
+        struct witness_entry *entry = &witness->entries[witness->n];
+
+        if (sscanf(text + at,
+                   " member %" SCNx64 " start %" SCNu64 " %" SCNx64 " term %" SCNu64
+                   " stored %" SCNu64 "%n",
+                   &entry->member, &entry->start.number, &entry->start.id, &entry->term,
+                   &entry->stored, &len) != 5) {
+            *entry = (struct witness_entry){0};
+            break;
+        }
+        witness->n++;
+        at += len;
+    }
+    return 0;
+}
+
+int witness_open(struct witness *witness, struct env *env, struct identity *identity,
+                 const char *dir, struct err *err)
+{
+    char text[SMALLFILE_MAX];
+    int rc;
+
+    *witness = (struct witness){.env = env, .identity = identity, .dir = dir};
+    rc = twin_file_read(env->disk, dir, NAME, text, err);
+    if (rc == ERR_CORRUPT) {
+        return err_set(err, rc,
+                       "%s/" NAME
+                       " is damaged; it is used to detect old copies of other members' "
+                       "data directories; remove the file and kvd recreates it",
+                       dir);
+    }
+    return rc == 0 ? parse(witness, text, err) : rc == ERR_NOT_FOUND ? 0 : rc;
+}
+
+static void run_write(struct env_job *job)
+{
+    struct witness *witness = container_of(job, struct witness, job);
+    struct disk *disk = witness->env->disk;
+
+    witness->job_rc = 0;
+    if (witness->job_peers[0] != '\0') {
+        witness->job_rc = atomic_file_replace(disk, witness->dir, "PEERS",
+                                              witness->job_peers, &witness->job_err);
+    }
+    if (witness->job_rc == 0) {
+        witness->job_rc = twin_file_write(disk, witness->dir, NAME, witness->job_starts,
+                                          &witness->job_err);
+    }
+}
+
+static void on_written(struct env_job *job)
+{
+    struct witness *witness = container_of(job, struct witness, job);
+
+    witness->writing = false;
+    if (witness->job_rc == 0) {
+        witness->durable = witness->job_changes;
+    } else {
+        witness->retry_ms = env_mono_ms(witness->env) + RETRY_MS;
+        log_error("peer-starts-unwritten",
+                  "cannot record the starts of other members; their connections wait "
+                  "until this write succeeds",
+                  LOG_TEXT("detail", witness->job_err.text));
+    }
+    witness->env->ops->wake(witness->env);
+}
+
+static void write_changes(struct witness *witness, uint64_t now_ms)
+{
+    if (witness->changes == witness->durable || witness->writing ||
+        now_ms < witness->retry_ms) {
+        return;
+    }
+    witness->writing = true;
+    witness->job_changes = witness->changes;
+    witness->job_peers[0] = '\0';
+    if (witness->store_change > witness->durable) {
+        identity_render_peers(witness->identity, witness->job_peers);
+    }
+    render(witness, witness->job_starts);
+    witness->job = (struct env_job){.run = run_write, .done = on_written};
+    env_submit(witness->env, ENV_LANE_WORK, &witness->job);
+}
+
+/* ---- hellos ---- */
+
+static struct witness_record record_of(const struct witness_entry *entry)
+{
+    return (struct witness_record){entry->member, entry->start, entry->term,
+                                   entry->stored};
+}
+
+void witness_get_baseline(const struct witness *witness, struct witness_baseline *out)
+{
+    out->n = witness->n;
+    for (size_t i = 0; i < witness->n; i++) {
+        out->records[i] = record_of(&witness->entries[i]);
+    }
+}
+
+/* Members of the first release show nothing of their past. */
+static int judge(const struct witness_record *entry, const Kvd__Peer__Hello *hello,
+                 struct err *err)
+{
+    if (hello->start_count == 0) {
+        return 0;
+    }
+    if (!starts_include(hello->starts, hello->n_starts, hello->start_count,
+                        entry->start)) {
+        return err_set(
+            err, ERR_STALE,
+            "start %" PRIu64 " (%016" PRIx64 ") of member %016" PRIx64
+            " is missing from its data directory, which records %" PRIu64 " starts",
+            entry->start.number, entry->start.id, entry->member, hello->start_count);
+    }
+    if (hello->term < entry->term || hello->last_index < entry->stored) {
+        return err_set(err, ERR_STALE,
+                       "member %016" PRIx64 " had stored term %" PRIu64
+                       " and the Raft log up to entry %" PRIu64
+                       ", but its data directory has term %" PRIu64 " and entry %" PRIu64,
+                       entry->member, entry->term, entry->stored, hello->term,
+                       hello->last_index);
+    }
+    return 0;
+}
+
+static int judge_by_baseline(const struct witness_entry *entry,
+                             const Kvd__Peer__Hello *hello,
+                             const struct witness_baseline *baseline, struct err *err)
+{
+    struct witness_record known = record_of(entry);
+    int rc;
+
+    if (baseline != NULL) {
+        known = (struct witness_record){.member = entry->member};
+        for (size_t i = 0; i < baseline->n; i++) {
+            if (baseline->records[i].member == entry->member) {
+                known = baseline->records[i];
+            }
+        }
+    }
+    /* A snapshot connection runs beside the member's link, which can overtake it at any
+     * point. It carries neither votes nor acknowledgements. */
+    if (hello->purpose == HELLO_FETCH && hello->epoch == entry->start.id) {
+        return 0;
+    }
+    rc = judge(&known, hello, err);
+    RARE_PATH_IF(rc == 0 && hello->last_index < entry->stored,
+                 "a handshake is overtaken by later messages");
+    if (rc == 0 && hello->start_count > 0 &&
+        !starts_include(hello->starts, hello->n_starts, hello->start_count,
+                        entry->start)) {
+        rc = err_set(err, ERR_BUSY,
+                     "member %016" PRIx64 " has restarted since it sent this handshake",
+                     entry->member);
+    }
+    return rc;
+}
+
+int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
+                 const struct witness_baseline *baseline, struct err *err)
+{
+    struct witness_entry *entry = find(witness, hello->from);
+    int is_new = identity_meet(witness->identity, hello->from, hello->store_id, err);
+    int rc;
+
+    if (is_new < 0) {
+        return is_new;
+    }
+    if (entry == NULL) {
+        entry = begin(witness, hello->from);
+    }
+    if (is_new > 0) {
+        entry->change = witness->store_change = ++witness->changes;
+    }
+    if (INJECTED(witness->plants, RAFTLOG_PLANT_LATE_HELLO)) {
+        baseline = NULL;
+    }
+    rc = INJECTED(witness->plants, RAFTLOG_PLANT_OLD_COPY)
+             ? 0
+             : judge_by_baseline(entry, hello, baseline, err);
+    if (rc == 0) {
+        entry->shown = (struct start){0};
+        if (hello->start_count > 0 && hello->n_starts > 0) {
+            entry->shown.number = hello->start_count;
+            entry->shown.id = hello->starts[hello->n_starts - 1];
+        }
+        entry->met = ++witness->meetings;
+    } else if (rc == ERR_STALE && entry->refused != hello->epoch) {
+        RARE_PATH("an old copy of a data directory is refused");
+        entry->refused = hello->epoch;
+        log_error("old-copy",
+                  "rejected a member that restarted with an old copy of its data "
+                  "directory; start it with --rejoin",
+                  LOG_HEX("member", hello->from), LOG_TEXT("detail", err->text));
+    }
+    return rc;
+}
+
+bool witness_trusts(struct witness *witness, uint64_t member)
+{
+    struct witness_entry *entry = find(witness, member);
+
+    if (entry == NULL) {
+        return false;
+    }
+    if (entry->shown.number > 0 && entry->shown.id != entry->start.id) {
+        entry->start = entry->shown;
+        entry->change = ++witness->changes;
+    }
+    return entry->change <= witness->durable;
+}
+
+/* ---- what members have stored ---- */
+
+static void note(struct witness_entry *entry, uint64_t term, uint64_t stored)
+{
+    if (entry != NULL && (term > entry->term || stored > entry->stored)) {
+        entry->term = u64_max(entry->term, term);
+        entry->stored = u64_max(entry->stored, stored);
+        entry->advanced = true;
+    }
+}
+
+/* Who asks whether he would get votes names a term that he has not begun. */
+static uint64_t term_of(const struct link_frame *frame)
+{
+    const ProtobufCMessage *message = frame->message;
+
+    if (frame->type == LINK_APPEND_ENTRIES) {
+        return ((const Kvd__Peer__AppendEntries *)message)->term;
+    }
+    if (frame->type == LINK_APPEND_ENTRIES_RESULT) {
+        return ((const Kvd__Peer__AppendEntriesResult *)message)->term;
+    }
+    if (frame->type == LINK_REQUEST_VOTE) {
+        const Kvd__Peer__RequestVote *vote = (const Kvd__Peer__RequestVote *)message;
+
+        return vote->pre_vote ? 0 : vote->term;
+    }
+    if (frame->type == LINK_REQUEST_VOTE_RESULT) {
+        const Kvd__Peer__RequestVoteResult *result =
+            (const Kvd__Peer__RequestVoteResult *)message;
+
+        return result->pre_vote ? 0 : result->term;
+    }
+    return 0;
+}
+
+/* A leader says so before it answers a client: that may have counted on its own disk. */
+static uint64_t stored_of(const struct link_frame *frame)
+{
+    const ProtobufCMessage *message = frame->message;
+
+    if (frame->type == LINK_APPEND_ENTRIES) {
+        return ((const Kvd__Peer__AppendEntries *)message)->stored_index;
+    }
+    return frame->type == LINK_STATE_HASH
+               ? ((const Kvd__Peer__StateHash *)message)->stored_index
+               : 0;
+}
+
+void witness_hear(struct witness *witness, uint64_t member,
+                  const struct link_frame *frame)
+{
+    note(find(witness, member), term_of(frame), stored_of(frame));
+}
+
+void witness_turn(struct witness *witness, const struct raftlog *log,
+                  const struct raftlog_status *status, uint64_t now_ms)
+{
+    for (size_t i = 0; status->role == RAFTLOG_LEADER && i < witness->n; i++) {
+        struct witness_entry *entry = &witness->entries[i];
+        uint64_t match = raftlog_match(log, entry->member);
+
+        if (entry->member != status->id) {
+            note(entry, 0, u64_min(match, status->commit_index));
+        }
+    }
+    write_changes(witness, now_ms);
+}
+
+void witness_part(struct witness *witness, uint64_t member)
+{
+    struct witness_entry *entry = find(witness, member);
+
+    if (entry != NULL && entry->advanced) {
+        entry->advanced = false;
+        witness->changes++;
+    }
+}
+
+bool witness_idle(const struct witness *witness)
+{
+    return !witness->writing;
+}

@@ -1,0 +1,103 @@
+/* Records the other members' history, to detect a member that restarts with an old copy
+ * of its data directory, such as a rolled-back machine or a restored directory.
+ *
+ * In its handshake a member presents its list of starts and the end of its log; both must
+ * include what is recorded here. It sends messages only after it has asked all other
+ * members. On its first message a worker writes its new start to DIR/PEER_STARTS, and its
+ * messages count only once that is durable (witness_trusts). The log position that a
+ * member acknowledges is tracked in memory and written when its connection closes. A
+ * failed write is retried while the member waits. */
+#ifndef KVD_NODE_PEER_ROLLBACK_CHECK_H
+#define KVD_NODE_PEER_ROLLBACK_CHECK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/env.h"
+#include "base/limits.h"
+#include "node/datadir/identity.h"
+#include "node/datadir/starts.h"
+#include "peer.pb-c.h"
+#include "raftlog/link.h"
+#include "raftlog/raftlog.h"
+
+#define WITNESS_MAX (2 * LIMIT_MEMBERS) /* includes former members */
+
+struct witness_entry {
+    uint64_t member;
+    struct start shown; /* from its last handshake; number 0: none */
+    struct start start; /* the last accepted start */
+    uint64_t term;      /* the term that it acknowledged storing */
+    uint64_t stored;    /* it stored all committed entries up to here */
+    uint64_t change;    /* the number of the last change that must be durable */
+    uint64_t met;       /* order of last contact; 0: none since startup */
+    bool advanced;      /* term or stored changed since the last write */
+    uint64_t refused;   /* id of the start that was refused last */
+};
+
+/* What was known of each member when a connection was opened. A hello describes its
+ * sender as of some moment after that, and may arrive long afterwards: what has been
+ * learned meanwhile through other connections proves nothing against it. */
+struct witness_baseline {
+    struct witness_record {
+        uint64_t member;
+        struct start start;
+        uint64_t term;
+        uint64_t stored;
+    } records[WITNESS_MAX];
+    size_t n;
+};
+
+struct witness {
+    struct env *env;
+    struct identity *identity;
+    const char *dir;
+    struct witness_entry entries[WITNESS_MAX]; /* private from here on */
+    size_t n;
+    uint64_t meetings;
+    uint64_t changes;      /* so far */
+    uint64_t store_change; /* the last that DIR/PEERS must have, too */
+    uint64_t durable;      /* changes up to this one are on disk */
+    uint64_t retry_ms;
+    struct env_job job;
+    bool writing;
+    uint64_t job_changes;
+    int job_rc;
+    struct err job_err;
+    char job_peers[SMALLFILE_MAX];
+    char job_starts[SMALLFILE_MAX];
+    unsigned plants; /* injected bugs: enum raftlog_plant */
+};
+
+/* Reads DIR/PEER_STARTS. identity and dir must outlive the witness. */
+int witness_open(struct witness *witness, struct env *env, struct identity *identity,
+                 const char *dir, struct err *err);
+
+void witness_get_baseline(const struct witness *witness, struct witness_baseline *out);
+
+/* Checks the handshake of a member of this cluster, against current knowledge if baseline
+ * is NULL. Returns 0 to accept it, ERR_STALE if its data directory is an old copy,
+ * ERR_INVALID if its store ID changed, or ERR_BUSY if the handshake predates its last
+ * restart. */
+int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
+                 const struct witness_baseline *baseline, struct err *err);
+
+/* Call when an accepted member sends a message. Returns true once its start is durable
+ * here, so that its votes and acknowledgments count. */
+bool witness_trusts(struct witness *witness, uint64_t member);
+
+/* Records what a member's message acknowledges. */
+void witness_hear(struct witness *witness, uint64_t member,
+                  const struct link_frame *frame);
+
+/* Call once per loop iteration. On the leader, records what the members have stored. */
+void witness_turn(struct witness *witness, const struct raftlog *log,
+                  const struct raftlog_status *status, uint64_t now_ms);
+
+/* Called when the connection to the member has closed. */
+void witness_part(struct witness *witness, uint64_t member);
+
+/* True if no worker job is running. */
+bool witness_idle(const struct witness *witness);
+
+#endif

@@ -1,0 +1,193 @@
+/* Members that come to a cluster that runs, that come back without their data, and that
+ * are sent away. */
+#include "node/membership/admission.h"
+
+#include "tests/unit/node/members.h"
+
+#define CONNECTED_MS                                                                     \
+    6000 /* members are added to those that were connected for a while                   \
+          */
+
+static void three(void)
+{
+    open_world(3);
+    run_until_ready();
+    connect_to(1);
+}
+
+TestSuite(admission, .init = three, .fini = close_world, .timeout = 60);
+
+static uint64_t id_of(uint32_t number)
+{
+    return members[number].node->members.self;
+}
+
+static void remove_member(uint64_t id)
+{
+    Etcdserverpb__MemberRemoveRequest req = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+
+    req.id = id;
+    cr_assert_eq(ask("/etcdserverpb.Cluster/MemberRemove", &req, NULL), GRPC_OK, "%s",
+                 answer_text);
+}
+
+static void add_member(uint32_t number, bool learner)
+{
+    Etcdserverpb__MemberAddRequest req = ETCDSERVERPB__MEMBER_ADD_REQUEST__INIT;
+    char *url = members[number].config.advertise_peer.items[0].text;
+
+    req.n_peerurls = 1;
+    req.peerurls = &url;
+    req.islearner = learner;
+    cr_assert_eq(ask("/etcdserverpb.Cluster/MemberAdd", &req, NULL), GRPC_OK, "%s",
+                 answer_text);
+}
+
+/* ---- tests ---- */
+
+Test(admission, who_lost_its_data_takes_its_own_place_under_another_id)
+{
+    uint64_t before = id_of(3);
+
+    lose_disk(3);
+    run_ms(2000);
+    members[3].config.rejoin = true;
+    start_joining(3);
+    run_ms(10000);
+
+    cr_assert(node_ready(members[3].node));
+    cr_expect_neq(id_of(3), before);
+    cr_expect_eq(members[1].node->members.n, 3);
+    cr_expect_null(membership_find(&members[1].node->members, before));
+    cr_expect_eq(membership_voters(&members[1].node->members), 3);
+    cr_expect_eq(membership_voters(&members[3].node->members), 3);
+}
+
+Test(admission, with_its_data_rejoin_does_nothing)
+{
+    uint64_t before = id_of(3);
+
+    kill_member(3);
+    members[3].config.rejoin = true;
+    start_member(3);
+    run_until_ready();
+    cr_expect_eq(id_of(3), before);
+}
+
+Test(admission, a_removed_member_stops_and_comes_back_only_when_it_was_added)
+{
+    uint64_t before = id_of(3);
+    struct err err;
+
+    run_ms(CONNECTED_MS);
+    remove_member(before);
+    run_ms(3000);
+    cr_assert(node_stopped(members[3].node));
+    cr_expect_eq(members[1].node->members.n, 2);
+    kill_member(3);
+    cr_assert_eq(node_open(&members[3].node, &members[3].config,
+                           sim_host_env(members[3].host), &err),
+                 ERR_NOT_FOUND);
+    cr_expect_not_null(strstr(err.text, "kvctl member add"));
+
+    members[3].config.rejoin = true;
+    start_joining(3);
+    run_ms(5000);
+    cr_assert(node_joins(members[3].node), "nobody added it");
+    add_member(3, false);
+    run_ms(10000);
+    cr_assert(node_ready(members[3].node));
+    cr_expect_neq(id_of(3), before);
+    cr_expect_eq(membership_voters(&members[1].node->members), 3);
+}
+
+Test(admission, an_empty_directory_alone_takes_no_place)
+{
+    lose_disk(3);
+    members[3].config.cluster_new = false;
+    start_joining(3);
+    run_ms(5000);
+    cr_expect(node_joins(members[3].node));
+    cr_expect_eq(members[1].node->members.n, 3);
+}
+
+Test(admission, a_member_that_moved_is_found_and_all_know_its_new_address)
+{
+    const struct member *moved;
+
+    kill_member(3);
+    set_url(&members[3].config.listen_peer, 3, 2390);
+    set_url(&members[3].config.advertise_peer, 3, 2390);
+    start_member(3);
+    run_until_ready();
+    run_ms(3000);
+
+    moved = membership_find(&members[1].node->members, id_of(3));
+    cr_expect_eq(peers_voters_here(members[1].node->peers), 3);
+    cr_expect_eq(peers_voters_here(members[3].node->peers), 3);
+    cr_expect_str_eq(moved->peer_urls.items[0].text, "http://10.0.0.3:2390");
+}
+
+Test(admission, members_that_all_moved_find_each_other_by_initial_cluster)
+{
+    for (uint32_t i = 1; i <= 3; i++) {
+        kill_member(i);
+        set_url(&members[i].config.listen_peer, i, 2390);
+        set_url(&members[i].config.advertise_peer, i, 2390);
+        for (uint32_t k = 0; k < 3; k++) {
+            set_url(&members[i].config.peers[k].urls, k + 1, 2390);
+        }
+    }
+    for (uint32_t i = 1; i <= 3; i++) {
+        start_member(i);
+    }
+    run_until_ready();
+}
+
+/* Its state may be old: the member that it takes for a new one may have voted since. */
+Test(admission, nobody_is_told_who_he_is_by_a_member_without_a_majority)
+{
+    run_ms(CONNECTED_MS);
+    remove_member(id_of(3));
+    run_ms(3000);
+    kill_member(3);
+    add_member(3, false);
+    kill_member(1);
+
+    members[3].config.rejoin = true;
+    start_joining(3);
+    run_ms(5000);
+    cr_expect(node_joins(members[3].node));
+    start_member(1);
+    run_ms(10000);
+    cr_expect(node_ready(members[3].node));
+}
+
+/* Leaves, and comes anew under another id. */
+static void renew(uint32_t number, uint32_t other, bool learner)
+{
+    connect_to(other);
+    remove_member(id_of(number));
+    run_ms(3000);
+    kill_member(number);
+    add_member(number, learner);
+    members[number].config.rejoin = true;
+    start_joining(number);
+    run_ms(10000);
+    cr_assert(node_ready(members[number].node));
+}
+
+Test(admission, who_was_away_hears_members_that_it_never_knew)
+{
+    run_ms(CONNECTED_MS);
+    renew(3, 1, true);
+    kill_member(3);
+    renew(2, 1, false);
+    renew(1, 2, false);
+
+    start_member(3);
+    run_ms(10000);
+    cr_expect(node_ready(members[3].node));
+    cr_expect_not_null(membership_find(&members[3].node->members, id_of(1)));
+    cr_expect_eq(members[3].node->members.n, 3);
+}

@@ -1,0 +1,81 @@
+/* When members get their vote. */
+#include "node/membership/reconfigure.h"
+
+#include "tests/unit/node/members.h"
+
+#define CONNECTED_MS                                                                     \
+    6000 /* members are added to those that were connected for a while                   \
+          */
+#define VALUE_BYTES (64 * KIB)
+#define N_VALUES    400
+#define NS_PER_BYTE 100 /* so the new member needs seconds for these values */
+
+static void two(void)
+{
+    open_world(2);
+    run_until_ready();
+    connect_to(1);
+}
+
+TestSuite(reconfigure, .init = two, .fini = close_world, .timeout = 60);
+
+static void remove_member(uint32_t number)
+{
+    Etcdserverpb__MemberRemoveRequest req = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+
+    req.id = members[number].node->members.self;
+    cr_assert_eq(ask("/etcdserverpb.Cluster/MemberRemove", &req, NULL), GRPC_OK, "%s",
+                 answer_text);
+}
+
+static void add_member(uint32_t number)
+{
+    Etcdserverpb__MemberAddRequest req = ETCDSERVERPB__MEMBER_ADD_REQUEST__INIT;
+    char *url = members[number].config.advertise_peer.items[0].text;
+
+    req.n_peerurls = 1;
+    req.peerurls = &url;
+    cr_assert_eq(ask("/etcdserverpb.Cluster/MemberAdd", &req, NULL), GRPC_OK, "%s",
+                 answer_text);
+}
+
+static void put_much(void)
+{
+    char *value = mem_zero(VALUE_BYTES + 1);
+
+    memset(value, 'v', VALUE_BYTES);
+    for (int i = 0; i < N_VALUES; i++) {
+        cr_assert_eq(put("much", value), GRPC_OK, "%s", answer_text);
+    }
+    free(value);
+}
+
+/* A member alone needs the second one for each write from the moment of its vote. */
+Test(reconfigure, no_write_waits_until_a_new_member_has_copied_what_it_lacks)
+{
+    uint64_t end;
+
+    run_ms(CONNECTED_MS);
+    remove_member(2);
+    run_ms(3000);
+    lose_disk(2);
+    put_much();
+    sim_net_set_speed(sim_world_net(world), NS_PER_BYTE);
+    add_member(2);
+    members[2].config.cluster_new = false;
+    start_joining(2);
+    end = sim_world_now(world) + 30000 * SIM_MS;
+    while (membership_voters(&members[1].node->members) == 1) {
+        uint64_t before = sim_world_now(world);
+
+        cr_assert_eq(put("k", "v"), GRPC_OK, "%s", answer_text);
+        cr_assert_leq(sim_world_now(world) - before, 200 * SIM_MS);
+        cr_assert_lt(before, end, "it never gets its vote");
+    }
+    for (int i = 0; i < 20; i++) {
+        uint64_t before = sim_world_now(world);
+
+        cr_assert_eq(put("k", "v"), GRPC_OK, "%s", answer_text);
+        cr_assert_leq(sim_world_now(world) - before, 200 * SIM_MS);
+    }
+}

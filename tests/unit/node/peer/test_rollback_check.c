@@ -1,0 +1,331 @@
+#include "node/peer/rollback_check.h"
+
+#include <criterion/criterion.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "node/datadir/twin_file.h"
+#include "node/peer/peer_handshake.h"
+#include "tests/unit/node/small_env.h"
+
+#define OTHER 0xb2
+
+static struct small_env small;
+static struct identity identity;
+static struct witness witness;
+static struct err err;
+static char seen[8192]; /* log lines */
+
+static void keep_line(void *owner, const char *line)
+{
+    if (strlen(seen) + strlen(line) + 1 < sizeof(seen)) {
+        strcat(seen, line);
+    }
+}
+
+/* This member starts anew, or is started for the first time. */
+static void open_again(void)
+{
+    cr_assert_eq(witness_open(&witness, &small.env, &identity, small.dir, &err), 0, "%s",
+                 err.text);
+}
+
+static void set_up(void)
+{
+    seen[0] = '\0';
+    log_redirect(keep_line, NULL);
+    identity = (struct identity){.member_id = 0xa1, .store_id = 1};
+    small_env_open(&small);
+    open_again();
+}
+
+static void tear_down(void)
+{
+    small_env_close(&small);
+}
+
+TestSuite(rollback_check, .init = set_up, .fini = tear_down);
+
+/* A data directory of the other member, and how far its log reaches. */
+struct copy {
+    struct starts starts;
+    uint64_t term;
+    uint64_t last_index;
+};
+
+static void start(struct copy *copy, uint64_t id)
+{
+    copy->starts.ids[copy->starts.n++] = id;
+    copy->starts.count++;
+}
+
+static int meet_on(struct copy *copy, enum hello_purpose purpose,
+                   const struct witness_baseline *baseline)
+{
+    Kvd__Peer__Hello hello = KVD__PEER__HELLO__INIT;
+
+    hello.from = OTHER;
+    hello.store_id = 0x22;
+    hello.starts = copy->starts.ids;
+    hello.n_starts = copy->starts.n;
+    hello.start_count = copy->starts.count;
+    hello.epoch = copy->starts.n > 0 ? copy->starts.ids[copy->starts.n - 1] : 0;
+    hello.term = copy->term;
+    hello.last_index = copy->last_index;
+    hello.purpose = purpose;
+    return witness_meet(&witness, &hello, baseline, &err);
+}
+
+static int meet(struct copy *copy)
+{
+    return meet_on(copy, HELLO_LINK, NULL);
+}
+
+/* The member says something, and what is to be written is written. */
+static void write_down(void)
+{
+    const struct raftlog_status status = {.role = RAFTLOG_FOLLOWER};
+
+    (void)witness_trusts(&witness, OTHER);
+    witness_turn(&witness, NULL, &status, small.now_ns / 1000000);
+    small_env_run(&small);
+}
+
+static void say(enum link_type type, const ProtobufCMessage *message)
+{
+    const struct link_frame frame = {.type = type,
+                                     .message = (ProtobufCMessage *)message};
+
+    witness_hear(&witness, OTHER, &frame);
+}
+
+Test(rollback_check, a_start_counts_once_it_is_durable)
+{
+    struct copy other = {0};
+
+    cr_assert_not(witness_trusts(&witness, OTHER));
+    start(&other, 7);
+    cr_assert_eq(meet(&other), 0, "%s", err.text);
+    cr_assert_not(witness_trusts(&witness, OTHER));
+    write_down();
+    cr_assert(witness_trusts(&witness, OTHER));
+
+    cr_assert_eq(meet(&other), 0, "the same start again");
+    cr_assert(witness_trusts(&witness, OTHER));
+    start(&other, 8);
+    cr_assert_eq(meet(&other), 0);
+    cr_assert_not(witness_trusts(&witness, OTHER));
+    write_down();
+    cr_assert(witness_trusts(&witness, OTHER));
+}
+
+/* Somebody else has told the old copy, and its own directory is put back. */
+Test(rollback_check, a_start_that_said_nothing_is_not_held_against_a_later_one)
+{
+    struct copy other = {0};
+    struct copy copy;
+
+    start(&other, 1);
+    cr_assert_eq(meet(&other), 0);
+    cr_assert_not(witness_trusts(&witness, OTHER));
+    copy = other;
+    start(&other, 2);
+    start(&copy, 3);
+    cr_assert_eq(meet(&copy), 0, "nobody here knows better");
+
+    start(&other, 4);
+    cr_assert_eq(meet(&other), 0, "%s", err.text);
+}
+
+Test(rollback_check, an_old_copy_is_refused_however_often_it_started_alone)
+{
+    struct copy other = {0};
+    struct copy copy;
+
+    start(&other, 1);
+    copy = other;
+    start(&other, 2);
+    cr_assert_eq(meet(&other), 0);
+    write_down();
+    open_again();
+
+    for (uint64_t id = 100; id < 105; id++) {
+        start(&copy, id);
+        cr_assert_eq(meet(&copy), ERR_STALE);
+    }
+    cr_assert_not_null(strstr(err.text, "start 2 (0000000000000002)"), "%s", err.text);
+    cr_assert_not_null(strstr(seen, "old-copy"));
+    cr_assert_eq(meet(&other), 0, "the member itself may still come back");
+}
+
+/* Its starts are all there: the copy was made while it ran. */
+Test(rollback_check, what_a_member_had_stored_must_be_there)
+{
+    struct copy other = {.term = 3, .last_index = 50};
+    struct copy copy;
+    Kvd__Peer__StateHash hash = KVD__PEER__STATE_HASH__INIT;
+
+    start(&other, 1);
+    cr_assert_eq(meet(&other), 0);
+    hash.applied_index = 75;
+    hash.stored_index = 70;
+    say(LINK_STATE_HASH, &hash.base);
+    witness_part(&witness, OTHER);
+    write_down();
+    open_again();
+
+    copy = other;
+    copy.last_index = 69;
+    cr_assert_eq(meet(&copy), ERR_STALE, "the same process goes on");
+    start(&copy, 2);
+    cr_assert_eq(meet(&copy), ERR_STALE, "or another one begins");
+    cr_assert_not_null(strstr(err.text, "up to entry 70"), "%s", err.text);
+    copy.last_index = 70;
+    cr_assert_eq(meet(&copy), 0, "%s", err.text);
+}
+
+Test(rollback_check, a_term_does_not_go_back)
+{
+    struct copy other = {.term = 3};
+    Kvd__Peer__RequestVote vote = KVD__PEER__REQUEST_VOTE__INIT;
+
+    start(&other, 1);
+    cr_assert_eq(meet(&other), 0);
+    vote.term = 5;
+    vote.pre_vote = true;
+    say(LINK_REQUEST_VOTE, &vote.base);
+    cr_assert_eq(meet(&other), 0, "it only asked whether it would win");
+
+    vote.pre_vote = false;
+    vote.term = 4;
+    say(LINK_REQUEST_VOTE, &vote.base);
+    cr_assert_eq(meet(&other), ERR_STALE);
+}
+
+Test(rollback_check, members_of_the_first_release_show_no_past)
+{
+    struct copy other = {0};
+
+    cr_assert_eq(meet(&other), 0, "%s", err.text);
+    write_down();
+    cr_assert(witness_trusts(&witness, OTHER));
+    start(&other, 1);
+    cr_assert_eq(meet(&other), 0, "it was upgraded");
+    write_down();
+    other = (struct copy){0};
+    cr_assert_eq(meet(&other), 0, "and went back");
+}
+
+Test(rollback_check, another_store_is_refused_for_ever)
+{
+    struct copy other = {0};
+
+    start(&other, 1);
+    cr_assert_eq(meet(&other), 0);
+    write_down();
+    identity_save(&identity, small.env.disk, small.dir, &err);
+    cr_assert_eq(identity_load(&identity, small.env.disk, small.dir, &err), 0, "%s",
+                 err.text);
+    open_again();
+    identity.pins[0].store++;
+
+    cr_assert_eq(meet(&other), ERR_STALE);
+    cr_assert_not_null(strstr(err.text, "restarted with a different store ID"));
+}
+
+Test(rollback_check, a_disk_that_fails_is_told_and_tried_again)
+{
+    struct copy other = {0};
+    const char *dir = witness.dir;
+
+    witness.dir = "build/no/such/directory";
+    start(&other, 1);
+    cr_assert_eq(meet(&other), 0);
+    write_down();
+    cr_assert_not(witness_trusts(&witness, OTHER));
+    cr_assert_not_null(strstr(seen, "peer-starts-unwritten"));
+
+    witness.dir = dir;
+    write_down();
+    cr_assert_not(witness_trusts(&witness, OTHER), "not at once");
+    small.now_ns += 1100000000;
+    write_down();
+    cr_assert(witness_trusts(&witness, OTHER));
+}
+
+Test(rollback_check, many_members_come_and_go)
+{
+    struct copy other = {0};
+
+    start(&other, 1);
+    for (uint64_t i = 0; i < 3 * WITNESS_MAX; i++) {
+        identity.n_pins = 0;
+        cr_assert_eq(meet(&other), 0, "%s", err.text);
+        for (size_t k = 0; k < witness.n; k++) {
+            witness.entries[k].member +=
+                witness.entries[k].member == OTHER ? 1000 + i : 0;
+        }
+    }
+    identity.n_pins = 0;
+    cr_assert_eq(meet(&other), 0, "%s", err.text);
+    write_down();
+    cr_assert(witness_trusts(&witness, OTHER));
+    open_again();
+    cr_assert_eq(witness.n, WITNESS_MAX);
+}
+
+Test(rollback_check, a_damaged_file_may_be_removed)
+{
+    char text[SMALLFILE_MAX] = "kvd-peer-starts 1\n";
+
+    cr_assert_eq(twin_file_write(small.env.disk, small.dir, "PEER_STARTS", text, &err),
+                 0);
+    cr_assert_eq(witness_open(&witness, &small.env, &identity, small.dir, &err),
+                 ERR_CORRUPT);
+    cr_assert_not_null(strstr(err.text, "remove the file"));
+}
+
+static void report_stored(uint64_t index)
+{
+    Kvd__Peer__StateHash frame = KVD__PEER__STATE_HASH__INIT;
+
+    frame.stored_index = index;
+    say(LINK_STATE_HASH, &frame.base);
+}
+
+Test(rollback_check, a_delayed_hello_is_judged_by_what_was_known_before_it)
+{
+    struct copy other = {.last_index = 10};
+    struct witness_baseline baseline;
+
+    start(&other, 7);
+    cr_assert_eq(meet(&other), 0, "%s", err.text);
+    write_down();
+    report_stored(10);
+    witness_get_baseline(&witness, &baseline);
+    report_stored(20);
+
+    cr_expect_eq(meet_on(&other, HELLO_LINK, &baseline), 0, "%s", err.text);
+    cr_expect_eq(meet_on(&other, HELLO_FETCH, NULL), 0, "%s", err.text);
+    cr_expect_null(strstr(seen, "old-copy"));
+    other.last_index = 9;
+    cr_expect_eq(meet_on(&other, HELLO_LINK, &baseline), ERR_STALE);
+}
+
+Test(rollback_check, a_hello_from_before_a_restart_is_rejected_but_not_reported)
+{
+    struct copy other = {0};
+    struct copy before;
+    struct witness_baseline baseline;
+
+    start(&other, 7);
+    before = other;
+    witness_get_baseline(&witness, &baseline);
+    start(&other, 8);
+    cr_assert_eq(meet(&other), 0, "%s", err.text);
+    write_down();
+
+    cr_expect_eq(meet_on(&before, HELLO_LINK, &baseline), ERR_BUSY);
+    cr_expect_null(strstr(seen, "old-copy"));
+    cr_expect_eq(meet_on(&before, HELLO_FETCH, NULL), ERR_STALE);
+}
