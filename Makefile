@@ -129,8 +129,9 @@ endif
 # The flavour fail differs from rel where there are failpoints or injected bugs; the rest is rel's.
 FAIL_SRC := $(shell grep -lsE "failpoint.h|injected.h|rare_path.h" $(SRC_base) $(SRC_raftlog) $(SRC_kv) node/main.c $(SRC_node))
 COV_SRC  := $(SRC_raftlog) $(wildcard node/propose/*.c node/snapshot/*.c node/rpc/member_*.c) \
-            $(addprefix node/,admission.c members.c reconfigure.c reseed.c snapshot_install.c \
-              peer/join.c peer/witness.c rpc/rpc_cluster.c)
+            $(addprefix node/,membership/admission.c membership/members.c \
+              membership/reconfigure.c reseed.c snapshot_install.c \
+              peer/join.c peer/rollback_check.c rpc/rpc_cluster.c)
 own_or_rel = $(if $(filter-out fail,$(1))$(filter $(2),$(FAIL_SRC)),$(1),rel)
 flavour_of = $(call own_or_rel,$(if $(filter-out cov,$(1))$(filter $(2),$(COV_SRC)),$(1),fail),$(2))
 obj     = $(foreach s,$(2),$(B)/$(call flavour_of,$(1),$(s))/$(patsubst %.c,%.o,$(patsubst $(B)/gen/%,gen/%,$(s))))
