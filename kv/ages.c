@@ -11,19 +11,19 @@
 #include "kv/kv_private.h"
 #include "kv/sqlite/hash.h"
 
-#define GAP_MS    1000 /* between two pairs, at least */
-#define AGE_SHARE 10   /* of its age, they are closer than that */
+#define GAP_MS      1000 /* minimum time between two samples */
+#define AGE_DIVISOR 10   /* merge samples closer than their age divided by this */
 
-/* ---- the row ---- */
+/* ---- storage ---- */
 
 bool ages_load(struct kv *kv, struct slice bytes)
 {
     Kvd__Command__Ages *row = kvd__command__ages__unpack(NULL, bytes.len, bytes.ptr);
     struct ages *ages = &kv->ages;
-    bool good =
+    bool valid =
         row != NULL && row->n_at_ms == row->n_revisions && row->n_at_ms <= AGES_MAX;
 
-    if (good) {
+    if (valid) {
         ages->compacts = row->compacts;
         ages->n = row->n_at_ms;
         for (size_t i = 0; i < ages->n; i++) {
@@ -35,7 +35,7 @@ bool ages_load(struct kv *kv, struct slice bytes)
     if (row != NULL) {
         kvd__command__ages__free_unpacked(row, NULL);
     }
-    return good;
+    return valid;
 }
 
 static void store(struct kv *kv)
@@ -50,7 +50,7 @@ static void store(struct kv *kv)
     ages->hash = members_write(kv, AGES_ID, &row.base, ages->hash);
 }
 
-/* ---- pairs ---- */
+/* ---- samples ---- */
 
 static void thin(struct ages *ages, uint64_t compacted)
 {
@@ -61,7 +61,7 @@ static void thin(struct ages *ages, uint64_t compacted)
         bool is_last = i + 1 == ages->n;
         uint64_t next_ms = is_last ? now_ms : ages->at_ms[i + 1];
         bool is_close = n > 0 && !is_last &&
-                        next_ms - ages->at_ms[n - 1] <= (now_ms - next_ms) / AGE_SHARE;
+                        next_ms - ages->at_ms[n - 1] <= (now_ms - next_ms) / AGE_DIVISOR;
 
         if (ages->revisions[i] >= compacted && !is_close) {
             ages->at_ms[n] = ages->at_ms[i];
@@ -72,7 +72,7 @@ static void thin(struct ages *ages, uint64_t compacted)
     ages->n = n;
 }
 
-void ages_note(struct kv *kv)
+void ages_sample(struct kv *kv)
 {
     struct ages *ages = &kv->ages;
     const struct meta *meta = &kv->meta;
@@ -92,13 +92,13 @@ void ages_note(struct kv *kv)
     store(kv);
 }
 
-void ages_raised(struct kv *kv, bool is_new)
+void ages_init_row(struct kv *kv, bool is_new)
 {
     kv->ages.compacts = is_new;
     store(kv);
 }
 
-/* ---- asked ---- */
+/* ---- queries ---- */
 
 int64_t ages_revision_at(const struct kv *kv, uint64_t cluster_ms)
 {

@@ -28,10 +28,10 @@ bool ages_load(struct kv *kv, struct slice bytes);
 
 /* Called inside a batch when the cluster is raised to CLUSTER_VERSION_5. A new cluster is
  * one without data. */
-void ages_raised(struct kv *kv, bool is_new);
+void ages_init_row(struct kv *kv, bool is_new);
 
 /* Called inside a batch, before each entry is applied. */
-void ages_note(struct kv *kv);
+void ages_sample(struct kv *kv);
 
 /* Like kv_revision_at, but also works for compacted revisions. */
 int64_t ages_revision_at(const struct kv *kv, uint64_t cluster_ms);

@@ -16,15 +16,15 @@
 #define NO_SPACE ETCDSERVERPB__ALARM_TYPE__NOSPACE
 #define CORRUPT  ETCDSERVERPB__ALARM_TYPE__CORRUPT
 
-/* ---- the row ---- */
+/* ---- storage ---- */
 
 bool alarm_load(struct kv *kv, struct slice bytes)
 {
     Kvd__Command__Alarms *row = kvd__command__alarms__unpack(NULL, bytes.len, bytes.ptr);
     struct alarms_raised *alarms = &kv->alarms;
-    bool good = row != NULL && row->n_alarms <= LIMIT_ALARMS;
+    bool valid = row != NULL && row->n_alarms <= LIMIT_ALARMS;
 
-    if (good) {
+    if (valid) {
         alarms->n = row->n_alarms;
         for (size_t i = 0; i < alarms->n; i++) {
             alarms->list[i] =
@@ -35,7 +35,7 @@ bool alarm_load(struct kv *kv, struct slice bytes)
     if (row != NULL) {
         kvd__command__alarms__free_unpacked(row, NULL);
     }
-    return good;
+    return valid;
 }
 
 static void store(struct kv *kv)
@@ -43,23 +43,24 @@ static void store(struct kv *kv)
     struct alarms_raised *alarms = &kv->alarms;
     Kvd__Command__Alarms row = KVD__COMMAND__ALARMS__INIT;
     Etcdserverpb__AlarmMember items[LIMIT_ALARMS];
-    Etcdserverpb__AlarmMember *places[LIMIT_ALARMS];
+    Etcdserverpb__AlarmMember *pointers[LIMIT_ALARMS];
 
     for (size_t i = 0; i < alarms->n; i++) {
         etcdserverpb__alarm_member__init(&items[i]);
         items[i].memberid = alarms->list[i].member;
         items[i].alarm = alarms->list[i].type;
-        places[i] = &items[i];
+        pointers[i] = &items[i];
     }
     row.n_alarms = alarms->n;
-    row.alarms = places;
+    row.alarms = pointers;
     alarms->hash = members_write(kv, ALARMS_ID, &row.base, alarms->hash);
 }
 
 /* ---- the list ---- */
 
-/* Of the alarm, or where it would be. */
-static size_t place_of(const struct alarms_raised *alarms, const struct kv_alarm *alarm)
+/* Returns the alarm's position, or the position at which to insert it. */
+static size_t position_of(const struct alarms_raised *alarms,
+                          const struct kv_alarm *alarm)
 {
     size_t at = 0;
 
@@ -78,7 +79,7 @@ static bool is_at(const struct alarms_raised *alarms, size_t at,
            alarms->list[at].type == alarm->type;
 }
 
-/* Which one, and whose doing. */
+/* Log fields: the alarm, and the user and client that changed it. */
 #define FIELDS(kv, alarm)                                                                \
     LOG_TEXT("alarm", kv_alarm_name((alarm)->type)), LOG_HEX("member", (alarm)->member), \
         LOG_TEXT("user", (kv)->client != NULL ? (kv)->client->user : ""),                \
@@ -87,7 +88,7 @@ static bool is_at(const struct alarms_raised *alarms, size_t at,
 static enum api_status raise_alarm(struct kv *kv, const struct kv_alarm *alarm)
 {
     struct alarms_raised *alarms = &kv->alarms;
-    size_t at = place_of(alarms, alarm);
+    size_t at = position_of(alarms, alarm);
 
     if (is_at(alarms, at, alarm)) {
         return API_OK;
@@ -108,7 +109,7 @@ static enum api_status raise_alarm(struct kv *kv, const struct kv_alarm *alarm)
     return API_OK;
 }
 
-static void end_alarm(struct kv *kv, const struct kv_alarm *alarm, size_t at)
+static void clear_alarm(struct kv *kv, const struct kv_alarm *alarm, size_t at)
 {
     struct alarms_raised *alarms = &kv->alarms;
 
@@ -125,9 +126,9 @@ static void end_alarm(struct kv *kv, const struct kv_alarm *alarm, size_t at)
 
 /* ---- the command ---- */
 
-/* Lists the alarm, or none. */
-static ProtobufCMessage *answer(struct kv *kv, const struct kv_alarm *alarm,
-                                struct reply *reply)
+/* Builds a response that lists the alarm, or no alarm if it is NULL. */
+static ProtobufCMessage *build_response(struct kv *kv, const struct kv_alarm *alarm,
+                                        struct reply *reply)
 {
     Etcdserverpb__AlarmResponse *res =
         reply_message(reply, &etcdserverpb__alarm_response__descriptor);
@@ -152,7 +153,7 @@ enum api_status alarm_apply(struct kv *kv, const Kvd__Command__Command *command,
     const Etcdserverpb__AlarmRequest *req = command->alarm;
     const struct kv_alarm alarm = {req->memberid, req->alarm};
     bool raises = req->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
-    size_t at = place_of(&kv->alarms, &alarm);
+    size_t at = position_of(&kv->alarms, &alarm);
     bool is_raised = is_at(&kv->alarms, at, &alarm);
     enum api_status status = API_OK;
 
@@ -162,10 +163,10 @@ enum api_status alarm_apply(struct kv *kv, const Kvd__Command__Command *command,
     if (raises) {
         status = raise_alarm(kv, &alarm);
     } else if (!raises && is_raised) {
-        end_alarm(kv, &alarm, at);
+        clear_alarm(kv, &alarm, at);
     }
     if (status == API_OK) {
-        *out = answer(kv, raises || is_raised ? &alarm : NULL, reply);
+        *out = build_response(kv, raises || is_raised ? &alarm : NULL, reply);
     }
     return status;
 }
@@ -215,7 +216,7 @@ bool kv_is_read_only(const struct kv *kv)
     const struct kv_alarm alarm = {ALARM_MEMBER_READ_ONLY, NO_SPACE};
 
     return kv->meta.version >= CLUSTER_VERSION_6 &&
-           is_at(&kv->alarms, place_of(&kv->alarms, &alarm), &alarm);
+           is_at(&kv->alarms, position_of(&kv->alarms, &alarm), &alarm);
 }
 
 static bool is_raised(const struct kv *kv, Etcdserverpb__AlarmType type)
@@ -246,7 +247,7 @@ enum api_status alarm_check(const struct kv *kv, const Kvd__Command__Command *co
     return API_OK;
 }
 
-/* ---- shown ---- */
+/* ---- queries ---- */
 
 size_t kv_alarms(const struct kv *kv, const struct kv_alarm **out)
 {

@@ -128,7 +128,7 @@ static enum api_status apply_raise(struct kv *kv, const Kvd__Command__Command *c
     if (before < CLUSTER_VERSION_5) {
         auth_void_tokens(kv);
         members_raised(kv, cmd->raise);
-        ages_raised(kv, cmd->raise->founds);
+        ages_init_row(kv, cmd->raise->founds);
     }
     lineage_note(kv);
     log_info("cluster-version-raised", "raised the cluster version",
@@ -415,7 +415,7 @@ static void apply_entry(void *arg)
         entry->term > kv->meta.applied_term) {
         lease_restart_all(kv);
     }
-    ages_note(kv);
+    ages_sample(kv);
     kv->wall_ms = entry->wall_ms;
     kv->revision_max = entry->revision_max != 0 ? entry->revision_max : INT64_MAX;
     kv->meta.applied_index = entry->index;

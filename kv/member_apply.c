@@ -16,8 +16,8 @@
 
 /* ---- checks ---- */
 
-/* http://h:1 and https://h:1 are one place. */
-static const char *place_of(const char *url)
+/* Strips the scheme: http://h:1 and https://h:1 are the same address. */
+static const char *address_of(const char *url)
 {
     const char *scheme = strstr(url, "://");
 
@@ -27,15 +27,15 @@ static const char *place_of(const char *url)
 static bool has_url(const struct kv_member *member, const char *url)
 {
     for (size_t i = 0; i < member->n_peer_urls; i++) {
-        if (strcmp(place_of(member->peer_urls[i]), place_of(url)) == 0) {
+        if (strcmp(address_of(member->peer_urls[i]), address_of(url)) == 0) {
             return true;
         }
     }
     return false;
 }
 
-/* Some member but this one has one of the URLs. */
-static bool others_have(const struct kv *kv, uint64_t self, char *const *urls, size_t n)
+/* Whether a member other than self has one of the URLs. */
+static bool urls_in_use(const struct kv *kv, uint64_t self, char *const *urls, size_t n)
 {
     for (size_t i = 0; i < kv->members.n; i++) {
         const struct kv_member *member = &kv->members.list[i];
@@ -59,7 +59,7 @@ static size_t count(const struct kv *kv, bool learners)
     return n;
 }
 
-/* May it come, when the member replaced, or nobody (0), goes? */
+/* Checks whether the member can be added in place of `replaced` (0 for none). */
 static enum api_status check_new(const struct kv *kv, const Kvd__Command__Member *member,
                                  uint64_t replaced)
 {
@@ -75,7 +75,7 @@ static enum api_status check_new(const struct kv *kv, const Kvd__Command__Member
     if (row != NULL) {
         return row->removed ? API_MEMBER_NOT_FOUND : API_MEMBER_EXIST;
     }
-    if (others_have(kv, replaced, member->peer_urls, member->n_peer_urls)) {
+    if (urls_in_use(kv, replaced, member->peer_urls, member->n_peer_urls)) {
         return API_PEER_URL_EXIST;
     }
     return API_OK;
@@ -150,7 +150,7 @@ static enum api_status update(struct kv *kv, const Kvd__Command__Command *comman
     if (req->n_peer_urls == 0) {
         return API_MEMBER_BAD_URLS;
     }
-    if (others_have(kv, req->id, req->peer_urls, req->n_peer_urls)) {
+    if (urls_in_use(kv, req->id, req->peer_urls, req->n_peer_urls)) {
         return API_PEER_URL_EXIST;
     }
     row = *members_row(kv, req->id);
@@ -199,8 +199,8 @@ static enum api_status replace(struct kv *kv, const Kvd__Command__Command *comma
     return API_OK;
 }
 
-/* What a member says of itself is true, also if another one was at that URL before: two
- * may have changed places, and each waits for the other. */
+/* A member's own URLs are accepted even if another member still lists them: two members
+ * may have swapped addresses, and each would wait for the other. */
 static enum api_status publish(struct kv *kv, const Kvd__Command__Command *command)
 {
     const Kvd__Command__Publish *req = command->publish;

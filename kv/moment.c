@@ -12,22 +12,23 @@
 #include "kv/scan.h"
 #include "kv/sqlite/history.h"
 
-#define SLICE 4096 /* rows that are looked at in a turn */
+#define ROWS_PER_STEP 4096 /* rows examined per step */
 
 struct moment {
     struct kv_scan base;
     int64_t at_ms;
     int64_t after; /* the timeline has the revisions after this one, up to `until` */
     int64_t until;
-    int64_t seq;  /* rows from here on are looked at; -1: it is not known from where on */
-    int64_t last; /* revision of the last change up to the time; 0: none was seen */
-    int64_t next; /* of the first one after it */
+    int64_t seq;     /* next row to examine; -1 until the search has found the first */
+    int64_t last;    /* revision of the last change up to at_ms; 0 if none was seen */
+    int64_t next;    /* revision of the first change after at_ms */
     bool is_untimed; /* the last change has no time: it was imported from etcd */
     struct reply reply;
 };
 
-/* By the last entry both clocks are known; what is younger than that changed nothing. */
-static bool was_there(const struct kv *kv, int64_t revision, int64_t at_ms)
+/* Whether the revision existed at at_ms. The last entry relates wall time to cluster
+ * time, and nothing has changed since that entry. */
+static bool existed_at(const struct kv *kv, int64_t revision, int64_t at_ms)
 {
     int64_t age_ms = kv->wall_ms > at_ms ? kv->wall_ms - at_ms : 0;
 
@@ -35,8 +36,9 @@ static bool was_there(const struct kv *kv, int64_t revision, int64_t at_ms)
            ages_revision_at(kv, kv->meta.cluster_ms - (uint64_t)age_ms) >= revision;
 }
 
-/* Where clocks never went back the first rows tell. True: all is known. */
-static bool look(struct moment *moment, struct kv *kv)
+/* Scans one step's rows; the first few suffice unless a clock went backward. Returns true
+ * when the scan is complete. */
+static bool scan_rows(struct moment *moment, struct kv *kv)
 {
     struct history_cursor cursor;
     struct row row;
@@ -50,7 +52,8 @@ static bool look(struct moment *moment, struct kv *kv)
         moment->seq = seq;
     }
     cursor = history_follow(kv, i64_max(moment->seq - 1, 0), false);
-    for (int n = 0; n < SLICE && moment->next == 0 && history_next(&cursor, &row); n++) {
+    for (int n = 0; n < ROWS_PER_STEP && moment->next == 0 && history_next(&cursor, &row);
+         n++) {
         if (row.rev > moment->until ||
             (row.rev > moment->after && row.author.at_ms > moment->at_ms)) {
             moment->next = row.rev;
@@ -64,8 +67,8 @@ static bool look(struct moment *moment, struct kv *kv)
     return moment->next != 0 || cursor.at_end;
 }
 
-/* Or why that cannot be told. */
-static enum api_status judge(const struct moment *moment, int64_t *revision)
+/* Sets the resulting revision, or returns why it cannot be determined. */
+static enum api_status resolve_revision(const struct moment *moment, int64_t *revision)
 {
     const struct kv *kv = moment->base.kv;
     const struct timelines *list = kv_timelines(kv);
@@ -76,13 +79,13 @@ static enum api_status judge(const struct moment *moment, int64_t *revision)
     if (kv->dead) {
         return API_CORRUPT;
     }
-    /* Such a change is known to exist only since the cluster began. */
+    /* An imported change is known to exist only since the cluster was created. */
     if (moment->is_untimed && list->n > 0 && moment->at_ms < list->items[0].wall_ms) {
         return API_COMPACTED;
     }
     return *revision < compacted ||
                    (*revision == compacted && moment->last != compacted &&
-                    !was_there(kv, *revision, moment->at_ms))
+                    !existed_at(kv, *revision, moment->at_ms))
                ? API_COMPACTED
                : API_OK;
 }
@@ -94,15 +97,15 @@ static int moment_step(struct kv_scan *base, enum api_status *status,
     struct kv *kv = base->kv;
     Kvd__V1__RevisionAtResponse *res;
     int64_t revision;
-    bool known;
+    bool complete;
 
     cold_begin(kv);
-    known = look(moment, kv);
+    complete = scan_rows(moment, kv);
     base->awaits = cold_end(kv);
-    if (!known && !kv->dead) {
+    if (!complete && !kv->dead) {
         return 0;
     }
-    *status = judge(moment, &revision);
+    *status = resolve_revision(moment, &revision);
     res = *status == API_OK
               ? reply_message(&moment->reply, &kvd__v1__revision_at_response__descriptor)
               : NULL;

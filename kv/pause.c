@@ -19,8 +19,8 @@ static void keep_payload(struct applying *a)
     }
 }
 
-/* It stopped, or is finished. */
-static bool note(struct kv *kv, bool finished)
+/* Records whether the entry paused or finished. */
+static bool record_progress(struct kv *kv, bool finished)
 {
     struct applying *a = &kv->applying;
 
@@ -54,7 +54,7 @@ bool applying_begin(struct kv *kv, const struct kv_entry *entry,
         a->stack = coroutine_open();
     }
     a->runs = true;
-    return note(kv, coroutine_run(a->stack, apply, kv));
+    return record_progress(kv, coroutine_run(a->stack, apply, kv));
 }
 
 bool kv_resume(struct kv *kv)
@@ -65,10 +65,10 @@ bool kv_resume(struct kv *kv)
     a->paused = false;
     a->waited_ns = 0;
     a->runs = true;
-    return note(kv, coroutine_resume(a->stack));
+    return record_progress(kv, coroutine_resume(a->stack));
 }
 
-static void ask(struct kv *kv, size_t steps)
+static void pause_if_due(struct kv *kv, size_t steps)
 {
     struct applying *a = &kv->applying;
 
@@ -76,20 +76,20 @@ static void ask(struct kv *kv, size_t steps)
     if (a->runs && !kv->dead &&
         (a->waited_ns >= LIMIT_APPLY_TURN_MS * UINT64_C(1000000) ||
          a->waiters.pause(a->waiters.owner, steps))) {
-        coroutine_stop(a->stack);
+        coroutine_yield(a->stack);
     }
 }
 
 void pause_here(struct kv *kv)
 {
     if (kv->applying.runs) {
-        ask(kv, kv->applying.steps + 1);
+        pause_if_due(kv, kv->applying.steps + 1);
     }
 }
 
 void pause_between(struct kv *kv)
 {
-    ask(kv, 0);
+    pause_if_due(kv, 0);
 }
 
 bool kv_is_whole(const struct kv *kv)
@@ -102,7 +102,7 @@ const struct meta *meta_whole(const struct kv *kv)
     return kv->applying.paused ? &kv->applying.before : &kv->meta;
 }
 
-/* Dead, it comes to its end without a stop. */
+/* A dead store runs the entry to its end without pausing. */
 void kv_give_up(struct kv *kv)
 {
     if (kv->applying.paused) {

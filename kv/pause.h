@@ -20,7 +20,7 @@ struct applying {
     uint8_t *payload;   /* copy of the remaining payload, after a pause */
     struct meta before; /* as of the previous entry */
     size_t steps;       /* of the current command; 0 between commands */
-    uint64_t waited_ns; /* for the disk, since it began or was resumed */
+    uint64_t waited_ns; /* disk wait since the entry began or resumed */
     bool runs;          /* currently running on the stack */
     bool paused;        /* waiting to be resumed */
 };

@@ -32,7 +32,7 @@ static void put_members(struct kv *kv, const struct kv_restore *how)
     members_configure(kv, kv->meta.applied_index, how->configuration);
 }
 
-static void move_on(struct kv *kv, const struct kv_restore *how)
+static void advance_counters(struct kv *kv, const struct kv_restore *how)
 {
     int64_t bump = how->bump;
 
@@ -62,11 +62,11 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
     }
     kv_begin(kv);
     if (kv->meta.version < CLUSTER_VERSION_5) {
-        ages_raised(kv, false);
+        ages_init_row(kv, false);
     }
     kv->meta.version = CLUSTER_VERSION_MAX;
     put_members(kv, how);
-    move_on(kv, how);
+    advance_counters(kv, how);
     quotas_rewrite(kv);
     lease_ownership_rewrite(kv);
     kv_commit(kv);

@@ -24,7 +24,7 @@ bool scan_reader_yield(struct scan_reader *reader)
 {
     reader->abandoned |= reader->stack == NULL;
     if (!reader->abandoned) {
-        coroutine_stop(reader->stack);
+        coroutine_yield(reader->stack);
     }
     reader->page = SCAN_PAGE;
     return !reader->abandoned;

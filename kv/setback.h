@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 struct setback {
-    int64_t latest_ms; /* of all changes so far */
+    int64_t latest_ms; /* latest time of all changes so far */
     int64_t most_ms;
 };
 

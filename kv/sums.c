@@ -19,13 +19,12 @@
 
 struct kv_sums {
     struct kv *kv;
-    int64_t from; /* revisions, both counted */
+    int64_t from; /* revision range, inclusive */
     int64_t to;
-    int64_t compacted; /* what a compaction at this revision removes does not count */
-    int64_t seq;       /* rows up to here were looked at; -1: none yet */
-    uint64_t awaits;   /* pages that are being read: cold_end */
-    const struct storage
-        *state; /* whose rows these are: another one may take its place */
+    int64_t compacted; /* exclude rows that a compaction at this revision removes */
+    int64_t seq;       /* last row examined; -1 before the first */
+    uint64_t awaits;   /* pending prefetch job; see cold_end */
+    const struct storage *state; /* source of the rows; a snapshot may replace it */
     uint64_t parts[KV_SUMS_PARTS];
 };
 
@@ -47,8 +46,8 @@ int64_t kv_sums_width(int64_t from, int64_t to)
 }
 
 /* A compaction leaves the newest version of a key that is not a tombstone. */
-static bool is_left(const struct kv_sums *sums, int64_t seq, int64_t rev, int64_t number,
-                    struct slice name)
+static bool survives_compaction(const struct kv_sums *sums, int64_t seq, int64_t rev,
+                                int64_t number, struct slice name)
 {
     const struct key *key;
     struct version version;
@@ -63,8 +62,8 @@ static bool is_left(const struct kv_sums *sums, int64_t seq, int64_t rev, int64_
     return key != NULL && key_at(key, sums->compacted, &version) && version.seq == seq;
 }
 
-/* The row before the first one of the range, at least. Only behind the last compaction
- * has each revision a row. */
+/* Returns a row that precedes the range's first row. Only revisions after the last
+ * compaction are certain to have a row. */
 static int64_t first_row(struct kv *kv, int64_t from)
 {
     return from > kv->meta.compact_revision && from <= kv->meta.revision
@@ -72,14 +71,14 @@ static int64_t first_row(struct kv *kv, int64_t from)
                : 0;
 }
 
-/* False: the range ends before this row. */
-static bool count(struct kv_sums *sums, const struct row *row)
+/* Returns false if the range ends before this row. */
+static bool add_row(struct kv_sums *sums, const struct row *row)
 {
     if (row->rev > sums->to) {
         return false;
     }
     if (row->rev >= sums->from &&
-        is_left(sums, row->seq, row->rev, row->number, row->key)) {
+        survives_compaction(sums, row->seq, row->rev, row->number, row->key)) {
         sums->parts[(row->rev - sums->from) / kv_sums_width(sums->from, sums->to)] +=
             row->hash;
     }
@@ -87,7 +86,7 @@ static bool count(struct kv_sums *sums, const struct row *row)
     return true;
 }
 
-/* Rows behind sums->seq; false: there are more, or pages are awaited. */
+/* Adds rows after sums->seq. Returns false if more remain or a prefetch is pending. */
 static bool add_rows(struct kv_sums *sums)
 {
     struct history_cursor cursor = history_follow(sums->kv, sums->seq, false);
@@ -98,7 +97,7 @@ static bool add_rows(struct kv_sums *sums)
     for (int n = 0; more && n < LIMIT_SUM_ROWS && bytes < LIMIT_RANGE_BYTES &&
                     history_next(&cursor, &row);
          n++) {
-        more = count(sums, &row);
+        more = add_row(sums, &row);
         bytes += row.key.len;
     }
     history_end(&cursor);
@@ -108,7 +107,7 @@ static bool add_rows(struct kv_sums *sums)
 bool kv_sums_step(struct kv_sums *sums)
 {
     struct kv *kv = sums->kv;
-    bool ends = false;
+    bool finished = false;
 
     if (kv->dead || kv_sums_awaits_disk(sums)) {
         return false;
@@ -126,10 +125,10 @@ bool kv_sums_step(struct kv_sums *sums)
         sums->seq = cold_met(kv) ? -1 : seq;
     }
     if (sums->seq >= 0) {
-        ends = add_rows(sums);
+        finished = add_rows(sums);
     }
     sums->awaits = cold_end(kv);
-    return ends && sums->awaits == 0 && !kv->dead;
+    return finished && sums->awaits == 0 && !kv->dead;
 }
 
 bool kv_sums_awaits_disk(const struct kv_sums *sums)
@@ -166,7 +165,7 @@ struct hashing {
     bool is_current; /* the request names no revision */
 };
 
-static ProtobufCMessage *answer(struct hashing *hashing)
+static ProtobufCMessage *build_response(struct hashing *hashing)
 {
     const struct kv_sums *sums = &hashing->sums;
     Etcdserverpb__HashKVResponse *res =
@@ -201,7 +200,7 @@ static int step(struct kv_scan *base, enum api_status *status, ProtobufCMessage 
         base->awaits = hashing->sums.awaits;
         return 0;
     }
-    *out = answer(hashing);
+    *out = build_response(hashing);
     return 1;
 }
 

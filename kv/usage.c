@@ -17,12 +17,12 @@
 #include "kv/kv_private.h"
 #include "kv/sqlite/history.h"
 
-#define SAMPLES    4096
-#define WALK       4096 /* keys that a step visits ... */
-#define LOOKS      64   /* ... and sizes that it looks up */
-#define NAME_BYTES 64
-#define ROW_BYTES  64 /* a version takes them beside key and value */
-#define MOST_OF(n) ((n) / 4 * 3)
+#define SAMPLES          4096
+#define KEYS_PER_STEP    4096 /* keys visited per step */
+#define LOOKUPS_PER_STEP 64   /* sizes looked up per step */
+#define NAME_BYTES       64
+#define ROW_BYTES        64 /* overhead of a version besides key and value */
+#define MOST_OF(n)       ((n) / 4 * 3)
 
 struct sample {
     char name[NAME_BYTES];
@@ -32,9 +32,9 @@ struct sample {
 
 struct kv_usage {
     struct kv *kv;
-    uint64_t stride; /* versions between two that are picked */
-    uint64_t passed; /* since the last one */
-    struct buf next; /* name of the key to go on from */
+    uint64_t stride; /* versions between two samples */
+    uint64_t passed; /* versions since the last sample */
+    struct buf next; /* key at which the next step resumes */
     struct sample *samples;
     size_t n;
 };
@@ -47,7 +47,7 @@ struct group {
     uint64_t bytes;
 };
 
-/* ---- the sample ---- */
+/* ---- sampling ---- */
 
 struct kv_usage *kv_usage_begin(struct kv *kv)
 {
@@ -69,7 +69,7 @@ void kv_usage_close(struct kv_usage *usage)
     }
 }
 
-/* A tombstone is small: what it ended may still be there. */
+/* A tombstone is small, but the version that it deleted may still be stored. */
 static int64_t row_of(const struct kv *kv, const struct key *key)
 {
     int64_t before =
@@ -78,7 +78,7 @@ static int64_t row_of(const struct kv *kv, const struct key *key)
     return before != 0 ? before : key->seq;
 }
 
-static void pick(struct kv_usage *usage, const struct key *key, uint64_t times)
+static void add_sample(struct kv_usage *usage, const struct key *key, uint64_t times)
 {
     struct slice name = key_name(key);
     struct sample *sample = &usage->samples[usage->n++];
@@ -99,14 +99,14 @@ bool kv_usage_step(struct kv_usage *usage)
     size_t n_before = usage->n;
 
     for (int i = 0; key != NULL && usage->n < SAMPLES; i++) {
-        if (i == WALK || usage->n == n_before + LOOKS) {
+        if (i == KEYS_PER_STEP || usage->n == n_before + LOOKUPS_PER_STEP) {
             buf_clear(&usage->next);
             CHECK(buf_append(&usage->next, key->bytes, key->len) == 0);
             return false;
         }
         usage->passed += key_n_versions(key);
         if (usage->passed >= usage->stride) {
-            pick(usage, key, usage->passed / usage->stride);
+            add_sample(usage, key, usage->passed / usage->stride);
             usage->passed %= usage->stride;
         }
         key = index_next(&usage->kv->index, &all, &place);
@@ -116,8 +116,8 @@ bool kv_usage_step(struct kv_usage *usage)
 
 /* ---- prefixes ---- */
 
-/* Where the word that begins at at ends. */
-static size_t word_end(const struct sample *sample, size_t at)
+/* Returns the end of the key segment that begins at `at`. */
+static size_t segment_end(const struct sample *sample, size_t at)
 {
     while (at < sample->len && sample->name[at] != '/' && sample->name[at] != ':') {
         at++;
@@ -125,28 +125,28 @@ static size_t word_end(const struct sample *sample, size_t at)
     return at < sample->len ? at + 1 : at;
 }
 
-/* Those from `from` on that share the next word with the first of them. */
-static struct group next_group(const struct kv_usage *usage, const struct group *above,
+/* Groups the samples that share their next key segment with sample `from`. */
+static struct group next_group(const struct kv_usage *usage, const struct group *parent,
                                size_t from)
 {
     const struct sample *first = &usage->samples[from];
-    struct group group = {from, from, word_end(first, above->len), 0};
+    struct group group = {from, from, segment_end(first, parent->len), 0};
 
-    while (group.to < above->to && usage->samples[group.to].len >= group.len &&
+    while (group.to < parent->to && usage->samples[group.to].len >= group.len &&
            memcmp(usage->samples[group.to].name, first->name, group.len) == 0) {
         group.bytes += usage->samples[group.to++].bytes;
     }
     return group;
 }
 
-/* The largest groups below one, in order; returns how many. */
-static size_t split(const struct kv_usage *usage, const struct group *above,
+/* Finds the largest subgroups, in descending size, and returns their number. */
+static size_t split(const struct kv_usage *usage, const struct group *parent,
                     struct group out[KV_USAGE_PREFIXES])
 {
     size_t n = 0;
 
-    for (size_t from = above->from; from < above->to;) {
-        struct group group = next_group(usage, above, from);
+    for (size_t from = parent->from; from < parent->to;) {
+        struct group group = next_group(usage, parent, from);
         size_t at = n;
 
         while (at > 0 && out[at - 1].bytes < group.bytes) {
@@ -162,14 +162,14 @@ static size_t split(const struct kv_usage *usage, const struct group *above,
     return n;
 }
 
-/* The longest prefix that holds most of it. */
+/* Returns the longest prefix that covers most of the group. */
 static struct group narrow(const struct kv_usage *usage, struct group group)
 {
-    struct group below[KV_USAGE_PREFIXES];
+    struct group children[KV_USAGE_PREFIXES];
 
-    while (split(usage, &group, below) > 0 && below[0].len > group.len &&
-           below[0].bytes > MOST_OF(group.bytes)) {
-        group = below[0];
+    while (split(usage, &group, children) > 0 && children[0].len > group.len &&
+           children[0].bytes > MOST_OF(group.bytes)) {
+        group = children[0];
     }
     return group;
 }

@@ -18,30 +18,30 @@
 #include "kv/sqlite/readonly_vfs.h"
 #include "kv/sqlite/schema.h"
 
-struct reading {
+struct verifier {
     struct kv *kv;
-    struct still still;
+    struct readonly_vfs readonly;
     const struct kv_verify *how;
     uint64_t sum;
 };
 
-static int open_still(struct reading *reading, struct err *err)
+static int open_read_only(struct verifier *verifier, struct err *err)
 {
     static const char settings[] = "PRAGMA temp_store = MEMORY; PRAGMA mmap_size = 0;"
                                    "PRAGMA cell_size_check = ON;"
                                    "PRAGMA trusted_schema = OFF;";
-    struct disk *disk = reading->how->disk;
-    struct kv *kv = reading->kv;
+    struct disk *disk = verifier->how->disk;
+    struct kv *kv = verifier->kv;
     uint32_t version = 0;
     int rc;
 
     if ((rc = damage_check(disk, kv->path, err)) != 0 ||
-        (rc = still_open(&reading->still, disk, kv->path, err)) != 0) {
+        (rc = readonly_vfs_open(&verifier->readonly, disk, kv->path, err)) != 0) {
         return rc;
     }
     if (sqlite3_open_v2(kv->path, &kv->db.conn,
                         SQLITE_OPEN_READONLY | SQLITE_OPEN_NOMUTEX,
-                        reading->still.vfs.zName) != SQLITE_OK) {
+                        verifier->readonly.vfs.zName) != SQLITE_OK) {
         return db_error(&kv->db, err, "open");
     }
     if ((rc = db_exec(&kv->db, settings, "apply the settings", err)) != 0 ||
@@ -52,10 +52,10 @@ static int open_still(struct reading *reading, struct err *err)
     return meta_load(&kv->db, version, &kv->meta, err);
 }
 
-/* SQLite's own look at its pages. */
-static int check_pages(struct reading *reading, struct err *err)
+/* Runs SQLite's own page check. */
+static int check_pages(struct verifier *verifier, struct err *err)
 {
-    struct db *db = &reading->kv->db;
+    struct db *db = &verifier->kv->db;
     sqlite3_stmt *stmt = NULL;
     int rc = 0;
 
@@ -71,21 +71,21 @@ static int check_pages(struct reading *reading, struct err *err)
     return rc;
 }
 
-static void tell(const struct reading *reading, int64_t seq)
+static void report_progress(const struct verifier *verifier, int64_t seq)
 {
-    const struct kv_verify *how = reading->how;
-    int64_t all = reading->kv->meta.seq;
+    const struct kv_verify *how = verifier->how;
+    int64_t all = verifier->kv->meta.seq;
 
     if (how->progress != NULL && all > 0) {
         how->progress(how->owner, (unsigned)((double)seq / (double)all * 100));
     }
 }
 
-/* n: rows before this one; before: the last of them. */
-static int check_row(const struct reading *reading, const struct row *row, bool matches,
+/* `before` is the previous row. */
+static int check_row(const struct verifier *verifier, const struct row *row, bool matches,
                      const struct row *before, struct err *err)
 {
-    const struct meta *meta = &reading->kv->meta;
+    const struct meta *meta = &verifier->kv->meta;
     char key[KEY_TEXT_MAX];
 
     if (!matches) {
@@ -103,9 +103,9 @@ static int check_row(const struct reading *reading, const struct row *row, bool 
     return 0;
 }
 
-static int check_history(struct reading *reading, struct err *err)
+static int check_history(struct verifier *verifier, struct err *err)
 {
-    struct kv *kv = reading->kv;
+    struct kv *kv = verifier->kv;
     sqlite3_stmt *stmt = kv->db.stmts[DB_FOLLOW];
     struct row before = {0};
     uint64_t n = 0;
@@ -117,11 +117,11 @@ static int check_history(struct reading *reading, struct err *err)
         struct row row;
         bool matches = history_row(stmt, &row);
 
-        rc = check_row(reading, &row, matches, &before, err);
+        rc = check_row(verifier, &row, matches, &before, err);
         before = row;
-        reading->sum += row.hash;
+        verifier->sum += row.hash;
         if (++n % 1024 == 0) {
-            tell(reading, row.seq);
+            report_progress(verifier, row.seq);
         }
     }
     if (rc == 0 && step != SQLITE_DONE) {
@@ -136,18 +136,19 @@ static int check_history(struct reading *reading, struct err *err)
     return rc;
 }
 
-static int check_all(struct reading *reading, struct err *err)
+static int check_all(struct verifier *verifier, struct err *err)
 {
-    struct kv *kv = reading->kv;
+    struct kv *kv = verifier->kv;
     int rc;
 
-    if ((rc = open_still(reading, err)) != 0 || (rc = check_pages(reading, err)) != 0 ||
-        (rc = check_history(reading, err)) != 0 ||
+    if ((rc = open_read_only(verifier, err)) != 0 ||
+        (rc = check_pages(verifier, err)) != 0 ||
+        (rc = check_history(verifier, err)) != 0 ||
         (rc = lease_load(kv, false, err)) != 0 || (rc = members_open(kv, err)) != 0 ||
         (rc = auth_load(kv, err)) != 0 || (rc = requests_load(kv, err)) != 0) {
         return rc;
     }
-    return reading->sum + members_sum(kv) + requests_sum(kv) ==
+    return verifier->sum + members_sum(kv) + requests_sum(kv) ==
                    kv->meta.state_sum - kv->meta.removed_sum
                ? 0
                : err_set(err, ERR_CORRUPT, "the rows do not match the state hash");
@@ -156,13 +157,13 @@ static int check_all(struct reading *reading, struct err *err)
 int kv_verify(const struct kv_verify *how, struct kv_contents *out, struct err *err)
 {
     struct kv *kv = mem_zero(sizeof(*kv));
-    struct reading reading = {.kv = kv, .how = how};
+    struct verifier verifier = {.kv = kv, .how = how};
     int rc;
 
     kv->path = mem_strdup(how->path);
     index_open(&kv->index);
     leases_open(&kv->leases);
-    rc = check_all(&reading, err);
+    rc = check_all(&verifier, err);
     *out = (struct kv_contents){
         .version = kv->meta.version,
         .applied_index = kv->meta.applied_index,
@@ -172,7 +173,7 @@ int kv_verify(const struct kv_verify *how, struct kv_contents *out, struct err *
         .hash = kv_state_hash(kv),
     };
     db_close(&kv->db);
-    still_close(&reading.still);
+    readonly_vfs_close(&verifier.readonly);
     members_close(kv);
     quotas_close(&kv->quotas);
     requests_close(kv);

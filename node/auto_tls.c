@@ -16,7 +16,7 @@ int auto_tls_prepare(const struct config *config, struct disk *disk, struct err 
         return 0;
     }
     /* Opening the directory reports a retired member or a damaged identity. */
-    if (replaced_judge(disk, config->data_dir, NULL) != 0 ||
+    if (replaced_check(disk, config->data_dir, NULL) != 0 ||
         identity_load(&identity, disk, config->data_dir, NULL) != ERR_NOT_FOUND) {
         return 0;
     }

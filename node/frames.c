@@ -2,7 +2,7 @@
 
 #include "node/node_parts.h"
 
-void frames_hear(struct node *node, uint64_t from, const struct link_frame *frame)
+void frames_dispatch(struct node *node, uint64_t from, const struct link_frame *frame)
 {
     const void *message = frame->message;
 
@@ -26,11 +26,11 @@ void frames_hear(struct node *node, uint64_t from, const struct link_frame *fram
         disk_health_heard(node, from, fitness->lacks);
         defrag_heard(node, from, fitness->defrag_phase);
     } else if (frame->type == LINK_ALARMS) {
-        alarms_heard(node, from, message);
+        alarms_receive(node, from, message);
     } else if (frame->type == LINK_SUMS) {
         reseed_heard(node, from, message);
     } else if (frame->type == LINK_MEMBERS) {
-        members_heard(node, message);
+        members_receive_list(node, message);
     } else {
         raftlog_receive(node->log, from, frame);
     }

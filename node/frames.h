@@ -8,6 +8,6 @@
 
 struct node;
 
-void frames_hear(struct node *node, uint64_t from, const struct link_frame *frame);
+void frames_dispatch(struct node *node, uint64_t from, const struct link_frame *frame);
 
 #endif

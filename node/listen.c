@@ -50,15 +50,16 @@ int node_listen(struct node *node, struct err *err)
         const char *flag;
         const struct config_urls *urls;
         enum conn_use use;
-    } doors[] = {
+    } listeners[] = {
         {"--listen-client-urls", &config->listen_client, CONN_FOR_ALL},
         {"--listen-client-http-urls", &config->listen_client_http, CONN_FOR_ALL},
         {"--listen-metrics-urls", &config->listen_metrics, CONN_FOR_PAGES},
     };
     int rc = listen_peers(node, err);
 
-    for (size_t i = 0; rc == 0 && i < ARRAY_LEN(doors); i++) {
-        rc = listen_clients(node, doors[i].flag, doors[i].urls, doors[i].use, err);
+    for (size_t i = 0; rc == 0 && i < ARRAY_LEN(listeners); i++) {
+        rc = listen_clients(node, listeners[i].flag, listeners[i].urls, listeners[i].use,
+                            err);
     }
     return rc;
 }

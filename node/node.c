@@ -81,7 +81,7 @@ static void on_fact(void *owner, const struct kv_fact *fact)
 
 static void on_frame(void *owner, uint64_t from, const struct link_frame *frame)
 {
-    frames_hear(owner, from, frame);
+    frames_dispatch(owner, from, frame);
 }
 
 static void on_link(void *owner, uint64_t member, bool up)
@@ -90,7 +90,7 @@ static void on_link(void *owner, uint64_t member, bool up)
 
     if (up) {
         disk_health_met(node, member);
-        members_tell(node, member);
+        members_send_list(node, member);
         raftlog_set_forgetful(node->log, member,
                               !peers_speak(node->peers, member, CLUSTER_VERSION_5));
     }
@@ -334,7 +334,7 @@ static int open_directory(struct node *node, struct err *err)
     }
     peers_set_store(node->peers, node->dir.identity.store_id);
     if (node->config->force_new_cluster) {
-        rc = survivor_begin(node, err);
+        rc = force_new_cluster_begin(node, err);
     }
     return rc == 0 ? witness_open(&node->witness, node->env, &node->dir.identity,
                                   node->dir.path, err)
@@ -370,7 +370,7 @@ static int open_log(struct node *node, struct err *err)
     kv_configuration(node->kv, &options.installed.configuration,
                      &options.installed.configuration_index);
     if (node->config->force_new_cluster) {
-        rc = survivor_command(node, &alone, err);
+        rc = force_new_cluster_command(node, &alone, err);
         options.alone = buf_slice(&alone);
     }
     rc = rc == 0 ? raftlog_open(&node->log, &options, err) : rc;
@@ -434,7 +434,7 @@ static int find_members(struct node *node, struct err *err)
     const struct config *config = node->config;
     struct disk *disk = node->env->disk;
     struct identity id;
-    int rc = replaced_judge(disk, config->data_dir, err);
+    int rc = replaced_check(disk, config->data_dir, err);
 
     node->retired = rc != 0;
     if (node->retired && !config->rejoin) {

@@ -38,9 +38,9 @@
 #include "node/peer/roster.h"
 #include "raftlog/raftlog.h"
 
-#define MARK  "RESTORING"
-#define DRAFT "RESTORING.tmp" /* of the mark */
-#define STATE 1               /* the number of the database */
+#define MARKER     "RESTORING"
+#define MARKER_TMP "RESTORING.tmp" /* temporary file of the marker */
+#define STATE      1               /* number of the database file */
 
 struct restore {
     struct env env;
@@ -49,9 +49,9 @@ struct restore {
     int64_t past;
     bool keeps_revision;
     uint64_t joins;
-    char *path; /* of the backup, then of the state */
+    char *path; /* of the backup, later of the database */
     struct disk_file *lock;
-    bool marked; /* what is there is ours */
+    bool marked; /* the directory's files belong to this restore */
     bool finished;
     bool made_lock;
     char **made; /* the directories that this restore created, outermost first */
@@ -76,46 +76,45 @@ static bool is_named(const char *name, const char *const *names, size_t n)
     return false;
 }
 
-/* What a restore that was cut short leaves behind. */
-static const char *const ours[] = {
-    "restoring.db", "restoring.db-wal", "restoring.db-shm",
-    "state-1.db",   "state-1.db-wal",   "state-1.db-shm",
-    "CURRENT",      "CURRENT.tmp",      "MEMBERS",
-    "MEMBERS.tmp",  "IDENTITY.tmp",     DRAFT,
-    MARK,
+/* Files that an interrupted restore leaves behind. */
+static const char *const restore_files[] = {
+    "restoring.db",   "restoring.db-wal", "restoring.db-shm", "state-1.db",
+    "state-1.db-wal", "state-1.db-shm",   "CURRENT",          "CURRENT.tmp",
+    "MEMBERS",        "MEMBERS.tmp",      "IDENTITY.tmp",     MARKER_TMP,
+    MARKER,
 };
 
-struct census {
+struct dir_scan {
     bool marked;
-    char other[256]; /* a file that is nobody's leftover; "" */
-    char own[256];   /* one that would be a restore's */
+    char other[256]; /* a file that no restore creates, or "" */
+    char own[256];   /* a file that a restore creates, or "" */
 };
 
-static bool count_name(void *owner, const char *name)
+static bool classify_name(void *owner, const char *name)
 {
-    static const char *const harmless[] = {"LOCK", DRAFT};
-    struct census *census = owner;
+    static const char *const harmless[] = {"LOCK", MARKER_TMP};
+    struct dir_scan *dir_scan = owner;
 
-    if (strcmp(name, MARK) == 0) {
-        census->marked = true;
+    if (strcmp(name, MARKER) == 0) {
+        dir_scan->marked = true;
     } else if (datadir_ignores(name) || is_named(name, harmless, ARRAY_LEN(harmless))) {
         return true;
-    } else if (is_named(name, ours, ARRAY_LEN(ours))) {
-        snprintf(census->own, sizeof(census->own), "%s", name);
+    } else if (is_named(name, restore_files, ARRAY_LEN(restore_files))) {
+        snprintf(dir_scan->own, sizeof(dir_scan->own), "%s", name);
     } else {
-        snprintf(census->other, sizeof(census->other), "%s", name);
+        snprintf(dir_scan->other, sizeof(dir_scan->other), "%s", name);
     }
     return true;
 }
 
-static int judge(struct restore *restore, struct err *err)
+static int check_empty(struct restore *restore, struct err *err)
 {
     const char *dir = restore->config.data_dir;
-    struct census census = {0};
-    int rc = disk_of(restore)->ops->list(disk_of(restore), dir, count_name, &census);
-    const char *found = census.other[0] != '\0' ? census.other
-                        : !census.marked        ? census.own
-                                                : "";
+    struct dir_scan dir_scan = {0};
+    int rc = disk_of(restore)->ops->list(disk_of(restore), dir, classify_name, &dir_scan);
+    const char *found = dir_scan.other[0] != '\0' ? dir_scan.other
+                        : !dir_scan.marked        ? dir_scan.own
+                                                  : "";
 
     if (rc < 0 && rc != -ENOENT) {
         return atomic_file_error(err, rc, "read directory", dir);
@@ -179,18 +178,19 @@ static void remove_file(struct restore *restore, const char *name)
     free(path);
 }
 
-/* The mark goes last. */
-static void clear(struct restore *restore)
+/* Removes the marker last. */
+static void remove_restore_files(struct restore *restore)
 {
     remove_file(restore, "IDENTITY"); /* first: no member starts without it */
-    for (size_t i = 0; i < ARRAY_LEN(ours); i++) {
-        remove_file(restore, ours[i]);
+    for (size_t i = 0; i < ARRAY_LEN(restore_files); i++) {
+        remove_file(restore, restore_files[i]);
     }
 }
 
 /* ---- begin ---- */
 
-/* As kvd reads them. Certificates and the like are the matter of its start. */
+/* Parses an option as kvd does. Certificates and similar files are checked only when the
+ * member starts. */
 static int read_option(struct config *config, const char *name, const char *text,
                        struct err *err)
 {
@@ -228,11 +228,11 @@ static int read_options(struct config *config, const struct restore_options *opt
     return config_check_cluster(config, err);
 }
 
-static int mark(struct restore *restore, struct err *err)
+static int write_marker(struct restore *restore, struct err *err)
 {
     restore->marked = true;
-    clear(restore);
-    return atomic_file_replace(disk_of(restore), restore->config.data_dir, MARK,
+    remove_restore_files(restore);
+    return atomic_file_replace(disk_of(restore), restore->config.data_dir, MARKER,
                                "a restore was cut short: begin it anew\n", err);
 }
 
@@ -247,12 +247,13 @@ int restore_begin(struct restore **out, const struct restore_options *options,
     restore->past = options->past;
     restore->keeps_revision = options->keeps_revision;
     restore->joins = options->joins;
-    /* Only the check under the lock permits mark to delete files: until then another
-     * process can write there, and a path such as new/../old does not resolve. */
+    /* Only the check under the lock permits write_marker to delete files: until then
+     * another process can write there, and a path such as new/../old does not resolve. */
     if ((rc = read_options(&restore->config, options, err)) != 0 ||
-        (rc = judge(restore, err)) != 0 || (rc = make_directory(restore, err)) != 0 ||
-        (rc = lock_directory(restore, err)) != 0 || (rc = judge(restore, err)) != 0 ||
-        (rc = mark(restore, err)) != 0) {
+        (rc = check_empty(restore, err)) != 0 ||
+        (rc = make_directory(restore, err)) != 0 ||
+        (rc = lock_directory(restore, err)) != 0 ||
+        (rc = check_empty(restore, err)) != 0 || (rc = write_marker(restore, err)) != 0) {
         restore_close(restore);
         return rc;
     }
@@ -268,10 +269,10 @@ const char *restore_path(const struct restore *restore)
 
 /* ---- the members ---- */
 
-/* They are others than those of any other cluster, and the same wherever the same state
- * was restored. */
-static int find_members(struct restore *restore, const struct backup_about *of,
-                        struct membership *out, struct err *err)
+/* The IDs differ from those of any other cluster, and are the same wherever the same
+ * state is restored. */
+static int derive_members(struct restore *restore, const struct backup_about *of,
+                          struct membership *out, struct err *err)
 {
     char *given = restore->config.cluster_token;
     char bump[32] = "";
@@ -341,8 +342,8 @@ static int check_state(const struct restore *restore, const struct kv *kv,
                          kv_state_hash(kv), about->hash);
 }
 
-/* *of: what the state is of, at first that of the backup. */
-static int work_on_state(struct restore *restore, struct kv *kv,
+/* *of describes the state: initially the backup's, and after a replay the result. */
+static int convert_state(struct restore *restore, struct kv *kv,
                          const struct backup_replay *replay, struct backup_about *of,
                          struct membership *members, struct err *err)
 {
@@ -358,7 +359,7 @@ static int work_on_state(struct restore *restore, struct kv *kv,
     if (rc != 0 || (replay != NULL && replay->trial)) {
         return rc;
     }
-    rc = find_members(restore, of, members, err);
+    rc = derive_members(restore, of, members, err);
     if (rc == 0 && restore->joins != 0 && restore->joins != members->cluster_id) {
         return err_set(
             err, ERR_EXISTS,
@@ -385,7 +386,7 @@ static int make_state(struct restore *restore, const struct backup_replay *repla
     if (rc != 0) {
         return rc;
     }
-    rc = work_on_state(restore, kv, replay, of, members, err);
+    rc = convert_state(restore, kv, replay, of, members, err);
     *revision = kv_revision(kv);
     if (rc == 0) {
         rc = kv_close_checked(kv, err); /* only the database file is kept, not its WAL */
@@ -399,8 +400,8 @@ static int make_state(struct restore *restore, const struct backup_replay *repla
     return rc;
 }
 
-/* Only the database is left of the backup; size 0: it is as it shall be, and durable. */
-static int end_file(struct restore *restore, uint64_t size, struct err *err)
+/* Truncates the backup to its database, or syncs the file if size is 0. */
+static int truncate_or_sync(struct restore *restore, uint64_t size, struct err *err)
 {
     struct disk *disk = disk_of(restore);
     struct disk_file *file;
@@ -413,7 +414,7 @@ static int end_file(struct restore *restore, uint64_t size, struct err *err)
     return rc < 0 ? atomic_file_error(err, rc, "write", restore->path) : 0;
 }
 
-static int name_state(struct restore *restore, struct err *err)
+static int rename_database(struct restore *restore, struct err *err)
 {
     struct disk *disk = disk_of(restore);
     char *path = mem_printf("%s/state-%d.db", restore->config.data_dir, STATE);
@@ -430,8 +431,8 @@ static int name_state(struct restore *restore, struct err *err)
 
 /* ---- finish ---- */
 
-static int make_identity(struct restore *restore, const struct membership *members,
-                         struct err *err)
+static int write_identity(struct restore *restore, const struct membership *members,
+                          struct err *err)
 {
     struct identity id = {.cluster_id = members->cluster_id, .member_id = members->self};
 
@@ -441,8 +442,8 @@ static int make_identity(struct restore *restore, const struct membership *membe
     return identity_save(&id, disk_of(restore), restore->config.data_dir, err);
 }
 
-static int make_files(struct restore *restore, const struct backup_about *about,
-                      const struct membership *members, struct err *err)
+static int write_files(struct restore *restore, const struct backup_about *about,
+                       const struct membership *members, struct err *err)
 {
     const struct current current = {
         .number = STATE, .seed_index = about->index, .seed_term = about->term};
@@ -452,12 +453,12 @@ static int make_files(struct restore *restore, const struct backup_about *about,
     int rc;
 
     roster_render(members, roster);
-    if ((rc = name_state(restore, err)) != 0 ||
+    if ((rc = rename_database(restore, err)) != 0 ||
         (rc = current_save(&current, disk, dir, err)) != 0 ||
         (rc = atomic_file_replace(disk, dir, "MEMBERS", roster, err)) != 0) {
         return rc;
     }
-    return make_identity(restore, members, err);
+    return write_identity(restore, members, err);
 }
 
 int restore_finish(struct restore *restore, const struct backup_about *about,
@@ -468,18 +469,18 @@ int restore_finish(struct restore *restore, const struct backup_about *about,
     struct backup_about of = *about;
     int rc;
 
-    rc = end_file(restore, about->size, err);
+    rc = truncate_or_sync(restore, about->size, err);
     rc = rc == 0 ? make_state(restore, replay, &of, &members, &out->revision, err) : rc;
     if (replay != NULL && replay->trial) {
         return rc;
     }
-    if (rc == 0 && (rc = end_file(restore, 0, err)) == 0) {
-        rc = make_files(restore, &of, &members, err);
+    if (rc == 0 && (rc = truncate_or_sync(restore, 0, err)) == 0) {
+        rc = write_files(restore, &of, &members, err);
     }
     if (rc == 0) {
         restore->marked = false;
         restore->finished = true;
-        remove_file(restore, MARK);
+        remove_file(restore, MARKER);
         out->data_dir = restore->config.data_dir;
         out->name = restore->config.name;
         out->n_members = members.n;
@@ -515,7 +516,7 @@ void restore_close(struct restore *restore)
         return;
     }
     if (restore->marked) {
-        clear(restore);
+        remove_restore_files(restore);
     }
     if (restore->made_lock && !restore->finished) {
         remove_file(restore, "LOCK");

@@ -28,7 +28,7 @@ struct restore_options {
     const char *initial_advertise_peer_urls;
     int64_t bump; /* added to the backup's revision; 0: advance it at the first start */
     int64_t past; /* without a bump: a revision that a lost history reached, or 0 */
-    bool keeps_revision; /* and the history, instead of either */
+    bool keeps_revision; /* keep the revision and history unchanged */
     uint64_t joins;      /* required ID of the new cluster, or 0 */
 };
 

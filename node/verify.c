@@ -19,7 +19,7 @@
 #include "raftlog/raftlog.h"
 
 struct verify {
-    struct env env; /* its disk alone */
+    struct env env; /* only its disk is set */
     const char *dir;
     enum verify_result result;
     struct identity identity;
@@ -27,17 +27,17 @@ struct verify {
     struct kv_contents state;
     struct raftlog_contents log;
     bool has_state;
-    bool shows; /* how far it is, on a terminal */
-    unsigned shown;
+    bool shows_progress; /* print progress: stderr is a terminal */
+    unsigned shown_percent;
 };
 
-/* ---- telling ---- */
+/* ---- output ---- */
 
 static void clear_progress(struct verify *verify)
 {
-    if (verify->shows && verify->shown != 0) {
+    if (verify->shows_progress && verify->shown_percent != 0) {
         fputs("\r\033[K", stderr);
-        verify->shown = 0;
+        verify->shown_percent = 0;
     }
 }
 
@@ -45,14 +45,14 @@ static void on_progress(void *owner, unsigned percent)
 {
     struct verify *verify = owner;
 
-    if (verify->shows && percent != verify->shown) {
-        verify->shown = percent;
+    if (verify->shows_progress && percent != verify->shown_percent) {
+        verify->shown_percent = percent;
         fprintf(stderr, "\rreading the database: %u%%", percent);
         fflush(stderr);
     }
 }
 
-static void say_bad(struct verify *verify, const char *part, const struct err *err)
+static void print_failure(struct verify *verify, const char *part, const struct err *err)
 {
     bool damaged =
         err->code == ERR_CORRUPT || err->code == ERR_STALE || err->code == ERR_NOT_FOUND;
@@ -63,9 +63,9 @@ static void say_bad(struct verify *verify, const char *part, const struct err *e
         damaged || verify->result == VERIFY_DAMAGED ? VERIFY_DAMAGED : VERIFY_IMPOSSIBLE;
 }
 
-/* ---- the parts ---- */
+/* ---- checks ---- */
 
-/* The lock is what a running kvd holds; a file that is not there is not made. */
+/* Takes the lock that a running kvd holds, without creating the lock file. */
 static int take_lock(struct verify *verify, struct disk_file **lock, struct err *err)
 {
     struct disk *disk = verify->env.disk;
@@ -95,8 +95,8 @@ static void check_identity(struct verify *verify)
     struct err err = {0};
 
     if (identity_load(&verify->identity, disk, verify->dir, &err) != 0 ||
-        replaced_judge(disk, verify->dir, &err) != 0) {
-        say_bad(verify, "identity", &err);
+        replaced_check(disk, verify->dir, &err) != 0) {
+        print_failure(verify, "identity", &err);
         return;
     }
     printf("%-9s ok: member %016" PRIx64 " of cluster %016" PRIx64 "\n", "identity",
@@ -111,14 +111,14 @@ static void check_state(struct verify *verify)
     char *path;
 
     if (current_load(&verify->current, verify->env.disk, verify->dir, &err) != 0) {
-        say_bad(verify, "database", &err);
+        print_failure(verify, "database", &err);
         return;
     }
     path = mem_printf("%s/state-%u.db", verify->dir, verify->current.number);
     how.path = path;
     if (kv_verify(&how, &verify->state, &err) != 0) {
         err_prefix(&err, err.code, "%s", path);
-        say_bad(verify, "database", &err);
+        print_failure(verify, "database", &err);
     } else {
         clear_progress(verify);
         verify->has_state = true;
@@ -130,8 +130,8 @@ static void check_state(struct verify *verify)
     free(path);
 }
 
-/* A database that was fetched may be ahead of the log, which then begins behind it. */
-static void check_fit(struct verify *verify)
+/* A received snapshot may be ahead of the log, which then restarts after it. */
+static void check_consistency(struct verify *verify)
 {
     const struct raftlog_contents *log = &verify->log;
     const struct kv_contents *state = &verify->state;
@@ -165,7 +165,7 @@ static void check_fit(struct verify *verify)
         printf("%-9s ok: log and database are consistent\n", "together");
         return;
     }
-    say_bad(verify, "together", &err);
+    print_failure(verify, "together", &err);
 }
 
 static void check_log(struct verify *verify)
@@ -175,7 +175,7 @@ static void check_log(struct verify *verify)
 
     if (raftlog_verify(&verify->env, verify->dir, verify->state.applied_index, log,
                        &err) != 0) {
-        say_bad(verify, "log", &err);
+        print_failure(verify, "log", &err);
         return;
     }
     printf("%-9s ok: entries %" PRIu64 " to %" PRIu64 " in %zu files, term %" PRIu64
@@ -184,13 +184,13 @@ static void check_log(struct verify *verify)
            log->torn ? "; an incomplete write at the end, which the next start discards"
                      : "");
     if (verify->has_state) {
-        check_fit(verify);
+        check_consistency(verify);
     }
 }
 
-/* ---- all ---- */
+/* ---- the command ---- */
 
-static void say_remedy(const struct verify *verify)
+static void print_remedy(const struct verify *verify)
 {
     if (verify->result == VERIFY_DAMAGED) {
         puts("\nIf other members are healthy and only the database is damaged, start "
@@ -205,7 +205,7 @@ static void say_remedy(const struct verify *verify)
 enum verify_result verify_run(struct disk *disk, const char *dir)
 {
     struct verify verify = {
-        .env = {.disk = disk}, .dir = dir, .shows = isatty(STDERR_FILENO) != 0};
+        .env = {.disk = disk}, .dir = dir, .shows_progress = isatty(STDERR_FILENO) != 0};
     struct disk_file *lock = NULL;
     struct err err;
 
@@ -216,7 +216,7 @@ enum verify_result verify_run(struct disk *disk, const char *dir)
     check_identity(&verify);
     check_state(&verify);
     check_log(&verify);
-    say_remedy(&verify);
+    print_remedy(&verify);
     disk->ops->close(lock);
     return verify.result;
 }

@@ -35,7 +35,7 @@ static struct peer *peer_new(uint64_t id)
     return peer;
 }
 
-/* Somebody may hold on to it for the rest of the turn. */
+/* The peer is not freed, because callers may use it until the loop iteration ends. */
 static void make_guest(struct raftlog *log, struct peer *peer)
 {
     peer->votes = false;
@@ -54,7 +54,7 @@ struct peer *core_meet_peer(struct raftlog *log, uint64_t id)
     return peer;
 }
 
-/* The oldest go first. */
+/* Drops the oldest guests first. */
 static void drop_guests(struct raftlog *log, size_t keep)
 {
     LIST_FOREACH_SAFE (pos, &log->guests) {
@@ -72,7 +72,7 @@ void core_forget_guests(struct raftlog *log)
     drop_guests(log, LIMIT_MEMBERS);
 }
 
-/* ---- the latest ---- */
+/* ---- the latest configuration ---- */
 
 struct raftlog_configuration configuration_view(const struct configuration *configuration)
 {
@@ -91,8 +91,8 @@ struct raftlog_configuration configuration_view(const struct configuration *conf
     return view;
 }
 
-/* Peers are those of the latest configuration, in its order; the others become guests. */
-static void follow(struct raftlog *log)
+/* Makes the latest configuration's members the peers, in order. Others become guests. */
+static void update_peers(struct raftlog *log)
 {
     struct configurations *all = &log->configurations;
 
@@ -141,9 +141,9 @@ static void drop(struct configurations *all, size_t from, size_t n)
 static void add(struct configurations *all, uint64_t index, struct slice bytes)
 {
     CHECK(all->n == 0 || all->items[all->n - 1].index < index);
-    if (all->n == all->room) {
-        all->room = all->room > 0 ? 2 * all->room : 4;
-        all->items = mem_grow(all->items, all->room * sizeof(*all->items));
+    if (all->n == all->capacity) {
+        all->capacity = all->capacity > 0 ? 2 * all->capacity : 4;
+        all->items = mem_grow(all->items, all->capacity * sizeof(*all->items));
     }
     all->items[all->n++] = (struct configuration){
         .index = index, .bytes = slice_of(mem_dup(bytes.ptr, bytes.len), bytes.len)};
@@ -158,7 +158,7 @@ void configuration_append(struct raftlog *log, uint64_t index, struct slice byte
         CHECK(core_settled(log));
     }
     add(&log->configurations, index, bytes);
-    follow(log);
+    update_peers(log);
 }
 
 void configuration_cut(struct raftlog *log, uint64_t index)
@@ -172,7 +172,7 @@ void configuration_cut(struct raftlog *log, uint64_t index)
     if (n < all->n) {
         RARE_PATH("an uncommitted configuration is truncated");
         drop(all, n, all->n - n);
-        follow(log);
+        update_peers(log);
     }
 }
 
@@ -193,7 +193,7 @@ void configuration_reset(struct raftlog *log, uint64_t index, struct slice bytes
 
     drop(all, 0, all->n);
     add(all, index, bytes);
-    follow(log);
+    update_peers(log);
 }
 
 const struct configuration *configuration_at(const struct raftlog *log, uint64_t index)
@@ -291,9 +291,9 @@ const struct raftlog_member *raftlog_find_member(
     return NULL;
 }
 
-/* The latest configuration with this change; false: it makes no sense there. */
-static bool change_in(struct raftlog_configuration *next, enum raftlog_change change,
-                      uint64_t member)
+/* Applies the change to `next`. Returns false if it is not valid there. */
+static bool apply_change(struct raftlog_configuration *next, enum raftlog_change change,
+                         uint64_t member)
 {
     size_t at = 0;
     bool known;
@@ -336,7 +336,7 @@ int raftlog_change(struct raftlog *log, enum raftlog_change change, uint64_t mem
     struct raftlog_configuration next = log->configurations.latest;
     struct raftlog_entry entry = {.type = RAFTLOG_CHANGE};
     struct raft_buffer bytes;
-    bool taken;
+    bool accepted;
 
     if (log->role != RAFTLOG_LEADER) {
         return ERR_NOT_LEADER;
@@ -349,13 +349,13 @@ int raftlog_change(struct raftlog *log, enum raftlog_change change, uint64_t mem
     if (!core_settled(log) || log->transfer.to != 0 || log->rest & RAFTLOG_REST_ENTRIES) {
         return ERR_BUSY;
     }
-    if (member == log->id || !change_in(&next, change, member)) {
+    if (member == log->id || !apply_change(&next, change, member)) {
         return ERR_INVALID;
     }
     bytes = member_encode(next.members, next.n);
     entry.payload = slice_of(bytes.base, bytes.len);
     propose_stamp(log, &entry);
-    taken = core_submit(log, &entry);
+    accepted = core_submit(log, &entry);
     raft_free(bytes.base);
-    return taken ? 0 : ERR_BUSY;
+    return accepted ? 0 : ERR_BUSY;
 }

@@ -21,7 +21,7 @@
 #include "raftlog/raftlog.h"
 
 struct configuration {
-    uint64_t index;     /* of its entry */
+    uint64_t index;     /* of its log entry */
     struct slice bytes; /* as in that entry; owned */
 };
 
@@ -29,13 +29,13 @@ struct configuration {
 struct configurations {
     struct configuration *items; /* by index */
     size_t n;
-    size_t room;
+    size_t capacity;
     struct raftlog_configuration latest;
-    size_t n_voters; /* of it */
+    size_t n_voters; /* in the latest configuration */
     bool votes;      /* this member is a voter */
 };
 
-/* An entry with a configuration was appended to the log. */
+/* Called after an entry with a configuration was appended to the log. */
 void configuration_append(struct raftlog *log, uint64_t index, struct slice bytes);
 
 /* Called after the entries from index on were truncated. */

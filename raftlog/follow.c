@@ -14,7 +14,7 @@
 #include "raftlog/disk/record.h"
 #include "raftlog/disk/segment.h"
 
-#define WINDOW (256 * KIB) /* read at once */
+#define WINDOW (256 * KIB) /* bytes per read */
 
 void raftlog_follow_open(struct raftlog_follow *follow, struct disk *disk,
                          const char *data_dir, uint64_t next)
@@ -50,13 +50,13 @@ void raftlog_follow_close(struct raftlog_follow *follow)
 
 /* ---- records ---- */
 
-/* Reads len bytes at the next record; fewer where the file ends. */
+/* Reads len bytes from the next record on, or fewer at the end of the file. */
 static int fill(struct raftlog_follow *follow, size_t len, struct err *err)
 {
-    if (len > follow->room) {
+    if (len > follow->capacity) {
         free(follow->bytes);
         follow->bytes = mem_alloc(len);
-        follow->room = len;
+        follow->capacity = len;
     }
     follow->from = follow->offset;
     follow->len = 0;
@@ -73,7 +73,7 @@ static bool decode(const struct raftlog_follow *follow, struct raftlog_entry *ou
            record_decode(follow->bytes + at, follow->len - at, follow->salt, out, &place);
 }
 
-/* 1: there is a record at the offset; 0: there is none. */
+/* Returns 1 if there is a record at the offset, 0 if not, or an error. */
 static int read_record(struct raftlog_follow *follow, struct raftlog_entry *out,
                        struct err *err)
 {
@@ -97,7 +97,7 @@ static int read_record(struct raftlog_follow *follow, struct raftlog_entry *out,
 
 /* ---- files ---- */
 
-/* 1: it is open; 0: there is no such file. */
+/* Returns 1 if the segment was opened, 0 if it does not exist, or an error. */
 static int open_file(struct raftlog_follow *follow, uint64_t first, struct err *err)
 {
     uint8_t bytes[SEGMENT_HEADER_SIZE];
@@ -128,10 +128,10 @@ static int open_file(struct raftlog_follow *follow, uint64_t first, struct err *
 
 struct search {
     uint64_t wanted;
-    uint64_t first; /* of the file that may hold it; 0: none */
+    uint64_t first; /* first index of the best segment so far; 0 if none */
 };
 
-static bool look_at(void *owner, const char *name)
+static bool visit_name(void *owner, const char *name)
 {
     struct search *search = owner;
     uint64_t first;
@@ -143,11 +143,11 @@ static bool look_at(void *owner, const char *name)
     return true;
 }
 
-/* 1: the next record is the one that is due; 0: the log does not hold it. */
+/* Returns 1 with the entry follow->next, 0 if the log lacks it, or an error. */
 static int find(struct raftlog_follow *follow, struct raftlog_entry *out, struct err *err)
 {
     struct search search = {.wanted = follow->next};
-    int rc = follow->disk->ops->list(follow->disk, follow->dir, look_at, &search);
+    int rc = follow->disk->ops->list(follow->disk, follow->dir, visit_name, &search);
 
     if (rc < 0) {
         return files_fail(err, rc, "read directory", follow->dir);

@@ -14,18 +14,18 @@
 #include "raftlog/raftlog.h"
 
 struct raftlog_follow {
-    uint64_t next;     /* index of the entry that comes next */
+    uint64_t next;     /* index of the next entry */
     uint64_t until;    /* private from here on; last readable index */
-    struct disk *disk; /* NULL: closed */
+    struct disk *disk; /* NULL when closed */
     char *dir;
     struct disk_file *file; /* current segment, or NULL */
     char *path;
     uint32_t salt;
-    uint64_t offset; /* of the next record in it */
-    uint8_t *bytes;  /* of the file, from `from` on */
+    uint64_t offset; /* file offset of the next record */
+    uint8_t *bytes;  /* buffered file contents, starting at `from` */
     uint64_t from;
     size_t len;
-    size_t room;
+    size_t capacity;
 };
 
 /* data_dir is the member's data directory. */

@@ -6,7 +6,7 @@
 #include "peer.pb-c.h"
 #include "raftlog/core.h"
 
-/* The voter, other than this member, that has acknowledged most. */
+/* Returns the other voter with the highest match index. */
 static uint64_t furthest_along(const struct raftlog *log)
 {
     uint64_t best = 0;
@@ -50,13 +50,13 @@ int raftlog_transfer(struct raftlog *log, uint64_t to)
     return 0;
 }
 
-static bool has_all(const struct raftlog *log)
+static bool target_has_caught_up(const struct raftlog *log)
 {
     return raftlog_match(log, log->transfer.to) == store_last_index(log->store) ||
            INJECTED(log->plants, RAFTLOG_PLANT_NO_R10);
 }
 
-static void tell(struct raftlog *log, uint64_t now_ms)
+static void send_timeout_now(struct raftlog *log, uint64_t now_ms)
 {
     Kvd__Peer__TimeoutNow frame = KVD__PEER__TIMEOUT_NOW__INIT;
 
@@ -66,7 +66,7 @@ static void tell(struct raftlog *log, uint64_t now_ms)
     frame.last_log_index = store_last_index(log->store);
     frame.last_log_term = store_term_of(log->store, frame.last_log_index);
     outbox_put(&log->outbox, log->transfer.to, LINK_TIMEOUT_NOW, &frame.base);
-    log->transfer.told_ms = now_ms;
+    log->transfer.sent_ms = now_ms;
 }
 
 void transfer_turn(struct raftlog *log)
@@ -86,8 +86,8 @@ void transfer_turn(struct raftlog *log)
         transfer->closed = true;
         transfer->until_ms = now_ms + log->election_ms / 2;
     }
-    if (transfer->closed && now_ms >= transfer->told_ms + log->heartbeat_ms &&
-        has_all(log)) {
-        tell(log, now_ms);
+    if (transfer->closed && now_ms >= transfer->sent_ms + log->heartbeat_ms &&
+        target_has_caught_up(log)) {
+        send_timeout_now(log, now_ms);
     }
 }

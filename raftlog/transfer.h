@@ -20,7 +20,7 @@ struct transfer {
     uint64_t to;
     bool closed;       /* new entries are not accepted */
     uint64_t until_ms; /* deadline */
-    uint64_t told_ms;  /* when the target was last told to campaign */
+    uint64_t sent_ms;  /* when the target was last told to campaign */
 };
 
 /* Call after the loop iteration's entries were sent. */

@@ -11,8 +11,8 @@
 #include "kv/kv_private.h"
 #include "kv/scan.h"
 
-#define PAGE  LIMIT_RANGE_WALK /* leases or keys that a page visits */
-#define AHEAD 16               /* leases lie all over the memory */
+#define PAGE           LIMIT_RANGE_WALK /* leases or keys visited per page */
+#define PREFETCH_AHEAD 16 /* prefetch distance: leases are scattered in memory */
 
 uint64_t kv_lease_deadline_ms(const struct kv *kv)
 {
@@ -32,8 +32,8 @@ struct key_list {
     struct kv_scan base;
     struct reply reply;
     int64_t id;
-    struct slice next; /* key to go on from */
-    size_t room;
+    struct slice next; /* key at which the next page resumes */
+    size_t capacity;
     Etcdserverpb__LeaseTimeToLiveResponse *res;
 };
 
@@ -41,9 +41,9 @@ static void add_key(struct key_list *list, const struct key *key)
 {
     Etcdserverpb__LeaseTimeToLiveResponse *res = list->res;
 
-    if (res->n_keys == list->room) { /* some came meanwhile */
-        size_t room = list->room + list->room / 8 + 1;
-        ProtobufCBinaryData *keys = reply_alloc(&list->reply, room * sizeof(keys[0]));
+    if (res->n_keys == list->capacity) { /* keys were attached during the scan */
+        size_t capacity = list->capacity + list->capacity / 8 + 1;
+        ProtobufCBinaryData *keys = reply_alloc(&list->reply, capacity * sizeof(keys[0]));
 
         if (keys == NULL) {
             return;
@@ -52,7 +52,7 @@ static void add_key(struct key_list *list, const struct key *key)
             memcpy(keys, res->keys, res->n_keys * sizeof(keys[0]));
         }
         res->keys = keys;
-        list->room = room;
+        list->capacity = capacity;
     }
     res->keys[res->n_keys++] = reply_bytes(&list->reply, key_name(key));
 }
@@ -146,8 +146,9 @@ enum api_status kv_lease_time_to_live(struct kv *kv,
     if (!req->keys) {
         return keys_done(list, out);
     }
-    list->room = lease->n_keys;
-    list->res->keys = reply_alloc(&list->reply, list->room * sizeof(list->res->keys[0]));
+    list->capacity = lease->n_keys;
+    list->res->keys =
+        reply_alloc(&list->reply, list->capacity * sizeof(list->res->keys[0]));
     if (lease->n_keys > PAGE && !list->reply.too_large) {
         *scan = &list->base;
         return API_OK;
@@ -178,8 +179,8 @@ static int compare_slots(const void *a, const void *b)
     return x->lease->id < y->lease->id ? -1 : x->lease->id > y->lease->id;
 }
 
-/* In their order; more than LIMIT_LEASES_SORTED only as the heap has them. */
-static void note_ids(struct lease_list *list)
+/* Records the IDs by deadline, or in heap order above LIMIT_LEASES_SORTED leases. */
+static void collect_ids(struct lease_list *list)
 {
     const struct leases *leases = &list->base.kv->leases;
     bool sorts = leases->n <= LIMIT_LEASES_SORTED;
@@ -191,7 +192,8 @@ static void note_ids(struct lease_list *list)
     }
     list->ids = mem_alloc((leases->n + 1) * sizeof(list->ids[0]));
     for (size_t i = 0; i < leases->n; i++) {
-        __builtin_prefetch(slots[i + AHEAD < leases->n ? i + AHEAD : i].lease);
+        __builtin_prefetch(
+            slots[i + PREFETCH_AHEAD < leases->n ? i + PREFETCH_AHEAD : i].lease);
         if (!lease_is_due(list->base.kv, slots[i].lease)) {
             list->ids[list->n++] = slots[i].lease->id;
         }
@@ -245,7 +247,7 @@ enum api_status kv_leases(struct kv *kv, struct arena *arena,
     };
     list->res =
         reply_message(&list->reply, &etcdserverpb__lease_leases_response__descriptor);
-    note_ids(list);
+    collect_ids(list);
     list->items = reply_alloc(&list->reply, list->n * sizeof(list->items[0]));
     if (list->res != NULL) {
         list->res->leases =

@@ -1,9 +1,9 @@
 /* SQLite cannot tell whether a read would block, so reads are timed. When slow ones add
- * up to WAIT_NS, reads are deferred until a prefetch finds its rows in memory. The
- * event loop thus waits for about one row at a time, however many are asked for.
+ * up to WAIT_NS, reads are deferred until a prefetch finds its rows in memory. The event
+ * loop thus waits for about one row at a time, however many are asked for.
  *
  * The prefetch has its own connection and returns no data, so it cannot affect a result.
- * It ignores errors: the event loop meets them when it reads the row. */
+ * It ignores errors: the event loop encounters them when it reads the row. */
 #include "kv/sqlite/cold.h"
 
 #include <stdlib.h>
@@ -14,10 +14,10 @@
 #include "kv/kv_private.h"
 
 #define SLOW_NS    50000   /* a read that takes longer, plus 1 ns a byte, used the disk */
-#define WAIT_NS    5000000 /* of slow reads, after which reads are deferred ... */
-#define SPAN_NS    (4 * WAIT_NS) /* ... unless this much time passed without one */
-#define SLOW_SHARE 8  /* a prefetch with fewer slow reads found its rows in memory */
-#define N_RUNS     64 /* that one job reads */
+#define WAIT_NS    5000000 /* total of slow reads after which reads are deferred */
+#define SPAN_NS    (4 * WAIT_NS) /* the total resets after this long without one */
+#define SLOW_SHARE 8             /* rows were cached if at most 1 in this many is slow */
+#define N_RUNS     64            /* per job */
 #define N_WARMED   (4 * N_RUNS)
 
 /* Consecutive rows. */
@@ -31,23 +31,23 @@ struct run {
 struct cold {
     struct env_job job;
     struct env *env;
-    struct db db;            /* the job's, as are the four below */
+    struct db db;            /* owned by the job, like the next four fields */
     struct run runs[N_RUNS]; /* being read */
     size_t n_runs;
     size_t n_read;
-    size_t n_slow;            /* of them */
-    struct run noted[N_RUNS]; /* for the next job */
-    size_t n_noted;
-    struct run warmed[N_WARMED]; /* read lately; a ring */
+    size_t n_slow;             /* slow reads among n_read */
+    struct run queued[N_RUNS]; /* for the next job */
+    size_t n_queued;
+    struct run warmed[N_WARMED]; /* ring of recently prefetched runs */
     size_t n_warmed;
-    uint64_t waited_ns;  /* in slow reads on the event loop */
-    uint64_t slow_ns;    /* when the last of them ended */
+    uint64_t waited_ns;  /* total of slow reads on the event loop */
+    uint64_t slow_ns;    /* when the last slow read ended */
     struct db *exchange; /* see cold_exchange; NULL: none is pending */
     bool defers;
     bool may_defer; /* between begin and end */
-    bool met;
-    uint64_t started;  /* jobs */
-    uint64_t finished; /* one less while one is under way */
+    bool has_deferred;
+    uint64_t started;  /* number of jobs */
+    uint64_t finished; /* lags by one while a job runs */
 };
 
 /* A read also takes long if its thread is preempted, and prefetching does not help then.
@@ -86,7 +86,7 @@ static void run_job(struct env_job *job)
     struct cold *cold = container_of(job, struct cold, job);
 
     cold->n_read = cold->n_slow = 0;
-    (void)env_has_blocked(cold->env); /* it has waited for this job */
+    (void)env_has_blocked(cold->env); /* reset: the thread blocked while idle */
     for (size_t i = 0; i < cold->n_runs; i++) {
         prefetch(cold, &cold->runs[i]);
     }
@@ -94,9 +94,9 @@ static void run_job(struct env_job *job)
 
 static void submit(struct cold *cold)
 {
-    memcpy(cold->runs, cold->noted, cold->n_noted * sizeof(cold->noted[0]));
-    cold->n_runs = cold->n_noted;
-    cold->n_noted = 0;
+    memcpy(cold->runs, cold->queued, cold->n_queued * sizeof(cold->queued[0]));
+    cold->n_runs = cold->n_queued;
+    cold->n_queued = 0;
     cold->started++;
     env_submit(cold->env, ENV_LANE_WORK, &cold->job);
 }
@@ -123,7 +123,7 @@ static void on_job(struct env_job *job)
     if (cold->exchange != NULL) {
         exchange(cold);
     }
-    if (cold->n_noted > 0) {
+    if (cold->n_queued > 0) {
         submit(cold);
     }
 }
@@ -165,10 +165,10 @@ void cold_begin(struct kv *kv)
 {
     CHECK(!kv->cold->may_defer);
     kv->cold->may_defer = true;
-    kv->cold->met = false;
+    kv->cold->has_deferred = false;
 }
 
-static bool holds(const struct run *runs, size_t n, int64_t seq, bool values)
+static bool covers(const struct run *runs, size_t n, int64_t seq, bool values)
 {
     for (size_t i = 0; i < n; i++) {
         if (runs[i].first <= seq && seq <= runs[i].last && (runs[i].values || !values)) {
@@ -184,17 +184,17 @@ bool cold_defers(struct kv *kv, int64_t seq, int n, bool values)
     bool by_test = kv->cold_every != 0 && ++kv->n_reads % kv->cold_every == 0;
 
     if (!cold->may_defer || !(cold->defers || by_test) ||
-        holds(cold->warmed, N_WARMED, seq, values)) {
+        covers(cold->warmed, N_WARMED, seq, values)) {
         return false;
     }
-    cold->met = true;
-    if (cold->n_noted < N_RUNS && !holds(cold->noted, cold->n_noted, seq, values)) {
-        cold->noted[cold->n_noted++] = (struct run){seq, seq, n, values};
+    cold->has_deferred = true;
+    if (cold->n_queued < N_RUNS && !covers(cold->queued, cold->n_queued, seq, values)) {
+        cold->queued[cold->n_queued++] = (struct run){seq, seq, n, values};
     }
     return true;
 }
 
-void cold_note_read(struct kv *kv, uint64_t began_ns, size_t bytes)
+void cold_record_read(struct kv *kv, uint64_t began_ns, size_t bytes)
 {
     struct cold *cold = kv->cold;
     uint64_t now_ns = env_mono_ns(kv->env);
@@ -210,7 +210,7 @@ void cold_note_read(struct kv *kv, uint64_t began_ns, size_t bytes)
 
 bool cold_met(const struct kv *kv)
 {
-    return kv->cold->may_defer && kv->cold->met;
+    return kv->cold->may_defer && kv->cold->has_deferred;
 }
 
 uint64_t cold_end(struct kv *kv)
@@ -219,7 +219,7 @@ uint64_t cold_end(struct kv *kv)
 
     CHECK(cold->may_defer);
     cold->may_defer = false;
-    if (!cold->met) {
+    if (!cold->has_deferred) {
         return 0;
     }
     if (cold_is_busy(kv)) {

@@ -1,4 +1,4 @@
-/* Keeps the event loop from waiting for the disk again and again.
+/* Keeps the event loop from waiting for the disk repeatedly.
  *
  * The loop reads rows itself, which takes microseconds while their pages are in memory.
  * Once reads turn out to be slow, further rows between cold_begin and cold_end are
@@ -20,7 +20,7 @@ struct db;
 int cold_open(struct kv *kv, struct err *err);
 void cold_close(struct kv *kv);
 
-/* Another state replaced that of old: whatever was awaited there has arrived. */
+/* Called when a snapshot has replaced `old`. Marks its pending prefetches as finished. */
 void cold_replaced(struct kv *kv, const struct kv *old);
 
 /* Exchanges the prefetch connection with db, after the current job if there is one. */
@@ -29,19 +29,20 @@ bool cold_is_exchanging(const struct kv *kv);
 
 void cold_begin(struct kv *kv);
 
-/* Asked before the first stored row at or after seq is read. True: it must not be read
- * now, and up to n rows from there on are prefetched, with or without their values. */
+/* Call before reading the first stored row at or after seq. Returns true if the read must
+ * be deferred; up to n rows from there on are then prefetched, with or without their
+ * values. */
 bool cold_defers(struct kv *kv, int64_t seq, int n, bool values);
 
-/* Told after a row of this size was read on the event loop. */
-void cold_note_read(struct kv *kv, uint64_t began_ns, size_t bytes);
+/* Call after a row of this size was read on the event loop. */
+void cold_record_read(struct kv *kv, uint64_t began_ns, size_t bytes);
 
-/* A read was deferred since cold_begin. Others may still be tried, so that they are
- * prefetched together. */
+/* Whether a read was deferred since cold_begin. Others may still be tried, so that they
+ * are prefetched together. */
 bool cold_met(const struct kv *kv);
 
-/* 0: nothing was deferred. Otherwise the number of the job that prefetches the rows; a
- * turn follows its end. */
+/* Returns 0 if nothing was deferred, or else the number of the job that prefetches the
+ * rows. The event loop wakes when that job ends. */
 uint64_t cold_end(struct kv *kv);
 bool cold_arrived(const struct kv *kv, uint64_t job);
 

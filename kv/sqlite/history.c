@@ -96,7 +96,7 @@ static bool step_row(struct kv *kv, sqlite3_stmt *stmt, struct row *row)
     step = sqlite3_step(stmt);
     if (step == SQLITE_ROW) {
         take_columns(stmt, row);
-        cold_note_read(kv, began_ns, row->value.len);
+        cold_record_read(kv, began_ns, row->value.len);
     } else if (step != SQLITE_DONE) {
         kv_fail_db(kv, "read the history");
     }
@@ -264,7 +264,7 @@ int64_t history_measure(struct kv *kv, int64_t seq, int64_t *lease)
         kv_fail_db(kv, "look up the size of a value");
     }
     sqlite3_reset(stmt);
-    cold_note_read(kv, began_ns, 0);
+    cold_record_read(kv, began_ns, 0);
     return bytes;
 }
 

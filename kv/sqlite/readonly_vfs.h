@@ -1,9 +1,8 @@
-/* A database that no process has open, as its last commit left it, without touching a
- * file: SQLite would fold the WAL into it, or make files beside it.
+/* A SQLite VFS that reads a closed database as of its last commit without modifying any
+ * file. SQLite itself would checkpoint the WAL or create files next to the database.
  *
- * Happy path: still_open finds which pages have a newer version in the WAL; SQLite reads
- * through a file system of our own, which takes each page from where it is newest. What
- * can fail: reading; a WAL that is not one. */
+ * readonly_vfs_open finds the pages that have a newer version in the WAL, and each read
+ * returns a page's newest version. Fails on a read error. */
 #ifndef KVD_KV_SQLITE_READONLY_VFS_H
 #define KVD_KV_SQLITE_READONLY_VFS_H
 
@@ -13,20 +12,20 @@
 #include "base/env.h"
 #include "base/err.h"
 
-struct still {
-    sqlite3_vfs vfs; /* private, as all below */
+struct readonly_vfs {
+    sqlite3_vfs vfs; /* all fields are private */
     struct disk *disk;
     struct disk_file *file;
-    struct disk_file *wal; /* NULL: there is none */
-    uint32_t *frames;      /* of each page, counted from 1: its newest one in the WAL */
+    struct disk_file *wal; /* NULL if there is no WAL */
+    uint32_t *frames;      /* by page: its newest WAL frame, from 1; 0 if none */
     uint32_t n_pages;
 };
 
-/* Registers the file system under the name still->vfs.zName, for one database at a time.
- */
-int still_open(struct still *still, struct disk *disk, const char *path, struct err *err);
+/* Registers the VFS under the name in vfs.zName, for one database at a time. */
+int readonly_vfs_open(struct readonly_vfs *readonly, struct disk *disk, const char *path,
+                      struct err *err);
 
-/* After the connection was closed; safe on a zeroed one. */
-void still_close(struct still *still);
+/* Call after the connection was closed. Accepts a zeroed VFS. */
+void readonly_vfs_close(struct readonly_vfs *readonly);
 
 #endif

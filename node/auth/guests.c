@@ -8,13 +8,13 @@
 #include "base/mem.h"
 #include "kv/auth/auth.h"
 
-/* All who were let in for a user by the same means. Most users have one or two streams on
- * a member, some have a hundred thousand. */
-struct party {
-    struct map_link by_user; /* while it is in */
+/* The calls of one user that were authenticated by the same method. Most users have one
+ * or two streams on a member, but some have a hundred thousand. */
+struct stream_group {
+    struct map_link by_user; /* unless revoked */
     struct list link;        /* in guests->in or guests->out */
     struct list members;
-    uint64_t revision; /* of users and roles when the last one was let in */
+    uint64_t revision; /* auth revision when the last call was registered */
     bool with_token;
     bool is_revoked;
     char user[];
@@ -33,139 +33,142 @@ void guests_close(struct guests *guests)
     map_close(&guests->by_user);
 }
 
-/* ---- parties ---- */
+/* ---- groups ---- */
 
 static uint64_t hash_of(const struct guests *guests, const char *user)
 {
     return map_hash_bytes(&guests->by_user, slice_str(user));
 }
 
-static struct party *find(const struct guests *guests, const char *user, bool with_token)
+static struct stream_group *find(const struct guests *guests, const char *user,
+                                 bool with_token)
 {
     for (struct map_link *at = map_first(&guests->by_user, hash_of(guests, user));
          at != NULL; at = map_next(at)) {
-        struct party *party = container_of(at, struct party, by_user);
+        struct stream_group *stream_group =
+            container_of(at, struct stream_group, by_user);
 
-        if (party->with_token == with_token && strcmp(party->user, user) == 0) {
-            return party;
+        if (stream_group->with_token == with_token &&
+            strcmp(stream_group->user, user) == 0) {
+            return stream_group;
         }
     }
     return NULL;
 }
 
-static struct party *add(struct guests *guests, const char *user, bool with_token)
+static struct stream_group *add(struct guests *guests, const char *user, bool with_token)
 {
     size_t size = strlen(user) + 1;
-    struct party *party = mem_zero(sizeof(*party) + size);
+    struct stream_group *stream_group = mem_zero(sizeof(*stream_group) + size);
 
-    memcpy(party->user, user, size);
-    party->with_token = with_token;
-    list_init(&party->members);
-    list_add_tail(&guests->in, &party->link);
-    map_add(&guests->by_user, &party->by_user, hash_of(guests, user));
-    return party;
+    memcpy(stream_group->user, user, size);
+    stream_group->with_token = with_token;
+    list_init(&stream_group->members);
+    list_add_tail(&guests->in, &stream_group->link);
+    map_add(&guests->by_user, &stream_group->by_user, hash_of(guests, user));
+    return stream_group;
 }
 
-static void revoke_party(struct guests *guests, struct party *party)
+static void revoke_group(struct guests *guests, struct stream_group *stream_group)
 {
-    if (party != NULL) {
-        map_remove(&guests->by_user, &party->by_user);
-        party->is_revoked = true;
-        list_del(&party->link);
-        list_add_tail(&guests->out, &party->link);
+    if (stream_group != NULL) {
+        map_remove(&guests->by_user, &stream_group->by_user);
+        stream_group->is_revoked = true;
+        list_del(&stream_group->link);
+        list_add_tail(&guests->out, &stream_group->link);
     }
 }
 
-/* ---- guests ---- */
+/* ---- calls ---- */
 
 void guests_register(struct guests *guests, struct guest *guest, const char *user,
                      bool with_token, uint64_t revision)
 {
-    struct party *party;
+    struct stream_group *stream_group;
 
-    if (guest->party != NULL) {
+    if (guest->stream_group != NULL) {
         return;
     }
-    party = find(guests, user, with_token);
-    if (party == NULL) {
-        party = add(guests, user, with_token);
+    stream_group = find(guests, user, with_token);
+    if (stream_group == NULL) {
+        stream_group = add(guests, user, with_token);
     }
-    party->revision = revision;
-    guest->party = party;
-    list_add_tail(&party->members, &guest->link);
+    stream_group->revision = revision;
+    guest->stream_group = stream_group;
+    list_add_tail(&stream_group->members, &guest->link);
 }
 
 void guests_unregister(struct guests *guests, struct guest *guest)
 {
-    struct party *party = guest->party;
+    struct stream_group *stream_group = guest->stream_group;
 
-    if (party == NULL) {
+    if (stream_group == NULL) {
         return;
     }
-    guest->party = NULL;
+    guest->stream_group = NULL;
     list_del(&guest->link);
-    if (list_empty(&party->members)) {
-        if (!party->is_revoked) {
-            map_remove(&guests->by_user, &party->by_user);
+    if (list_empty(&stream_group->members)) {
+        if (!stream_group->is_revoked) {
+            map_remove(&guests->by_user, &stream_group->by_user);
         }
-        list_del(&party->link);
-        free(party);
+        list_del(&stream_group->link);
+        free(stream_group);
     }
 }
 
 const char *guest_user(const struct guest *guest)
 {
-    return guest->party != NULL ? guest->party->user : NULL;
+    return guest->stream_group != NULL ? guest->stream_group->user : NULL;
 }
 
 bool guest_is_revoked(const struct guest *guest)
 {
-    return guest->party != NULL && guest->party->is_revoked;
+    return guest->stream_group != NULL && guest->stream_group->is_revoked;
 }
 
-/* ---- whose rights end ---- */
+/* ---- revocation ---- */
 
-void guests_revoke(struct guests *guests, const char *user, bool is_gone)
+void guests_revoke(struct guests *guests, const char *user, bool is_deleted)
 {
-    revoke_party(guests, find(guests, user, true));
-    if (is_gone) {
-        revoke_party(guests, find(guests, user, false));
+    revoke_group(guests, find(guests, user, true));
+    if (is_deleted) {
+        revoke_group(guests, find(guests, user, false));
     }
 }
 
-/* This member was told of all that it had applied, so what it was not told of is younger
- * than everybody who was let in here. */
-static bool is_over(const struct party *party, const struct kv *kv)
+/* Every change that this member applied was reported, so an unreported change is newer
+ * than all calls registered here. */
+static bool must_revoke(const struct stream_group *stream_group, const struct kv *kv)
 {
     struct kv_auth_user user;
 
-    if (!kv_auth_find_user(kv, party->user, &user)) {
+    if (!kv_auth_find_user(kv, stream_group->user, &user)) {
         return true;
     }
-    if (kv_cluster_version(kv) < CLUSTER_VERSION_5) { /* nobody knows */
-        return party->with_token && kv_auth_enabled(kv);
+    if (kv_cluster_version(kv) < CLUSTER_VERSION_5) { /* no password revisions yet */
+        return stream_group->with_token && kv_auth_enabled(kv);
     }
-    return party->with_token && user.made > party->revision;
+    return stream_group->with_token && user.made > stream_group->revision;
 }
 
 void guests_recheck(struct guests *guests, const struct kv *kv)
 {
     LIST_FOREACH_SAFE (at, &guests->in) {
-        struct party *party = container_of(at, struct party, link);
+        struct stream_group *stream_group = container_of(at, struct stream_group, link);
 
-        if (is_over(party, kv)) {
-            revoke_party(guests, party);
+        if (must_revoke(stream_group, kv)) {
+            revoke_group(guests, stream_group);
         }
     }
 }
 
 struct guest *guests_next_revoked(const struct guests *guests)
 {
-    const struct party *party;
+    const struct stream_group *stream_group;
 
     if (list_empty(&guests->out)) {
         return NULL;
     }
-    party = container_of(guests->out.next, struct party, link);
-    return container_of(party->members.next, struct guest, link);
+    stream_group = container_of(guests->out.next, struct stream_group, link);
+    return container_of(stream_group->members.next, struct guest, link);
 }

@@ -16,11 +16,11 @@
 #include "base/map.h"
 
 struct kv;
-struct party;
+struct stream_group;
 
 /* One authenticated call. Embedded in the call and initially zeroed. */
 struct guest {
-    struct party *party; /* private; NULL if not registered */
+    struct stream_group *stream_group; /* private; NULL if not registered */
     struct list link;
 };
 
@@ -43,8 +43,8 @@ void guests_unregister(struct guests *guests, struct guest *guest); /* idempoten
 const char *guest_user(const struct guest *guest);
 bool guest_is_revoked(const struct guest *guest);
 
-/* Revokes a user's calls after a password change, or after deletion (is_gone). */
-void guests_revoke(struct guests *guests, const char *user, bool is_gone);
+/* Revokes a user's calls after a password change, or after deletion (is_deleted). */
+void guests_revoke(struct guests *guests, const char *user, bool is_deleted);
 
 /* Rechecks all calls after a snapshot replaced the state, which reports no individual
  * changes. */

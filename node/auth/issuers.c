@@ -14,7 +14,7 @@
 #include "kv/auth/auth.h"
 #include "node/auth/issuers_private.h"
 
-#define CLOCKS_DIFFER_S 60 /* a token may be as new as this before its time */
+#define CLOCK_SKEW_S 60 /* clock skew tolerated for the nbf claim */
 
 /* ---- sources of keys ---- */
 
@@ -149,7 +149,7 @@ void issuers_close(struct issuers *issuers)
 
 /* ---- claims ---- */
 
-/* By its name, or by a path with dots to one inside others; names may have dots, too. */
+/* Finds a claim by name, or a nested one by a dotted path. Names may contain dots too. */
 static const json_t *find_claim(const json_t *claims, const char *path)
 {
     const json_t *found = json_object_get(claims, path);
@@ -165,8 +165,8 @@ static const json_t *find_claim(const json_t *claims, const char *path)
     return found;
 }
 
-/* A star at the end stands for anything. */
-static bool is_like(const json_t *value, const char *wanted)
+/* A trailing asterisk matches any suffix. */
+static bool matches(const json_t *value, const char *wanted)
 {
     const char *text = json_is_true(value) ? "true" : json_string_value(value);
     size_t len = strlen(wanted);
@@ -181,14 +181,14 @@ static bool is_like(const json_t *value, const char *wanted)
 static bool has_value(const json_t *claim, const char *wanted)
 {
     for (size_t i = 0; i < json_array_size(claim); i++) {
-        if (is_like(json_array_get(claim, i), wanted)) {
+        if (matches(json_array_get(claim, i), wanted)) {
             return true;
         }
     }
-    return is_like(claim, wanted);
+    return matches(claim, wanted);
 }
 
-static bool is_for_us(const struct issuer *issuer, const json_t *claims)
+static bool has_audience(const struct issuer *issuer, const json_t *claims)
 {
     const json_t *audience = json_object_get(claims, "aud");
 
@@ -200,9 +200,9 @@ static bool is_for_us(const struct issuer *issuer, const json_t *claims)
     return false;
 }
 
-/* ---- who ---- */
+/* ---- users ---- */
 
-static bool take_name(const char *prefix, const char *name, struct issuers_claims *out)
+static bool set_user(const char *prefix, const char *name, struct issuers_claims *out)
 {
     size_t size = sizeof(out->user);
     int len = snprintf(out->user, size, "%s%s", prefix, name);
@@ -226,7 +226,7 @@ static const json_t *find_verified(const json_t *claims, const char *path, bool 
     }
     needs_flag =
         for_root && (strcmp(last, "email") == 0 || strcmp(last, "phone_number") == 0);
-    return (flag != NULL ? is_like(flag, "true") : !needs_flag) ? find_claim(claims, path)
+    return (flag != NULL ? matches(flag, "true") : !needs_flag) ? find_claim(claims, path)
                                                                 : NULL;
 }
 
@@ -241,14 +241,14 @@ static enum api_status find_user(const struct issuer *issuer, const json_t *clai
         bool for_root = strcmp(rule->user, KV_AUTH_ROOT) == 0;
 
         if (has_value(find_verified(claims, rule->claim, for_root), rule->value)) {
-            return take_name("", rule->user, out) ? API_OK : API_TOKEN_USER;
+            return set_user("", rule->user, out) ? API_OK : API_TOKEN_USER;
         }
     }
     if (issuer->user == NULL) {
         return API_TOKEN_USER;
     }
     name = json_string_value(find_verified(claims, issuer->user, false));
-    if (name == NULL || name[0] == '\0' || !take_name(prefix, name, out) ||
+    if (name == NULL || name[0] == '\0' || !set_user(prefix, name, out) ||
         strcmp(out->user, KV_AUTH_ROOT) == 0) {
         return API_TOKEN_USER;
     }
@@ -262,20 +262,21 @@ static enum api_status check_claims(const struct issuer *issuer, const json_t *c
 {
     double ends_s = jws_time(claims, "exp");
 
-    if (!is_for_us(issuer, claims)) {
+    if (!has_audience(issuer, claims)) {
         return API_TOKEN_AUDIENCE;
     }
     if (ends_s < (double)now_s + 1) {
         return API_TOKEN_EXPIRED;
     }
-    if (jws_time(claims, "nbf") > (double)now_s + CLOCKS_DIFFER_S) {
+    if (jws_time(claims, "nbf") > (double)now_s + CLOCK_SKEW_S) {
         return API_TOKEN_EARLY;
     }
     out->ends_s = jws_whole_s(ends_s);
     return find_user(issuer, claims, out);
 }
 
-/* NULL: the algorithm is not supported. No key of an issuer is a shared secret. */
+/* Returns NULL if the algorithm is not supported. HMAC is never accepted from an
+ * issuer. */
 static const struct jws_method *find_method(const json_t *header)
 {
     const char *alg = json_string_value(json_object_get(header, "alg"));
@@ -311,8 +312,8 @@ static enum api_status check_signature(const struct issuers *issuers,
     return status;
 }
 
-/* Several entries may have the same name, with other audiences: the first that takes the
- * token counts, else what the last one said. */
+/* Several entries may have the same name with different audiences. The first that accepts
+ * the token is used; otherwise the last one's error is returned. */
 static enum api_status check(const struct issuers *issuers, const char *name,
                              const json_t *header, const json_t *claims,
                              struct slice token, int64_t now_s,
@@ -338,17 +339,17 @@ enum api_status issuers_check(const struct issuers *issuers, const char *token,
     struct issuers_claims claims = {0};
     enum api_status status = API_INVALID_AUTH_TOKEN;
     json_t *header = NULL;
-    json_t *said = NULL;
+    json_t *payload = NULL;
     const char *name = NULL;
 
-    if (jws_read(text, &header, &said)) {
-        name = json_string_value(json_object_get(said, "iss"));
+    if (jws_read(text, &header, &payload)) {
+        name = json_string_value(json_object_get(payload, "iss"));
     }
     if (name != NULL) {
-        status = check(issuers, name, header, said, text, now_s, &claims);
+        status = check(issuers, name, header, payload, text, now_s, &claims);
     }
     json_decref(header);
-    json_decref(said);
+    json_decref(payload);
     if (status == API_OK) {
         *out = claims;
     }

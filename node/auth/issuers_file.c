@@ -18,8 +18,8 @@ struct reader {
     struct err *err;
 };
 
-static int fault(const struct reader *reader, const yaml_node_t *node, const char *name,
-                 const char *why)
+static int fail_at(const struct reader *reader, const yaml_node_t *node, const char *name,
+                   const char *why)
 {
     return err_set(reader->err, ERR_INVALID, "%s:%zu: %s %s", reader->path,
                    node->start_mark.line + 1, name, why);
@@ -32,7 +32,7 @@ static const yaml_node_t *node_at(struct reader *reader, int index)
 
 /* ---- values ---- */
 
-/* NULL: it is no text, or an empty one. */
+/* Returns NULL if the node is not a nonempty string. */
 static const char *text_of(const yaml_node_t *node)
 {
     const char *text =
@@ -43,35 +43,36 @@ static const char *text_of(const yaml_node_t *node)
                : NULL;
 }
 
-static int take_text(struct reader *reader, const char *name, const yaml_node_t *node,
-                     char **out)
+static int parse_string(struct reader *reader, const char *name, const yaml_node_t *node,
+                        char **out)
 {
     const char *text = text_of(node);
 
     if (text == NULL) {
-        return fault(reader, node, name, "must be a string");
+        return fail_at(reader, node, name, "must be a string");
     }
     *out = mem_strdup(text);
     return 0;
 }
 
-/* One text, or a list of them. */
-static int take_texts(struct reader *reader, const char *name, const yaml_node_t *node,
-                      struct texts *out)
+/* Reads one string or a list of strings. */
+static int parse_strings(struct reader *reader, const char *name, const yaml_node_t *node,
+                         struct texts *out)
 {
     const yaml_node_item_t *item = node->data.sequence.items.start;
     int rc = 0;
 
     if (out->n > 0) {
-        return fault(reader, node, name, "is specified twice");
+        return fail_at(reader, node, name, "is specified twice");
     }
     if (node->type != YAML_SEQUENCE_NODE) {
-        return take_text(reader, name, node, &out->items[out->n++]);
+        return parse_string(reader, name, node, &out->items[out->n++]);
     }
     for (; rc == 0 && item < node->data.sequence.items.top; item++) {
         rc = out->n < ISSUERS_TEXTS_MAX
-                 ? take_text(reader, name, node_at(reader, *item), &out->items[out->n++])
-                 : fault(reader, node, name, "has too many entries");
+                 ? parse_string(reader, name, node_at(reader, *item),
+                                &out->items[out->n++])
+                 : fail_at(reader, node, name, "has too many entries");
     }
     return rc;
 }
@@ -87,28 +88,28 @@ struct field {
 };
 
 struct fields {
-    const char *all; /* their names, for people */
+    const char *hint; /* error text that lists the valid names */
     const struct field *items;
     size_t n;
 };
 
-static int take_rules(struct reader *reader, const char *name, const yaml_node_t *node,
-                      struct issuer *issuer);
+static int parse_rules(struct reader *reader, const char *name, const yaml_node_t *node,
+                       struct issuer *issuer);
 
-static int take_field(struct reader *reader, const struct field *field,
-                      const yaml_node_t *node, void *out)
+static int parse_field(struct reader *reader, const struct field *field,
+                       const yaml_node_t *node, void *out)
 {
-    char *place = (char *)out + field->offset;
+    char *target = (char *)out + field->offset;
 
     switch (field->kind) {
     case FIELD_TEXT:
-        return *(char **)place == NULL
-                   ? take_text(reader, field->name, node, (char **)place)
-                   : fault(reader, node, field->name, "is specified twice");
+        return *(char **)target == NULL
+                   ? parse_string(reader, field->name, node, (char **)target)
+                   : fail_at(reader, node, field->name, "is specified twice");
     case FIELD_TEXTS:
-        return take_texts(reader, field->name, node, (struct texts *)place);
+        return parse_strings(reader, field->name, node, (struct texts *)target);
     case FIELD_RULES:
-        return take_rules(reader, field->name, node, out);
+        return parse_rules(reader, field->name, node, out);
     }
     UNREACHABLE();
 }
@@ -123,14 +124,14 @@ static const struct field *find_field(const struct fields *fields, const char *n
     return NULL;
 }
 
-static int take_mapping(struct reader *reader, const struct fields *fields,
-                        const yaml_node_t *node, void *out)
+static int parse_mapping(struct reader *reader, const struct fields *fields,
+                         const yaml_node_t *node, void *out)
 {
     const yaml_node_pair_t *pair = node->data.mapping.pairs.start;
     int rc = 0;
 
     if (node->type != YAML_MAPPING_NODE) {
-        return fault(reader, node, "here", fields->all);
+        return fail_at(reader, node, "here", fields->hint);
     }
     for (; rc == 0 && pair < node->data.mapping.pairs.top; pair++) {
         const yaml_node_t *key = node_at(reader, pair->key);
@@ -138,8 +139,8 @@ static int take_mapping(struct reader *reader, const struct fields *fields,
         const struct field *field = find_field(fields, name);
 
         rc = field != NULL
-                 ? take_field(reader, field, node_at(reader, pair->value), out)
-                 : fault(reader, key, name != NULL ? name : "here", fields->all);
+                 ? parse_field(reader, field, node_at(reader, pair->value), out)
+                 : fail_at(reader, key, name != NULL ? name : "here", fields->hint);
     }
     return rc;
 }
@@ -149,8 +150,8 @@ static int take_mapping(struct reader *reader, const struct fields *fields,
         name, kind, offsetof(type, member)                                               \
     }
 
-static int take_rule(struct reader *reader, const yaml_node_t *node,
-                     struct issuer_rule *rule)
+static int parse_rule(struct reader *reader, const yaml_node_t *node,
+                      struct issuer_rule *rule)
 {
     static const struct field items[] = {
         FIELD(struct issuer_rule, "claim", FIELD_TEXT, claim),
@@ -159,32 +160,33 @@ static int take_rule(struct reader *reader, const yaml_node_t *node,
     };
     static const struct fields fields = {
         "is not a valid field: expected claim, value and user", items, ARRAY_LEN(items)};
-    int rc = take_mapping(reader, &fields, node, rule);
+    int rc = parse_mapping(reader, &fields, node, rule);
 
     if (rc == 0 && (rule->claim == NULL || rule->value == NULL || rule->user == NULL)) {
-        rc = fault(reader, node, "this users entry", "requires claim, value and user");
+        rc = fail_at(reader, node, "this users entry", "requires claim, value and user");
     }
     return rc;
 }
 
-static int take_rules(struct reader *reader, const char *name, const yaml_node_t *node,
-                      struct issuer *issuer)
+static int parse_rules(struct reader *reader, const char *name, const yaml_node_t *node,
+                       struct issuer *issuer)
 {
     const yaml_node_item_t *item = node->data.sequence.items.start;
     int rc = 0;
 
     if (node->type != YAML_SEQUENCE_NODE) {
-        return fault(reader, node, name,
-                     "must be a list of entries with claim, value and user");
+        return fail_at(reader, node, name,
+                       "must be a list of entries with claim, value and user");
     }
     for (; rc == 0 && item < node->data.sequence.items.top; item++) {
         if (issuer->n_rules == ISSUERS_RULES_MAX) {
-            return fault(reader, node, name, "has more than 1024 entries");
+            return fail_at(reader, node, name, "has more than 1024 entries");
         }
         issuer->rules =
             mem_grow(issuer->rules, (issuer->n_rules + 1) * sizeof(*issuer->rules));
         issuer->rules[issuer->n_rules] = (struct issuer_rule){0};
-        rc = take_rule(reader, node_at(reader, *item), &issuer->rules[issuer->n_rules++]);
+        rc =
+            parse_rule(reader, node_at(reader, *item), &issuer->rules[issuer->n_rules++]);
     }
     return rc;
 }
@@ -211,8 +213,8 @@ static void add_sources(struct reader *reader, struct issuer *issuer)
     free(directory);
 }
 
-static int take_issuer(struct reader *reader, const yaml_node_t *node,
-                       struct issuer *issuer)
+static int parse_issuer(struct reader *reader, const yaml_node_t *node,
+                        struct issuer *issuer)
 {
     static const struct field items[] = {
         FIELD(struct issuer, "issuer", FIELD_TEXT, name),
@@ -227,35 +229,35 @@ static int take_issuer(struct reader *reader, const yaml_node_t *node,
         "is not a valid field: expected issuer, audience, keys, keys_command, user, "
         "prefix or users",
         items, ARRAY_LEN(items)};
-    int rc = take_mapping(reader, &fields, node, issuer);
+    int rc = parse_mapping(reader, &fields, node, issuer);
 
     if (rc != 0) {
         return rc;
     }
     if (issuer->name == NULL) {
-        return fault(reader, node, "issuer",
-                     "is missing: specify the iss claim of the issuer's tokens");
+        return fail_at(reader, node, "issuer",
+                       "is missing: specify the iss claim of the issuer's tokens");
     }
     if (issuer->audience.n == 0) {
-        return fault(reader, node, "audience",
-                     "is missing: specify the expected aud claim, so that tokens for "
-                     "other services are rejected");
+        return fail_at(reader, node, "audience",
+                       "is missing: specify the expected aud claim, so that tokens for "
+                       "other services are rejected");
     }
     if (issuer->key_files.n == 0 && issuer->key_command == NULL) {
-        return fault(reader, node, "keys",
-                     "is missing: specify a JWKS file or a PEM file of public keys, or "
-                     "specify keys_command");
+        return fail_at(reader, node, "keys",
+                       "is missing: specify a JWKS file or a PEM file of public keys, or "
+                       "specify keys_command");
     }
     if (issuer->user == NULL && issuer->n_rules == 0) {
-        return fault(reader, node, "user",
-                     "is missing: specify the claim that contains the user name, or "
-                     "specify users");
+        return fail_at(reader, node, "user",
+                       "is missing: specify the claim that contains the user name, or "
+                       "specify users");
     }
     add_sources(reader, issuer);
     return 0;
 }
 
-static int take_issuers(struct reader *reader, const yaml_node_t *root)
+static int parse_issuers(struct reader *reader, const yaml_node_t *root)
 {
     const yaml_node_item_t *item;
     int rc = 0;
@@ -273,8 +275,9 @@ static int take_issuers(struct reader *reader, const yaml_node_t *root)
 
         rc =
             reader->issuers->n < ISSUERS_MAX
-                ? take_issuer(reader, node, &reader->issuers->items[reader->issuers->n++])
-                : fault(reader, node, "this issuer", "exceeds the limit of 32 issuers");
+                ? parse_issuer(reader, node,
+                               &reader->issuers->items[reader->issuers->n++])
+                : fail_at(reader, node, "this issuer", "exceeds the limit of 32 issuers");
     }
     return rc;
 }
@@ -291,7 +294,7 @@ static int read_text(struct reader *reader, struct slice text)
     if (yaml_parser_load(&parser, &reader->document) == 1) {
         const yaml_node_t *root = yaml_document_get_root_node(&reader->document);
 
-        rc = take_issuers(reader, root);
+        rc = parse_issuers(reader, root);
         reader->issuers->ends_in_line =
             rc == 0 && root->data.sequence.style != YAML_FLOW_SEQUENCE_STYLE &&
             text.ptr[text.len - 1] != '\n';

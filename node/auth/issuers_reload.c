@@ -21,7 +21,7 @@ static void read_file(struct issuers_reload *reload)
     }
 }
 
-/* On a worker: a disk may take its time. */
+/* Runs on a worker, because reading files may block. */
 static void work(struct env_job *job)
 {
     struct issuers_reload *reload = container_of(job, struct issuers_reload, job);
@@ -74,7 +74,7 @@ static void commit_file(struct issuers_reload *reload)
     }
 }
 
-static void report_failures(struct issuers_reload *reload, bool at_once)
+static void report_failures(struct issuers_reload *reload, bool immediately)
 {
     reload->n_failing = reload->status.err.code != 0;
     for (size_t i = 0; i < reload->now->n_sources; i++) {
@@ -84,7 +84,7 @@ static void report_failures(struct issuers_reload *reload, bool at_once)
 
         reload->n_failing += source->status.err.code != 0;
         if (reload_status_should_log(&source->status,
-                                     at_once || is_new_command_failure)) {
+                                     immediately || is_new_command_failure)) {
             log_error("token-issuers-failed",
                       "cannot load the signing keys of a token issuer",
                       LOG_TEXT("issuer", source->issuer),
@@ -103,7 +103,7 @@ static void schedule(struct issuers_reload *reload)
     }
 }
 
-static void on_worked(struct env_job *job)
+static void on_work_done(struct env_job *job)
 {
     struct issuers_reload *reload = container_of(job, struct issuers_reload, job);
 
@@ -126,7 +126,7 @@ int issuers_reload_open(struct issuers_reload *reload, const char *path, struct 
     *reload = (struct issuers_reload){
         .env = env,
         .path = path,
-        .job = {.run = work, .done = on_worked},
+        .job = {.run = work, .done = on_work_done},
     };
     if (path == NULL) {
         return 0;

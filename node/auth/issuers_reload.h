@@ -24,7 +24,7 @@ struct issuers_reload {
     struct reload_status status; /* of the issuers file */
     bool working;
     struct env_job job;
-    uint64_t job_ms; /* the job's from here on */
+    uint64_t job_ms; /* owned by the job from here on */
     struct file_reload file;
     bool checks_file;
     bool has_result;

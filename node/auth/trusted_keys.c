@@ -59,7 +59,7 @@ bool trusted_keys_equal(const struct trusted_keys *a, const struct trusted_keys 
     return equal;
 }
 
-/* The key is the list's, or gone. */
+/* Takes ownership of the key, also on failure. */
 static int add(struct trusted_keys *keys, EVP_PKEY *key, const char *id,
                const struct jws_method *method, const char *path, struct err *err)
 {
@@ -101,42 +101,42 @@ static bool get_number(const json_t *jwk, const char *name, struct buf *out)
            jws_decode(slice_str(text_of(jwk, name)), out);
 }
 
-static EVP_PKEY *build(const char *kind, OSSL_PARAM_BLD *facts)
+static EVP_PKEY *build(const char *kind, OSSL_PARAM_BLD *builder)
 {
-    OSSL_PARAM *params = OSSL_PARAM_BLD_to_param(facts);
-    EVP_PKEY_CTX *work = EVP_PKEY_CTX_new_from_name(NULL, kind, NULL);
+    OSSL_PARAM *params = OSSL_PARAM_BLD_to_param(builder);
+    EVP_PKEY_CTX *context = EVP_PKEY_CTX_new_from_name(NULL, kind, NULL);
     EVP_PKEY *key = NULL;
 
-    if (params == NULL || EVP_PKEY_fromdata_init(work) != 1 ||
-        EVP_PKEY_fromdata(work, &key, EVP_PKEY_PUBLIC_KEY, params) != 1) {
+    if (params == NULL || EVP_PKEY_fromdata_init(context) != 1 ||
+        EVP_PKEY_fromdata(context, &key, EVP_PKEY_PUBLIC_KEY, params) != 1) {
         key = NULL;
     }
-    EVP_PKEY_CTX_free(work);
+    EVP_PKEY_CTX_free(context);
     OSSL_PARAM_free(params);
     return key;
 }
 
 static EVP_PKEY *rsa_key(struct slice n, struct slice e)
 {
-    OSSL_PARAM_BLD *facts = OSSL_PARAM_BLD_new();
+    OSSL_PARAM_BLD *builder = OSSL_PARAM_BLD_new();
     BIGNUM *modulus = BN_bin2bn(n.ptr, (int)n.len, NULL);
     BIGNUM *exponent = BN_bin2bn(e.ptr, (int)e.len, NULL);
     EVP_PKEY *key = NULL;
 
-    if (OSSL_PARAM_BLD_push_BN(facts, OSSL_PKEY_PARAM_RSA_N, modulus) == 1 &&
-        OSSL_PARAM_BLD_push_BN(facts, OSSL_PKEY_PARAM_RSA_E, exponent) == 1) {
-        key = build("RSA", facts);
+    if (OSSL_PARAM_BLD_push_BN(builder, OSSL_PKEY_PARAM_RSA_N, modulus) == 1 &&
+        OSSL_PARAM_BLD_push_BN(builder, OSSL_PKEY_PARAM_RSA_E, exponent) == 1) {
+        key = build("RSA", builder);
     }
-    OSSL_PARAM_BLD_free(facts);
+    OSSL_PARAM_BLD_free(builder);
     BN_free(modulus);
     BN_free(exponent);
     return key;
 }
 
-/* The curve's point as one string: 4, x, y. */
+/* Encodes the point in uncompressed form: 0x04, x, y. */
 static EVP_PKEY *ec_key(const char *curve, struct slice x, struct slice y)
 {
-    OSSL_PARAM_BLD *facts = OSSL_PARAM_BLD_new();
+    OSSL_PARAM_BLD *builder = OSSL_PARAM_BLD_new();
     struct buf point = BUF_INIT(2 * NUMBER_MAX + 1);
     EVP_PKEY *key = NULL;
 
@@ -144,14 +144,14 @@ static EVP_PKEY *ec_key(const char *curve, struct slice x, struct slice y)
     buf_append(&point, x.ptr, x.len);
     buf_append(&point, y.ptr, y.len);
     if (x.len == y.len &&
-        OSSL_PARAM_BLD_push_utf8_string(facts, OSSL_PKEY_PARAM_GROUP_NAME, curve, 0) ==
+        OSSL_PARAM_BLD_push_utf8_string(builder, OSSL_PKEY_PARAM_GROUP_NAME, curve, 0) ==
             1 &&
-        OSSL_PARAM_BLD_push_octet_string(facts, OSSL_PKEY_PARAM_PUB_KEY,
+        OSSL_PARAM_BLD_push_octet_string(builder, OSSL_PKEY_PARAM_PUB_KEY,
                                          buf_slice(&point).ptr, buf_len(&point)) == 1) {
-        key = build("EC", facts);
+        key = build("EC", builder);
     }
     buf_close(&point);
-    OSSL_PARAM_BLD_free(facts);
+    OSSL_PARAM_BLD_free(builder);
     return key;
 }
 
@@ -188,9 +188,9 @@ static bool is_known_kind(const char *kind, const char *curve)
            (strcmp(kind, "OKP") == 0 && strcmp(curve, "Ed25519") == 0);
 }
 
-/* Providers publish keys for other things beside those for signatures, and may have kinds
- * that are not known here (RFC 7517, section 5). A key without a kind is malformed. */
-static bool is_for_others(const json_t *jwk)
+/* Providers also publish keys that are not for signatures, and key types that kvd does
+ * not know (RFC 7517, section 5). A key without a type is malformed. */
+static bool should_skip(const json_t *jwk)
 {
     const char *use = text_of(jwk, "use");
     const char *alg = text_of(jwk, "alg");
@@ -209,7 +209,7 @@ static int add_jwk(struct trusted_keys *keys, const json_t *jwk, const char *pat
     const char *id = json_string_value(json_object_get(jwk, "kid"));
     EVP_PKEY *key;
 
-    if (is_for_others(jwk)) {
+    if (should_skip(jwk)) {
         return 0;
     }
     key = key_of(jwk);
@@ -224,14 +224,14 @@ static int add_jwk(struct trusted_keys *keys, const json_t *jwk, const char *pat
 static int read_jwks(struct trusted_keys *keys, struct slice text, const char *path,
                      struct err *err)
 {
-    json_error_t fault;
-    json_t *root = json_loadb((const char *)text.ptr, text.len, 0, &fault);
+    json_error_t json_error;
+    json_t *root = json_loadb((const char *)text.ptr, text.len, 0, &json_error);
     const json_t *list = json_object_get(root, "keys");
     int rc = 0;
 
     if (root == NULL) {
-        rc =
-            err_set(err, ERR_INVALID, "%s:%d: no JSON: %s", path, fault.line, fault.text);
+        rc = err_set(err, ERR_INVALID, "%s:%d: no JSON: %s", path, json_error.line,
+                     json_error.text);
     } else if (json_object_get(root, "jwks_uri") != NULL) {
         rc = err_set(
             err, ERR_INVALID,
@@ -307,7 +307,7 @@ static int read_pem(struct trusted_keys *keys, struct slice text, const char *pa
     return rc;
 }
 
-/* ---- the whole ---- */
+/* ---- key sets ---- */
 
 int trusted_keys_parse(struct trusted_keys *keys, struct slice text, const char *name,
                        struct err *err)
@@ -350,8 +350,8 @@ int trusted_keys_read(struct trusted_keys *keys, const char *path, struct err *e
     return rc;
 }
 
-static bool fits(const struct trusted_key *key, const struct jws_method *method,
-                 const char *id)
+static bool matches(const struct trusted_key *key, const struct jws_method *method,
+                    const char *id)
 {
     return jws_takes(method, key->key) &&
            (key->method == NULL || key->method == method) &&
@@ -368,7 +368,7 @@ enum trusted_verdict trusted_keys_check(const struct trusted_keys *keys,
         const struct trusted_key *key = &keys->items[i];
         struct buf payload = BUF_INIT(token.len + 1);
 
-        if (fits(key, method, id)) {
+        if (matches(key, method, id)) {
             verdict = jws_check(method, key->key, token, &payload) ? TRUSTED_YES
                                                                    : TRUSTED_FORGED;
         }

@@ -11,12 +11,12 @@
 #include "base/limits.h"
 #include "raftlog/disk/record.h"
 
-#define FORMAT   "kvd-archive 1\n"
-#define SALT     0x6b766461 /* begins each record's CRC */
-#define READ     (256 * KIB)
-#define CRC_SIZE sizeof(uint32_t)
+#define FORMAT     "kvd-archive 1\n"
+#define SALT       0x6b766461 /* initial value of each record's CRC */
+#define READ_BYTES (256 * KIB)
+#define CRC_SIZE   sizeof(uint32_t)
 
-/* ---- what it is ---- */
+/* ---- the header ---- */
 
 void archive_about_write(const struct archive_about *about,
                          uint8_t out[ARCHIVE_ABOUT_SIZE])
@@ -38,7 +38,7 @@ static int read_about(struct archive_reader *reader, const uint8_t *bytes,
 {
     struct archive_about *about = &reader->about;
     char text[ARCHIVE_ABOUT_SIZE + 1] = {0};
-    uint8_t again[ARCHIVE_ABOUT_SIZE];
+    uint8_t expected[ARCHIVE_ABOUT_SIZE];
 
     memcpy(text, bytes, ARCHIVE_ABOUT_SIZE);
     if (strncmp(text, "kvd-archive ", 12) != 0) {
@@ -59,8 +59,8 @@ static int read_about(struct archive_reader *reader, const uint8_t *bytes,
                " revision %" SCNd64 " hash %" SCNx64,
                &about->cluster, &about->member, &about->first, &about->last,
                &about->revision, &about->hash) == 6) {
-        archive_about_write(about, again);
-        if (memcmp(again, bytes, ARCHIVE_ABOUT_SIZE) == 0 && about->first > 0 &&
+        archive_about_write(about, expected);
+        if (memcmp(expected, bytes, ARCHIVE_ABOUT_SIZE) == 0 && about->first > 0 &&
             about->last >= about->first) {
             return 0;
         }
@@ -84,12 +84,12 @@ int archive_add(struct buf *out, const struct raftlog_entry *entry)
     return 0;
 }
 
-/* At least so many bytes are there. */
-static int need(struct archive_reader *reader, size_t len, struct err *err)
+/* Reads until at least len bytes are buffered. */
+static int fill(struct archive_reader *reader, size_t len, struct err *err)
 {
     while (buf_len(&reader->in) < len) {
-        uint8_t *at = buf_reserve(&reader->in, READ);
-        ssize_t n = read(reader->fd, at, READ);
+        uint8_t *at = buf_reserve(&reader->in, READ_BYTES);
+        ssize_t n = read(reader->fd, at, READ_BYTES);
 
         if (n < 0 && errno != EINTR) {
             return err_set(err, ERR_IO, "%s: read: %s", reader->path, strerror(errno));
@@ -113,7 +113,7 @@ int archive_reader_open(struct archive_reader *reader, int fd, const char *path,
         .fd = fd,
         .in = BUF_INIT(LIMIT_ENTRY_BYTES + MIB),
     };
-    rc = need(reader, ARCHIVE_ABOUT_SIZE, err);
+    rc = fill(reader, ARCHIVE_ABOUT_SIZE, err);
     if (rc == 0) {
         rc = read_about(reader, buf_slice(&reader->in).ptr, err);
     }
@@ -143,7 +143,7 @@ int archive_reader_next(struct archive_reader *reader, struct raftlog_entry *out
     if (reader->next > reader->about.last) {
         return 0;
     }
-    rc = need(reader, RECORD_HEADER_SIZE, err);
+    rc = fill(reader, RECORD_HEADER_SIZE, err);
     if (rc != 0) {
         return rc;
     }
@@ -151,7 +151,7 @@ int archive_reader_next(struct archive_reader *reader, struct raftlog_entry *out
     if (size > LIMIT_ENTRY_BYTES) {
         return damaged(reader, err);
     }
-    rc = need(reader, record_size(size), err);
+    rc = fill(reader, record_size(size), err);
     if (rc != 0) {
         return rc;
     }

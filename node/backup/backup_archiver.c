@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "node/backup/backup_write.h"
 
-#define RUN_BYTES (4 * MIB) /* no file takes in others beyond this */
+#define RUN_BYTES (4 * MIB) /* files are not merged beyond this size */
 
 static void begin_run(struct archiver *archiver)
 {
@@ -43,7 +43,7 @@ void archiver_close(struct archiver *archiver)
     *archiver = (struct archiver){0};
 }
 
-/* ---- a file ---- */
+/* ---- files ---- */
 
 static int write_file(const struct archiver *archiver, const char *name,
                       const struct archive_about *about, struct slice entries,
@@ -77,8 +77,8 @@ static void remove_file(const struct archiver *archiver, const char *name)
     free(path);
 }
 
-/* Which pieces become part of a file of what is new, the entries from `at` on. */
-static size_t first_taken(const struct archiver *archiver, size_t at)
+/* Returns the first piece to merge with the new entries, which begin at `at`. */
+static size_t first_to_merge(const struct archiver *archiver, size_t at)
 {
     size_t end = buf_len(&archiver->run);
     size_t n = archiver->n;
@@ -90,11 +90,11 @@ static size_t first_taken(const struct archiver *archiver, size_t at)
     return n;
 }
 
-/* What is new in the run, from `at` and the entry first on, becomes a file. */
-static int keep_new(struct archiver *archiver, size_t at, uint64_t first, uint64_t hash,
-                    struct err *err)
+/* Writes the run's new entries, from offset `at` and index `first` on, to a file. */
+static int write_new(struct archiver *archiver, size_t at, uint64_t first, uint64_t hash,
+                     struct err *err)
 {
-    size_t keep = first_taken(archiver, at);
+    size_t keep = first_to_merge(archiver, at);
     struct archiver_piece piece = {.at = at, .first = first};
     uint64_t last = archiver->follow.next - 1;
     const struct backup_name name = {
@@ -138,19 +138,19 @@ static int keep_new(struct archiver *archiver, size_t at, uint64_t first, uint64
     return 0;
 }
 
-/* ---- what is new ---- */
+/* ---- new entries ---- */
 
 static void add(struct archiver *archiver, const struct raftlog_entry *entry)
 {
-    archive_add(&archiver->run, entry); /* there is room: a run ends before */
+    archive_add(&archiver->run, entry); /* fits: a run ends before the limit */
     archiver->stamp_ms = entry->wall_ms;
     if (entry->wall_ms > archiver->at_ms) {
         archiver->at_ms = entry->wall_ms;
     }
 }
 
-static int take_new(struct archiver *archiver, const struct archive_mark *mark,
-                    struct err *err)
+static int archive_new(struct archiver *archiver, const struct archive_mark *mark,
+                       struct err *err)
 {
     size_t at = buf_len(&archiver->run);
     uint64_t first = archiver->follow.next;
@@ -160,7 +160,7 @@ static int take_new(struct archiver *archiver, const struct archive_mark *mark,
     while ((rc = raftlog_follow_next(&archiver->follow, &entry, err)) == 1) {
         add(archiver, &entry);
         if (buf_len(&archiver->run) - at >= RUN_BYTES && entry.index < mark->index) {
-            rc = keep_new(archiver, at, first, 0, err);
+            rc = write_new(archiver, at, first, 0, err);
             if (rc != 0) {
                 return rc;
             }
@@ -170,7 +170,7 @@ static int take_new(struct archiver *archiver, const struct archive_mark *mark,
     }
     if (rc == 0) {
         archiver->revision = mark->revision;
-        rc = keep_new(archiver, at, first, mark->hash, err);
+        rc = write_new(archiver, at, first, mark->hash, err);
     }
     return rc;
 }
@@ -184,7 +184,7 @@ int archiver_take(struct archiver *archiver, const struct archive_mark *mark,
         return 0;
     }
     raftlog_follow_until(&archiver->follow, mark->index);
-    rc = take_new(archiver, mark, err);
+    rc = archive_new(archiver, mark, err);
     if (rc != 0) {
         archiver_skip(archiver, archiver->archived);
     }

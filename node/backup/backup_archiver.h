@@ -27,7 +27,7 @@ struct archiver_options {
 
 /* A file that may be merged into a larger one. */
 struct archiver_piece {
-    size_t at; /* of its first entry in the run */
+    size_t at; /* offset of its first entry in `run` */
     uint64_t first;
     char name[BACKUP_NAME_MAX];
 };

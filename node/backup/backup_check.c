@@ -40,15 +40,15 @@ int backup_read_at(int fd, const char *path, void *bytes, size_t len, uint64_t o
     return 0;
 }
 
-/* ---- what it is ---- */
+/* ---- file type ---- */
 
-/* What else is taken for a backup now and then. */
+/* Signatures of other formats that are sometimes mistaken for a backup. */
 static const struct {
     size_t offset;
     const char *bytes;
     size_t len;
     const char *what;
-} strangers[] = {
+} other_formats[] = {
     {16, "\xed\xda\x0c\xed", 4,
      "an etcd snapshot; convert it with kvctl snapshot restore first"},
     {0, "age-encryption.org/", 19,
@@ -65,11 +65,11 @@ static int check_start(const char *path, const uint8_t start[32], struct err *er
 {
     static const char sqlite[] = "SQLite format 3";
 
-    for (size_t i = 0; i < ARRAY_LEN(strangers); i++) {
-        if (memcmp(start + strangers[i].offset, strangers[i].bytes, strangers[i].len) ==
-            0) {
+    for (size_t i = 0; i < ARRAY_LEN(other_formats); i++) {
+        if (memcmp(start + other_formats[i].offset, other_formats[i].bytes,
+                   other_formats[i].len) == 0) {
             return err_set(err, ERR_INVALID, "%s is %s (detected at offset %zu)", path,
-                           strangers[i].what, strangers[i].offset);
+                           other_formats[i].what, other_formats[i].offset);
         }
     }
     return memcmp(start, sqlite, sizeof(sqlite)) == 0
@@ -80,9 +80,9 @@ static int check_start(const char *path, const uint8_t start[32], struct err *er
                      path);
 }
 
-/* Its end is not there, or is not what was written. */
-static int check_end(int fd, const char *path, uint64_t size, struct backup_about *about,
-                     struct err *err)
+/* Fails if the trailer is missing or does not match the file's size. */
+static int check_trailer(int fd, const char *path, uint64_t size,
+                         struct backup_about *about, struct err *err)
 {
     uint8_t text[BACKUP_ABOUT_SIZE];
     int rc = backup_read_at(fd, path, text, sizeof(text), size - END_SIZE, err);
@@ -106,7 +106,7 @@ static int check_end(int fd, const char *path, uint64_t size, struct backup_abou
     return 0;
 }
 
-/* ---- all of it ---- */
+/* ---- checksums ---- */
 
 static int check_blocks(int fd, const char *path, const struct backup_about *about,
                         const uint8_t *sums, uint8_t *block, EVP_MD_CTX *sha,
@@ -179,7 +179,7 @@ int backup_check(int fd, const char *path, struct backup_about *out, struct err 
                      (uint64_t)file.st_size);
     }
     if (rc == 0) {
-        rc = check_end(fd, path, (uint64_t)file.st_size, out, err);
+        rc = check_trailer(fd, path, (uint64_t)file.st_size, out, err);
     }
     return rc == 0 ? check_all(fd, path, out, err) : rc;
 }

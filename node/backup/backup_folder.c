@@ -28,7 +28,7 @@ static void add_file(struct backup_folder *folder, const struct backup_file *fil
     }
 }
 
-static bool look_at(void *owner, const char *text)
+static bool visit_name(void *owner, const char *text)
 {
     struct backup_folder *folder = owner;
     struct backup_file file = {.folder = folder->path};
@@ -45,7 +45,7 @@ static int compare_u64(uint64_t a, uint64_t b)
     return a < b ? -1 : a > b;
 }
 
-/* For states first is 0. */
+/* Snapshots have first == 0. */
 static int compare(const void *a, const void *b)
 {
     const struct backup_name *x = &((const struct backup_file *)a)->name;
@@ -67,7 +67,7 @@ static void sort(struct backup_file *files, size_t n)
     }
 }
 
-/* ---- until when ---- */
+/* ---- the BACKUP_UNTIL file ---- */
 
 int backup_until_write(const char *folder, int64_t at_ms, uint64_t index,
                        int64_t stamp_ms, struct err *err)
@@ -89,7 +89,7 @@ int backup_until_write(const char *folder, int64_t at_ms, uint64_t index,
     return rc;
 }
 
-/* Not there, or not whole: then the last entry says it. */
+/* If the file is missing or incomplete, the last archived entry gives the time. */
 static void read_until(struct backup_folder *folder)
 {
     char *path = mem_printf("%s/" BACKUP_UNTIL, folder->path);
@@ -108,9 +108,9 @@ static void read_until(struct backup_folder *folder)
     free(path);
 }
 
-/* ---- all of it ---- */
+/* ---- listing ---- */
 
-#define IDS_LEN (2 * (1 + 16)) /* -CLUSTER-STORE; a date such as -2026-12 is not that */
+#define IDS_LEN (2 * (1 + 16)) /* -CLUSTER-STORE; rules out a date such as -2026-12 */
 
 static void read_name(struct backup_folder *folder)
 {
@@ -136,8 +136,8 @@ int backup_folder_read(struct backup_folder *out, const char *path, struct err *
     int rc;
 
     *out = (struct backup_folder){.path = mem_strdup(path)};
-    read_until(out); /* first: what is added meanwhile is newer */
-    rc = disk->ops->list(disk, path, look_at, out);
+    read_until(out); /* first: files added meanwhile are newer */
+    rc = disk->ops->list(disk, path, visit_name, out);
     out->history = mem_alloc(sizeof(*out->history));
     backup_history_read(out->history, path); /* last: it is written before the files */
     read_name(out);
@@ -189,7 +189,7 @@ void backup_folder_merge(struct backup_folder *to, const struct backup_folder *f
     }
 }
 
-/* ---- what leads on ---- */
+/* ---- restorable range ---- */
 
 const struct backup_file *backup_folder_next(const struct backup_folder *folder,
                                              uint64_t index, size_t *from)

@@ -22,12 +22,12 @@ struct backup_file {
 
 struct backup_folder {
     char *path;
-    uint64_t cluster; /* from the name NAME-CLUSTER-STORE[.SUFFIX]; 0: another name */
+    uint64_t cluster; /* from the name NAME-CLUSTER-STORE[.SUFFIX], or 0 */
     bool has_suffix;
     struct backup_history *history;
     struct backup_file *states; /* by index */
     size_t n_states;
-    struct backup_file *archives; /* by first index, of equal ones the longest first */
+    struct backup_file *archives; /* by first index, then longest first */
     size_t n_archives;
     int64_t until_ms; /* Unix time up to which all entries are archived */
     uint64_t until;   /* index of the last such entry */

@@ -45,7 +45,7 @@ struct backup_order {
     struct backup_history history; /* as of the mark */
     int64_t complete_ms;           /* Unix time; includes all earlier commits */
 
-    uint32_t copied; /* request that DATADIR_COPY fulfills, as of: */
+    uint32_t copied; /* the request that DATADIR_COPY fulfills */
     struct backup_about about;
     bool last; /* the member stops */
 };

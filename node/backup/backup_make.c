@@ -28,7 +28,7 @@
 #include "node/backup/backup_write.h"
 #include "node/datadir/atomic_file.h"
 
-struct making {
+struct job {
     const struct backup_make *make;
     char *path;
     struct backup_write write;
@@ -47,19 +47,19 @@ static int64_t clock_ms(clockid_t clock)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* ---- written ---- */
+/* ---- writing ---- */
 
-static int put(struct making *making, const void *bytes, size_t len, struct err *err)
+static int put(struct job *job, const void *bytes, size_t len, struct err *err)
 {
-    CHECK(EVP_DigestUpdate(making->sha, bytes, len) == 1);
-    digest_add(making->digest, bytes, len);
-    making->total += len;
-    return backup_write_bytes(&making->write, slice_of(bytes, len), err);
+    CHECK(EVP_DigestUpdate(job->sha, bytes, len) == 1);
+    digest_add(job->digest, bytes, len);
+    job->total += len;
+    return backup_write_bytes(&job->write, slice_of(bytes, len), err);
 }
 
-static int put_database(struct making *making, uint8_t *sums, struct err *err)
+static int put_database(struct job *job, uint8_t *sums, struct err *err)
 {
-    const struct backup_make *make = making->make;
+    const struct backup_make *make = job->make;
     uint64_t size = make->about.size;
     struct disk_file *copy;
     int rc = make->disk->ops->open(make->disk, make->copy, DISK_READ_ONLY, &copy);
@@ -69,63 +69,63 @@ static int put_database(struct making *making, uint8_t *sums, struct err *err)
     }
     for (uint64_t at = 0; rc == 0 && at < size; at += BACKUP_BLOCK) {
         size_t len = (size_t)u64_min(BACKUP_BLOCK, size - at);
-        ssize_t n = disk_read_all(make->disk, copy, making->block, len, at);
+        ssize_t n = disk_read_all(make->disk, copy, job->block, len, at);
 
         if (n != (ssize_t)len) {
             rc = atomic_file_error(err, n < 0 ? (int)n : -EIO, "read", make->copy);
         } else {
-            backup_sum_put(sums, at / BACKUP_BLOCK, crc32c(0, making->block, len));
-            rc = put(making, making->block, len, err);
+            backup_sum_put(sums, at / BACKUP_BLOCK, crc32c(0, job->block, len));
+            rc = put(job, job->block, len, err);
         }
     }
     make->disk->ops->close(copy);
     return rc;
 }
 
-static int put_all(struct making *making, struct err *err)
+static int put_all(struct job *job, struct err *err)
 {
-    const struct backup_make *make = making->make;
+    const struct backup_make *make = job->make;
     size_t sums_size = backup_sums_size(make->about.size);
     uint8_t *end = mem_zero(sums_size + BACKUP_ABOUT_SIZE);
     uint8_t sha[EVP_MAX_MD_SIZE];
-    int rc = put_database(making, end, err);
+    int rc = put_database(job, end, err);
 
     backup_about_write(&make->about, end + sums_size);
     if (rc == 0) {
-        rc = put(making, end, sums_size + BACKUP_ABOUT_SIZE, err);
+        rc = put(job, end, sums_size + BACKUP_ABOUT_SIZE, err);
     }
     free(end);
     if (rc == 0) {
-        CHECK(EVP_DigestFinal_ex(making->sha, sha, NULL) == 1);
-        digest_add(making->digest, sha, BACKUP_SHA_SIZE);
-        making->total += BACKUP_SHA_SIZE;
-        rc = backup_write_bytes(&making->write, slice_of(sha, BACKUP_SHA_SIZE), err);
+        CHECK(EVP_DigestFinal_ex(job->sha, sha, NULL) == 1);
+        digest_add(job->digest, sha, BACKUP_SHA_SIZE);
+        job->total += BACKUP_SHA_SIZE;
+        rc = backup_write_bytes(&job->write, slice_of(sha, BACKUP_SHA_SIZE), err);
     }
-    return backup_write_end(&making->write, rc, err);
+    return backup_write_end(&job->write, rc, err);
 }
 
-/* ---- read back ---- */
+/* ---- verification ---- */
 
-static int compare(struct making *making, int from, struct err *err)
+static int compare(struct job *job, int from, struct err *err)
 {
     struct digest *digest = digest_new();
     uint64_t total = 0;
     ssize_t n;
 
-    while ((n = read(from, making->block, BACKUP_BLOCK)) != 0) {
+    while ((n = read(from, job->block, BACKUP_BLOCK)) != 0) {
         if (n < 0 && errno != EINTR) {
             break;
         }
-        digest_add(digest, making->block, n > 0 ? (size_t)n : 0);
+        digest_add(digest, job->block, n > 0 ? (size_t)n : 0);
         total += n > 0 ? (uint64_t)n : 0;
     }
-    if (n == 0 && (total != making->total ||
-                   digest_value(digest) != digest_value(making->digest))) {
+    if (n == 0 &&
+        (total != job->total || digest_value(digest) != digest_value(job->digest))) {
         err_set(err, ERR_CORRUPT,
                 "%s: the %" PRIu64 " bytes read back differ from what was written",
-                making->path, total);
+                job->path, total);
     } else if (n < 0) {
-        err_set(err, ERR_IO, "%s: read back: %s", making->path, strerror(errno));
+        err_set(err, ERR_IO, "%s: read back: %s", job->path, strerror(errno));
     } else {
         err->code = 0;
     }
@@ -133,11 +133,11 @@ static int compare(struct making *making, int from, struct err *err)
     return err->code;
 }
 
-/* From the disk, as far as the system lets us choose. */
-static int read_back(struct making *making, struct err *err)
+/* Reads the file back, from the disk rather than the page cache where possible. */
+static int read_back(struct job *job, struct err *err)
 {
-    const char *command = making->make->pipe_back;
-    int file = making->write.file;
+    const char *command = job->make->pipe_back;
+    int file = job->write.file;
     struct backup_pipe pipe;
     struct err why;
     int from;
@@ -145,16 +145,16 @@ static int read_back(struct making *making, struct err *err)
 
     posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED);
     if (lseek(file, 0, SEEK_SET) != 0) {
-        return err_set(err, ERR_IO, "%s: %s", making->path, strerror(errno));
+        return err_set(err, ERR_IO, "%s: %s", job->path, strerror(errno));
     }
-    if (making->make->pipe == NULL) {
-        return compare(making, file, err);
+    if (job->make->pipe == NULL) {
+        return compare(job, file, err);
     }
-    rc = backup_pipe_open(&pipe, command, file, -1, &making->mask, &from, err);
+    rc = backup_pipe_open(&pipe, command, file, -1, &job->mask, &from, err);
     if (rc != 0) {
         return rc;
     }
-    rc = compare(making, from, err);
+    rc = compare(job, from, err);
     close(from);
     if (backup_pipe_close(&pipe, &why) != 0) {
         *err = why;
@@ -163,15 +163,15 @@ static int read_back(struct making *making, struct err *err)
     return rc;
 }
 
-/* The file itself is the database, unless a command made something else of it, which was
- * compared with the copy then. */
-static int prove(struct making *making, struct err *err)
+/* Verifies the file as a database. If a command filtered it, verifies the snapshot that
+ * it was made from instead. */
+static int verify_state(struct job *job, struct err *err)
 {
-    const struct backup_make *make = making->make;
+    const struct backup_make *make = job->make;
     const struct backup_about *about = &make->about;
     const struct kv_verify how = {
         .disk = make->disk,
-        .path = make->pipe == NULL ? making->write.part : make->copy,
+        .path = make->pipe == NULL ? job->write.part : make->copy,
     };
     struct kv_contents found;
     int rc = kv_verify(&how, &found, err);
@@ -181,36 +181,33 @@ static int prove(struct making *making, struct err *err)
         rc = err_set(err, ERR_CORRUPT,
                      "%s: the test restore has state hash %016" PRIx64
                      ", but the member had %016" PRIx64,
-                     making->path, found.hash, about->hash);
+                     job->path, found.hash, about->hash);
     }
     return rc;
 }
 
-static int make_and_prove(struct making *making, struct backup_record *out,
-                          struct err *err)
+static int write_and_verify(struct job *job, struct backup_record *out, struct err *err)
 {
-    const struct backup_make *make = making->make;
+    const struct backup_make *make = job->make;
     bool readable = make->pipe == NULL || make->pipe_back != NULL;
     int64_t began_ms = clock_ms(CLOCK_MONOTONIC);
     struct stat file;
-    int rc =
-        backup_write_open(&making->write, making->path, make->pipe, &making->mask, err);
+    int rc = backup_write_open(&job->write, job->path, make->pipe, &job->mask, err);
 
-    if (rc != 0 || (rc = put_all(making, err)) != 0) {
+    if (rc != 0 || (rc = put_all(job, err)) != 0) {
         return rc;
     }
-    if (fstat(making->write.file, &file) != 0 || file.st_size == 0) {
-        return err_set(err, ERR_INVALID, "%s: the command produced no output",
-                       making->path);
+    if (fstat(job->write.file, &file) != 0 || file.st_size == 0) {
+        return err_set(err, ERR_INVALID, "%s: the command produced no output", job->path);
     }
     out->bytes = (uint64_t)file.st_size;
     out->took_ms = (uint64_t)(clock_ms(CLOCK_MONOTONIC) - began_ms);
     began_ms = clock_ms(CLOCK_MONOTONIC);
-    if ((readable && (rc = read_back(making, err)) != 0) ||
-        (rc = prove(making, err)) != 0) {
+    if ((readable && (rc = read_back(job, err)) != 0) ||
+        (rc = verify_state(job, err)) != 0) {
         return rc;
     }
-    out->proof = readable ? BACKUP_PROOF_WHOLE : BACKUP_PROOF_BEFORE;
+    out->proof = readable ? BACKUP_PROOF_READ_BACK : BACKUP_PROOF_UNFILTERED;
     out->proof_took_ms = (uint64_t)(clock_ms(CLOCK_MONOTONIC) - began_ms);
     out->proven_ms = clock_ms(CLOCK_REALTIME);
     return 0;
@@ -227,7 +224,7 @@ int backup_make(const struct backup_make *make, struct backup_record *out,
         .revision = about->revision,
         .index = about->index,
     };
-    struct making making = {.make = make};
+    struct job job = {.make = make};
     char text[BACKUP_NAME_MAX];
     int rc;
 
@@ -239,23 +236,23 @@ int backup_make(const struct backup_make *make, struct backup_record *out,
         .keys = about->keys,
     };
     backup_name_write(&name, text);
-    making.path = mem_printf("%s/%s", make->folder, text);
-    making.block = mem_alloc(BACKUP_BLOCK);
-    making.digest = digest_new();
-    making.sha = EVP_MD_CTX_new();
-    CHECK(making.sha != NULL && EVP_DigestInit_ex(making.sha, EVP_sha256(), NULL) == 1);
-    sigemptyset(&making.mask);
-    rc = make_and_prove(&making, out, err);
+    job.path = mem_printf("%s/%s", make->folder, text);
+    job.block = mem_alloc(BACKUP_BLOCK);
+    job.digest = digest_new();
+    job.sha = EVP_MD_CTX_new();
+    CHECK(job.sha != NULL && EVP_DigestInit_ex(job.sha, EVP_sha256(), NULL) == 1);
+    sigemptyset(&job.mask);
+    rc = write_and_verify(&job, out, err);
     if (rc == 0) {
         rc = backup_record_save(out, make->disk, make->folder, text, err);
     }
     if (rc == 0) {
-        rc = backup_write_keep(&making.write, err);
+        rc = backup_write_keep(&job.write, err);
     }
-    backup_write_close(&making.write);
-    EVP_MD_CTX_free(making.sha);
-    digest_free(making.digest);
-    free(making.block);
-    free(making.path);
+    backup_write_close(&job.write);
+    EVP_MD_CTX_free(job.sha);
+    digest_free(job.digest);
+    free(job.block);
+    free(job.path);
     return rc;
 }

@@ -21,22 +21,22 @@ void backup_name_write(const struct backup_name *name, char out[BACKUP_NAME_MAX]
     snprintf(out, BACKUP_NAME_MAX, "%04d%02d%02dT%02d%02d%02d.%03dZ-r%" PRId64 "-i%s%s",
              tm.tm_year + 1900, tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min,
              tm.tm_sec, (int)(name->at_ms % 1000), name->revision, range,
-             name->piped ? BACKUP_PIPED_ENDS : "");
+             name->piped ? BACKUP_PIPED_SUFFIX : "");
 }
 
 bool backup_name_is_piped(const char *path)
 {
     size_t len = strlen(path);
-    size_t end = strlen(BACKUP_PIPED_ENDS);
+    size_t end = strlen(BACKUP_PIPED_SUFFIX);
 
-    return len >= end && strcmp(path + len - end, BACKUP_PIPED_ENDS) == 0;
+    return len >= end && strcmp(path + len - end, BACKUP_PIPED_SUFFIX) == 0;
 }
 
-/* What it says is what it would be called: nothing else is ours. */
+/* Accepts only a name that backup_name_write would produce from the parsed values. */
 bool backup_name_read(struct backup_name *out, const char *text)
 {
     struct backup_name name = {.piped = backup_name_is_piped(text)};
-    char again[BACKUP_NAME_MAX];
+    char expected[BACKUP_NAME_MAX];
     struct tm tm = {0};
     int ms = 0;
     int n = 0;
@@ -60,7 +60,7 @@ bool backup_name_read(struct backup_name *out, const char *text)
     if (name.at_ms < 0) {
         return false;
     }
-    backup_name_write(&name, again);
+    backup_name_write(&name, expected);
     *out = name;
-    return strcmp(again, text) == 0;
+    return strcmp(expected, text) == 0;
 }

@@ -12,10 +12,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define BACKUP_NAME_MAX   128
-#define BACKUP_PIPED_ENDS ".piped"
-#define BACKUP_PROOF_ENDS ".proof" /* verification record of a snapshot */
-#define BACKUP_PART_ENDS  ".part"  /* is being written */
+#define BACKUP_NAME_MAX     128
+#define BACKUP_PIPED_SUFFIX ".piped"
+#define BACKUP_PROOF_SUFFIX ".proof" /* verification record of a snapshot */
+#define BACKUP_PART_SUFFIX  ".part"  /* is being written */
 
 enum backup_kind { BACKUP_STATE, BACKUP_ARCHIVE };
 

@@ -14,24 +14,25 @@ static int start(struct backup_pipe *pipe, const char *argument, int in, int out
 {
     const char *const argv[] = {"/bin/sh", "-c", pipe->command, "sh", argument, NULL};
     posix_spawn_file_actions_t files;
-    posix_spawnattr_t how;
-    sigset_t usual;
+    posix_spawnattr_t attributes;
+    sigset_t defaults;
     int rc;
 
-    sigemptyset(&usual);
-    sigaddset(&usual, SIGPIPE);
-    sigaddset(&usual, SIGTERM);
-    sigaddset(&usual, SIGINT);
-    posix_spawnattr_init(&how);
-    posix_spawnattr_setsigdefault(&how, &usual);
-    posix_spawnattr_setsigmask(&how, mask);
-    posix_spawnattr_setflags(&how, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
+    sigemptyset(&defaults);
+    sigaddset(&defaults, SIGPIPE);
+    sigaddset(&defaults, SIGTERM);
+    sigaddset(&defaults, SIGINT);
+    posix_spawnattr_init(&attributes);
+    posix_spawnattr_setsigdefault(&attributes, &defaults);
+    posix_spawnattr_setsigmask(&attributes, mask);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
     posix_spawn_file_actions_init(&files);
     posix_spawn_file_actions_adddup2(&files, in, STDIN_FILENO);
     posix_spawn_file_actions_adddup2(&files, out, STDOUT_FILENO);
-    rc = posix_spawn(&pipe->pid, argv[0], &files, &how, (char *const *)argv, environ);
+    rc = posix_spawn(&pipe->pid, argv[0], &files, &attributes, (char *const *)argv,
+                     environ);
     posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&how);
+    posix_spawnattr_destroy(&attributes);
     if (rc != 0) {
         pipe->pid = 0;
         return err_set(err, ERR_IO, "run /bin/sh: %s", strerror(rc));
@@ -61,7 +62,7 @@ int backup_pipe_open(struct backup_pipe *pipe, const char *command, int from, in
     return rc;
 }
 
-static int judge(struct backup_pipe *pipe, int status, struct err *err)
+static int check_exit_status(struct backup_pipe *pipe, int status, struct err *err)
 {
     int code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 
@@ -81,7 +82,7 @@ int backup_pipe_close(struct backup_pipe *pipe, struct err *err)
     }
     while (waitpid(pipe->pid, &status, 0) < 0 && errno == EINTR) {
     }
-    return judge(pipe, status, err);
+    return check_exit_status(pipe, status, err);
 }
 
 int backup_pipe_start(struct backup_pipe *pipe, const char *command, const char *argument,
@@ -98,6 +99,6 @@ bool backup_pipe_ended(struct backup_pipe *pipe, int *rc, struct err *err)
     if (pipe->pid == 0 || waitpid(pipe->pid, &status, WNOHANG) != pipe->pid) {
         return false;
     }
-    *rc = judge(pipe, status, err);
+    *rc = check_exit_status(pipe, status, err);
     return true;
 }

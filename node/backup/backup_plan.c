@@ -17,7 +17,7 @@
 
 /* ---- the choice within one history ---- */
 
-struct planning {
+struct planner {
     const char *path;
     const struct backup_goal *goal;
     struct backup_folder *folders;
@@ -49,7 +49,7 @@ static int find_span(const struct timelines *list, int64_t at_ms, struct backup_
     return 0;
 }
 
-static bool leads_to(const struct backup_plan *plan, const struct backup_goal *goal)
+static bool covers_goal(const struct backup_plan *plan, const struct backup_goal *goal)
 {
     const struct backup_name *state = &plan->name;
     const struct backup_span *span = &plan->span;
@@ -104,7 +104,7 @@ static void fill(struct backup_plan *plan, const struct backup_folder *files,
 
 /* Archives do not continue across a restore or a forced cluster, so each cluster ID
  * within the history is planned separately. */
-static void plan_cluster(const struct planning *p, const struct backup_folder *branch,
+static void plan_cluster(const struct planner *p, const struct backup_folder *branch,
                          uint64_t cluster, struct backup_span span,
                          struct backup_plan *best)
 {
@@ -126,7 +126,7 @@ static void plan_cluster(const struct planning *p, const struct backup_folder *b
         plan.span.complete = files.until != 0 && files.until <= plan.reach.index &&
                              files.until_ms >= goal->at_ms;
         if ((goal->state == NULL || strcmp(goal->state, state->text) == 0) &&
-            leads_to(&plan, goal) && is_better(&plan, best, goal)) {
+            covers_goal(&plan, goal) && is_better(&plan, best, goal)) {
             backup_plan_close(best);
             *best = plan;
             fill(best, &files, state);
@@ -136,7 +136,7 @@ static void plan_cluster(const struct planning *p, const struct backup_folder *b
 }
 
 /* Leaves out->state NULL if the history does not cover the target. */
-static int plan_branch(const struct planning *p, const struct backup_folder *branch,
+static int plan_branch(const struct planner *p, const struct backup_folder *branch,
                        struct backup_plan *out, struct err *err)
 {
     struct backup_span span = {0};
@@ -160,8 +160,8 @@ static int plan_branch(const struct planning *p, const struct backup_folder *bra
 
 /* ---- messages ---- */
 
-/* Takes the line. */
-static void note(struct backup_plan *plan, char *line)
+/* Appends a line to the plan's notes and frees it. */
+static void add_note(struct backup_plan *plan, char *line)
 {
     char *notes = mem_printf("%s%s\n", plan->notes != NULL ? plan->notes : "", line);
 
@@ -175,10 +175,11 @@ void backup_moment(int64_t at_ms, char out[BACKUP_MOMENT_MAX])
     local_time_text(at_ms, out);
 }
 
-/* What can be reached, as few ranges as there are: those of states that lead to the same
- * end are one. The newest come first, as far as there is room. */
-static int out_of_reach(const struct backup_folder *folders, size_t n, const char *path,
-                        const struct backup_goal *goal, struct err *err)
+/* Reports what can be restored, newest first and as far as the text has space. Snapshots
+ * that lead to the same end form one range. */
+static int report_unreachable(const struct backup_folder *folders, size_t n,
+                              const char *path, const struct backup_goal *goal,
+                              struct err *err)
 {
     char ranges[320] = "";
     size_t len = 0;
@@ -221,7 +222,7 @@ static int out_of_reach(const struct backup_folder *folders, size_t n, const cha
 
 /* ---- the choice among histories ---- */
 
-static int plan_latest(const struct planning *p, const struct backup_folder *newest,
+static int plan_latest(const struct planner *p, const struct backup_folder *newest,
                        struct backup_plan *out, struct err *err)
 {
     struct backup_reach end = {0};
@@ -233,9 +234,10 @@ static int plan_latest(const struct planning *p, const struct backup_folder *new
         struct backup_reach own = backup_folder_end(folder);
 
         if (!backup_branch_contains(newest, folder)) {
-            note(out, mem_printf("Not restored: %s holds a history that was abandoned at "
-                                 "revision %" PRId64 " by a restore or rollback.",
-                                 folder->path, own.revision));
+            add_note(out,
+                     mem_printf("Not restored: %s holds a history that was abandoned at "
+                                "revision %" PRId64 " by a restore or rollback.",
+                                folder->path, own.revision));
         } else if (own.index > end.index) {
             end = own;
             holder = folder;
@@ -253,9 +255,9 @@ static int plan_latest(const struct planning *p, const struct backup_folder *new
             out->reach.revision, out->reach.index, holder->path, end.index,
             holder->n_states == 0 ? " and has no full backup" : "");
     }
-    note(out, mem_printf("Warning: Raft entries %" PRIu64 " to %" PRIu64
-                         " are lost because of a gap in the log archive.",
-                         out->reach.index + 1, end.index));
+    add_note(out, mem_printf("Warning: Raft entries %" PRIu64 " to %" PRIu64
+                             " are lost because of a gap in the log archive.",
+                             out->reach.index + 1, end.index));
     return 0;
 }
 
@@ -270,7 +272,7 @@ static bool is_shared(const struct backup_folder *a, const struct backup_folder 
 }
 
 /* Whether another directory continues this one's history on a later timeline. */
-static bool is_continued(const struct planning *p, const struct backup_folder *folder)
+static bool is_continued(const struct planner *p, const struct backup_folder *folder)
 {
     for (size_t i = 0; i < p->n; i++) {
         if (backup_branch_contains(&p->folders[i], folder) &&
@@ -281,8 +283,8 @@ static bool is_continued(const struct planning *p, const struct backup_folder *f
     return false;
 }
 
-/* Any history may have the target, but they must not disagree about it. */
-static int plan_target(const struct planning *p, const struct backup_folder *newest,
+/* Any history may contain the target, but they must not disagree about it. */
+static int plan_target(const struct planner *p, const struct backup_folder *newest,
                        struct backup_plan *out, struct err *err)
 {
     const struct backup_folder *chosen = newest;
@@ -298,9 +300,9 @@ static int plan_target(const struct planning *p, const struct backup_folder *new
         if (plan.state != NULL && out->state == NULL) {
             *out = plan;
             chosen = branch;
-            note(out, mem_printf("The target is in a history that a later restore or "
-                                 "rollback replaced: %s.",
-                                 out->folder));
+            add_note(out, mem_printf("The target is in a history that a later restore or "
+                                     "rollback replaced: %s.",
+                                     out->folder));
             continue;
         }
         if (plan.state != NULL && !is_shared(chosen, branch, p->goal)) {
@@ -317,7 +319,7 @@ static int plan_target(const struct planning *p, const struct backup_folder *new
 /* The first members of a restored cluster can be running and making backups before the
  * last is restored. That one needs the state that they started from, so their directories
  * are moved out of view. Returns the ID of their cluster, or 0. */
-static uint64_t hide_running_cluster(struct planning *p)
+static uint64_t hide_running_cluster(struct planner *p)
 {
     uint64_t cluster =
         p->goal->member != NULL ? backup_folders_waiting(p->path, p->goal->member) : 0;
@@ -338,7 +340,7 @@ static uint64_t hide_running_cluster(struct planning *p)
     return others > 0 ? cluster : 0;
 }
 
-static int plan_newest(struct planning *p, struct backup_plan *out, struct err *err)
+static int plan_newest(struct planner *p, struct backup_plan *out, struct err *err)
 {
     uint64_t joins = hide_running_cluster(p);
     const struct backup_folder *rival;
@@ -357,13 +359,14 @@ static int plan_newest(struct planning *p, struct backup_plan *out, struct err *
     rc = is_latest(p->goal) ? plan_latest(p, newest, out, err)
                             : plan_target(p, newest, out, err);
     if (rc == 0 && out->state == NULL) {
-        return out_of_reach(p->folders, p->n, p->path, p->goal, err);
+        return report_unreachable(p->folders, p->n, p->path, p->goal, err);
     }
     out->joins = joins;
     if (joins != 0) {
-        note(out, mem_printf("Cluster %016" PRIx64 " was restored from these backups and "
-                             "has run without this member, which will catch up with it.",
-                             joins));
+        add_note(out,
+                 mem_printf("Cluster %016" PRIx64 " was restored from these backups and "
+                            "has run without this member, which will catch up with it.",
+                            joins));
     }
     return rc;
 }
@@ -371,22 +374,23 @@ static int plan_newest(struct planning *p, struct backup_plan *out, struct err *
 int backup_plan_make(struct backup_plan *out, const char *path,
                      const struct backup_goal *goal, struct err *err)
 {
-    struct planning planning = {.path = path, .goal = goal};
+    struct planner planner = {.path = path, .goal = goal};
     size_t abandoned = 0;
     size_t n;
-    int rc = backup_folders_read(&planning.folders, &n, path, err);
+    int rc = backup_folders_read(&planner.folders, &n, path, err);
 
     *out = (struct backup_plan){0};
-    planning.n = n;
+    planner.n = n;
     for (size_t i = 0; i < n; i++) {
-        abandoned += backup_branch_drop_abandoned(&planning.folders[i]);
+        abandoned += backup_branch_drop_abandoned(&planner.folders[i]);
     }
-    rc = rc == 0 ? plan_newest(&planning, out, err) : rc;
+    rc = rc == 0 ? plan_newest(&planner, out, err) : rc;
     if (rc == 0 && abandoned > 0) {
-        note(out, mem_printf("Not restored: a rollback abandoned %zu of the files in %s.",
-                             abandoned, path));
+        add_note(out,
+                 mem_printf("Not restored: a rollback abandoned %zu of the files in %s.",
+                            abandoned, path));
     }
-    backup_folders_close(planning.folders, n);
+    backup_folders_close(planner.folders, n);
     if (rc != 0) {
         backup_plan_close(out);
     }

@@ -41,19 +41,19 @@
 #include "node/datadir/atomic_file.h"
 #include "node/datadir/datadir.h"
 
-#define STEP_MS     500   /* between two files of the archive */
-#define UNTIL_MS    5000  /* between two words that nothing is new */
-#define BUSY_STEPS  5     /* in which an earlier process may end */
-#define SPREAD_MS   10000 /* in which members begin that begin together */
-#define LOOK_MS     30000 /* at most, between two looks whether one is due */
+#define STEP_MS     500   /* between two archive files */
+#define UNTIL_MS    5000  /* between two updates of an idle archive's time */
+#define BUSY_STEPS  5     /* steps to wait for an earlier process to exit */
+#define SPREAD_MS   10000 /* spreads the backups of members started together */
+#define CHECK_MS    30000 /* at most, between two checks for a due backup */
 #define RETRY_MIN   1000
 #define RETRY_MAX   600000
-#define MADE_FILE   "BACKUPS" /* in the data directory: the folder that was made */
+#define MADE_FILE   "BACKUPS" /* in the data directory: the backup directory's path */
 #define NICE        10
 #define END_SECONDS 5
-#define IDLE_CLASS  (3 << 13) /* of ioprio_set: only what others leave of the disk */
+#define IDLE_CLASS  (3 << 13) /* ioprio_set: use only idle disk time */
 
-/* What the child leaves behind. */
+/* The child's result, in shared memory. */
 struct outcome {
     int rc;
     struct err err;
@@ -64,25 +64,25 @@ struct process {
     struct backup_setup setup;
     struct disk *disk;
     char *folder;
-    struct disk_file *lock;    /* of the folder; NULL: it is not open */
-    struct archiver archiver;  /* open with the folder */
-    struct backup_order order; /* the last one */
+    struct disk_file *lock;    /* on the directory; NULL if it is not open */
+    struct archiver archiver;  /* opened with the directory */
+    struct backup_order order; /* the latest */
     struct backup_report report;
-    uint64_t begins;   /* no state below this index leads to what is archived now */
-    uint64_t timeline; /* the newest one that was checked against the directory */
-    uint32_t n_wishes;
-    int64_t step_ms; /* on the monotonic clock, as all below: the next one */
+    uint64_t base_index; /* older snapshots do not lead to the current archive */
+    uint64_t timeline;   /* the newest one that was checked against the directory */
+    uint32_t n_requests;
+    int64_t step_ms; /* next step; monotonic, like the times below */
     int64_t until_ms;
-    int64_t look_ms;  /* whether a backup is due */
-    int64_t retry_ms; /* none before then; 0: others may begin now, too */
+    int64_t check_ms; /* next check for a due backup */
+    int64_t retry_ms; /* earliest next backup; 0: draw a start delay */
     struct backup_sync sync;
-    pid_t child; /* makes one; 0: none does */
+    pid_t child; /* is creating a backup; 0 if none */
     struct outcome *outcome;
-    bool archive_failed;    /* and that was said */
-    struct err archive_err; /* why */
-    int n_busy;             /* steps in which an earlier process had the folder */
+    bool archive_failed;    /* and was logged */
+    struct err archive_err; /* the reason */
+    int n_busy;             /* steps in which an earlier process held the lock */
     bool retained_full;     /* --backup-keep was applied because the disk is full */
-    bool ends;
+    bool stopping;
 };
 
 static int64_t clock_ms(clockid_t clock)
@@ -106,7 +106,7 @@ static void fail(struct process *process, const char *what, const struct err *er
              LOG_TEXT("folder", process->folder));
 }
 
-/* ---- the folder ---- */
+/* ---- the directory ---- */
 
 static int make_folder(struct process *process, struct err *err)
 {
@@ -162,7 +162,7 @@ static void remove_file(struct process *process, const char *name)
 
 struct leftover {
     const struct process *process;
-    char name[256]; /* "": none */
+    char name[256]; /* "" if none was found */
 };
 
 static bool ends_with(const char *name, const char *end)
@@ -172,36 +172,36 @@ static bool ends_with(const char *name, const char *end)
     return len > strlen(end) && strcmp(name + len - strlen(end), end) == 0;
 }
 
-/* There is no backup that it is the proof of. */
+/* Whether the backup that this verification record belongs to is missing. */
 static bool is_orphan(const struct process *process, const char *proof)
 {
     char *path = mem_printf("%s/%.*s", process->folder,
-                            (int)(strlen(proof) - strlen(BACKUP_PROOF_ENDS)), proof);
-    bool is = access(path, F_OK) != 0 && errno == ENOENT;
+                            (int)(strlen(proof) - strlen(BACKUP_PROOF_SUFFIX)), proof);
+    bool orphan = access(path, F_OK) != 0 && errno == ENOENT;
 
     free(path);
-    return is;
+    return orphan;
 }
 
-/* What was being written when an earlier process ended. */
-static bool look_for_leftover(void *owner, const char *name)
+/* Finds a file that an earlier process left unfinished. */
+static bool find_leftover(void *owner, const char *name)
 {
     struct leftover *leftover = owner;
 
-    if (ends_with(name, BACKUP_PART_ENDS) ||
-        (ends_with(name, BACKUP_PROOF_ENDS) && is_orphan(leftover->process, name))) {
+    if (ends_with(name, BACKUP_PART_SUFFIX) ||
+        (ends_with(name, BACKUP_PROOF_SUFFIX) && is_orphan(leftover->process, name))) {
         snprintf(leftover->name, sizeof(leftover->name), "%s", name);
     }
     return leftover->name[0] == '\0';
 }
 
-static void clear_away(struct process *process)
+static void remove_leftovers(struct process *process)
 {
     struct leftover leftover;
 
     do {
         leftover = (struct leftover){.process = process};
-        process->disk->ops->list(process->disk, process->folder, look_for_leftover,
+        process->disk->ops->list(process->disk, process->folder, find_leftover,
                                  &leftover);
         if (leftover.name[0] != '\0') {
             remove_file(process, leftover.name);
@@ -209,8 +209,8 @@ static void clear_away(struct process *process)
     } while (leftover.name[0] != '\0');
 }
 
-/* The archive goes on where the newest state leads to. */
-static void take_up(struct process *process, const struct backup_folder *folder)
+/* Resumes the archive at the last entry that the newest snapshot leads to. */
+static void resume_archive(struct process *process, const struct backup_folder *folder)
 {
     const struct archiver_options options = {
         .disk = process->disk,
@@ -225,11 +225,11 @@ static void take_up(struct process *process, const struct backup_folder *folder)
     struct err err;
 
     process->report.news.newest = (struct backup_record){0};
-    process->begins = reach.index;
+    process->base_index = reach.index;
     if (folder->n_states > 0) {
         const struct backup_file *newest = &folder->states[folder->n_states - 1];
 
-        process->begins = newest->name.index;
+        process->base_index = newest->name.index;
         reach = backup_folder_reach(folder, newest);
         if (backup_record_load(&process->report.news.newest, process->disk,
                                process->folder, newest->text, &err) != 0) {
@@ -256,10 +256,10 @@ static int open_folder(struct process *process, struct err *err)
     if (rc != 0) {
         return rc;
     }
-    clear_away(process);
+    remove_leftovers(process);
     rc = backup_folder_read(&folder, process->folder, err);
     if (rc == 0) {
-        take_up(process, &folder);
+        resume_archive(process, &folder);
     } else {
         process->disk->ops->close(process->lock);
         process->lock = NULL;
@@ -324,7 +324,7 @@ static int begin_series(struct process *process, struct err *err)
 
 /* ---- the archive ---- */
 
-/* A rollback shows at the start, or as a new timeline if this process was rolled back
+/* A rollback is detected at startup, or as a new timeline if this process was rolled back
  * with its VM. */
 static int check_series(struct process *process, struct err *err)
 {
@@ -359,7 +359,7 @@ static void close_gap(struct process *process, const struct err *err)
              LOG_UINT("archived_index", process->archiver.archived),
              LOG_UINT("index", index));
     archiver_skip(&process->archiver, index);
-    process->begins = index;
+    process->base_index = index;
     process->retry_ms = 0;
 }
 
@@ -387,10 +387,11 @@ static int archive(struct process *process, struct err *err)
         return 0;
     }
     if (rc != 0 || order->mark.index < archiver->archived) {
-        return rc; /* after a crash the member is about to catch up with its log */
+        return rc; /* after a crash the member has yet to reapply its log */
     }
     process->report.news.archived_ms = order->complete_ms;
-    if (now_ms >= process->until_ms || process->ends || archiver->archived != before) {
+    if (now_ms >= process->until_ms || process->stopping ||
+        archiver->archived != before) {
         process->until_ms = now_ms + UNTIL_MS;
         rc = backup_until_write(process->folder, order->complete_ms, archiver->archived,
                                 archiver->stamp_ms, err);
@@ -403,7 +404,8 @@ static void step(struct process *process)
     int64_t now_ms = clock_ms(CLOCK_MONOTONIC);
     struct err err;
 
-    if (process->order.mark.index == 0 || (now_ms < process->step_ms && !process->ends)) {
+    if (process->order.mark.index == 0 ||
+        (now_ms < process->step_ms && !process->stopping)) {
         return;
     }
     process->step_ms = now_ms + STEP_MS;
@@ -429,7 +431,7 @@ static void step(struct process *process)
 
 /* ---- backups ---- */
 
-/* What no restore needs any more; the newest state always stays. */
+/* Removes the files that no restore needs any more. The newest snapshot always stays. */
 static void retain(struct process *process)
 {
     struct backup_folder folder;
@@ -449,7 +451,7 @@ static void retain(struct process *process)
         if (stays[i]) {
             oldest = u64_min(oldest, state->name.index);
         } else {
-            char *proof = mem_printf("%s" BACKUP_PROOF_ENDS, state->text);
+            char *proof = mem_printf("%s" BACKUP_PROOF_SUFFIX, state->text);
 
             remove_file(process, state->text);
             remove_file(process, proof);
@@ -483,20 +485,20 @@ static void retain_if_full(struct process *process)
     }
 }
 
-static int64_t retry_pause_ms(const struct process *process)
+static int64_t retry_delay_ms(const struct process *process)
 {
-    int64_t pause_ms = process->setup.interval_ms / 10;
+    int64_t delay_ms = process->setup.interval_ms / 10;
 
-    return pause_ms < RETRY_MIN ? RETRY_MIN : pause_ms > RETRY_MAX ? RETRY_MAX : pause_ms;
+    return delay_ms < RETRY_MIN ? RETRY_MIN : delay_ms > RETRY_MAX ? RETRY_MAX : delay_ms;
 }
 
-static void note_outcome(struct process *process)
+static void record_outcome(struct process *process)
 {
     const struct outcome *outcome = process->outcome;
     const struct backup_record *record = &outcome->record;
 
     if (outcome->rc != 0) {
-        process->retry_ms = clock_ms(CLOCK_MONOTONIC) + retry_pause_ms(process);
+        process->retry_ms = clock_ms(CLOCK_MONOTONIC) + retry_delay_ms(process);
         fail(process, "cannot create a backup", &outcome->err);
         return;
     }
@@ -523,10 +525,10 @@ static void reap(struct process *process)
         process->outcome->rc =
             err_set(&process->outcome->err, ERR_IO, "the backup process was terminated");
     }
-    note_outcome(process);
+    record_outcome(process);
 }
 
-static int make_room(const struct process *process, uint64_t size, struct err *err)
+static int check_space(const struct process *process, uint64_t size, struct err *err)
 {
     int64_t space = process->disk->ops->space(process->disk, process->folder);
 
@@ -538,8 +540,8 @@ static int make_room(const struct process *process, uint64_t size, struct err *e
                          process->folder, space / 1000000, size / 1000000 + 1);
 }
 
-/* In the child. */
-static _Noreturn void make(const struct process *process, const char *copy)
+/* Runs in the child. */
+static _Noreturn void run_child(const struct process *process, const char *copy)
 {
     const struct backup_make how = {
         .disk = process->disk,
@@ -554,7 +556,7 @@ static _Noreturn void make(const struct process *process, const char *copy)
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + NICE);
     syscall(SYS_ioprio_set, 1, 0, IDLE_CLASS);
-    outcome->rc = make_room(process, how.about.size, &outcome->err);
+    outcome->rc = check_space(process, how.about.size, &outcome->err);
     if (outcome->rc == 0) {
         outcome->rc = backup_make(&how, &outcome->record, &outcome->err);
     }
@@ -562,37 +564,37 @@ static _Noreturn void make(const struct process *process, const char *copy)
     _exit(EXIT_SUCCESS);
 }
 
-/* The copy of the member is there: it gets a name of ours, and the member its own back.
- */
-static void begin(struct process *process)
+/* The member's snapshot is ready. Links it under our own name, so that the member can
+ * release it, and forks the child. */
+static void start_child(struct process *process)
 {
-    char *theirs = mem_printf("%s/" DATADIR_COPY, process->setup.data_dir);
-    char *ours = mem_printf("%s/" BACKUP_COPY, process->setup.data_dir);
+    char *source = mem_printf("%s/" DATADIR_COPY, process->setup.data_dir);
+    char *alias = mem_printf("%s/" BACKUP_COPY, process->setup.data_dir);
     struct outcome *outcome = process->outcome;
 
     process->report.wants = 0;
     *outcome = (struct outcome){0};
-    unlink(ours);
+    unlink(alias);
     outcome->rc = check_series(process, &outcome->err);
     if (outcome->rc != 0) {
-        note_outcome(process);
-    } else if (link(theirs, ours) != 0) {
-        outcome->rc = err_set(&outcome->err, ERR_IO, "link the copy to %s: %s", ours,
+        record_outcome(process);
+    } else if (link(source, alias) != 0) {
+        outcome->rc = err_set(&outcome->err, ERR_IO, "link the copy to %s: %s", alias,
                               strerror(errno));
-        note_outcome(process);
+        record_outcome(process);
     } else {
         process->child = fork();
         if (process->child == 0) {
-            make(process, ours);
+            run_child(process, alias);
         }
     }
     if (process->child < 0) {
         process->child = 0;
         outcome->rc = err_set(&outcome->err, ERR_IO, "fork: %s", strerror(errno));
-        note_outcome(process);
+        record_outcome(process);
     }
-    free(theirs);
-    free(ours);
+    free(source);
+    free(alias);
 }
 
 /* Reports lost files. If they cut off the newest state, a new backup is due now. */
@@ -618,16 +620,16 @@ static bool is_due(struct process *process, int64_t now_ms)
     struct backup_folder folder;
     struct err err;
     const struct backup_record *newest = &process->report.news.newest;
-    bool due = newest->taken_ms == 0 || newest->index < process->begins;
+    bool due = newest->taken_ms == 0 || newest->index < process->base_index;
 
-    if (due || now_ms < process->look_ms) {
+    if (due || now_ms < process->check_ms) {
         return due;
     }
-    process->look_ms =
-        now_ms + (int64_t)u64_min(process->setup.interval_ms / 20, LOOK_MS);
+    process->check_ms =
+        now_ms + (int64_t)u64_min(process->setup.interval_ms / 20, CHECK_MS);
     if (backup_folder_read(&folder, process->folder, &err) == 0) {
         if (check_files(process, &folder)) {
-            process->begins = process->archiver.archived;
+            process->base_index = process->archiver.archived;
             due = true;
         }
         due |= backup_is_due(&folder, process->setup.store, process->setup.interval_ms,
@@ -637,35 +639,35 @@ static bool is_due(struct process *process, int64_t now_ms)
     return due;
 }
 
-static void look_for_work(struct process *process)
+static void schedule_backup(struct process *process)
 {
     int64_t now_ms = clock_ms(CLOCK_MONOTONIC);
     uint64_t spread_ms = u64_min(process->setup.interval_ms / 10, SPREAD_MS);
 
     reap(process);
-    if (process->child != 0 || process->lock == NULL || process->ends) {
+    if (process->child != 0 || process->lock == NULL || process->stopping) {
         return;
     }
     if (process->report.wants != 0) {
         if (process->order.copied == process->report.wants) {
-            begin(process);
+            start_child(process);
         }
         return;
     }
     if (now_ms < process->retry_ms || !is_due(process, now_ms)) {
         return;
     }
-    if (process->retry_ms == 0) { /* members that begin together */
+    if (process->retry_ms == 0) { /* spread members that started together */
         process->retry_ms = now_ms + (int64_t)(process->setup.store % (spread_ms + 1));
         return;
     }
-    process->report.wants = ++process->n_wishes;
+    process->report.wants = ++process->n_requests;
 }
 
-/* ---- elsewhere ---- */
+/* ---- off-site copies ---- */
 
-/* Without a backup the log leads nowhere. */
-static void take_elsewhere(struct process *process)
+/* The archive is useless without a full backup. */
+static void sync_off_site(struct process *process)
 {
     uint64_t change = process->archiver.archived + process->report.news.made + 1;
     struct err err;
@@ -680,7 +682,7 @@ static void take_elsewhere(struct process *process)
 
 /* ---- the member ---- */
 
-static void hear(struct process *process, int wait_ms)
+static void receive_orders(struct process *process, int wait_ms)
 {
     struct pollfd link = {.fd = BACKUP_LINK, .events = POLLIN};
     struct backup_order order;
@@ -690,13 +692,13 @@ static void hear(struct process *process, int wait_ms)
     while ((n = recv(BACKUP_LINK, &order, sizeof(order), MSG_DONTWAIT)) ==
            sizeof(order)) {
         process->order = order;
-        process->ends |= order.last;
+        process->stopping |= order.last;
     }
-    process->ends |= n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR);
+    process->stopping |= n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR);
 }
 
-/* Each time: what the member has not taken yet is out of date. */
-static void tell(const struct process *process)
+/* Sent on every iteration, because a report that the member has not read yet is stale. */
+static void send_report(const struct process *process)
 {
     struct backup_report report = process->report;
 
@@ -714,22 +716,22 @@ bool backup_process_is(int argc, char **argv)
     return argc > 0 && strcmp(argv[0], BACKUP_PROCESS) == 0;
 }
 
-/* With all that it has started: their group is its own. */
+/* Kills this process and all that it started, which form a process group. */
 static void on_alarm(int number)
 {
     kill(0, SIGKILL);
 }
 
-/* The last entries are archived, unless the folder hangs. */
-static void end_soon(struct process *process)
+/* Allows END_SECONDS to archive the last entries, in case the directory hangs. */
+static void limit_shutdown(struct process *process)
 {
-    if (process->ends) {
+    if (process->stopping) {
         signal(SIGALRM, on_alarm);
         alarm(END_SECONDS);
     }
 }
 
-/* A backup under way comes to nothing; it may hang, so nobody waits for it. */
+/* Abandons a running backup. The child may hang, so it is killed instead of awaited. */
 static void stop_child(const struct process *process)
 {
     if (process->child != 0) {
@@ -750,7 +752,7 @@ int backup_process_run(void)
     }
     prctl(PR_SET_NAME, BACKUP_PROCESS);
     signal(SIGPIPE, SIG_IGN);
-    signal(SIGTERM, SIG_IGN); /* it ends after the member, whose last entries it has */
+    signal(SIGTERM, SIG_IGN); /* outlive the member, to archive its last entries */
     signal(SIGINT, SIG_IGN);
     log_setup(setup->log_level, setup->log_format);
     (void)log_targets_open_in_child(setup->log_outputs, NULL); /* or else stderr */
@@ -763,14 +765,14 @@ int backup_process_run(void)
     process->outcome = mmap(NULL, sizeof(*process->outcome), PROT_READ | PROT_WRITE,
                             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(process->outcome != MAP_FAILED);
-    while (!process->ends) {
-        hear(process, process->report.wants != 0 ? 100 : STEP_MS / 2);
-        end_soon(process);
+    while (!process->stopping) {
+        receive_orders(process, process->report.wants != 0 ? 100 : STEP_MS / 2);
+        limit_shutdown(process);
         step(process);
-        look_for_work(process);
+        schedule_backup(process);
         retain_if_full(process);
-        take_elsewhere(process);
-        tell(process);
+        sync_off_site(process);
+        send_report(process);
     }
     stop_child(process);
     close_folder(process);

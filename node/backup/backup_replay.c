@@ -21,20 +21,20 @@
 
 #define BATCH_ENTRIES 4096
 
-struct replaying {
+struct replayer {
     const struct backup_replay *replay;
     struct kv *kv;
-    bool open; /* a transaction */
+    bool open; /* a transaction is open */
     size_t entries;
     size_t bytes;
-    bool reached;      /* the goal */
+    bool reached;      /* the goal was reached */
     bool done;         /* stopped at the goal */
     bool verified;     /* by the hash of the last archive, or of the snapshot */
-    int64_t offset_ms; /* wall clock less cluster time, at the last entry */
-    uint64_t term;     /* of that entry; 0: there was none */
+    int64_t offset_ms; /* wall clock minus cluster time at the last entry */
+    uint64_t term;     /* of that entry; 0 if there was none */
 };
 
-static void commit(struct replaying *r)
+static void commit(struct replayer *r)
 {
     if (r->open) {
         kv_commit(r->kv);
@@ -45,7 +45,7 @@ static void commit(struct replaying *r)
     }
 }
 
-static bool is_beyond_goal(const struct replaying *r, const struct raftlog_entry *entry)
+static bool is_beyond_goal(const struct replayer *r, const struct raftlog_entry *entry)
 {
     const struct backup_goal *goal = &r->replay->goal;
     const struct backup_span *span = &r->replay->span;
@@ -58,7 +58,7 @@ static bool is_beyond_goal(const struct replaying *r, const struct raftlog_entry
 
 /* Without timelines, the first entry after the target time is the only evidence. It is
  * misleading if the clock jumped past that time. */
-static int check_clock(const struct replaying *r, const struct raftlog_entry *entry,
+static int check_clock(const struct replayer *r, const struct raftlog_entry *entry,
                        struct err *err)
 {
     int64_t expected_ms = (int64_t)entry->cluster_ms + r->offset_ms;
@@ -74,7 +74,7 @@ static int check_clock(const struct replaying *r, const struct raftlog_entry *en
                      kv_revision(r->kv));
 }
 
-static int check_order(const struct replaying *r, const struct archive_reader *reader,
+static int check_order(const struct replayer *r, const struct archive_reader *reader,
                        const struct raftlog_entry *entry, struct err *err)
 {
     return entry->index == kv_applied_index(r->kv) + 1 &&
@@ -88,7 +88,7 @@ static int check_order(const struct replaying *r, const struct archive_reader *r
                          kv_applied_term(r->kv));
 }
 
-static int apply(struct replaying *r, const struct archive_reader *reader,
+static int apply(struct replayer *r, const struct archive_reader *reader,
                  const struct raftlog_entry *entry, struct err *err)
 {
     struct kv_entry kv_entry = entry_for_state(entry);
@@ -112,8 +112,8 @@ static int apply(struct replaying *r, const struct archive_reader *reader,
     return 0;
 }
 
-/* 1: there may be more in the file; 0: there is not, or the goal is reached. */
-static int step(struct replaying *r, struct archive_reader *reader, struct err *err)
+/* Returns 1 if the file may have more entries, or 0 at its end or at the goal. */
+static int step(struct replayer *r, struct archive_reader *reader, struct err *err)
 {
     struct raftlog_entry entry;
     int rc = archive_reader_next(reader, &entry, err);
@@ -135,7 +135,7 @@ static int step(struct replaying *r, struct archive_reader *reader, struct err *
 }
 
 /* The store may be on a later timeline than the directory's history file lists. */
-static bool follows_history(const struct replaying *r)
+static bool follows_history(const struct replayer *r)
 {
     const struct timelines *history = r->replay->history;
     const struct timelines *own = kv_timelines(r->kv);
@@ -150,8 +150,8 @@ static bool follows_history(const struct replaying *r)
     return line == timelines_last(history) ? at < own->n : at + 1 == own->n;
 }
 
-/* The whole file was applied: is the state what it was then? */
-static int check_state(const struct replaying *r, const struct archive_reader *reader,
+/* After the whole file was applied, checks that the state matches the member's. */
+static int check_state(const struct replayer *r, const struct archive_reader *reader,
                        struct err *err)
 {
     const struct archive_about *about = &reader->about;
@@ -169,7 +169,7 @@ static int check_state(const struct replaying *r, const struct archive_reader *r
                          reader->path, hash, about->hash);
 }
 
-static int apply_archive(struct replaying *r, const char *path, int fd, struct err *err)
+static int apply_archive(struct replayer *r, const char *path, int fd, struct err *err)
 {
     struct archive_reader reader;
     int rc = archive_reader_open(&reader, fd, path, err);
@@ -196,7 +196,7 @@ static int apply_archive(struct replaying *r, const char *path, int fd, struct e
     return rc;
 }
 
-static int open_archive(struct replaying *r, const char *path, struct err *err)
+static int open_archive(struct replayer *r, const char *path, struct err *err)
 {
     const char *command = backup_name_is_piped(path) ? r->replay->pipe : NULL;
     int file = open(path, O_RDONLY | O_CLOEXEC);
@@ -217,14 +217,14 @@ static int open_archive(struct replaying *r, const char *path, struct err *err)
     if (command != NULL && from >= 0) {
         close(from);
         if (backup_pipe_close(&pipe, &why) != 0 && rc != 0) {
-            *err = why; /* else it only had more to say than was needed */
+            *err = why; /* otherwise it failed only because we stopped reading */
         }
     }
     close(file);
     return rc;
 }
 
-static int check_goal(const struct replaying *r, struct err *err)
+static int check_goal(const struct replayer *r, struct err *err)
 {
     const struct backup_replay *replay = r->replay;
     int64_t revision = kv_revision(r->kv);
@@ -253,7 +253,7 @@ static int check_goal(const struct replaying *r, struct err *err)
 
 int backup_replay(const struct backup_replay *replay, struct kv *kv, struct err *err)
 {
-    struct replaying r = {.replay = replay, .kv = kv, .verified = true};
+    struct replayer r = {.replay = replay, .kv = kv, .verified = true};
     int rc = follows_history(&r) ? 0
                                  : err_set(err, ERR_CORRUPT,
                                            "the backup of revision %" PRId64

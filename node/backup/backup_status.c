@@ -14,16 +14,16 @@
 
 static const char *const proofs[] = {
     [BACKUP_PROOF_NONE] = "none",
-    [BACKUP_PROOF_WHOLE] = "restored",
-    [BACKUP_PROOF_BEFORE] = "restored-before-the-command",
+    [BACKUP_PROOF_READ_BACK] = "restored",
+    [BACKUP_PROOF_UNFILTERED] = "restored-before-the-command",
 };
 
-/* ---- beside the backup ---- */
+/* ---- the verification record ---- */
 
 int backup_record_save(const struct backup_record *record, struct disk *disk,
                        const char *folder, const char *name, struct err *err)
 {
-    char *file = mem_printf("%s" BACKUP_PROOF_ENDS, name);
+    char *file = mem_printf("%s" BACKUP_PROOF_SUFFIX, name);
     char text[SMALLFILE_MAX];
     int rc;
 
@@ -44,7 +44,7 @@ int backup_record_save(const struct backup_record *record, struct disk *disk,
 int backup_record_load(struct backup_record *out, struct disk *disk, const char *folder,
                        const char *name, struct err *err)
 {
-    char *file = mem_printf("%s" BACKUP_PROOF_ENDS, name);
+    char *file = mem_printf("%s" BACKUP_PROOF_SUFFIX, name);
     char text[SMALLFILE_MAX];
     char proof[32] = "";
     int rc = atomic_file_read(disk, folder, file, text, err);
@@ -70,10 +70,10 @@ int backup_record_load(struct backup_record *out, struct disk *disk, const char 
     return rc;
 }
 
-/* ---- in words ---- */
+/* ---- status text ---- */
 
 /* "02:14 today", "23:10 yesterday", "23:10 on 2026-12-18". */
-static void write_moment(int64_t at_ms, int64_t now_ms, char out[40])
+static void format_time(int64_t at_ms, int64_t now_ms, char out[40])
 {
     time_t at = (time_t)(at_ms / 1000);
     time_t now = (time_t)(now_ms / 1000);
@@ -99,11 +99,11 @@ static size_t describe(const struct backup_record *newest, int64_t now_ms, char 
     if (newest->taken_ms == 0) {
         return (size_t)snprintf(out, BACKUP_STATUS_MAX, "no backup yet");
     }
-    write_moment(newest->proven_ms, now_ms, moment);
+    format_time(newest->proven_ms, now_ms, moment);
     return (size_t)snprintf(
         out, BACKUP_STATUS_MAX, "%s %s, %.1f s, verified at revision %" PRId64,
-        newest->proof == BACKUP_PROOF_WHOLE ? "completed"
-                                            : "completed (before --backup-pipe)",
+        newest->proof == BACKUP_PROOF_READ_BACK ? "completed"
+                                                : "completed (before --backup-pipe)",
         moment, (double)newest->proof_took_ms / 1000, newest->revision);
 }
 

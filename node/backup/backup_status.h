@@ -12,8 +12,8 @@
 
 enum backup_proof {
     BACKUP_PROOF_NONE,
-    BACKUP_PROOF_WHOLE,  /* the final file was read back and verified */
-    BACKUP_PROOF_BEFORE, /* verified before it was filtered by a command */
+    BACKUP_PROOF_READ_BACK,  /* the final file was read back and verified */
+    BACKUP_PROOF_UNFILTERED, /* verified before it was filtered by a command */
 };
 
 /* A verified backup. */
@@ -41,7 +41,7 @@ struct backup_news {
     struct backup_record newest; /* newest verified backup */
     int64_t archived_ms;         /* entries up to then are archived; 0: none */
     struct backup_gap gap;       /* in the archive; zero: none */
-    uint64_t made;               /* since start, as failures */
+    uint64_t made;               /* since start, like failures */
     uint64_t failures;           /* of backups and archives */
     char trouble[ERR_TEXT_MAX];  /* the last error, until the next success */
 };

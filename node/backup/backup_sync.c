@@ -6,16 +6,16 @@
 #include <inttypes.h>
 #include <stddef.h>
 
-#define PAUSE_MS        10000 /* between two starts: the log is archived each second */
+#define INTERVAL_MIN_MS 10000 /* between two runs; the log is archived every second */
 #define RETRY_MS        30000
-#define PATIENCE_MAX_MS 3600000
+#define OVERDUE_MAX_MS  3600000
 #define REMIND_MAX_MS   300000 /* so that alerts on failures keep firing */
 
 static int64_t clamp_interval(const struct backup_sync *sync, int64_t max_ms)
 {
-    return sync->interval_ms < PAUSE_MS ? PAUSE_MS
-           : sync->interval_ms > max_ms ? max_ms
-                                        : sync->interval_ms;
+    return sync->interval_ms < INTERVAL_MIN_MS ? INTERVAL_MIN_MS
+           : sync->interval_ms > max_ms        ? max_ms
+                                               : sync->interval_ms;
 }
 
 static int check_overdue(struct backup_sync *sync, int64_t now_ms, struct err *err)
@@ -30,7 +30,7 @@ static int check_overdue(struct backup_sync *sync, int64_t now_ms, struct err *e
                    (int)sync->run.pid, (now_ms - sync->started_ms) / 1000);
 }
 
-static int look(struct backup_sync *sync, int64_t now_ms, struct err *err)
+static int poll_command(struct backup_sync *sync, int64_t now_ms, struct err *err)
 {
     int rc = 0;
 
@@ -50,15 +50,15 @@ int backup_sync_step(struct backup_sync *sync, uint64_t change, int64_t now_ms,
                      struct err *err)
 {
     sigset_t none;
-    int rc = look(sync, now_ms, err);
+    int rc = poll_command(sync, now_ms, err);
 
     if (sync->command != NULL && sync->run.pid == 0 && change != sync->done &&
         now_ms >= sync->next_ms) {
         sigemptyset(&none);
         sync->running = change;
-        sync->next_ms = now_ms + PAUSE_MS;
+        sync->next_ms = now_ms + INTERVAL_MIN_MS;
         sync->started_ms = now_ms;
-        sync->overdue_ms = now_ms + clamp_interval(sync, PATIENCE_MAX_MS);
+        sync->overdue_ms = now_ms + clamp_interval(sync, OVERDUE_MAX_MS);
         rc = backup_pipe_start(&sync->run, sync->command, sync->folder, &none, err);
     }
     if (rc != 0) {

@@ -13,7 +13,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 
-#define WRITE_OUT (4 * MIB)
+#define WRITEBACK_BYTES (4 * MIB)
 
 static int fail(struct err *err, const char *what, const char *path)
 {
@@ -23,9 +23,9 @@ static int fail(struct err *err, const char *what, const char *path)
                    strerror(errno));
 }
 
-/* Nobody else writes to it, and it is the file of that name still. Where a file system
- * has no locks, we go without. */
-static bool is_ours(const struct backup_write *write)
+/* Whether no other process is writing the file and the path still refers to it. Works
+ * without the lock on file systems that have none. */
+static bool lock_part(const struct backup_write *write)
 {
     struct stat ours, named;
 
@@ -43,7 +43,7 @@ int backup_write_open(struct backup_write *write, const char *path, const char *
     if (write->file < 0) {
         return fail(err, "make", write->part);
     }
-    if (!is_ours(write)) {
+    if (!lock_part(write)) {
         close(write->file);
         write->file = -1;
         return err_set(err, ERR_BUSY, "another backup is being written to %s",
@@ -72,11 +72,12 @@ int backup_write_open_stdout(struct backup_write *write, const char *command,
                                               mask, &write->out, err);
 }
 
-/* A member on the same disk would wait for a sync of all of it at the end: so the disk is
- * never more than two steps behind. */
-static void write_out(struct backup_write *write)
+/* Keeps writeback at most two steps behind. One large sync at the end would stall a
+ * member on the same disk. */
+static void start_writeback(struct backup_write *write)
 {
-    if (write->out == write->file && write->written - write->written_out >= WRITE_OUT) {
+    if (write->out == write->file &&
+        write->written - write->written_out >= WRITEBACK_BYTES) {
         sync_file_range(write->file, (off_t)write->written_out, 0, SYNC_FILE_RANGE_WRITE);
         if (write->written_out > 0) {
             sync_file_range(write->file, 0, (off_t)write->written_out,
@@ -106,7 +107,7 @@ int backup_write_bytes(struct backup_write *write_to, struct slice bytes, struct
         n = n < 0 ? 0 : n;
         bytes = slice_of(bytes.ptr + n, bytes.len - (size_t)n);
     }
-    write_out(write_to);
+    start_writeback(write_to);
     return 0;
 }
 

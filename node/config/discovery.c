@@ -21,11 +21,11 @@
 #include "base/mem.h"
 #include "node/config/config_value.h"
 
-#define AGAIN_MS 1000
+#define RETRY_MS 1000
 
-/* ---- which one is this member? ---- */
+/* ---- identifying this member ---- */
 
-/* The addresses of a name at present, as text; n: how many of max. */
+/* Resolves a name to at most max addresses in text form, and returns their number. */
 static size_t resolve(const char *host, const char *port, char out[][ADDRESS_TEXT_MAX],
                       size_t max)
 {
@@ -44,12 +44,12 @@ static size_t resolve(const char *host, const char *port, char out[][ADDRESS_TEX
     return n;
 }
 
-static bool is_written_so(const struct address *a, const struct srv_record *b)
+static bool matches_literally(const struct address *a, const struct srv_record *b)
 {
     return strcmp(a->port, b->port) == 0 && strcasecmp(a->host, b->host) == 0;
 }
 
-static bool leads_to(const struct address *a, const struct srv_record *b)
+static bool resolves_alike(const struct address *a, const struct srv_record *b)
 {
     char left[8][ADDRESS_TEXT_MAX];
     char right[8][ADDRESS_TEXT_MAX];
@@ -71,9 +71,9 @@ static bool leads_to(const struct address *a, const struct srv_record *b)
     return false;
 }
 
-/* The URL that this member advertises for the place of a record; NULL: it is another's.
- * Where a record is written as the URL is, no name is looked up for it: those of the
- * others may have no answer yet. */
+/* Returns this member's advertised URL for the record, or NULL if the record is another
+ * member's. If some record matches the URL literally, no name is resolved for that URL,
+ * because the other members' names may not resolve yet. */
 static const struct config_url *own_url(const struct config *config,
                                         const struct srv_record *records, size_t n,
                                         const struct srv_record *record)
@@ -81,13 +81,14 @@ static const struct config_url *own_url(const struct config *config,
     for (size_t i = 0; i < config->advertise_peer.n; i++) {
         const struct config_url *url = &config->advertise_peer.items[i];
         struct address address;
-        bool is_written = false;
+        bool has_literal = false;
 
         CHECK(address_parse(&address, url->address, NULL) == 0);
         for (size_t j = 0; j < n; j++) {
-            is_written = is_written || is_written_so(&address, &records[j]);
+            has_literal = has_literal || matches_literally(&address, &records[j]);
         }
-        if (is_written ? is_written_so(&address, record) : leads_to(&address, record)) {
+        if (has_literal ? matches_literally(&address, record)
+                        : resolves_alike(&address, record)) {
             return url;
         }
     }
@@ -115,8 +116,8 @@ int discovery_add(struct config *config, const char *scheme,
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < n; i++) {
-        char *place = mem_printf("%s:%s", records[i].host, records[i].port);
-        char *url = mem_printf("%s://%s", scheme, place);
+        char *host_port = mem_printf("%s:%s", records[i].host, records[i].port);
+        char *url = mem_printf("%s://%s", scheme, host_port);
         const struct config_url *own = own_url(config, records, n, &records[i]);
 
         if (own != NULL && own->tls != (strcmp(scheme, "https") == 0)) {
@@ -126,15 +127,15 @@ int discovery_add(struct config *config, const char *scheme,
                          "_etcd-server-ssl records and http with _etcd-server records",
                          url, own->text);
         } else {
-            rc = add(config, own != NULL ? config->name : place, url, err);
+            rc = add(config, own != NULL ? config->name : host_port, url, err);
         }
         free(url);
-        free(place);
+        free(host_port);
     }
     return rc;
 }
 
-static void forget_peers(struct config *config)
+static void clear_peers(struct config *config)
 {
     for (size_t i = 0; i < config->n_peers; i++) {
         free(config->peers[i].name);
@@ -143,7 +144,7 @@ static void forget_peers(struct config *config)
     config->n_peers = 0;
 }
 
-/* This member is from now on where the records say. */
+/* Replaces this member's advertised peer URLs with those from the records. */
 static int take_own_urls(struct config *config, struct err *err)
 {
     for (size_t i = 0; i < config->n_peers; i++) {
@@ -159,7 +160,7 @@ static int take_own_urls(struct config *config, struct err *err)
                    config->n_peers, config->advertise_peer.items[0].text);
 }
 
-static int look(struct config *config, struct err *err)
+static int discover(struct config *config, struct err *err)
 {
     static const struct {
         const char *service;
@@ -168,7 +169,7 @@ static int look(struct config *config, struct err *err)
     struct srv_record records[LIMIT_MEMBERS];
     struct err first = {0};
 
-    forget_peers(config);
+    clear_peers(config);
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         int n = srv_lookup(kinds[i].service, config->discovery_srv_name,
                            config->discovery_srv, records, LIMIT_MEMBERS, err);
@@ -176,7 +177,7 @@ static int look(struct config *config, struct err *err)
             n > 0 ? discovery_add(config, kinds[i].scheme, records, (size_t)n, err) : n;
 
         if (rc != 0 && rc != ERR_NOT_FOUND) {
-            return rc; /* half a list would be another cluster */
+            return rc; /* a partial list would form a different cluster */
         }
         first = i == 0 && rc != 0 ? *err : first;
     }
@@ -197,18 +198,19 @@ static int64_t now_ms(void)
 int discovery_run(struct config *config, int64_t wait_ms, struct err *err)
 {
     int64_t until_ms = now_ms() + wait_ms;
-    bool told = false;
+    bool warned = false;
     int rc;
 
-    while ((rc = look(config, err)) != 0 && rc != ERR_INVALID && now_ms() < until_ms) {
-        if (!told) {
+    while ((rc = discover(config, err)) != 0 && rc != ERR_INVALID &&
+           now_ms() < until_ms) {
+        if (!warned) {
             log_warn("discovery-waits",
                      "waiting for the members' DNS SRV records; retrying",
                      LOG_TEXT("why", err->text));
-            told = true;
+            warned = true;
         }
-        nanosleep(&(struct timespec){.tv_nsec = AGAIN_MS % 1000 * 1000000,
-                                     .tv_sec = AGAIN_MS / 1000},
+        nanosleep(&(struct timespec){.tv_nsec = RETRY_MS % 1000 * 1000000,
+                                     .tv_sec = RETRY_MS / 1000},
                   NULL);
     }
     for (size_t i = 0; rc == 0 && i < config->n_peers; i++) {

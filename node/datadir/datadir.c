@@ -214,7 +214,7 @@ int datadir_open(struct datadir *out, const struct datadir_options *o, struct er
     bool fresh;
     int rc;
 
-    rc = replaced_judge(disk, o->path, err);
+    rc = replaced_check(disk, o->path, err);
     if (rc != 0) {
         datadir_close(&dir);
         return rc;

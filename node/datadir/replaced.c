@@ -56,7 +56,7 @@ int replaced_retire(struct disk *disk, const char *dir, int code, const char *wh
     return refuse(dir, reason, why, err);
 }
 
-int replaced_judge(struct disk *disk, const char *dir, struct err *err)
+int replaced_check(struct disk *disk, const char *dir, struct err *err)
 {
     char text[SMALLFILE_MAX];
     char *why = text;
@@ -134,7 +134,7 @@ int replaced_set_aside(struct disk *disk, const char *dir, struct err *err)
     struct search search = {0};
     char *note = mem_printf("%s/" NAME, dir);
     struct err reason;
-    bool keep = replaced_judge(disk, dir, &reason) == ERR_CORRUPT;
+    bool keep = replaced_check(disk, dir, &reason) == ERR_CORRUPT;
     char *to;
     int rc = disk->ops->list(disk, dir, find_number, &search);
 

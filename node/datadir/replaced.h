@@ -18,7 +18,7 @@ int replaced_retire(struct disk *disk, const char *dir, int code, const char *wh
                     struct err *err);
 
 /* Returns 0 unless the directory is retired, in which case it repeats that error. */
-int replaced_judge(struct disk *disk, const char *dir, struct err *err);
+int replaced_check(struct disk *disk, const char *dir, struct err *err);
 
 /* Moves the member's own files aside. Resumes after a crash. */
 int replaced_set_aside(struct disk *disk, const char *dir, struct err *err);

@@ -4,22 +4,22 @@
 #include "base/log.h"
 #include "node/node_parts.h"
 
-#define TELL_MS  1000
-#define LAPSE_MS 5000
+#define BROADCAST_MS 1000
+#define EXPIRY_MS    5000
 
 #define NO_SPACE ETCDSERVERPB__ALARM_TYPE__NOSPACE
 #define CORRUPT  ETCDSERVERPB__ALARM_TYPE__CORRUPT
 
-/* ---- of this member ---- */
+/* ---- this member's alarms ---- */
 
-static unsigned find_own(const struct node *node)
+static unsigned own_alarms(const struct node *node)
 {
     return (quota_is_exceeded(&node->quota) ? 1u << NO_SPACE : 0) |
            (state_check_stops(&node->state_check) ? 1u << CORRUPT : 0);
 }
 
-/* Once, and with what the reader needs to make room. */
-static void say_no_space(const struct node *node, bool raised)
+/* Logs the change once, with the figures that an operator needs to free space. */
+static void log_no_space(const struct node *node, bool raised)
 {
     const struct kv_stats *stats = &node->upkeep.stats;
     int64_t quota_bytes = node->config->quota_bytes;
@@ -48,14 +48,14 @@ void alarms_turn(struct node *node, uint64_t now_ms)
     unsigned before = alarms->own;
 
     quota_look(&node->quota, &node->upkeep.stats);
-    alarms->own = find_own(node);
+    alarms->own = own_alarms(node);
     if ((alarms->own ^ before) & 1u << NO_SPACE) {
-        say_no_space(node, alarms->own & 1u << NO_SPACE);
+        log_no_space(node, alarms->own & 1u << NO_SPACE);
     }
-    if (alarms->own != before || difference->n != alarms->told ||
-        (alarms->own != 0 && now_ms >= alarms->tell_ms)) {
-        alarms->tell_ms = now_ms + TELL_MS;
-        alarms->told = difference->n;
+    if (alarms->own != before || difference->n != alarms->n_sent_revisions ||
+        (alarms->own != 0 && now_ms >= alarms->broadcast_ms)) {
+        alarms->broadcast_ms = now_ms + BROADCAST_MS;
+        alarms->n_sent_revisions = difference->n;
         frame.raised = alarms->own;
         frame.index = difference->index;
         frame.revisions = (int64_t *)difference->revisions;
@@ -64,9 +64,10 @@ void alarms_turn(struct node *node, uint64_t now_ms)
     }
 }
 
-/* ---- of the others ---- */
+/* ---- other members' alarms ---- */
 
-static void note_difference(struct difference *difference, const Kvd__Peer__Alarms *frame)
+static void record_difference(struct difference *difference,
+                              const Kvd__Peer__Alarms *frame)
 {
     *difference = (struct difference){.index = frame->index};
     for (size_t i = 0; i < frame->n_revisions && i < RESEED_REVISIONS; i++) {
@@ -74,7 +75,7 @@ static void note_difference(struct difference *difference, const Kvd__Peer__Alar
     }
 }
 
-void alarms_heard(struct node *node, uint64_t member, const Kvd__Peer__Alarms *frame)
+void alarms_receive(struct node *node, uint64_t member, const Kvd__Peer__Alarms *frame)
 {
     struct alarms *alarms = &node->alarms;
     const struct member *from;
@@ -87,18 +88,18 @@ void alarms_heard(struct node *node, uint64_t member, const Kvd__Peer__Alarms *f
     if (from != NULL) {
         alarms->others[from->place] = frame->raised;
         alarms->heard_ms[from->place] = env_mono_ms(node->env);
-        note_difference(&alarms->differences[from->place], frame);
+        record_difference(&alarms->differences[from->place], frame);
     }
 }
 
-void alarms_forget(struct alarms *alarms, unsigned places)
+void alarms_forget(struct alarms *alarms, unsigned slots)
 {
     for (unsigned place = 0; place < LIMIT_MEMBERS; place++) {
-        alarms->others[place] = places & 1u << place ? 0 : alarms->others[place];
+        alarms->others[place] = slots & 1u << place ? 0 : alarms->others[place];
     }
 }
 
-/* ---- all of them ---- */
+/* ---- the combined list ---- */
 
 static unsigned raised_by(const struct node *node, const struct member *member,
                           uint64_t now_ms)
@@ -107,10 +108,10 @@ static unsigned raised_by(const struct node *node, const struct member *member,
     uint64_t since_ms = alarms->heard_ms[member->place];
 
     if (member->id == node->members.self) {
-        return find_own(node);
+        return own_alarms(node);
     }
     since_ms = since_ms < node->woke_ms ? node->woke_ms : since_ms;
-    return now_ms < since_ms + LAPSE_MS ? alarms->others[member->place] : 0;
+    return now_ms < since_ms + EXPIRY_MS ? alarms->others[member->place] : 0;
 }
 
 static const struct difference *difference_of(const struct node *node,
@@ -120,8 +121,8 @@ static const struct difference *difference_of(const struct node *node,
                                             : &node->alarms.differences[member->place];
 }
 
-/* Those that members found out about themselves. */
-static size_t list_found(const struct node *node, struct alarm out[ALARMS_MAX])
+/* Lists the alarms that members raised about themselves. */
+static size_t list_automatic(const struct node *node, struct alarm out[ALARMS_MAX])
 {
     uint64_t now_ms = env_mono_ms(node->env);
     size_t n = 0;
@@ -141,8 +142,8 @@ static size_t list_found(const struct node *node, struct alarm out[ALARMS_MAX])
     return n;
 }
 
-static bool is_among(const struct alarm *list, size_t n, uint64_t member,
-                     Etcdserverpb__AlarmType type)
+static bool is_listed(const struct alarm *list, size_t n, uint64_t member,
+                      Etcdserverpb__AlarmType type)
 {
     for (size_t i = 0; i < n; i++) {
         if (list[i].member == member && list[i].type == type) {
@@ -154,13 +155,13 @@ static bool is_among(const struct alarm *list, size_t n, uint64_t member,
 
 size_t alarms_list(const struct node *node, struct alarm out[ALARMS_MAX])
 {
-    const struct kv_alarm *by_hand;
-    size_t n_by_hand = kv_alarms(node->kv, &by_hand);
-    size_t n = list_found(node, out);
+    const struct kv_alarm *manual;
+    size_t n_manual = kv_alarms(node->kv, &manual);
+    size_t n = list_automatic(node, out);
 
-    for (size_t i = 0; i < n_by_hand; i++) {
-        if (!is_among(out, n, by_hand[i].member, by_hand[i].type)) {
-            out[n++] = (struct alarm){by_hand[i].member, by_hand[i].type, NULL};
+    for (size_t i = 0; i < n_manual; i++) {
+        if (!is_listed(out, n, manual[i].member, manual[i].type)) {
+            out[n++] = (struct alarm){manual[i].member, manual[i].type, NULL};
         }
     }
     return n;
@@ -176,9 +177,9 @@ bool alarms_disarm(struct node *node, const struct alarm *alarm)
 {
     Kvd__Peer__Alarms frame = KVD__PEER__ALARMS__INIT;
     struct alarm found[ALARMS_MAX];
-    size_t n = list_found(node, found);
+    size_t n = list_automatic(node, found);
 
-    if (alarm->type != NO_SPACE || !is_among(found, n, alarm->member, alarm->type)) {
+    if (alarm->type != NO_SPACE || !is_listed(found, n, alarm->member, alarm->type)) {
         return false;
     }
     if (alarm->member == node->members.self) {

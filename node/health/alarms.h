@@ -28,8 +28,8 @@ struct alarm {
 
 struct alarms {
     unsigned own; /* private from here on; bits 1 << type */
-    uint64_t tell_ms;
-    size_t told;                    /* revisions that differ */
+    uint64_t broadcast_ms;
+    size_t n_sent_revisions;        /* differing revisions in the last broadcast */
     unsigned others[LIMIT_MEMBERS]; /* by member slot */
     uint64_t heard_ms[LIMIT_MEMBERS];
     struct difference differences[LIMIT_MEMBERS];
@@ -39,10 +39,10 @@ struct alarms {
 void alarms_turn(struct node *node, uint64_t now_ms);
 
 /* Records the alarms that another member reports about itself. */
-void alarms_heard(struct node *node, uint64_t member, const Kvd__Peer__Alarms *frame);
+void alarms_receive(struct node *node, uint64_t member, const Kvd__Peer__Alarms *frame);
 
 /* Resets these member slots (a bit mask), which have new members. */
-void alarms_forget(struct alarms *alarms, unsigned places);
+void alarms_forget(struct alarms *alarms, unsigned slots);
 
 /* Lists the active alarms by member and returns their number. */
 size_t alarms_list(const struct node *node, struct alarm out[ALARMS_MAX]);

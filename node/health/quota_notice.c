@@ -5,9 +5,9 @@
 #include "base/log.h"
 #include "node/node_parts.h"
 
-/* Of the quota: where it warns, and where it may warn again. */
-#define NEAR(quota) ((quota) / 5 * 4)
-#define FAR(quota)  ((quota) / 10 * 7)
+/* The usage at which the warning is logged, and below which it is rearmed. */
+#define WARN_BYTES(quota)  ((quota) / 5 * 4)
+#define REARM_BYTES(quota) ((quota) / 10 * 7)
 
 #define TEXT_MAX (KV_USAGE_PREFIXES * (sizeof(((struct kv_prefix *)0)->name) + 8))
 
@@ -52,11 +52,11 @@ bool quota_notice_turn(struct node *node)
         }
         warn(node);
         quota_notice_close(warning);
-    } else if (quota > 0 && !warning->near && used >= NEAR(quota)) {
+    } else if (quota > 0 && !warning->near && used >= WARN_BYTES(quota)) {
         warning->near = true;
         warning->usage = kv_usage_begin(node->kv);
         return true;
-    } else if (used < FAR(quota)) {
+    } else if (used < REARM_BYTES(quota)) {
         warning->near = false;
     }
     return false;

@@ -16,7 +16,7 @@ struct quota_notice {
  * more work is ready. */
 bool quota_notice_turn(struct node *node);
 
-/* Before the state is closed or replaced. */
+/* Call before the state is closed or replaced. */
 void quota_notice_close(struct quota_notice *warning);
 
 #endif

@@ -6,8 +6,8 @@
 #include "base/log.h"
 #include "node/node_parts.h"
 
-/* Without a leader for so many election timeouts nobody is waited for any more: with a
- * majority there, an election may be under way. */
+/* Election timeouts without a leader after which the member stops waiting for one. It
+ * waits longer if a majority is connected, because an election may be in progress. */
 #define ALONE_ELECTIONS 1
 #define SPLIT_ELECTIONS 3
 
@@ -27,7 +27,7 @@ bool readiness_is_alone(const struct node *node, uint64_t now_ms)
 /* Whether this member has served from this state before: the state holds its
  * announcement, has not been reset since, and includes everything that the member
  * acknowledged. */
-static bool is_whole(const struct node *node)
+static bool can_serve_state(const struct node *node)
 {
     const struct kv_member *members;
     size_t n = kv_members(node->kv, &members);
@@ -44,15 +44,15 @@ static bool is_whole(const struct node *node)
 
 /* The announcement is rejected, for example by a full disk, or cannot be written to the
  * Raft log. Reads need no disk space. */
-static bool is_held_up(const struct node *node)
+static bool is_announcement_blocked(const struct node *node)
 {
     return (publisher_was_refused(&node->publisher) ||
-            (node->status.waits_for_room && is_whole(node))) &&
+            (node->status.waits_for_room && can_serve_state(node))) &&
            node->status.leader != 0 &&
            kv_applied_index(node->kv) >= node->status.commit_index;
 }
 
-/* ---- telling ---- */
+/* ---- status reports ---- */
 
 bool readiness_describe(const struct node *node, char *text, size_t text_size)
 {
@@ -76,19 +76,19 @@ bool readiness_describe(const struct node *node, char *text, size_t text_size)
     return true;
 }
 
-static void say(struct node *node, bool alone)
+static void log_missing_majority(struct node *node, bool alone)
 {
     size_t n = alone && !has_majority(node) ? peers_voters_here(node->peers) : 0;
     char text[LIMIT_WAITS_TEXT];
 
-    if (n != 0 && n != node->readiness.said) {
+    if (n != 0 && n != node->readiness.n_logged) {
         readiness_describe(node, text, sizeof(text));
         log_warn("majority-missing", text);
     }
-    node->readiness.said = n;
+    node->readiness.n_logged = n;
 }
 
-/* ---- opening ---- */
+/* ---- admitting clients ---- */
 
 void readiness_turn(struct node *node, uint64_t now_ms)
 {
@@ -98,13 +98,13 @@ void readiness_turn(struct node *node, uint64_t now_ms)
     if (node->state >= NODE_STOPPING) {
         return;
     }
-    say(node, alone);
+    log_missing_majority(node, alone);
     if (!readiness->settled && publisher_done(&node->publisher)) {
         readiness->settled = true;
         snapshot_install_settled(node);
     }
-    if (!readiness->state &&
-        (readiness->settled || is_held_up(node) || (alone && is_whole(node)))) {
+    if (!readiness->state && (readiness->settled || is_announcement_blocked(node) ||
+                              (alone && can_serve_state(node)))) {
         readiness->state = true;
         node_move(node, NODE_SERVING);
         /* Testcontainers waits for this field of etcd's log. */

@@ -17,10 +17,10 @@ struct node;
 
 /* The first three flags never revert to false. */
 struct readiness {
-    bool grpc;    /* gRPC is answered, if only with errors */
-    bool state;   /* local state is served */
-    bool settled; /* caught up, including its own announcement */
-    size_t said;  /* private: members connected when last logged */
+    bool grpc;       /* gRPC is answered, if only with errors */
+    bool state;      /* local state is served */
+    bool settled;    /* caught up, including its own announcement */
+    size_t n_logged; /* private: members connected when last logged */
 };
 
 /* Call once per loop iteration. */

@@ -17,10 +17,10 @@
 #include "base/mem.h"
 #include "node/node_parts.h"
 
-#define WORD_MS   500   /* between two words to the process */
-#define AGAIN_MS  10000 /* until it is started again */
-#define SILENT_MS 30000 /* it may wait for a folder that does not answer */
-#define NO_LINK   0     /* no socket of ours: standard input has that number */
+#define MESSAGE_MS 500   /* between two messages to the process */
+#define RESTART_MS 10000 /* until the process is restarted */
+#define SILENT_MS  30000 /* it may be blocked on a hung directory */
+#define NO_LINK    0     /* never our socket: 0 is standard input */
 
 extern char **environ;
 
@@ -54,7 +54,7 @@ static void write_setup(const struct node *node, struct backup_setup *setup)
     put_text(setup->log_outputs, config->log_outputs);
 }
 
-static int start(pid_t *pid, int theirs)
+static int start(pid_t *pid, int child_fd)
 {
     static const char *const argv[] = {BACKUP_PROCESS, NULL};
     posix_spawn_file_actions_t files;
@@ -67,7 +67,7 @@ static int start(pid_t *pid, int theirs)
     posix_spawnattr_setsigmask(&how, &none);
     posix_spawnattr_setflags(&how, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
     posix_spawn_file_actions_init(&files);
-    posix_spawn_file_actions_adddup2(&files, theirs, BACKUP_LINK);
+    posix_spawn_file_actions_adddup2(&files, child_fd, BACKUP_LINK);
     posix_spawn_file_actions_adddup2(&files, log_targets_stream(), STDERR_FILENO);
     posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
     posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
@@ -111,7 +111,7 @@ static void on_start(struct env_job *job)
     backups->due_ms = backups->link != NO_LINK ? 0 : backups->due_ms;
 }
 
-static void begin(struct node *node, uint64_t now_ms)
+static void start_process(struct node *node, uint64_t now_ms)
 {
     struct backups *backups = &node->backups;
 
@@ -121,7 +121,7 @@ static void begin(struct node *node, uint64_t now_ms)
         snprintf(backups->news.trouble, ERR_TEXT_MAX, "%s", backups->err.text);
         backups->err.code = 0;
     }
-    backups->due_ms = now_ms + AGAIN_MS;
+    backups->due_ms = now_ms + RESTART_MS;
     backups->heard_ms = now_ms;
     backups->setup = mem_alloc(sizeof(*backups->setup));
     write_setup(node, backups->setup);
@@ -130,27 +130,27 @@ static void begin(struct node *node, uint64_t now_ms)
     env_submit(node->env, ENV_LANE_WORK, &backups->start);
 }
 
-static void leave_copy(struct node *node, uint64_t now_ms)
+static void release_copy(struct node *node, uint64_t now_ms)
 {
     snapshot_source_leave(&node->snapshot_install.copy, node->backups.copy, now_ms);
     node->backups.copy = 0;
 }
 
-static void end(struct node *node, uint64_t now_ms)
+static void handle_exit(struct node *node, uint64_t now_ms)
 {
     struct backups *backups = &node->backups;
 
     close(backups->link);
     waitpid(backups->pid, NULL, WNOHANG);
-    leave_copy(node, now_ms);
+    release_copy(node, now_ms);
     backups->link = NO_LINK;
     backups->pid = 0;
     backups->wants = 0;
 }
 
-/* ---- what it says ---- */
+/* ---- reports from the process ---- */
 
-static void hear(struct node *node, uint64_t now_ms)
+static void receive_reports(struct node *node, uint64_t now_ms)
 {
     struct backups *backups = &node->backups;
     struct backup_report report;
@@ -159,7 +159,7 @@ static void hear(struct node *node, uint64_t now_ms)
     while ((n = recv(backups->link, &report, sizeof(report), MSG_DONTWAIT)) ==
            sizeof(report)) {
         if (report.news.made > backups->news.made) {
-            self_notes_backup(node); /* kvctl doctor looks for it */
+            self_notes_backup(node); /* kvctl doctor reads this event */
         }
         backups->news = report.news;
         if (backups->copy_err.code != 0) {
@@ -168,19 +168,19 @@ static void hear(struct node *node, uint64_t now_ms)
         backups->heard_ms = now_ms;
         backups->silent = false;
         if (report.wants != backups->wants) {
-            leave_copy(node, now_ms);
+            release_copy(node, now_ms);
             backups->wants = report.wants;
             backups->at_least = kv_applied_index(node->kv);
-            backups->wished_ms = env_wall_ms(node->env);
+            backups->requested_ms = env_wall_ms(node->env);
         }
     }
     if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
         err_set(&backups->err, ERR_IO, "the backup process has exited");
-        end(node, now_ms);
+        handle_exit(node, now_ms);
     }
 }
 
-static void look_at_silence(struct node *node, uint64_t now_ms)
+static void check_responsive(struct node *node, uint64_t now_ms)
 {
     struct backups *backups = &node->backups;
 
@@ -195,9 +195,9 @@ static void look_at_silence(struct node *node, uint64_t now_ms)
     }
 }
 
-/* The newest good one may be two intervals old: one that is under way, and one that
- * failed and is tried again. Before there is any, the start of the member counts. */
-static void look_at_age(struct node *node)
+/* The newest verified backup may be two intervals old: one may have failed, and its retry
+ * may be in progress. Before the first backup, the age counts from the member's start. */
+static void check_age(struct node *node)
 {
     struct backups *backups = &node->backups;
     int64_t newest_ms = backups->news.newest.taken_ms;
@@ -214,16 +214,16 @@ static void look_at_age(struct node *node)
     backups->news.late = backups->late;
 }
 
-/* ---- what it is told ---- */
+/* ---- messages to the process ---- */
 
-/* A state that is damaged, or not there, is no backup. */
+/* A damaged or missing state must not be backed up. */
 static bool may_copy(const struct node *node)
 {
     return !state_check_stops(&node->state_check) && !snapshot_install_needed(node) &&
            node->state != NODE_STOPPING;
 }
 
-/* The copy that it wants, once it is whole. */
+/* Returns true once the snapshot that the process requested is complete. */
 static bool find_copy(struct node *node, uint64_t now_ms)
 {
     struct snapshot_source *copy = &node->snapshot_install.copy;
@@ -233,7 +233,7 @@ static bool find_copy(struct node *node, uint64_t now_ms)
         return false;
     }
     if (backups->copy != 0 && copy->id != backups->copy) {
-        backups->copy = 0; /* it came to nothing */
+        backups->copy = 0; /* the snapshot was abandoned */
     }
     if (backups->copy == 0) {
         int rc = snapshot_source_use(copy, 0, backups->at_least, false, now_ms,
@@ -245,10 +245,12 @@ static bool find_copy(struct node *node, uint64_t now_ms)
     return backups->copy != 0 && copy->state == COPY_WHOLE;
 }
 
-/* A copy that was made for somebody else may be older, but holds all that there was. */
+/* A snapshot that was taken for another user may predate the request, but it includes
+ * every entry applied by then. */
 static int64_t taken_ms(const struct backups *backups, const struct snapshot_source *copy)
 {
-    return copy->taken_ms > backups->wished_ms ? copy->taken_ms : backups->wished_ms;
+    return copy->taken_ms > backups->requested_ms ? copy->taken_ms
+                                                  : backups->requested_ms;
 }
 
 static void describe_history(const struct kv *kv, struct backup_history *out)
@@ -265,8 +267,8 @@ static void describe_history(const struct kv *kv, struct backup_history *out)
 }
 
 /* Changes when a restored cluster begins its history and when a member starts for the
- * first time. A restore of the remaining members depends on both, so the process is told
- * at once. */
+ * first time. A restore of the remaining members depends on both, so the process is
+ * notified immediately. */
 static size_t count_unstarted(const struct kv *kv)
 {
     const struct kv_member *members;
@@ -279,7 +281,7 @@ static size_t count_unstarted(const struct kv *kv)
     return count;
 }
 
-static void tell(struct node *node, uint64_t now_ms, bool last)
+static void send_order(struct node *node, uint64_t now_ms, bool last)
 {
     const struct snapshot_source *copy = &node->snapshot_install.copy;
     struct backups *backups = &node->backups;
@@ -291,7 +293,7 @@ static void tell(struct node *node, uint64_t now_ms, bool last)
     };
 
     if (node->status.leader != 0 && order.mark.index >= node->status.commit_index) {
-        /* A leader that is gone is missed after this time. */
+        /* A lost leader is detected only after an election timeout. */
         backups->complete_ms = env_wall_ms(node->env) - node->config->election_ms;
     }
     order.complete_ms = backups->complete_ms;
@@ -302,15 +304,15 @@ static void tell(struct node *node, uint64_t now_ms, bool last)
             snapshot_source_about(copy, node->members.cluster_id, node->members.self);
         order.about.taken_ms = taken_ms(backups, copy);
     }
-    backups->told_index = order.mark.index;
-    backups->told_unstarted = count_unstarted(node->kv);
+    backups->sent_index = order.mark.index;
+    backups->sent_unstarted = count_unstarted(node->kv);
     if (kv_is_just_restored(node->kv)) {
         order.mark.index = 0; /* the new history has not begun: nothing to back up yet */
     }
     send(backups->link, &order, sizeof(order), MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
-/* ---- by the turn ---- */
+/* ---- event loop ---- */
 
 void backups_turn(struct node *node, uint64_t now_ms)
 {
@@ -321,8 +323,8 @@ void backups_turn(struct node *node, uint64_t now_ms)
         return;
     }
     if (now_ms < backups->due_ms &&
-        (backups->link == NO_LINK || backups->told_unstarted == 0 ||
-         backups->told_unstarted == count_unstarted(node->kv))) {
+        (backups->link == NO_LINK || backups->sent_unstarted == 0 ||
+         backups->sent_unstarted == count_unstarted(node->kv))) {
         return;
     }
     backups->news.on = true;
@@ -330,19 +332,19 @@ void backups_turn(struct node *node, uint64_t now_ms)
         backups->began_ms = env_wall_ms(node->env);
     }
     if (backups->link == NO_LINK) {
-        begin(node, now_ms);
+        start_process(node, now_ms);
         return;
     }
-    backups->due_ms = now_ms + WORD_MS;
-    hear(node, now_ms);
+    backups->due_ms = now_ms + MESSAGE_MS;
+    receive_reports(node, now_ms);
     if (backups->link != NO_LINK) {
-        tell(node, now_ms, false);
-        look_at_silence(node, now_ms);
+        send_order(node, now_ms, false);
+        check_responsive(node, now_ms);
     }
-    look_at_age(node);
+    check_age(node);
 }
 
-/* Without news a turn each second is enough, and there is one. */
+/* Without changes, the loop's own iteration once per second is enough. */
 uint64_t backups_deadline_ms(const struct node *node)
 {
     const struct backups *backups = &node->backups;
@@ -350,7 +352,7 @@ uint64_t backups_deadline_ms(const struct node *node)
     /* While the start job runs, link belongs to its thread. */
     return !backups->starting && backups->link != NO_LINK &&
                    (backups->wants != 0 ||
-                    kv_applied_index(node->kv) != backups->told_index)
+                    kv_applied_index(node->kv) != backups->sent_index)
                ? backups->due_ms
                : UINT64_MAX;
 }
@@ -365,7 +367,7 @@ void backups_close(struct node *node)
     struct backups *backups = &node->backups;
 
     if (backups->link != NO_LINK) {
-        tell(node, env_mono_ms(node->env), true);
+        send_order(node, env_mono_ms(node->env), true);
         close(backups->link);
         backups->link = NO_LINK;
     }

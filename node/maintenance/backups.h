@@ -18,23 +18,23 @@ struct backups {
     struct backup_news news; /* current status */
     struct env_job start;    /* private from here on; starts the process */
     bool starting;
-    int link;  /* the socket to it, while there is a process */
-    pid_t pid; /* 0: there is none */
+    int link;  /* socket to the process while it runs */
+    pid_t pid; /* 0 if there is no process */
     struct backup_setup *setup;
-    struct err err;  /* of the start */
+    struct err err;  /* why the start failed */
     uint64_t due_ms; /* next message or next start attempt */
     uint64_t heard_ms;
-    uint64_t told_index;
-    size_t told_unstarted;
-    int64_t complete_ms; /* Unix time: see backup_order */
-    int64_t began_ms;    /* Unix time at which the member started */
-    uint32_t wants;      /* the snapshot request being served */
-    uint64_t at_least;   /* its minimum index */
-    int64_t wished_ms;   /* Unix time of the request */
-    uint64_t copy;       /* ID of the snapshot in use; 0: none */
-    struct err copy_err; /* why there is none; code 0: pending */
-    bool silent;         /* an unresponsive process was logged */
-    bool late;           /* an overdue backup was logged */
+    uint64_t sent_index;
+    size_t sent_unstarted;
+    int64_t complete_ms;  /* Unix time: see backup_order */
+    int64_t began_ms;     /* Unix time at which the member started */
+    uint32_t wants;       /* the snapshot request being served */
+    uint64_t at_least;    /* its minimum index */
+    int64_t requested_ms; /* Unix time of the request */
+    uint64_t copy;        /* ID of the snapshot in use; 0: none */
+    struct err copy_err;  /* why there is no snapshot; code 0: pending */
+    bool silent;          /* an unresponsive process was logged */
+    bool late;            /* an overdue backup was logged */
 };
 
 /* Call once per loop iteration. */

@@ -9,11 +9,11 @@
 
 #define HOUR_MS      3600000
 #define DAY_MS       (24 * (uint64_t)HOUR_MS)
-#define REVISIONS_MS 300000 /* between two compactions by number of revisions */
-#define LOOKS        10     /* in such a pause, while nothing is old enough */
+#define REVISIONS_MS 300000 /* between two compactions in revision mode */
+#define CHECKS       10     /* checks per interval while nothing is old enough */
 #define RETRY_MS     1000
-#define ROOM_MS      100  /* between two compactions for room */
-#define ROOM_SHARE   0.47 /* of the room beside live keys is left to old versions */
+#define SPACE_MS     100  /* between two compactions for space */
+#define SPACE_SHARE  0.47 /* share of non-live space left to old versions */
 
 /* ---- the proposal ---- */
 
@@ -21,7 +21,7 @@ static void on_applied(struct own_command *own, enum api_status status)
 {
     struct compactor *compactor = container_of(own, struct compactor, own);
 
-    compactor->room_ms = env_mono_ms(compactor->env) + ROOM_MS;
+    compactor->space_ms = env_mono_ms(compactor->env) + SPACE_MS;
     if (status != API_OK && status != API_COMPACTED) {
         compactor->due_ms = env_mono_ms(compactor->env) + RETRY_MS;
     }
@@ -45,7 +45,7 @@ static void propose(struct node *node, int64_t revision)
     own_command_submit(&compactor->own, node->proposals, &compactor->request.base);
 }
 
-/* ---- how far ---- */
+/* ---- choosing the revision ---- */
 
 static struct retention retention_of(const struct node *node)
 {
@@ -59,7 +59,7 @@ static struct retention retention_of(const struct node *node)
                : (struct retention){.kind = RETENTION_ALL};
 }
 
-/* The newest revision that is far enough back; 0: there is none. Or
+/* Returns the newest revision outside the retention, 0 if there is none, or
  * KV_REVISION_LATER. */
 static int64_t revision_due(const struct node *node, const struct retention *retention)
 {
@@ -83,39 +83,39 @@ static void compact_old(struct node *node, uint64_t now_ms)
 {
     struct retention retention = retention_of(node);
     int64_t revision = revision_due(node, &retention);
-    uint64_t pause_ms =
+    uint64_t interval_ms =
         retention.kind == RETENTION_AGE ? u64_min(retention.n, HOUR_MS) : REVISIONS_MS;
 
     if (revision == KV_REVISION_LATER) {
         return;
     }
     if (revision <= 1 || revision <= kv_compact_revision(node->kv)) {
-        node->compactor.due_ms = now_ms + pause_ms / LOOKS;
+        node->compactor.due_ms = now_ms + interval_ms / CHECKS;
         return;
     }
-    node->compactor.due_ms = now_ms + pause_ms;
+    node->compactor.due_ms = now_ms + interval_ms;
     log_info("history-compacted", "compacting history older than the retention period",
              LOG_INT("revision", revision), LOG_INT("newest", kv_revision(node->kv)));
     propose(node, revision);
 }
 
-/* How much of the history has to go, so that old versions take less than half of the room
- * again that live keys leave; 0: nothing. */
+/* Returns the share of the history to compact so that old versions use less than half of
+ * the quota that live keys leave free; 0 if they already do. */
 static double excess(const struct node *node, const struct kv_stats *stats)
 {
     double used = (double)stats->db_bytes_in_use;
-    double room = (double)node->config->quota_bytes - used;
+    double space = (double)node->config->quota_bytes - used;
     double old =
         stats->versions > stats->keys ? (double)kv_footprint(node->kv).old_bytes : 0;
 
-    return node->config->quota_bytes == 0 || old <= room
+    return node->config->quota_bytes == 0 || old <= space
                ? 0
-               : 1 - ROOM_SHARE * (old + room) / old;
+               : 1 - SPACE_SHARE * (old + space) / old;
 }
 
 /* Reads current sizes, because large writes fill much of a small quota between two of
  * upkeep's samples. */
-static void compact_for_room(struct node *node, uint64_t now_ms)
+static void compact_for_space(struct node *node, uint64_t now_ms)
 {
     int64_t newest = kv_revision(node->kv);
     struct kv_stats stats;
@@ -128,8 +128,8 @@ static void compact_for_room(struct node *node, uint64_t now_ms)
     if (revision <= 0 || revision <= kv_compact_revision(node->kv)) {
         return;
     }
-    if (now_ms >= node->compactor.told_ms) {
-        node->compactor.told_ms = now_ms + HOUR_MS;
+    if (now_ms >= node->compactor.next_warning_ms) {
+        node->compactor.next_warning_ms = now_ms + HOUR_MS;
         log_warn("history-shortened",
                  "old versions use much of the quota; compacting the oldest before their "
                  "24-hour retention ends. To keep them, raise --quota-backend-bytes",
@@ -140,15 +140,16 @@ static void compact_for_room(struct node *node, uint64_t now_ms)
     propose(node, revision);
 }
 
-/* ---- by the turn ---- */
+/* ---- event loop ---- */
 
 static void advise(struct node *node)
 {
-    /* A new one is raised to the version that decides it before anything is written. */
-    bool is_open =
+    /* A new cluster is raised to the version that decides the default before its first
+     * write. */
+    bool undecided =
         kv_cluster_version(node->kv) < CLUSTER_VERSION_5 && kv_revision(node->kv) == 1;
 
-    if (node->compactor.advised || is_open ||
+    if (node->compactor.advised || undecided ||
         node->compactor.retention.kind != RETENTION_UNSET) {
         return;
     }
@@ -172,9 +173,9 @@ void compactor_turn(struct node *node, uint64_t now_ms)
     if (now_ms >= compactor->due_ms) {
         compact_old(node, now_ms);
     }
-    if (!compactor->own.under_way && now_ms >= compactor->room_ms &&
+    if (!compactor->own.under_way && now_ms >= compactor->space_ms &&
         compactor->retention.kind == RETENTION_UNSET && kv_compacts_itself(node->kv)) {
-        compact_for_room(node, now_ms);
+        compact_for_space(node, now_ms);
     }
 }
 

@@ -21,9 +21,9 @@ struct node;
 struct compactor {
     struct retention retention; /* private from here on */
     struct env *env;
-    uint64_t due_ms;  /* next compaction by retention */
-    uint64_t room_ms; /* next compaction for lack of space */
-    uint64_t told_ms; /* earliest next warning */
+    uint64_t due_ms;          /* next compaction by retention */
+    uint64_t space_ms;        /* next compaction for lack of space */
+    uint64_t next_warning_ms; /* earliest next warning */
     bool advised;
     struct own_command own;
     Etcdserverpb__CompactionRequest request;

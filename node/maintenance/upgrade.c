@@ -7,9 +7,9 @@
 
 #define RETRY_MS 1000
 
-/* The highest that all members know. Those that were not heard of are passed over, or
- * nothing is known. */
-static uint32_t common_version(const struct node *node, bool only_heard)
+/* The highest version that all members support. A member that has not connected is
+ * skipped if only_connected is set, and otherwise makes the result 0. */
+static uint32_t common_version(const struct node *node, bool only_connected)
 {
     uint32_t common = node->versions.max;
 
@@ -17,7 +17,7 @@ static uint32_t common_version(const struct node *node, bool only_heard)
         uint64_t id = node->members.items[i].id;
         uint32_t version = peers_cluster_version(node->peers, id);
 
-        if (id == node->members.self || (version == 0 && only_heard)) {
+        if (id == node->members.self || (version == 0 && only_connected)) {
             continue;
         }
         common = version < common ? version : common;
@@ -85,7 +85,7 @@ static void propose(struct node *node, uint32_t version)
     own_command_submit(&upgrade->own, node->proposals, &upgrade->raise.base);
 }
 
-static void note_version(struct node *node, uint32_t version, uint64_t now_ms)
+static void track_hold(struct node *node, uint32_t version, uint64_t now_ms)
 {
     struct upgrade *upgrade = &node->upgrade;
 
@@ -115,7 +115,7 @@ void upgrade_continue(struct node *node, uint64_t now_ms)
     }
     version = common_version(node, is_new);
     if (!is_new) {
-        note_version(node, version, now_ms);
+        track_hold(node, version, now_ms);
     }
     if (node->status.role == RAFTLOG_LEADER && !upgrade->own.under_way &&
         now_ms >= upgrade->retry_ms && version > node->versions.cluster &&

@@ -10,9 +10,9 @@
 #include "node/node_parts.h"
 #include "node/peer/peer_handshake.h"
 
-/* ---- who he may be ---- */
+/* ---- identifying the requester ---- */
 
-static bool is_found_at(const struct kv_member *member, const Kvd__Peer__Hello *hello)
+static bool shares_url(const struct kv_member *member, const Kvd__Peer__Hello *hello)
 {
     for (size_t i = 0; i < member->n_peer_urls; i++) {
         for (size_t k = 0; k < hello->n_peer_urls; k++) {
@@ -32,33 +32,34 @@ static bool has_vote(const struct node *node, uint64_t id)
     return member != NULL && member->role == RAFTLOG_VOTER;
 }
 
-/* It has published itself, or was met, or may have voted. */
+/* Whether the member has announced itself, has connected, or may have voted. */
 static bool has_started(const struct node *node, const struct kv_member *member)
 {
     return member->store_id != 0 || has_vote(node, member->id) ||
            identity_knows(&node->dir.identity, member->id, 0);
 }
 
-/* By his URLs; to replace one also by his name, for the new machine may have others. */
+/* Finds the requester by its URLs. A replacement is also found by name, because the new
+ * machine may have different URLs. */
 static const struct kv_member *find(const struct node *node,
                                     const Kvd__Peer__Hello *hello)
 {
     const struct kv_member *members;
-    const struct kv_member *namesake = NULL;
+    const struct kv_member *same_name = NULL;
     size_t n = kv_members(node->kv, &members);
 
     for (size_t i = 0; i < n; i++) {
-        if (is_found_at(&members[i], hello)) {
+        if (shares_url(&members[i], hello)) {
             return &members[i];
         }
         if (strcmp(members[i].name, hello->name) == 0) {
-            namesake = &members[i];
+            same_name = &members[i];
         }
     }
-    return hello->replaces ? namesake : NULL;
+    return hello->replaces ? same_name : NULL;
 }
 
-/* One that waits for its first start, for the sentence that he is not. */
+/* Finds a member that awaits its first start, to name it in the error message. */
 static const struct kv_member *find_expected(const struct node *node)
 {
     const struct kv_member *members;
@@ -72,8 +73,8 @@ static const struct kv_member *find_expected(const struct node *node)
     return NULL;
 }
 
-static int refuse_stranger(const struct node *node, const Kvd__Peer__Hello *hello,
-                           struct err *err)
+static int refuse_unknown(const struct node *node, const Kvd__Peer__Hello *hello,
+                          struct err *err)
 {
     const struct kv_member *expected = find_expected(node);
     const char *url = hello->n_peer_urls > 0 ? hello->peer_urls[0] : "";
@@ -92,14 +93,14 @@ static int refuse_stranger(const struct node *node, const Kvd__Peer__Hello *hell
                    hello->name, url);
 }
 
-/* ---- is the state a current one? ---- */
+/* ---- checking that the state is current ---- */
 
 static void on_read(void *owner, bool ok)
 {
     struct inquiry *inquiry = owner;
 
     inquiry->probe = NULL;
-    inquiry->sure = ok;
+    inquiry->confirmed = ok;
 }
 
 static struct inquiry *find_inquiry(struct admission *admission, uint64_t epoch)
@@ -112,7 +113,8 @@ static struct inquiry *find_inquiry(struct admission *admission, uint64_t epoch)
     return NULL;
 }
 
-/* Since he asked first; begins to find that out. */
+/* Whether a linearizable read has completed since the requester's first attempt. Starts
+ * one if necessary. */
 static bool is_current(struct node *node, const Kvd__Peer__Hello *hello)
 {
     struct admission *admission = &node->admission;
@@ -127,13 +129,13 @@ static bool is_current(struct node *node, const Kvd__Peer__Hello *hello)
         }
         *inquiry = (struct inquiry){.epoch = hello->epoch};
     }
-    if (!inquiry->sure && inquiry->probe == NULL) {
+    if (!inquiry->confirmed && inquiry->probe == NULL) {
         inquiry->probe = node_probe(node, on_read, inquiry);
     }
-    return inquiry->sure;
+    return inquiry->confirmed;
 }
 
-/* ---- taking a place ---- */
+/* ---- replacing a member ---- */
 
 static void on_applied(struct own_command *own, enum api_status status)
 {
@@ -151,8 +153,8 @@ void admission_close(struct admission *admission)
     own_command_close(&admission->own);
 }
 
-static void replace(struct node *node, const struct kv_member *former,
-                    const struct config_urls *urls, const char *name)
+static void propose_replacement(struct node *node, const struct kv_member *former,
+                                const struct config_urls *urls, const char *name)
 {
     struct own_command *own = &node->admission.own;
     struct arena *arena = &own->arena;
@@ -178,8 +180,8 @@ static void replace(struct node *node, const struct kv_member *former,
     own_command_submit(own, node->proposals, &request->base);
 }
 
-static int take_place(struct node *node, const struct kv_member *former,
-                      const Kvd__Peer__Hello *hello, struct err *err)
+static int request_replacement(struct node *node, const struct kv_member *former,
+                               const Kvd__Peer__Hello *hello, struct err *err)
 {
     struct admission *admission = &node->admission;
     enum api_status before = admission->status;
@@ -198,7 +200,7 @@ static int take_place(struct node *node, const struct kv_member *former,
     rc = config_urls_add_all(&urls, hello->peer_urls, hello->n_peer_urls, err);
     if (rc == 0 && !admission->own.under_way) {
         admission->status = API_OK;
-        replace(node, former, &urls, hello->name);
+        propose_replacement(node, former, &urls, hello->name);
     }
     config_urls_close(&urls);
     if (rc != 0) {
@@ -209,9 +211,11 @@ static int take_place(struct node *node, const struct kv_member *former,
                    before != API_OK ? api_status_text(before) : "");
 }
 
-/* Before CLUSTER_VERSION_5 nobody can take his place. The cluster is raised when all
- * members know that version: so it counts that he does. */
-static int refuse_early(struct node *node, const Kvd__Peer__Hello *hello, struct err *err)
+/* No member can be replaced before CLUSTER_VERSION_5. The cluster is raised to it once
+ * all members support it, so the requester's version is recorded for the member that it
+ * replaces. */
+static int refuse_before_version_5(struct node *node, const Kvd__Peer__Hello *hello,
+                                   struct err *err)
 {
     for (size_t i = 0; i < node->members.n; i++) {
         const struct member *member = &node->members.items[i];
@@ -231,7 +235,7 @@ int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t 
     const struct kv_member *known;
 
     if (kv_cluster_version(node->kv) < CLUSTER_VERSION_5) {
-        return refuse_early(node, hello, err);
+        return refuse_before_version_5(node, hello, err);
     }
     if (raftlog_configuration(node->log)->n == 0) {
         return err_set(err, ERR_REFUSED,
@@ -240,7 +244,7 @@ int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t 
     }
     known = find(node, hello);
     if (known == NULL) {
-        return refuse_stranger(node, hello, err);
+        return refuse_unknown(node, hello, err);
     }
     if (!has_started(node, known)) {
         *member = known->id;
@@ -252,7 +256,7 @@ int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t 
                              known->id);
     }
     if (hello->replaces) {
-        return take_place(node, known, hello, err);
+        return request_replacement(node, known, hello, err);
     }
     return err_set(err, ERR_REFUSED,
                    "member %s (%016" PRIx64

@@ -23,9 +23,9 @@ struct node;
 
 /* A linearizable read started after the requester's first attempt. */
 struct inquiry {
-    uint64_t epoch;             /* the requester's */
+    uint64_t epoch;             /* of the requester */
     struct health_probe *probe; /* in progress, or NULL */
-    bool sure;
+    bool confirmed;
 };
 
 struct admission {

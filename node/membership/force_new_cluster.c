@@ -10,7 +10,7 @@
 #include "node/node_parts.h"
 #include "node/propose/own_command.h"
 
-static void forget_others(struct node *node)
+static void drop_other_members(struct node *node)
 {
     const struct member *self = membership_find(&node->members, node->members.self);
     struct membership next = {0};
@@ -22,7 +22,7 @@ static void forget_others(struct node *node)
     peers_follow(node->peers);
 }
 
-int survivor_begin(struct node *node, struct err *err)
+int force_new_cluster_begin(struct node *node, struct err *err)
 {
     struct identity *identity = &node->dir.identity;
     uint64_t old_id = identity->cluster_id;
@@ -44,7 +44,7 @@ int survivor_begin(struct node *node, struct err *err)
     }
     log_warn("cluster-forced", "creating a new single-member cluster from this member",
              LOG_HEX("old_cluster", old_id), LOG_HEX("cluster", identity->cluster_id));
-    forget_others(node);
+    drop_other_members(node);
     return 0;
 }
 
@@ -71,7 +71,7 @@ static void append(struct buf *out, ProtobufCMessage *request)
 
 struct removals {
     uint64_t self;
-    bool removes_self; /* the old cluster did */
+    bool removes_self; /* the old cluster removed this member */
     struct buf *out;
 };
 
@@ -156,7 +156,7 @@ static int scan_unapplied(const struct node *node, struct removals *removals,
     return rc == 0 ? raftlog_replay(node->env, node->dir.path, &replay, err) : rc;
 }
 
-int survivor_command(const struct node *node, struct buf *out, struct err *err)
+int force_new_cluster_command(const struct node *node, struct buf *out, struct err *err)
 {
     struct arena arena = {.max = MIB};
     const struct kv_member *members;

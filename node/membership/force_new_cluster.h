@@ -18,10 +18,10 @@
 struct node;
 
 /* Call once the data directory is open. */
-int survivor_begin(struct node *node, struct err *err);
+int force_new_cluster_begin(struct node *node, struct err *err);
 
 /* Call once the database is open. Builds the command to append to the Raft log, which
  * must not be open yet. Fails if that log removes this member. */
-int survivor_command(const struct node *node, struct buf *out, struct err *err);
+int force_new_cluster_command(const struct node *node, struct buf *out, struct err *err);
 
 #endif

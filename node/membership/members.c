@@ -14,11 +14,11 @@
 #include "node/peer/peer_handshake.h"
 #include "raftlog/link.h"
 
-/* So long a removed member goes on answering. What then still waits is decided by others,
- * and it will never hear how: its clients ask those at once. */
+/* How long a removed member keeps responding. It will never learn the outcome of calls
+ * that are still pending then, so their clients should turn to other members promptly. */
 #define LEAVE_MS 50
 
-/* A URL that this version cannot read is passed over: the others may do. */
+/* Skips a URL that this version cannot parse; the member's other URLs may work. */
 static void add_row(struct membership *next, const struct kv_member *row)
 {
     struct config_urls urls = {0};
@@ -34,20 +34,21 @@ static void add_row(struct membership *next, const struct kv_member *row)
     config_urls_close(&urls);
 }
 
-/* Who is still in the configuration counts for majorities, and must be heard. */
+/* A member that is still in the configuration counts toward quorums, so its messages must
+ * be accepted. */
 static void add_leaving(const struct node *node, uint64_t id, struct membership *next)
 {
-    static const struct config_urls nowhere;
+    static const struct config_urls no_urls;
     const struct member *known = membership_find(&node->members, id);
 
     if (next->n < LIMIT_MEMBERS) {
         membership_add(next, id, known != NULL ? known->name : "",
-                       known != NULL ? &known->peer_urls : &nowhere);
+                       known != NULL ? &known->peer_urls : &no_urls);
     }
 }
 
 /* After a snapshot install, the log learns the configuration only from the leader, and
- * the state may already list that leader as removed. Until then nobody is dropped. */
+ * the state may already list that leader as removed. Until then no member is dropped. */
 static void add_possibly_leaving(const struct node *node, struct membership *next)
 {
     const struct raftlog_configuration *now = raftlog_configuration(node->log);
@@ -62,7 +63,7 @@ static void add_possibly_leaving(const struct node *node, struct membership *nex
     }
 }
 
-/* Who votes is what consensus says, not what shall be. */
+/* Takes the roles from the Raft configuration, not from the desired ones in the state. */
 static void add_roles(const struct node *node, struct membership *next)
 {
     const struct raftlog_configuration *now = raftlog_configuration(node->log);
@@ -80,7 +81,7 @@ static void add_roles(const struct node *node, struct membership *next)
     }
 }
 
-static bool is_name(const struct membership *members, const char *name)
+static bool has_name(const struct membership *members, const char *name)
 {
     for (size_t i = 0; i < members->n; i++) {
         if (strcmp(members->items[i].name, name) == 0) {
@@ -90,10 +91,11 @@ static bool is_name(const struct membership *members, const char *name)
     return false;
 }
 
-/* The peer is a member of its name, or any whose name is not known yet. */
+/* Adds the peer's URLs to the member of that name, or else to all members whose name is
+ * not known yet. */
 static void add_hint(struct membership *members, const struct config_peer *peer)
 {
-    const char *name = is_name(members, peer->name) ? peer->name : "";
+    const char *name = has_name(members, peer->name) ? peer->name : "";
 
     for (size_t i = 0; i < members->n; i++) {
         const struct member *member = &members->items[i];
@@ -104,7 +106,7 @@ static void add_hint(struct membership *members, const struct config_peer *peer)
     }
 }
 
-/* All members may have moved at once, to where --initial-cluster has them. */
+/* All members may have moved at once, to the addresses in --initial-cluster. */
 static void add_hints(struct node *node)
 {
     const struct config *config = node->config;
@@ -122,8 +124,8 @@ static void copy_member(struct membership *next, const struct member *member)
         member->learner;
 }
 
-/* Somebody who does not answer gives way. */
-static void make_room(const struct node *node, struct membership *next)
+/* If the list is full, evicts a member that is not connected. */
+static void evict_disconnected(const struct node *node, struct membership *next)
 {
     for (size_t i = next->n; i-- > 0 && next->n == LIMIT_MEMBERS;) {
         uint64_t id = next->items[i].id;
@@ -147,7 +149,7 @@ static void add_met(const struct node *node, struct membership *next)
     for (size_t i = 0; i < met->n; i++) {
         CHECK(met->items[i].learner); /* so it never counts toward a quorum */
         if (is_needed(node, next, met->items[i].id)) {
-            make_room(node, next);
+            evict_disconnected(node, next);
             if (next->n < LIMIT_MEMBERS) {
                 copy_member(next, &met->items[i]);
             }
@@ -155,7 +157,7 @@ static void add_met(const struct node *node, struct membership *next)
     }
 }
 
-/* next is taken over. */
+/* Takes ownership of next. */
 static void adopt(struct node *node, struct membership *next)
 {
     unsigned fresh;
@@ -169,11 +171,11 @@ static void adopt(struct node *node, struct membership *next)
     peers_follow(node->peers);
     roster_note(&node->following.roster, &node->members);
     for (size_t i = 0; i < node->members.n; i++) {
-        members_tell(node, node->members.items[i].id);
+        members_send_list(node, node->members.items[i].id);
     }
 }
 
-static void follow(struct node *node)
+static void rebuild_from_state(struct node *node)
 {
     struct membership next = {0};
     const struct kv_member *rows;
@@ -186,8 +188,8 @@ static void follow(struct node *node)
     adopt(node, &next);
 }
 
-/* The state is old, or there is none: the members stay those known so far. */
-static void stay(struct node *node)
+/* The state is stale or missing: keeps the members known so far. */
+static void keep_members(struct node *node)
 {
     struct membership next = {0};
 
@@ -222,8 +224,8 @@ bool members_dismissed(const struct node *node, uint64_t id)
            raftlog_find_member(now, id) == NULL && kv_member_was_removed(node->kv, id);
 }
 
-/* A state that does not know this member yet is older than it: until then the members are
- * those who told it who it is. */
+/* A state that does not list this member yet predates it. Until then the member list from
+ * the join reply applies. */
 static bool is_current(const struct node *node)
 {
     return kv_cluster_version(node->kv) >= CLUSTER_VERSION_5 &&
@@ -231,7 +233,7 @@ static bool is_current(const struct node *node)
             kv_member_was_removed(node->kv, node->members.self));
 }
 
-static void look(struct node *node)
+static void refresh(struct node *node)
 {
     struct members_view *following = &node->following;
     uint64_t changes = kv_members_changes(node->kv);
@@ -242,7 +244,7 @@ static void look(struct node *node)
         following->seen = changes;
         following->seen_index = index;
         following->has_met = false;
-        follow(node);
+        rebuild_from_state(node);
     } else if (following->has_met && node->status.leader == 0) {
         following->has_met = false;
         RARE_PATH("a lagging member meets members that it does not know");
@@ -250,27 +252,27 @@ static void look(struct node *node)
                  "accepting connections from members that are not yet in the local "
                  "member list",
                  LOG_UINT("members", following->met.n));
-        stay(node);
+        keep_members(node);
     }
 }
 
 void members_begin(struct node *node)
 {
     node->following.seen = UINT64_MAX;
-    look(node);
+    refresh(node);
     add_hints(node);
 }
 
 void members_turn(struct node *node, uint64_t now_ms)
 {
-    look(node);
+    refresh(node);
     roster_turn(&node->following.roster, now_ms);
     if (members_dismissed(node, node->members.self)) {
         members_leave(node);
     }
 }
 
-/* Those whom the state knows by now need not be remembered. */
+/* Drops the unlisted members that the state has since listed or removed. */
 static void forget_known(struct node *node)
 {
     struct membership *met = &node->following.met;
@@ -302,16 +304,16 @@ void members_meet(struct node *node, uint64_t id, char *const *urls, size_t n_ur
     config_urls_close(&parsed);
 }
 
-void members_heard(struct node *node, const Kvd__Peer__Members *told)
+void members_receive_list(struct node *node, const Kvd__Peer__Members *frame)
 {
-    for (size_t i = 0; i < told->n_members; i++) {
-        const Kvd__Peer__Member *member = told->members[i];
+    for (size_t i = 0; i < frame->n_members; i++) {
+        const Kvd__Peer__Member *member = frame->members[i];
 
         members_meet(node, member->id, member->peer_urls, member->n_peer_urls);
     }
 }
 
-void members_tell(struct node *node, uint64_t to)
+void members_send_list(struct node *node, uint64_t to)
 {
     Kvd__Peer__Members message = KVD__PEER__MEMBERS__INIT;
     struct shown_members shown;

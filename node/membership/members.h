@@ -36,10 +36,10 @@ void members_turn(struct node *node, uint64_t now_ms);
  * may not know this member's address. The unknown member's messages are then accepted
  * until the state catches up. It never counts toward a quorum. */
 void members_meet(struct node *node, uint64_t id, char *const *urls, size_t n_urls);
-void members_heard(struct node *node, const Kvd__Peer__Members *told);
+void members_receive_list(struct node *node, const Kvd__Peer__Members *frame);
 
 /* Sends the member list to a peer that has just connected. */
-void members_tell(struct node *node, uint64_t to);
+void members_send_list(struct node *node, uint64_t to);
 
 void members_end(struct members_view *following);
 

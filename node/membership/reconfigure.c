@@ -8,31 +8,31 @@
 #include "node/node_parts.h"
 #include "node/propose/promotion.h"
 
-/* A learner gets its vote when it lacks no more than was written within the last two
- * heartbeats: writes may have to wait until it has that. One that never comes so near,
- * since its disk or link is slower than the others', gets it all the same after a while.
- */
-#define PATIENCE_MS 10000
+/* A learner is promoted when it lags by no more than the entries of the last two
+ * heartbeats, because writes may have to wait for it. A learner with a slower disk or
+ * link never gets that close, and is promoted after staying within PROMOTION_LAG_MAX for
+ * this long. */
+#define SLOW_LEARNER_MS 10000
 
 struct step {
     enum raftlog_change change;
     uint64_t member;
 };
 
-/* ---- the quorum afterwards ---- */
+/* ---- the quorum after a change ---- */
 
-static bool answers(const struct node *node, uint64_t member)
+static bool is_responsive(const struct node *node, uint64_t member)
 {
     return member == node->members.self || raftlog_answers(node->log, member);
 }
 
-/* Whether the voters of the latest configuration, without one or with one more, would
- * have a majority that answers now. */
+/* Whether a majority of the voters would be responsive after this promotion or
+ * removal. */
 static bool keeps_quorum(const struct node *node, const struct step *step)
 {
     const struct raftlog_configuration *latest = raftlog_configuration(node->log);
     size_t voters = step->change == RAFTLOG_PROMOTE;
-    size_t here = voters;
+    size_t responsive = voters;
 
     for (size_t i = 0; i < latest->n; i++) {
         const struct raftlog_member *member = &latest->members[i];
@@ -40,27 +40,28 @@ static bool keeps_quorum(const struct node *node, const struct step *step)
         if (member->role == RAFTLOG_VOTER &&
             (step->change == RAFTLOG_PROMOTE || member->id != step->member)) {
             voters++;
-            here += answers(node, member->id);
+            responsive += is_responsive(node, member->id);
         }
     }
-    return here > voters / 2;
+    return responsive > voters / 2;
 }
 
-static void mark_end(struct node *node)
+static void sample_last_index(struct node *node)
 {
     struct reconfigure *reconfigure = &node->reconfigure;
     uint64_t now_ms = env_mono_ms(node->env);
-    uint64_t between_ms = node->config->heartbeat_ms;
-    bool anew = now_ms >= reconfigure->marked_ms + 2 * between_ms;
+    uint64_t interval_ms = node->config->heartbeat_ms;
+    bool stale = now_ms >= reconfigure->sampled_ms + 2 * interval_ms;
 
-    if (now_ms >= reconfigure->marked_ms + between_ms) {
-        reconfigure->before = anew ? node->status.last_index : reconfigure->marked;
-        reconfigure->marked = node->status.last_index;
-        reconfigure->marked_ms = now_ms;
+    if (now_ms >= reconfigure->sampled_ms + interval_ms) {
+        reconfigure->previous_index =
+            stale ? node->status.last_index : reconfigure->sampled_index;
+        reconfigure->sampled_index = node->status.last_index;
+        reconfigure->sampled_ms = now_ms;
     }
 }
 
-static bool lacks_little(struct node *node, uint64_t member)
+static bool has_small_lag(struct node *node, uint64_t member)
 {
     struct reconfigure *reconfigure = &node->reconfigure;
     uint64_t match = raftlog_match(node->log, member);
@@ -71,23 +72,23 @@ static bool lacks_little(struct node *node, uint64_t member)
         reconfigure->near = near ? member : 0;
         reconfigure->near_ms = now_ms;
     }
-    return match >= reconfigure->before ||
-           (near && now_ms >= reconfigure->near_ms + PATIENCE_MS);
+    return match >= reconfigure->previous_index ||
+           (near && now_ms >= reconfigure->near_ms + SLOW_LEARNER_MS);
 }
 
-/* It has also published itself: from then on everybody knows that its id is taken, and
- * gives it to no empty disk. */
+/* The member must also have announced itself: every member then knows that its ID is in
+ * use, and none gives the ID to a member with an empty disk. */
 static bool has_caught_up(struct node *node, uint64_t member)
 {
     return kv_member(node->kv, member)->store_id != 0 &&
-           raftlog_answers(node->log, member) && lacks_little(node, member);
+           raftlog_answers(node->log, member) && has_small_lag(node, member);
 }
 
-/* ---- what is to be done ---- */
+/* ---- choosing a change ---- */
 
-/* The first change that can be made now; false: there is none. *settled: there will be
- * none until the state changes. */
-static bool choose(struct node *node, struct step *step, bool *settled)
+/* Finds the first change that can be made now, or returns false. Sets *settled if none
+ * will be needed until the state changes. */
+static bool choose_step(struct node *node, struct step *step, bool *settled)
 {
     const struct raftlog_configuration *latest = raftlog_configuration(node->log);
     const struct kv_member *members;
@@ -121,9 +122,9 @@ static bool choose(struct node *node, struct step *step, bool *settled)
     return false;
 }
 
-static void make(struct node *node, const struct step *step)
+static void apply_step(struct node *node, const struct step *step)
 {
-    static const char *const said[] = {
+    static const char *const messages[] = {
         [RAFTLOG_ADD_LEARNER] = "a new member takes part as a learner",
         [RAFTLOG_PROMOTE] = "a member has caught up and gets its vote",
         [RAFTLOG_REMOVE] = "a member takes part no more",
@@ -140,7 +141,7 @@ static void make(struct node *node, const struct step *step)
                      "this member was removed; transferring leadership before stopping");
         }
     } else if (raftlog_change(node->log, step->change, step->member) == 0) {
-        log_info("configuration-changed", said[step->change],
+        log_info("configuration-changed", messages[step->change],
                  LOG_HEX("member", step->member),
                  LOG_UINT("index", raftlog_configuration(node->log)->index));
     }
@@ -171,9 +172,9 @@ void reconfigure_turn(struct node *node)
          reconfigure->changes == changes)) {
         return;
     }
-    mark_end(node);
-    if (choose(node, &step, &settled)) {
-        make(node, &step);
+    sample_last_index(node);
+    if (choose_step(node, &step, &settled)) {
+        apply_step(node, &step);
     } else if (settled) {
         reconfigure->configuration = configuration;
         reconfigure->changes = changes;

@@ -17,10 +17,10 @@ struct node;
 struct reconfigure {
     uint64_t configuration; /* nothing was pending as of these two */
     uint64_t changes;
-    uint64_t marked_ms; /* when the log length was last sampled */
-    uint64_t marked;    /* its last index then */
-    uint64_t before;    /* the previous sample */
-    uint64_t near;      /* a nearly caught-up learner, and since when */
+    uint64_t sampled_ms;     /* when the log length was last sampled */
+    uint64_t sampled_index;  /* its last index then */
+    uint64_t previous_index; /* the previous sample */
+    uint64_t near;           /* a nearly caught-up learner, and since when */
     uint64_t near_ms;
     unsigned plants; /* injected bugs: enum raftlog_plant */
 };

@@ -126,7 +126,7 @@ static size_t listed_size(const ProtobufCMessage *reply)
 static void fail(struct large_reply *large, enum api_status status)
 {
     large->status = status;
-    coroutine_stop(large->packer);
+    coroutine_yield(large->packer);
     UNREACHABLE();
 }
 
@@ -165,7 +165,7 @@ static void append(ProtobufCBuffer *buffer, size_t len, const uint8_t *bytes)
             flush(large);
         }
         if (large->packed >= PACKED_PART && large->left > 0) {
-            coroutine_stop(large->packer);
+            coroutine_yield(large->packer);
         }
     }
     if (len >= LONG_VALUE) {
@@ -205,7 +205,7 @@ static void put_listing(struct large_reply *large, const struct kv_listing *list
         if (step == KV_READER_FAILED) {
             fail(large, kv_reader_status(large->reader));
         } else if (step == KV_READER_WAITS) {
-            coroutine_stop(large->packer);
+            coroutine_yield(large->packer);
         } else {
             put_piece(large, piece);
             left -= piece.bytes.len;

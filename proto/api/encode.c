@@ -6,33 +6,33 @@
 
 #include "api/field_size.h"
 
-struct room {
+struct encoder {
     uint8_t *begin;
-    uint8_t *at; /* what is written so far begins here */
+    uint8_t *at; /* start of the bytes written so far */
 };
 
-static bool put_bytes(struct room *room, const void *bytes, size_t len)
+static bool put_bytes(struct encoder *encoder, const void *bytes, size_t len)
 {
-    if ((size_t)(room->at - room->begin) < len) {
+    if ((size_t)(encoder->at - encoder->begin) < len) {
         return false;
     }
-    room->at -= len;
+    encoder->at -= len;
     if (len > 0) {
-        memcpy(room->at, bytes, len);
+        memcpy(encoder->at, bytes, len);
     }
     return true;
 }
 
-static bool put_long_varint(struct room *room, uint64_t value)
+static bool put_long_varint(struct encoder *encoder, uint64_t value)
 {
     size_t len = (size_t)(63 - __builtin_clzll(value | 1)) / 7 + 1;
     uint8_t *to;
 
-    if ((size_t)(room->at - room->begin) < len) {
+    if ((size_t)(encoder->at - encoder->begin) < len) {
         return false;
     }
-    room->at -= len;
-    for (to = room->at; value >= 0x80; value >>= 7) {
+    encoder->at -= len;
+    for (to = encoder->at; value >= 0x80; value >>= 7) {
         *to++ = (uint8_t)(value | 0x80);
     }
     *to = (uint8_t)value;
@@ -40,48 +40,49 @@ static bool put_long_varint(struct room *room, uint64_t value)
 }
 
 /* Tags, most lengths and many numbers take one byte. */
-static inline bool put_varint(struct room *room, uint64_t value)
+static inline bool put_varint(struct encoder *encoder, uint64_t value)
 {
-    if (value >= 0x80 || room->at == room->begin) {
-        return put_long_varint(room, value);
+    if (value >= 0x80 || encoder->at == encoder->begin) {
+        return put_long_varint(encoder, value);
     }
-    *--room->at = (uint8_t)value;
+    *--encoder->at = (uint8_t)value;
     return true;
 }
 
-static bool put_tag(struct room *room, const ProtobufCFieldDescriptor *field,
+static bool put_tag(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
                     ProtobufCWireType type)
 {
-    return put_varint(room, (uint64_t)field->id << 3 | type);
+    return put_varint(encoder, (uint64_t)field->id << 3 | type);
 }
 
-static bool put_run(struct room *room, const ProtobufCFieldDescriptor *field,
-                    const void *bytes, size_t len)
+static bool put_delimited(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
+                          const void *bytes, size_t len)
 {
-    return put_bytes(room, bytes, len) && put_varint(room, len) &&
-           put_tag(room, field, PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
+    return put_bytes(encoder, bytes, len) && put_varint(encoder, len) &&
+           put_tag(encoder, field, PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
 }
 
-static bool put_number(struct room *room, const ProtobufCFieldDescriptor *field,
+static bool put_number(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
                        uint64_t value)
 {
-    return put_varint(room, value) && put_tag(room, field, PROTOBUF_C_WIRE_TYPE_VARINT);
+    return put_varint(encoder, value) &&
+           put_tag(encoder, field, PROTOBUF_C_WIRE_TYPE_VARINT);
 }
 
-static bool put_message(struct room *room, const ProtobufCMessage *message);
+static bool put_message(struct encoder *encoder, const ProtobufCMessage *message);
 
-static bool put_inner(struct room *room, const ProtobufCFieldDescriptor *field,
+static bool put_inner(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
                       const ProtobufCMessage *inner)
 {
-    const uint8_t *end = room->at;
+    const uint8_t *end = encoder->at;
 
-    return (inner == NULL || put_message(room, inner)) &&
-           put_varint(room, (uint64_t)(end - room->at)) &&
-           put_tag(room, field, PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
+    return (inner == NULL || put_message(encoder, inner)) &&
+           put_varint(encoder, (uint64_t)(end - encoder->at)) &&
+           put_tag(encoder, field, PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
 }
 
-/* always: also a value that is the default, as in lists and choices. */
-static bool put_value(struct room *room, const ProtobufCFieldDescriptor *field,
+/* With `always`, a default value is encoded too, as repeated and oneof fields require. */
+static bool put_value(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
                       const void *member, bool always)
 {
     const ProtobufCBinaryData *run = member;
@@ -104,65 +105,67 @@ static bool put_value(struct room *room, const ProtobufCFieldDescriptor *field,
         number = *(const protobuf_c_boolean *)member != 0;
         break;
     case PROTOBUF_C_TYPE_BYTES:
-        return (run->len == 0 && !always) || put_run(room, field, run->data, run->len);
+        return (run->len == 0 && !always) ||
+               put_delimited(encoder, field, run->data, run->len);
     case PROTOBUF_C_TYPE_STRING:
         text = *(const char *const *)member;
         text = text != NULL ? text : "";
-        return (text[0] == '\0' && !always) || put_run(room, field, text, strlen(text));
+        return (text[0] == '\0' && !always) ||
+               put_delimited(encoder, field, text, strlen(text));
     case PROTOBUF_C_TYPE_MESSAGE:
         return (*(const ProtobufCMessage *const *)member == NULL && !always) ||
-               put_inner(room, field, *(const ProtobufCMessage *const *)member);
+               put_inner(encoder, field, *(const ProtobufCMessage *const *)member);
     default:
         return false;
     }
-    return (number == 0 && !always) || put_number(room, field, number);
+    return (number == 0 && !always) || put_number(encoder, field, number);
 }
 
-static bool put_list(struct room *room, const ProtobufCFieldDescriptor *field,
-                     const uint8_t *elements, size_t n)
+static bool put_repeated(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
+                         const uint8_t *elements, size_t n)
 {
     if (n > 0 && (field->flags & PROTOBUF_C_FIELD_FLAG_PACKED) != 0) {
         return false;
     }
     while (n > 0) {
         n--;
-        if (!put_value(room, field, elements + n * field_size(field), true)) {
+        if (!put_value(encoder, field, elements + n * field_size(field), true)) {
             return false;
         }
     }
     return true;
 }
 
-/* Of a choice, the field that is set; one that points nowhere is not. */
-static bool put_choice(struct room *room, const ProtobufCFieldDescriptor *field,
-                       const void *member, uint32_t chosen)
+/* Encodes a oneof field if it is the one that is set and is not a NULL pointer. */
+static bool put_oneof(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
+                      const void *member, uint32_t chosen)
 {
-    bool points =
+    bool is_pointer =
         field->type == PROTOBUF_C_TYPE_MESSAGE || field->type == PROTOBUF_C_TYPE_STRING;
 
-    if (chosen != field->id || (points && *(const void *const *)member == NULL)) {
+    if (chosen != field->id || (is_pointer && *(const void *const *)member == NULL)) {
         return true;
     }
-    return put_value(room, field, member, true);
+    return put_value(encoder, field, member, true);
 }
 
-static bool put_field(struct room *room, const ProtobufCFieldDescriptor *field,
+static bool put_field(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
                       const uint8_t *message)
 {
     const uint8_t *member = message + field->offset;
     const uint8_t *quantifier = message + field->quantifier_offset;
 
     if (field->label == PROTOBUF_C_LABEL_REPEATED) {
-        return put_list(room, field, *(const uint8_t *const *)member,
-                        *(const size_t *)quantifier);
+        return put_repeated(encoder, field, *(const uint8_t *const *)member,
+                            *(const size_t *)quantifier);
     }
     if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
-        return put_choice(room, field, member, *(const uint32_t *)quantifier);
+        return put_oneof(encoder, field, member, *(const uint32_t *)quantifier);
     }
-    return put_value(room, field, member, false);
+    return put_value(encoder, field, member, false);
 }
 
-static bool put_message(struct room *room, const ProtobufCMessage *message)
+static bool put_message(struct encoder *encoder, const ProtobufCMessage *message)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
 
@@ -170,21 +173,21 @@ static bool put_message(struct room *room, const ProtobufCMessage *message)
         return false;
     }
     for (unsigned i = type->n_fields; i > 0; i--) {
-        if (!put_field(room, &type->fields[i - 1], (const uint8_t *)message)) {
+        if (!put_field(encoder, &type->fields[i - 1], (const uint8_t *)message)) {
             return false;
         }
     }
     return true;
 }
 
-bool api_encode(const ProtobufCMessage *message, uint8_t *room, size_t len,
+bool api_encode(const ProtobufCMessage *message, uint8_t *buffer, size_t len,
                 struct slice *out)
 {
-    struct room left = {.begin = room, .at = room + len};
+    struct encoder encoder = {.begin = buffer, .at = buffer + len};
 
-    if (!put_message(&left, message)) {
+    if (!put_message(&encoder, message)) {
         return false;
     }
-    *out = slice_of(left.at, (size_t)(room + len - left.at));
+    *out = slice_of(encoder.at, (size_t)(buffer + len - encoder.at));
     return true;
 }

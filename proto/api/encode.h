@@ -10,10 +10,10 @@
 
 #include "base/slice.h"
 
-/* Packs into the end of room and sets out to the part used. Returns false if the message
- * does not fit or needs protobuf-c: unknown fields, fixed-size numbers or packed
+/* Packs into the end of the buffer and sets out to the part used. Returns false if the
+ * message does not fit or needs protobuf-c: unknown fields, fixed-size numbers or packed
  * lists. */
-bool api_encode(const ProtobufCMessage *message, uint8_t *room, size_t len,
+bool api_encode(const ProtobufCMessage *message, uint8_t *buffer, size_t len,
                 struct slice *out);
 
 #endif

@@ -23,12 +23,12 @@
 #include "base/lookup.h"
 #include "base/mem.h"
 
-#define TARGETS_MAX 16 /* addresses of a name that are tried */
+#define TARGETS_MAX 16 /* addresses tried per name */
 
 struct target {
     struct sockaddr_storage address;
     socklen_t len;
-    int fd; /* -1: not tried yet, or failed */
+    int fd; /* -1 if not tried yet or failed */
 };
 
 struct connector {
@@ -38,15 +38,15 @@ struct connector {
     int64_t deadline_ms;
     int64_t lookup_ms;
     int epoll;
-    struct lookup *lookup; /* under way; NULL: none, or over */
+    struct lookup *lookup; /* the running lookup, or NULL */
     const char *unresolved;
-    struct target targets[TARGETS_MAX]; /* in the order in which they are tried */
+    struct target targets[TARGETS_MAX]; /* in order of attempts */
     size_t n_targets;
     size_t n_tried;
     size_t n_trying;
-    int64_t next_ms; /* when the next one is tried beside the others */
-    int64_t idle_ms; /* since when none is tried */
-    bool refused;    /* by all so far */
+    int64_t next_ms; /* when to start the next parallel attempt */
+    int64_t idle_ms; /* since when no attempt is running */
+    bool refused;    /* every attempt so far was refused */
     struct err failed;
 };
 
@@ -80,29 +80,31 @@ static bool is_target(const struct connector *c, const struct sockaddr *address)
     return false;
 }
 
-/* The next one of that family, or of any other. */
-static const struct addrinfo *skip_to(const struct addrinfo *at, int family, bool of_it)
+/* Skips to the next address of this family or, unless `matching`, of any other. */
+static const struct addrinfo *skip_to(const struct addrinfo *at, int family,
+                                      bool matching)
 {
-    while (at != NULL && (at->ai_family == family) != of_it) {
+    while (at != NULL && (at->ai_family == family) != matching) {
         at = at->ai_next;
     }
     return at;
 }
 
-/* Families in turn, beginning with that of the first. False: none was known before. */
+/* Adds the addresses in alternating families, starting with the first one's. Returns
+ * false if none of them was already a target. */
 static bool add_found(struct connector *c, const struct addrinfo *found)
 {
     int family = found->ai_family;
     const struct addrinfo *next[2] = {found, skip_to(found, family, false)};
     bool known = false;
 
-    for (int turn = 0; next[0] != NULL || next[1] != NULL; turn = 1 - turn) {
-        const struct addrinfo *at = next[turn];
+    for (int side = 0; next[0] != NULL || next[1] != NULL; side = 1 - side) {
+        const struct addrinfo *at = next[side];
 
         if (at == NULL) {
             continue;
         }
-        next[turn] = skip_to(at->ai_next, family, turn == 0);
+        next[side] = skip_to(at->ai_next, family, side == 0);
         if (is_target(c, at->ai_addr)) {
             known = true;
         } else {
@@ -112,12 +114,12 @@ static bool add_found(struct connector *c, const struct addrinfo *found)
     return known;
 }
 
-static void take_answer(struct connector *c, int64_t now_ms)
+static void take_lookup_result(struct connector *c, int64_t now_ms)
 {
     const struct addrinfo *found = lookup_found(c->lookup, &c->unresolved);
 
     if (found != NULL && !add_found(c, found)) {
-        c->next_ms = now_ms; /* the host has moved from where it was */
+        c->next_ms = now_ms; /* the host's address has changed */
     }
     epoll_ctl(c->epoll, EPOLL_CTL_DEL, lookup_fd(c->lookup), NULL);
     lookup_end(c->lookup);
@@ -174,7 +176,7 @@ static void try_next(struct connector *c, int64_t now_ms)
     c->next_ms = now_ms + CONNECTOR_DELAY_MS;
 }
 
-/* The first of those that are ready and have no error; -1: none. */
+/* Returns the first socket that connected without an error, or -1. */
 static int take_connected(struct connector *c, int64_t now_ms)
 {
     struct epoll_event ready[TARGETS_MAX + 1];
@@ -206,7 +208,7 @@ static int take_connected(struct connector *c, int64_t now_ms)
     return -1;
 }
 
-/* ---- the whole ---- */
+/* ---- lifecycle ---- */
 
 static void add_path(struct connector *c)
 {
@@ -244,8 +246,8 @@ static void resolve_name(struct connector *c)
     }
     if (c->lookup == NULL) {
         c->unresolved = strerror(errno);
-    } else if (lookup_is_over(c->lookup)) {
-        take_answer(c, 0);
+    } else if (lookup_is_finished(c->lookup)) {
+        take_lookup_result(c, 0);
     } else if (!watch(c, lookup_fd(c->lookup), EPOLLIN, TARGETS_MAX)) {
         c->unresolved = strerror(errno);
         lookup_end(c->lookup);
@@ -292,7 +294,7 @@ void connector_close(struct connector *c)
     free(c);
 }
 
-/* Until when the lookup may bring more, once nothing else is tried. */
+/* How long to wait for the lookup once all other attempts have failed. */
 static int64_t lookup_until_ms(const struct connector *c)
 {
     return c->n_targets == 0 || c->lookup_ms > c->deadline_ms - c->idle_ms
@@ -300,7 +302,7 @@ static int64_t lookup_until_ms(const struct connector *c)
                : c->idle_ms + c->lookup_ms;
 }
 
-static int give_up(const struct connector *c, struct err *err)
+static int report_failure(const struct connector *c, struct err *err)
 {
     if (c->failed.code != 0) {
         return err_set(err, c->failed.code, "%s", c->failed.text);
@@ -309,7 +311,7 @@ static int give_up(const struct connector *c, struct err *err)
                    c->unresolved);
 }
 
-static int out_of_time(const struct connector *c, struct err *err)
+static int report_timeout(const struct connector *c, struct err *err)
 {
     return err_set(err, ERR_TIMEOUT, "%s",
                    c->n_targets == 0
@@ -320,8 +322,8 @@ static int out_of_time(const struct connector *c, struct err *err)
 
 int connector_step(struct connector *c, int64_t now_ms, int *fd, struct err *err)
 {
-    if (c->lookup != NULL && lookup_is_over(c->lookup)) {
-        take_answer(c, now_ms);
+    if (c->lookup != NULL && lookup_is_finished(c->lookup)) {
+        take_lookup_result(c, now_ms);
     }
     *fd = take_connected(c, now_ms);
     if (*fd >= 0) {
@@ -332,10 +334,10 @@ int connector_step(struct connector *c, int64_t now_ms, int *fd, struct err *err
         c->idle_ms = now_ms;
     }
     if (c->n_trying == 0 && (c->lookup == NULL || now_ms >= lookup_until_ms(c))) {
-        return c->lookup != NULL && c->n_targets == 0 ? out_of_time(c, err)
-                                                      : give_up(c, err);
+        return c->lookup != NULL && c->n_targets == 0 ? report_timeout(c, err)
+                                                      : report_failure(c, err);
     }
-    return now_ms < c->deadline_ms ? CONNECTOR_AGAIN : out_of_time(c, err);
+    return now_ms < c->deadline_ms ? CONNECTOR_AGAIN : report_timeout(c, err);
 }
 
 int connector_fd(const struct connector *c)

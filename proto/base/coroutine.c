@@ -14,34 +14,34 @@
 
 #ifdef WITH_SANITIZER
 #include <sanitizer/common_interface_defs.h>
-#define LEAVE_STACK  __sanitizer_start_switch_fiber
-#define ENTER_STACK  __sanitizer_finish_switch_fiber
-#define FORGET_STACK __asan_unpoison_memory_region
+#define LEAVE_STACK    __sanitizer_start_switch_fiber
+#define ENTER_STACK    __sanitizer_finish_switch_fiber
+#define UNPOISON_STACK __asan_unpoison_memory_region
 #else
 #define LEAVE_STACK(saved, bottom, size) ((void)(saved))
 #define ENTER_STACK(saved, bottom, size) ((void)(saved))
-#define FORGET_STACK(bottom, size)       ((void)(bottom))
+#define UNPOISON_STACK(bottom, size)     ((void)(bottom))
 #endif
 
-/* As much as a main thread has; only what is used takes memory. What lies below it cannot
- * be written, so that a stack that grows beyond it ends the process. */
+/* The size of a main thread's stack; only the used part takes memory. The guard area
+ * below it is inaccessible, so a stack overflow crashes the process. */
 #define STACK_BYTES ((size_t)8 << 20)
 #define GUARD_BYTES ((size_t)64 << 10)
 
 struct coroutine {
-    uint8_t *stack;   /* with the guard */
-    ucontext_t fresh; /* what inside begins as, and may point into */
+    uint8_t *stack;     /* including the guard area */
+    ucontext_t initial; /* initial context; `inside` may point into it */
     ucontext_t inside;
     ucontext_t outside;
     void (*run)(void *owner);
     void *owner;
     bool returned;
-    const void *outside_stack; /* for the sanitizer, as both below */
+    const void *outside_stack; /* this and the next two: for the sanitizer */
     size_t outside_size;
     void *saved[2];
 };
 
-/* What enter belongs to: makecontext gives its function numbers only. */
+/* The argument of enter: makecontext can pass only integers. */
 static _Thread_local struct coroutine *entered;
 
 static void enter(void)
@@ -62,17 +62,17 @@ struct coroutine *coroutine_open(void)
                     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
     CHECK(c->stack != MAP_FAILED);
     CHECK(mprotect(c->stack + GUARD_BYTES, STACK_BYTES, PROT_READ | PROT_WRITE) == 0);
-    CHECK(getcontext(&c->fresh) == 0);
-    c->fresh.uc_stack.ss_sp = c->stack + GUARD_BYTES;
-    c->fresh.uc_stack.ss_size = STACK_BYTES;
-    c->fresh.uc_link = &c->outside;
+    CHECK(getcontext(&c->initial) == 0);
+    c->initial.uc_stack.ss_sp = c->stack + GUARD_BYTES;
+    c->initial.uc_stack.ss_size = STACK_BYTES;
+    c->initial.uc_link = &c->outside;
     c->returned = true;
     return c;
 }
 
 void coroutine_abandon(struct coroutine *c)
 {
-    FORGET_STACK(c->stack + GUARD_BYTES, STACK_BYTES);
+    UNPOISON_STACK(c->stack + GUARD_BYTES, STACK_BYTES);
     munmap(c->stack, GUARD_BYTES + STACK_BYTES);
     free(c);
 }
@@ -100,13 +100,13 @@ bool coroutine_run(struct coroutine *c, void (*run)(void *owner), void *owner)
     c->returned = false;
     c->run = run;
     c->owner = owner;
-    c->inside = c->fresh;
+    c->inside = c->initial;
     makecontext(&c->inside, enter, 0);
     entered = c;
     return coroutine_resume(c);
 }
 
-void coroutine_stop(struct coroutine *c)
+void coroutine_yield(struct coroutine *c)
 {
     LEAVE_STACK(&c->saved[1], c->outside_stack, c->outside_size);
     CHECK(swapcontext(&c->inside, &c->outside) == 0);

@@ -25,6 +25,6 @@ bool coroutine_run(struct coroutine *coroutine, void (*run)(void *owner), void *
 bool coroutine_resume(struct coroutine *coroutine);
 
 /* Yields from inside run, and returns when resumed. */
-void coroutine_stop(struct coroutine *coroutine);
+void coroutine_yield(struct coroutine *coroutine);
 
 #endif

@@ -20,30 +20,30 @@
 #include "base/list.h"
 #include "base/thread.h"
 
-#define FRESH_MS  2500 /* so old an answer still serves: longer than any backoff */
-#define NAMES_MAX 64   /* the one that was asked for least recently is forgotten */
+#define FRESH_MS  2500 /* how long a result is reused; longer than any backoff */
+#define NAMES_MAX 64   /* the least recently used name is evicted */
 
 struct lookup {
-    struct list waiting; /* for a thread */
+    struct list waiting; /* in the queue for a thread */
     char host[ADDRESS_HOST_MAX];
-    unsigned users;
-    unsigned askers; /* among the users */
-    int fd;          /* -1: it is over, and nobody who asked is left */
-    bool over;
+    unsigned refs;
+    unsigned callers; /* references that callers hold */
+    int fd;           /* -1 once finished and without callers */
+    bool finished;
     int rc; /* of getaddrinfo */
     struct addrinfo *found;
-    int64_t over_ms;
+    int64_t finished_ms;
 };
 
 struct name {
     struct list link;
     char host[ADDRESS_HOST_MAX];
     struct sockaddr_storage worked;
-    struct lookup *lookup; /* the newest */
+    struct lookup *lookup; /* the most recent one */
 };
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of all below */
-static struct list names = {&names, &names};             /* the latest asked for first */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards all below */
+static struct list names = {&names, &names};             /* most recently used first */
 static size_t n_names;
 static struct list queue = {&queue, &queue};
 static size_t n_threads;
@@ -68,7 +68,7 @@ static void after_fork(void)
     pthread_mutex_unlock(&lock);
 }
 
-/* The threads are the parent's, and what they work on. */
+/* The threads and their lookups stay with the parent. */
 static void in_child(void)
 {
     pthread_mutex_init(&lock, NULL);
@@ -85,14 +85,14 @@ static void watch_forks(void)
 
 /* ---- the threads ---- */
 
-static void let_go(struct lookup *lookup)
+static void unref(struct lookup *lookup)
 {
-    lookup->users--;
-    if (lookup->over && lookup->askers == 0 && lookup->fd >= 0) {
+    lookup->refs--;
+    if (lookup->finished && lookup->callers == 0 && lookup->fd >= 0) {
         close(lookup->fd);
         lookup->fd = -1;
     }
-    if (lookup->users == 0) {
+    if (lookup->refs == 0) {
         if (lookup->found != NULL) {
             freeaddrinfo(lookup->found);
         }
@@ -100,16 +100,16 @@ static void let_go(struct lookup *lookup)
     }
 }
 
-static void note_over(struct lookup *lookup, int rc, struct addrinfo *found)
+static void finish_lookup(struct lookup *lookup, int rc, struct addrinfo *found)
 {
     static const uint64_t one = 1;
 
-    lookup->over = true;
-    lookup->over_ms = now_ms();
+    lookup->finished = true;
+    lookup->finished_ms = now_ms();
     lookup->rc = rc;
     lookup->found = rc == 0 ? found : NULL;
     CHECK(write(lookup->fd, &one, sizeof(one)) == sizeof(one));
-    let_go(lookup);
+    unref(lookup);
 }
 
 static void *work(void *arg)
@@ -128,7 +128,7 @@ static void *work(void *arg)
         pthread_mutex_unlock(&lock);
         rc = getaddrinfo(lookup->host, NULL, &hints, &found);
         pthread_mutex_lock(&lock);
-        note_over(lookup, rc, found);
+        finish_lookup(lookup, rc, found);
     }
     n_threads--;
     pthread_mutex_unlock(&lock);
@@ -153,18 +153,18 @@ static struct lookup *start(const char *host)
     lookup = mem_zero(sizeof(*lookup));
     strcpy(lookup->host, host);
     lookup->fd = fd;
-    lookup->users = 2; /* the thread, and the table of names */
+    lookup->refs = 2; /* the thread and the name table */
     list_add_tail(&queue, &lookup->waiting);
     if (n_threads < LOOKUP_THREADS && start_thread()) {
         n_threads++;
     } else if (n_threads == 0) {
         list_del(&lookup->waiting);
-        note_over(lookup, EAI_AGAIN, NULL);
+        finish_lookup(lookup, EAI_AGAIN, NULL);
     }
     return lookup;
 }
 
-/* ---- the table of names ---- */
+/* ---- the name table ---- */
 
 bool lookup_same_host(const struct sockaddr *a, const struct sockaddr *b)
 {
@@ -182,17 +182,17 @@ bool lookup_same_host(const struct sockaddr *a, const struct sockaddr *b)
            a6->sin6_scope_id == b6->sin6_scope_id;
 }
 
-static void forget(struct name *name)
+static void evict(struct name *name)
 {
     list_del(&name->link);
     n_names--;
     if (name->lookup != NULL) {
-        let_go(name->lookup);
+        unref(name->lookup);
     }
     free(name);
 }
 
-/* Made where it is missing, and at the head of the table from now on. */
+/* Finds or creates the name's entry and moves it to the front of the table. */
 static struct name *find(const char *host)
 {
     struct name *name = NULL;
@@ -207,7 +207,7 @@ static struct name *find(const char *host)
     }
     if (name == NULL) {
         if (n_names == NAMES_MAX) {
-            forget(container_of(names.prev, struct name, link));
+            evict(container_of(names.prev, struct name, link));
         }
         name = mem_zero(sizeof(*name));
         strcpy(name->host, host);
@@ -219,12 +219,12 @@ static struct name *find(const char *host)
     return name;
 }
 
-/* A host that was found elsewhere has moved. */
+/* Whether the latest result lacks the address that last worked. */
 static bool has_moved(const struct name *name)
 {
     const struct lookup *lookup = name->lookup;
 
-    if (!lookup->over || lookup->found == NULL) {
+    if (!lookup->finished || lookup->found == NULL) {
         return false;
     }
     for (const struct addrinfo *at = lookup->found; at != NULL; at = at->ai_next) {
@@ -248,9 +248,9 @@ struct lookup *lookup_begin(const char *host, struct sockaddr_storage *worked)
     if (name->lookup != NULL && has_moved(name)) {
         name->worked.ss_family = AF_UNSPEC;
     }
-    if (name->lookup != NULL && name->lookup->over &&
-        now_ms() - name->lookup->over_ms > FRESH_MS) {
-        let_go(name->lookup);
+    if (name->lookup != NULL && name->lookup->finished &&
+        now_ms() - name->lookup->finished_ms > FRESH_MS) {
+        unref(name->lookup);
         name->lookup = NULL;
     }
     if (name->lookup == NULL) {
@@ -258,8 +258,8 @@ struct lookup *lookup_begin(const char *host, struct sockaddr_storage *worked)
     }
     lookup = name->lookup;
     if (lookup != NULL) {
-        lookup->users++;
-        lookup->askers++;
+        lookup->refs++;
+        lookup->callers++;
     }
     *worked = name->worked;
     pthread_mutex_unlock(&lock);
@@ -273,26 +273,26 @@ void lookup_worked(const char *host, const struct sockaddr_storage *address)
     pthread_mutex_unlock(&lock);
 }
 
-/* ---- who asked ---- */
+/* ---- callers ---- */
 
 void lookup_end(struct lookup *lookup)
 {
     if (lookup != NULL) {
         pthread_mutex_lock(&lock);
-        lookup->askers--;
-        let_go(lookup);
+        lookup->callers--;
+        unref(lookup);
         pthread_mutex_unlock(&lock);
     }
 }
 
-bool lookup_is_over(struct lookup *lookup)
+bool lookup_is_finished(struct lookup *lookup)
 {
-    bool over;
+    bool finished;
 
     pthread_mutex_lock(&lock);
-    over = lookup->over;
+    finished = lookup->finished;
     pthread_mutex_unlock(&lock);
-    return over;
+    return finished;
 }
 
 int lookup_fd(const struct lookup *lookup)

@@ -23,7 +23,7 @@ struct lookup *lookup_begin(const char *host, struct sockaddr_storage *worked);
 /* Releases the caller's reference. Accepts NULL. */
 void lookup_end(struct lookup *lookup);
 
-bool lookup_is_over(struct lookup *lookup);
+bool lookup_is_finished(struct lookup *lookup);
 
 /* While the lookup is running: a descriptor that becomes readable when it completes. */
 int lookup_fd(const struct lookup *lookup);

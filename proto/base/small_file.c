@@ -5,25 +5,25 @@
 #include <string.h>
 #include <unistd.h>
 
-#define PIECE 4096
+#define CHUNK_BYTES 4096
 
-/* The time of the last change of anything: copies may keep the date of the content. */
-struct file_mark file_mark_of(const struct stat *facts)
+/* Uses ctime, because a copy may preserve the modification time. */
+struct file_mark file_mark_of(const struct stat *st)
 {
     return (struct file_mark){
-        .device = facts->st_dev,
-        .inode = facts->st_ino,
-        .size = facts->st_size,
-        .changed = facts->st_ctim,
+        .device = st->st_dev,
+        .inode = st->st_ino,
+        .size = st->st_size,
+        .changed = st->st_ctim,
     };
 }
 
 struct file_mark file_mark_at(const char *path)
 {
-    struct stat facts;
+    struct stat st;
 
-    return path != NULL && stat(path, &facts) == 0 ? file_mark_of(&facts)
-                                                   : (struct file_mark){0};
+    return path != NULL && stat(path, &st) == 0 ? file_mark_of(&st)
+                                                : (struct file_mark){0};
 }
 
 bool file_mark_same(const struct file_mark *a, const struct file_mark *b)
@@ -40,41 +40,41 @@ static int cannot_read(const char *path, struct err *err)
 
 static int read_all(int fd, const char *path, struct buf *out, struct err *err)
 {
-    uint8_t piece[PIECE];
+    uint8_t chunk[CHUNK_BYTES];
     ssize_t n;
     int rc = 0;
 
-    while (rc == 0 && (n = read(fd, piece, sizeof(piece))) != 0) {
+    while (rc == 0 && (n = read(fd, chunk, sizeof(chunk))) != 0) {
         if (n < 0) {
             rc = cannot_read(path, err);
-        } else if (buf_append(out, piece, (size_t)n) != 0) {
+        } else if (buf_append(out, chunk, (size_t)n) != 0) {
             rc = err_set(err, ERR_TOO_BIG, "%s is larger than %zu KiB", path,
                          out->max / 1024);
         }
     }
-    explicit_bzero(piece, sizeof(piece));
+    explicit_bzero(chunk, sizeof(chunk));
     return rc;
 }
 
 int small_file_read(const char *path, struct buf *out, struct err *err)
 {
-    static const char mark[] = "\xef\xbb\xbf";
+    static const char bom[] = "\xef\xbb\xbf";
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    bool begins = buf_len(out) == 0;
-    struct stat facts;
+    bool at_start = buf_len(out) == 0;
+    struct stat st;
     int rc;
 
     if (fd < 0) {
         return cannot_read(path, err);
     }
-    if (fstat(fd, &facts) == 0 && !S_ISREG(facts.st_mode)) {
+    if (fstat(fd, &st) == 0 && !S_ISREG(st.st_mode)) {
         rc = err_set(err, ERR_INVALID, "%s is not a file", path);
     } else {
         rc = read_all(fd, path, out, err);
     }
     close(fd);
-    if (rc == 0 && begins && buf_len(out) >= 3 &&
-        memcmp(buf_slice(out).ptr, mark, 3) == 0) {
+    if (rc == 0 && at_start && buf_len(out) >= 3 &&
+        memcmp(buf_slice(out).ptr, bom, 3) == 0) {
         buf_consume(out, 3);
     }
     return rc;

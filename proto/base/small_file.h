@@ -17,9 +17,9 @@ struct file_mark {
     struct timespec changed;
 };
 
-struct file_mark file_mark_of(const struct stat *facts);
+struct file_mark file_mark_of(const struct stat *st);
 
-/* All zero for a file that is not there, or for NULL. */
+/* Returns all zeros if the file does not exist or path is NULL. */
 struct file_mark file_mark_at(const char *path);
 
 bool file_mark_same(const struct file_mark *a, const struct file_mark *b);

@@ -9,12 +9,12 @@
 
 #include "base/mem.h"
 
-#define ANSWER_BYTES 65535 /* no answer is longer */
-#define TRY_SECONDS  2     /* of each name server; twice */
+#define ANSWER_BYTES 65535 /* maximum size of a DNS response */
+#define TRY_SECONDS  2     /* per name server and attempt */
 #define TRIES        2
 #define FIXED_BYTES  6 /* priority, weight, port; a name follows */
 
-/* Behind all of the same priority: name servers shuffle those themselves. */
+/* Inserts after all records of the same priority; name servers shuffle those. */
 static void insert(struct srv_record *out, size_t n, const struct srv_record *record)
 {
     while (n > 0 && out[n - 1].priority > record->priority) {
@@ -55,8 +55,8 @@ int srv_read(const uint8_t *answer, size_t len, struct srv_record *out, size_t m
             (ns_rr_type(rr) == ns_t_srv && read_record(&message, &rr, &record) != 0)) {
             return err_set(err, ERR_CORRUPT, "invalid response from the name server");
         }
-        /* A lone dot says that there is no such service; others are aliases on the way.
-         */
+        /* A single dot means that the service is not offered. Other record types are
+         * aliases. */
         if (ns_rr_type(rr) != ns_t_srv || record.host[0] == '\0' ||
             strcmp(record.host, ".") == 0) {
             continue;
@@ -69,7 +69,7 @@ int srv_read(const uint8_t *answer, size_t len, struct srv_record *out, size_t m
     return n > 0 ? (int)n : err_set(err, ERR_NOT_FOUND, "no such records");
 }
 
-static int ask(const char *name, uint8_t *answer, struct err *err)
+static int query(const char *name, uint8_t *answer, struct err *err)
 {
     struct __res_state state = {0};
     uint8_t wire[NS_MAXCDNAME];
@@ -101,7 +101,7 @@ int srv_lookup(const char *service, const char *suffix, const char *domain,
     char *name = mem_printf("_%s%s%s._tcp.%s", service, has_suffix ? "-" : "",
                             has_suffix ? suffix : "", domain);
     uint8_t *answer = mem_alloc(ANSWER_BYTES);
-    int rc = ask(name, answer, err);
+    int rc = query(name, answer, err);
 
     if (rc >= 0) {
         rc = srv_read(answer, (size_t)rc, out, max, err);

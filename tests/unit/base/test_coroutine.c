@@ -14,10 +14,10 @@ static int count(struct counter *counter, int depth)
     volatile char room[1000] = {0};
     int below;
 
-    coroutine_stop(counter->coroutine);
+    coroutine_yield(counter->coroutine);
     counter->depth = depth;
     below = depth > 0 ? count(counter, depth - 1) : 0;
-    coroutine_stop(counter->coroutine);
+    coroutine_yield(counter->coroutine);
     counter->depth = depth;
     return below + depth + room[depth];
 }

@@ -27,9 +27,9 @@ static void wait_over(struct lookup *lookup)
 {
     struct pollfd p = {.fd = lookup_fd(lookup), .events = POLLIN};
 
-    if (!lookup_is_over(lookup)) {
+    if (!lookup_is_finished(lookup)) {
         cr_assert_eq(poll(&p, 1, PATIENCE_MS), 1, "nobody answered");
-        cr_assert(lookup_is_over(lookup));
+        cr_assert(lookup_is_finished(lookup));
     }
 }
 
@@ -64,7 +64,7 @@ Test(lookup, one_lookup_serves_all_who_ask)
     service_set("10.1.1.1", true);
     for (int i = 0; i < 5; i++) {
         asked[i] = ask(i % 2 == 0 ? "slow.test" : "SLOW.test");
-        cr_assert(!lookup_is_over(asked[i]));
+        cr_assert(!lookup_is_finished(asked[i]));
     }
     service_set("10.1.1.1", false);
     for (int i = 0; i < 5; i++) {
@@ -84,7 +84,7 @@ Test(lookup, a_slow_name_holds_up_no_other)
     quick = ask("quick.test");
 
     cr_assert_str_eq(first_of(quick), "10.1.1.2");
-    cr_assert(!lookup_is_over(slow));
+    cr_assert(!lookup_is_finished(slow));
     lookup_end(quick);
     lookup_end(slow); /* and nobody waits for it at the end of the process */
 }
@@ -101,7 +101,7 @@ Test(lookup, an_answer_serves_those_who_come_when_the_first_has_given_up)
     cr_assert_str_eq(first_of(again), "10.1.1.3");
     lookup_end(again);
     again = ask("slow.test");
-    cr_assert(lookup_is_over(again));
+    cr_assert(lookup_is_finished(again));
     cr_assert_str_eq(first_of(again), "10.1.1.3");
     lookup_end(again);
     cr_assert_eq(service.n_asked, 1);

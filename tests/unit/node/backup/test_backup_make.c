@@ -30,7 +30,7 @@ Test(backup_make, one_is_whole_and_proven_and_says_so)
     int fd;
 
     cr_assert_eq(make(NULL, NULL), 0, "%s", err.text);
-    cr_assert_eq(record.proof, BACKUP_PROOF_WHOLE);
+    cr_assert_eq(record.proof, BACKUP_PROOF_READ_BACK);
     cr_assert_eq(files_in_folder(), 2);
     fd = open(in_folder(NAME), O_RDONLY);
     cr_assert_eq(backup_check(fd, NAME, &found, &err), 0, "%s", err.text);
@@ -59,9 +59,9 @@ Test(backup_make, a_state_that_is_another_one_is_no_backup)
 Test(backup_make, what_went_through_a_command_is_proven_as_far_as_it_can_be)
 {
     cr_assert_eq(make("gzip", NULL), 0, "%s", err.text);
-    cr_assert_eq(record.proof, BACKUP_PROOF_BEFORE);
+    cr_assert_eq(record.proof, BACKUP_PROOF_UNFILTERED);
     cr_assert_eq(make("gzip", "gzip -d"), 0, "%s", err.text);
-    cr_assert_eq(record.proof, BACKUP_PROOF_WHOLE);
+    cr_assert_eq(record.proof, BACKUP_PROOF_READ_BACK);
 }
 
 Test(backup_make, a_command_that_loses_something_is_found_out)

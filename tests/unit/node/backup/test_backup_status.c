@@ -24,7 +24,7 @@ static const struct backup_record record = {
     .keys = 7,
     .bytes = 8,
     .took_ms = 9,
-    .proof = BACKUP_PROOF_WHOLE,
+    .proof = BACKUP_PROOF_READ_BACK,
     .proven_ms = NOON - 35160000,
     .proof_took_ms = 3100,
 };
@@ -57,7 +57,7 @@ Test(backup_status, does_not_say_more_than_was_seen)
 {
     struct backup_news news = {.on = true, .newest = record};
 
-    news.newest.proof = BACKUP_PROOF_BEFORE;
+    news.newest.proof = BACKUP_PROOF_UNFILTERED;
     says(&news, "completed (before --backup-pipe) 02:14 today, 3.1 s, verified at "
                 "revision 88120");
 }

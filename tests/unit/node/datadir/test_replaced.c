@@ -48,20 +48,20 @@ static bool exists(const char *name)
 
 Test(replaced, a_directory_that_was_not_retired_is_fine)
 {
-    cr_expect_eq(replaced_judge(disk, small.dir, &err), 0);
-    cr_expect_eq(replaced_judge(disk, "/nowhere/at/all", &err), 0);
+    cr_expect_eq(replaced_check(disk, small.dir, &err), 0);
+    cr_expect_eq(replaced_check(disk, "/nowhere/at/all", &err), 0);
 }
 
 Test(replaced, the_sentence_stays_and_names_the_way_on)
 {
     cr_expect_eq(replaced_retire(disk, small.dir, ERR_STALE, "they know better", &err),
                  ERR_STALE);
-    cr_expect_eq(replaced_judge(disk, small.dir, &err), ERR_STALE);
+    cr_expect_eq(replaced_check(disk, small.dir, &err), ERR_STALE);
     cr_expect_not_null(strstr(err.text, "they know better"));
     cr_expect_not_null(strstr(err.text, "--rejoin"));
 
     replaced_retire(disk, small.dir, ERR_NOT_FOUND, "it was removed", &err);
-    cr_expect_eq(replaced_judge(disk, small.dir, &err), ERR_NOT_FOUND);
+    cr_expect_eq(replaced_check(disk, small.dir, &err), ERR_NOT_FOUND);
     cr_expect_not_null(strstr(err.text, "kvctl member add"));
 }
 
@@ -75,7 +75,7 @@ Test(replaced, what_it_holds_is_set_aside_whole_and_removed_later)
     replaced_retire(disk, small.dir, ERR_STALE, "why", &err);
 
     cr_assert_eq(replaced_set_aside(disk, small.dir, &err), 0, "%s", err.text);
-    cr_expect_eq(replaced_judge(disk, small.dir, &err), 0);
+    cr_expect_eq(replaced_check(disk, small.dir, &err), 0);
     cr_expect(exists("LOCK"));
     cr_expect(exists("config"));
     cr_expect_not(exists("IDENTITY"));
