@@ -1,11 +1,16 @@
 #!/usr/bin/python3
-"""Compares the error, API, libkvd and guarantee pages with the source. Needs no build."""
+"""Compares the error, API, libkvd and guarantee pages with the source, and tests the generator of
+the README's chart. Needs no build."""
 
 import glob
+import json
 import os
 import re
+import subprocess
 import sys
+import tempfile
 import unittest
+from xml.etree import ElementTree
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path[:0] = [os.path.join(ROOT, "tests"), os.path.join(ROOT, "tests", "cluster")]
@@ -206,6 +211,42 @@ class Guarantees(unittest.TestCase):
     def test_a_missing_test_is_found(self):
         names = named_tests("Tests: `cluster/kills`, `cluster/none`,\n`cluster/kills:test_none`.")
         self.assertEqual(list(missing_tests(names)), ["cluster/none", "cluster/kills:test_none"])
+
+
+class Chart(unittest.TestCase):
+    """tests/bench/chart.py, on three rounds in which etcd's rate is always 100."""
+
+    def setUp(self) -> None:
+        names = re.findall(r'^    "(target: .*?)"', read("tests/bench/chart.py"), re.M)
+        self.rounds = {
+            "etcd": [{name: {"per_second": 100, "errors": 0} for name in names} for _ in range(3)],
+            "kvd": [{name + variant: {"per_second": rate * factor, "errors": 0} for name in names
+                     for variant, factor in (("", 1), (", 4 MiB cache", 0.25))}
+                    for rate in (900, 200, 100)]}
+
+    def figures(self) -> list[str] | None:
+        """The ratios in the chart, which replaces an older one. None if there is no chart."""
+        with tempfile.TemporaryDirectory() as folder:
+            results, chart = folder + "/results.json", folder + "/chart.svg"
+            for path in (results, chart):
+                with open(path, "w", encoding="ascii") as file:
+                    json.dump({"rounds": self.rounds}, file)
+            subprocess.run([os.path.join(ROOT, "tests/bench/chart.py"), results, chart],
+                           capture_output=True, check=True, timeout=60)
+            if not os.path.exists(chart):
+                return None
+            return [text for text in ElementTree.parse(chart).getroot().itertext() if "×" in text]
+
+    def test_bars_are_ratios_of_medians(self) -> None:
+        self.assertEqual(self.figures(), ["2.0×"] * 4 + ["0.50×"] * 2 + ["2.0×"])
+
+    def test_a_run_with_errors_has_no_chart(self) -> None:
+        self.rounds["etcd"][1]["target: put 100 KiB, 16"]["errors"] = 1
+        self.assertIsNone(self.figures())
+
+    def test_a_run_without_etcd_has_no_chart(self) -> None:
+        del self.rounds["etcd"]
+        self.assertIsNone(self.figures())
 
 
 if __name__ == "__main__":
