@@ -1,7 +1,7 @@
 # Three members with TLS on one machine, each with its own volume.
 #
 # A container never creates a cluster: with an empty volume, it waits to join one. Before the first
-# start, run the bootstrap command once for each member. See "Docker Compose" in docs/install.md.
+# start, run the bootstrap command once for each member. See "Docker Compose" in docs/containers.md.
 
 name: kvd
 

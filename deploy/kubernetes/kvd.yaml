@@ -1,7 +1,7 @@
 # Three members with TLS, each with its own node and volume, in the namespace kvd.
 #
 # A pod never creates a cluster: with an empty volume, it waits to join one. After the first apply,
-# run kvd bootstrap once in each pod. See "Kubernetes" in docs/install.md for these commands, the
+# run kvd bootstrap once in each pod. See "Kubernetes" in docs/containers.md for these commands, the
 # certificates, scaling and recovery.
 
 apiVersion: v1
@@ -31,7 +31,7 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: kvd-config  # after a change, see "Restart and upgrade" in docs/install.md
+  name: kvd-config  # after a change, see "Restart and upgrade" in docs/containers.md
   namespace: kvd
   labels: {app: kvd}
 data:
@@ -72,7 +72,7 @@ spec:
   podManagementPolicy: Parallel  # no member is ready until there is a quorum
   updateStrategy:
     # With Parallel, a rolling update can stop a pod while another is down, and it ignores the
-    # disruption budget. Restart the pods as in "Restart and upgrade" in docs/install.md.
+    # disruption budget. Restart the pods as in "Restart and upgrade" in docs/containers.md.
     type: OnDelete
   selector:
     matchLabels: {app: kvd}

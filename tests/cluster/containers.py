@@ -64,8 +64,8 @@ def prepare():
 
 
 def documented(start):
-    """The commands of the block in docs/install.md that has a line with this start."""
-    blocks = re.findall(r"(?:^    .*\n)+", read("docs/install.md"), re.MULTILINE)
+    """The commands of the block in docs/containers.md that has a line with this start."""
+    blocks = re.findall(r"(?:^    .*\n)+", read("docs/containers.md"), re.MULTILINE)
     (block,) = [one for one in blocks if re.search(r"^ +" + re.escape(start), one, re.MULTILINE)]
     recorders = "".join('%s() { echo %s "$@"; }\n' % (name, name)
                         for name in ("kubectl", "docker", "kvctl", "sudo"))
@@ -201,7 +201,7 @@ class Engine:
 
     def kvctl(self, *words, on=None):
         """Through a forwarded port, with the variables that the manual exports."""
-        exported = " ".join(re.findall(r"^    export (KVCTL_.*)", read("docs/install.md"), re.M))
+        exported = " ".join(re.findall(r"^    export (KVCTL_.*)", read("docs/containers.md"), re.M))
         return subprocess.run(
             PLACES[on or self.endpoint].inside(["env", "-i", *exported.split(), BIN + "/kvctl",
                                                 *words]),

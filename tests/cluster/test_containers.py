@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The Kubernetes manifest and the Compose file, with TLS and authentication: restart, lost volumes,
-scaling and recovery, by the commands of docs/install.md. See containers.py for what is simulated.
+scaling and recovery, by the commands of docs/containers.md. containers.py says what is simulated.
 
 The invariant: no loss of volumes yields a cluster that accepts writes without the acknowledged
 data, unless the operator asks for it.
@@ -240,7 +240,7 @@ class Compose(Case):
 
         self.lose("kvd-0", "kvd-1")
         self.engine["kvd-2"].stop()
-        force = re.search(r"`(docker compose run .*?)`", containers.read("docs/install.md"))[1]
+        force = re.search(r"`(docker compose run .*?)`", containers.read("docs/containers.md"))[1]
         forced = self.engine.simulate(force.split())
         self.assertEqual(forced.returncode, 0, forced)
         self.engine.start("kvd-2")

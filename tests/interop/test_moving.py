@@ -183,7 +183,7 @@ class Moving(unittest.TestCase):
         self.fill(self.places["etcd"])
         program = Program(self.places["etcd"])
         self.addCleanup(program.close)
-        self.follow("Migration procedure", program, self.places["kvd"])
+        self.follow("Migrating with a mirror", program, self.places["kvd"])
         self.follow("Migrating back to etcd", program, self.places["etcd"])
         self.assertEqual(program.seen, sorted(set(program.seen)), "news came twice")
 
