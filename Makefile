@@ -495,6 +495,7 @@ soak: ## run the full-length version of each test suite (takes hours)
 
 bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd $(B)/kvctl ## run benchmarks and timing tests [PEER=etcd compares with etcd]
 	@tests/bench/run $(BENCH)
+	@tests/bench/chart.py build/bench/results.json build/bench/throughput.svg
 	@$(if $(BENCH),,tests/run --soak limits)
 
 check-bare: ## start and test kvd on fresh Debian 12 and 13 (root, debootstrap)
