@@ -11,13 +11,13 @@
 #include "cli/command_find.h"
 #include "cli/complete_names.h"
 
-#define WORD_MAX 64 /* of commands and usage lines */
+#define WORD_MAX 64 /* in commands and usage lines */
 
 struct line {
     struct session *session;
     const struct command *command; /* NULL: not named yet */
-    const char *first;             /* the first word, where that is no command */
-    const char **args;             /* before the word that is typed */
+    const char *first;             /* the first word, if it is not a command */
+    const char **args;             /* before the word being typed */
     size_t n_args;
     const char *typed;
     const char *lead; /* "--name=", before a value in the same word */
@@ -37,7 +37,7 @@ static void offer(const struct line *line, const char *word, size_t len,
     }
 }
 
-/* ---- words of commands ---- */
+/* ---- command names ---- */
 
 static bool named_before(size_t i, size_t len)
 {
@@ -50,7 +50,7 @@ static bool named_before(size_t i, size_t len)
     return false;
 }
 
-/* A group once, explained by its commands. */
+/* Offers each command group once, described by its commands. */
 static void offer_first_words(const struct line *line)
 {
     char group[WORD_MAX];
@@ -96,8 +96,8 @@ static void offer_options(const struct line *line, const struct option_spec *spe
 
 /* ---- values ---- */
 
-/* "read|write|readwrite": words as they are typed; in capitals are names of things, but
- * for those of alarms. */
+/* Returns whether a word of a usage line is literal, as in "read|write|readwrite".
+ * Uppercase words are placeholders, except for alarm names. */
 static bool is_literal(const char *word)
 {
     return islower((unsigned char)*word) || begins(word, "NOSPACE") ||
@@ -146,7 +146,7 @@ static void offer_argument(const struct line *line)
     }
 }
 
-/* ---- the line ---- */
+/* ---- the command line ---- */
 
 static const struct option_spec *find_option(const struct command *command,
                                              const char *word)
@@ -159,8 +159,8 @@ static const struct option_spec *find_option(const struct command *command,
     return option_of_word(groups, ARRAY_LEN(groups), word);
 }
 
-/* Whether the word is the value of an option; *usage is what it takes. bash makes words
- * of their own of each "=". */
+/* Returns whether the word is an option's value, and sets *usage to its placeholder. bash
+ * passes each "=" as a separate word. */
 static bool is_value(struct line *line, const char *const *words, size_t n,
                      const char **usage)
 {
@@ -187,7 +187,7 @@ static bool is_value(struct line *line, const char *const *words, size_t n,
     return true;
 }
 
-/* Also the settings that were typed count: --endpoints above all. */
+/* Also applies the global options typed so far, such as --endpoints. */
 static void read_line(struct line *line, const char *const *words, size_t n)
 {
     static const char *const prefixes[] = {"KVCTL", "ETCDCTL"};
@@ -211,7 +211,7 @@ static void read_line(struct line *line, const char *const *words, size_t n)
     }
 }
 
-static bool behind_dashes(const char *const *words, size_t n)
+static bool after_dashes(const char *const *words, size_t n)
 {
     for (size_t i = 0; i + 1 < n; i++) {
         if (strcmp(words[i], "--") == 0) {
@@ -227,7 +227,7 @@ void complete(struct session *session, const char **words, size_t n)
     struct line line = {.session = session, .typed = words[n - 1], .lead = ""};
     const char *usage;
 
-    if (behind_dashes(words, n)) {
+    if (after_dashes(words, n)) {
         return;
     }
     read_line(&line, words, n - 1);

@@ -13,7 +13,7 @@
 #include "cli/print/quote.h"
 
 #define DIAL_MS    300
-#define ANSWER_MS  500 /* for all of it */
+#define ANSWER_MS  500 /* for the whole completion */
 #define KEYS_SHOWN 100
 
 struct names {
@@ -22,14 +22,15 @@ struct names {
     const char *first;
     const char *typed;
     const char *lead;
-    size_t hidden; /* only folders count, without so many bytes and their slash */
+    size_t hidden; /* if nonzero, offer only directories, without this many leading bytes
+                      or the slash */
 };
 
 static void offer(const struct names *names, struct slice name)
 {
     char *plain = quote_unless_plain(name);
 
-    /* What would have to be quoted cannot be typed like this. */
+    /* Skip names that need quoting. */
     if (name.len >= strlen(names->typed) && plain[0] != '"' &&
         memcmp(name.ptr, names->typed, strlen(names->typed)) == 0) {
         size_t len = strlen(plain);
@@ -44,9 +45,9 @@ static void offer(const struct names *names, struct slice name)
     free(plain);
 }
 
-/* ---- keys, as if "/" made folders of them ---- */
+/* ---- keys, with "/" as a directory separator ---- */
 
-/* The first key from `from` on, if it begins as what is typed. */
+/* Returns the first key from `from` on if it has the typed prefix; else NULL. */
 static struct kvd_result *first_key(const struct names *names, struct slice from)
 {
     static const struct kvd_get_options options = {
@@ -66,7 +67,7 @@ static struct kvd_result *first_key(const struct names *names, struct slice from
     return found;
 }
 
-/* Shows a key up to the next slash, and goes on behind all that begin like this. */
+/* Offers each key up to its next slash, and skips the other keys with that prefix. */
 static void offer_keys(const struct names *names)
 {
     int64_t until_ms = clock_ms() + ANSWER_MS;
@@ -97,7 +98,7 @@ static void offer_keys(const struct names *names)
     }
 }
 
-/* Ids of the releases below the first argument, which the keys of their files name. */
+/* Offers the IDs of the first argument's releases, derived from their keys. */
 static void offer_releases(const struct names *names)
 {
     struct names keys = *names;
@@ -110,7 +111,7 @@ static void offer_releases(const struct names *names)
     offer_keys(&keys);
 }
 
-/* ---- other things of the cluster ---- */
+/* ---- other names ---- */
 
 static void offer_texts(const struct names *names, char *const *texts, size_t n)
 {
@@ -197,13 +198,13 @@ static void offer_contexts(const struct names *names)
     contexts_close(&contexts);
 }
 
-/* ---- which of them ---- */
+/* ---- dispatch ---- */
 
 static const struct {
     const char *usage;
-    const char *group; /* commands that begin so; "": all */
+    const char *group; /* prefix of the command name; "": all */
     const char *kind;
-    void (*offer)(const struct names *names); /* NULL: the shell knows them */
+    void (*offer)(const struct names *names); /* NULL: the shell completes them */
 } rows[] = {
     {"FILE", "", "files", NULL},
     {"FILE|BACKUP_DIR", "", "files", NULL},
@@ -230,7 +231,7 @@ static const struct {
     {"ID", "put", "words", offer_leases},
 };
 
-/* False: it cannot be asked, at least not in silence. */
+/* Returns false if connecting fails or would prompt for a password. */
 static bool open_client(struct names *names)
 {
     struct settings *set = &names->session->settings;

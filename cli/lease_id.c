@@ -12,7 +12,7 @@
 
 #define MARK       0x6b76 /* "kv" */
 #define MARK_SHIFT 48
-#define LOW_BITS   10 /* of a number of 63 bits, lost where 53 are kept */
+#define LOW_BITS   10 /* lost when a 63-bit number is rounded to 53 bits */
 #define HEX_DIGITS 16
 
 int64_t lease_id_new(void)
@@ -24,7 +24,7 @@ int64_t lease_id_new(void)
                                                         << LOW_BITS);
 }
 
-/* Of a decimal number. What ends with zeros was rounded, but for one in a hundred. */
+/* A decimal ID that ends in 00 is assumed to be rounded; 1% of exact IDs do too. */
 static int parse_decimal(const char *text, int64_t *id, struct err *err)
 {
     double rounded = strtod(text, NULL);

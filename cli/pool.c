@@ -10,10 +10,10 @@
 #include "base/thread.h"
 
 struct pool {
-    pthread_mutex_t lock; /* of all below */
+    pthread_mutex_t lock; /* protects the fields below */
     pthread_cond_t changed;
     struct list jobs;
-    size_t n_jobs; /* that wait */
+    size_t n_jobs; /* queued */
     size_t n_busy; /* threads */
     bool closing;
     struct err failure;

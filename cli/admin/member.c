@@ -129,7 +129,7 @@ int member_resume_removal(struct session *session, const char *text, uint64_t *i
 
     *id = strtoull(text, &end, 16);
     if (*end != '\0') {
-        *id = 0; /* no member has it */
+        *id = 0; /* no member has ID 0 */
     }
     rc = member_remove(session, *id, res, &failure);
     if (rc != 0 && refusal_in(failure.text) == REFUSAL_MEMBER_NOT_FOUND) {
@@ -154,8 +154,8 @@ char **member_urls(struct session *session, const char *text, size_t *n)
     return urls;
 }
 
-/* The client URL that the members' own suggest for this host: the same port and scheme.
- */
+/* Suggests a client URL for the new host, with the scheme and port of the other
+ * members. */
 static char *suggest_client_url(const char *peer_urls,
                                 Etcdserverpb__Member *const *members, size_t n)
 {

@@ -14,14 +14,14 @@
 struct ids {
     int64_t *items;
     size_t n;
-    size_t room;
+    size_t capacity;
 };
 
 static void add(struct ids *ids, int64_t id)
 {
-    if (ids->n == ids->room) {
-        ids->room = 2 * ids->room + 64;
-        ids->items = mem_grow(ids->items, ids->room * sizeof(ids->items[0]));
+    if (ids->n == ids->capacity) {
+        ids->capacity = 2 * ids->capacity + 64;
+        ids->items = mem_grow(ids->items, ids->capacity * sizeof(ids->items[0]));
     }
     ids->items[ids->n++] = id;
 }
@@ -34,7 +34,7 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* A server of an earlier version tells of keys without a lease, too. */
+/* An older server also returns keys without a lease. */
 static int find(struct session *session, const char *user, struct ids *ids,
                 struct err *err)
 {
@@ -59,7 +59,7 @@ static int find(struct session *session, const char *user, struct ids *ids,
     return rc;
 }
 
-/* One that has ended meanwhile is as good. */
+/* A lease that has already ended is not an error. */
 static int revoke(struct session *session, int64_t id, size_t *n, struct err *err)
 {
     Etcdserverpb__LeaseRevokeRequest message = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;

@@ -41,7 +41,7 @@ static int parse_kind(const char *text, Etcdserverpb__AlarmType *out, struct err
 
 /* ---- output ---- */
 
-/* What kvd's members add to their own. */
+/* Prints the details of a divergence, which only kvd reports. */
 static void print_json_difference(struct json *j, const Etcdserverpb__AlarmMember *alarm)
 {
     if (alarm->index == 0) {
@@ -98,7 +98,7 @@ static void table_alarms(struct printer *p, const Etcdserverpb__AlarmResponse *r
     rows_close(&rows);
 }
 
-/* As etcdctl, with the blank at the end. */
+/* Matches etcdctl's output, including the trailing space. */
 static void print_alarms(struct printer *p, const Etcdserverpb__AlarmResponse *res)
 {
     if (print_json_open(p, res->header)) {
@@ -169,7 +169,7 @@ static enum exit_code run_list(struct session *session, const void *values,
     return exit_code_of(rc);
 }
 
-/* 0 without --member. */
+/* Sets *out to 0 without --member. */
 static int find_member(struct session *session, const char *text, uint64_t *out,
                        struct err *err)
 {
@@ -212,7 +212,7 @@ static enum exit_code run_activate(struct session *session, const void *values,
     return exit_code_of(rc);
 }
 
-/* Each by itself, as etcdctl does; what is answered is what was there. */
+/* Disarms each alarm separately, as etcdctl does, and prints those that were active. */
 static enum exit_code run_disarm(struct session *session, const void *values,
                                  const char **args, size_t n_args, struct err *err)
 {
@@ -247,7 +247,7 @@ static enum exit_code run_disarm(struct session *session, const void *values,
     return exit_code_of(rc);
 }
 
-/* ---- the rows ---- */
+/* ---- command table ---- */
 
 const struct command command_alarm_list = {
     .name = "alarm list",

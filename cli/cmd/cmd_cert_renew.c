@@ -14,12 +14,12 @@ struct renew_options {
     int64_t days;
 };
 
-/* One run over a folder. */
+/* One run over a directory. */
 struct renewal {
     struct cert_dir *dir;
     struct cert *ca;
     int64_t now_s;
-    int64_t days; /* 0: as long as they had */
+    int64_t days; /* 0: the previous lifetime */
     FILE *out;
 };
 
@@ -28,15 +28,15 @@ static bool is_ca_name(const char *name)
     return strcmp(name, CERT_CA_NAME) == 0;
 }
 
-static int64_t life_s(const struct cert *cert)
+static int64_t lifetime_s(const struct cert *cert)
 {
     return cert_until_s(cert) - cert_from_s(cert);
 }
 
-/* A third of its life is left, or less. */
+/* Less than a third of its lifetime remains. */
 static bool is_due(const struct cert *cert, int64_t now_s)
 {
-    return 3 * (cert_until_s(cert) - now_s) < life_s(cert);
+    return 3 * (cert_until_s(cert) - now_s) < lifetime_s(cert);
 }
 
 static int replace(struct renewal *run, const char *name, const struct cert *old,
@@ -44,7 +44,7 @@ static int replace(struct renewal *run, const char *name, const struct cert *old
 {
     bool is_ca = is_ca_name(name);
     int64_t until_s =
-        run->now_s + (run->days > 0 ? run->days * DAY_S : life_s(old) - CERT_SKEW_S);
+        run->now_s + (run->days > 0 ? run->days * DAY_S : lifetime_s(old) - CERT_SKEW_S);
     struct cert *cert;
     int rc;
 
@@ -71,7 +71,8 @@ static int replace(struct renewal *run, const char *name, const struct cert *old
     return rc;
 }
 
-/* Without its name it is renewed when it is due, and passed by when others made it. */
+/* Unless it was named, a certificate is renewed only if due, and skipped if another CA
+ * issued it. */
 static int renew(struct renewal *run, const char *name, bool named, struct err *err)
 {
     struct cert *old;
@@ -96,7 +97,7 @@ static int renew(struct renewal *run, const char *name, bool named, struct err *
     return rc;
 }
 
-/* What the CA signs ends with it: from here on with the new one. */
+/* A certificate cannot outlive its CA, so a renewed CA is reloaded for the next ones. */
 static int renew_named(struct renewal *run, const char *name, struct err *err)
 {
     int rc =

@@ -7,7 +7,7 @@
 #include "cli/command.h"
 #include "cli/complete.h"
 
-/* The answers begin with a line that says what the shell shall do: see cli/complete.h. */
+/* The first line of kvctl's reply is the completion type; see cli/complete.h. */
 static const char bash_script[] =
     "# bash completion of kvctl\n"
     "_kvctl() {\n"

@@ -1,7 +1,7 @@
 /* kvctl doctor: diagnoses a cluster and recommends fixes.
  *
  * Queries all members concurrently (cli/doctor/sources.h, checkup.h) and prints one line
- * for each finding (judge.c). It changes nothing. */
+ * for each finding (checks.c). It changes nothing. */
 #include <string.h>
 
 #include "cli/command.h"
@@ -9,14 +9,14 @@
 #include "cli/doctor/releases.h"
 #include "cli/print/print_ops.h"
 
-#define LOOKED_AT "Checked: names and ports, TLS, authentication, leader, alarms, quota"
+#define CHECKED "Checked: names and ports, TLS, authentication, leader, alarms, quota"
 #define REPORTED                                                                         \
     ",\ncertificates, peer links, disks, stalls, clocks, open files, "                   \
     "backups, versions"
 
-/* ---- what was looked at ---- */
+/* ---- coverage ---- */
 
-static size_t count_answers(const struct sources *sources)
+static size_t count_responses(const struct sources *sources)
 {
     size_t n = 0;
 
@@ -26,28 +26,28 @@ static size_t count_answers(const struct sources *sources)
     return n;
 }
 
-/* Those that say little: etcd's, and kvd of earlier releases. */
-static bool says_little(const struct source *source)
+/* etcd and older kvd versions respond without a report. */
+static bool lacks_report(const struct source *source)
 {
     const struct checkup *checkup = source->answer;
 
     return source->rc == 0 && (checkup == NULL || checkup->report == NULL);
 }
 
-static size_t count_little(const struct sources *sources)
+static size_t count_without_report(const struct sources *sources)
 {
     size_t n = 0;
 
     for (size_t i = 0; i < sources->n; i++) {
-        n += says_little(&sources->items[i]);
+        n += lacks_report(&sources->items[i]);
     }
     return n;
 }
 
-static void print_little(const struct sources *sources)
+static void print_without_report(const struct sources *sources)
 {
     for (size_t i = 0; i < sources->n; i++) {
-        if (says_little(&sources->items[i])) {
+        if (lacks_report(&sources->items[i])) {
             fprintf(stderr,
                     "%s provides no health report (etcd or an earlier kvd): its disk, "
                     "clock and peer links were not checked\n",
@@ -85,12 +85,13 @@ static void print_text(struct printer *p, const struct sources *sources,
     }
     if (findings->n == 0 && sources->members != NULL) {
         fprintf(p->out, "No problems found: %zu of %zu members responded.\n",
-                count_answers(sources), sources->members->n_members);
-        fprintf(p->out, "%s%s.\n", LOOKED_AT, count_little(sources) > 0 ? "" : REPORTED);
+                count_responses(sources), sources->members->n_members);
+        fprintf(p->out, "%s%s.\n", CHECKED,
+                count_without_report(sources) > 0 ? "" : REPORTED);
     }
     print_backups(p, sources);
     fflush(p->out);
-    print_little(sources);
+    print_without_report(sources);
 }
 
 static void print_json(struct printer *p, const struct sources *sources,
@@ -114,7 +115,7 @@ static void print_json(struct printer *p, const struct sources *sources,
     json_name(j, "without_report");
     json_open_array(j);
     for (size_t i = 0; i < sources->n; i++) {
-        if (says_little(&sources->items[i])) {
+        if (lacks_report(&sources->items[i])) {
             json_text(j, slice_str(sources->items[i].name));
         }
     }
@@ -138,8 +139,8 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     if (session_discover(session, err) != 0) {
         return exit_code_of(err->code);
     }
-    sources_open(&sources, session, checkup_ask, NULL);
-    checkup_judge(&sources, wall_clock_ms(), &findings);
+    sources_open(&sources, session, checkup_collect, NULL);
+    checkup_evaluate(&sources, wall_clock_ms(), &findings);
     if (releases_judge(&sources, &findings, &why) != 0 && findings.n == 0) {
         fprintf(stderr, "not all configuration releases were checked: %s\n", why.text);
     }

@@ -48,12 +48,12 @@ static const struct option_spec specs[] = {
      "l for linearizable (default) or s for serializable reads"},
 };
 
-/* What is to be done, out of the options. */
+/* The parsed options. */
 struct plan {
     struct layers_choice choice;
     struct host host;
     struct filter_options filter;
-    bool here; /* from what this server has */
+    bool serializable; /* read from the server's local state */
 };
 
 static int make_plan(const struct export_options *options, struct arena *arena,
@@ -70,7 +70,7 @@ static int make_plan(const struct export_options *options, struct arena *arena,
                        "--release-id \"%s\": expected a single name without slashes",
                        options->release_id);
     }
-    rc = consistency_parse(options->consistency, &plan->here, err);
+    rc = consistency_parse(options->consistency, &plan->serializable, err);
     rc = rc == 0
              ? host_option_take(options->name, &options->labels, arena, &plan->host, err)
              : rc;
@@ -87,8 +87,8 @@ static int make_plan(const struct export_options *options, struct arena *arena,
     return rc;
 }
 
-/* So that import knows of which release the folder is a copy. One that was put together
- * of several, or filtered, is none. */
+/* Records for kvctl import which release the directory is a copy of. A merged or filtered
+ * directory is not a copy. */
 static int mark_copy(struct client *client, const struct plan *plan,
                      const struct layers *layers, const char *folder, bool overwrite,
                      struct err *err)
@@ -110,7 +110,7 @@ static int mark_copy(struct client *client, const struct plan *plan,
 static void report(FILE *out, const struct layers *layers,
                    const struct filter_written *written, const char *folder)
 {
-    const char *between = "";
+    const char *separator = "";
     char size[SIZE_TEXT_MAX];
 
     size_text((int64_t)written->bytes, size);
@@ -132,8 +132,8 @@ static void report(FILE *out, const struct layers *layers,
         }
         free(name);
         if (layers->items[i].n > 0) {
-            fprintf(out, "%s%.*s", between, (int)base.len, (const char *)base.ptr);
-            between = ", ";
+            fprintf(out, "%s%.*s", separator, (int)base.len, (const char *)base.ptr);
+            separator = ", ";
         }
     }
     fprintf(out, " to %s, as of revision %" PRId64 "\n", folder, layers->rev);
@@ -154,7 +154,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (make_plan(options, &session->arena, &plan, err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    if (plan.here) {
+    if (plan.serializable) {
         client_read_here(session_client(session));
     }
     code = at_option_take(session, options->at, &plan.choice.rev, err);

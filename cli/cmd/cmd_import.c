@@ -277,9 +277,9 @@ static void print_text(struct session *session, const struct import *import,
     if (result->release.len > 0 && result->deleted > 0) {
         fprintf(out, "deleted %zu keys outside the releases\n", result->deleted);
     }
-    if (result->releases_gone > 0) {
-        fprintf(out, "deleted %zu old release%s\n", result->releases_gone,
-                plural(result->releases_gone));
+    if (result->releases_deleted > 0) {
+        fprintf(out, "deleted %zu old release%s\n", result->releases_deleted,
+                plural(result->releases_deleted));
     }
 }
 
@@ -401,7 +401,7 @@ enum exit_code import_run(struct session *session, const struct import_options *
         *live = release_id_of(&import.layout, result.release);
     }
     if (!options->dry_run && options->to != NULL && result.pointer.len > 0) {
-        hosts_remark_nobody(session, options->prefix, options->to);
+        hosts_warn_no_match(session, options->prefix, options->to);
     }
     return EXIT_OK;
 }

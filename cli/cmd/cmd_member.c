@@ -55,8 +55,8 @@ const struct command command_member_list = {
 /* ---- changes ---- */
 
 /* The replies to these changes have the same fields. */
-static void say_done(struct session *session, const char *what, uint64_t id,
-                     const Etcdserverpb__MemberRemoveResponse *res)
+static void print_change(struct session *session, const char *what, uint64_t id,
+                         const Etcdserverpb__MemberRemoveResponse *res)
 {
     if (!member_print_list(session, res->header, res->members, res->n_members)) {
         fprintf(session->printer.out, "Member %16" PRIx64 " %s cluster %16" PRIx64 "\n",
@@ -64,7 +64,7 @@ static void say_done(struct session *session, const char *what, uint64_t id,
     }
 }
 
-/* Finds the member that the first argument names. */
+/* Finds the member named by the first argument. */
 static int find(struct session *session, const char **args, uint64_t *id, struct err *err)
 {
     const Etcdserverpb__Member *member;
@@ -95,7 +95,7 @@ static enum exit_code run_remove(struct session *session, const void *values,
         rc = member_resume_removal(session, args[0], &id, &res, err);
     }
     if (rc == 0) {
-        say_done(session, "removed from", id, res);
+        print_change(session, "removed from", id, res);
     } else if (rc == ERR_NOT_FOUND && session->printer.etcd) {
         err_prefix(err, rc, "%s", api_status_text(API_MEMBER_NOT_FOUND));
     }
@@ -140,7 +140,7 @@ static enum exit_code run_update(struct session *session, const void *values,
         rc = session_call(session, &client_member_update, &request.base, &res, err);
     }
     if (rc == 0) {
-        say_done(session, "updated in", request.id, res);
+        print_change(session, "updated in", request.id, res);
     }
     return exit_code_of(rc);
 }
@@ -181,7 +181,7 @@ static enum exit_code run_promote(struct session *session, const void *values,
         rc = session_call(session, &client_member_promote, &request.base, &res, err);
     }
     if (rc == 0) {
-        say_done(session, "promoted in", request.id, res);
+        print_change(session, "promoted in", request.id, res);
     }
     return exit_code_of(rc);
 }
@@ -201,9 +201,9 @@ const struct command command_member_promote = {
 
 /* ---- move-leader ---- */
 
-/* The endpoint of the leader: only that one hands over. */
-static int ask_leader(struct session *session, uint64_t target, uint64_t *leader,
-                      struct err *err)
+/* Sends MoveLeader to the leader's endpoint, because only the leader accepts it. */
+static int move_leader(struct session *session, uint64_t target, uint64_t *leader,
+                       struct err *err)
 {
     Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
     int rc = 0;
@@ -233,7 +233,7 @@ static int ask_leader(struct session *session, uint64_t target, uint64_t *leader
                              "the leader is not among --endpoints; list all members");
 }
 
-static void say_transferred(struct printer *p, uint64_t from, uint64_t to)
+static void print_transferred(struct printer *p, uint64_t from, uint64_t to)
 {
     if (print_json_open(p, NULL)) {
         json_id(&p->json, "from", "from_hex", from);
@@ -255,10 +255,10 @@ static enum exit_code run_move_leader(struct session *session, const void *value
     (void)values;
     (void)n_args;
     if (rc == 0) {
-        rc = ask_leader(session, target, &leader, err);
+        rc = move_leader(session, target, &leader, err);
     }
     if (rc == 0) {
-        say_transferred(p, leader, target);
+        print_transferred(p, leader, target);
     }
     return exit_code_of(rc);
 }

@@ -44,7 +44,7 @@ static int add(struct session *session, const struct add_options *options, bool 
     return session_call(session, &client_member_add, &request.base, res, err);
 }
 
-/* The member with these peer URLs, in any order; NULL: there is none. */
+/* Returns the member that has any of these peer URLs, or NULL. */
 static const Etcdserverpb__Member *find_new(struct session *session,
                                             const Etcdserverpb__MemberListResponse *list,
                                             const char *peer_urls)
@@ -169,14 +169,14 @@ const struct command command_member_add = {
 
 /* ---- replace ---- */
 
-static void pause_a_little(void)
+static void poll_pause(void)
 {
     struct timespec pause = {.tv_nsec = POLL_MS * 1000000L};
 
     nanosleep(&pause, NULL);
 }
 
-/* Waits until the member publishes itself. */
+/* Waits until the member has announced its name. */
 static int await_start(struct session *session, uint64_t id, struct err *err)
 {
     for (;;) {
@@ -197,7 +197,7 @@ static int await_start(struct session *session, uint64_t id, struct err *err)
         if (member->name[0] != '\0') {
             return 0;
         }
-        pause_a_little();
+        poll_pause();
     }
 }
 
@@ -217,17 +217,17 @@ static int await_promotion(struct session *session, uint64_t id, struct err *err
             return rc != 0 && refusal_in(err->text) == REFUSAL_MEMBER_NOT_LEARNER ? 0
                                                                                   : rc;
         }
-        pause_a_little();
+        poll_pause();
     }
 }
 
-static void say(struct session *session, const char *text)
+static void print_step(struct session *session, const char *text)
 {
     fprintf(session->printer.out, "%s\n", text);
     fflush(session->printer.out);
 }
 
-/* Adds the new member unless it is there, and says how it is started. */
+/* Adds the new member unless it exists, and prints how to start it. */
 static int begin(struct session *session, const struct add_options *options,
                  const Etcdserverpb__Member **new, struct err *err)
 {
@@ -244,12 +244,13 @@ static int begin(struct session *session, const struct add_options *options,
     }
     rc = member_list(session, true, &list, err);
     if (rc == 0 && (*new)->name[0] == '\0') {
-        say(session, "1. The new member was added. Start it on its machine, adding the "
-                     "TLS options\n"
-                     "   that the other members use. This command waits for it:\n");
+        print_step(session,
+                   "1. The new member was added. Start it on its machine, adding the "
+                   "TLS options\n"
+                   "   that the other members use. This command waits for it:\n");
         member_print_start(session, options->name, options->peer_urls, list->members,
                            list->n_members, (*new)->id);
-        say(session, "");
+        print_step(session, "");
     }
     return rc;
 }
@@ -264,9 +265,10 @@ static int remove_old(struct session *session, const Etcdserverpb__Member *old,
                          : member_resume_removal(session, name, &id, &res, err);
 
     if (rc == 0) {
-        say(session, "4. The old member is removed.");
+        print_step(session, "4. The old member is removed.");
     } else if (rc == ERR_NOT_FOUND && old == NULL) {
-        say(session,
+        print_step(
+            session,
             "4. Nothing was removed: no member has the old name or ID. If no earlier\n"
             "   run removed it, check the name with kvctl member list.");
         rc = 0;
@@ -332,13 +334,13 @@ static int replace(struct session *session, const struct add_options *options,
         rc = await_start(session, new->id, err);
     }
     if (rc == 0 && new->islearner) {
-        say(session, "2. The new member is running and receiving the data.");
+        print_step(session, "2. The new member is running and receiving the data.");
     }
     if (rc == 0) {
         rc = await_promotion(session, new->id, err);
     }
     if (rc == 0) {
-        say(session, "3. The new member has caught up and is a voting member.");
+        print_step(session, "3. The new member has caught up and is a voting member.");
     }
     if (rc == 0) {
         return remove_old(session, old, old_name, err);

@@ -21,7 +21,8 @@ struct options {
 
 #define FIELD(name) offsetof(struct options, name)
 
-/* Those of cutover, of all, of mirror: each command has a part of the table. */
+/* Each command uses a slice of this table: cutover's options come first, then the shared
+ * ones, then mirror's. */
 static const struct option_spec specs[] = {
     {"undo", 0, OPTION_FLAG, FIELD(undo), NULL,
      "undo the cutover: allow writes at the source and resume mirroring"},
@@ -45,7 +46,7 @@ static const struct option_spec specs[] = {
 
 #define N_CUTOVER 4 /* first */
 #define N_MIRROR  3 /* last */
-#define N_SCOPE   2 /* before these */
+#define N_SCOPE   2 /* before those of mirror */
 #define N_SPECS   ARRAY_LEN(specs)
 
 typedef enum exit_code (*work_cb)(struct mirror *m, const struct options *options,
@@ -115,7 +116,7 @@ static enum exit_code status(struct mirror *m, const struct options *options,
                              struct err *err)
 {
     struct check check = {.out = stdout};
-    int rc = mirror_meet(m, err);
+    int rc = mirror_refresh(m, err);
 
     (void)options;
     if (rc == 0) {

@@ -32,7 +32,7 @@ struct side {
     struct file_source source;
 };
 
-/* The release that the current one took the place of; id.len 0: there was none. */
+/* Returns the ID of the release that the current one replaced; len 0 if none. */
 static struct slice replaced(const struct catalog *catalog)
 {
     const struct release_pointers *pointers = &catalog->pointers;
@@ -49,7 +49,7 @@ static struct slice replaced(const struct catalog *catalog)
             }
         }
     }
-    return info != NULL ? info->note.from : slice_of(NULL, 0);
+    return info != NULL ? info->manifest.from : slice_of(NULL, 0);
 }
 
 static int open_folder(struct side *side, const char *name, struct err *err)
@@ -70,11 +70,11 @@ static void open_release(struct side *side, const struct catalog *catalog,
                          const struct release_info *info)
 {
     side->name = switching_id_text(info->id);
-    file_source_release(&side->source, catalog->client, info->prefix, info->note.modes,
-                        catalog->pointers.revision);
+    file_source_release(&side->source, catalog->client, info->prefix,
+                        info->manifest.modes, catalog->pointers.revision);
 }
 
-/* name NULL: the release that was replaced last. */
+/* A NULL name selects the previous release. */
 static int open_side(struct side *side, const struct catalog *catalog, const char *name,
                      struct err *err)
 {
@@ -96,7 +96,7 @@ static int open_side(struct side *side, const struct catalog *catalog, const cha
         }
         if (info == NULL) {
             side->name = switching_id_text(id);
-            file_source_nothing(&side->source);
+            file_source_empty(&side->source);
             return 0;
         }
         open_release(side, catalog, info);

@@ -15,7 +15,7 @@
 
 /* ---- list ---- */
 
-/* Who runs it, and what is wrong with it: "current, @canary", "rolled back". */
+/* Describes a release's pointers and problems: "current, @canary", "rolled back". */
 static char *state_text(const struct catalog *catalog, const struct release_info *info,
                         bool modified)
 {
@@ -28,9 +28,9 @@ static char *state_text(const struct catalog *catalog, const struct release_info
             report_append(&state, pointer->who.len > 0 ? "@" : "current", pointer->who);
         }
     }
-    if (!catalog_whole(info)) {
+    if (!catalog_is_complete(info)) {
         report_append(&state, "unfinished", slice_str(""));
-    } else if (catalog_taken_back(&catalog->pointers, info->id) != NULL) {
+    } else if (catalog_find_rollback(&catalog->pointers, info->id) != NULL) {
         report_append(&state, "rolled back", slice_str(""));
     }
     if (modified) {
@@ -41,36 +41,36 @@ static char *state_text(const struct catalog *catalog, const struct release_info
 
 static char *files_text(const struct release_info *info)
 {
-    int64_t all = i64_max(info->note.files, (int64_t)info->files);
+    int64_t all = i64_max(info->manifest.files, (int64_t)info->files);
 
-    return catalog_whole(info)
+    return catalog_is_complete(info)
                ? mem_printf("%zu file%s", info->files, info->files == 1 ? "" : "s")
                : mem_printf("%zu of %" PRId64 " file%s", info->files, all,
                             all == 1 ? "" : "s");
 }
 
 static void json_release(struct json *j, const struct catalog *catalog,
-                         const struct release_info *info, const struct whose *whose,
-                         bool modified)
+                         const struct release_info *info,
+                         const struct last_writer *writer, bool modified)
 {
     json_open_object(j);
     report_json_id(j, "id", info->id);
-    whose_json(whose, j);
+    last_writer_json(writer, j);
     json_name(j, "message");
-    json_text(j, info->note.message);
-    report_json_id(j, "from", info->note.from);
+    json_text(j, info->manifest.message);
+    report_json_id(j, "from", info->manifest.from);
     json_name(j, "files");
     json_uint(j, info->files);
     json_name(j, "bytes");
-    json_int(j, info->note.bytes);
+    json_int(j, info->manifest.bytes);
     json_name(j, "sha256");
-    json_text(j, info->note.sum);
+    json_text(j, info->manifest.sum);
     json_name(j, "finished");
-    json_bool(j, catalog_whole(info));
+    json_bool(j, catalog_is_complete(info));
     json_name(j, "modified");
     json_bool(j, modified);
     json_name(j, "taken_back");
-    json_bool(j, catalog_taken_back(&catalog->pointers, info->id) != NULL);
+    json_bool(j, catalog_find_rollback(&catalog->pointers, info->id) != NULL);
     json_name(j, "current");
     json_bool(j, slice_eq(info->prefix, catalog->pointers.layout.pointer));
     json_name(j, "only_for");
@@ -90,7 +90,7 @@ static enum exit_code run_list(struct session *session, const void *values,
 {
     static const char *const headings[] = {"RELEASE", "TIME",    "BY", "FILES",
                                            "STATE",   "MESSAGE", NULL};
-    struct whose_source source = {.session = session};
+    struct last_writer_source source = {.session = session};
     struct catalog catalog;
     struct rows rows;
     struct json *j;
@@ -110,21 +110,22 @@ static enum exit_code run_list(struct session *session, const void *values,
     rows_open(&rows, &session->printer, headings);
     for (size_t i = 0; rc == 0 && i < catalog.n; i++) {
         const struct release_info *info = &catalog.items[i];
-        struct whose whose;
+        struct last_writer writer;
         bool modified = false;
 
-        rc = whose_key(&source, info->key, catalog.pointers.revision, &whose, err);
+        rc = last_writer_of_key(&source, info->key, catalog.pointers.revision, &writer,
+                                err);
         rc = rc == 0 ? verify_modified(&catalog, info, &session->arena, &modified, err)
                      : rc;
         if (rc == 0 && j != NULL) {
-            json_release(j, &catalog, info, &whose, modified);
+            json_release(j, &catalog, info, &writer, modified);
             json_close_object(j);
         } else if (rc == 0) {
             rows_add(&rows, info->id);
-            report_add_whose(&rows, &whose);
+            report_add_writer(&rows, &writer);
             report_add(&rows, files_text(info));
             report_add(&rows, state_text(&catalog, info, modified));
-            rows_add(&rows, info->note.message);
+            rows_add(&rows, info->manifest.message);
         }
     }
     rows_close(&rows);
@@ -194,8 +195,8 @@ static void show_file(struct shown *shown, const struct file_item *item)
     rows_add(&shown->rows, slice_str(mode_text(item->modes)));
 }
 
-/* Nothing for what is not known. */
-static void add_fact(struct rows *rows, const char *name, char *value)
+/* Omits an empty value. Frees value. */
+static void add_field(struct rows *rows, const char *name, char *value)
 {
     if (*value != '\0') {
         rows_add(rows, slice_str(name));
@@ -209,27 +210,28 @@ static char *text_of(struct slice text)
     return mem_printf("%.*s", (int)text.len, text.len > 0 ? (const char *)text.ptr : "");
 }
 
-static void show_facts(struct session *session, const struct catalog *catalog,
-                       const struct release_info *info, const struct whose *whose,
-                       bool modified)
+static void show_fields(struct session *session, const struct catalog *catalog,
+                        const struct release_info *info, const struct last_writer *writer,
+                        bool modified)
 {
     static const char *const headings[] = {"FIELD", "VALUE", NULL};
-    const struct release_switch *back = catalog_taken_back(&catalog->pointers, info->id);
-    const char *name = whose_name(whose);
+    const struct release_switch *back =
+        catalog_find_rollback(&catalog->pointers, info->id);
+    const char *name = last_writer_name(writer);
     struct rows rows;
-    char time[WHOSE_TIME];
+    char time[LAST_WRITER_TIME];
 
-    whose_time(whose, time);
+    last_writer_time(writer, time);
     rows_open(&rows, &session->printer, headings);
-    add_fact(&rows, "release", text_of(info->id));
-    add_fact(&rows, "state", state_text(catalog, info, modified));
-    add_fact(&rows, "reason", text_of(back != NULL ? back->message : slice_of("", 0)));
-    add_fact(&rows, "message", text_of(info->note.message));
-    add_fact(&rows, "stored",
-             mem_printf("%s%s%s", time, *name != '\0' ? " by " : "", name));
-    add_fact(&rows, "based on", text_of(info->note.from));
-    add_fact(&rows, "sha256", text_of(info->note.sum));
-    add_fact(&rows, "files", files_text(info));
+    add_field(&rows, "release", text_of(info->id));
+    add_field(&rows, "state", state_text(catalog, info, modified));
+    add_field(&rows, "reason", text_of(back != NULL ? back->message : slice_of("", 0)));
+    add_field(&rows, "message", text_of(info->manifest.message));
+    add_field(&rows, "stored",
+              mem_printf("%s%s%s", time, *name != '\0' ? " by " : "", name));
+    add_field(&rows, "based on", text_of(info->manifest.from));
+    add_field(&rows, "sha256", text_of(info->manifest.sum));
+    add_field(&rows, "files", files_text(info));
     rows_close(&rows);
     fputc('\n', session->printer.out);
 }
@@ -238,12 +240,12 @@ static enum exit_code run_show(struct session *session, const void *values,
                                const char **args, size_t n_args, struct err *err)
 {
     static const char *const headings[] = {"PATH", "SIZE", "MODE", NULL};
-    struct whose_source whose_source = {.session = session};
+    struct last_writer_source last_writer_source = {.session = session};
     const struct release_info *info;
     char sum[RELEASE_SUM_TEXT];
     struct file_source files;
     struct catalog catalog;
-    struct whose whose;
+    struct last_writer writer;
     struct shown shown = {0};
     bool modified = false;
     int rc =
@@ -253,9 +255,9 @@ static enum exit_code run_show(struct session *session, const void *values,
     rc = rc == 0
              ? catalog_find(&catalog, n_args > 1 ? args[1] : LAYOUT_CURRENT, &info, err)
              : rc;
-    rc = rc == 0
-             ? whose_key(&whose_source, info->key, catalog.pointers.revision, &whose, err)
-             : rc;
+    rc = rc == 0 ? last_writer_of_key(&last_writer_source, info->key,
+                                      catalog.pointers.revision, &writer, err)
+                 : rc;
     rc = rc == 0 ? verify_modified(&catalog, info, &session->arena, &modified, err) : rc;
     if (rc != 0) {
         return exit_code_of(rc);
@@ -263,16 +265,16 @@ static enum exit_code run_show(struct session *session, const void *values,
     shown.j = report_json(session, &catalog.pointers.layout);
     if (shown.j != NULL) {
         json_name(shown.j, "release");
-        json_release(shown.j, &catalog, info, &whose, modified);
+        json_release(shown.j, &catalog, info, &writer, modified);
         json_name(shown.j, "contents");
         json_open_array(shown.j);
     } else {
-        show_facts(session, &catalog, info, &whose, modified);
+        show_fields(session, &catalog, info, &writer, modified);
     }
     rows_open(&shown.rows, &session->printer, headings);
     release_sum_begin(&shown.sum);
-    file_source_release(&files, session_client(session), info->prefix, info->note.modes,
-                        catalog.pointers.revision);
+    file_source_release(&files, session_client(session), info->prefix,
+                        info->manifest.modes, catalog.pointers.revision);
     while ((rc = file_source_next(&files, err)) == 0 && files.item.path.ptr != NULL) {
         show_file(&shown, &files.item);
     }
@@ -286,7 +288,8 @@ static enum exit_code run_show(struct session *session, const void *values,
         json_close_object(shown.j);
         report_json_end(shown.j);
     }
-    if (rc == 0 && info->note.sum.len > 0 && !slice_eq(info->note.sum, slice_str(sum))) {
+    if (rc == 0 && info->manifest.sum.len > 0 &&
+        !slice_eq(info->manifest.sum, slice_str(sum))) {
         fprintf(stderr,
                 "the files were modified after the release was stored; their sha256 is "
                 "now %s\n",

@@ -30,9 +30,9 @@ static char *steps_text(const struct release_switch *done)
     return text;
 }
 
-/* What these hosts ran after the last switch before rev. */
-static struct slice before(const struct release_pointers *pointers, struct slice who,
-                           int64_t rev)
+/* Returns the release that these hosts had after the last switch before rev. */
+static struct slice previous_release(const struct release_pointers *pointers,
+                                     struct slice who, int64_t rev)
 {
     for (size_t i = 0; i < pointers->n_log; i++) {
         const struct release_switch *done = &pointers->log[i];
@@ -49,7 +49,7 @@ static struct slice before(const struct release_pointers *pointers, struct slice
     return slice_of(NULL, 0);
 }
 
-static bool is_noted(const struct release_pointers *pointers, int64_t rev)
+static bool is_recorded(const struct release_pointers *pointers, int64_t rev)
 {
     for (size_t i = 0; i < pointers->n_log; i++) {
         if (pointers->log[i].rev == rev) {
@@ -59,7 +59,7 @@ static bool is_noted(const struct release_pointers *pointers, int64_t rev)
     return false;
 }
 
-/* Before what is older. */
+/* Keeps the list ordered newest first. */
 static void insert(struct release_switch *all, size_t *n,
                    const struct release_switch *one)
 {
@@ -73,7 +73,7 @@ static void insert(struct release_switch *all, size_t *n,
     (*n)++;
 }
 
-/* All switches, with those by hand that can still be seen. */
+/* Returns all switches, including the manual ones that are still visible. */
 static struct release_switch *all_switches(const struct release_pointers *pointers,
                                            struct arena *arena, size_t *n)
 {
@@ -87,12 +87,13 @@ static struct release_switch *all_switches(const struct release_pointers *pointe
         const struct release_pointer *pointer = &pointers->items[i];
         struct release_step *step;
 
-        if (is_noted(pointers, pointer->rev)) {
+        if (is_recorded(pointers, pointer->rev)) {
             continue;
         }
         step = arena_alloc(arena, sizeof(*step));
         *step = (struct release_step){
-            pointer->who, before(pointers, pointer->who, pointer->rev), pointer->name.id};
+            pointer->who, previous_release(pointers, pointer->who, pointer->rev),
+            pointer->name.id};
         insert(
             all, n,
             &(struct release_switch){.rev = pointer->rev, .steps = step, .n_steps = 1});
@@ -101,12 +102,12 @@ static struct release_switch *all_switches(const struct release_pointers *pointe
 }
 
 static void json_switch(struct json *j, const struct release_switch *done,
-                        const struct whose *whose)
+                        const struct last_writer *writer)
 {
     json_open_object(j);
     json_name(j, "revision");
     json_int(j, done->rev);
-    whose_json(whose, j);
+    last_writer_json(writer, j);
     report_json_steps(j, done);
     json_name(j, "message");
     json_text(j, done->message);
@@ -118,10 +119,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
                           size_t n_args, struct err *err)
 {
     static const char *const headings[] = {"TIME", "BY", "SWITCH", "MESSAGE", NULL};
-    struct whose_source source = {.session = session};
+    struct last_writer_source source = {.session = session};
     struct release_pointers pointers;
     struct release_switch *all;
-    struct whose_list whose;
+    struct last_writer_list writers;
     struct key_range range;
     struct rows rows;
     struct json *j;
@@ -135,7 +136,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return exit_code_of(rc);
     }
     range = key_range_of_prefix(pointers.layout.current, &session->arena);
-    rc = whose_range(&source, &range, pointers.revision, &whose, err);
+    rc = last_writer_of_keys(&source, &range, pointers.revision, &writers, err);
     if (rc != 0) {
         return exit_code_of(rc);
     }
@@ -147,12 +148,12 @@ static enum exit_code run(struct session *session, const void *values, const cha
     }
     rows_open(&rows, &session->printer, headings);
     for (size_t i = 0; i < n; i++) {
-        struct whose by = whose_at(&whose, all[i].rev);
+        struct last_writer by = last_writer_at(&writers, all[i].rev);
 
         if (j != NULL) {
             json_switch(j, &all[i], &by);
         } else {
-            report_add_whose(&rows, &by);
+            report_add_writer(&rows, &by);
             report_add(&rows, steps_text(&all[i]));
             rows_add(&rows, all[i].message);
         }

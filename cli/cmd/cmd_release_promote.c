@@ -37,7 +37,7 @@ static int fetch(struct client *client, const char *prefix, const char *name,
     if (rc != 0) {
         return rc;
     }
-    if (catalog_taken_back(&catalog.pointers, info->id) != NULL) {
+    if (catalog_find_rollback(&catalog.pointers, info->id) != NULL) {
         char *id = switching_id_text(info->id);
 
         err_set(err, ERR_EXISTS,
@@ -49,7 +49,7 @@ static int fetch(struct client *client, const char *prefix, const char *name,
         import->release_id = slice_text(info->id, arena);
     }
     if (import->message == NULL) {
-        import->message = slice_text(info->note.message, arena);
+        import->message = slice_text(info->manifest.message, arena);
     }
     return staging_open(staging, &catalog, prefix, info, arena, err);
 }

@@ -10,7 +10,7 @@
 #include "cli/release/switching.h"
 #include "cli/release/verify.h"
 
-/* A release that hosts run, or are to run. */
+/* A release that hosts run or are assigned. */
 struct used {
     struct slice id;
     size_t hosts;
@@ -35,7 +35,7 @@ static struct used *use_of(struct uses *uses, struct slice id)
     return &uses->items[uses->n++];
 }
 
-/* Pointers come in their order, the one for all first; then what else is run. */
+/* Lists the assigned releases in pointer order, then the other running ones. */
 static struct uses count_uses(const struct hosts *hosts)
 {
     struct uses uses = {
@@ -50,7 +50,7 @@ static struct uses count_uses(const struct hosts *hosts)
         }
     }
     for (size_t i = 0; i < hosts->n; i++) {
-        if (hosts->items[i].here && hosts->items[i].release.len > 0) {
+        if (hosts->items[i].connected && hosts->items[i].release.len > 0) {
             use_of(&uses, hosts->items[i].release)->hosts++;
         }
     }
@@ -91,16 +91,16 @@ static void free_uses(struct uses *uses)
     free(uses->items);
 }
 
-/* NULL: there is nothing to say of it. */
-static char *trouble_of(const struct host_info *info)
+/* Describes a host's problem, or returns NULL. */
+static char *problem_of(const struct host_info *info)
 {
     char age[HOSTS_AGE_MAX];
 
-    if (info->here && host_answer(info) != HOST_TOOK) {
-        return host_trouble_text(info);
+    if (info->connected && host_answer(info) != HOST_APPLIED) {
+        return host_problem_text(info);
     }
-    if (info->here) {
-        return host_remark_text(info);
+    if (info->connected) {
+        return host_warning_text(info);
     }
     if (info->age_ms < 0) {
         return mem_strdup("unreachable for an unknown time");
@@ -128,11 +128,11 @@ static void print_text(struct session *session, const struct hosts *hosts,
     rows_close(&rows);
     rows_open(&rows, &session->printer, names);
     for (size_t i = 0; i < hosts->n; i++) {
-        char *trouble = trouble_of(&hosts->items[i]);
+        char *problem = problem_of(&hosts->items[i]);
 
-        if (trouble != NULL) {
+        if (problem != NULL) {
             rows_add(&rows, slice_str(hosts->items[i].name));
-            report_add(&rows, trouble);
+            report_add(&rows, problem);
         }
     }
     rows_close(&rows);
@@ -143,12 +143,12 @@ static void json_host(struct json *j, const struct host_info *info)
     json_open_object(j);
     report_json_id(j, "name", slice_str(info->name));
     report_json_id(j, "release", info->release);
-    report_json_id(j, "wanted", info->meant);
+    report_json_id(j, "wanted", info->assigned);
     json_name(j, "state");
     json_text(j,
-              slice_str(!info->here                       ? "away"
-                        : host_answer(info) == HOST_TAKES ? "pending"
-                        : info->state == HOST_UNKNOWN     ? "unknown"
+              slice_str(!info->connected                    ? "away"
+                        : host_answer(info) == HOST_PENDING ? "pending"
+                        : info->state == HOST_UNKNOWN       ? "unknown"
                                                       : host_state_names[info->state]));
     json_name(j, "why");
     json_text(j, info->why);
@@ -221,7 +221,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
         print_text(session, &hosts, &uses);
     }
     for (size_t i = 0; i < hosts.n; i++) {
-        if (hosts.items[i].here && host_answer(&hosts.items[i]) == HOST_TOOK_NOT) {
+        if (hosts.items[i].connected && host_answer(&hosts.items[i]) == HOST_REJECTED) {
             code = EXIT_HOST;
         }
     }

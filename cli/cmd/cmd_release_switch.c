@@ -19,11 +19,11 @@
 struct switch_options {
     const char *to;
     const char *message;
-    int64_t wait_ms; /* for hosts; 0: not */
+    int64_t wait_ms; /* for hosts; 0: do not wait */
 };
 
 #define FIELD(name) offsetof(struct switch_options, name)
-#define NOBODY      "none"
+#define NO_RELEASE  "none"
 
 /* ---- shared ---- */
 
@@ -33,14 +33,14 @@ static void print(struct session *session, const struct switching *done, int64_t
     struct json *j = report_json(session, layout);
 
     if (j != NULL) {
-        report_json_steps(j, &done->note);
+        report_json_steps(j, &done->record);
         json_name(j, "revision");
         json_int(j, revision);
         report_json_end(j);
         return;
     }
-    for (size_t i = 0; i < done->note.n_steps; i++) {
-        const struct release_step *step = &done->note.steps[i];
+    for (size_t i = 0; i < done->record.n_steps; i++) {
+        const struct release_step *step = &done->record.steps[i];
         char *key =
             quote_unless_plain(release_pointer_key(layout, step->who, &session->arena));
         char *from = switching_id_text(step->from);
@@ -48,18 +48,20 @@ static void print(struct session *session, const struct switching *done, int64_t
 
         fprintf(session->printer.out,
                 "switched %s from %s %sto %s, at revision %" PRId64 "\n", key, from,
-                done->note.back.id.len > 0 ? "back " : "", to, revision);
+                done->record.back.id.len > 0 ? "back " : "", to, revision);
         free(key);
         free(from);
         free(to);
     }
 }
 
-/* Nobody brings back by a few letters what was taken away from all. */
-static int check_meant(const struct catalog *catalog, const char *prefix,
-                       const char *name, const struct release_info *info, struct err *err)
+/* Reactivating a rolled-back release requires its full ID. */
+static int check_full_id(const struct catalog *catalog, const char *prefix,
+                         const char *name, const struct release_info *info,
+                         struct err *err)
 {
-    const struct release_switch *back = catalog_taken_back(&catalog->pointers, info->id);
+    const struct release_switch *back =
+        catalog_find_rollback(&catalog->pointers, info->id);
     char *id, *message;
     int rc;
 
@@ -77,7 +79,7 @@ static int check_meant(const struct catalog *catalog, const char *prefix,
     return rc;
 }
 
-static bool lacks_room(int rc, const struct err *err)
+static bool exceeds_quota(int rc, const struct err *err)
 {
     return rc == ERR_REFUSED && (refusal_in(err->text) == REFUSAL_PREFIX_QUOTA ||
                                  refusal_in(err->text) == REFUSAL_PREFIX_THROTTLED);
@@ -110,7 +112,7 @@ static int send(struct session *session, const struct catalog *catalog,
                                   catalog->pointers.revision);
         }
         rc = switching_send(plan, session, &txn, &revision, err);
-    } while (lacks_room(rc, err) && (shrunk = switching_shrink(plan)));
+    } while (exceeds_quota(rc, err) && (shrunk = switching_shrink(plan)));
     if (rc == 0) {
         print(session, plan, revision);
     }
@@ -120,26 +122,27 @@ static int send(struct session *session, const struct catalog *catalog,
                 "release log%s\n",
                 plan->n_dropped, plan->n_dropped == 1 ? " was" : "s were",
                 plan->unrecorded ? ", and this rollback was not recorded"
-                : plan->brief && plan->note.message.len > 0
+                : plan->brief && plan->record.message.len > 0
                     ? ", and the message was not stored"
                     : "");
     }
     return rc;
 }
 
-/* Who runs what after a switch. Hosts that lost their own pointer run what all run. */
+/* Returns the step to wait for. Hosts that lost their own pointer get the default
+ * release. */
 static struct release_step outcome_of(const struct switching *done)
 {
-    const struct release_switch *note = &done->note;
+    const struct release_switch *record = &done->record;
 
-    for (size_t i = note->n_steps; i > 0; i--) {
-        if (note->steps[i - 1].to.len > 0) {
-            return note->steps[i - 1];
+    for (size_t i = record->n_steps; i > 0; i--) {
+        if (record->steps[i - 1].to.len > 0) {
+            return record->steps[i - 1];
         }
     }
-    for (size_t i = 0; i < note->n_after; i++) {
-        if (note->after[i].who.len == 0) {
-            return (struct release_step){.to = note->after[i].name.id};
+    for (size_t i = 0; i < record->n_after; i++) {
+        if (record->after[i].who.len == 0) {
+            return (struct release_step){.to = record->after[i].name.id};
         }
     }
     return (struct release_step){0};
@@ -175,9 +178,9 @@ static enum exit_code run_switch(struct session *session, const void *values,
     }
     rc =
         catalog_read(&catalog, session_client(session), args[0], 0, &session->arena, err);
-    if (rc == 0 && (options->to == NULL || strcmp(args[1], NOBODY) != 0)) {
+    if (rc == 0 && (options->to == NULL || strcmp(args[1], NO_RELEASE) != 0)) {
         rc = catalog_find(&catalog, args[1], &info, err);
-        rc = rc == 0 ? check_meant(&catalog, args[0], args[1], info, err) : rc;
+        rc = rc == 0 ? check_full_id(&catalog, args[0], args[1], info, err) : rc;
         rc = rc == 0 ? verify_release(catalog.client, &catalog.pointers, info,
                                       &session->arena, &to.sum, err)
                      : rc;
@@ -195,7 +198,7 @@ static enum exit_code run_switch(struct session *session, const void *values,
     }
     rc = rc == 0 ? send(session, &catalog, info, &plan, err) : rc;
     if (rc == 0 && info != NULL && options->to != NULL) {
-        hosts_remark_nobody(session, args[0], options->to);
+        hosts_warn_no_match(session, args[0], options->to);
     }
     return rc == 0 ? wait_for_hosts(session, args[0], &plan, options->wait_ms, err)
                    : exit_code_of(rc);
@@ -231,7 +234,7 @@ const struct command command_release_switch = {
 
 /* ---- rollback ---- */
 
-/* How many switches there were since the one that is noted for a pointer. */
+/* Counts the switches since the one that set this pointer. */
 static size_t switches_since(const struct release_pointers *pointers,
                              const struct release_pointer *pointer)
 {
@@ -248,7 +251,8 @@ static size_t switches_since(const struct release_pointers *pointers,
     return pointers->n_log;
 }
 
-/* The pointer that went live last. Those that an undo brought back have one revision. */
+/* Returns the pointer activated last. Pointers that kvctl undo restored share a
+ * revision. */
 static const struct release_pointer *newest(const struct release_pointers *pointers)
 {
     const struct release_pointer *found = NULL;
@@ -324,8 +328,8 @@ static int roll_back(struct session *session, const char *prefix, const char *me
     if (rc != 0) {
         return rc;
     }
-    switching_plan_back(plan, &catalog.pointers, last->name, to, slice_str(message),
-                        &session->arena);
+    switching_plan_rollback(plan, &catalog.pointers, last->name, to, slice_str(message),
+                            &session->arena);
     return send(session, &catalog, info, plan, err);
 }
 

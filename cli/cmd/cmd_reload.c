@@ -74,7 +74,7 @@ static int parse_signal(const char *text)
     return 0;
 }
 
-static enum exit_code take_signal(struct options *options, struct err *err)
+static enum exit_code apply_signal_option(struct options *options, struct err *err)
 {
     if (options->signal == NULL) {
         return EXIT_OK;
@@ -93,7 +93,7 @@ static enum exit_code take_signal(struct options *options, struct err *err)
     return EXIT_OK;
 }
 
-/* An option that makes no sense without --into; NULL: there is none. */
+/* Returns a given option that requires --into, or NULL. */
 static const char *needs_files(const struct options *options)
 {
     const struct reload_options *reload = &options->reload;
@@ -140,7 +140,7 @@ static enum exit_code run(struct session *session, const void *values, const cha
                             "--env PATH must name a file or directory in the release; it "
                             "needs --into DIR and cannot be combined with --signal");
     }
-    code = take_signal(&options, err);
+    code = apply_signal_option(&options, err);
     if (code == EXIT_OK &&
         (host_option_take(options.name, &options.labels, &session->arena,
                           &options.reload.host, err) != 0 ||

@@ -63,7 +63,7 @@ static void add_row(struct rows *rows, const struct row *row)
     rows_add_text(rows, "%" PRId64, row->reach.revision);
 }
 
-/* rows: of a table, or NULL. */
+/* rows is NULL unless the format is a table. */
 static void print_folder(struct printer *p, bool json, struct rows *rows,
                          const struct backup_folder *folder, bool abandoned)
 {

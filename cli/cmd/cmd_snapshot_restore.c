@@ -105,7 +105,7 @@ static int copy(int from, int to, const char *path, struct err *err)
             one = one < 0 ? 0 : one;
         }
         written += n > 0 ? (uint64_t)n : 0;
-        if (written >= WRITE_OUT) { /* the disk need not wait for the end */
+        if (written >= WRITE_OUT) { /* start writeback early */
             sync_file_range(to, 0, 0, SYNC_FILE_RANGE_WRITE);
             written = 0;
         }
@@ -140,7 +140,7 @@ static int copy_through(const char *command, int from, int to, const char *path,
     return rc;
 }
 
-/* The check of a file, beside its copying. */
+/* The verification of a file, which runs concurrently with its copy. */
 struct checking {
     int fd;
     const char *path;
@@ -158,18 +158,19 @@ static void *check(void *arg)
     return NULL;
 }
 
-/* What a command makes of it must be there before it can be checked. An etcd snapshot is
- * checked later. */
+/* The output of a command can be verified only after the copy. An etcd snapshot is
+ * verified later. */
 static int copy_and_check(const char *command, int from, int to, const char *path,
                           struct backup_about *about, struct err *err)
 {
     struct checking checking = {
         .fd = command == NULL ? from : to, .path = path, .about = about};
     pthread_t thread;
-    bool beside = command == NULL && pthread_create(&thread, NULL, check, &checking) == 0;
+    bool concurrent =
+        command == NULL && pthread_create(&thread, NULL, check, &checking) == 0;
     int rc = copy_through(command, from, to, path, err);
 
-    if (beside) {
+    if (concurrent) {
         pthread_join(thread, NULL);
     } else if (rc == 0 && !etcd_snapshot_detect(to)) {
         check(&checking);
@@ -293,9 +294,10 @@ static int finish_etcd(struct session *session, const struct options *options,
     return 0;
 }
 
-/* ---- where to ---- */
+/* ---- planning ---- */
 
-/* A folder may have files of both kinds; of a file that was named the user knows best. */
+/* A directory may hold piped and plain files. A file named by the user always gets the
+ * given command. */
 static int choose_pipe(const struct backup_plan *from, const char *given,
                        const char **command, struct err *err)
 {
@@ -351,7 +353,8 @@ static bool is_etcd_snapshot(const char *path)
     return found;
 }
 
-/* A file alone is restored as it is; with a goal, what its folder has behind it, too. */
+/* A single file is restored as it is. With a recovery target, the later archives in its
+ * directory are replayed too. */
 static int plan(const char *path, struct backup_goal *goal, struct backup_plan *out,
                 struct err *err)
 {

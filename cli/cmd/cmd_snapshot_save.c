@@ -24,7 +24,7 @@
 #include "node/backup/backup_write.h"
 
 #define MB         1000000
-#define BLOCK_SIZE (1 * MIB) /* at least, but for the last one */
+#define BLOCK_SIZE (1 * MIB) /* minimum, except for the last block */
 
 struct save_options {
     const char *pipe;
@@ -35,18 +35,18 @@ static const struct option_spec specs[] = {
      "pipe the backup through this shell command, for example to encrypt it"},
 };
 
-/* What may be the end of it: as long as that can be, it is not hashed. */
+/* The size of the trailer. Bytes are not hashed while they could belong to it. */
 #define END_SIZE (BACKUP_ABOUT_SIZE + BACKUP_SHA_SIZE)
 
 struct save {
-    struct backup_write file; /* the writing thread's, as all below */
+    struct backup_write file; /* writer thread only, like the next three */
     EVP_MD_CTX *sha;
     uint8_t end[END_SIZE];
     size_t end_len;
     struct pool *writing; /* one thread */
-    struct arena arena;   /* the I/O thread's, as all below, until the call has ended */
+    struct arena arena;   /* I/O thread only from here on, until the call has ended */
     struct block *block;  /* being filled; NULL: none */
-    uint64_t taken;
+    uint64_t received;
     struct progress progress;
 };
 
@@ -56,7 +56,7 @@ struct block {
     struct buf bytes;
 };
 
-/* ---- to the file ---- */
+/* ---- writing ---- */
 
 static void hash(struct save *save, const void *bytes, size_t len)
 {
@@ -64,7 +64,7 @@ static void hash(struct save *save, const void *bytes, size_t len)
 }
 
 /* Hashes all but the last END_SIZE bytes. */
-static void take_bytes(struct save *save, struct slice bytes)
+static void hash_bytes(struct save *save, struct slice bytes)
 {
     size_t over =
         save->end_len + bytes.len > END_SIZE ? save->end_len + bytes.len - END_SIZE : 0;
@@ -84,14 +84,14 @@ static int write_block(struct pool_job *job, struct err *err)
     struct slice bytes = buf_slice(&block->bytes);
     int rc;
 
-    take_bytes(block->save, bytes);
+    hash_bytes(block->save, bytes);
     rc = backup_write_bytes(&block->save->file, bytes, err);
     buf_close(&block->bytes);
     free(block);
     return rc;
 }
 
-static void hand_over(struct save *save)
+static void submit_block(struct save *save)
 {
     if (save->block != NULL) {
         pool_add(save->writing, &save->block->job);
@@ -101,7 +101,7 @@ static void hand_over(struct save *save)
 
 /* ---- the stream ---- */
 
-static void gather(struct save *save, struct slice blob)
+static void append_chunk(struct save *save, struct slice blob)
 {
     if (save->block == NULL) {
         save->block = mem_zero(sizeof(*save->block));
@@ -112,11 +112,11 @@ static void gather(struct save *save, struct slice blob)
     }
     CHECK(buf_append(&save->block->bytes, blob.ptr, blob.len) == 0);
     if (buf_len(&save->block->bytes) >= BLOCK_SIZE) {
-        hand_over(save);
+        submit_block(save);
     }
 }
 
-static int take(void *owner, struct slice message, struct err *err)
+static int on_message(void *owner, struct slice message, struct err *err)
 {
     struct save *save = owner;
     const Etcdserverpb__SnapshotResponse *reply;
@@ -129,14 +129,14 @@ static int take(void *owner, struct slice message, struct err *err)
         return err->code;
     }
     blob = slice_of(reply->blob.data, reply->blob.len);
-    if (save->taken == 0) {
+    if (save->received == 0) {
         progress_start(&save->progress, "saving",
                        (reply->remaining_bytes + blob.len) / MB);
         save->progress.unit = "MB";
     }
-    save->taken += blob.len;
-    gather(save, blob);
-    progress_show(&save->progress, save->taken / MB);
+    save->received += blob.len;
+    append_chunk(save, blob);
+    progress_show(&save->progress, save->received / MB);
     return pool_failed(save->writing) != 0 ? pool_wait(save->writing, err) : 0;
 }
 
@@ -154,10 +154,10 @@ static int check_sum(struct save *save, struct err *err)
                : err_set(err, ERR_CORRUPT,
                          "the received backup (%" PRIu64
                          " bytes) does not match its checksum; try again",
-                         save->taken);
+                         save->received);
 }
 
-/* ---- all of it ---- */
+/* ---- the command ---- */
 
 static int fetch(struct save *save, struct session *session, struct err *err)
 {
@@ -168,14 +168,14 @@ static int fetch(struct save *save, struct session *session, struct err *err)
         .timeout_ms = -1,
         .retry_ms = session->settings.command_timeout_ms,
         .patient = true,
-        .take = take,
+        .take = on_message,
         .owner = save,
     };
     struct err why;
     int rc = client_stream(session_client(session), &request, err);
 
     progress_stop(&save->progress);
-    hand_over(save);
+    submit_block(save);
     if (pool_wait(save->writing, &why) != 0 && rc == 0) {
         *err = why;
         rc = why.code;
@@ -240,9 +240,9 @@ static int run_save(struct save *save, struct session *session, const char *path
     return rc;
 }
 
-/* about is NULL for a backup of etcd's. */
-static void say_saved(struct printer *p, const char *path,
-                      const struct backup_about *about)
+/* about is NULL for an etcd snapshot. */
+static void print_saved(struct printer *p, const char *path,
+                        const struct backup_about *about)
 {
     if (!is_stdout(path) && print_json_open(p, NULL)) {
         json_name(&p->json, "file");
@@ -292,8 +292,8 @@ static enum exit_code run(struct session *session, const void *values, const cha
     if (check_target(args[0], err) != 0) {
         return EXIT_INPUT;
     }
-    /* Before there are other threads: a command that ends early is an error like others.
-     */
+    /* Block SIGPIPE before starting threads, so that a command that exits early causes an
+     * ordinary error. */
     sigemptyset(&pipes);
     sigaddset(&pipes, SIGPIPE);
     pthread_sigmask(SIG_BLOCK, &pipes, &mask);
@@ -302,8 +302,8 @@ static enum exit_code run(struct session *session, const void *values, const cha
     arena_init(&save.arena, 64 * MIB);
     rc = run_save(&save, session, args[0], options->pipe, &mask, err);
     if (rc == 0) {
-        say_saved(&session->printer, args[0],
-                  backup_about_read(&about, save.end) ? &about : NULL);
+        print_saved(&session->printer, args[0],
+                    backup_about_read(&about, save.end) ? &about : NULL);
         warn_without_leader(session);
     } else {
         explain_no_leader(err);

@@ -12,7 +12,7 @@
 
 struct survivor {
     const struct endpoint *endpoint;
-    const Etcdserverpb__StatusResponse *status; /* NULL: it does not answer */
+    const Etcdserverpb__StatusResponse *status; /* NULL: no response */
     const char *why;
 };
 
@@ -39,7 +39,7 @@ static bool is_better(const Etcdserverpb__StatusResponse *a,
                                             : a->lastlogindex > b->lastlogindex;
 }
 
-/* The members as a survivor knows them; NULL: none does. */
+/* Returns a survivor's local member list, or NULL. */
 static const Etcdserverpb__MemberListResponse *known_members(struct session *session)
 {
     Etcdserverpb__MemberListResponse *list;
@@ -60,7 +60,7 @@ static const char *name_of(struct session *session,
     return survivor->endpoint->text;
 }
 
-/* An earlier endpoint that led to the same member, or NULL. */
+/* Returns an earlier endpoint of the same member, or NULL. */
 static const struct survivor *find_duplicate(const struct survivor *all, size_t at)
 {
     for (size_t i = 0; i < at; i++) {

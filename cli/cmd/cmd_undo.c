@@ -39,7 +39,7 @@ static int parse_revision(const char *text, int64_t *revision, struct err *err)
                      text);
 }
 
-/* ---- what would change ---- */
+/* ---- dry run ---- */
 
 static struct file_item item_of(const struct kvd_kv *kv)
 {
@@ -89,7 +89,7 @@ static int show_all(struct session *session, struct undo *undo, struct err *err)
     return rc;
 }
 
-/* ---- what was done ---- */
+/* ---- results ---- */
 
 static void print_json(struct session *session, const struct undo *undo, bool dry_run)
 {
@@ -100,7 +100,7 @@ static void print_json(struct session *session, const struct undo *undo, bool dr
     }
     json_name(j, dry_run ? "would_undo" : "undone");
     json_int(j, undo->revision);
-    whose_json(&undo->by, j);
+    last_writer_json(&undo->by, j);
     json_name(j, "keys");
     json_uint(j, undo->done);
     json_name(j, "leases_ended");
@@ -116,7 +116,7 @@ static void print_json(struct session *session, const struct undo *undo, bool dr
 static void print_text(FILE *out, const struct undo *undo, bool dry_run)
 {
     const char *are = undo->done == 1 ? "key restored" : "keys restored";
-    const char *name = whose_name(&undo->by);
+    const char *name = last_writer_name(&undo->by);
     const char *of = *name != '\0' ? " made by " : "";
     char *by = plain_text(slice_str(name), strlen(name));
 

@@ -20,7 +20,7 @@ static void show_time(int64_t ms, char *text, size_t size)
     }
 }
 
-/* Some members were given the later kvd already. */
+/* Returns whether some members already run a newer kvd. */
 static bool is_begun(const Kvd__V1__UpgradeStatusResponse *res)
 {
     bool begun = false;
@@ -60,7 +60,7 @@ static void number(struct json *j, const char *name, uint64_t value)
     json_uint(j, value);
 }
 
-/* With zeros, since scripts compare these. */
+/* Includes zero values, because scripts compare these fields. */
 static void write_json(struct json *j, const Kvd__V1__UpgradeStatusResponse *res)
 {
     number(j, "version", res->version);

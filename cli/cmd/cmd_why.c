@@ -2,7 +2,7 @@
  * current holder.
  *
  * Reads every member's diagnostic journal (cli/doctor/sources.h) and merges them into one
- * timeline (cli/doctor/story.h). Prints the most recent loss and the member
+ * timeline (cli/doctor/event_history.h). Prints the most recent loss and the member
  * events around it. Members that do not respond or have no journal, such as etcd members,
  * are listed, and the report uses the remaining ones. */
 #include <stdlib.h>
@@ -14,16 +14,16 @@
 #include "cli/doctor/why.h"
 #include "cli/print/print_ops.h"
 
-/* ---- asking ---- */
+/* ---- queries ---- */
 
-static void ask_notes(void *owner, struct source *source)
+static void read_journal(void *owner, struct source *source)
 {
     struct why *why = owner;
     Kvd__V1__NotesRequest request = KVD__V1__NOTES_REQUEST__INIT;
     const Kvd__V1__NotesResponse *notes;
 
     if (source->rc != 0 && source->rc != ERR_REFUSED) {
-        return; /* it cannot be reached, as was found out */
+        return; /* already known to be unreachable */
     }
     request.name = binary_of(slice_str(why->name));
     source->rc = source_call(source, &client_notes, &request.base, &notes, &source->err);
@@ -47,12 +47,12 @@ static bool is_first(const struct sources *sources, size_t i)
     return true;
 }
 
-static void gather(struct why *why)
+static void read_journals(struct why *why)
 {
-    struct story_source *told;
+    struct history_source *journals;
 
-    sources_open(&why->sources, why->session, ask_notes, why);
-    told = mem_zero((why->sources.n + 1) * sizeof(*told));
+    sources_open(&why->sources, why->session, read_journal, why);
+    journals = mem_zero((why->sources.n + 1) * sizeof(*journals));
     for (size_t i = 0; i < why->sources.n; i++) {
         const struct source *source = &why->sources.items[i];
         const Kvd__V1__NotesResponse *notes = source->answer;
@@ -60,22 +60,22 @@ static void gather(struct why *why)
         if (notes == NULL || !is_first(&why->sources, i)) {
             continue;
         }
-        told[why->n_heard++] =
-            (struct story_source){.id = source->id,
-                                  .ahead_ms = notes->wall_ms - source->heard_ms,
-                                  .notes = notes->notes,
-                                  .n = notes->n_notes};
+        journals[why->n_journals++] =
+            (struct history_source){.id = source->id,
+                                    .ahead_ms = notes->wall_ms - source->responded_ms,
+                                    .notes = notes->notes,
+                                    .n = notes->n_notes};
         if (notes->reach_ms != 0 &&
             (why->reach_ms == 0 || notes->reach_ms < why->reach_ms)) {
             why->reach_ms = notes->reach_ms;
         }
     }
-    story_open(&why->story, told, why->n_heard);
-    free(told);
+    event_history_open(&why->history, journals, why->n_journals);
+    free(journals);
 }
 
-/* etcd's recipe, where the server does not know of lines: the oldest key below the name
- * has the lock. */
+/* For servers without LockInspect. As in etcd's recipe, the oldest key below the name
+ * holds the lock. */
 static int find_first_key(struct why *why)
 {
     struct session *session = why->session;
@@ -128,7 +128,7 @@ static int find_hold(struct why *why)
     return rc;
 }
 
-/* A key of that name, or who deleted it. */
+/* Finds the key with that name, or its deletion. */
 static int find_key(struct why *why)
 {
     struct session *session = why->session;
@@ -155,8 +155,8 @@ static int find_key(struct why *why)
     return 0;
 }
 
-/* One of the two may be forbidden. */
-static void find_now(struct why *why)
+/* The user may lack permission for one of the two queries. */
+static void find_current_state(struct why *why)
 {
     int lock = find_hold(why);
     int key = lock == 0 || lock == ERR_REFUSED ? find_key(why) : lock;
@@ -190,17 +190,17 @@ static enum exit_code run_why(struct session *session, const void *values,
     if (session_discover(session, err) != 0) {
         return exit_code_of(err->code);
     }
-    gather(&why);
-    why.loss = story_loss(&why.story);
-    find_now(&why);
-    if (why.n_heard == 0 && !why.is_known) {
+    read_journals(&why);
+    why.loss = event_history_loss(&why.history);
+    find_current_state(&why);
+    if (why.n_journals == 0 && !why.is_known) {
         code = command_fail(err, exit_code_of(why.err.code), "%s", why.err.text);
     } else {
         print(&why);
         code = why.loss == NULL && why.hold == NULL && why.key == NULL ? EXIT_CONDITION
                                                                        : EXIT_OK;
     }
-    story_close(&why.story);
+    event_history_close(&why.history);
     sources_close(&why.sources);
     return code;
 }

@@ -8,7 +8,7 @@
 
 #define NOTES_MS (7 * INT64_C(86400000))
 
-/* The answer, or NULL. */
+/* Returns the response, or NULL. */
 static const void *ask(struct source *source, const struct client_method *method,
                        const ProtobufCMessage *request)
 {
@@ -30,7 +30,7 @@ static void ask_all(struct source *source, struct checkup *checkup)
     if (checkup->report == NULL) {
         return;
     }
-    checkup->ahead_ms = checkup->report->wall_ms - source->heard_ms;
+    checkup->ahead_ms = checkup->report->wall_ms - source->responded_ms;
     notes.since_ms = checkup->report->wall_ms - NOTES_MS;
     checkup->notes = ask(source, &client_notes, &notes.base);
     if (checkup->status != NULL && checkup->status->leader != 0) {
@@ -42,7 +42,7 @@ static void ask_all(struct source *source, struct checkup *checkup)
     }
 }
 
-void checkup_ask(void *owner, struct source *source)
+void checkup_collect(void *owner, struct source *source)
 {
     struct checkup *checkup = arena_zero(&source->arena, sizeof(*checkup));
 
@@ -52,6 +52,6 @@ void checkup_ask(void *owner, struct source *source)
         ask_all(source, checkup);
     } else if (source->rc != ERR_REFUSED &&
                strstr(source->err.text, "handshake") != NULL) {
-        checkup->knock = knock(&source->urls[0], checkup->who);
+        checkup->port_kind = port_probe(&source->urls[0], checkup->server_name);
     }
 }

@@ -15,15 +15,16 @@ struct checkup {
     const Kvd__V1__NotesResponse *notes;        /* last 7 days */
     const Kvd__V1__UpgradeStatusResponse *upgrade;
     const Kvd__V1__ListQuotasResponse *quotas;
-    int64_t ahead_ms;         /* member clock minus local clock; needs report */
-    enum knock knock;         /* probe result if the port is not gRPC */
-    char who[KNOCK_TEXT_MAX]; /* server name found by the probe */
+    int64_t ahead_ms;                  /* member clock minus local clock; needs report */
+    enum port_kind port_kind;          /* probe result if the port is not gRPC */
+    char server_name[PORT_SERVER_MAX]; /* server name found by the probe */
 };
 
 /* Callback for sources_open. Sets source->answer to a struct checkup. */
-void checkup_ask(void *owner, struct source *source);
+void checkup_collect(void *owner, struct source *source);
 
 /* Adds a finding for each problem to out. now_ms is the local wall clock. */
-void checkup_judge(const struct sources *sources, int64_t now_ms, struct findings *out);
+void checkup_evaluate(const struct sources *sources, int64_t now_ms,
+                      struct findings *out);
 
 #endif

@@ -117,7 +117,7 @@ void findings_add(struct findings *findings, enum finding_kind kind, char *text)
 {
     for (size_t i = 0; i < findings->n; i++) {
         if (strcmp(findings->items[i].text, text) == 0) {
-            free(text); /* several members say so */
+            free(text); /* several members report it */
             return;
         }
     }

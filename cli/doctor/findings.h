@@ -1,5 +1,5 @@
 /* The problems that kvctl doctor reports, ordered by severity. findings.c holds the name
- * and advice for each kind; judge.c detects them. */
+ * and advice for each kind; checks.c detects them. */
 #ifndef KVD_CLI_DOCTOR_FINDINGS_H
 #define KVD_CLI_DOCTOR_FINDINGS_H
 

@@ -8,10 +8,10 @@
 #include "cli/lib/socket.h"
 #include "cli/print/print_lock.h"
 
-#define ANSWER_MAX 2048
+#define RESPONSE_MAX 2048
 
-/* -1: nobody lets us in. */
-static int dial(const struct endpoint *ep, int64_t due_ms)
+/* Returns a connected socket, or -1. */
+static int connect_to(const struct endpoint *ep, int64_t due_ms)
 {
     struct connector *connector = connector_open(ep->host, ep->port, due_ms, INT64_MAX);
     int fd = -1;
@@ -26,75 +26,76 @@ static int dial(const struct endpoint *ep, int64_t due_ms)
     return fd;
 }
 
-/* Until it ends, or says nothing more in time. */
-static size_t hear(int fd, int64_t due_ms, char answer[ANSWER_MAX])
+/* Reads until the end of the response or the deadline. */
+static size_t read_response(int fd, int64_t due_ms, char response[RESPONSE_MAX])
 {
     size_t len = 0;
     bool ended = false;
 
-    while (!ended && len < ANSWER_MAX - 1 && clock_ms() < due_ms) {
+    while (!ended && len < RESPONSE_MAX - 1 && clock_ms() < due_ms) {
         struct pollfd p = {.fd = fd, .events = POLLIN};
         ssize_t n;
 
         if (poll(&p, 1, (int)(due_ms - clock_ms())) <= 0) {
             break;
         }
-        n = socket_read(fd, answer + len, ANSWER_MAX - 1 - len, &ended, NULL);
+        n = socket_read(fd, response + len, RESPONSE_MAX - 1 - len, &ended, NULL);
         if (n < 0) {
             break;
         }
         len += (size_t)n;
     }
-    answer[len] = '\0';
+    response[len] = '\0';
     return len;
 }
 
-/* "nginx/1.22", or the first line. */
-static void describe(const char *answer, char who[KNOCK_TEXT_MAX])
+/* Extracts the Server header, such as "nginx/1.22", or else the first line. */
+static void describe(const char *response, char server_name[PORT_SERVER_MAX])
 {
-    const char *server = strcasestr(answer, "\nserver: ");
-    const char *text = server != NULL ? server + strlen("\nserver: ") : answer;
+    const char *server = strcasestr(response, "\nserver: ");
+    const char *text = server != NULL ? server + strlen("\nserver: ") : response;
 
-    snprintf(who, KNOCK_TEXT_MAX, "%.*s", (int)strcspn(text, "\r\n"), text);
-    make_printable(who);
+    snprintf(server_name, PORT_SERVER_MAX, "%.*s", (int)strcspn(text, "\r\n"), text);
+    make_printable(server_name);
 }
 
-static enum knock judge(const char *answer, size_t len, char who[KNOCK_TEXT_MAX])
+static enum port_kind classify(const char *response, size_t len,
+                               char server_name[PORT_SERVER_MAX])
 {
-    if (len >= 2 && (answer[0] == 0x15 || answer[0] == 0x16) && answer[1] == 0x03) {
-        return KNOCK_TLS;
+    if (len >= 2 && (response[0] == 0x15 || response[0] == 0x16) && response[1] == 0x03) {
+        return PORT_TLS;
     }
-    if (strstr(answer, "members of kvd talk") != NULL) {
-        return KNOCK_PEER;
+    if (strstr(response, "members of kvd talk") != NULL) {
+        return PORT_PEER;
     }
-    if (strstr(answer, "\"etcdserver\"") != NULL) {
-        return KNOCK_PLAIN;
+    if (strstr(response, "\"etcdserver\"") != NULL) {
+        return PORT_PLAIN;
     }
-    if (strstr(answer, "HTTPS") != NULL || strstr(answer, "https://") != NULL) {
-        return KNOCK_TLS;
+    if (strstr(response, "HTTPS") != NULL || strstr(response, "https://") != NULL) {
+        return PORT_TLS;
     }
-    describe(answer, who);
-    return len > 0 ? KNOCK_STRANGER : KNOCK_SILENCE;
+    describe(response, server_name);
+    return len > 0 ? PORT_OTHER_PROGRAM : PORT_SILENT;
 }
 
-enum knock knock(const struct endpoint *ep, char who[KNOCK_TEXT_MAX])
+enum port_kind port_probe(const struct endpoint *ep, char server_name[PORT_SERVER_MAX])
 {
-    int64_t due_ms = clock_after(KNOCK_MS);
-    int fd = dial(ep, due_ms);
+    int64_t due_ms = clock_after(PORT_PROBE_MS);
+    int fd = connect_to(ep, due_ms);
     char request[sizeof(ep->authority) + 64];
-    char answer[ANSWER_MAX];
+    char response[RESPONSE_MAX];
     size_t len = 0;
 
-    who[0] = '\0';
+    server_name[0] = '\0';
     if (fd < 0) {
-        return KNOCK_SILENCE;
+        return PORT_SILENT;
     }
     snprintf(request, sizeof(request),
              "GET /version HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n",
              ep->authority);
     if (socket_write(fd, request, strlen(request), NULL) > 0) {
-        len = hear(fd, due_ms, answer);
+        len = read_response(fd, due_ms, response);
     }
     socket_close(&fd);
-    return len > 0 ? judge(answer, len, who) : KNOCK_SILENCE;
+    return len > 0 ? classify(response, len, server_name) : PORT_SILENT;
 }

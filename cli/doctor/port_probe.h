@@ -4,19 +4,19 @@
 
 #include "cli/lib/endpoint.h"
 
-enum knock {
-    KNOCK_SILENCE, /* no usable response */
-    KNOCK_TLS,
-    KNOCK_PLAIN,   /* a client port without TLS */
-    KNOCK_PEER,    /* a peer port */
-    KNOCK_STRANGER /* another program */
+enum port_kind {
+    PORT_SILENT, /* no usable response */
+    PORT_TLS,
+    PORT_PLAIN,        /* a client port without TLS */
+    PORT_PEER,         /* a peer port */
+    PORT_OTHER_PROGRAM /* another program */
 };
 
-#define KNOCK_TEXT_MAX 100
+#define PORT_SERVER_MAX 100
 
-/* Blocks for at most KNOCK_MS. For KNOCK_STRANGER, who receives the server's name,
- * reduced to printable characters. */
-#define KNOCK_MS 1500
-enum knock knock(const struct endpoint *ep, char who[KNOCK_TEXT_MAX]);
+/* Blocks for at most PORT_PROBE_MS. For PORT_OTHER_PROGRAM, server_name receives the
+ * name, reduced to printable characters. */
+#define PORT_PROBE_MS 1500
+enum port_kind port_probe(const struct endpoint *ep, char server_name[PORT_SERVER_MAX]);
 
 #endif

@@ -11,14 +11,14 @@
 #include "cli/release/search.h"
 #include "cli/release/verify.h"
 
-struct judging {
+struct checks {
     struct client *client;
     struct findings *findings;
 };
 
 static int judge_prefix(void *owner, const char *prefix, struct err *err)
 {
-    const struct judging *judging = owner;
+    const struct checks *judging = owner;
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     char *name = quote_unless_plain(slice_str(prefix));
     struct release_pointers pointers;
@@ -50,7 +50,7 @@ int releases_judge(const struct sources *sources, struct findings *out, struct e
         const struct checkup *checkup = sources->items[i].answer;
 
         if (checkup != NULL && checkup->status != NULL && checkup->status->leader != 0) {
-            struct judging judging = {sources->items[i].client, out};
+            struct checks judging = {sources->items[i].client, out};
 
             return search_prefixes(judging.client, slice_str(""), judge_prefix, &judging,
                                    err);

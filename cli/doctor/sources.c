@@ -25,14 +25,14 @@ int source_call(struct source *source, const struct client_method *method,
     int rc = client_call(source->client, method, request, &source->arena, reply, err);
 
     if (rc == 0) {
-        source->heard_ms = wall_clock_ms();
+        source->responded_ms = wall_clock_ms();
     }
     return rc;
 }
 
-/* ---- one ---- */
+/* ---- one source ---- */
 
-struct asking {
+struct query {
     struct source *source;
     source_ask_cb ask;
     void *owner;
@@ -41,7 +41,7 @@ struct asking {
     bool lists; /* MemberList comes first */
 };
 
-static void ask_members(struct source *source)
+static void list_members(struct source *source)
 {
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
 
@@ -57,40 +57,40 @@ static void ask_members(struct source *source)
 
 static void *run(void *arg)
 {
-    struct asking *asking = arg;
+    struct query *query = arg;
 
-    if (asking->source->client != NULL && asking->lists) {
-        ask_members(asking->source);
+    if (query->source->client != NULL && query->lists) {
+        list_members(query->source);
     }
-    if (asking->source->client != NULL && asking->ask != NULL) {
-        asking->ask(asking->owner, asking->source);
+    if (query->source->client != NULL && query->ask != NULL) {
+        query->ask(query->owner, query->source);
     }
     return NULL;
 }
 
-/* ---- all at once ---- */
+/* ---- all sources in parallel ---- */
 
-static void ask_all(struct source *items, size_t n, bool lists, source_ask_cb ask,
-                    void *owner)
+static void query_all(struct source *items, size_t n, bool lists, source_ask_cb ask,
+                      void *owner)
 {
-    struct asking *askings = mem_zero((n + 1) * sizeof(*askings));
+    struct query *queries = mem_zero((n + 1) * sizeof(*queries));
 
     for (size_t i = 0; i < n; i++) {
-        struct asking *asking = &askings[i];
+        struct query *query = &queries[i];
 
-        *asking = (struct asking){
+        *query = (struct query){
             .source = &items[i], .ask = ask, .owner = owner, .lists = lists};
-        asking->started = pthread_create(&asking->thread, NULL, run, asking) == 0;
-        if (!asking->started) {
-            run(asking);
+        query->started = pthread_create(&query->thread, NULL, run, query) == 0;
+        if (!query->started) {
+            run(query);
         }
     }
     for (size_t i = 0; i < n; i++) {
-        if (askings[i].started) {
-            pthread_join(askings[i].thread, NULL);
+        if (queries[i].started) {
+            pthread_join(queries[i].thread, NULL);
         }
     }
-    free(askings);
+    free(queries);
 }
 
 static struct source *add(struct sources *sources, struct session *session,
@@ -116,7 +116,7 @@ static bool is_known(const struct sources *sources, uint64_t id)
     return false;
 }
 
-/* Where the member says that clients find it; n 0: nowhere. */
+/* Parses the member's advertised client URLs. *n may be 0. */
 static const struct endpoint *urls_of(struct session *session,
                                       const Etcdserverpb__Member *member, size_t *n)
 {
@@ -146,7 +146,7 @@ static void add_others(struct sources *sources, struct session *session)
     }
 }
 
-/* They are called as the cluster calls them. */
+/* Names the sources after their members. */
 static void name_all(struct sources *sources)
 {
     for (size_t i = 0; i < sources->n; i++) {
@@ -189,25 +189,25 @@ void sources_open(struct sources *sources, struct session *session, source_ask_c
                   void *owner)
 {
     size_t n_given = session->n_endpoints;
-    size_t room = n_given + LIMIT_ENDPOINTS;
+    size_t capacity = n_given + LIMIT_ENDPOINTS;
 
-    *sources = (struct sources){.items = mem_zero(room * sizeof(struct source))};
+    *sources = (struct sources){.items = mem_zero(capacity * sizeof(struct source))};
     for (size_t i = 0; i < n_given; i++) {
         add(sources, session, &session->endpoints[i], 1)->given = true;
     }
-    ask_all(sources->items, sources->n, true, ask, owner);
+    query_all(sources->items, sources->n, true, ask, owner);
     sources->members = choose_list(sources);
     if (sources->members != NULL && !session->settings.fixed_endpoints &&
         sources->members->n_members <= LIMIT_ENDPOINTS) {
         add_others(sources, session);
-        ask_all(sources->items + n_given, sources->n - n_given, true, ask, owner);
+        query_all(sources->items + n_given, sources->n - n_given, true, ask, owner);
     }
     name_all(sources);
 }
 
 void sources_ask(struct sources *sources, source_ask_cb ask, void *owner)
 {
-    ask_all(sources->items, sources->n, false, ask, owner);
+    query_all(sources->items, sources->n, false, ask, owner);
 }
 
 void sources_close(struct sources *sources)

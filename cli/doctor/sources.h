@@ -19,8 +19,8 @@ struct source {
     int rc;                                          /* result of MemberList */
     int grpc_code;                                   /* after ERR_REFUSED */
     struct err err;
-    int64_t heard_ms;   /* local wall clock at the last response */
-    const void *answer; /* set by the source_ask_cb */
+    int64_t responded_ms; /* local wall clock at the last response */
+    const void *answer;   /* set by the source_ask_cb */
 };
 
 /* Sends further requests to a source after MemberList, even if that failed. Runs on the
@@ -42,7 +42,7 @@ void sources_ask(struct sources *sources, source_ask_cb ask, void *owner);
 
 void sources_close(struct sources *sources);
 
-/* client_call with the source's client and arena. Updates heard_ms on success. */
+/* client_call with the source's client and arena. Updates responded_ms on success. */
 int source_call(struct source *source, const struct client_method *method,
                 const ProtobufCMessage *request, void *reply, struct err *err);
 

@@ -2,8 +2,8 @@
 #ifndef KVD_CLI_DOCTOR_WHY_H
 #define KVD_CLI_DOCTOR_WHY_H
 
+#include "cli/doctor/event_history.h"
 #include "cli/doctor/sources.h"
-#include "cli/doctor/story.h"
 #include "history.pb-c.h"
 #include "lock.pb-c.h"
 
@@ -11,29 +11,29 @@ struct why {
     struct session *session;
     const char *name;
     struct sources sources;
-    struct story story;
-    size_t n_heard;                 /* members that returned a journal */
+    struct event_history history;
+    size_t n_journals;              /* members that returned a journal */
     int64_t reach_ms;               /* time covered by all journals; 0: no journals */
     const Mvccpb__KeyValue *key;    /* the key of that name, or NULL */
     const Kvd__V1__LockHold *hold;  /* head of the wait queue, or NULL */
     const Kvd__V1__Change *deleted; /* the key's last change, if a deletion */
     bool is_known;                  /* the current holder could be determined */
     struct err err;
-    const struct story_note *loss; /* the most recent loss, or NULL */
+    const struct history_event *loss; /* the most recent loss, or NULL */
 };
 
 /* Returns when the holder acquired the lock according to the journals or, failing that,
  * when it joined the wait queue. */
 int64_t why_held_since(const struct why *why);
 
-/* Member events around the time of the loss; see story_tell. */
+/* Member events around the time of the loss; see event_history_report. */
 struct why_around {
     const struct why *why;
     size_t n;       /* lines printed */
     char id[2][17]; /* private, as is next: a line can name two members */
     unsigned next;
 };
-void why_tell_around(struct why_around *around, story_line_cb each);
+void why_report_around(struct why_around *around, history_line_cb each);
 
 /* Print the result as text or as JSON. */
 void why_print(const struct why *why);

@@ -57,7 +57,7 @@ static void json_owner(struct json *j, const Kvd__V1__LockOwner *owner)
 
 static void json_loss(const struct why *why)
 {
-    const struct story_note *loss = why->loss;
+    const struct history_event *loss = why->loss;
     struct json *j = &why->session->printer.json;
     const Kvd__V1__Note *note = loss->note;
     struct why_around around = {.why = why};
@@ -83,7 +83,7 @@ static void json_loss(const struct why *why)
     }
     json_name(j, "meanwhile");
     json_open_array(j);
-    why_tell_around(&around, json_line);
+    why_report_around(&around, json_line);
     json_close_array(j);
     json_close_object(j);
 }

@@ -18,9 +18,9 @@
 #define WHO_TEXT       (2 * LOCK_TEXT_MAX)
 #define NAME_MAX_BYTES 200
 
-/* ---- words ---- */
+/* ---- formatting ---- */
 
-/* In the zone of who reads it; today's without the date. */
+/* Formats a local time, without the date if it is today. */
 static const char *time_text(int64_t at_ms, char out[TIME_TEXT])
 {
     char now[LOCAL_TIME_TEXT];
@@ -71,7 +71,7 @@ static void print_name(const struct why *why)
 {
     char *quoted = quote_text(slice_str(why->name), NAME_MAX_BYTES);
 
-    /* Quotes only where they are needed. */
+    /* Quote only if necessary. */
     if (strlen(quoted) == strlen(why->name) + 2 && strchr(why->name, ' ') == NULL) {
         fputs(why->name, why->session->printer.out);
     } else {
@@ -84,14 +84,14 @@ static void print_name(const struct why *why)
 
 static void print_loss(const struct why *why)
 {
-    const struct story_note *loss = why->loss;
+    const struct history_event *loss = why->loss;
     FILE *out = why->session->printer.out;
     const Kvd__V1__Note *note = loss->note;
     char time[TIME_TEXT];
     char who[WHO_TEXT];
     char by[WHO_TEXT];
-    char idle[STORY_SPAN_MAX];
-    char ttl[STORY_SPAN_MAX];
+    char idle[HISTORY_SPAN_MAX];
+    char ttl[HISTORY_SPAN_MAX];
 
     print_name(why);
     holder_text(note, who);
@@ -99,7 +99,8 @@ static void print_loss(const struct why *why)
     fprintf(out, " was lost at %s: ", time_text(loss->at_ms, time));
     if (note->cause == KVD__V1__NOTE_CAUSE__CAUSE_EXPIRED) {
         fprintf(out, "%s had not renewed its lease of %s for %s.\n", who,
-                story_span(note->ttl_s * 1000, ttl), story_span(note->idle_ms, idle));
+                history_span_text(note->ttl_s * 1000, ttl),
+                history_span_text(note->idle_ms, idle));
     } else if (note->cause == KVD__V1__NOTE_CAUSE__CAUSE_FORCED) {
         char *reason = quote_text(slice_str(note->text), NAME_MAX_BYTES);
 
@@ -113,7 +114,7 @@ static void print_loss(const struct why *why)
     }
 }
 
-/* ---- around it ---- */
+/* ---- concurrent events ---- */
 
 static const char *name_of(void *owner, uint64_t member)
 {
@@ -123,15 +124,15 @@ static const char *name_of(void *owner, uint64_t member)
     return sources_name(&around->why->sources, member, around->id[around->next]);
 }
 
-/* From when the lease was last renewed, for then it began. */
-void why_tell_around(struct why_around *around, story_line_cb each)
+/* For an expiry, the period begins at the lease's last renewal. */
+void why_report_around(struct why_around *around, history_line_cb each)
 {
-    const struct story_note *loss = around->why->loss;
+    const struct history_event *loss = around->why->loss;
     int64_t idle_ms =
         loss->note->cause == KVD__V1__NOTE_CAUSE__CAUSE_EXPIRED ? loss->note->idle_ms : 0;
 
-    story_tell(&around->why->story, loss->at_ms - idle_ms - AROUND_MS,
-               loss->at_ms + AROUND_MS, name_of, each, around);
+    event_history_report(&around->why->history, loss->at_ms - idle_ms - AROUND_MS,
+                         loss->at_ms + AROUND_MS, name_of, each, around);
 }
 
 static void print_line(void *owner, int64_t at_ms, uint64_t member, const char *text)
@@ -151,7 +152,7 @@ static void print_around(const struct why *why)
 {
     struct why_around around = {.why = why};
 
-    why_tell_around(&around, print_line);
+    why_report_around(&around, print_line);
     if (around.n == 0 && why->loss->note->cause == KVD__V1__NOTE_CAUSE__CAUSE_EXPIRED) {
         fputs("No member had a problem at that time. Check the holder: it was probably "
               "paused, overloaded or disconnected.\n",
@@ -159,20 +160,22 @@ static void print_around(const struct why *why)
     }
 }
 
-/* Since when it has the lock: what a member noted; else since when it is in the line. */
+/* The time of the grant if a member recorded it, else the time of joining the queue. */
 int64_t why_held_since(const struct why *why)
 {
-    const struct story_note *grant = story_grant(&why->story, why->hold->token);
+    const struct history_event *grant =
+        event_history_grant(&why->history, why->hold->token);
 
     return grant != NULL ? grant->at_ms : why->hold->since_ms;
 }
 
-/* ---- now ---- */
+/* ---- current state ---- */
 
 static void print_held(const struct why *why)
 {
     FILE *out = why->session->printer.out;
-    const struct story_note *grant = story_grant(&why->story, why->hold->token);
+    const struct history_event *grant =
+        event_history_grant(&why->history, why->hold->token);
     int64_t since_ms = why_held_since(why);
     char owner[LOCK_TEXT_MAX];
     char time[TIME_TEXT];
@@ -211,14 +214,14 @@ static void print_deleted(const struct why *why)
             change->address[0] == '\0' ? "" : client_text(&client, who));
 }
 
-static void print_free(const struct why *why, const struct story_note *release)
+static void print_free(const struct why *why, const struct history_event *release)
 {
     FILE *out = why->session->printer.out;
     char time[TIME_TEXT];
     char who[WHO_TEXT];
 
     print_name(why);
-    if (release != NULL && story_was_let_go(release->note)) {
+    if (release != NULL && event_is_voluntary_release(release->note)) {
         fprintf(out, " is free: %s released it at %s.\n", holder_text(release->note, who),
                 time_text(release->at_ms, time));
     } else {
@@ -228,7 +231,7 @@ static void print_free(const struct why *why, const struct story_note *release)
 
 static void print_now(const struct why *why)
 {
-    const struct story_note *release = story_release(&why->story);
+    const struct history_event *release = event_history_release(&why->history);
     FILE *out = why->session->printer.out;
 
     if (why->hold != NULL) {
@@ -247,9 +250,9 @@ static void print_now(const struct why *why)
     }
 }
 
-/* ---- what is not known ---- */
+/* ---- missing information ---- */
 
-static void print_silent(const struct why *why)
+static void print_missing_journals(const struct why *why)
 {
     for (size_t i = 0; i < why->sources.n; i++) {
         const struct source *source = &why->sources.items[i];
@@ -264,15 +267,15 @@ static void print_silent(const struct why *why)
     }
 }
 
-static void print_reach(const struct why *why)
+static void print_coverage(const struct why *why)
 {
     char time[TIME_TEXT];
 
-    if (why->n_heard > 0 && why->reach_ms != 0) {
+    if (why->n_journals > 0 && why->reach_ms != 0) {
         fprintf(why->session->printer.out,
                 "No loss is recorded; the diagnostic journal goes back to %s.\n",
                 time_text(why->reach_ms, time));
-    } else if (why->n_heard == 0) {
+    } else if (why->n_journals == 0) {
         fputs("Earlier losses are unknown: no member returned a diagnostic journal.\n",
               why->session->printer.out);
     }
@@ -286,8 +289,8 @@ void why_print(const struct why *why)
     }
     print_now(why);
     if (why->loss == NULL) {
-        print_reach(why);
+        print_coverage(why);
     }
     fflush(why->session->printer.out);
-    print_silent(why);
+    print_missing_journals(why);
 }

@@ -211,7 +211,7 @@ static void tell_failure(struct config_follow *follow, const struct layers *laye
     struct config_version wanted = {0};
 
     err->code = code;
-    config_version_take(&wanted, layers);
+    config_version_from_layers(&wanted, layers);
     pthread_mutex_lock(&follow->mutex);
     for (size_t i = layers->n; i < follow->options.n_prefixes; i++) {
         const struct config_layer *unread =

@@ -1,5 +1,5 @@
-/* The note beside the folder says what it holds; the folder itself is hashed, so that a
- * new start neither replaces what is still right nor trusts what somebody has changed. */
+/* A note beside the directory records its version. The directory itself is hashed, so
+ * that a restart neither replaces correct files nor trusts modified ones. */
 #include "cli/files/config_install.h"
 
 #include <stdlib.h>
@@ -12,37 +12,37 @@
 #include "cli/files/folder_read.h"
 #include "cli/files/layout.h"
 
-/* A folder to which a program has added a link or a socket has no digest, but is usable.
- */
+/* A directory to which a program added a link or a socket has no digest, but is
+ * usable. */
 static void read_version(struct config_version *version, const char *folder,
                          const char *mark)
 {
-    config_note_take(version, folder_swap_note(mark));
+    config_note_parse(version, folder_swap_note(mark));
     version->known = access(folder, F_OK) == 0;
     if (file_digest_of_folder(folder, &version->digest) != 0) {
         version->digest = (struct file_digest){0};
     }
 }
 
-int config_place_open(struct config_place *place, const char *folder, bool adopt,
-                      struct err *err)
+int config_install_open(struct config_install *install, const char *folder, bool adopt,
+                        struct err *err)
 {
     int rc;
 
-    *place = (struct config_place){0};
+    *install = (struct config_install){0};
     if (folder == NULL) {
         return 0;
     }
-    rc = folder_swap_open(&place->swap, folder, adopt, err);
-    if (rc == 0 && folder_swap_has_last(&place->swap)) {
-        read_version(&place->now, place->swap.folder, place->swap.mark);
-        read_version(&place->last, place->swap.last, place->swap.last_mark);
-        place->may_go_back = place->last.known;
+    rc = folder_swap_open(&install->swap, folder, adopt, err);
+    if (rc == 0 && folder_swap_has_last(&install->swap)) {
+        read_version(&install->now, install->swap.folder, install->swap.mark);
+        read_version(&install->last, install->swap.last, install->swap.last_mark);
+        install->can_roll_back = install->last.known;
     }
     return rc;
 }
 
-/* What the mark of an export says; false: there is none. */
+/* Reads the marker that kvctl export left. Returns false if there is none. */
 static bool read_export(struct config_version *version, const char *folder,
                         const char *const *prefixes, size_t n)
 {
@@ -78,93 +78,93 @@ static bool has_files(const char *folder)
     return has;
 }
 
-int config_place_open_backup(struct config_place *place, const char *folder,
-                             const char *const *prefixes, size_t n, bool adopt,
-                             struct err *err)
+int config_install_open_backup(struct config_install *install, const char *folder,
+                               const char *const *prefixes, size_t n, bool adopt,
+                               struct err *err)
 {
     struct config_version version = {0};
     bool exported = folder != NULL && read_export(&version, folder, prefixes, n);
-    int rc = config_place_open(place, folder, adopt || exported, err);
+    int rc = config_install_open(install, folder, adopt || exported, err);
 
-    if (rc == 0 && folder != NULL && !folder_swap_has_last(&place->swap) &&
+    if (rc == 0 && folder != NULL && !folder_swap_has_last(&install->swap) &&
         has_files(folder)) {
-        place->now = version;
-        place->now.known = file_digest_of_folder(folder, &place->now.digest) == 0;
-        place->exported = true;
+        install->now = version;
+        install->now.known = file_digest_of_folder(folder, &install->now.digest) == 0;
+        install->exported = true;
     }
     return rc;
 }
 
-void config_place_close(struct config_place *place)
+void config_install_close(struct config_install *install)
 {
-    folder_swap_close(&place->swap);
+    folder_swap_close(&install->swap);
 }
 
-bool config_place_has_copy(const struct config_place *place, int64_t *age_ms)
+bool config_install_has_copy(const struct config_install *install, int64_t *age_ms)
 {
     struct stat st;
 
-    if (place->swap.folder == NULL ||
-        (!place->exported && !folder_swap_has_last(&place->swap)) ||
-        stat(place->exported ? place->swap.folder : place->swap.mark, &st) != 0) {
+    if (install->swap.folder == NULL ||
+        (!install->exported && !folder_swap_has_last(&install->swap)) ||
+        stat(install->exported ? install->swap.folder : install->swap.mark, &st) != 0) {
         return false;
     }
     *age_ms = (time(NULL) - st.st_mtime) * 1000;
     return true;
 }
 
-int config_place_take(struct config_place *place, const struct config_version *next,
-                      bool proven, struct err *err)
+int config_install_commit(struct config_install *install,
+                          const struct config_version *next, bool proven, struct err *err)
 {
-    if (place->swap.folder != NULL) {
+    if (install->swap.folder != NULL) {
         char *note = config_note(next);
-        int rc = folder_swap_commit(&place->swap, note, err);
+        int rc = folder_swap_commit(&install->swap, note, err);
 
         free(note);
-        if (rc != 0 && place->may_go_back) {
-            config_place_relabel(place, &place->now, NULL);
+        if (rc != 0 && install->can_roll_back) {
+            config_install_relabel(install, &install->now, NULL);
         }
         if (rc != 0) {
             return rc;
         }
-        if (!place->may_go_back) {
-            place->last = place->now;
-            place->may_go_back = proven;
+        if (!install->can_roll_back) {
+            install->last = install->now;
+            install->can_roll_back = proven;
         }
         if (!proven) {
-            config_place_settle(place);
+            config_install_settle(install);
         }
     }
-    place->now = *next;
-    place->exported = false;
+    install->now = *next;
+    install->exported = false;
     return 0;
 }
 
-int config_place_relabel(struct config_place *place, const struct config_version *version,
-                         struct err *err)
+int config_install_relabel(struct config_install *install,
+                           const struct config_version *version, struct err *err)
 {
     char *note = config_note(version);
     int rc =
-        place->swap.folder != NULL ? folder_swap_relabel(&place->swap, note, err) : 0;
+        install->swap.folder != NULL ? folder_swap_relabel(&install->swap, note, err) : 0;
 
     free(note);
-    place->now = *version;
+    install->now = *version;
     return rc;
 }
 
-void config_place_settle(struct config_place *place)
+void config_install_settle(struct config_install *install)
 {
-    if (place->swap.folder != NULL) {
-        folder_swap_settle(&place->swap);
+    if (install->swap.folder != NULL) {
+        folder_swap_settle(&install->swap);
     }
-    place->may_go_back = false;
+    install->can_roll_back = false;
 }
 
-int config_place_back(struct config_place *place, struct err *err)
+int config_install_roll_back(struct config_install *install, struct err *err)
 {
-    int rc = folder_swap_back(&place->swap, err);
+    int rc = folder_swap_back(&install->swap, err);
 
-    place->now = place->last;
-    place->may_go_back = false;
+    install->now = install->last;
+    install->can_roll_back = false;
     return rc;
 }

@@ -1,42 +1,45 @@
-/* What a host has in place: the folder, if files are written, and what is known of it. */
+/* The configuration installed on a host: its directory, if files are written, and its
+ * version. */
 #ifndef KVD_CLI_FILES_CONFIG_INSTALL_H
 #define KVD_CLI_FILES_CONFIG_INSTALL_H
 
 #include "cli/files/config_version.h"
 #include "cli/files/folder_swap.h"
 
-struct config_place {
-    struct folder_swap swap; /* its folder is NULL when no files are written */
+struct config_install {
+    struct folder_swap swap; /* swap.folder is NULL if no files are written */
     struct config_version now;
-    struct config_version last; /* where there is a way back to */
-    bool may_go_back;
-    bool exported; /* it is what kvctl export wrote */
+    struct config_version last; /* the version to roll back to */
+    bool can_roll_back;
+    bool exported; /* kvctl export wrote the directory */
 };
 
-/* Learns what an earlier run has left. folder may be NULL; adopt as in folder_swap.h. */
-int config_place_open(struct config_place *place, const char *folder, bool adopt,
-                      struct err *err);
+/* Loads the state of an earlier run. folder may be NULL; for adopt see folder_swap.h. */
+int config_install_open(struct config_install *install, const char *folder, bool adopt,
+                        struct err *err);
 
-/* The same for a folder that kvctl export may have written from one of the prefixes,
- * which is as good as an earlier run. */
-int config_place_open_backup(struct config_place *place, const char *folder,
-                             const char *const *prefixes, size_t n, bool adopt,
-                             struct err *err);
-void config_place_close(struct config_place *place);
+/* Like config_install_open, but also accepts a directory that kvctl export wrote from one
+ * of the prefixes. */
+int config_install_open_backup(struct config_install *install, const char *folder,
+                               const char *const *prefixes, size_t n, bool adopt,
+                               struct err *err);
+void config_install_close(struct config_install *install);
 
-/* Is there a whole configuration from an earlier run; how long ago it was written. */
-bool config_place_has_copy(const struct config_place *place, int64_t *age_ms);
+/* Returns whether an earlier run left a complete configuration, and its age. */
+bool config_install_has_copy(const struct config_install *install, int64_t *age_ms);
 
-/* Puts the new folder in place. `proven`: what is there now was good. ERR_IO. */
-int config_place_take(struct config_place *place, const struct config_version *next,
-                      bool proven, struct err *err);
+/* Installs the new directory. proven: the current one is known to work, so it is kept for
+ * a rollback. Returns ERR_IO on failure. */
+int config_install_commit(struct config_install *install,
+                          const struct config_version *next, bool proven,
+                          struct err *err);
 
-/* The same files are now known as this version. ERR_IO. */
-int config_place_relabel(struct config_place *place, const struct config_version *version,
-                         struct err *err);
+/* Records a new version for unchanged files. Returns ERR_IO on failure. */
+int config_install_relabel(struct config_install *install,
+                           const struct config_version *version, struct err *err);
 
-/* The new one is good, or the last one returns. */
-void config_place_settle(struct config_place *place);
-int config_place_back(struct config_place *place, struct err *err);
+/* End a trial: keep the new version, or restore the previous one. */
+void config_install_settle(struct config_install *install);
+int config_install_roll_back(struct config_install *install, struct err *err);
 
 #endif

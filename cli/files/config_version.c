@@ -1,4 +1,4 @@
-/* Bases say it all: "/app/releases/v1/" is a release, "/app/" are single keys. */
+/* The base identifies a layer: "/app/releases/v1/" is a release, "/app/" plain keys. */
 #include "cli/files/config_version.h"
 
 #include <inttypes.h>
@@ -10,7 +10,8 @@
 
 #define NAME_SHOWN 200
 
-void config_version_take(struct config_version *version, const struct layers *layers)
+void config_version_from_layers(struct config_version *version,
+                                const struct layers *layers)
 {
     struct release_sum switches;
 
@@ -88,7 +89,8 @@ bool config_same_layers(const struct config_version *version,
     return !config_differs(version, other) && !config_differs(other, version);
 }
 
-/* "<folder>/releases/<id>/" as its two parts; both empty: it is no release. */
+/* Splits "<folder>/releases/<id>/" and returns the ID. Both parts are empty if base is
+ * not a release. */
 static struct slice split_release(struct slice base, struct slice *folder)
 {
     static const char releases[] = "/" LAYOUT_RELEASES;
@@ -136,7 +138,7 @@ struct slice config_release_id(const struct config_version *version, const char 
                          : slice_of("", 0);
 }
 
-/* Of those layers that are not in `other`; NULL: of all. */
+/* Joins the IDs of the layers that other lacks, or of all layers if other is NULL. */
 static char *join_ids(const struct config_version *version,
                       const struct config_version *other, const char *between)
 {
@@ -205,7 +207,7 @@ char *config_note(const struct config_version *version)
     return note;
 }
 
-void config_note_take(struct config_version *version, char *note)
+void config_note_parse(struct config_version *version, char *note)
 {
     char *rest = note;
     char *line;

@@ -1,5 +1,5 @@
-/* One state of a configuration, as a host has it or is to have it: which files, of which
- * releases, and read when. */
+/* One version of a configuration, installed or pending: its files, their releases and the
+ * revision at which they were read. */
 #ifndef KVD_CLI_FILES_CONFIG_VERSION_H
 #define KVD_CLI_FILES_CONFIG_VERSION_H
 
@@ -14,10 +14,10 @@ struct config_layer {
 };
 
 struct config_version {
-    struct config_layer layers[LAYERS_MAX]; /* those that have files, the lowest first */
-    size_t n;                               /* 0: not known */
-    int64_t revision;                       /* at which they were read */
-    bool known;                             /* the digest */
+    struct config_layer layers[LAYERS_MAX]; /* non-empty layers, lowest first */
+    size_t n;                               /* 0: unknown */
+    int64_t revision;                       /* at which the layers were read */
+    bool known;                             /* digest is valid */
     struct file_digest digest;
 
     /* Hashes; empty if unknown. The first two are all inputs of a configuration. */
@@ -28,18 +28,20 @@ struct config_version {
     bool verified; /* this process has compared or written the installed files */
 };
 
-/* What was found, as far as it was; without the digest. */
-void config_version_take(struct config_version *version, const struct layers *layers);
+/* Records the layers that were read, even after a failure. Does not set the digest. */
+void config_version_from_layers(struct config_version *version,
+                                const struct layers *layers);
 
-/* What brought it: "/app/current 34\n" for each layer; NULL: one of them is no release,
- * and may change without a switch. To be freed. */
+/* Returns an allocated text with each layer's pointer and its revision, such as
+ * "/app/current 34\n". Returns NULL if a layer is not a release and can therefore change
+ * without a switch. */
 char *config_switches(const struct layers *layers);
 
-/* The layer that is read from this base; NULL: none is. */
+/* Returns the layer with this base, or NULL. */
 const struct config_layer *config_layer_of(const struct config_version *version,
                                            const char *base);
 
-/* Has it a layer with another base than those of `other`? */
+/* Returns whether version has a layer whose base other lacks. */
 bool config_differs(const struct config_version *version,
                     const struct config_version *other);
 bool config_same_layers(const struct config_version *version,
@@ -47,26 +49,26 @@ bool config_same_layers(const struct config_version *version,
 bool config_same_files(const struct config_version *version,
                        const struct config_version *other);
 
-/* What is different in it, for people: the ids of releases, or "revision 34" for other
- * keys. To be freed. */
+/* Returns an allocated name for messages: the IDs of the releases that other lacks, or
+ * "revision 34" for plain keys. */
 char *config_name(const struct config_version *version,
                   const struct config_version *other);
 
-/* The ids of its releases, with blanks in between; "": there are none. To be freed. */
+/* Returns the release IDs, allocated and separated by spaces; "" if there are none. */
 char *config_ids(const struct config_version *version);
 
-/* The layer that is read from this prefix or one of its releases; NULL: none is. */
+/* Returns the layer read from this prefix or one of its releases, or NULL. */
 const struct config_layer *config_layer_under(const struct config_version *version,
                                               const char *prefix);
 
-/* The id of the release of a prefix; len 0: there is none. */
+/* Returns the ID of the prefix's release; len 0 if there is none. */
 struct slice config_release_id(const struct config_version *version, const char *prefix);
 
-/* "2 files from /app/releases/v1/, revision 34", a line for each layer: as it is noted
- * beside a folder. To be freed. */
+/* Returns the allocated note that is stored beside a directory, with one line per layer:
+ * "2 files from /app/releases/v1/, revision 34". */
 char *config_note(const struct config_version *version);
 
-/* Back; the digest stays as it is. A line of another form says nothing. */
-void config_note_take(struct config_version *version, char *note);
+/* Parses and frees a note. Leaves the digest unchanged and ignores unknown lines. */
+void config_note_parse(struct config_version *version, char *note);
 
 #endif

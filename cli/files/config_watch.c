@@ -1,7 +1,8 @@
-/* Of each layer two ranges are watched: of a release its pointers and its own files. Of
- * those only deletions are told while it is whole, which have no values; else they may be
- * on their way. Without a pointer it is all keys that are no releases. Contact that is
- * lost and found is said once, whatever the number of watches. */
+/* Each layer has two watched ranges. For a release these are the pointers and its files.
+ * While the release is complete, only deletions of files are watched, which carry no
+ * values; otherwise missing files may still arrive. Without a pointer, the ranges are all
+ * keys outside the releases. A lost or restored connection is reported once for all
+ * watches. */
 #include "cli/files/config_watch.h"
 
 #include <stdatomic.h>
@@ -12,7 +13,7 @@
 #include "base/mem.h"
 #include "cli/print/key_range.h"
 
-#define RANGES 2 /* of a layer */
+#define RANGES 2 /* per layer */
 
 struct watched {
     struct key_range range;
@@ -25,15 +26,14 @@ struct config_watch {
     void (*say)(void *owner, const char *text);
     void *owner;
     void *say_owner;
-    struct arena arena;            /* of what follows */
-    struct slice logs[LAYERS_MAX]; /* keys with this prefix tell of switches, and make
-                                    * none */
+    struct arena arena;            /* for the fields below */
+    struct slice logs[LAYERS_MAX]; /* prefixes of the switch logs, which are ignored */
     size_t n_layers;
     struct watched ranges[RANGES * LAYERS_MAX];
     struct kvd_watch *watches[RANGES * LAYERS_MAX];
-    size_t n; /* that are open */
-    atomic_bool away;
-    atomic_bool ended; /* one of them did: events may have been missed */
+    size_t n; /* open watches */
+    atomic_bool disconnected;
+    atomic_bool ended; /* a watch ended, so events may have been missed */
 };
 
 static bool is_log(const struct config_watch *watch, struct kvd_bytes key)
@@ -46,7 +46,8 @@ static bool is_log(const struct config_watch *watch, struct kvd_bytes key)
     return false;
 }
 
-static bool matters(const struct config_watch *watch, const struct kvd_news *news)
+static bool has_relevant_event(const struct config_watch *watch,
+                               const struct kvd_news *news)
 {
     for (size_t i = 0; i < news->n_events; i++) {
         if (!is_log(watch, news->events[i].kv.key)) {
@@ -56,29 +57,32 @@ static bool matters(const struct config_watch *watch, const struct kvd_news *new
     return false;
 }
 
-/* On the library's thread. */
-static void on_news(void *owner, struct kvd_watch *kvd_watch, const struct kvd_news *news)
+/* Runs on the library's thread. */
+static void on_events(void *owner, struct kvd_watch *kvd_watch,
+                      const struct kvd_news *news)
 {
     struct config_watch *watch = owner;
     (void)kvd_watch;
-    if (news->kind == KVD_NEWS_DISCONNECTED && !atomic_exchange(&watch->away, true)) {
+    if (news->kind == KVD_NEWS_DISCONNECTED &&
+        !atomic_exchange(&watch->disconnected, true)) {
         char *text = mem_printf("Connection lost, keeping the current configuration: %s",
                                 news->error.text);
 
         watch->say(watch->say_owner, text);
         free(text);
-    } else if (news->kind == KVD_NEWS_RESUMED && atomic_exchange(&watch->away, false)) {
+    } else if (news->kind == KVD_NEWS_RESUMED &&
+               atomic_exchange(&watch->disconnected, false)) {
         watch->say(watch->say_owner, "Connection restored.");
     }
     if (news->kind == KVD_NEWS_COMPACTED || news->kind == KVD_NEWS_ENDED) {
         atomic_store(&watch->ended, true);
         watch->changed(watch->owner, news->kind == KVD_NEWS_COMPACTED);
-    } else if (matters(watch, news)) {
+    } else if (has_relevant_event(watch, news)) {
         watch->changed(watch->owner, false);
     }
 }
 
-/* What matters after a reading. */
+/* Chooses the two ranges of a layer. */
 static void choose_ranges(const struct export *ex, bool good, struct arena *arena,
                           struct watched *out)
 {
@@ -95,7 +99,7 @@ static void choose_ranges(const struct export *ex, bool good, struct arena *aren
     }
     id = slice_of(layout->pointer.ptr, layout->pointer.len - 1);
     out[0].range = key_range_of_prefix(current, arena);
-    out[1].range.key = binary_of(slice_join(id, slice_str("."), arena)); /* the note */
+    out[1].range.key = binary_of(slice_join(id, slice_str("."), arena)); /* manifest */
     out[1].range.range_end = key_range_of_prefix(layout->pointer, arena).range_end;
     out[1].deletes_only = good;
 }
@@ -123,7 +127,7 @@ static void close_watches(struct config_watch *watch)
         kvd_watch_close(watch->watches[i]);
     }
     watch->n = 0;
-    atomic_store(&watch->away, false);
+    atomic_store(&watch->disconnected, false);
     atomic_store(&watch->ended, false);
     arena_close(&watch->arena);
 }
@@ -139,7 +143,7 @@ static int open_watches(struct config_watch *watch, int64_t from, struct err *er
                                 .end = {range->range_end.data, range->range_end.len}};
         struct kvd_watch_options options = {.start_revision = from,
                                             .no_puts = watch->ranges[i].deletes_only,
-                                            .cb = on_news,
+                                            .cb = on_events,
                                             .owner = watch};
 
         if (kvd_watch_open(watch->client, keys, &options, &watch->watches[i], &error) !=

@@ -1,6 +1,6 @@
-/* Watches over the keys that may change what a host is to have. Of a prefix with releases
- * these are the pointers alone, so that files of releases are never sent to hosts that do
- * not take them. */
+/* Watches the keys that can change a host's configuration. For a prefix with releases
+ * these are the pointers, so release files are never sent to hosts that do not use
+ * them. */
 #ifndef KVD_CLI_FILES_CONFIG_WATCH_H
 #define KVD_CLI_FILES_CONFIG_WATCH_H
 
@@ -9,15 +9,15 @@
 
 struct config_watch;
 
-/* Both are called on a thread of the library. changed: it is time to read again; gap says
- * that events were lost, as after a restore. say: for people. */
+/* Both callbacks run on a library thread. changed requests a new read; gap means that
+ * events were lost, as after a restore. say prints a message for the operator. */
 struct config_watch *config_watch_open(struct kvd_client *client,
                                        void (*changed)(void *owner, bool gap),
                                        void (*say)(void *owner, const char *text),
                                        void *owner, void *say_owner);
 
-/* From now on looks at what matters to whoever has read this, good or not; nothing since
- * that reading is missed. ERR_NETWORK. */
+/* Watches the keys relevant to these layers, starting right after their revision. good:
+ * they were read successfully. Returns ERR_NETWORK on failure. */
 int config_watch_set(struct config_watch *watch, const struct layers *layers, bool good,
                      struct err *err);
 void config_watch_close(struct config_watch *watch);

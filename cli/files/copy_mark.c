@@ -1,5 +1,4 @@
-/* A small file that is replaced as a whole. What makes no sense in it counts as absent.
- */
+/* The marker is a small file that is replaced atomically. Invalid content is ignored. */
 #include "cli/files/copy_mark.h"
 
 #include <errno.h>
@@ -15,22 +14,22 @@
 
 #define MARK_MAX 4096 /* bytes */
 
-/* To be freed; NULL: the folder is not there, or is the root. */
+/* Returns an allocated path, or NULL if the directory is missing or is the root. */
 static char *path_of(const char *folder, const char *suffix)
 {
-    char *whole = realpath(folder, NULL);
-    char *name = whole != NULL ? strrchr(whole, '/') : NULL;
+    char *resolved = realpath(folder, NULL);
+    char *name = resolved != NULL ? strrchr(resolved, '/') : NULL;
     char *path = NULL;
 
     if (name != NULL && name[1] != '\0') {
         *name = '\0';
-        path = mem_printf("%s/.%s.%s", whole, name + 1, suffix);
+        path = mem_printf("%s/.%s.%s", resolved, name + 1, suffix);
     }
-    free(whole);
+    free(resolved);
     return path;
 }
 
-static size_t trimmed(const char *prefix)
+static size_t trimmed_len(const char *prefix)
 {
     size_t len = strlen(prefix);
 
@@ -56,7 +55,7 @@ struct slice copy_mark_read(const char *folder, const char *prefix, struct arena
     text[len] = '\0';
     id = strsep(&rest, "\n");
     of = strsep(&rest, "\n");
-    return of != NULL && strlen(of) == trimmed(prefix) &&
+    return of != NULL && strlen(of) == trimmed_len(prefix) &&
                    strncmp(of, prefix, strlen(of)) == 0
                ? arena_dup(arena, slice_str(id))
                : slice_of(NULL, 0);
@@ -67,7 +66,7 @@ int copy_mark_write(const char *folder, const char *prefix, struct slice id,
 {
     char *path = path_of(folder, "release");
     char *text = mem_printf("%.*s\n%.*s\n", (int)id.len, (const char *)id.ptr,
-                            (int)trimmed(prefix), prefix);
+                            (int)trimmed_len(prefix), prefix);
     int rc = path != NULL ? file_replace(path, text, 0666, err) : 0;
 
     free(text);

@@ -1,7 +1,7 @@
-/* Which release a folder is a copy of: .NAME.release beside the folder NAME, whose first
- * line is the id, and whose second the prefix. export writes it; import reads it and goes
- * on only if that release is still in place, so that who edits an old copy does not undo
- * what others did since. */
+/* Records which release a directory is a copy of, in .NAME.release beside the directory
+ * NAME. The first line is the ID and the second the prefix. export writes it. import
+ * proceeds only if that release is still current, so that editing an old copy cannot
+ * revert later changes. */
 #ifndef KVD_CLI_FILES_COPY_MARK_H
 #define KVD_CLI_FILES_COPY_MARK_H
 
@@ -11,14 +11,14 @@
 #include "base/err.h"
 #include "base/slice.h"
 
-/* The id; len 0: there is no such file, or it is of another prefix. */
+/* Returns the ID; len 0 if the marker is missing or belongs to another prefix. */
 struct slice copy_mark_read(const char *folder, const char *prefix, struct arena *arena);
 
-/* The folder must exist. ERR_IO with the path. */
+/* The directory must exist. Returns ERR_IO with the path. */
 int copy_mark_write(const char *folder, const char *prefix, struct slice id,
                     struct err *err);
 
-/* The folder holds something else now. */
+/* Call when the directory is no longer a copy of a release. */
 void copy_mark_remove(const char *folder);
 
 /* The file .NAME.filtered marks a directory that holds rendered or decrypted files.

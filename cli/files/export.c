@@ -1,6 +1,5 @@
-/* Listing and reading of the keys below a prefix, all at one revision. First it is
- * decided whose keys they are; then all are listed, so that a release is known to be
- * whole before it is used; then the values are read page by page. */
+/* Reads the keys below a prefix at one revision. First chooses the release, then lists
+ * all keys to verify that it is complete, then reads the values page by page. */
 #include "cli/files/export.h"
 
 #include <inttypes.h>
@@ -74,8 +73,7 @@ static int each_in(struct export *ex, struct key_range range, bool keys_only, si
     return rc;
 }
 
-/* The same for each key that is to be a file: those below the base, without releases that
- * lie beside them. */
+/* Calls back for each key that becomes a file: those below the base, except releases. */
 static int each_key(struct export *ex, bool keys_only, each_cb each, void *owner,
                     struct err *err)
 {
@@ -100,17 +98,17 @@ static struct slice path_of(const struct export *ex, const Mvccpb__KeyValue *kv)
     return slice_of(kv->key.data + ex->base.len, kv->key.len - ex->base.len);
 }
 
-static int note_path(struct export *ex, size_t i, const Mvccpb__KeyValue *kv, void *owner,
-                     struct err *err)
+static int add_path(struct export *ex, size_t i, const Mvccpb__KeyValue *kv, void *owner,
+                    struct err *err)
 {
     (void)owner;
     if (i == LIMIT_TREE_FILES) {
         return err_set(err, ERR_TOO_BIG, "more than %d keys are under %.*s",
                        LIMIT_TREE_FILES, (int)ex->base.len, (const char *)ex->base.ptr);
     }
-    if (ex->n == ex->room) {
-        ex->room = ex->room > 0 ? 2 * ex->room : 64;
-        ex->paths = mem_grow(ex->paths, ex->room * sizeof(*ex->paths));
+    if (ex->n == ex->capacity) {
+        ex->capacity = ex->capacity > 0 ? 2 * ex->capacity : 64;
+        ex->paths = mem_grow(ex->paths, ex->capacity * sizeof(*ex->paths));
     }
     ex->oldest =
         i == 0 || kv->create_revision < ex->oldest ? kv->create_revision : ex->oldest;
@@ -127,8 +125,8 @@ struct reading {
     size_t n; /* files so far */
 };
 
-/* The second reading must find what the first one found: it is the same revision. */
-static int readings_differ(const struct export *ex, struct err *err)
+/* Both passes read the same revision, so they must return the same keys. */
+static int reads_differ(const struct export *ex, struct err *err)
 {
     return err_set(err, ERR_CORRUPT,
                    "two reads of %.*s at revision %" PRId64
@@ -145,7 +143,7 @@ static int read_file(struct export *ex, size_t i, const Mvccpb__KeyValue *kv, vo
     uint8_t hash[RELEASE_SUM_BYTES];
 
     if (i >= ex->n || !slice_eq(path, ex->paths[i])) {
-        return readings_differ(ex, err);
+        return reads_differ(ex, err);
     }
     release_sum_hash(content, hash);
     release_sum_add_hash(&reading->sum, path, hash);
@@ -158,7 +156,7 @@ bool export_sum_known(const struct export *ex)
     return ex->sum.len == RELEASE_SUM_TEXT - 1;
 }
 
-/* What went live cannot be changed behind the back of who switched to it. */
+/* Rejects a release whose files were modified after it was activated. */
 static int check_sum(const struct export *ex, const char *sum, struct err *err)
 {
     if (!export_sum_known(ex) || slice_eq(ex->sum, slice_str(sum))) {
@@ -178,16 +176,17 @@ int export_read(struct export *ex, export_cb each, void *owner, struct err *err)
     release_sum_begin(&reading.sum);
     rc = each_key(ex, false, read_file, &reading, err);
     release_sum_end(&reading.sum, sum);
-    ex->modified = ex->note.sum.len > 0 && !slice_eq(ex->note.sum, slice_str(sum));
-    rc = rc == 0 && reading.n != ex->n ? readings_differ(ex, err) : rc;
+    ex->modified =
+        ex->manifest.sum.len > 0 && !slice_eq(ex->manifest.sum, slice_str(sum));
+    rc = rc == 0 && reading.n != ex->n ? reads_differ(ex, err) : rc;
     return rc == 0 ? check_sum(ex, sum, err) : rc;
 }
 
-/* ---- whose keys ---- */
+/* ---- choosing the release ---- */
 
-#define VALUE_SHOWN 60 /* bytes of a pointer that is none */
+#define VALUE_SHOWN 60 /* bytes of an invalid pointer */
 
-/* The sentence ends with what to do. */
+/* Appends the remedy to the reason. */
 static int refuse(const struct layout *layout, const char *why, struct err *err)
 {
     return err_set(err, ERR_NOT_FOUND,
@@ -231,7 +230,7 @@ int export_refuse(const struct export *ex, const char *what, struct err *err)
     return rc;
 }
 
-/* Without a pointer the keys are taken as they lie there, but not when one is meant. */
+/* Without a pointer the plain keys are used, unless the pointer is merely invalid. */
 static int choose_plain(struct export *ex, struct err *err)
 {
     const struct layout *layout = &ex->layout;
@@ -247,7 +246,7 @@ static int choose_plain(struct export *ex, struct err *err)
     return rc;
 }
 
-/* Takes the pointer that is for this host, perhaps for it alone. */
+/* Chooses the pointer that applies to this host. */
 static int choose_pointer(struct export *ex, const struct export_choice *choice,
                           struct err *err)
 {
@@ -268,7 +267,7 @@ static int choose_pointer(struct export *ex, const struct export_choice *choice,
     return rc;
 }
 
-/* The prefix of what is to be written, and the revision that all of it is read at. */
+/* Sets the prefix of the keys to export and the revision of all reads. */
 static int choose_base(struct export *ex, const struct export_choice *choice,
                        struct err *err)
 {
@@ -288,8 +287,8 @@ static int choose_base(struct export *ex, const struct export_choice *choice,
     return 0;
 }
 
-/* The releases of other clients never had a note. One that kvctl has made live is taken
- * to have lost it. */
+/* Releases of other clients never had a manifest. One that kvctl activated is assumed to
+ * have lost it. */
 static int check_modes_lost(struct export *ex, const char *prefix, struct err *err)
 {
     struct slice id = release_id_of(&ex->layout, ex->base);
@@ -307,7 +306,7 @@ static int check_modes_lost(struct export *ex, const char *prefix, struct err *e
     return rc == ERR_REFUSED ? 0 : rc; /* this user may not read the log */
 }
 
-static int check_whole(struct export *ex, bool optional, struct err *err)
+static int check_complete(struct export *ex, bool optional, struct err *err)
 {
     char what[80];
     int rc;
@@ -324,15 +323,17 @@ static int check_whole(struct export *ex, bool optional, struct err *err)
     if (!ex->release) {
         return 0;
     }
-    rc = release_note_read(ex->client, ex->base, ex->rev, &ex->arena, &ex->note, err);
-    if (rc != 0 || release_is_whole(&ex->note, ex->n, ex->oldest)) {
+    rc = release_manifest_read(ex->client, ex->base, ex->rev, &ex->arena, &ex->manifest,
+                               err);
+    if (rc != 0 || release_is_complete(&ex->manifest, ex->n, ex->oldest)) {
         return rc;
     }
-    snprintf(what, sizeof(what), "not all %" PRId64 " files are under", ex->note.files);
+    snprintf(what, sizeof(what), "not all %" PRId64 " files are under",
+             ex->manifest.files);
     return export_refuse(ex, what, err);
 }
 
-/* ---- life ---- */
+/* ---- open and close ---- */
 
 int export_open(struct export *ex, struct client *client,
                 const struct export_choice *choice, struct err *err)
@@ -342,9 +343,9 @@ int export_open(struct export *ex, struct client *client,
     *ex = (struct export){.client = client};
     arena_init(&ex->arena, LIMIT_CLIENT_ARENA);
     rc = choose_base(ex, choice, err);
-    rc = rc == 0 ? each_key(ex, true, note_path, NULL, err) : rc;
-    rc = rc == 0 ? check_whole(ex, choice->optional, err) : rc;
-    return rc == 0 && ex->release && !ex->note.valid
+    rc = rc == 0 ? each_key(ex, true, add_path, NULL, err) : rc;
+    rc = rc == 0 ? check_complete(ex, choice->optional, err) : rc;
+    return rc == 0 && ex->release && !ex->manifest.valid
                ? check_modes_lost(ex, choice->prefix, err)
                : rc;
 }

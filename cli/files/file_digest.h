@@ -1,4 +1,4 @@
-/* What tells two folders apart: the sum of their files as releases have it, and a hash of
+/* A digest for comparing directories: the release checksum of the files and a hash of
  * their modes. */
 #ifndef KVD_CLI_FILES_FILE_DIGEST_H
 #define KVD_CLI_FILES_FILE_DIGEST_H
@@ -12,7 +12,7 @@ struct file_digest {
     uint8_t modes[RELEASE_SUM_BYTES];
 };
 
-/* While it is made. */
+/* A digest in progress. */
 struct file_digester {
     struct release_sum sum;
     EVP_MD_CTX *modes;
@@ -20,11 +20,11 @@ struct file_digester {
 
 void file_digest_begin(struct file_digester *digester);
 
-/* The files in the order of their paths. */
+/* Add the files in path order. */
 void file_digest_add(struct file_digester *digester, struct slice path, mode_t mode,
                      struct slice content);
 
-/* Only the mode, where the sum is known: it is put into the result afterwards. */
+/* Adds only the mode. The caller knows the checksum and stores it in the result. */
 void file_digest_add_mode(struct file_digester *digester, struct slice path, mode_t mode);
 void file_digest_end(struct file_digester *digester, struct file_digest *out);
 
@@ -33,7 +33,7 @@ void file_digest_end(struct file_digester *digester, struct file_digest *out);
 #define FILE_DIGEST_SUM_CHARS 48
 void file_digest_text(const struct file_digest *digest, char text[RELEASE_SUM_TEXT]);
 
-/* Of all files in a folder; fails when kvctl export cannot have written it. */
+/* Digests all files of a directory. Fails if kvctl export cannot have written it. */
 int file_digest_of_folder(const char *folder, struct file_digest *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* The lists of the note become one table from path to mode. */
+/* Converts the manifest's lists into one table from path to mode. */
 #include "cli/files/file_modes.h"
 
 #include <stdio.h>
@@ -29,8 +29,8 @@ json_t *file_modes_name(struct slice path)
     return name;
 }
 
-/* mode: of those in the list; both: of those that another list has, too. */
-static void take_list(json_t *of, const json_t *list, mode_t mode, mode_t both)
+/* Gives the listed paths mode, or both if an earlier list has them too. */
+static void add_list(json_t *of, const json_t *list, mode_t mode, mode_t both)
 {
     size_t i;
     const json_t *path;
@@ -46,16 +46,15 @@ static void take_list(json_t *of, const json_t *list, mode_t mode, mode_t both)
     }
 }
 
-void file_modes_open(struct file_modes *modes, struct slice note)
+void file_modes_open(struct file_modes *modes, struct slice manifest)
 {
-    json_t *parsed = json_text_load(note);
+    json_t *parsed = json_text_load(manifest);
 
     modes->of = json_object();
     modes->others = MODE_ORDINARY;
-    take_list(modes->of, json_object_get(parsed, "executable"), MODE_EXECUTABLE,
-              MODE_EXECUTABLE);
-    take_list(modes->of, json_object_get(parsed, "private"), FILE_MODE_PRIVATE,
-              MODE_BOTH);
+    add_list(modes->of, json_object_get(parsed, "executable"), MODE_EXECUTABLE,
+             MODE_EXECUTABLE);
+    add_list(modes->of, json_object_get(parsed, "private"), FILE_MODE_PRIVATE, MODE_BOTH);
     json_decref(parsed);
 }
 

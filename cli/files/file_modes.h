@@ -1,10 +1,10 @@
-/* Which files of a release are programs, and which are for their owner alone: lists of
- * paths in the note of the release (release.h).
+/* The executable and private files of a release, as lists of paths in its manifest
+ * (release.h).
  *
  *     {"executable":["bin/run"],"private":["db.password"]}
  *
- * JSON cannot hold a path that is not UTF-8. It is written as a slash, with which no path
- * begins, and its bytes in hexadecimal. */
+ * JSON cannot hold a path that is not UTF-8. Such a path is written as a slash, which
+ * begins no other path, followed by its bytes in hexadecimal. */
 #ifndef KVD_CLI_FILES_FILE_MODES_H
 #define KVD_CLI_FILES_FILE_MODES_H
 
@@ -16,18 +16,18 @@
 #define FILE_MODE_PRIVATE 0600
 
 struct file_modes {
-    mode_t others; /* of the files that the note does not list */
-    json_t *of;    /* private: path to mode, for those that are not ordinary */
+    mode_t others; /* of the files that the manifest does not list */
+    json_t *of;    /* private: maps the listed paths to their modes */
 };
 
 /* Returns a new string for these lists. */
 json_t *file_modes_name(struct slice path);
 
-/* The modes of a note, or all of it; what makes no sense counts as absent. */
-void file_modes_open(struct file_modes *modes, struct slice note);
+/* Parses a manifest or only its modes. Invalid content is ignored. */
+void file_modes_open(struct file_modes *modes, struct slice manifest);
 void file_modes_close(struct file_modes *modes);
 
-/* What a new file gets, less the umask. */
+/* Returns the mode of a new file, before the umask is applied. */
 mode_t file_modes_get(const struct file_modes *modes, struct slice path);
 
 #endif

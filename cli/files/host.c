@@ -1,4 +1,4 @@
-/* The order of pointers. Nothing here can fail. */
+/* Ranks the pointers that apply to a host. */
 #include "cli/files/host.h"
 
 #include <openssl/sha.h>
@@ -6,7 +6,7 @@
 
 #define RANK_NAME    1
 #define RANK_LABELS  2
-#define RANK_PERCENT 100 /* and the percentage */
+#define RANK_PERCENT 100 /* plus the percentage */
 #define RANK_ALL     1000
 #define WORD_MAX     64
 
@@ -22,7 +22,7 @@ unsigned host_percentile(const char *name)
     return number % 100;
 }
 
-/* "10%" as 10; 0: it is no percentage. */
+/* Parses "10%" as 10. Returns 0 if who is not a percentage. */
 static unsigned percentage_of(struct slice who)
 {
     unsigned number = 0;

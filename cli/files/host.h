@@ -1,6 +1,6 @@
-/* Who a host is, as far as releases go: beside <prefix>/current there may be pointers
- * <prefix>/current@WHO, which some hosts follow instead. WHO is a host's name, one of its
- * labels, or a percentage of all hosts such as 10%. */
+/* The identity of a host for release targeting. Besides <prefix>/current there may be
+ * pointers <prefix>/current@WHO, which matching hosts follow instead. WHO is a host name,
+ * a label, or a percentage of all hosts such as 10%. */
 #ifndef KVD_CLI_FILES_HOST_H
 #define KVD_CLI_FILES_HOST_H
 
@@ -16,21 +16,21 @@ struct host {
     size_t n_labels;
 };
 
-/* How close a pointer is to this host: of several the one with the smallest number
- * counts. The name comes first, then the labels in their order, then percentages, the
- * smallest first. who: what follows the @, empty for <prefix>/current, which is for all.
- * 0: it is for others. */
+/* Returns a pointer's rank for this host, or 0 if it does not apply. The lowest rank
+ * takes precedence: the name, then the labels in order, then percentages in ascending
+ * order. who is the text after the @, or empty for the default pointer
+ * <prefix>/current. */
 unsigned host_rank(const struct host *host, struct slice who);
 
-/* The pointer that a host follows; NULL: there is none for it. */
+/* Returns the pointer that a host follows, or NULL. */
 const struct release_pointer *host_pointer(const struct host *host,
                                            const struct release_pointers *all);
 
-/* 0 to 99, the same for a name at any time: a host is among the first N% when this is
- * below N, and stays there while N grows. */
+/* Returns a stable hash of the name, from 0 to 99. A host is among the first N% if this
+ * is below N, so it stays included as N grows. */
 unsigned host_percentile(const char *name);
 
-/* Can it be a name or a label: it becomes a part of keys. */
+/* Returns whether word is valid as a host name or label, which become parts of keys. */
 bool host_word_valid(const char *word);
 
 #endif

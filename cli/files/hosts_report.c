@@ -1,6 +1,6 @@
-/* Happy path: get the lease, perhaps that of an earlier run; put the report; renew
- * the lease with each new one, and now and then. Whatever fails is tried again: a host
- * works without it, too. */
+/* Acquires the lease, possibly that of an earlier run, and puts the report. Renews the
+ * lease periodically and with each new report. Failures are retried and never stop the
+ * host. */
 #include "cli/files/hosts_report.h"
 
 #include <jansson.h>
@@ -13,13 +13,14 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/files/json_text.h"
 #include "cli/files/layout.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/refusal.h"
 
 #define LEASE_S   (7 * 24 * 3600)
 #define RENEW_MS  20000
-#define RETRY_MS  5000 /* and up to twice as much, so that not all hosts come at once */
+#define RETRY_MS  5000 /* plus up to 100% jitter, to spread the hosts' retries */
 #define REMOVE_MS 1000
 #define FLUSH_S   3
 
@@ -30,47 +31,47 @@ const char *const host_state_names[HOST_UNKNOWN] = {
     [HOST_WAITS] = "waits",
 };
 
-struct line {
+struct entry {
     const char *prefix;
     char *key;
-    bool written; /* only the thread looks, as at the next two */
+    bool written; /* thread only, like the next two */
     bool unreadable;
-    int64_t rev; /* when it was written last; 0: not known */
+    int64_t rev; /* of the last write; 0: unknown */
     char *value; /* NULL: there is nothing to report yet */
-    bool fresh;  /* it was not written yet */
+    bool dirty;  /* not written yet */
 };
 
 struct hosts_report {
     struct kvd_client *client;
-    struct kvd_client *scope; /* a part of it, to be canceled */
+    struct kvd_client *scope; /* of client, for cancellation */
     void (*say)(void *owner, const char *text);
     void *owner;
     struct host host;
     pthread_t thread;
-    int64_t lease; /* 0: none yet; only the thread looks */
-    bool complained;
-    bool shared; /* so was said */
+    int64_t lease; /* thread only; 0: none yet */
+    bool warned_denied;
+    bool warned_shared; /* a duplicate host name was reported */
 
-    pthread_mutex_t mutex; /* of what follows */
+    pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t changed;
-    struct line *lines; /* one for each layer, the lowest first */
+    struct entry *entries; /* one per layer, lowest first */
     size_t n;
-    bool fresh; /* one of them is */
+    bool dirty; /* an entry is dirty */
     bool writing;
-    bool rewrite; /* all of them, although they have not changed */
+    bool rewrite; /* write all entries, even unchanged ones */
     bool closing;
 };
 
-/* The key in which the host itself is seen. */
+/* Returns the key of the highest layer, which represents the host. */
 static const char *main_key(const struct hosts_report *report)
 {
-    return report->lines[report->n - 1].key;
+    return report->entries[report->n - 1].key;
 }
 
 /* ---- the thread ---- */
 
-/* Always the same one for a host: so a start after a crash, or a grant whose answer was
- * lost, leaves no other lease behind. */
+/* The ID depends only on the key, so neither a restart after a crash nor a grant with a
+ * lost response leaks a lease. */
 static int64_t lease_id_of(const char *key)
 {
     uint8_t hash[SHA256_DIGEST_LENGTH];
@@ -81,7 +82,7 @@ static int64_t lease_id_of(const char *key)
     return (int64_t)(id >> 1 | 1);
 }
 
-static int take_lease(struct hosts_report *report, struct kvd_error *error)
+static int acquire_lease(struct hosts_report *report, struct kvd_error *error)
 {
     int64_t id = lease_id_of(main_key(report));
     int64_t ttl_s;
@@ -94,88 +95,89 @@ static int take_lease(struct hosts_report *report, struct kvd_error *error)
     return rc;
 }
 
-/* The lease is gone, and with it all that hung on it. */
+/* The lease is gone, and so are its keys. */
 static void forget_lease(struct hosts_report *report)
 {
     report->lease = 0;
     for (size_t i = 0; i < report->n; i++) {
-        report->lines[i].written = false;
+        report->entries[i].written = false;
     }
 }
 
-/* Was there something that is not from here? It is said once. */
-static void look_for_others(struct hosts_report *report, struct line *line,
-                            const struct kvd_result *written)
+/* Warns once if another process wrote the key since this one did. */
+static void warn_if_shared(struct hosts_report *report, struct entry *entry,
+                           const struct kvd_result *written)
 {
-    if (line->rev > 0 && written->n_kvs == 1 &&
-        written->kvs[0].mod_revision > line->rev && !report->shared) {
+    if (entry->rev > 0 && written->n_kvs == 1 &&
+        written->kvs[0].mod_revision > entry->rev && !report->warned_shared) {
         char *text =
             mem_printf("Another process also reports as %s in %s: give each a unique "
                        "name (--name).",
-                       report->host.name, line->key);
+                       report->host.name, entry->key);
 
         report->say(report->owner, text);
         free(text);
-        report->shared = true;
+        report->warned_shared = true;
     }
-    line->rev = written->revision;
+    entry->rev = written->revision;
 }
 
-/* What was there is asked for, which takes the right to read it. */
-static int put_line(struct hosts_report *report, const struct line *line,
-                    const char *value, struct kvd_result **written,
-                    struct kvd_error *error)
+/* Requests the previous value if this user has permission to read it. */
+static int put_entry(struct hosts_report *report, const struct entry *entry,
+                     const char *value, struct kvd_result **written,
+                     struct kvd_error *error)
 {
     struct kvd_put_options options = {.lease = report->lease, .prev_kv = true};
-    int rc = kvd_put(report->scope, kvd_str(line->key), kvd_str(value), &options, written,
-                     error);
+    int rc = kvd_put(report->scope, kvd_str(entry->key), kvd_str(value), &options,
+                     written, error);
 
     if (rc == KVD_REFUSED) {
         options.prev_kv = false;
-        rc = kvd_put(report->scope, kvd_str(line->key), kvd_str(value), &options, written,
-                     error);
+        rc = kvd_put(report->scope, kvd_str(entry->key), kvd_str(value), &options,
+                     written, error);
     }
     return rc;
 }
 
-static int write_line(struct hosts_report *report, struct line *line, const char *value)
+static int write_entry(struct hosts_report *report, struct entry *entry,
+                       const char *value)
 {
     struct kvd_result *written = NULL;
     struct kvd_error error = {0};
-    int rc = report->lease == 0 ? take_lease(report, &error) : 0;
+    int rc = report->lease == 0 ? acquire_lease(report, &error) : 0;
 
     if (rc == 0) {
-        rc = put_line(report, line, value, &written, &error);
+        rc = put_entry(report, entry, value, &written, &error);
     }
-    line->written = rc == 0;
+    entry->written = rc == 0;
     if (rc == 0) {
-        look_for_others(report, line, written);
+        warn_if_shared(report, entry, written);
         kvd_result_free(written);
     } else {
-        line->rev = 0; /* it may have been written all the same */
+        entry->rev = 0; /* the outcome is unknown */
     }
     if (rc == KVD_NOT_FOUND) {
-        forget_lease(report); /* somebody revoked it */
-    } else if (rc == KVD_REFUSED && !report->complained) {
-        char *text = mem_printf("Cannot report this host's status in %s: %s", line->key,
+        forget_lease(report); /* it was revoked */
+    } else if (rc == KVD_REFUSED && !report->warned_denied) {
+        char *text = mem_printf("Cannot report this host's status in %s: %s", entry->key,
                                 error.text);
 
         report->say(report->owner, text);
         free(text);
-        report->complained = true;
+        report->warned_denied = true;
     }
     return rc;
 }
 
-/* What is to be written of a line; NULL: nothing is. To be freed. */
-static char *take_value(struct hosts_report *report, struct line *line)
+/* Returns an allocated copy of the value to write, or NULL if it is up to date. */
+static char *take_value(struct hosts_report *report, struct entry *entry)
 {
     char *value = NULL;
 
     pthread_mutex_lock(&report->mutex);
-    if (line->value != NULL && (line->fresh || !line->written)) {
-        value = mem_strdup(line->value);
-        line->fresh = false;
+    if (entry->value != NULL && (entry->dirty || !entry->written)) {
+        value = mem_strdup(entry->value);
+        entry->dirty = false;
     }
     pthread_mutex_unlock(&report->mutex);
     return value;
@@ -189,7 +191,7 @@ static int renew_lease(struct hosts_report *report)
                  : 0;
 
     if (rc == KVD_NOT_FOUND) {
-        forget_lease(report); /* the reports are written anew */
+        forget_lease(report); /* the reports are written again */
         return 0;
     }
     return rc;
@@ -197,24 +199,24 @@ static int renew_lease(struct hosts_report *report)
 
 /* A restore keeps the lease and brings back an older report, or none. A host that may not
  * read its report depends on hosts_report_rewrite. */
-static void check_line(struct hosts_report *report, struct line *line)
+static void check_entry(struct hosts_report *report, struct entry *entry)
 {
     struct kvd_get_options options = {.keys_only = true};
     struct kvd_result *found;
     struct kvd_error error;
 
-    if (!line->written || line->unreadable) {
+    if (!entry->written || entry->unreadable) {
         return;
     }
-    if (kvd_get(report->scope, kvd_key(line->key), &options, &found, &error) != 0) {
-        line->unreadable = refusal_in(error.text) == REFUSAL_PERMISSION_DENIED;
+    if (kvd_get(report->scope, kvd_key(entry->key), &options, &found, &error) != 0) {
+        entry->unreadable = refusal_in(error.text) == REFUSAL_PERMISSION_DENIED;
         return;
     }
-    line->written = found->n_kvs == 1 && found->kvs[0].mod_revision >= line->rev;
+    entry->written = found->n_kvs == 1 && found->kvs[0].mod_revision >= entry->rev;
     kvd_result_free(found);
 }
 
-static void check_lines(struct hosts_report *report)
+static void check_entries(struct hosts_report *report)
 {
     bool rewrite;
 
@@ -223,25 +225,25 @@ static void check_lines(struct hosts_report *report)
     report->rewrite = false;
     pthread_mutex_unlock(&report->mutex);
     for (size_t i = 0; i < report->n; i++) {
-        report->lines[i].written &= !rewrite;
-        check_line(report, &report->lines[i]);
+        report->entries[i].written &= !rewrite;
+        check_entry(report, &report->entries[i]);
     }
 }
 
-/* Renews the lease, also when there is news: who reports is seen to be in contact. Then
- * writes what is new. Returns the time until this is due again. */
-static int64_t tell(struct hosts_report *report)
+/* Renews the lease, so that a reporting host always appears connected, and writes the
+ * changed reports. Returns the time until the next call is due. */
+static int64_t publish(struct hosts_report *report)
 {
     int rc = renew_lease(report);
 
     if (rc == 0) {
-        check_lines(report);
+        check_entries(report);
     }
     for (size_t i = 0; i < report->n && (rc == 0 || rc == KVD_REFUSED); i++) {
-        char *value = take_value(report, &report->lines[i]);
+        char *value = take_value(report, &report->entries[i]);
 
         if (value != NULL) {
-            rc = write_line(report, &report->lines[i], value);
+            rc = write_entry(report, &report->entries[i], value);
             free(value);
         }
     }
@@ -250,15 +252,15 @@ static int64_t tell(struct hosts_report *report)
                : RETRY_MS + RETRY_MS / 100 * (int64_t)host_percentile(report->host.name);
 }
 
-/* With the mutex held: until there is something new, or it is time to renew. */
-static void wait_for_news(struct hosts_report *report, int64_t wait_ms)
+/* Waits for a change or the next renewal. The caller holds the mutex. */
+static void wait_for_change(struct hosts_report *report, int64_t wait_ms)
 {
     struct timespec until;
     int rc = 0;
 
     clock_gettime(CLOCK_MONOTONIC, &until);
     until.tv_sec += wait_ms / 1000;
-    while (rc == 0 && !report->closing && !report->fresh) {
+    while (rc == 0 && !report->closing && !report->dirty) {
         rc = pthread_cond_timedwait(&report->changed, &report->mutex, &until);
     }
 }
@@ -271,50 +273,43 @@ static void *report_run(void *owner)
     while (!report->closing) {
         int64_t wait_ms;
 
-        report->fresh = false;
+        report->dirty = false;
         report->writing = true;
         pthread_mutex_unlock(&report->mutex);
-        wait_ms = tell(report);
+        wait_ms = publish(report);
         pthread_mutex_lock(&report->mutex);
         report->writing = false;
         pthread_cond_broadcast(&report->changed);
-        wait_for_news(report, wait_ms);
+        wait_for_change(report, wait_ms);
     }
     pthread_mutex_unlock(&report->mutex);
     return NULL;
 }
 
-/* ---- what is said ---- */
+/* ---- report contents ---- */
 
-static json_t *text_value(struct slice text)
-{
-    json_t *value = json_stringn(text.len > 0 ? (const char *)text.ptr : "", text.len);
-
-    return value != NULL ? value : json_string("?"); /* of bytes that are no text */
-}
-
-struct host_news {
-    struct slice release; /* id of the one that runs */
+struct layer_status {
+    struct slice release; /* ID of the running release */
     struct slice wanted;
     struct slice trying; /* len 0: nothing */
     enum host_state state;
     const char *why;
 };
 
-static char *value_of(const struct host *host, const struct host_news *news)
+static char *value_of(const struct host *host, const struct layer_status *layer)
 {
     json_t *labels = json_array();
-    json_t *value =
-        json_pack("{s:o,s:o,s:s,s:o,s:o}", "release", text_value(news->release), "wanted",
-                  text_value(news->wanted), "state", host_state_names[news->state], "why",
-                  text_value(slice_str(news->why)), "labels", labels);
+    json_t *value = json_pack(
+        "{s:o,s:o,s:s,s:o,s:o}", "release", json_text_new(layer->release), "wanted",
+        json_text_new(layer->wanted), "state", host_state_names[layer->state], "why",
+        json_text_new(slice_str(layer->why)), "labels", labels);
     char *text;
 
     for (size_t i = 0; i < host->n_labels; i++) {
         json_array_append_new(labels, json_string(host->labels[i]));
     }
-    if (news->trying.len > 0) {
-        json_object_set_new(value, "trying", text_value(news->trying));
+    if (layer->trying.len > 0) {
+        json_object_set_new(value, "trying", json_text_new(layer->trying));
     }
     text = json_dumps(value, JSON_COMPACT);
     CHECK(text != NULL);
@@ -322,47 +317,48 @@ static char *value_of(const struct host *host, const struct host_news *news)
     return text;
 }
 
-static void set_line(struct hosts_report *report, struct line *line,
-                     const struct host_news *news)
+static void set_entry(struct hosts_report *report, struct entry *entry,
+                      const struct layer_status *layer)
 {
     char *value;
 
-    if (line->value == NULL &&
-        news->release.len + news->wanted.len + news->trying.len == 0) {
+    if (entry->value == NULL &&
+        layer->release.len + layer->wanted.len + layer->trying.len == 0) {
         return;
     }
-    value = value_of(&report->host, news);
-    if (line->value == NULL || strcmp(value, line->value) != 0) {
-        line->fresh = report->fresh = true;
+    value = value_of(&report->host, layer);
+    if (entry->value == NULL || strcmp(value, entry->value) != 0) {
+        entry->dirty = report->dirty = true;
         pthread_cond_broadcast(&report->changed);
     }
-    free(line->value);
-    line->value = value;
+    free(entry->value);
+    entry->value = value;
 }
 
-/* A layer that is the same before and after is not the cause, unless all are. */
+/* A failure is attributed to the layers that changed, or to all if none did. */
 void hosts_report_set(struct hosts_report *report, const struct host_status *status)
 {
     bool all = config_same_layers(status->wanted, status->now);
 
     pthread_mutex_lock(&report->mutex);
     for (size_t i = 0; i < report->n; i++) {
-        struct line *line = &report->lines[i];
-        struct host_news news = {.release = config_release_id(status->now, line->prefix),
-                                 .wanted =
-                                     config_release_id(status->wanted, line->prefix),
-                                 .state = status->state,
-                                 .why = status->why};
+        struct entry *entry = &report->entries[i];
+        struct layer_status layer = {
+            .release = config_release_id(status->now, entry->prefix),
+            .wanted = config_release_id(status->wanted, entry->prefix),
+            .state = status->state,
+            .why = status->why};
 
         if (status->trying != NULL) {
-            news.trying = config_release_id(status->trying, line->prefix);
-            news.trying.len = slice_eq(news.trying, news.release) ? 0 : news.trying.len;
+            layer.trying = config_release_id(status->trying, entry->prefix);
+            layer.trying.len =
+                slice_eq(layer.trying, layer.release) ? 0 : layer.trying.len;
         }
-        if (!all && slice_eq(news.release, news.wanted)) {
-            news.state = HOST_RUNS;
-            news.why = "";
+        if (!all && slice_eq(layer.release, layer.wanted)) {
+            layer.state = HOST_RUNS;
+            layer.why = "";
         }
-        set_line(report, line, &news);
+        set_entry(report, entry, &layer);
     }
     pthread_mutex_unlock(&report->mutex);
 }
@@ -370,21 +366,21 @@ void hosts_report_set(struct hosts_report *report, const struct host_status *sta
 void hosts_report_rewrite(struct hosts_report *report)
 {
     pthread_mutex_lock(&report->mutex);
-    report->rewrite = report->fresh = true;
+    report->rewrite = report->dirty = true;
     pthread_cond_broadcast(&report->changed);
     pthread_mutex_unlock(&report->mutex);
 }
 
-void hosts_report_say(struct hosts_report *report, enum host_state state,
-                      const struct config_version *now,
-                      const struct config_version *wanted, const char *why)
+void hosts_report_set_state(struct hosts_report *report, enum host_state state,
+                            const struct config_version *now,
+                            const struct config_version *wanted, const char *why)
 {
     hosts_report_set(
         report,
         &(struct host_status){.state = state, .now = now, .wanted = wanted, .why = why});
 }
 
-/* ---- life ---- */
+/* ---- open and close ---- */
 
 static int trimmed(const char *prefix)
 {
@@ -396,9 +392,9 @@ static int trimmed(const char *prefix)
     return (int)len;
 }
 
-/* Two programs of a host may share a lower layer: there they are told apart by the prefix
- * of the highest one. */
-static void name_lines(struct hosts_report *report, const char *const *prefixes)
+/* Two programs on a host may share a lower layer, so its key includes the prefix of the
+ * highest layer. */
+static void name_entries(struct hosts_report *report, const char *const *prefixes)
 {
     const char *top = prefixes[report->n - 1];
     const char *name = report->host.name;
@@ -407,8 +403,8 @@ static void name_lines(struct hosts_report *report, const char *const *prefixes)
     for (size_t i = 0; i < report->n; i++) {
         const char *prefix = prefixes[i];
 
-        report->lines[i].prefix = prefix;
-        report->lines[i].key =
+        report->entries[i].prefix = prefix;
+        report->entries[i].key =
             prefix == top
                 ? mem_printf("%.*s" HOSTS_FOLDER "%s", trimmed(prefix), prefix, name)
                 : mem_printf("%.*s" HOSTS_FOLDER "%s/%.*s", trimmed(prefix), prefix, name,
@@ -422,10 +418,10 @@ static void report_free(struct hosts_report *report)
     pthread_mutex_destroy(&report->mutex);
     pthread_cond_destroy(&report->changed);
     for (size_t i = 0; i < report->n; i++) {
-        free(report->lines[i].key);
-        free(report->lines[i].value);
+        free(report->entries[i].key);
+        free(report->entries[i].value);
     }
-    free(report->lines);
+    free(report->entries);
     free(report);
 }
 
@@ -441,9 +437,9 @@ int hosts_report_open(struct kvd_client *client, const char *const *prefixes, si
     report->say = say;
     report->owner = owner;
     report->host = *host;
-    report->lines = mem_zero(n * sizeof(*report->lines));
+    report->entries = mem_zero(n * sizeof(*report->entries));
     report->n = n;
-    name_lines(report, prefixes);
+    name_entries(report, prefixes);
     pthread_mutex_init(&report->mutex, NULL);
     pthread_condattr_init(&attributes);
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
@@ -460,7 +456,7 @@ int hosts_report_open(struct kvd_client *client, const char *const *prefixes, si
     return 0;
 }
 
-/* The report goes with its lease. A cluster that is away forgets it by itself. */
+/* Revoking the lease deletes the report. If the cluster is unreachable, it expires. */
 static void remove_report(struct hosts_report *report)
 {
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
@@ -468,14 +464,13 @@ static void remove_report(struct hosts_report *report)
         .method = &client_lease_revoke, .message = &revoke.base, .timeout_ms = REMOVE_MS};
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     Etcdserverpb__LeaseRevokeResponse *res;
-    bool said = false;
+    bool reported = false;
 
     for (size_t i = 0; i < report->n; i++) {
-        said |= report->lines[i].value != NULL;
+        reported |= report->entries[i].value != NULL;
     }
-    revoke.id =
-        lease_id_of(main_key(report)); /* also when its grant was just cut short */
-    if (said) {
+    revoke.id = lease_id_of(main_key(report)); /* even if the grant was interrupted */
+    if (reported) {
         client_ask(kvd_inner(report->client), &request, &arena, &res, NULL);
     }
     arena_close(&arena);
@@ -491,7 +486,7 @@ void hosts_report_close(struct hosts_report *report, bool remove)
     clock_gettime(CLOCK_MONOTONIC, &until);
     until.tv_sec += FLUSH_S;
     pthread_mutex_lock(&report->mutex);
-    while (!remove && (report->fresh || report->writing) &&
+    while (!remove && (report->dirty || report->writing) &&
            pthread_cond_timedwait(&report->changed, &report->mutex, &until) == 0) {
     }
     report->closing = true;

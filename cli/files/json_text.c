@@ -1,4 +1,4 @@
-/* Between jansson's values and ours. */
+/* Converts between jansson values and slices. */
 #include "cli/files/json_text.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Texts of the JSON values that are kept in keys. */
+/* Helpers for JSON documents that are stored in keys. */
 #ifndef KVD_CLI_FILES_JSON_TEXT_H
 #define KVD_CLI_FILES_JSON_TEXT_H
 
@@ -6,16 +6,16 @@
 
 #include "base/arena.h"
 
-/* A new value; "?" for bytes that are no text. */
+/* Returns a new string, or "?" if text is not UTF-8. */
 json_t *json_text_new(struct slice text);
 
-/* The text of a member; len 0 when there is none. */
+/* Returns a string member; len 0 if there is none. */
 struct slice json_text_in(const json_t *object, const char *name, struct arena *arena);
 
-/* A value as compact text; the value is released. */
+/* Serializes a value compactly and releases it. */
 struct slice json_text_dump(json_t *value, struct arena *arena);
 
-/* What a key holds; NULL: no JSON. */
+/* Parses a stored value. Returns NULL if it is not JSON. */
 json_t *json_text_load(struct slice text);
 
 #endif

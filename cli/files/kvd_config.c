@@ -1,9 +1,9 @@
-/* Configuration for programs that have no `kvctl reload` around them: the same following
- * (config_follow.h), reports and backup, with the files in memory.
+/* In-memory configuration for programs that do not run under kvctl reload, with the same
+ * following (config_follow.h), reports and backup.
  *
- * Happy path: the thread that follows reads what is new, asks accept, keeps it, and
- * writes the backup. Whoever opens waits for the first one that counts, or for the reason
- * why there is none. */
+ * The follower thread reads each new version, calls accept, activates the version and
+ * writes the backup. kvd_config_open waits for the first active version or for an
+ * error. */
 #include <limits.h>
 #include <pthread.h>
 #include <signal.h>
@@ -19,25 +19,25 @@
 #include "cli/lib/kvd_parts.h"
 
 #define DEBOUNCE_MS 1000
-#define FIRST_MS    1000 /* without an answer the backup counts */
+#define FIRST_MS    1000 /* without a response by then, the backup is used */
 
 struct kvd_config {
-    struct kvd_client *client; /* a scope of the program's */
+    struct kvd_client *client; /* a scope of the program's client */
     struct kvd_config_options options;
     const char **prefixes;
     const char **labels;
     struct host host;
-    struct arena arena; /* of the texts */
+    struct arena arena; /* holds the strings */
     struct config_follow *follow;
     struct hosts_report *report;
-    struct config_place backup;  /* only the thread looks, as at what follows */
-    struct config_version place; /* what counts */
-    struct err said;             /* the last trouble, said once */
+    struct config_install backup; /* thread only, like the next two */
+    struct config_version active; /* the active version */
+    struct err last_error;        /* suppresses repeated messages */
 
-    pthread_mutex_t mutex; /* of what follows */
+    pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t changed;
-    struct kvd_files *files; /* NULL: none counts yet */
-    struct err first;        /* why there is none */
+    struct kvd_files *files; /* NULL: no version is active yet */
+    struct err first;        /* why no version is active */
 };
 
 static void say(void *owner, const char *text)
@@ -51,8 +51,8 @@ static void say(void *owner, const char *text)
 
 /* ---- the thread ---- */
 
-/* There is none that counts: whoever opens is told. */
-static void give_up(struct kvd_config *config, const struct err *why)
+/* No version can be activated: makes kvd_config_open fail. */
+static void fail_open(struct kvd_config *config, const struct err *why)
 {
     pthread_mutex_lock(&config->mutex);
     config->first = *why;
@@ -70,8 +70,8 @@ static bool has_files(struct kvd_config *config)
     return has;
 }
 
-/* Does the program take them? */
-static int ask_program(struct kvd_config *config, const struct kvd_files *files,
+/* Calls the program's accept callback. */
+static int call_accept(struct kvd_config *config, const struct kvd_files *files,
                        struct err *err)
 {
     struct kvd_error why = {0};
@@ -90,26 +90,26 @@ static int ask_program(struct kvd_config *config, const struct kvd_files *files,
                              why.text[0] != '\0' ? why.text : "the program refused it");
 }
 
-/* What is tried again and again is said once. */
-static void say_trouble(struct kvd_config *config, const char *what,
-                        const struct err *why)
+/* Reports an error once, although the operation is retried. */
+static void report_error(struct kvd_config *config, const char *what,
+                         const struct err *why)
 {
-    if (why->code != ERR_CANCELED && strcmp(why->text, config->said.text) != 0) {
+    if (why->code != ERR_CANCELED && strcmp(why->text, config->last_error.text) != 0) {
         char *text = mem_printf("%s: %s", what, why->text);
 
         say(config, text);
         free(text);
-        config->said = *why;
+        config->last_error = *why;
     }
 }
 
-static void count_in(struct kvd_config *config, const struct config_version *version,
+static void activate(struct kvd_config *config, const struct config_version *version,
                      struct kvd_files *files)
 {
     struct kvd_files *before;
 
-    config->place = *version;
-    config->said = (struct err){0};
+    config->active = *version;
+    config->last_error = (struct err){0};
     config_follow_in_place(config->follow, version);
     pthread_mutex_lock(&config->mutex);
     before = config->files;
@@ -121,47 +121,47 @@ static void count_in(struct kvd_config *config, const struct config_version *ver
 
 static void write_backup(struct kvd_config *config, const struct kvd_files *files)
 {
-    struct config_place *backup = &config->backup;
+    struct config_install *backup = &config->backup;
     struct err err = {0};
     int rc;
 
     if (backup->swap.folder == NULL ||
-        (backup->now.known && /* modes play no part here */
-         strcmp(backup->now.digest.sum, config->place.digest.sum) == 0)) {
+        (backup->now.known && /* modes are irrelevant here */
+         strcmp(backup->now.digest.sum, config->active.digest.sum) == 0)) {
         return;
     }
     rc = folder_swap_prepare(&backup->swap, &err);
-    rc = rc == 0 ? held_files_write(files, backup->swap.next, &err) : rc;
-    rc = rc == 0 ? config_place_take(backup, &config->place, false, &err) : rc;
+    rc = rc == 0 ? memory_files_write(files, backup->swap.next, &err) : rc;
+    rc = rc == 0 ? config_install_commit(backup, &config->active, false, &err) : rc;
     if (rc != 0) {
-        say_trouble(config, "The backup was not updated", &err);
+        report_error(config, "The backup was not updated", &err);
     }
 }
 
-/* There is nothing yet that counts. */
-static void take_backup(struct kvd_config *config, const struct config_version *refused,
-                        const struct err *why)
+/* Falls back to the backup while no version is active. */
+static void use_backup(struct kvd_config *config, const struct config_version *refused,
+                       const struct err *why)
 {
-    const struct config_place *backup = &config->backup;
+    const struct config_install *backup = &config->backup;
     struct kvd_files *files;
     struct err err = *why;
     int64_t age_ms;
 
-    if (!config_place_has_copy(backup, &age_ms) ||
-        held_files_read(backup->swap.folder, &backup->now, &files, &err) != 0) {
-        give_up(config, &err);
+    if (!config_install_has_copy(backup, &age_ms) ||
+        memory_files_read(backup->swap.folder, &backup->now, &files, &err) != 0) {
+        fail_open(config, &err);
         return;
     }
     files->age_ms = age_ms > 0 ? age_ms : 1;
-    if (ask_program(config, files, &err) != 0) {
+    if (call_accept(config, files, &err) != 0) {
         kvd_files_free(files);
-        give_up(config, &err);
+        fail_open(config, &err);
         return;
     }
-    count_in(config, &backup->now, files);
+    activate(config, &backup->now, files);
     if (refused != NULL) {
-        hosts_report_say(config->report, HOST_REFUSED, &config->place, refused,
-                         why->text);
+        hosts_report_set_state(config->report, HOST_REFUSED, &config->active, refused,
+                               why->text);
     }
 }
 
@@ -169,16 +169,16 @@ static void refuse(struct kvd_config *config, const struct config_version *versi
                    const struct err *why)
 {
     if (has_files(config)) {
-        char *name = config_name(version, &config->place);
+        char *name = config_name(version, &config->active);
         char *what = mem_printf("Refused %s", name);
 
-        hosts_report_say(config->report, HOST_REFUSED, &config->place, version,
-                         why->text);
-        say_trouble(config, what, why);
+        hosts_report_set_state(config->report, HOST_REFUSED, &config->active, version,
+                               why->text);
+        report_error(config, what, why);
         free(what);
         free(name);
     } else {
-        take_backup(config, version, why);
+        use_backup(config, version, why);
     }
 }
 
@@ -188,22 +188,22 @@ static int on_take(void *owner, struct layers *layers, struct err *err)
     struct config_version version = {0};
     struct kvd_files *files;
     struct err why;
-    bool known; /* perhaps by another name: the program need not be asked */
+    bool known; /* the same files, perhaps renamed: skip the accept callback */
     int rc;
 
-    config_version_take(&version, layers);
-    rc = held_files_load(layers, &version, &files, err);
+    config_version_from_layers(&version, layers);
+    rc = memory_files_load(layers, &version, &files, err);
     if (rc != 0) {
         return rc;
     }
-    known = has_files(config) && config_same_files(&version, &config->place);
-    if (!known && ask_program(config, files, &why) != 0) {
+    known = has_files(config) && config_same_files(&version, &config->active);
+    if (!known && call_accept(config, files, &why) != 0) {
         refuse(config, &version, &why);
         kvd_files_free(files);
         return 0;
     }
-    count_in(config, &version, files);
-    hosts_report_say(config->report, HOST_RUNS, &version, &version, "");
+    activate(config, &version, files);
+    hosts_report_set_state(config->report, HOST_RUNS, &version, &version, "");
     write_backup(config, files);
     return 0;
 }
@@ -212,21 +212,22 @@ static void on_fail(void *owner, const struct config_version *wanted,
                     const struct err *why)
 {
     struct kvd_config *config = owner;
-    bool away = why->code == ERR_NETWORK || why->code == ERR_TIMEOUT;
+    bool unreachable = why->code == ERR_NETWORK || why->code == ERR_TIMEOUT;
 
     if (!has_files(config)) {
-        take_backup(config, away ? NULL : wanted, why);
+        use_backup(config, unreachable ? NULL : wanted, why);
         return;
     }
-    say_trouble(config, "Keeping the current configuration", why);
-    if (!away && config_differs(wanted, &config->place)) {
-        hosts_report_say(config->report, HOST_REFUSED, &config->place, wanted, why->text);
+    report_error(config, "Keeping the current configuration", why);
+    if (!unreachable && config_differs(wanted, &config->active)) {
+        hosts_report_set_state(config->report, HOST_REFUSED, &config->active, wanted,
+                               why->text);
     }
 }
 
 static void on_change(void *owner)
 {
-    (void)owner; /* what is being read is finished first */
+    (void)owner; /* a read in progress completes first */
 }
 
 /* ---- open and close ---- */
@@ -292,13 +293,14 @@ static int start(struct kvd_config *config, struct kvd_error *err)
     sigset_t all, before;
     int rc;
 
-    follow.first_ms = config_place_has_copy(&config->backup, &age_ms) ? FIRST_MS : 0;
-    sigfillset(&all); /* signals are the program's */
+    follow.first_ms = config_install_has_copy(&config->backup, &age_ms) ? FIRST_MS : 0;
+    sigfillset(&all); /* leave signals to the program */
     pthread_sigmask(SIG_SETMASK, &all, &before);
     rc = hosts_report_open(config->client, config->prefixes, options->n_prefixes,
                            &config->host, say, config, &config->report, err);
     follow.report = config->report;
-    rc = rc == 0 ? config_follow_open(&follow, &config->place, &config->follow, err) : rc;
+    rc =
+        rc == 0 ? config_follow_open(&follow, &config->active, &config->follow, err) : rc;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return rc;
 }
@@ -339,8 +341,8 @@ int kvd_config_open(struct kvd_client *client, const struct kvd_config_options *
     copy_options(config, options, name);
     rc = kvd_scope(client, &config->client, err);
     if (rc == 0 &&
-        config_place_open_backup(&config->backup, options->backup, config->prefixes,
-                                 options->n_prefixes, false, &why) != 0) {
+        config_install_open_backup(&config->backup, options->backup, config->prefixes,
+                                   options->n_prefixes, false, &why) != 0) {
         rc = kvd_fail_from(err, &why, NULL);
     }
     rc = rc == 0 ? start(config, err) : rc;
@@ -361,7 +363,7 @@ struct kvd_files *kvd_config_files(struct kvd_config *config)
         return NULL;
     }
     pthread_mutex_lock(&config->mutex);
-    files = held_files_again(config->files);
+    files = memory_files_retain(config->files);
     pthread_mutex_unlock(&config->mutex);
     return files;
 }
@@ -374,7 +376,7 @@ void kvd_config_close(struct kvd_config *config)
     }
     config_follow_close(config->follow);
     hosts_report_close(config->report, true);
-    config_place_close(&config->backup);
+    config_install_close(&config->backup);
     kvd_files_free(config->files);
     kvd_close(config->client);
     pthread_mutex_destroy(&config->mutex);

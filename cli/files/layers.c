@@ -1,6 +1,6 @@
-/* The layers are listed one after the other, at the revision of the first one. Then all
- * paths are sorted, and of equal ones the highest layer's stays. Files that do not count
- * are read as well: without them nobody could tell whether a release is what it was. */
+/* Lists the layers in turn, at the revision of the first. Then sorts all paths and keeps
+ * the highest layer's file for each. Hidden files are read too, because a release's
+ * checksum covers them. */
 #include "cli/files/layers.h"
 
 #include <stdlib.h>
@@ -14,7 +14,7 @@
 
 #define HIDDEN SIZE_MAX /* a higher layer has a file of this path */
 
-/* By path; of equal ones the highest layer comes first. */
+/* Orders by path, then by descending layer. */
 static int compare_files(const void *a, const void *b)
 {
     const struct layer_file *left = a;
@@ -53,14 +53,14 @@ static void merge(struct layers *layers)
  * that is older than the files belongs to a deleted release of the same name. */
 static void require_sum(struct export *ex)
 {
-    if (!export_sum_known(ex) && ex->note.revision >= ex->oldest) {
-        ex->sum = ex->note.sum;
+    if (!export_sum_known(ex) && ex->manifest.revision >= ex->oldest) {
+        ex->sum = ex->manifest.sum;
     }
 }
 
 static void open_modes(struct file_modes *modes, const struct export *ex)
 {
-    file_modes_open(modes, ex->note.modes);
+    file_modes_open(modes, ex->manifest.modes);
     if (ex->modes_lost) {
         modes->others = FILE_MODE_PRIVATE;
     }
@@ -106,7 +106,7 @@ int layers_open_folder(struct layers *layers, const char *folder, struct err *er
         free(tree);
         return rc;
     }
-    layers->kept = tree;
+    layers->directory = tree;
     layers->n_files = tree->n;
     layers->files = mem_alloc((tree->n + 1) * sizeof(*layers->files));
     for (size_t i = 0; i < tree->n; i++) {
@@ -118,9 +118,9 @@ int layers_open_folder(struct layers *layers, const char *folder, struct err *er
 
 void layers_close(struct layers *layers)
 {
-    if (layers->kept != NULL) {
-        tree_close(layers->kept);
-        free(layers->kept);
+    if (layers->directory != NULL) {
+        tree_close(layers->directory);
+        free(layers->directory);
     }
     for (size_t i = 0; i < layers->n; i++) {
         export_close(&layers->items[i]);
@@ -135,12 +135,12 @@ struct reading {
     struct layers *layers;
     layers_cb each;
     void *owner;
-    struct file_modes modes; /* of the layer that is read */
-    size_t *files;           /* where its files are among those that count, or HIDDEN */
+    struct file_modes modes; /* of the current layer */
+    size_t *files;           /* index of each of its files in layers->files, or HIDDEN */
 };
 
-static int take_file(void *owner, size_t at, struct slice bytes, const uint8_t *hash,
-                     struct err *err)
+static int on_file(void *owner, size_t at, struct slice bytes, const uint8_t *hash,
+                   struct err *err)
 {
     struct reading *reading = owner;
     size_t i = reading->files[at];
@@ -170,16 +170,16 @@ static int read_layer(struct reading *reading, size_t layer, struct err *err)
         }
     }
     open_modes(&reading->modes, ex);
-    rc = export_read(ex, take_file, reading, err);
+    rc = export_read(ex, on_file, reading, err);
     file_modes_close(&reading->modes);
     free(reading->files);
     return rc;
 }
 
-static int read_kept(const struct layers *layers, size_t i, layers_cb each, void *owner,
-                     struct err *err)
+static int read_directory_file(const struct layers *layers, size_t i, layers_cb each,
+                               void *owner, struct err *err)
 {
-    const struct tree *tree = layers->kept;
+    const struct tree *tree = layers->directory;
     const struct tree_file *file = &tree->files[layers->files[i].at];
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     struct layer_content content = {.i = i};
@@ -202,8 +202,8 @@ int layers_read(struct layers *layers, layers_cb each, void *owner, struct err *
     int rc = 0;
 
     layers->bytes = 0;
-    for (size_t i = 0; rc == 0 && layers->kept != NULL && i < layers->n_files; i++) {
-        rc = read_kept(layers, i, each, owner, err);
+    for (size_t i = 0; rc == 0 && layers->directory != NULL && i < layers->n_files; i++) {
+        rc = read_directory_file(layers, i, each, owner, err);
     }
     for (size_t i = 0; rc == 0 && i < layers->n; i++) {
         rc = layers->items[i].n > 0 ? read_layer(&reading, i, err) : 0;
@@ -213,7 +213,7 @@ int layers_read(struct layers *layers, layers_cb each, void *owner, struct err *
 
 /* ---- digest ---- */
 
-/* The only layer that has files; NULL: several have. */
+/* Returns the only layer that has files, or NULL. */
 static const struct export *only_layer(const struct layers *layers)
 {
     const struct export *only = NULL;
@@ -236,7 +236,7 @@ bool layers_digest_known(const struct layers *layers)
     return only != NULL && export_sum_known(only);
 }
 
-/* Files come layer by layer, and are hashed in the order of their paths. */
+/* Files arrive layer by layer, but are digested in path order. */
 struct hashed {
     uint8_t hash[RELEASE_SUM_BYTES];
     mode_t mode;

@@ -1,6 +1,6 @@
-/* Several prefixes as one folder: the layers of a configuration, the lowest first. Of
- * files with the same path that of the highest layer counts, whole. Only the first prefix
- * must have any. All of them are read at one revision.
+/* Merges several prefixes, the layers of a configuration, into one directory. The lowest
+ * layer comes first. If paths collide, the file of the highest layer replaces the others.
+ * Only the first prefix must have files. All are read at one revision.
  *
  *     const char *const prefixes[] = {"/base", "/app"};
  *     struct layers_choice choice = {.prefixes = prefixes, .n = 2};
@@ -10,7 +10,7 @@
  *     rc = rc == 0 ? layers_read(&layers, on_file, owner, err) : rc;
  *     layers_close(&layers);
  *
- * One prefix is one layer: there is no other way to write the keys of one to a folder. */
+ * A single prefix is also exported this way, as one layer. */
 #ifndef KVD_CLI_FILES_LAYERS_H
 #define KVD_CLI_FILES_LAYERS_H
 
@@ -26,49 +26,49 @@ struct layers_choice {
     size_t n;
     const char *release_id;  /* of the first prefix; NULL: the current one */
     int64_t rev;             /* 0: now */
-    const struct host *host; /* whose current ones; NULL: those of all others */
+    const struct host *host; /* selects the pointers; NULL: the default ones */
 };
 
 struct layer_file {
     struct slice path;
-    size_t layer; /* whose file it is */
-    size_t at;    /* private: its number there */
+    size_t layer; /* index of its layer */
+    size_t at;    /* private: index within that layer */
 };
 
 struct layers {
-    struct export items[LAYERS_MAX]; /* those without keys have n 0 */
+    struct export items[LAYERS_MAX]; /* an empty layer has n 0 */
     size_t n;
-    int64_t rev;              /* at which all is read; 0: nothing could be read */
-    struct layer_file *files; /* those that count, in the order of their paths */
+    int64_t rev;              /* of all reads; 0: nothing could be read */
+    struct layer_file *files; /* the merged files, in path order */
     size_t n_files;
-    uint64_t bytes;    /* of these, once they were read */
-    struct tree *kept; /* private: where they are read from, if not from the store */
+    uint64_t bytes;         /* their size, after layers_read */
+    struct tree *directory; /* private: the source directory; NULL: the store */
 };
 
-/* As export_open: after a failure, too, what was found out stays until the close. The
- * last one of the items is what failed. */
+/* Like export_open, leaves the fields valid after a failure until layers_close. The last
+ * item is then the layer that failed. */
 int layers_open(struct layers *layers, struct client *client,
                 const struct layers_choice *choice, struct err *err);
 void layers_close(struct layers *layers);
 
-/* The same out of a folder that layers_write has made: one layer, rev is 0. */
+/* Opens a directory that layers_write created, as one layer with rev 0. */
 int layers_open_folder(struct layers *layers, const char *folder, struct err *err);
 
 struct layer_content {
-    size_t i; /* of layers->files */
+    size_t i; /* index in layers->files */
     struct slice bytes;
-    const uint8_t *hash; /* SHA-256 of them */
-    mode_t mode;         /* less the umask */
+    const uint8_t *hash; /* SHA-256 of bytes */
+    mode_t mode;         /* before the umask */
 };
 
-/* Reads the files that count, each once, layer by layer. As export_read: whether they are
- * what was released is known only when this returns. */
+/* Reads each merged file once, layer by layer. As with export_read, the files are
+ * verified against the release only when this returns. */
 typedef int (*layers_cb)(void *owner, const struct layer_content *content,
                          struct err *err);
 int layers_read(struct layers *layers, layers_cb each, void *owner, struct err *err);
 
-/* What a folder's digest will be when they are written with this umask. Reads them only
- * when it is not known without. */
+/* Computes the digest of the directory that would be written with this umask. Reads the
+ * files only if the checksum is unknown. */
 int layers_digest(struct layers *layers, mode_t umask, struct file_digest *digest,
                   struct err *err);
 bool layers_digest_known(const struct layers *layers);

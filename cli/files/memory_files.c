@@ -1,5 +1,5 @@
-/* One block has all of it: the files, their bytes in an arena, and how many hold it. The
- * digest leaves modes out: programs that read memory do not see them. */
+/* One struct holds the files, an arena with their bytes, and the reference count. The
+ * digest omits modes, which programs that read from memory do not see. */
 #include "cli/files/memory_files.h"
 
 #include <stdatomic.h>
@@ -10,20 +10,20 @@
 #include "base/mem.h"
 #include "cli/files/folder_write.h"
 
-struct held {
-    atomic_size_t holders;
+struct shared_files {
+    atomic_size_t refs;
     struct kvd_files files;
     struct kvd_file *items;
     mode_t *modes;
     struct arena arena;
 };
 
-static struct held *held_of(const struct kvd_files *files)
+static struct shared_files *shared_of(const struct kvd_files *files)
 {
-    return container_of((struct kvd_files *)files, struct held, files);
+    return container_of((struct kvd_files *)files, struct shared_files, files);
 }
 
-/* "v1", or "v1 v3" of two layers. */
+/* Returns "v1", or "v1 v3" for two layers. */
 static const char *releases_of(const struct config_version *version, struct arena *arena)
 {
     char *ids = config_ids(version);
@@ -33,46 +33,47 @@ static const char *releases_of(const struct config_version *version, struct aren
     return text;
 }
 
-static struct held *new_held(size_t n, const struct config_version *version)
+static struct shared_files *new_shared(size_t n, const struct config_version *version)
 {
-    struct held *held = mem_zero(sizeof(*held));
+    struct shared_files *shared = mem_zero(sizeof(*shared));
 
-    arena_init(&held->arena, LIMIT_CLIENT_ARENA);
-    held->holders = 1;
-    held->items = mem_zero((n + 1) * sizeof(*held->items));
-    held->modes = mem_zero((n + 1) * sizeof(*held->modes));
-    held->files = (struct kvd_files){.revision = version->revision,
-                                     .release = releases_of(version, &held->arena),
-                                     .files = held->items,
-                                     .n_files = n};
-    return held;
+    arena_init(&shared->arena, LIMIT_CLIENT_ARENA);
+    shared->refs = 1;
+    shared->items = mem_zero((n + 1) * sizeof(*shared->items));
+    shared->modes = mem_zero((n + 1) * sizeof(*shared->modes));
+    shared->files = (struct kvd_files){.revision = version->revision,
+                                       .release = releases_of(version, &shared->arena),
+                                       .files = shared->items,
+                                       .n_files = n};
+    return shared;
 }
 
-static int keep(struct held *held, size_t i, struct slice path, struct slice content,
-                mode_t mode, struct err *err)
+static int copy_file(struct shared_files *shared, size_t i, struct slice path,
+                     struct slice content, mode_t mode, struct err *err)
 {
     char *text;
 
-    if (held->arena.used + path.len + content.len > LIMIT_CACHE_BYTES) {
+    if (shared->arena.used + path.len + content.len > LIMIT_CACHE_BYTES) {
         return err_set(err, ERR_TOO_BIG, "the configuration is larger than %llu MiB",
                        LIMIT_CACHE_BYTES / MIB);
     }
-    text = arena_zero(&held->arena, path.len + 1);
+    text = arena_zero(&shared->arena, path.len + 1);
     memcpy(text, path.ptr, path.len);
-    held->items[i].path = text;
-    text = arena_zero(&held->arena, content.len + 1); /* a text may be used as one */
+    shared->items[i].path = text;
+    text =
+        arena_zero(&shared->arena, content.len + 1); /* terminated, for use as a string */
     if (content.len > 0) {
         memcpy(text, content.ptr, content.len);
     }
-    held->items[i].content = kvd_bytes_of(text, content.len);
-    held->modes[i] = mode;
+    shared->items[i].content = kvd_bytes_of(text, content.len);
+    shared->modes[i] = mode;
     return 0;
 }
 
 struct loading {
-    struct held *held;
+    struct shared_files *shared;
     const struct layers *layers;
-    uint8_t (*hashes)[RELEASE_SUM_BYTES]; /* of the files; NULL: nobody wants them */
+    uint8_t (*hashes)[RELEASE_SUM_BYTES]; /* per file; NULL: not needed */
 };
 
 static void digest(const struct loading *loading, struct config_version *version)
@@ -98,25 +99,25 @@ static int load_file(void *owner, const struct layer_content *content, struct er
     }
     return memchr(path.ptr, 0, path.len) != NULL
                ? tree_path_check(path, err)
-               : keep(loading->held, content->i, path, content->bytes, content->mode,
-                      err);
+               : copy_file(loading->shared, content->i, path, content->bytes,
+                           content->mode, err);
 }
 
-/* Hands it over, or frees what there is. */
-static int finish(struct held *held, int rc, struct kvd_files **out)
+/* Returns the files in *out, or frees them after a failure. */
+static int finish(struct shared_files *shared, int rc, struct kvd_files **out)
 {
     if (rc != 0) {
-        kvd_files_free(&held->files);
+        kvd_files_free(&shared->files);
         return rc;
     }
-    *out = &held->files;
+    *out = &shared->files;
     return 0;
 }
 
-int held_files_load(struct layers *layers, struct config_version *version,
-                    struct kvd_files **out, struct err *err)
+int memory_files_load(struct layers *layers, struct config_version *version,
+                      struct kvd_files **out, struct err *err)
 {
-    struct loading loading = {new_held(layers->n_files, version), layers};
+    struct loading loading = {new_shared(layers->n_files, version), layers};
     int rc;
 
     loading.hashes = mem_alloc((layers->n_files + 1) * sizeof(*loading.hashes));
@@ -125,11 +126,11 @@ int held_files_load(struct layers *layers, struct config_version *version,
         digest(&loading, version);
     }
     free(loading.hashes);
-    return finish(loading.held, rc, out);
+    return finish(loading.shared, rc, out);
 }
 
-int held_files_read(const char *folder, const struct config_version *version,
-                    struct kvd_files **out, struct err *err)
+int memory_files_read(const char *folder, const struct config_version *version,
+                      struct kvd_files **out, struct err *err)
 {
     struct layers layers;
     struct loading loading;
@@ -138,13 +139,13 @@ int held_files_read(const char *folder, const struct config_version *version,
     if (rc != 0) {
         return rc;
     }
-    loading = (struct loading){new_held(layers.n_files, version), &layers};
-    rc = finish(loading.held, layers_read(&layers, load_file, &loading, err), out);
+    loading = (struct loading){new_shared(layers.n_files, version), &layers};
+    rc = finish(loading.shared, layers_read(&layers, load_file, &loading, err), out);
     layers_close(&layers);
     return rc;
 }
 
-int held_files_write(const struct kvd_files *files, const char *folder, struct err *err)
+int memory_files_write(const struct kvd_files *files, const char *folder, struct err *err)
 {
     struct slice *paths = mem_alloc((files->n_files + 1) * sizeof(*paths));
     struct tree_writer *writer = NULL;
@@ -158,7 +159,7 @@ int held_files_write(const struct kvd_files *files, const char *folder, struct e
         struct kvd_bytes content = files->files[i].content;
 
         rc = tree_writer_add(writer, i, slice_of(content.ptr, content.len),
-                             held_of(files)->modes[i], err);
+                             shared_of(files)->modes[i], err);
     }
     rc = rc == 0 ? tree_writer_commit(writer, err) : rc;
     tree_writer_close(writer);
@@ -166,21 +167,21 @@ int held_files_write(const struct kvd_files *files, const char *folder, struct e
     return rc;
 }
 
-struct kvd_files *held_files_again(struct kvd_files *files)
+struct kvd_files *memory_files_retain(struct kvd_files *files)
 {
-    atomic_fetch_add(&held_of(files)->holders, 1);
+    atomic_fetch_add(&shared_of(files)->refs, 1);
     return files;
 }
 
 void kvd_files_free(struct kvd_files *files)
 {
-    struct held *held = files != NULL ? held_of(files) : NULL;
+    struct shared_files *shared = files != NULL ? shared_of(files) : NULL;
 
-    if (held != NULL && atomic_fetch_sub(&held->holders, 1) == 1) {
-        arena_close(&held->arena);
-        free(held->items);
-        free(held->modes);
-        free(held);
+    if (shared != NULL && atomic_fetch_sub(&shared->refs, 1) == 1) {
+        arena_close(&shared->arena);
+        free(shared->items);
+        free(shared->modes);
+        free(shared);
     }
 }
 

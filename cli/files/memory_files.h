@@ -1,22 +1,24 @@
-/* A configuration in memory, which lives as long as somebody holds it. */
+/* A reference-counted configuration in memory. */
 #ifndef KVD_CLI_FILES_MEMORY_FILES_H
 #define KVD_CLI_FILES_MEMORY_FILES_H
 
 #include "cli/files/config_version.h"
 #include "cli/lib/kvd.h"
 
-/* Reads them, and digests them into the version, whose layers are known. All are held
- * once: kvd_files_free lets go. ERR_TOO_BIG; else as layers_read fails. */
-int held_files_load(struct layers *layers, struct config_version *version,
-                    struct kvd_files **out, struct err *err);
+/* Reads the files and sets the digest of version, whose layers must be set. The result
+ * has one reference, which kvd_files_free releases. Returns ERR_TOO_BIG or an error of
+ * layers_read. */
+int memory_files_load(struct layers *layers, struct config_version *version,
+                      struct kvd_files **out, struct err *err);
 
-/* Out of a folder, which is of this version. ERR_INVALID, ERR_IO. */
-int held_files_read(const char *folder, const struct config_version *version,
-                    struct kvd_files **out, struct err *err);
+/* Reads the files of this version from a directory. Returns ERR_INVALID or ERR_IO. */
+int memory_files_read(const char *folder, const struct config_version *version,
+                      struct kvd_files **out, struct err *err);
 
-/* To a folder that is new. */
-int held_files_write(const struct kvd_files *files, const char *folder, struct err *err);
+/* Writes the files to a new directory. */
+int memory_files_write(const struct kvd_files *files, const char *folder,
+                       struct err *err);
 
-struct kvd_files *held_files_again(struct kvd_files *files);
+struct kvd_files *memory_files_retain(struct kvd_files *files);
 
 #endif

@@ -1,11 +1,11 @@
-/* All of it is one range, <prefix>/current*. Notes are JSON:
+/* Pointers and switch records form one range, <prefix>/current*. Records are JSON:
  *
  *     {"message":"new port",
  *      "steps":[{"who":"","from":"v1","to":"v2"}],
  *      "pointers":[{"who":"","release":"v2","sha256":"..."}],
  *      "back":{"release":"v3","sha256":"..."}}
  *
- * What makes no sense in one counts as absent. */
+ * Invalid members are ignored. */
 #include "cli/files/pointers.h"
 
 #include <stdlib.h>
@@ -29,7 +29,7 @@ struct slice release_id_of(const struct layout *layout, struct slice release)
                               : slice_of(NULL, 0);
 }
 
-/* ---- notes ---- */
+/* ---- switch records ---- */
 
 static void set_name(json_t *object, const struct release_name *name)
 {
@@ -41,8 +41,8 @@ static json_t *switch_json(const struct release_switch *done)
 {
     json_t *steps = json_array();
     json_t *pointers = json_array();
-    json_t *note = json_pack("{s:o,s:o,s:o}", "message", json_text_new(done->message),
-                             "steps", steps, "pointers", pointers);
+    json_t *record = json_pack("{s:o,s:o,s:o}", "message", json_text_new(done->message),
+                               "steps", steps, "pointers", pointers);
 
     for (size_t i = 0; i < done->n_steps; i++) {
         const struct release_step *step = &done->steps[i];
@@ -61,9 +61,9 @@ static json_t *switch_json(const struct release_switch *done)
         json_t *back = json_object();
 
         set_name(back, &done->back);
-        json_object_set_new(note, "back", back);
+        json_object_set_new(record, "back", back);
     }
-    return note;
+    return record;
 }
 
 struct slice release_switch_text(const struct release_switch *done, struct arena *arena)
@@ -73,19 +73,19 @@ struct slice release_switch_text(const struct release_switch *done, struct arena
 
 struct slice release_rollback_text(const struct release_switch *done, struct arena *arena)
 {
-    json_t *note = switch_json(done);
+    json_t *record = switch_json(done);
 
-    json_object_del(note, "message");
-    json_object_del(json_object_get(note, "back"), "sha256");
+    json_object_del(record, "message");
+    json_object_del(json_object_get(record, "back"), "sha256");
     for (size_t i = 0; i < done->n_steps; i++) {
-        json_t *step = json_array_get(json_object_get(note, "steps"), i);
+        json_t *step = json_array_get(json_object_get(record, "steps"), i);
 
         json_object_del(step, "from");
         if (done->steps[i].who.len == 0) {
             json_object_del(step, "who");
         }
     }
-    return json_text_dump(note, arena);
+    return json_text_dump(record, arena);
 }
 
 static struct release_name name_in(const json_t *object, struct arena *arena)
@@ -97,18 +97,18 @@ static struct release_name name_in(const json_t *object, struct arena *arena)
 static void read_switch(struct release_switch *out, const Mvccpb__KeyValue *kv,
                         struct arena *arena)
 {
-    json_t *note = json_text_load(slice_of(kv->value.data, kv->value.len));
-    const json_t *steps = json_object_get(note, "steps");
-    const json_t *pointers = json_object_get(note, "pointers");
+    json_t *record = json_text_load(slice_of(kv->value.data, kv->value.len));
+    const json_t *steps = json_object_get(record, "steps");
+    const json_t *pointers = json_object_get(record, "pointers");
 
     *out = (struct release_switch){
         .key = arena_dup(arena, slice_of(kv->key.data, kv->key.len)),
         .rev = kv->mod_revision,
         .size = kv->value.len,
-        .message = json_text_in(note, "message", arena),
+        .message = json_text_in(record, "message", arena),
         .n_steps = json_array_size(steps),
         .n_after = json_array_size(pointers),
-        .back = name_in(json_object_get(note, "back"), arena),
+        .back = name_in(json_object_get(record, "back"), arena),
     };
     out->steps = arena_zero(arena, out->n_steps * sizeof(*out->steps));
     out->after = arena_zero(arena, out->n_after * sizeof(*out->after));
@@ -128,16 +128,16 @@ static void read_switch(struct release_switch *out, const Mvccpb__KeyValue *kv,
         out->after[i].who = json_text_in(pointer, "who", arena);
         out->after[i].name = name_in(pointer, arena);
     }
-    json_decref(note);
+    json_decref(record);
 }
 
-/* ---- all of it ---- */
+/* ---- pointers ---- */
 
 static void read_pointer(struct release_pointer *out, const struct layout *layout,
                          const Mvccpb__KeyValue *kv, struct arena *arena)
 {
     struct slice key = slice_of(kv->key.data, kv->key.len);
-    size_t before = layout->current.len + 1; /* and the @ */
+    size_t before = layout->current.len + 1; /* including the @ */
 
     *out = (struct release_pointer){
         .value = arena_dup(arena, slice_of(kv->value.data, kv->value.len)),
@@ -150,16 +150,16 @@ static void read_pointer(struct release_pointer *out, const struct layout *layou
     out->name.id = release_id_of(layout, out->release);
 }
 
-/* By their keys: an undo gives notes that return new revisions. */
+/* Orders by key, because records that kvctl undo restores get new revisions. */
 static int newest_first(const void *a, const void *b)
 {
     return slice_cmp(((const struct release_switch *)b)->key,
                      ((const struct release_switch *)a)->key);
 }
 
-/* The sum that was noted when the pointer was switched to what it names. */
-static struct slice noted_sum(const struct release_pointers *all,
-                              const struct release_pointer *pointer)
+/* Returns the checksum recorded for the release that the pointer names. */
+static struct slice recorded_sum(const struct release_pointers *all,
+                                 const struct release_pointer *pointer)
 {
     const struct release_switch *last = all->n_log > 0 ? &all->log[0] : NULL;
 
@@ -172,8 +172,8 @@ static struct slice noted_sum(const struct release_pointers *all,
     return slice_of(NULL, 0);
 }
 
-void release_pointers_take(struct release_pointers *out, Mvccpb__KeyValue *const *kvs,
-                           size_t n, struct arena *arena)
+void release_pointers_parse(struct release_pointers *out, Mvccpb__KeyValue *const *kvs,
+                            size_t n, struct arena *arena)
 {
     struct slice log = slice_join(out->layout.base, slice_str(LAYOUT_LOG), arena);
 
@@ -194,7 +194,7 @@ void release_pointers_take(struct release_pointers *out, Mvccpb__KeyValue *const
         qsort(out->log, out->n_log, sizeof(*out->log), newest_first);
     }
     for (size_t i = 0; i < out->n; i++) {
-        out->items[i].name.sum = noted_sum(out, &out->items[i]);
+        out->items[i].name.sum = recorded_sum(out, &out->items[i]);
     }
 }
 
@@ -218,7 +218,7 @@ int release_pointers_read(struct release_pointers *out, struct client *client,
         return rc;
     }
     out->revision = rev > 0 ? rev : res->header != NULL ? res->header->revision : 0;
-    release_pointers_take(out, res->kvs, res->n_kvs, arena);
+    release_pointers_parse(out, res->kvs, res->n_kvs, arena);
     out->layout.revision = out->revision;
     if (out->n > 0 && out->items[0].who.len == 0) {
         out->layout.value = out->items[0].value;

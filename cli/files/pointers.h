@@ -1,37 +1,37 @@
-/* Who runs which release of a prefix, and how that came about:
+/* The pointers that assign the releases of a prefix to hosts, and their history:
  *
- *     <prefix>/current          "<prefix>/releases/ID/": what all run
- *     <prefix>/current@WHO      the same for some: a host's name, a label, or N%
- *     <prefix>/current.log/...  a note of each switch, the newest hundred
+ *     <prefix>/current          "<prefix>/releases/ID/": the default release
+ *     <prefix>/current@WHO      an override for a host name, a label or N%
+ *     <prefix>/current.log/...  records of the newest hundred switches
  *
- * A switch writes pointers and note in one transaction, on the condition that nothing of
- * this was changed since it was read. A pointer that was written by hand has no note. */
+ * A switch writes the pointers and its record in one transaction, provided that none of
+ * these keys changed since they were read. A manually written pointer has no record. */
 #ifndef KVD_CLI_FILES_POINTERS_H
 #define KVD_CLI_FILES_POINTERS_H
 
 #include "cli/files/layout.h"
 #include "rpc.pb-c.h"
 
-#define POINTERS_NOTES 100 /* of switches that are kept */
+#define POINTERS_LOG_MAX 100 /* switch records that are kept */
 
-/* A release at a certain time. */
+/* Identifies a release and its contents. */
 struct release_name {
     struct slice id;  /* len 0: none */
-    struct slice sum; /* of its files, release_sum.h; len 0: not known */
+    struct slice sum; /* checksum (release_sum.h); len 0: unknown */
 };
 
 struct release_pointer {
-    struct slice who;     /* len 0: all */
-    struct slice release; /* "<prefix>/releases/ID/"; len 0: the value names none */
+    struct slice who;     /* len 0: all hosts */
+    struct slice release; /* "<prefix>/releases/ID/"; len 0: invalid value */
     struct release_name name;
-    struct slice value; /* as it is */
+    struct slice value; /* as stored */
     int64_t rev;        /* of its last change */
 };
 
-/* What a switch changed of one pointer. */
+/* A switch's change to one pointer. */
 struct release_step {
     struct slice who;
-    struct slice from; /* ids; len 0: none */
+    struct slice from; /* release IDs; len 0: none */
     struct slice to;
 };
 
@@ -44,35 +44,35 @@ struct release_switch {
     size_t n_steps;
     struct release_pointer *after; /* all pointers, with who and name only */
     size_t n_after;
-    struct release_name back; /* what a rollback took away; id.len 0: nothing */
+    struct release_name back; /* the release rolled back; id.len 0: none */
 };
 
 struct release_pointers {
     struct layout layout;
-    int64_t revision;              /* at which all of it was read */
-    struct release_pointer *items; /* what is for all comes first, if it is there */
+    int64_t revision;              /* of the read */
+    struct release_pointer *items; /* the default pointer, if any, is first */
     size_t n;
-    struct release_switch *log; /* the newest first, as their keys say */
+    struct release_switch *log; /* in descending key order: newest first */
     size_t n_log;
 };
 
-/* rev 0: now. What the result points to lives in the arena. */
+/* rev 0 means now. The result is allocated from the arena. */
 int release_pointers_read(struct release_pointers *out, struct client *client,
                           const char *prefix, int64_t rev, struct arena *arena,
                           struct err *err);
 
-/* Of keys that were read, in their order; the layout is named. */
-void release_pointers_take(struct release_pointers *out, Mvccpb__KeyValue *const *kvs,
-                           size_t n, struct arena *arena);
+/* Parses keys that are in key order. out->layout must already have its names. */
+void release_pointers_parse(struct release_pointers *out, Mvccpb__KeyValue *const *kvs,
+                            size_t n, struct arena *arena);
 
-/* Whose pointer it is: len 0 for all. NULL: there is none. */
+/* Returns the pointer for who (len 0: the default pointer), or NULL. */
 const struct release_pointer *release_pointers_find(const struct release_pointers *all,
                                                     struct slice who);
 
 struct slice release_pointer_key(const struct layout *layout, struct slice who,
                                  struct arena *arena);
 
-/* The value of a note; key and rev play no part. */
+/* Encodes a switch record, without its key and rev. */
 struct slice release_switch_text(const struct release_switch *done, struct arena *arena);
 
 /* The record of a rollback without its message and without what readers can infer. It is
@@ -80,7 +80,7 @@ struct slice release_switch_text(const struct release_switch *done, struct arena
 struct slice release_rollback_text(const struct release_switch *done,
                                    struct arena *arena);
 
-/* The id in "<prefix>/releases/ID/". */
+/* Returns the ID in "<prefix>/releases/ID/". */
 struct slice release_id_of(const struct layout *layout, struct slice release);
 
 #endif

@@ -1,4 +1,4 @@
-/* Notes of releases, and the search for releases below a prefix. */
+/* Release manifests, and the search for releases below a prefix. */
 #include "cli/files/release.h"
 
 #include "base/limits.h"
@@ -6,7 +6,7 @@
 #include "cli/pages.h"
 #include "cli/print/key_range.h"
 
-struct slice release_note_key(struct slice release, struct arena *arena)
+struct slice release_manifest_key(struct slice release, struct arena *arena)
 {
     return slice_join(slice_of(release.ptr, release.len - 1), slice_str(".json"), arena);
 }
@@ -28,13 +28,14 @@ struct slice release_modes_text(json_t *executable, json_t *private, struct aren
     return json_text_dump(modes, arena);
 }
 
-struct slice release_note_text(const struct release_note *note, struct arena *arena)
+struct slice release_manifest_text(const struct release_manifest *manifest,
+                                   struct arena *arena)
 {
-    json_t *modes = json_text_load(note->modes);
-    json_t *all =
-        json_pack("{s:o,s:o,s:I,s:I,s:o}", "message", json_text_new(note->message),
-                  "from", json_text_new(note->from), "files", (json_int_t)note->files,
-                  "bytes", (json_int_t)note->bytes, "sha256", json_text_new(note->sum));
+    json_t *modes = json_text_load(manifest->modes);
+    json_t *all = json_pack(
+        "{s:o,s:o,s:I,s:I,s:o}", "message", json_text_new(manifest->message), "from",
+        json_text_new(manifest->from), "files", (json_int_t)manifest->files, "bytes",
+        (json_int_t)manifest->bytes, "sha256", json_text_new(manifest->sum));
 
     if (modes != NULL) {
         json_object_update(all, modes);
@@ -50,43 +51,47 @@ static int64_t number_in(const json_t *object, const char *name)
     return number > 0 ? number : 0;
 }
 
-void release_note_take(struct release_note *note, struct slice value, struct arena *arena)
+void release_manifest_parse(struct release_manifest *manifest, struct slice value,
+                            struct arena *arena)
 {
     json_t *all = json_text_load(value);
 
-    note->valid = json_is_object(all);
-    note->files = number_in(all, "files");
-    note->bytes = number_in(all, "bytes");
-    note->message = json_text_in(all, "message", arena);
-    note->from = json_text_in(all, "from", arena);
-    note->sum = json_text_in(all, "sha256", arena);
-    note->modes = release_modes_text(json_object_get(all, "executable"),
-                                     json_object_get(all, "private"), arena);
+    manifest->valid = json_is_object(all);
+    manifest->files = number_in(all, "files");
+    manifest->bytes = number_in(all, "bytes");
+    manifest->message = json_text_in(all, "message", arena);
+    manifest->from = json_text_in(all, "from", arena);
+    manifest->sum = json_text_in(all, "sha256", arena);
+    manifest->modes = release_modes_text(json_object_get(all, "executable"),
+                                         json_object_get(all, "private"), arena);
     json_decref(all);
 }
 
-int release_note_read(struct client *client, struct slice release, int64_t rev,
-                      struct arena *arena, struct release_note *out, struct err *err)
+int release_manifest_read(struct client *client, struct slice release, int64_t rev,
+                          struct arena *arena, struct release_manifest *out,
+                          struct err *err)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     Etcdserverpb__RangeResponse *res;
     int rc;
 
-    *out = (struct release_note){.key = release_note_key(release, arena)};
+    *out = (struct release_manifest){.key = release_manifest_key(release, arena)};
     request.key = binary_of(out->key);
     request.revision = rev;
     rc = client_call(client, &client_range, &request.base, arena, &res, err);
     if (rc == 0 && res->n_kvs == 1) {
-        release_note_take(out, slice_of(res->kvs[0]->value.data, res->kvs[0]->value.len),
-                          arena);
+        release_manifest_parse(
+            out, slice_of(res->kvs[0]->value.data, res->kvs[0]->value.len), arena);
         out->revision = res->kvs[0]->mod_revision;
     }
     return rc == ERR_REFUSED ? 0 : rc;
 }
 
-bool release_is_whole(const struct release_note *note, size_t files, int64_t oldest)
+bool release_is_complete(const struct release_manifest *manifest, size_t files,
+                         int64_t oldest)
 {
-    return files > 0 && (note->revision < oldest || (int64_t)files >= note->files);
+    return files > 0 &&
+           (manifest->revision < oldest || (int64_t)files >= manifest->files);
 }
 
 int release_any(struct client *client, const struct layout *layout, int64_t rev,

@@ -1,5 +1,5 @@
-/* sha256sum puts a backslash before a line whose path has one of three characters, and
- * writes these as escapes. */
+/* sha256sum escapes backslash, LF and CR in a path, and then begins the line with a
+ * backslash. */
 #include "cli/files/release_sum.h"
 
 #include "base/check.h"
@@ -9,7 +9,7 @@ static void hex_of(const uint8_t bytes[RELEASE_SUM_BYTES], char text[RELEASE_SUM
 {
     static const char digits[] = "0123456789abcdef";
 
-    for (size_t i = 0; i < RELEASE_SUM_BYTES; i++) { /* for each file of a release */
+    for (size_t i = 0; i < RELEASE_SUM_BYTES; i++) { /* no printf: this runs per file */
         text[2 * i] = digits[bytes[i] >> 4];
         text[2 * i + 1] = digits[bytes[i] & 15];
     }

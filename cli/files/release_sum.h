@@ -1,5 +1,5 @@
-/* The sum of a release: SHA-256 of the lines that sha256sum prints for its files, in the
- * order of their paths as bytes. So a shell can check it:
+/* The checksum of a release: SHA-256 of the lines that sha256sum prints for its files, in
+ * bytewise path order. A shell can verify it:
  *
  *     find . -type f -printf '%P\0' | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum
  */
@@ -19,15 +19,15 @@ struct release_sum {
 
 void release_sum_begin(struct release_sum *sum);
 
-/* The files in their order. */
+/* Add the files in path order. */
 void release_sum_add(struct release_sum *sum, struct slice path, struct slice content);
 
-/* The same in two steps. */
+/* release_sum_add in two steps. */
 void release_sum_hash(struct slice content, uint8_t hash[RELEASE_SUM_BYTES]);
 void release_sum_add_hash(struct release_sum *sum, struct slice path,
                           const uint8_t hash[RELEASE_SUM_BYTES]);
 
-/* Ends it; text: in hexadecimal. */
+/* Finishes the checksum and writes it in hexadecimal. */
 void release_sum_end(struct release_sum *sum, char text[RELEASE_SUM_TEXT]);
 
 #endif

@@ -16,13 +16,13 @@
 
 struct filter {
     struct filter_options options;
-    struct store_moment moment;
+    struct values_store moment;
     struct values values;
-    struct buf results[2]; /* each step makes one of the other */
-    unsigned turn;
+    struct buf results[2]; /* each step reads one and writes the other */
+    unsigned n_steps;
 };
 
-/* What becomes of a file whose name ends like this; command NULL: it is a template. */
+/* The filter for one suffix. command is NULL for a template. */
 struct step {
     size_t suffix;
     const char *command;
@@ -56,7 +56,7 @@ int filter_pipes_parse(const struct option_texts *texts, struct arena *arena,
 
 /* ---- names ---- */
 
-/* A name is never the suffix alone. */
+/* A file name that consists only of the suffix does not match. */
 static bool ends_with(struct slice path, const char *suffix)
 {
     size_t len = strlen(suffix);
@@ -143,10 +143,10 @@ static int render(struct filter *filter, const char *name, const struct filter_f
     return rc;
 }
 
-static int take_step(struct filter *filter, const struct step *step,
-                     struct filter_file *file, struct err *err)
+static int run_step(struct filter *filter, const struct step *step,
+                    struct filter_file *file, struct err *err)
 {
-    struct buf *out = &filter->results[filter->turn++ % 2];
+    struct buf *out = &filter->results[filter->n_steps++ % 2];
     char *name = plain_text(file->path, PATH_SHOWN);
     int rc;
 
@@ -173,7 +173,7 @@ int filter_apply(struct filter *filter, struct filter_file *file, struct err *er
     int rc = 0;
 
     while (rc == 0 && next_step(filter, file->path, &step)) {
-        rc = take_step(filter, &step, file, err);
+        rc = run_step(filter, &step, file, err);
     }
     return rc;
 }
@@ -200,7 +200,7 @@ void filter_sum_values(const struct filter *filter, char text[RELEASE_SUM_TEXT])
     release_sum_end(&sum, text);
 }
 
-/* ---- life ---- */
+/* ---- open and close ---- */
 
 struct filter *filter_open(const struct filter_options *options, struct client *client,
                            int64_t rev)
@@ -208,7 +208,7 @@ struct filter *filter_open(const struct filter_options *options, struct client *
     struct filter *filter = mem_zero(sizeof(*filter));
 
     filter->options = *options;
-    filter->moment = (struct store_moment){.client = client, .rev = rev};
+    filter->moment = (struct values_store){.client = client, .rev = rev};
     values_open(&filter->values, values_of_store, &filter->moment);
     filter->results[0] = BUF_SECRET(LIMIT_FILTERED);
     filter->results[1] = BUF_SECRET(LIMIT_FILTERED);

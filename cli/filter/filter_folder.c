@@ -8,7 +8,7 @@
 #include "cli/print/progress.h"
 #include "cli/print/quote.h"
 
-#define HIDDEN     SIZE_MAX /* another file gets the name */
+#define HIDDEN     SIZE_MAX /* another file has the same output name */
 #define PATH_SHOWN 200
 
 struct named {
@@ -20,15 +20,15 @@ struct named {
 struct writing {
     struct filter *filter;
     const struct layers *layers;
-    struct slice *names; /* in the order of bytes */
+    struct slice *names; /* in bytewise order */
     size_t n;
-    size_t *places; /* of each file among the names, or HIDDEN */
+    size_t *indexes; /* index of each file in names, or HIDDEN */
     struct tree_writer *writer;
     struct progress progress;
     struct filter_written *written;
 };
 
-/* By name; of equal ones the highest layer comes first. */
+/* Orders by name, then by descending layer. */
 static int compare_names(const void *a, const void *b)
 {
     const struct named *left = a;
@@ -39,8 +39,8 @@ static int compare_names(const void *a, const void *b)
                       : (left->layer < right->layer) - (left->layer > right->layer);
 }
 
-static int refuse_twins(const struct layer_file *a, const struct layer_file *b,
-                        struct err *err)
+static int refuse_collision(const struct layer_file *a, const struct layer_file *b,
+                            struct err *err)
 {
     char *first = plain_text(a->path, PATH_SHOWN);
     char *second = plain_text(b->path, PATH_SHOWN);
@@ -52,23 +52,23 @@ static int refuse_twins(const struct layer_file *a, const struct layer_file *b,
     return rc;
 }
 
-static int place_names(struct writing *w, struct named *names, struct err *err)
+static int assign_names(struct writing *w, struct named *names, struct err *err)
 {
-    const struct named *last = NULL; /* that got its name */
+    const struct named *last = NULL; /* last file that was kept */
 
     for (size_t i = 0; i < w->layers->n_files; i++) {
         const struct named *this = &names[i];
 
         if (last != NULL && slice_eq(last->name, this->name)) {
             if (last->layer == this->layer) {
-                return refuse_twins(&w->layers->files[last->file],
-                                    &w->layers->files[this->file], err);
+                return refuse_collision(&w->layers->files[last->file],
+                                        &w->layers->files[this->file], err);
             }
-            w->places[this->file] = HIDDEN;
+            w->indexes[this->file] = HIDDEN;
             continue;
         }
         last = this;
-        w->places[this->file] = w->n;
+        w->indexes[this->file] = w->n;
         w->names[w->n++] = this->name;
     }
     return 0;
@@ -81,14 +81,14 @@ static int find_names(struct writing *w, struct err *err)
     int rc;
 
     w->names = mem_alloc((n + 1) * sizeof(*w->names));
-    w->places = mem_alloc((n + 1) * sizeof(*w->places));
+    w->indexes = mem_alloc((n + 1) * sizeof(*w->indexes));
     for (size_t i = 0; i < n; i++) {
         const struct layer_file *file = &w->layers->files[i];
 
         names[i] = (struct named){filter_name(w->filter, file->path), file->layer, i};
     }
     qsort(names, n, sizeof(*names), compare_names);
-    rc = place_names(w, names, err);
+    rc = assign_names(w, names, err);
     free(names);
     return rc;
 }
@@ -100,13 +100,13 @@ int filter_choose(struct filter *filter, struct layers *layers, struct err *err)
     size_t n = 0;
 
     for (size_t i = 0; rc == 0 && i < layers->n_files; i++) {
-        if (w.places[i] != HIDDEN) {
+        if (w.indexes[i] != HIDDEN) {
             layers->files[n++] = layers->files[i];
         }
     }
     layers->n_files = rc == 0 ? n : layers->n_files;
     free(w.names);
-    free(w.places);
+    free(w.indexes);
     return rc;
 }
 
@@ -118,7 +118,7 @@ static int write_file(void *owner, const struct layer_content *content, struct e
                                .mode = content->mode};
     int rc;
 
-    if (w->places[content->i] == HIDDEN) {
+    if (w->indexes[content->i] == HIDDEN) {
         return 0;
     }
     rc = filter_apply(w->filter, &file, err);
@@ -127,7 +127,7 @@ static int write_file(void *owner, const struct layer_content *content, struct e
     }
     w->written->bytes += file.content.len;
     progress_show(&w->progress, ++w->written->files);
-    return tree_writer_add(w->writer, w->places[content->i], file.content, file.mode,
+    return tree_writer_add(w->writer, w->indexes[content->i], file.content, file.mode,
                            err);
 }
 
@@ -147,6 +147,6 @@ int filter_write(struct filter *filter, struct layers *layers, const char *folde
         tree_writer_close(w.writer);
     }
     free(w.names);
-    free(w.places);
+    free(w.indexes);
     return rc;
 }

@@ -14,15 +14,15 @@
 #include "cli/run/stderr_capture.h"
 
 #define READ_BYTES 65536
-#define LOOK_MS    50 /* somebody whom it started may keep the pipes open */
+#define POLL_MS    50 /* the command's children may keep the pipes open */
 
 struct run {
     struct child child;
-    struct complaint complaint;
-    int fd; /* of its stdout; -1: closed */
+    struct stderr_capture capture;
+    int fd; /* the command's stdout; -1: closed */
     struct buf *out;
     bool secret;
-    int rc; /* of taking it */
+    int rc; /* error while reading the output */
 };
 
 static void close_output(struct run *run)
@@ -37,17 +37,17 @@ static void close_output(struct run *run)
 static void read_output(struct run *run)
 {
     while (run->fd >= 0 && run->rc == 0) {
-        uint8_t *room = buf_reserve(run->out, READ_BYTES);
-        ssize_t n = room != NULL ? read(run->fd, room, READ_BYTES) : 0;
+        uint8_t *space = buf_reserve(run->out, READ_BYTES);
+        ssize_t n = space != NULL ? read(run->fd, space, READ_BYTES) : 0;
 
-        if (room == NULL) {
+        if (space == NULL) {
             run->rc = ERR_TOO_BIG;
         } else if (n > 0) {
             buf_commit(run->out, (size_t)n);
         } else if (n == 0) {
             close_output(run);
         } else if (errno != EINTR) {
-            return; /* the pipe is empty, and poll tells when it is not */
+            return; /* the pipe is empty; poll reports more data */
         }
     }
 }
@@ -67,8 +67,8 @@ static int start(struct run *run, const char *command, const sigset_t *mask, int
     fcntl(out[0], F_SETFL, O_NONBLOCK);
     run->fd = out[0];
     spec.stdout_fd = out[1];
-    rc = complaint_open(&run->complaint, &spec.stderr_fd, err);
-    run->complaint.discard = run->secret;
+    rc = stderr_capture_open(&run->capture, &spec.stderr_fd, err);
+    run->capture.discard = run->secret;
     if (rc == 0) {
         rc = child_start(&run->child, &spec, err);
         close(spec.stderr_fd);
@@ -77,19 +77,19 @@ static int start(struct run *run, const char *command, const sigset_t *mask, int
     return rc;
 }
 
-/* Until it has ended, by itself or since it took too long or wrote too much. */
-static void attend(struct run *run)
+/* Reads output until the command exits. Kills it on a timeout or too much output. */
+static void wait_for_exit(struct run *run)
 {
     int64_t until_ms = clock_ms() + PIPE_MAX_MS;
 
     while (child_check(&run->child) != CHILD_ENDED) {
         struct pollfd fds[] = {{.fd = run->fd, .events = POLLIN},
-                               {.fd = run->complaint.fd, .events = POLLIN}};
-        bool open = run->fd >= 0 || run->complaint.fd >= 0;
+                               {.fd = run->capture.fd, .events = POLLIN}};
+        bool open = run->fd >= 0 || run->capture.fd >= 0;
 
-        poll(fds, 2, open ? LOOK_MS : 1);
+        poll(fds, 2, open ? POLL_MS : 1);
         read_output(run);
-        complaint_read(&run->complaint);
+        stderr_capture_read(&run->capture);
         if (run->rc == 0 && clock_ms() >= until_ms) {
             run->rc = ERR_TIMEOUT;
         }
@@ -98,11 +98,11 @@ static void attend(struct run *run)
             child_wait(&run->child);
         }
     }
-    read_output(run); /* what it wrote last */
-    complaint_read(&run->complaint);
+    read_output(run); /* the remaining output */
+    stderr_capture_read(&run->capture);
 }
 
-static int judge(const struct run *run, struct err *err)
+static int result_of(const struct run *run, struct err *err)
 {
     if (run->rc == ERR_TIMEOUT) {
         return err_set(err, ERR_REFUSED, "the command took longer than %d s",
@@ -112,15 +112,16 @@ static int judge(const struct run *run, struct err *err)
         return err_set(err, run->rc, "the command wrote more than %zu MiB",
                        run->out->max >> 20);
     }
-    return run->child.exit_code == 0 ? 0
-                                     : complaint_explain(&run->complaint, "the command",
-                                                         run->child.exit_code, err);
+    return run->child.exit_code == 0
+               ? 0
+               : stderr_capture_explain(&run->capture, "the command",
+                                        run->child.exit_code, err);
 }
 
 int pipe_run(const char *command, const sigset_t *mask, struct slice bytes, bool secret,
              struct buf *out, struct err *err)
 {
-    struct run run = {.fd = -1, .complaint = {.fd = -1}, .out = out, .secret = secret};
+    struct run run = {.fd = -1, .capture = {.fd = -1}, .out = out, .secret = secret};
     int input = memory_file_open(bytes, false, err);
     sigset_t own;
     int rc;
@@ -132,10 +133,10 @@ int pipe_run(const char *command, const sigset_t *mask, struct slice bytes, bool
     rc = start(&run, command, mask != NULL ? mask : &own, input, err);
     close(input);
     if (rc == 0) {
-        attend(&run);
-        rc = judge(&run, err);
+        wait_for_exit(&run);
+        rc = result_of(&run, err);
     }
     close_output(&run);
-    complaint_close(&run.complaint);
+    stderr_capture_close(&run.capture);
     return rc;
 }

@@ -14,9 +14,9 @@
 #include "cli/print/literal.h"
 #include "cli/print/quote.h"
 
-#define PLACE_SHOWN 60 /* bytes of what cannot be understood */
-#define FORMS       "{{/KEY}}, {{/KEY|DEFAULT}}, {{each /PREFIX/}} or {{host}}"
-#define BRACES      "\"{{\""
+#define PLACEHOLDER_SHOWN 60 /* bytes of an invalid placeholder */
+#define FORMS             "{{/KEY}}, {{/KEY|DEFAULT}}, {{each /PREFIX/}} or {{host}}"
+#define BRACES            "\"{{\""
 
 enum part_kind {
     PART_TEXT,
@@ -63,11 +63,11 @@ struct template_part {
     bool detects_margin; /* YAML takes the block's indentation from the value */
     enum part_kind kind;
     size_t line;
-    struct slice text; /* as it is; the key; the prefix */
-    struct slice instead;
-    bool optional; /* there is an `instead` */
-    bool filtered; /* `instead` is a filter, which must never become the value */
-    size_t end;    /* of PART_EACH: where its end is */
+    struct slice text; /* the literal text, the key or the prefix */
+    struct slice fallback;
+    bool optional; /* fallback is set */
+    bool filtered; /* fallback is a filter and must never become the value */
+    size_t end;    /* PART_EACH: index of its PART_END */
 };
 
 /* ---- parsing ---- */
@@ -86,7 +86,7 @@ struct parser {
     struct template *template;
     struct template_part *parts;
     size_t n;
-    size_t room;
+    size_t capacity;
     const uint8_t *start;
     struct slice rest;
     struct context context;
@@ -96,13 +96,13 @@ struct parser {
     struct template_part next; /* the function of the placeholder being read */
     size_t line;
     bool in_each;
-    size_t each; /* the part */
+    size_t each; /* index of the open PART_EACH */
 };
 
-static int refuse(const struct parser *p, struct slice place, const char *why,
+static int refuse(const struct parser *p, struct slice placeholder, const char *why,
                   struct err *err)
 {
-    char *shown = plain_text(place, PLACE_SHOWN);
+    char *shown = plain_text(placeholder, PLACEHOLDER_SHOWN);
     int rc = err_set(err, ERR_INVALID, "%s:%zu: {{%s}} %s", p->template->name, p->line,
                      shown, why);
 
@@ -219,9 +219,9 @@ static void follow_blocks(struct parser *p, struct slice text)
 static struct template_part *add_part(struct parser *p, enum part_kind kind,
                                       struct slice text)
 {
-    if (p->n == p->room) {
-        p->room = p->room > 0 ? 2 * p->room : 16;
-        p->parts = mem_grow(p->parts, p->room * sizeof(*p->parts));
+    if (p->n == p->capacity) {
+        p->capacity = p->capacity > 0 ? 2 * p->capacity : 16;
+        p->parts = mem_grow(p->parts, p->capacity * sizeof(*p->parts));
     }
     p->parts[p->n] = p->next;
     p->parts[p->n].kind = kind;
@@ -255,16 +255,18 @@ static bool has_invisible(struct slice key)
     return false;
 }
 
-static int take_each(struct parser *p, struct slice place, struct err *err)
+static int parse_each(struct parser *p, struct slice placeholder, struct err *err)
 {
     static const size_t word = sizeof("each ") - 1;
-    struct slice prefix = slice_trim(slice_of(place.ptr + word, place.len - word));
+    struct slice prefix =
+        slice_trim(slice_of(placeholder.ptr + word, placeholder.len - word));
 
     if (prefix.len == 0 || prefix.ptr[0] != '/' || prefix.ptr[prefix.len - 1] != '/') {
-        return refuse(p, place, "needs a prefix that begins and ends with a slash", err);
+        return refuse(p, placeholder, "needs a prefix that begins and ends with a slash",
+                      err);
     }
     if (p->in_each) {
-        return refuse(p, place, "cannot be nested", err);
+        return refuse(p, placeholder, "cannot be nested", err);
     }
     p->in_each = true;
     p->each = p->n;
@@ -274,8 +276,8 @@ static int take_each(struct parser *p, struct slice place, struct err *err)
 
 /* Checks each part of the text after the first bar. A filter is only a warning here,
  * because hosts must keep rendering the releases that are already stored. */
-static void check_default(struct parser *p, struct template_part *key, struct slice place,
-                          struct slice rest, bool spaced)
+static void check_default(struct parser *p, struct template_part *key,
+                          struct slice placeholder, struct slice rest, bool spaced)
 {
     struct template *template = p->template;
 
@@ -283,13 +285,13 @@ static void check_default(struct parser *p, struct template_part *key, struct sl
         const uint8_t *bar = memchr(rest.ptr + 1, '|', rest.len - 1);
         size_t len = bar != NULL ? (size_t)(bar - rest.ptr) : rest.len;
         struct slice part = slice_trim(slice_of(rest.ptr + 1, len - 1));
-        char word[PLACE_SHOWN];
+        char word[PLACEHOLDER_SHOWN];
 
         snprintf(word, sizeof(word), "%.*s", (int)part.len, (const char *)part.ptr);
         key->filtered |= fnmatch(FILTERS, word, FNM_EXTMATCH) == 0;
         if (key->filtered && !template->has_filter) {
             template->has_filter = true;
-            refuse(p, place, "has a filter, which is not applied: " USE_FUNCTION,
+            refuse(p, placeholder, "has a filter, which is not applied: " USE_FUNCTION,
                    &template->warning);
         } else if (template->warning.code == 0 &&
                    (fnmatch(MAYBE_FILTERS, word, FNM_EXTMATCH) == 0 ||
@@ -303,40 +305,39 @@ static void check_default(struct parser *p, struct template_part *key, struct sl
     }
 }
 
-static int take_key(struct parser *p, struct slice place, struct err *err)
+static int parse_key(struct parser *p, struct slice placeholder, struct err *err)
 {
-    const uint8_t *bar = memchr(place.ptr, '|', place.len);
-    size_t len = bar != NULL ? (size_t)(bar - place.ptr) : place.len;
-    struct slice key = slice_trim(slice_of(place.ptr, len));
+    const uint8_t *bar = memchr(placeholder.ptr, '|', placeholder.len);
+    size_t len = bar != NULL ? (size_t)(bar - placeholder.ptr) : placeholder.len;
+    struct slice key = slice_trim(slice_of(placeholder.ptr, len));
     struct template_part *part;
 
-    if (memchr(place.ptr, '{', place.len) != NULL) {
-        return refuse(p, place, "cannot contain a brace",
-                      err); /* whose would the next be? */
+    if (memchr(placeholder.ptr, '{', placeholder.len) != NULL) {
+        return refuse(p, placeholder, "cannot contain a brace", err); /* ambiguous */
     }
     if (has_invisible(key)) {
-        return refuse(p, place, "has an invisible character in its key", err);
+        return refuse(p, placeholder, "has an invisible character in its key", err);
     }
     part = add_part(p, PART_KEY, key);
     if (bar != NULL) {
-        struct slice written = slice_of(bar + 1, place.len - len - 1);
+        struct slice written = slice_of(bar + 1, placeholder.len - len - 1);
 
         part->optional = true;
-        part->instead = slice_trim(written);
-        if (part->instead.len == 0 && key.len == len) {
-            part->instead = written; /* {{/separator| }} */
+        part->fallback = slice_trim(written);
+        if (part->fallback.len == 0 && key.len == len) {
+            part->fallback = written; /* {{/separator| }} */
         }
     }
     if (part->function == FUNCTION_RAW) {
         return 0;
     }
-    if ((key.len < len && begins_with(part->instead, "default ")) ||
-        begins_with(part->instead, "default \"") ||
-        begins_with(part->instead, "default(")) {
-        return refuse(p, place, "has no functions: write {{/KEY|DEFAULT}}", err);
+    if ((key.len < len && begins_with(part->fallback, "default ")) ||
+        begins_with(part->fallback, "default \"") ||
+        begins_with(part->fallback, "default(")) {
+        return refuse(p, placeholder, "has no functions: write {{/KEY|DEFAULT}}", err);
     }
-    check_default(p, part, place, slice_of(place.ptr + len, place.len - len),
-                  key.len < len);
+    check_default(p, part, placeholder,
+                  slice_of(placeholder.ptr + len, placeholder.len - len), key.len < len);
     return 0;
 }
 
@@ -355,26 +356,27 @@ static bool fits(const struct context *c, enum function function)
 
 /* Moves a leading function from the placeholder to p->next. A function protects the
  * surrounding structure only in the right position, which is checked here. */
-static int take_function(struct parser *p, struct slice *written, struct err *err)
+static int parse_function(struct parser *p, struct slice *written, struct err *err)
 {
-    struct slice place = slice_trim(*written);
+    struct slice placeholder = slice_trim(*written);
     const uint8_t *open = written->ptr - strlen("{{");
     const uint8_t *margin = open;
     enum function function = FUNCTION_RAW;
     struct slice operand;
 
-    while (function < FUNCTION_COUNT && !begins_with(place, function_names[function])) {
+    while (function < FUNCTION_COUNT &&
+           !begins_with(placeholder, function_names[function])) {
         function++;
     }
     if (function == FUNCTION_COUNT) {
         return 0;
     }
-    operand = slice_trim(slice_of(place.ptr + strlen(function_names[function]),
-                                  place.len - strlen(function_names[function])));
+    operand = slice_trim(slice_of(placeholder.ptr + strlen(function_names[function]),
+                                  placeholder.len - strlen(function_names[function])));
     if (!begins_with(operand, "/") && !slice_eq(operand, slice_str("value")) &&
         !slice_eq(operand, slice_str("name")) && !slice_eq(operand, slice_str("host"))) {
-        return refuse(p, place, "needs /KEY, value, name or host after the function",
-                      err);
+        return refuse(p, placeholder,
+                      "needs /KEY, value, name or host after the function", err);
     }
     while (margin > p->start && isblank(margin[-1])) {
         margin--;
@@ -382,18 +384,18 @@ static int take_function(struct parser *p, struct slice *written, struct err *er
     if (function == FUNCTION_INDENT &&
         (margin == open ||
          (margin > p->start && margin[-1] != '\n' && margin[-1] != '\r'))) {
-        return refuse(p, place, "must come first on an indented line", err);
+        return refuse(p, placeholder, "must come first on an indented line", err);
     }
     if (function == FUNCTION_INDENT &&
         (p->block == 0 || skip_spaces(buf_slice(&p->written), 0) < p->block)) {
-        return refuse(p, place,
+        return refuse(p, placeholder,
                       "must be inside a YAML block: write KEY: | above it, and indent it "
                       "further than KEY",
                       err);
     }
     if (!fits(&p->context, function)) {
         return refuse(
-            p, place,
+            p, placeholder,
             "writes its own quotes, so it must be a whole value, outside quotes "
             "and comments",
             err);
@@ -406,7 +408,7 @@ static int take_function(struct parser *p, struct slice *written, struct err *er
     return 0;
 }
 
-static int take_place(struct parser *p, struct slice written, struct err *err)
+static int parse_placeholder(struct parser *p, struct slice written, struct err *err)
 {
     static const struct {
         const char *word;
@@ -416,45 +418,46 @@ static int take_place(struct parser *p, struct slice written, struct err *err)
                  {"value", PART_VALUE, true},
                  {"name", PART_NAME, true},
                  {"end", PART_END, true}};
-    struct slice place = slice_trim(written);
+    struct slice placeholder = slice_trim(written);
 
-    if (begins_with(place, "/")) {
-        return take_key(p, written, err);
+    if (begins_with(placeholder, "/")) {
+        return parse_key(p, written, err);
     }
-    if (slice_eq(place, slice_str(BRACES))) {
+    if (slice_eq(placeholder, slice_str(BRACES))) {
         add_part(p, PART_TEXT, slice_str("{{"));
         return 0;
     }
-    if (begins_with(place, "each ")) {
-        return take_each(p, place, err);
+    if (begins_with(placeholder, "each ")) {
+        return parse_each(p, placeholder, err);
     }
     for (size_t i = 0; i < ARRAY_LEN(words); i++) {
-        if (!slice_eq(place, slice_str(words[i].word))) {
+        if (!slice_eq(placeholder, slice_str(words[i].word))) {
             continue;
         }
         if (words[i].in_each && !p->in_each) {
-            return refuse(p, place, "is valid only inside {{each /PREFIX/}}", err);
+            return refuse(p, placeholder, "is valid only inside {{each /PREFIX/}}", err);
         }
         if (words[i].kind == PART_END) {
             p->parts[p->each].end = p->n;
             p->in_each = false;
         }
-        add_part(p, words[i].kind, place);
+        add_part(p, words[i].kind, placeholder);
         return 0;
     }
-    return refuse(p, place,
+    return refuse(p, placeholder,
                   "is not a known placeholder: use " FORMS ", or {{" BRACES
                   "}} for literal braces",
                   err);
 }
 
-/* All up to the next {{, of which the last two braces count, and what is in there. */
-static int take_part(struct parser *p, struct err *err)
+/* Parses the text up to the next placeholder, or that placeholder. In a run of opening
+ * braces, the last two begin the placeholder. */
+static int parse_part(struct parser *p, struct err *err)
 {
     const uint8_t *open = memmem(p->rest.ptr, p->rest.len, "{{", 2);
     const uint8_t *end = p->rest.ptr + p->rest.len;
     const uint8_t *line_end, *close;
-    struct slice place;
+    struct slice placeholder;
 
     while (open != NULL && open + 2 < end && open[2] == '{') {
         open++;
@@ -473,9 +476,11 @@ static int take_part(struct parser *p, struct err *err)
         return err_set(err, ERR_INVALID, "%s:%zu: {{ has no matching }}",
                        p->template->name, p->line);
     }
-    place = slice_of(open + 2, (size_t)(close - open) - 2);
-    skip(p, place.len + 4);
-    return take_function(p, &place, err) == 0 ? take_place(p, place, err) : ERR_INVALID;
+    placeholder = slice_of(open + 2, (size_t)(close - open) - 2);
+    skip(p, placeholder.len + 4);
+    return parse_function(p, &placeholder, err) == 0
+               ? parse_placeholder(p, placeholder, err)
+               : ERR_INVALID;
 }
 
 int template_parse(struct template *template, const char *name, struct slice text,
@@ -495,7 +500,7 @@ int template_parse(struct template *template, const char *name, struct slice tex
                        name);
     }
     while (rc == 0 && p.rest.len > 0) {
-        rc = take_part(&p, err);
+        rc = parse_part(&p, err);
     }
     if (rc == 0 && p.in_each) {
         p.line = p.parts[p.each].line;
@@ -521,7 +526,7 @@ struct renderer {
     struct values *values;
     const char *host;
     struct buf *out;
-    struct slice name; /* of the key whose turn it is */
+    struct slice name; /* of the current key in an each loop */
     struct slice value;
 };
 
@@ -536,14 +541,14 @@ static int render_key(struct renderer *r, const struct template_part *part,
         return err_prefix(err, rc, "%s:%zu", r->template->name, part->line);
     }
     if (read.n == 0 && (!part->optional || part->filtered)) {
-        key = plain_text(part->text, PLACE_SHOWN);
+        key = plain_text(part->text, PLACEHOLDER_SHOWN);
         rc = err_set(err, ERR_NOT_FOUND,
                      "%s:%zu: there is no key %s; if it is optional, use {{%s|DEFAULT}}",
                      r->template->name, part->line, key, key);
         free(key);
         return rc;
     }
-    *text = read.n > 0 ? read.values[0].value : part->instead;
+    *text = read.n > 0 ? read.values[0].value : part->fallback;
     return 0;
 }
 
@@ -643,7 +648,7 @@ static int render_part(struct renderer *r, const struct template_part *part,
     return rc == 0 ? insert(r, part, text, err) : rc;
 }
 
-/* What is between each and end, for every key. */
+/* Renders the parts between each and end once per key. */
 static int render_each(struct renderer *r, const struct template_part *each,
                        struct err *err)
 {

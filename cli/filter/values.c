@@ -20,9 +20,9 @@ void values_close(struct values *values)
     *values = (struct values){0};
 }
 
-/* A copy, if there is room. */
-static int keep(struct arena *arena, struct slice bytes, struct slice *out,
-                struct err *err)
+/* Copies bytes into the arena, or fails if it is full. */
+static int copy_bytes(struct arena *arena, struct slice bytes, struct slice *out,
+                      struct err *err)
 {
     uint8_t *copy = arena_try(arena, bytes.len + 1);
 
@@ -49,43 +49,44 @@ int values_find(struct values *values, struct slice key, bool prefix,
         }
     }
     *out = (struct values_read){.prefix = prefix};
-    rc = keep(&values->arena, key, &out->key, err);
+    rc = copy_bytes(&values->arena, key, &out->key, err);
     rc = rc == 0 ? values->read(values->owner, out, &values->arena, err) : rc;
     if (rc != 0) {
         return rc;
     }
-    if (values->n == values->room) {
-        values->room = values->room > 0 ? 2 * values->room : 16;
-        values->reads = mem_grow(values->reads, values->room * sizeof(*values->reads));
+    if (values->n == values->capacity) {
+        values->capacity = values->capacity > 0 ? 2 * values->capacity : 16;
+        values->reads =
+            mem_grow(values->reads, values->capacity * sizeof(*values->reads));
     }
     values->reads[values->n++] = *out;
     return 0;
 }
 
-/* ---- of the store ---- */
+/* ---- reading from the store ---- */
 
 struct found {
     struct value *items;
     size_t n;
-    size_t room;
+    size_t capacity;
 };
 
-static int take_page(struct found *found, const Etcdserverpb__RangeResponse *page,
-                     struct arena *arena, struct err *err)
+static int add_page(struct found *found, const Etcdserverpb__RangeResponse *page,
+                    struct arena *arena, struct err *err)
 {
     int rc = 0;
 
-    if (found->n + page->n_kvs > found->room) {
-        found->room = 2 * (found->n + page->n_kvs);
-        found->items = mem_grow(found->items, found->room * sizeof(*found->items));
+    if (found->n + page->n_kvs > found->capacity) {
+        found->capacity = 2 * (found->n + page->n_kvs);
+        found->items = mem_grow(found->items, found->capacity * sizeof(*found->items));
     }
     for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
         const Mvccpb__KeyValue *kv = page->kvs[i];
         struct value *value = &found->items[found->n++];
 
-        rc = keep(arena, slice_of(kv->key.data, kv->key.len), &value->key, err);
-        rc = rc == 0 ? keep(arena, slice_of(kv->value.data, kv->value.len), &value->value,
-                            err)
+        rc = copy_bytes(arena, slice_of(kv->key.data, kv->key.len), &value->key, err);
+        rc = rc == 0 ? copy_bytes(arena, slice_of(kv->value.data, kv->value.len),
+                                  &value->value, err)
                      : rc;
     }
     return rc;
@@ -94,7 +95,7 @@ static int take_page(struct found *found, const Etcdserverpb__RangeResponse *pag
 int values_of_store(void *owner, struct values_read *read, struct arena *arena,
                     struct err *err)
 {
-    const struct store_moment *moment = owner;
+    const struct values_store *store = owner;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     const Etcdserverpb__RangeResponse *page;
     struct pages pages;
@@ -108,19 +109,20 @@ int values_of_store(void *owner, struct values_read *read, struct arena *arena,
     if (read->prefix) {
         request.range_end = key_range_of_prefix(read->key, &range).range_end;
     }
-    request.revision = moment->rev;
-    pages_open(&pages, moment->client, &request);
+    request.revision = store->rev;
+    pages_open(&pages, store->client, &request);
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
-        rc = take_page(&found, page, arena, err);
+        rc = add_page(&found, page, arena, err);
         if (rc != 0) {
             break;
         }
     }
     pages_close(&pages);
     arena_close(&range);
-    rc = rc == 0 ? keep(arena, slice_of(found.items, found.n * sizeof(*found.items)),
-                        &items, err)
-                 : rc;
+    rc = rc == 0
+             ? copy_bytes(arena, slice_of(found.items, found.n * sizeof(*found.items)),
+                          &items, err)
+             : rc;
     free(found.items);
     if (rc == 0) {
         read->values = (const struct value *)(const void *)items.ptr;

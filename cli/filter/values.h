@@ -32,7 +32,7 @@ struct values {
     void *owner;
     struct values_read *reads;
     size_t n;
-    size_t room;
+    size_t capacity;
     struct arena arena;
 };
 
@@ -44,7 +44,7 @@ int values_find(struct values *values, struct slice key, bool prefix,
                 struct values_read *out, struct err *err);
 
 /* The owner argument of values_of_store. */
-struct store_moment {
+struct values_store {
     struct client *client;
     int64_t rev; /* 0: current */
 };

@@ -14,8 +14,8 @@
 #include "cli/print/quote.h"
 #include "cli/txn/txn_build.h"
 
-#define ASK_MS 200 /* of silence, until the watch is asked whether it has told all */
-#define TRIES  5   /* of a batch, while others change its keys or leases end */
+#define PROGRESS_MS 200 /* without events, before requesting a progress notification */
+#define TRIES       5   /* per batch, after concurrent changes or lease expiry */
 
 static int fail(struct err *err, int rc, const struct kvd_error *why)
 {
@@ -25,10 +25,10 @@ static int fail(struct err *err, int rc, const struct kvd_error *why)
 static int refuse_changed(struct undo *undo, struct kvd_bytes key, struct err *err)
 {
     struct key_range range = {.key = binary_of(slice_of(key.ptr, key.len))};
-    struct whose whose;
+    struct last_writer writer;
     int64_t changed;
     char *name, *when;
-    int rc = whose_last(&undo->source, &range, 0, &changed, &whose, err);
+    int rc = last_writer_of_range(&undo->source, &range, 0, &changed, &writer, err);
 
     if (rc != 0) {
         return rc;
@@ -36,19 +36,20 @@ static int refuse_changed(struct undo *undo, struct kvd_bytes key, struct err *e
     name = quote_unless_plain(slice_of(key.ptr, key.len));
     when = changed > 0 ? mem_printf(", at revision %" PRId64, changed) : mem_strdup("");
     err_set(err, KVD_EXISTS, "%s has since been changed%s%s%s", name,
-            *whose_name(&whose) != '\0' ? " by " : "", whose_name(&whose), when);
+            *last_writer_name(&writer) != '\0' ? " by " : "", last_writer_name(&writer),
+            when);
     free(name);
     free(when);
     return KVD_EXISTS;
 }
 
-/* ---- which keys ---- */
+/* ---- finding the keys ---- */
 
-static void keep_keys(struct undo *undo, const struct kvd_news *news)
+static void add_keys(struct undo *undo, const struct kvd_news *news)
 {
-    size_t room = undo->n + news->n_events;
+    size_t capacity = undo->n + news->n_events;
 
-    undo->keys = mem_grow(undo->keys, (room + 1) * sizeof(*undo->keys));
+    undo->keys = mem_grow(undo->keys, (capacity + 1) * sizeof(*undo->keys));
     for (size_t i = 0; i < news->n_events; i++) {
         const struct kvd_event *event = &news->events[i];
 
@@ -70,9 +71,9 @@ static int refuse_compacted(const struct undo *undo, struct err *err)
                    undo->revision);
 }
 
-/* Until something is told of the revision, or of a later one. Whether there is anything
- * is asked only when nothing comes: etcd 3.4 says at once that all was told. */
-static int hear(struct undo *undo, struct kvd_watch *watch, struct err *err)
+/* Waits for the events of the revision or a later one. Requests progress only when idle,
+ * because etcd 3.4 reports progress before it has sent the events. */
+static int await_events(struct undo *undo, struct kvd_watch *watch, struct err *err)
 {
     int64_t left_ms = undo->session->settings.command_timeout_ms;
     const struct kvd_news *news;
@@ -80,9 +81,9 @@ static int hear(struct undo *undo, struct kvd_watch *watch, struct err *err)
     int rc;
 
     for (;;) {
-        rc = kvd_watch_next(watch, ASK_MS, &news, &error);
+        rc = kvd_watch_next(watch, PROGRESS_MS, &news, &error);
         if (rc == KVD_TIMEOUT && left_ms > 0) {
-            left_ms -= ASK_MS;
+            left_ms -= PROGRESS_MS;
             kvd_watch_ask_progress(watch);
         } else if (rc != 0) {
             return fail(err, rc, &error);
@@ -91,7 +92,7 @@ static int hear(struct undo *undo, struct kvd_watch *watch, struct err *err)
         } else if (news->kind == KVD_NEWS_ENDED) {
             return fail(err, news->error.code, &news->error);
         } else if (news->kind == KVD_NEWS_EVENTS || news->revision >= undo->revision) {
-            keep_keys(undo, news);
+            add_keys(undo, news);
             return 0;
         }
     }
@@ -107,7 +108,7 @@ static int list_keys(struct undo *undo, struct err *err)
     if (rc != 0) {
         return fail(err, rc, &error);
     }
-    rc = hear(undo, watch, err);
+    rc = await_events(undo, watch, err);
     kvd_watch_close(watch);
     return rc != 0 || undo->n > 0
                ? rc
@@ -147,14 +148,16 @@ static struct kvd_keys keys_of(const struct key_range *range)
                              .end = kvd_bytes_of(end.ptr, end.len)};
 }
 
-/* Whose doing it was, and whether anything of it was changed since. */
-static int ask_whose(struct undo *undo, const struct key_range *range, struct err *err)
+/* Finds the author of the revision, and whether the range has changed since. */
+static int read_author(struct undo *undo, const struct key_range *range, struct err *err)
 {
-    struct whose whose;
+    struct last_writer writer;
     int64_t changed;
-    int rc = whose_last(&undo->source, range, undo->revision, &changed, &undo->by, err);
+    int rc = last_writer_of_range(&undo->source, range, undo->revision, &changed,
+                                  &undo->by, err);
 
-    rc = rc == 0 ? whose_last(&undo->source, range, 0, &changed, &whose, err) : rc;
+    rc = rc == 0 ? last_writer_of_range(&undo->source, range, 0, &changed, &writer, err)
+                 : rc;
     undo->quiet = changed == 0 || changed == undo->revision;
     return rc;
 }
@@ -175,7 +178,7 @@ int undo_open(struct undo *undo, struct session *session, const struct key_range
     }
     rc = check_revision(undo, err);
     rc = rc == 0 ? list_keys(undo, err) : rc;
-    return rc == 0 ? ask_whose(undo, range, err) : rc;
+    return rc == 0 ? read_author(undo, range, err) : rc;
 }
 
 void undo_close(struct undo *undo)
@@ -184,7 +187,7 @@ void undo_close(struct undo *undo)
     arena_close(&undo->arena);
 }
 
-/* ---- how they are ---- */
+/* ---- checking the keys ---- */
 
 struct pair {
     const struct kvd_kv *was;
@@ -192,10 +195,10 @@ struct pair {
 };
 
 struct batch {
-    size_t first; /* of undo->keys */
+    size_t first; /* index in undo->keys */
     size_t n;
     struct pair pairs[LIMIT_TXN_OPS];
-    struct kvd_txn_result *results[LIMIT_TXN_OPS]; /* that they are in */
+    struct kvd_txn_result *results[LIMIT_TXN_OPS]; /* own the pairs */
     size_t n_results;
 };
 
@@ -212,7 +215,7 @@ static const struct kvd_kv *only_pair(const struct kvd_result *result)
     return result->n_kvs > 0 ? &result->kvs[0] : NULL;
 }
 
-/* Two reads for each key, in one transaction: as many keys as fit. */
+/* Reads the previous and current state of n keys in one transaction. */
 static int read_pairs(struct undo *undo, struct batch *batch, size_t from, size_t n,
                       struct err *err)
 {
@@ -243,7 +246,7 @@ static int read_pairs(struct undo *undo, struct batch *batch, size_t from, size_
     return 0;
 }
 
-/* As many keys from `first` on as a transaction holds. */
+/* Reads as many keys from first on as one transaction can restore. */
 static int batch_read(struct undo *undo, size_t first, struct batch *batch,
                       struct err *err)
 {
@@ -269,10 +272,10 @@ static int batch_read(struct undo *undo, size_t first, struct batch *batch,
 }
 
 enum state {
-    KEY_SAME,    /* is what it was */
-    KEY_ENDED,   /* cannot be, for its lease has ended */
-    KEY_READY,   /* is as the revision has left it */
-    KEY_CHANGED, /* by somebody else */
+    KEY_SAME,    /* already has its previous state */
+    KEY_ENDED,   /* cannot be restored: its lease has ended */
+    KEY_READY,   /* unchanged since the revision */
+    KEY_CHANGED, /* changed since the revision */
 };
 
 static bool is_same(const struct pair *pair)
@@ -287,7 +290,7 @@ static bool is_same(const struct pair *pair)
                               slice_of(now->value.ptr, now->value.len));
 }
 
-static int ask_lease(struct undo *undo, int64_t lease, struct err *err)
+static int check_lease(struct undo *undo, int64_t lease, struct err *err)
 {
     struct kvd_lease_state *state;
     struct kvd_error error;
@@ -301,28 +304,28 @@ static int ask_lease(struct undo *undo, int64_t lease, struct err *err)
         return fail(err, rc, &error);
     }
     undo->lease = lease;
-    undo->lease_lives = state->ttl_s >= 0;
+    undo->lease_exists = state->ttl_s >= 0;
     kvd_lease_state_free(state);
     return 0;
 }
 
-/* A key that is not there: as the revision has left it, or did it come and go since? */
-static int judge_absent(struct undo *undo, const struct undo_key *key, enum state *state,
-                        struct err *err)
+/* An absent key was either deleted by the revision or has changed since. */
+static int classify_absent(struct undo *undo, const struct undo_key *key,
+                           enum state *state, struct err *err)
 {
     struct key_range range = {.key = binary_of(slice_of(key->key.ptr, key->key.len))};
-    struct whose whose;
+    struct last_writer writer;
     int64_t changed = 0;
     int rc = key->deleted && !undo->quiet
-                 ? whose_last(&undo->source, &range, 0, &changed, &whose, err)
+                 ? last_writer_of_range(&undo->source, &range, 0, &changed, &writer, err)
                  : 0;
 
     *state = key->deleted && changed <= undo->revision ? KEY_READY : KEY_CHANGED;
     return rc;
 }
 
-static int judge(struct undo *undo, const struct undo_key *key, const struct pair *pair,
-                 enum state *state, struct err *err)
+static int classify(struct undo *undo, const struct undo_key *key,
+                    const struct pair *pair, enum state *state, struct err *err)
 {
     int rc;
 
@@ -331,14 +334,14 @@ static int judge(struct undo *undo, const struct undo_key *key, const struct pai
         return 0;
     }
     if (pair->was != NULL && pair->was->lease != 0) {
-        rc = ask_lease(undo, pair->was->lease, err);
-        if (rc != 0 || !undo->lease_lives) {
+        rc = check_lease(undo, pair->was->lease, err);
+        if (rc != 0 || !undo->lease_exists) {
             *state = KEY_ENDED;
             return rc;
         }
     }
     if (pair->now == NULL) {
-        return judge_absent(undo, key, state, err);
+        return classify_absent(undo, key, state, err);
     }
     *state = pair->now->mod_revision == undo->revision ? KEY_READY : KEY_CHANGED;
     return 0;
@@ -384,7 +387,7 @@ int undo_check(struct undo *undo, undo_cb each, void *owner, struct err *err)
             struct undo_key *key = &undo->keys[at + i];
             enum state state;
 
-            rc = judge(undo, key, &batch.pairs[i], &state, err);
+            rc = classify(undo, key, &batch.pairs[i], &state, err);
             undo->ended += state == KEY_ENDED;
             if (rc == 0 && state == KEY_CHANGED) {
                 rc = refuse_changed(undo, key->key, err);
@@ -404,7 +407,7 @@ int undo_check(struct undo *undo, undo_cb each, void *owner, struct err *err)
     return rc;
 }
 
-/* ---- back ---- */
+/* ---- reverting ---- */
 
 static size_t op_bytes(const struct undo_key *key, const struct pair *pair)
 {
@@ -428,7 +431,7 @@ static void add_key(const struct undo *undo, struct kvd_txn *txn,
     }
 }
 
-/* Puts back the keys of a batch as far as they fit: *settled are dealt with. */
+/* Restores as many keys of a batch as fit. *settled is the number of keys handled. */
 static int revert_batch(struct undo *undo, const struct batch *batch, size_t *settled,
                         struct err *err)
 {
@@ -444,7 +447,7 @@ static int revert_batch(struct undo *undo, const struct batch *batch, size_t *se
         const struct undo_key *key = &undo->keys[batch->first + i];
         enum state state;
 
-        rc = judge(undo, key, &batch->pairs[i], &state, err);
+        rc = classify(undo, key, &batch->pairs[i], &state, err);
         if (rc == 0 && state == KEY_CHANGED) {
             rc = refuse_changed(undo, key->key, err);
         } else if (rc == 0 && state == KEY_READY) {
@@ -488,7 +491,7 @@ int undo_do(struct undo *undo, struct err *err)
         batch_close(&batch);
         at += settled;
         tries = settled > 0 ? 0 : tries + 1;
-        undo->lease = 0; /* it may end meanwhile */
+        undo->lease = 0; /* the lease may end meanwhile */
         if (refusal_txn_too_large(rc, err->text) && undo->ops_max > 1) {
             undo->ops_max /= 2;
             rc = 0;

@@ -21,12 +21,12 @@ struct undo_key {
 
 struct undo {
     struct session *session; /* private, as are the next three */
-    struct whose_source source;
+    struct last_writer_source source;
     struct kvd_client *client;
     struct kvd_keys range;
     int64_t revision;
-    struct whose by;      /* author of the change; empty if a lease expired */
-    bool ignore_releases; /* may be set before undo_check */
+    struct last_writer by; /* author of the change; empty if a lease expired */
+    bool ignore_releases;  /* may be set before undo_check */
     struct undo_key *keys;
     size_t n;
     size_t done;     /* keys restored by undo_do */
@@ -35,7 +35,7 @@ struct undo {
     bool quiet;      /* private from here on; the range is unchanged since the revision */
     size_t ops_max;  /* operations per transaction */
     int64_t lease;   /* most recently checked lease */
-    bool lease_lives;
+    bool lease_exists;
     struct arena arena; /* holds the keys */
 };
 

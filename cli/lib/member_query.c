@@ -23,7 +23,8 @@ static void on_message(struct stream *stream, struct slice bytes)
     struct member_query *query = container_of(stream, struct member_query, stream);
 
     position_read(&query->at, bytes);
-    buf_append(&query->reply, bytes.ptr, bytes.len); /* too much will not decode */
+    buf_append(&query->reply, bytes.ptr,
+               bytes.len); /* an oversized reply fails to decode */
 }
 
 static void on_ended(struct stream *stream, const struct stream_end *end)

@@ -6,18 +6,18 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define MARK "\xef\xbb\xbf" /* of UTF-8, as some editors put it in front */
+#define BOM "\xef\xbb\xbf" /* UTF-8 byte order mark, added by some editors */
 
-/* A pipe would give it once, and may never. */
+/* A pipe can be read only once and may block forever. */
 static int open_regular(const char *path, struct err *err)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    struct stat facts;
+    struct stat st;
 
     if (fd < 0) {
         return err_set(err, ERR_INVALID, "password file %s: %s", path, strerror(errno));
     }
-    if (fstat(fd, &facts) != 0 || !S_ISREG(facts.st_mode)) {
+    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
         close(fd);
         return err_set(err, ERR_INVALID,
                        "password file %s: not a regular file, so it cannot be read again",
@@ -26,14 +26,14 @@ static int open_regular(const char *path, struct err *err)
     return fd;
 }
 
-static int take_line(const char *path, char text[PASSWORD_FILE_MAX], size_t len,
-                     struct err *err)
+static int parse_line(const char *path, char text[PASSWORD_FILE_MAX], size_t len,
+                      struct err *err)
 {
-    size_t mark =
-        len >= strlen(MARK) && memcmp(text, MARK, strlen(MARK)) == 0 ? strlen(MARK) : 0;
+    size_t bom =
+        len >= strlen(BOM) && memcmp(text, BOM, strlen(BOM)) == 0 ? strlen(BOM) : 0;
 
-    memmove(text, text + mark, len - mark);
-    len -= mark;
+    memmove(text, text + bom, len - bom);
+    len -= bom;
     len -= len > 0 && text[len - 1] == '\n';
     len -= len > 0 && text[len - 1] == '\r';
     text[len] = '\0';
@@ -59,7 +59,7 @@ int password_file_read(const char *path, char out[PASSWORD_FILE_MAX], struct err
         rc =
             err_set(err, ERR_INVALID, "password file %s: the password is too long", path);
     } else {
-        rc = take_line(path, out, (size_t)n, err);
+        rc = parse_line(path, out, (size_t)n, err);
     }
     close(fd);
     if (rc != 0) {

@@ -7,7 +7,7 @@
 #include "base/thread.h"
 #include "cli/lib/kvd_parts.h"
 
-/* The client whose callback this thread runs. */
+/* The client whose callback this thread is running. */
 static _Thread_local const struct kvd_client *calling_back;
 
 static bool is_within(const struct kvd_client *client, const struct kvd_client *outer)
@@ -20,7 +20,7 @@ static bool is_within(const struct kvd_client *client, const struct kvd_client *
 
 /* ---- fork ---- */
 
-static atomic_uint n_forks; /* from the first process to this one */
+static atomic_uint n_forks; /* between the first process and this one */
 
 static void in_child(void)
 {
@@ -51,7 +51,7 @@ int kvd_check_process(const struct kvd_client *client, struct kvd_error *err)
                           "parent; open a new client in the child");
 }
 
-/* ---- the end ---- */
+/* ---- teardown ---- */
 
 static void free_root(struct kvd_root *root)
 {
@@ -70,7 +70,7 @@ static void *free_root_elsewhere(void *root)
     return NULL;
 }
 
-/* A thread of the library cannot wait for its own end: then another one does. */
+/* A library thread cannot join itself, so it leaves the teardown to a new thread. */
 static void end_root(struct kvd_root *root)
 {
     pthread_t thread;
@@ -83,9 +83,9 @@ static void end_root(struct kvd_root *root)
     pthread_detach(thread);
 }
 
-/* Under the lock, which it lets go: frees the client if nobody needs it any more, then
- * the one that it is a scope of, and so on. */
-static void let_go(struct kvd_client *client)
+/* Frees the client if it is unreferenced, then its parent, and so on. Called with the
+ * mutex held, and unlocks it. */
+static void free_if_unused(struct kvd_client *client)
 {
     struct kvd_root *root = client->root;
 
@@ -125,7 +125,7 @@ struct kvd_client *kvd_client_new(struct kvd_root *root)
     return client;
 }
 
-/* Under the lock, as what follows. */
+/* This and the next four functions run with the mutex held. */
 static void cancel_part(struct kvd_part *part)
 {
     atomic_store(&part->canceled, true);
@@ -199,12 +199,12 @@ void kvd_close(struct kvd_client *client)
     }
     stop_parts(client);
     client->held = false;
-    let_go(client);
+    free_if_unused(client);
 }
 
 /* ---- calls and callbacks ---- */
 
-static int say_canceled(const struct kvd_client *client, struct kvd_error *err)
+static int fail_canceled(const struct kvd_client *client, struct kvd_error *err)
 {
     return kvd_fail(err, KVD_CANCELED, "the program has %s the client",
                     kvd_callbacks_over(client) ? "closed" : "canceled");
@@ -224,7 +224,7 @@ int kvd_enter(struct kvd_client *client, struct kvd_error *err)
         at->n_calls++;
     }
     pthread_mutex_unlock(&client->root->lock);
-    return canceled ? say_canceled(client, err) : 0;
+    return canceled ? fail_canceled(client, err) : 0;
 }
 
 void kvd_leave(struct kvd_client *client)
@@ -233,7 +233,7 @@ void kvd_leave(struct kvd_client *client)
     for (struct kvd_client *at = client; at != NULL; at = at->part.client) {
         at->n_calls--;
     }
-    let_go(client);
+    free_if_unused(client);
 }
 
 bool kvd_callbacks_over(const struct kvd_client *client)
@@ -265,7 +265,7 @@ void kvd_callback_end(struct kvd_client *client)
     for (struct kvd_client *at = client; at != NULL; at = at->part.client) {
         at->n_callbacks--;
     }
-    let_go(client);
+    free_if_unused(client);
 }
 
 /* ---- parts ---- */
@@ -311,7 +311,7 @@ void kvd_part_leave(struct kvd_part *part)
     pthread_mutex_lock(&client->root->lock);
     part->n_inside--;
     pthread_mutex_unlock(&client->root->lock);
-    kvd_leave(client); /* tells who waits */
+    kvd_leave(client); /* wakes the waiters */
 }
 
 void kvd_part_cancel(struct kvd_part *part)
@@ -345,5 +345,5 @@ void kvd_part_closed(struct kvd_client *client)
 {
     pthread_mutex_lock(&client->root->lock);
     client->n_parts--;
-    let_go(client);
+    free_if_unused(client);
 }

@@ -17,7 +17,7 @@ enum refusal {
     REFUSAL_DEADLOCK,            /* the wait for a lock would never end */
     REFUSAL_MESSAGE_TOO_LARGE,   /* gRPC's limit on the size of a request */
     REFUSAL_LEADER_CHANGED,      /* etcd dropped a read */
-    REFUSAL_STREAM_REFUSED,      /* the server did not look at the request */
+    REFUSAL_STREAM_REFUSED,      /* the server did not process the request */
     REFUSAL_OTHER,               /* a text that this client does not know */
 };
 

@@ -42,9 +42,9 @@ bool servers_is_given(const struct servers *servers, const struct endpoint *ep)
     return server != NULL && server < servers->all + servers->n_given;
 }
 
-/* ---- learning ---- */
+/* ---- discovery ---- */
 
-/* Every machine has these addresses, and means itself by them. */
+/* A loopback address refers to a different host on each machine. */
 static bool is_loopback(const char *host)
 {
     struct in6_addr in6;
@@ -69,7 +69,7 @@ static bool is_wildcard(const char *host)
            (inet_pton(AF_INET6, host, &in6) == 1 && IN6_IS_ADDR_UNSPECIFIED(&in6));
 }
 
-static bool is_of_use(const struct servers *servers, const struct endpoint *from,
+static bool is_usable(const struct servers *servers, const struct endpoint *from,
                       const struct endpoint *ep)
 {
     return ep->scheme == (servers->tls ? ENDPOINT_HTTPS : ENDPOINT_HTTP) &&
@@ -109,7 +109,7 @@ void servers_learn(struct servers *servers, const struct endpoint *from,
             struct endpoint ep;
 
             if (endpoint_parse(member->clienturls[j], &ep, NULL) == 0 &&
-                is_of_use(servers, from, &ep)) {
+                is_usable(servers, from, &ep)) {
                 learn_url(servers, &old, &ep);
             }
         }

@@ -7,46 +7,47 @@
 
 #include "base/minmax.h"
 
-#define WRITES_MAX   2000000 /* a few minutes */
+#define WRITES_MAX   2000000 /* takes a few minutes */
 #define HEADROOM_MAX 100000
 #define WRITERS      64
-#define ROUND        20000 /* writes, after which it says how far it is */
-#define SAY_BEYOND   50000
+#define ROUND        20000 /* writes between progress messages */
+#define REPORT_MIN   50000
 
-struct level {
+struct writes {
     struct mirror *m;
     struct slice key;
-    atomic_llong left; /* writes to be done */
+    atomic_llong left; /* remaining writes */
 };
 
-struct level_job {
+struct write_job {
     struct pool_job job;
-    struct level *level;
+    struct writes *writes;
 };
 
 static int write_some(struct pool_job *job, struct err *err)
 {
-    struct level_job *it = container_of(job, struct level_job, job);
-    struct level *level = it->level;
+    struct write_job *it = container_of(job, struct write_job, job);
+    struct writes *writes = it->writes;
     struct kvd_error why;
     int rc = 0;
 
-    while (rc == 0 && atomic_fetch_sub(&level->left, 1) > 0) {
-        rc = kvd_put(level->m->to.kvd, bytes_of_slice(level->key), kvd_str(""), NULL,
+    while (rc == 0 && atomic_fetch_sub(&writes->left, 1) > 0) {
+        rc = kvd_put(writes->m->to.kvd, bytes_of_slice(writes->key), kvd_str(""), NULL,
                      NULL, &why);
     }
     free(it);
-    return rc != 0 ? side_fail(&level->m->to, rc, &why, err) : 0;
+    return rc != 0 ? side_fail(&writes->m->to, rc, &why, err) : 0;
 }
 
-static int write_round(struct level *level, struct pool *pool, int64_t n, struct err *err)
+static int write_round(struct writes *writes, struct pool *pool, int64_t n,
+                       struct err *err)
 {
-    atomic_store(&level->left, n);
+    atomic_store(&writes->left, n);
     for (int i = 0; i < WRITERS; i++) {
-        struct level_job *job = mem_zero(sizeof(*job));
+        struct write_job *job = mem_zero(sizeof(*job));
 
         job->job.run = write_some;
-        job->level = level;
+        job->writes = writes;
         pool_add(pool, &job->job);
     }
     return pool_wait(pool, err);
@@ -57,32 +58,33 @@ static int64_t missing(const struct mirror *m)
     return m->from.revision - m->to.revision;
 }
 
-static int raise_up(struct level *level, struct err *err)
+static int advance_by_writes(struct writes *writes, struct err *err)
 {
     struct pool *pool = pool_open(WRITERS);
-    struct mirror *m = level->m;
+    struct mirror *m = writes->m;
     struct kvd_error why;
     int rc = 0;
 
     while (rc == 0 && missing(m) > 0) {
-        if (missing(m) > SAY_BEYOND) {
-            report_say(&m->report,
-                       "Advancing the target by %lld revisions to match the source.",
-                       (long long)missing(m));
+        if (missing(m) > REPORT_MIN) {
+            report_print(&m->report,
+                         "Advancing the target by %lld revisions to match the source.",
+                         (long long)missing(m));
         }
-        rc = write_round(level, pool, missing(m) < ROUND ? missing(m) : ROUND, err);
-        rc = rc == 0 ? mirror_meet(m, err) : rc;
+        rc = write_round(writes, pool, missing(m) < ROUND ? missing(m) : ROUND, err);
+        rc = rc == 0 ? mirror_refresh(m, err) : rc;
         rc = rc == 0 ? mirror_stopped() : rc;
     }
     pool_close(pool);
     if (rc == 0) {
-        rc = kvd_delete(m->to.kvd, key_of_slice(level->key), NULL, NULL, &why);
+        rc = kvd_delete(m->to.kvd, key_of_slice(writes->key), NULL, NULL, &why);
         rc = rc != 0 ? side_fail(&m->to, rc, &why, err) : 0;
     }
     return rc;
 }
 
-/* Returns SIDE_NEVER if the target, its cluster version or the user does not allow it. */
+/* Returns SIDE_PERMANENT if the target, its cluster version or the user does not allow
+ * it. */
 static int advance(struct mirror *m, int64_t revision, bool lost, struct err *err)
 {
     Kvd__V1__AdvanceRevisionRequest request = KVD__V1__ADVANCE_REVISION_REQUEST__INIT;
@@ -94,8 +96,8 @@ static int advance(struct mirror *m, int64_t revision, bool lost, struct err *er
     request.lost_history = lost;
     request.compact =
         lost && m->scope.to.len == 0; /* other prefixes keep their history */
-    rc = side_ask(&m->to, &client_advance_revision, &request.base, SIDE_CALL_MS, &arena,
-                  &res, err);
+    rc = side_call(&m->to, &client_advance_revision, &request.base, SIDE_CALL_MS, &arena,
+                   &res, err);
     if (rc == 0 && res->header != NULL) {
         m->to.revision = res->header->revision;
     }
@@ -103,8 +105,8 @@ static int advance(struct mirror *m, int64_t revision, bool lost, struct err *er
     return rc;
 }
 
-/* err has the target's reason. */
-static int leave_behind(struct mirror *m, struct err *err)
+/* Fails unless a lower revision is allowed. On entry, err holds the target's reason. */
+static int accept_lower_revision(struct mirror *m, struct err *err)
 {
     const struct err reason = *err;
 
@@ -118,36 +120,37 @@ static int leave_behind(struct mirror *m, struct err *err)
                                reason.text);
 }
 
-int level_run(struct mirror *m, struct err *err)
+int advance_to_source(struct mirror *m, struct err *err)
 {
-    struct level level = {.m = m, .key = m->scope.own[OWN_LEVEL]};
-    int rc = mirror_meet(m, err);
+    struct writes writes = {.m = m, .key = m->scope.own[OWN_ADVANCE]};
+    int rc = mirror_refresh(m, err);
 
     if (rc != 0 || missing(m) <= 0) {
         return rc;
     }
     rc = advance(m, m->from.revision, false, err);
-    if (rc != SIDE_NEVER) {
+    if (rc != SIDE_PERMANENT) {
         return rc;
     }
-    return missing(m) <= WRITES_MAX ? raise_up(&level, err) : leave_behind(m, err);
+    return missing(m) <= WRITES_MAX ? advance_by_writes(&writes, err)
+                                    : accept_lower_revision(m, err);
 }
 
 /* The headroom makes this rare, and is small enough to mirror back to etcd. */
-int level_for_locks(struct mirror *m, int64_t revision, struct err *err)
+int advance_for_locks(struct mirror *m, int64_t revision, struct err *err)
 {
     int64_t headroom = revision / 1000 < HEADROOM_MAX ? revision / 1000 : HEADROOM_MAX;
     int rc = m->cannot_advance || m->to.revision >= revision - 1
                  ? 0
                  : advance(m, revision + headroom, false, err);
 
-    m->cannot_advance |= rc == SIDE_NEVER;
-    return rc == SIDE_NEVER ? 0 : rc;
+    m->cannot_advance |= rc == SIDE_PERMANENT;
+    return rc == SIDE_PERMANENT ? 0 : rc;
 }
 
-int level_without_source(struct mirror *m, struct err *err)
+int advance_without_source(struct mirror *m, struct err *err)
 {
     int rc = advance(m, i64_max(m->mark.revision, m->from.revision), true, err);
 
-    return rc == SIDE_NEVER ? leave_behind(m, err) : rc;
+    return rc == SIDE_PERMANENT ? accept_lower_revision(m, err) : rc;
 }

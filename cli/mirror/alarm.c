@@ -16,7 +16,7 @@ static int ask(struct side *side, Etcdserverpb__AlarmRequest__AlarmAction action
                            ? ALARM_MEMBER_READ_ONLY
                            : member;
     request.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
-    rc = side_ask(side, &client_alarm, &request.base, SIDE_CALL_MS, &arena, &res, err);
+    rc = side_call(side, &client_alarm, &request.base, SIDE_CALL_MS, &arena, &res, err);
     *n = 0;
     for (size_t i = 0; rc == 0 && i < res->n_alarms; i++) {
         *n += member == 0 || res->alarms[i]->memberid == member;
@@ -25,12 +25,12 @@ static int ask(struct side *side, Etcdserverpb__AlarmRequest__AlarmAction action
     return rc;
 }
 
-int alarm_is_up(struct side *side, uint64_t member, bool *up, struct err *err)
+int alarm_is_active(struct side *side, uint64_t member, bool *active, struct err *err)
 {
     size_t n;
     int rc = ask(side, ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET, member, &n, err);
 
-    *up = n > 0;
+    *active = n > 0;
     return rc;
 }
 
@@ -42,7 +42,7 @@ int alarm_raise(struct side *side, uint64_t member, struct err *err)
                err);
 }
 
-int alarm_lower(struct side *side, uint64_t member, struct err *err)
+int alarm_disarm(struct side *side, uint64_t member, struct err *err)
 {
     size_t n;
 

@@ -7,9 +7,9 @@
 #include "cli/mirror/side.h"
 
 /* Reports whether the alarm is active for that member ID, or with 0 for any. */
-int alarm_is_up(struct side *side, uint64_t member, bool *up, struct err *err);
+int alarm_is_active(struct side *side, uint64_t member, bool *active, struct err *err);
 
 int alarm_raise(struct side *side, uint64_t member, struct err *err);
-int alarm_lower(struct side *side, uint64_t member, struct err *err);
+int alarm_disarm(struct side *side, uint64_t member, struct err *err);
 
 #endif

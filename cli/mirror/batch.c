@@ -37,15 +37,16 @@ static struct change *find(const struct batch *batch, struct slice key)
     return NULL;
 }
 
-/* Whether a key was made in the same line: both would get the same place in it. */
-static bool has_made_in_line(const struct batch *batch, struct slice line)
+/* Returns whether the batch creates a key in this wait queue. A second one would get the
+ * same create revision, and thus the same position. */
+static bool creates_in_queue(const struct batch *batch, struct slice queue)
 {
     for (size_t i = 0; i < batch->n; i++) {
         const struct change *change = &batch->changes[i];
         struct slice other;
 
-        if (change->created && line_of_key(change->key, change->lease, &other) &&
-            slice_eq(line, other)) {
+        if (change->created && lock_queue_of_key(change->key, change->lease, &other) &&
+            slice_eq(queue, other)) {
             return true;
         }
     }
@@ -55,17 +56,17 @@ static bool has_made_in_line(const struct batch *batch, struct slice line)
 static bool may_merge(const struct batch *batch, const struct change *change)
 {
     const struct change *before = find(batch, change->key);
-    struct slice line;
+    struct slice queue;
 
     if (before != NULL && before->deleted && !change->deleted) {
         return false;
     }
-    return !change->created || !line_of_key(change->key, change->lease, &line) ||
-           !has_made_in_line(batch, line);
+    return !change->created || !lock_queue_of_key(change->key, change->lease, &queue) ||
+           !creates_in_queue(batch, queue);
 }
 
-bool mirror_batch_takes(const struct batch *batch, const struct change *more, size_t n,
-                        const struct batch_limits *limits)
+bool mirror_batch_fits(const struct batch *batch, const struct change *more, size_t n,
+                       const struct batch_limits *limits)
 {
     size_t bytes = batch->bytes;
 
@@ -99,9 +100,10 @@ static void fill(struct batch *batch, struct change *to, const struct change *fr
 
 void mirror_batch_append(struct batch *batch, const struct change *change)
 {
-    if (batch->n == batch->room) {
-        batch->room = batch->room > 0 ? 2 * batch->room : 128;
-        batch->changes = mem_grow(batch->changes, batch->room * sizeof(*batch->changes));
+    if (batch->n == batch->capacity) {
+        batch->capacity = batch->capacity > 0 ? 2 * batch->capacity : 128;
+        batch->changes =
+            mem_grow(batch->changes, batch->capacity * sizeof(*batch->changes));
     }
     batch->changes[batch->n] = (struct change){0};
     fill(batch, &batch->changes[batch->n++], change);

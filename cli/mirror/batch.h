@@ -23,7 +23,7 @@ struct batch {
     struct arena arena;
     struct change *changes;
     size_t n;
-    size_t room;
+    size_t capacity;
     size_t bytes; /* of keys and values */
 };
 
@@ -37,8 +37,8 @@ void mirror_batch_close(struct batch *batch);
 void mirror_batch_clear(struct batch *batch);
 
 /* Returns true if one more revision fits. An empty batch accepts any revision. */
-bool mirror_batch_takes(const struct batch *batch, const struct change *more, size_t n,
-                        const struct batch_limits *limits);
+bool mirror_batch_fits(const struct batch *batch, const struct change *more, size_t n,
+                       const struct batch_limits *limits);
 
 /* Copies the changes into the batch. */
 void mirror_batch_add(struct batch *batch, const struct change *more, size_t n);

@@ -12,14 +12,14 @@
 #include "cli/print/quote.h"
 
 #define SHOWN_MAX     20
-#define TRIES         60 /* a second each */
+#define TRIES         60 /* one per second */
 #define KEYS_PER_TICK 4096
-#define GRACE_MS      3000 /* until a new lease must be there */
+#define GRACE_MS      3000 /* for a new lease to reach the target */
 
 struct compare {
     struct mirror *m;
     struct check *check;
-    struct lines lines;
+    struct lock_queues queues;
     struct arena arena;
 };
 
@@ -40,16 +40,17 @@ static void differ(struct check *check, const char *what, struct slice key)
     free(text);
 }
 
-/* A key whose lease has ended since then comes without it, and its deletion behind it. */
+/* If the lease has ended since, the key is mirrored without it, and its deletion
+ * follows. */
 static int compare_lease(struct compare *compare, const Mvccpb__KeyValue *from,
                          const Mvccpb__KeyValue *to, struct err *err)
 {
-    bool lives = true;
+    bool exists = true;
     int rc =
-        to->lease == 0 ? side_has_lease(&compare->m->from, from->lease, &lives, err) : 0;
+        to->lease == 0 ? side_has_lease(&compare->m->from, from->lease, &exists, err) : 0;
 
-    if (rc == 0 && lives) {
-        differ(compare->check, "different lease", slice_of_data(from->key));
+    if (rc == 0 && exists) {
+        differ(compare->check, "different lease", api_slice(from->key));
     }
     return rc;
 }
@@ -59,7 +60,7 @@ static int visit(void *owner, const Mvccpb__KeyValue *from, const Mvccpb__KeyVal
 {
     struct compare *compare = owner;
     struct check *check = compare->check;
-    struct slice line;
+    struct slice queue;
 
     check->keys += from != NULL;
     compare->m->report.compared = check->keys;
@@ -67,49 +68,48 @@ static int visit(void *owner, const Mvccpb__KeyValue *from, const Mvccpb__KeyVal
         report_tick(&compare->m->report);
     }
     if (from == NULL) {
-        differ(check, "only at the target", slice_of_data(to->key));
+        differ(check, "only at the target", api_slice(to->key));
     } else if (to == NULL) {
-        differ(check, "only at the source", slice_of_data(from->key));
+        differ(check, "only at the source", api_slice(from->key));
     } else if (from->lease != to->lease) {
         return compare_lease(compare, from, to, err);
     } else if (!diff_is_equal(from, to)) {
-        differ(check, "different value", slice_of_data(from->key));
-    } else if (line_of_key(slice_of_data(from->key), from->lease, &line)) {
-        lines_add(&compare->lines,
-                  &(struct line_key){.change = {.key = slice_of_data(from->key)},
-                                     .line = line,
-                                     .made = from->create_revision,
-                                     .made_there = to->create_revision});
+        differ(check, "different value", api_slice(from->key));
+    } else if (lock_queue_of_key(api_slice(from->key), from->lease, &queue)) {
+        lock_queues_add(&compare->queues,
+                        &(struct queue_key){.change = {.key = api_slice(from->key)},
+                                            .queue = queue,
+                                            .created = from->create_revision,
+                                            .target_created = to->create_revision});
     }
     return mirror_stopped();
 }
 
-static void compare_lines(struct compare *compare)
+static void compare_queues(struct compare *compare)
 {
-    lines_plan(&compare->lines);
-    for (size_t i = 0; i < compare->lines.n; i++) {
-        if (compare->lines.keys[i].anew) {
+    lock_queues_plan(&compare->queues);
+    for (size_t i = 0; i < compare->queues.n; i++) {
+        if (compare->queues.keys[i].recreate) {
             differ(compare->check, "different position in the lock's wait queue",
-                   compare->lines.keys[i].change.key);
+                   compare->queues.keys[i].change.key);
         }
     }
 }
 
-/* It was listed by the source, not by the target. One that is new or ending may be on its
- * way. */
+/* Checks a lease that only the source listed. A new or ending lease may be in transit. */
 static int check_lease(struct mirror *m, int64_t id, struct check *check, struct err *err)
 {
-    bool here = true;
-    bool there = false;
+    bool at_source = true;
+    bool at_target = false;
     int rc = 0;
 
-    for (int waited_ms = 0; rc == 0 && here && !there && waited_ms < GRACE_MS;
+    for (int waited_ms = 0; rc == 0 && at_source && !at_target && waited_ms < GRACE_MS;
          waited_ms += 500) {
         rc = mirror_wait(m, 500);
-        rc = rc == 0 ? side_has_lease(&m->from, id, &here, err) : rc;
-        rc = rc == 0 ? side_has_lease(&m->to, id, &there, err) : rc;
+        rc = rc == 0 ? side_has_lease(&m->from, id, &at_source, err) : rc;
+        rc = rc == 0 ? side_has_lease(&m->to, id, &at_target, err) : rc;
     }
-    if (rc == 0 && here && !there) {
+    if (rc == 0 && at_source && !at_target) {
         char text[32];
 
         snprintf(text, sizeof(text), "%016" PRIx64, (uint64_t)id);
@@ -164,19 +164,19 @@ int check_run(struct mirror *m, int64_t from_revision, int64_t to_revision,
 
     check->keys = check->different = check->leases = 0;
     m->report.phase = PHASE_COMPARING;
-    lines_open(&compare.lines);
+    lock_queues_open(&compare.queues);
     rc = diff_run(&m->from, from_revision, &m->to, to_revision, visit, &compare, err);
     if (rc == 0) {
-        compare_lines(&compare);
+        compare_queues(&compare);
         rc = compare_leases(m, check, err);
     }
-    lines_close(&compare.lines);
+    lock_queues_close(&compare.queues);
     return rc;
 }
 
 int check_exact(struct mirror *m, struct check *check, struct err *err)
 {
-    int rc = mirror_meet(m, err);
+    int rc = mirror_refresh(m, err);
 
     for (int i = 0; rc == 0 && i < TRIES; i++) {
         if (m->mark.state == MARK_EXACT) {
@@ -186,7 +186,7 @@ int check_exact(struct mirror *m, struct check *check, struct err *err)
             }
         }
         rc = mirror_wait(m, 1000);
-        rc = rc == 0 ? mirror_meet(m, err) : rc;
+        rc = rc == 0 ? mirror_refresh(m, err) : rc;
     }
     return rc != 0 ? rc
                    : err_set(err, ERR_BUSY,

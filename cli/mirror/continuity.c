@@ -95,7 +95,7 @@ static int visit(void *owner, const Mvccpb__KeyValue *from, const Mvccpb__KeyVal
     it->removed += from == NULL;
     if (it->m->mark.state == MARK_EXACT &&
         (from == NULL ? it->exact : is_old && !diff_is_equal(from, to))) {
-        char *key = quote_text(slice_of_data(to->key), 64);
+        char *key = quote_text(api_slice(to->key), 64);
 
         rc = diverged(
             it->m, mem_printf("the key %s differs at revision %" PRId64, key, position),

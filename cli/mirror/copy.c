@@ -16,11 +16,11 @@
 struct copy {
     struct mirror *m;
     struct copy_job *job; /* being filled; or NULL */
-    struct lines lines;
-    struct arena arena; /* of one key */
+    struct lock_queues queues;
+    struct arena arena; /* reset for each key */
     uint64_t written;
     uint64_t n_visited;
-    uint64_t n_pages; /* of the source, when it was last confirmed */
+    uint64_t n_pages; /* source pages read at the last continuity check */
 };
 
 struct copy_job {
@@ -61,7 +61,7 @@ static void write_change(struct copy *copy, const struct change *change)
 {
     const struct batch_limits *limits = &copy->m->limits;
 
-    if (copy->job != NULL && !mirror_batch_takes(&copy->job->batch, change, 1, limits)) {
+    if (copy->job != NULL && !mirror_batch_fits(&copy->job->batch, change, 1, limits)) {
         send(copy);
     }
     if (copy->job == NULL) {
@@ -75,15 +75,15 @@ static void write_change(struct copy *copy, const struct change *change)
     count(copy->m, change);
 }
 
-/* A key of the source as it shall be at the target. */
+/* Converts a source key into a change for the target. */
 static int change_of(struct copy *copy, const Mvccpb__KeyValue *kv, struct change *out,
                      struct err *err)
 {
     *out = (struct change){
-        .key = scope_there(&copy->m->scope, slice_of_data(kv->key), &copy->arena),
-        .value = slice_of_data(kv->value),
+        .key = scope_target_key(&copy->m->scope, api_slice(kv->key), &copy->arena),
+        .value = api_slice(kv->value),
         .lease = kv->lease};
-    return mirror_leases_need(copy->m, &out->lease, err);
+    return mirror_leases_ensure(copy->m, &out->lease, err);
 }
 
 static int compare(struct copy *copy, const Mvccpb__KeyValue *from,
@@ -91,24 +91,24 @@ static int compare(struct copy *copy, const Mvccpb__KeyValue *from,
 {
     bool same = from != NULL && to != NULL && diff_is_equal(from, to);
     struct change change = {0};
-    struct slice line;
+    struct slice queue;
     int rc = 0;
 
     arena_reset(&copy->arena);
     if (from == NULL) {
-        change.key = slice_of_data(to->key);
+        change.key = api_slice(to->key);
         change.deleted = true;
-    } else if (line_of_key(slice_of_data(from->key), from->lease, &line)) {
+    } else if (lock_queue_of_key(api_slice(from->key), from->lease, &queue)) {
         rc = change_of(copy, from, &change, err);
-        if (rc == 0 && line_of_key(change.key, change.lease, &line)) {
+        if (rc == 0 && lock_queue_of_key(change.key, change.lease, &queue)) {
             change.created = true;
-            lines_add(
-                &copy->lines,
-                &(struct line_key){.change = change,
-                                   .line = line,
-                                   .made = from->create_revision,
-                                   .made_there = to != NULL ? to->create_revision : 0,
-                                   .same = same});
+            lock_queues_add(&copy->queues,
+                            &(struct queue_key){.change = change,
+                                                .queue = queue,
+                                                .created = from->create_revision,
+                                                .target_created =
+                                                    to != NULL ? to->create_revision : 0,
+                                                .same = same});
             return 0;
         }
     } else if (!same) {
@@ -139,30 +139,30 @@ static int visit(void *owner, const Mvccpb__KeyValue *from, const Mvccpb__KeyVal
     return rc == 0 ? compare(copy, from, to, err) : rc;
 }
 
-/* Those in a wrong place are deleted first; then all come in order. */
-static int write_lines(struct copy *copy, struct err *err)
+/* Deletes the lock keys that are out of order, then writes the lock keys in order. */
+static int write_queues(struct copy *copy, struct err *err)
 {
-    struct lines *lines = &copy->lines;
+    struct lock_queues *queues = &copy->queues;
     struct batch batch;
     int rc;
 
-    lines_plan(lines);
-    for (size_t i = 0; i < lines->n; i++) {
-        if (lines->keys[i].anew) {
-            write_change(copy, &(struct change){.key = lines->keys[i].change.key,
+    lock_queues_plan(queues);
+    for (size_t i = 0; i < queues->n; i++) {
+        if (queues->keys[i].recreate) {
+            write_change(copy, &(struct change){.key = queues->keys[i].change.key,
                                                 .deleted = true});
         }
     }
     send(copy);
     rc = pool_wait(copy->m->pool, err);
     mirror_batch_open(&batch);
-    for (size_t i = 0; rc == 0 && i < lines->n; i++) {
-        const struct change *change = &lines->keys[i].change;
+    for (size_t i = 0; rc == 0 && i < queues->n; i++) {
+        const struct change *change = &queues->keys[i].change;
 
-        if (!line_key_differs(&lines->keys[i])) {
+        if (!queue_key_differs(&queues->keys[i])) {
             continue;
         }
-        if (!mirror_batch_takes(&batch, change, 1, &copy->m->limits)) {
+        if (!mirror_batch_fits(&batch, change, 1, &copy->m->limits)) {
             rc = apply_changes(copy->m, batch.changes, batch.n, err);
             mirror_batch_clear(&batch);
         }
@@ -176,8 +176,8 @@ static int write_lines(struct copy *copy, struct err *err)
     return rc;
 }
 
-/* How many keys there will be to look at. */
-static int expect(struct mirror *m, int64_t revision, struct err *err)
+/* Counts the source's keys for the progress report. */
+static int count_keys(struct mirror *m, int64_t revision, struct err *err)
 {
     struct kvd_get_options options = {.revision = revision, .count_only = true};
     struct kvd_keys keys = {.span = KVD_PREFIX, .key = bytes_of_slice(m->scope.from)};
@@ -198,16 +198,16 @@ static int run(struct copy *copy, int64_t revision, struct err *err)
 {
     struct mirror *m = copy->m;
     struct err other;
-    int rc = expect(m, revision, err);
+    int rc = count_keys(m, revision, err);
 
-    rc = rc == 0 ? mirror_leases_look(m, err) : rc;
+    rc = rc == 0 ? mirror_leases_scan(m, err) : rc;
     rc = rc == 0 ? diff_run(&m->from, revision, &m->to, 0, visit, copy, err) : rc;
-    rc = rc == 0 && copy->lines.n > 0 ? level_for_locks(m, revision, err) : rc;
+    rc = rc == 0 && copy->queues.n > 0 ? advance_for_locks(m, revision, err) : rc;
     if (rc == 0) {
-        return write_lines(copy, err);
+        return write_queues(copy, err);
     }
     send(copy);
-    pool_wait(m->pool, &other); /* nobody writes when this returns */
+    pool_wait(m->pool, &other); /* no write may outlive this call */
     return rc;
 }
 
@@ -224,7 +224,7 @@ int copy_run(struct mirror *m, struct err *err)
     mark.own_ttl = m->mark.own_ttl;
     mark.revision = m->from.revision;
     m->report.source_revision = mark.revision;
-    lines_open(&copy.lines);
+    lock_queues_open(&copy.queues);
     arena_init(&copy.arena, LIMIT_CLIENT_ARENA);
     rc = state_save(m, &mark, err);
     m->replaces &= rc != 0;
@@ -238,13 +238,13 @@ int copy_run(struct mirror *m, struct err *err)
         rc = state_save(m, &mark, err);
     }
     if (rc == 0) {
-        report_say(
+        report_print(
             &m->report,
             "The target has all %llu keys of source revision %lld; %llu were written.",
             (unsigned long long)m->report.compared, (long long)mark.revision,
             (unsigned long long)copy.written);
     }
-    lines_close(&copy.lines);
+    lock_queues_close(&copy.queues);
     arena_close(&copy.arena);
     return rc;
 }

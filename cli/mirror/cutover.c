@@ -15,10 +15,10 @@
 #include "cli/print/key_range.h"
 #include "cli/print/quote.h"
 
-#define LOOK_MS     250
+#define POLL_MS     250
 #define START_MS    3000
 #define COPY_MS     5000
-#define SETTLE_MS   60000 /* for the mirror to do its part */
+#define SETTLE_MS   60000 /* for the mirror to react */
 #define COMPARE_MAX 30
 #define NO_MIRROR                                                                        \
     "no mirror is running from this source to this target: start kvctl mirror with the " \
@@ -40,43 +40,43 @@ static int write_stage(struct mirror *m, struct err *err)
     return rc;
 }
 
-/* What was written is what others look at; they are told by nothing else. */
+/* The mirror and other commands learn the stage only from the stored record. */
 static int set_stage(struct mirror *m, enum cutover_stage stage, struct err *err)
 {
     if (m->cutover.stage >= stage) {
-        return 0; /* an earlier try came so far */
+        return 0; /* an earlier attempt reached this stage */
     }
     m->cutover.stage = stage;
     m->cutover.source = m->from.cluster;
     return write_stage(m, err);
 }
 
-static int look_for_mirror(struct mirror *m, bool *runs, struct err *err)
+static int find_mirror(struct mirror *m, bool *runs, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Mvccpb__KeyValue *kv;
-    int rc = side_look(&m->to, m->scope.own[OWN_RUNNING], &arena, &kv, err);
+    int rc = side_get(&m->to, m->scope.own[OWN_RUNNING], &arena, &kv, err);
 
     *runs = rc == 0 && kv != NULL;
     arena_close(&arena);
     return rc;
 }
 
-/* Until the mirror stands at a revision, and leases have their own TTL when that is
- * wanted. One that takes over from another, or was just started, may need a moment to be
- * there. */
+/* Waits until the target matches a source revision and, with own_ttl, until its leases
+ * have their original TTL. A mirror that is starting or taking over gets a grace
+ * period. */
 static int wait_for_mirror(struct mirror *m, bool own_ttl, int64_t limit_ms,
                            struct err *err)
 {
     int64_t missing_ms = 0;
     int rc = 0;
 
-    for (int64_t waited_ms = 0; rc == 0 && waited_ms < limit_ms; waited_ms += LOOK_MS) {
+    for (int64_t waited_ms = 0; rc == 0 && waited_ms < limit_ms; waited_ms += POLL_MS) {
         bool runs;
 
-        rc = look_for_mirror(m, &runs, err);
-        rc = rc == 0 ? mirror_meet(m, err) : rc;
-        missing_ms = runs ? 0 : missing_ms + LOOK_MS;
+        rc = find_mirror(m, &runs, err);
+        rc = rc == 0 ? mirror_refresh(m, err) : rc;
+        missing_ms = runs ? 0 : missing_ms + POLL_MS;
         if (rc == 0 && (missing_ms > START_MS || (m->mark.state != MARK_NONE &&
                                                   m->mark.source != m->from.cluster))) {
             return mirror_refuse(m, err, NO_MIRROR);
@@ -85,7 +85,7 @@ static int wait_for_mirror(struct mirror *m, bool own_ttl, int64_t limit_ms,
             (runs && m->mark.state == MARK_EXACT && (m->mark.own_ttl || !own_ttl))) {
             return rc;
         }
-        rc = mirror_wait(m, LOOK_MS);
+        rc = mirror_wait(m, POLL_MS);
     }
     return rc != 0
                ? rc
@@ -95,13 +95,13 @@ static int wait_for_mirror(struct mirror *m, bool own_ttl, int64_t limit_ms,
                          "the source");
 }
 
-/* A source that does not take it goes on as it was. */
+/* If the source rejects the alarm permanently, it is unchanged, so the stage is reset. */
 static int raise_alarm(struct mirror *m, struct err *err)
 {
     struct err other;
     int rc = alarm_raise(&m->from, m->cutover.alarm, err);
 
-    if (rc == SIDE_NEVER) {
+    if (rc == SIDE_PERMANENT) {
         m->cutover.stage = CUTOVER_LEASES;
         m->cutover.alarm = 0;
         write_stage(m, &other);
@@ -109,8 +109,9 @@ static int raise_alarm(struct mirror *m, struct err *err)
     return rc;
 }
 
-/* The source may have been the target of a mirror, and may become one again. */
-static int forget_at_source(struct mirror *m, struct err *err)
+/* Deletes mirror metadata from the source, which may have been a target and may become
+ * one again. */
+static int delete_source_metadata(struct mirror *m, struct err *err)
 {
     int rc = 0;
 
@@ -130,13 +131,13 @@ static int forget_at_source(struct mirror *m, struct err *err)
  * raised, such as the cutover of another prefix, stays theirs. */
 static int choose_alarm(struct mirror *m, struct err *err)
 {
-    bool up = false;
+    bool active = false;
     int rc = side_timelines(&m->from, &m->timelines, err);
     uint64_t own = m->timelines.n > 0 ? ALARM_MEMBER_READ_ONLY : 0;
 
-    rc = rc == 0 ? alarm_is_up(&m->from, own, &up, err) : rc;
-    m->cutover.alarm = up ? 0 : own != 0 ? own : m->from.member;
-    return rc == 0 && !(up && own != 0) ? forget_at_source(m, err) : rc;
+    rc = rc == 0 ? alarm_is_active(&m->from, own, &active, err) : rc;
+    m->cutover.alarm = active ? 0 : own != 0 ? own : m->from.member;
+    return rc == 0 && !(active && own != 0) ? delete_source_metadata(m, err) : rc;
 }
 
 static int freeze(struct mirror *m, struct err *err)
@@ -148,30 +149,31 @@ static int freeze(struct mirror *m, struct err *err)
         rc = raise_alarm(m, err);
     }
     if (rc == 0) {
-        report_say(&m->report, "The source now refuses %s",
-                   m->cutover.alarm == ALARM_MEMBER_READ_ONLY
-                       ? "puts, deletes and new leases."
-                       : "puts and new leases. Deletes that it accepts reach the target "
-                         "only while the mirror runs.");
+        report_print(
+            &m->report, "The source now refuses %s",
+            m->cutover.alarm == ALARM_MEMBER_READ_ONLY
+                ? "puts, deletes and new leases."
+                : "puts and new leases. Deletes that it accepts reach the target "
+                  "only while the mirror runs.");
     }
     return rc;
 }
 
-/* The last changes are on their way; the position tells when they are there, unless the
- * last one was of a key that is not mirrored. */
-static int let_arrive(struct mirror *m, struct err *err)
+/* Waits briefly for the last changes. The position does not reach the source's revision
+ * if the last change was to a key that is not mirrored. */
+static int wait_for_last_changes(struct mirror *m, struct err *err)
 {
-    int rc = mirror_meet(m, err);
+    int rc = mirror_refresh(m, err);
 
     for (int i = 0; rc == 0 && i < 4 && m->mark.revision < m->from.revision; i++) {
-        rc = mirror_wait(m, LOOK_MS);
-        rc = rc == 0 ? mirror_meet(m, err) : rc;
+        rc = mirror_wait(m, POLL_MS);
+        rc = rc == 0 ? mirror_refresh(m, err) : rc;
     }
     return rc;
 }
 
-/* Only deletions and ends of leases change the source now. It counts as compared when
- * none came in between; where they do not end, the mirror brings the last ones. */
+/* Only deletions and lease expiry can change the source now. A comparison is final if
+ * none happened during it. If they keep coming, the mirror applies the remaining ones. */
 static int compare(struct mirror *m, struct check *check, struct err *err)
 {
     int rc = 0;
@@ -179,10 +181,10 @@ static int compare(struct mirror *m, struct check *check, struct err *err)
     for (int i = 0; rc == 0 && i < COMPARE_MAX; i++) {
         int64_t revision;
 
-        rc = mirror_meet(m, err);
+        rc = mirror_refresh(m, err);
         revision = m->from.revision;
         rc = rc == 0 ? check_run(m, revision, 0, check, err) : rc;
-        rc = rc == 0 ? mirror_meet(m, err) : rc;
+        rc = rc == 0 ? mirror_refresh(m, err) : rc;
         m->cutover.compared = revision;
         if (rc != 0 || (check->different == 0 &&
                         (m->from.revision == revision || i > COMPARE_MAX / 2))) {
@@ -198,7 +200,7 @@ static const char *endpoints_of(const struct side *side)
     return side->session->settings.endpoints;
 }
 
-static void say_done(struct mirror *m, const struct check *check)
+static void print_summary(struct mirror *m, const struct check *check)
 {
     printf("The target matches the source: %llu keys, %llu leases.\n"
            "Clients may now be pointed at %s.\n"
@@ -225,12 +227,12 @@ static int take_over(struct mirror *m, struct check *check, struct err *err)
     m->cutover.revision = m->to.revision;
     rc = set_stage(m, CUTOVER_DONE, err);
     if (rc == 0) {
-        say_done(m, check);
+        print_summary(m, check);
     }
     return rc;
 }
 
-static int forget(struct mirror *m, struct err *err)
+static int delete_record(struct mirror *m, struct err *err)
 {
     struct kvd_error why;
     int rc =
@@ -239,8 +241,8 @@ static int forget(struct mirror *m, struct err *err)
     return rc != 0 ? side_fail(&m->to, rc, &why, err) : 0;
 }
 
-/* A command that failed before anything was stopped leaves nothing behind; later the
- * source stays as it is, and that is said. */
+/* A failure before the source was frozen leaves no trace. After that the source stays
+ * frozen, and the error says so. */
 static enum exit_code end(struct mirror *m, int rc, struct err *err)
 {
     struct err other;
@@ -249,7 +251,7 @@ static enum exit_code end(struct mirror *m, int rc, struct err *err)
         return EXIT_OK;
     }
     if (m->cutover.stage == CUTOVER_LEASES) {
-        forget(m, &other);
+        delete_record(m, &other);
     }
     if (rc == ERR_CANCELED) {
         err_set(err, rc, "interrupted");
@@ -268,7 +270,7 @@ enum exit_code cutover_run(struct mirror *m, struct err *err)
 {
     struct check check = {.out = NULL};
     bool superseded = false;
-    int rc = mirror_meet(m, err);
+    int rc = mirror_refresh(m, err);
 
     rc = rc == 0 ? plan_is_superseded(m, &superseded, err) : rc;
     if (rc == 0 && m->cutover.stage == CUTOVER_DONE &&
@@ -276,23 +278,25 @@ enum exit_code cutover_run(struct mirror *m, struct err *err)
         rc = mirror_refuse(m, err, NO_MIRROR);
     }
     if (rc == 0 && m->cutover.stage == CUTOVER_DONE) {
-        report_say(&m->report, "The cutover is already complete.");
+        report_print(&m->report, "The cutover is already complete.");
         return end(m, rc, err);
     }
     m->report.phase = PHASE_CUTTING_OVER;
-    if (rc == 0 && m->cutover.stage == CUTOVER_NONE) { /* a copy would begin anew */
+    if (rc == 0 &&
+        m->cutover.stage == CUTOVER_NONE) { /* a copy in progress would restart */
         rc = wait_for_mirror(m, false, COPY_MS, err);
     }
     if (rc == 0 && m->scope.from.len > 0) {
-        report_say(&m->report, "Warning: the cutover blocks writes to the whole source "
-                               "cluster, not only to --prefix.");
+        report_print(&m->report, "Warning: the cutover blocks writes to the whole source "
+                                 "cluster, not only to --prefix.");
     }
-    rc = rc == 0 ? level_run(m, err) : rc; /* first, because it may be impossible */
+    rc = rc == 0 ? advance_to_source(m, err)
+                 : rc; /* first, because it may be impossible */
     rc = rc == 0 ? set_stage(m, CUTOVER_LEASES, err) : rc;
     rc = rc == 0 ? wait_for_mirror(m, true, SETTLE_MS, err) : rc;
     rc = rc == 0 ? freeze(m, err) : rc;
-    rc = rc == 0 ? level_run(m, err) : rc;
-    rc = rc == 0 ? let_arrive(m, err) : rc;
+    rc = rc == 0 ? advance_to_source(m, err) : rc;
+    rc = rc == 0 ? wait_for_last_changes(m, err) : rc;
     rc = rc == 0 ? compare(m, &check, err) : rc;
     if (rc == 0 && check.different > 0) {
         rc = err_set(err, ERR_EXISTS,
@@ -309,10 +313,10 @@ static int check_lost(struct mirror *m, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Mvccpb__KeyValue *kv;
-    int rc = side_look(&m->from, m->scope.own[OWN_STATE], &arena, &kv, err);
+    int rc = side_get(&m->from, m->scope.own[OWN_STATE], &arena, &kv, err);
 
     arena_close(&arena);
-    return m->options.force || (rc != 0 && rc != SIDE_NEVER)
+    return m->options.force || (rc != 0 && rc != SIDE_PERMANENT)
                ? 0
                : mirror_refuse(
                      m, err,
@@ -330,7 +334,7 @@ enum exit_code cutover_without_source(struct mirror *m, struct err *err)
     }
     if (rc == 0 && m->cutover.stage != CUTOVER_DONE) {
         rc = check_lost(m, err);
-        rc = rc == 0 ? level_without_source(m, err) : rc;
+        rc = rc == 0 ? advance_without_source(m, err) : rc;
     }
     if (rc != 0) {
         return end(m, rc, err);
@@ -374,9 +378,9 @@ static int check_unwritten(struct mirror *m, struct err *err)
 static int check_independent(struct mirror *m, const Mvccpb__KeyValue *record,
                              size_t name_len, struct err *err)
 {
-    struct slice key = slice_of_data(record->key);
+    struct slice key = api_slice(record->key);
     struct cutover other = {0};
-    int rc = cutover_read(slice_of_data(record->value), &other, err);
+    int rc = cutover_read(api_slice(record->value), &other, err);
 
     /* A failover has frozen and compared nothing. */
     if (rc == 0 && other.source == m->from.cluster && other.alarm == 0 &&
@@ -416,7 +420,7 @@ static int check_alarm_unshared(struct mirror *m, struct err *err)
     return rc;
 }
 
-/* The target first stops to count, then the source takes writes. */
+/* Demotes the target before the source accepts writes again. */
 static int undo(struct mirror *m, struct err *err)
 {
     struct mark mark = m->mark;
@@ -429,14 +433,14 @@ static int undo(struct mirror *m, struct err *err)
         rc = rc == 0 ? write_stage(m, err) : rc;
     }
     if (rc == 0 && m->cutover.alarm != 0) {
-        rc = alarm_lower(&m->from, m->cutover.alarm, err);
+        rc = alarm_disarm(&m->from, m->cutover.alarm, err);
     }
-    return rc == 0 ? forget(m, err) : rc;
+    return rc == 0 ? delete_record(m, err) : rc;
 }
 
 enum exit_code cutover_undo(struct mirror *m, struct err *err)
 {
-    int rc = mirror_meet(m, err);
+    int rc = mirror_refresh(m, err);
 
     if (rc == 0 && m->cutover.stage == CUTOVER_NONE) {
         printf("There is no cutover to undo.\n");
@@ -449,7 +453,7 @@ enum exit_code cutover_undo(struct mirror *m, struct err *err)
         bool is_frozen = false;
 
         m->cutover.stage = CUTOVER_NONE;
-        alarm_is_up(&m->from, 0, &is_frozen, &(struct err){0});
+        alarm_is_active(&m->from, 0, &is_frozen, &(struct err){0});
         puts(is_frozen ? "Mirroring resumes. The source still rejects puts, because of "
                          "another cutover or a NOSPACE alarm."
                        : "The source accepts writes again, and mirroring resumes.");

@@ -8,11 +8,11 @@
 struct cursor {
     struct side *side;
     struct pages pages;
-    struct arena arena; /* of the range */
+    struct arena arena; /* holds the range */
     const Etcdserverpb__RangeResponse *page;
     size_t at;
-    const Mvccpb__KeyValue *kv; /* NULL: the end */
-    struct slice name;          /* behind the prefix */
+    const Mvccpb__KeyValue *kv; /* NULL: end of the keys */
+    struct slice name;          /* the key without the prefix */
 };
 
 static void open_cursor(struct cursor *c, struct side *side, int64_t revision)
@@ -36,7 +36,7 @@ static void close_cursor(struct cursor *c)
     arena_close(&c->arena);
 }
 
-static int turn_page(struct cursor *c, struct err *err)
+static int next_page(struct cursor *c, struct err *err)
 {
     int rc = pages_next(&c->pages, &c->page, err);
 
@@ -49,12 +49,12 @@ static int turn_page(struct cursor *c, struct err *err)
     return 0;
 }
 
-/* To the next key that is no mirror's own. */
+/* Advances to the next key that is not mirror metadata. */
 static int step(struct cursor *c, struct err *err)
 {
     for (;;) {
         while (c->page == NULL || c->at == c->page->n_kvs) {
-            int rc = turn_page(c, err);
+            int rc = next_page(c, err);
 
             if (rc != 0 || c->page == NULL) {
                 c->kv = NULL;
@@ -64,13 +64,13 @@ static int step(struct cursor *c, struct err *err)
         c->kv = c->page->kvs[c->at++];
         c->name = slice_of(c->kv->key.data + c->side->prefix.len,
                            c->kv->key.len - c->side->prefix.len);
-        if (!scope_is_own(slice_of_data(c->kv->key))) {
+        if (!scope_is_own(api_slice(c->kv->key))) {
             return 0;
         }
     }
 }
 
-/* Which of them comes first: less than 0: that of the source. */
+/* Returns a negative value if the source's key comes first. */
 static int order(const struct cursor *from, const struct cursor *to)
 {
     if (from->kv == NULL || to->kv == NULL) {
@@ -116,5 +116,5 @@ int diff_run(struct side *from, int64_t from_revision, struct side *to,
 bool diff_is_equal(const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to)
 {
     return from->lease == to->lease &&
-           slice_eq(slice_of_data(from->value), slice_of_data(to->value));
+           slice_eq(api_slice(from->value), api_slice(to->value));
 }

@@ -16,16 +16,16 @@ struct follow {
     struct mirror *m;
     struct kvd_watch *watch;
     struct batch batch;
-    int64_t revision;       /* up to which the batch reaches */
+    int64_t revision;       /* last revision in the batch */
     struct change *changes; /* of one revision */
-    size_t room;
+    size_t capacity;
     bool disconnected;
     int64_t save_ms;    /* when the position is next saved while idle */
-    struct arena arena; /* of their names */
+    struct arena arena; /* holds their keys */
 };
 
-/* A lease that has ended on both sides while its keys were on their way: their deletions
- * come behind them. */
+/* Drops the leases that ended on both sides while their keys were in transit. The
+ * deletions of those keys follow. */
 static int drop_ended_leases(struct follow *f, struct err *err)
 {
     int rc = 0;
@@ -42,9 +42,9 @@ static bool creates_lock_key(const struct batch *batch)
 {
     for (size_t i = 0; i < batch->n; i++) {
         const struct change *change = &batch->changes[i];
-        struct slice line;
+        struct slice queue;
 
-        if (change->created && line_of_key(change->key, change->lease, &line)) {
+        if (change->created && lock_queue_of_key(change->key, change->lease, &queue)) {
             return true;
         }
     }
@@ -61,7 +61,7 @@ static int flush(struct follow *f, struct err *err)
     }
     rc = continuity_confirm(m, f->revision, err);
     if (rc == 0 && creates_lock_key(&f->batch)) {
-        rc = level_for_locks(m, f->revision, err);
+        rc = advance_for_locks(m, f->revision, err);
     }
     rc = rc == 0 ? apply_revisions(m, &f->batch, f->revision, err) : rc;
     if (rc == ERR_NOT_FOUND) {
@@ -84,23 +84,24 @@ static int change_of(struct follow *f, const struct kvd_event *event, struct cha
     const struct kvd_kv *kv = &event->kv;
 
     *out = (struct change){
-        .key = scope_there(&f->m->scope, slice_of(kv->key.ptr, kv->key.len), &f->arena),
+        .key =
+            scope_target_key(&f->m->scope, slice_of(kv->key.ptr, kv->key.len), &f->arena),
         .value = slice_of(kv->value.ptr, kv->value.len),
         .lease = kv->lease,
         .deleted = event->deleted,
         .created = !event->deleted && kv->create_revision == kv->mod_revision};
-    return event->deleted ? 0 : mirror_leases_need(f->m, &out->lease, err);
+    return event->deleted ? 0 : mirror_leases_ensure(f->m, &out->lease, err);
 }
 
-/* The events of one revision. */
-static int take_revision(struct follow *f, const struct kvd_event *events, size_t n,
-                         struct err *err)
+/* Adds the events of one revision to the batch. */
+static int add_revision(struct follow *f, const struct kvd_event *events, size_t n,
+                        struct err *err)
 {
     size_t n_changes = 0;
     int rc = 0;
 
-    if (f->room < n) {
-        f->room = n;
+    if (f->capacity < n) {
+        f->capacity = n;
         f->changes = mem_grow(f->changes, n * sizeof(*f->changes));
     }
     arena_reset(&f->arena);
@@ -109,7 +110,7 @@ static int take_revision(struct follow *f, const struct kvd_event *events, size_
             rc = change_of(f, &events[i], &f->changes[n_changes++], err);
         }
     }
-    if (rc == 0 && !mirror_batch_takes(&f->batch, f->changes, n_changes, &f->m->limits)) {
+    if (rc == 0 && !mirror_batch_fits(&f->batch, f->changes, n_changes, &f->m->limits)) {
         rc = flush(f, err);
     }
     if (rc == 0) {
@@ -119,7 +120,7 @@ static int take_revision(struct follow *f, const struct kvd_event *events, size_
     return rc;
 }
 
-static int take_events(struct follow *f, const struct kvd_news *news, struct err *err)
+static int add_events(struct follow *f, const struct kvd_news *news, struct err *err)
 {
     size_t at = 0;
     int rc = 0;
@@ -132,16 +133,16 @@ static int take_events(struct follow *f, const struct kvd_news *news, struct err
                news->events[end].kv.mod_revision == news->events[at].kv.mod_revision) {
             end++;
         }
-        rc = take_revision(f, news->events + at, end - at, err);
+        rc = add_revision(f, news->events + at, end - at, err);
         rc = rc == 0 ? mirror_tick(f->m, err) : rc;
         at = end;
     }
     return rc;
 }
 
-/* Now and then while nothing happens: so the position does not fall behind what the
- * source keeps of its history. */
-static int take_progress(struct follow *f, int64_t revision, struct err *err)
+/* Saves the position of an idle mirror, so that the source's compaction does not pass
+ * it. */
+static int save_progress(struct follow *f, int64_t revision, struct err *err)
 {
     struct mark mark = f->m->mark;
     int rc;
@@ -166,19 +167,19 @@ static int save_idle_position(struct follow *f, struct err *err)
         return 0;
     }
     f->save_ms = clock_ms() + SAVE_IDLE_MS;
-    return take_progress(f, revision, err);
+    return save_progress(f, revision, err);
 }
 
-static int take_news(struct follow *f, const struct kvd_news *news, struct err *err)
+static int on_watch_update(struct follow *f, const struct kvd_news *news, struct err *err)
 {
     if (f->disconnected && news->kind != KVD_NEWS_DISCONNECTED) {
         return err_set(err, ERR_STALE, "reconnected to the source");
     }
     switch (news->kind) {
     case KVD_NEWS_EVENTS:
-        return take_events(f, news, err);
+        return add_events(f, news, err);
     case KVD_NEWS_PROGRESS:
-        return take_progress(f, news->revision, err);
+        return save_progress(f, news->revision, err);
     case KVD_NEWS_DISCONNECTED:
         side_fail(&f->m->from, news->error.code, &news->error, err);
         report_failure(&f->m->report, err, "retrying");
@@ -205,7 +206,7 @@ static int loop(struct follow *f, struct err *err)
         int taken = kvd_watch_next(f->watch, f->batch.n > 0 ? 0 : IDLE_MS, &news, &why);
 
         if (taken == 0) {
-            rc = take_news(f, news, err);
+            rc = on_watch_update(f, news, err);
         } else if (taken == KVD_TIMEOUT) {
             rc = flush(f, err);
             if (rc == 0 && !f->disconnected) { /* the source would have reported more */

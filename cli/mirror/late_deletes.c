@@ -26,7 +26,7 @@ int source_mirrors_target(struct mirror *m, int64_t since, bool *is, struct err 
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     struct slice state = scope_own(OWN_STATE, m->scope.from, &arena);
     const Mvccpb__KeyValue *kv;
-    int rc = side_look(&m->from, state, &arena, &kv, err);
+    int rc = side_get(&m->from, state, &arena, &kv, err);
 
     *is = rc == 0 && kv != NULL && kv->mod_revision > since;
     arena_close(&arena);
@@ -35,7 +35,7 @@ int source_mirrors_target(struct mirror *m, int64_t since, bool *is, struct err 
 
 static int delete_unchanged(struct mirror *m, const Mvccpb__KeyValue *kv, struct err *err)
 {
-    struct kvd_keys key = key_of_slice(slice_of_data(kv->key));
+    struct kvd_keys key = key_of_slice(api_slice(kv->key));
     struct kvd_txn *txn = kvd_txn_new();
     int rc;
 
@@ -51,7 +51,7 @@ static int apply_delete(struct mirror *m, struct slice key, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Mvccpb__KeyValue *kv;
-    int rc = side_look(&m->to, scope_there(&m->scope, key, &arena), &arena, &kv, err);
+    int rc = side_get(&m->to, scope_target_key(&m->scope, key, &arena), &arena, &kv, err);
     bool applies = rc == 0 && kv != NULL;
 
     if (applies && kv->lease != 0) {
@@ -62,7 +62,7 @@ static int apply_delete(struct mirror *m, struct slice key, struct err *err)
     } else if (rc == 0 && applies) {
         char *text = quote_text(key, 200);
 
-        report_say(
+        report_print(
             &m->report,
             "The key %s was deleted at the source, but written at the target since "
             "the cutover; the target keeps it.",
@@ -78,7 +78,7 @@ static int source_is_retired(struct mirror *m, bool *is, struct err *err)
 {
     bool frozen = false;
     bool reversed = false;
-    int rc = alarm_is_up(&m->from, 0, &frozen, err);
+    int rc = alarm_is_active(&m->from, 0, &frozen, err);
 
     rc = rc == 0 ? source_mirrors_target(m, m->cutover.source_revision, &reversed, err)
                  : rc;

@@ -10,11 +10,11 @@
 #include "cli/mirror/late_deletes.h"
 #include "cli/mirror/state.h"
 
-#define LOOK_MS        250
+#define POLL_MS        250
 #define SOURCE_GONE_MS 60000
 
 /* A source that does not respond is not a mirror. */
-static bool has_way_back(struct mirror *m)
+static bool is_reversed(struct mirror *m)
 {
     struct err err;
     bool is;
@@ -25,30 +25,30 @@ static bool has_way_back(struct mirror *m)
 /* deletes is NULL if the source rejects them, or was declared lost. */
 static int hand_over(struct mirror *m, struct kvd_watch *deletes, struct err *err)
 {
-    int64_t looked_ms = 0;
+    int64_t scanned_ms = 0;
     int rc = 0;
 
     do {
-        if (m->leases.looked_ms != looked_ms && has_way_back(m)) {
-            report_say(
+        if (m->leases.scanned_ms != scanned_ms && is_reversed(m)) {
+            report_print(
                 &m->report,
                 "The source is now a mirror of the target; this mirror is exiting.");
             return 0;
         }
-        looked_ms = m->leases.looked_ms;
+        scanned_ms = m->leases.scanned_ms;
         rc = mirror_tick(m, err);
-        if (clock_ms() - m->leases.looked_ms > SOURCE_GONE_MS) {
-            report_say(&m->report,
-                       "The source is no longer reachable: the migration is complete.");
+        if (clock_ms() - m->leases.scanned_ms > SOURCE_GONE_MS) {
+            report_print(&m->report,
+                         "The source is no longer reachable: the migration is complete.");
             return 0;
         }
         if (rc == 0) {
-            rc = deletes != NULL ? late_deletes_apply(m, deletes, LOOK_MS, err)
-                                 : mirror_wait(m, LOOK_MS);
+            rc = deletes != NULL ? late_deletes_apply(m, deletes, POLL_MS, err)
+                                 : mirror_wait(m, POLL_MS);
         }
     } while (rc == 0 && m->leases.by_id.n > 0);
     if (rc == 0) {
-        report_say(
+        report_print(
             &m->report, "No lease is left at the source: the migration is complete.%s",
             deletes != NULL ? " Stop the source: it still accepts deletes, which no "
                               "longer reach the target."
@@ -57,17 +57,17 @@ static int hand_over(struct mirror *m, struct kvd_watch *deletes, struct err *er
     return rc;
 }
 
-int hand_over_run(struct mirror *m, struct err *err)
+int lease_handover_run(struct mirror *m, struct err *err)
 {
     struct kvd_watch *deletes = NULL;
     int rc;
 
     m->report.phase = PHASE_HANDING_OVER;
-    report_say(&m->report,
-               "The target is independent since the cutover. The mirror keeps "
-               "leases alive for clients that still use the source.");
-    m->leases.next_look_ms = 0;
-    rc = mirror_leases_look(m, err);
+    report_print(&m->report,
+                 "The target is independent since the cutover. The mirror keeps "
+                 "leases alive for clients that still use the source.");
+    m->leases.next_scan_ms = 0;
+    rc = mirror_leases_scan(m, err);
     if (rc == 0 && m->cutover.compared != 0 &&
         m->cutover.alarm != ALARM_MEMBER_READ_ONLY) {
         rc = late_deletes_open(m, &deletes, err);

@@ -9,8 +9,8 @@
 #include "cli/lib/socket.h"
 #include "cli/mirror/state.h"
 
-#define LOOK_MS         1000
-#define LEASES_PER_MS   10 /* a longer list is asked for less often */
+#define POLL_MS         1000
+#define LEASES_PER_MS   10 /* longer lists are polled less often */
 #define INTACT_S        300
 #define INTACT_RENEW_MS 60000
 
@@ -58,11 +58,11 @@ void mirror_leases_close(struct mirror_leases *leases)
     *leases = (struct mirror_leases){0};
 }
 
-/* ---- one lease; on any thread ---- */
+/* ---- single leases; on any thread ---- */
 
-/* ttl_s -1: there is none. */
-static int ask_ttl(struct side *side, int64_t id, int64_t *ttl_s, int64_t *granted_s,
-                   struct err *err)
+/* Sets *ttl_s to -1 if the lease does not exist. */
+static int read_ttl(struct side *side, int64_t id, int64_t *ttl_s, int64_t *granted_s,
+                    struct err *err)
 {
     Etcdserverpb__LeaseTimeToLiveRequest request =
         ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
@@ -71,8 +71,8 @@ static int ask_ttl(struct side *side, int64_t id, int64_t *ttl_s, int64_t *grant
     int rc;
 
     request.id = id;
-    rc = side_ask(side, &client_lease_time_to_live, &request.base, SIDE_CALL_MS, &arena,
-                  &res, err);
+    rc = side_call(side, &client_lease_time_to_live, &request.base, SIDE_CALL_MS, &arena,
+                   &res, err);
     if (rc == 0) {
         *ttl_s = res->ttl;
         *granted_s = res->grantedttl;
@@ -91,12 +91,12 @@ static int renew(struct mirror *m, struct mirror_lease *lease, struct err *err)
     int rc;
 
     request.id = lease->id;
-    rc = side_ask(&m->to, &client_lease_keep_alive, &request.base, SIDE_SOON_MS, &arena,
-                  &res, err);
+    rc = side_call(&m->to, &client_lease_keep_alive, &request.base, SIDE_SHORT_MS, &arena,
+                   &res, err);
     if (rc == 0 && res->ttl > 0) {
         lease->renewed_ms = sent_ms;
-        lease->there_s = res->ttl;
-        lease->state = LEASE_LIVES;
+        lease->target_ttl_s = res->ttl;
+        lease->state = LEASE_ACTIVE;
     } else if (rc == 0) {
         lease->state = LEASE_LOST;
     }
@@ -109,23 +109,23 @@ static int grant(struct mirror *m, struct mirror_lease *lease, struct err *err)
     int64_t sent_ms = clock_ms();
     struct kvd_error why;
     int64_t id;
-    int rc = kvd_lease_grant(m->to.kvd, lease_ttl_there(m, lease), lease->id, &id,
-                             &lease->there_s, &why);
+    int rc = kvd_lease_grant(m->to.kvd, lease_target_ttl(m, lease), lease->id, &id,
+                             &lease->target_ttl_s, &why);
 
     if (rc == KVD_EXISTS) {
         return renew(m, lease, err);
     }
     lease->renewed_ms = sent_ms;
-    lease->state = LEASE_LIVES;
+    lease->state = LEASE_ACTIVE;
     return rc != 0 ? side_fail(&m->to, rc, &why, err) : 0;
 }
 
-/* As it is at the source. After a cut-over nothing is granted any more: who wants it at
- * the target has it there. */
-static int bring_over(struct mirror *m, struct mirror_lease *lease, struct err *err)
+/* Mirrors a source lease. After a cutover it is only renewed, because clients of the
+ * target grant their own. */
+static int mirror_one(struct mirror *m, struct mirror_lease *lease, struct err *err)
 {
     int64_t left_s;
-    int rc = ask_ttl(&m->from, lease->id, &left_s, &lease->ttl_s, err);
+    int rc = read_ttl(&m->from, lease->id, &left_s, &lease->ttl_s, err);
 
     if (rc != 0) {
         return rc;
@@ -137,7 +137,7 @@ static int bring_over(struct mirror *m, struct mirror_lease *lease, struct err *
     return m->cutover.stage == CUTOVER_DONE ? renew(m, lease, err) : grant(m, lease, err);
 }
 
-/* ---- many ---- */
+/* ---- all leases ---- */
 
 struct lease_job {
     struct pool_job job;
@@ -164,7 +164,7 @@ static void start(struct mirror *m, struct mirror_lease *lease,
     pool_add(m->pool, &job->job);
 }
 
-int mirror_leases_need(struct mirror *m, int64_t *id, struct err *err)
+int mirror_leases_ensure(struct mirror *m, int64_t *id, struct err *err)
 {
     struct mirror_lease *lease;
     int rc = 0;
@@ -176,10 +176,10 @@ int mirror_leases_need(struct mirror *m, int64_t *id, struct err *err)
     if (lease == NULL) {
         lease = add(&m->leases, *id);
     }
-    if (lease->state != LEASE_LIVES) {
-        rc = bring_over(m, lease, err);
+    if (lease->state != LEASE_ACTIVE) {
+        rc = mirror_one(m, lease, err);
     }
-    *id = lease->state == LEASE_LIVES ? *id : 0;
+    *id = lease->state == LEASE_ACTIVE ? *id : 0;
     return rc;
 }
 
@@ -187,7 +187,7 @@ int mirror_leases_missing(struct mirror *m, int64_t *id, struct err *err)
 {
     struct mirror_lease *lease = find(&m->leases, *id);
     int64_t left_s, granted_s;
-    int rc = ask_ttl(&m->from, *id, &left_s, &granted_s, err);
+    int rc = read_ttl(&m->from, *id, &left_s, &granted_s, err);
 
     if (rc != 0) {
         return rc;
@@ -208,27 +208,27 @@ static int list_source(struct mirror *m, struct err *err)
     Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
     const Etcdserverpb__LeaseLeasesResponse *res;
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
-    int rc = side_ask(&m->from, &client_lease_leases, &request.base, SIDE_SOON_MS, &arena,
-                      &res, err);
+    int rc = side_call(&m->from, &client_lease_leases, &request.base, SIDE_SHORT_MS,
+                       &arena, &res, err);
 
     for (size_t i = 0; rc == 0 && i < res->n_leases; i++) {
         struct mirror_lease *lease = find(&m->leases, res->leases[i]->id);
 
         lease = lease != NULL ? lease : add(&m->leases, res->leases[i]->id);
-        lease->seen = m->leases.looks;
+        lease->seen = m->leases.scans;
     }
     if (rc == 0) {
-        m->leases.looked_ms = clock_ms();
-        m->leases.next_look_ms =
-            m->leases.looked_ms + LOOK_MS + (int64_t)(res->n_leases / LEASES_PER_MS);
+        m->leases.scanned_ms = clock_ms();
+        m->leases.next_scan_ms =
+            m->leases.scanned_ms + POLL_MS + (int64_t)(res->n_leases / LEASES_PER_MS);
     }
     arena_close(&arena);
     return rc;
 }
 
-/* It has ended at the source. Keys that it still has at the target are deleted by what is
- * on its way here, or belong to others. */
-static int end_there(struct mirror *m, struct mirror_lease *lease, struct err *err)
+/* Revokes a lease that has ended at the source, unless it still has keys at the target.
+ * Those belong to other clients, or their deletions are in transit. */
+static int end_at_target(struct mirror *m, struct mirror_lease *lease, struct err *err)
 {
     struct kvd_lease_state *state;
     struct kvd_error why;
@@ -247,7 +247,7 @@ static int end_there(struct mirror *m, struct mirror_lease *lease, struct err *e
     return rc != 0 && rc != KVD_NOT_FOUND ? side_fail(&m->to, rc, &why, err) : 0;
 }
 
-static int grant_anew(struct mirror *m, struct mirror_lease *lease, struct err *err)
+static int recreate_one(struct mirror *m, struct mirror_lease *lease, struct err *err)
 {
     struct kvd_error why;
     int rc = kvd_lease_revoke(m->to.kvd, lease->id, &why);
@@ -256,17 +256,17 @@ static int grant_anew(struct mirror *m, struct mirror_lease *lease, struct err *
                                           : grant(m, lease, err);
 }
 
-int mirror_leases_grant_anew(struct mirror *m, struct mirror_lease *const *leases,
-                             size_t n, struct err *err)
+int mirror_leases_recreate(struct mirror *m, struct mirror_lease *const *leases, size_t n,
+                           struct err *err)
 {
     for (size_t i = 0; i < n; i++) {
-        start(m, leases[i], grant_anew);
+        start(m, leases[i], recreate_one);
     }
     return pool_wait(m->pool, err);
 }
 
-/* Drops those that are of no interest any more. Returns how many have ended at the target
- * alone. */
+/* Drops the entries that are no longer needed. Returns how many leases have ended at the
+ * target only. */
 static size_t sweep(struct mirror *m)
 {
     struct mirror_leases *leases = &m->leases;
@@ -291,25 +291,25 @@ static size_t sweep(struct mirror *m)
     return n_lost;
 }
 
-int mirror_leases_look(struct mirror *m, struct err *err)
+int mirror_leases_scan(struct mirror *m, struct err *err)
 {
     struct mirror_leases *leases = &m->leases;
     struct map_link *link = NULL;
     int rc;
 
-    leases->looks++;
+    leases->scans++;
     rc = list_source(m, err);
     if (rc != 0) {
         return rc;
     }
     while ((link = map_walk(&leases->by_id, link)) != NULL) {
         struct mirror_lease *lease = container_of(link, struct mirror_lease, link);
-        bool listed = lease->seen == leases->looks;
+        bool listed = lease->seen == leases->scans;
 
         if (lease->state == LEASE_GONE && !listed) {
-            start(m, lease, end_there);
-        } else if (lease->state != LEASE_LIVES || !listed) {
-            start(m, lease, bring_over); /* a member that is behind lists another time */
+            start(m, lease, end_at_target);
+        } else if (lease->state != LEASE_ACTIVE || !listed) {
+            start(m, lease, mirror_one); /* a lagging member may have omitted it */
         }
     }
     rc = pool_wait(m->pool, err);
@@ -343,8 +343,8 @@ int mirror_leases_renew(struct mirror *m, struct err *err)
     while ((link = map_walk(&leases->by_id, link)) != NULL) {
         struct mirror_lease *lease = container_of(link, struct mirror_lease, link);
 
-        if (lease->state == LEASE_LIVES &&
-            now_ms - lease->renewed_ms >= lease->there_s * 1000 / 3) {
+        if (lease->state == LEASE_ACTIVE &&
+            now_ms - lease->renewed_ms >= lease->target_ttl_s * 1000 / 3) {
             start(m, lease, renew);
         }
     }
@@ -367,7 +367,7 @@ void mirror_leases_make_due(struct mirror_leases *leases)
     while ((link = map_walk(&leases->by_id, link)) != NULL) {
         struct mirror_lease *lease = container_of(link, struct mirror_lease, link);
 
-        lease->renewed_ms = clock_ms() - lease->there_s * 1000;
+        lease->renewed_ms = clock_ms() - lease->target_ttl_s * 1000;
     }
 }
 

@@ -1,9 +1,9 @@
 /* Mirrors the source's leases under the same IDs.
  *
  * A lease is renewed at the target for as long as it exists at the source. Its TTL at the
- * target is at least LEASE_HELD_S, so that it survives an outage of the mirror; a cutover
- * first restores the original TTL (regrant.c). When a lease ends at the source, the
- * deletions of its keys are mirrored like any others, and the target's lease is
+ * target is at least LEASE_EXTENDED_S, so that it survives an outage of the mirror; a
+ * cutover first restores the original TTL (regrant.c). When a lease ends at the source,
+ * the deletions of its keys are mirrored like any others, and the target's lease is
  * revoked. */
 #ifndef KVD_CLI_MIRROR_LEASES_H
 #define KVD_CLI_MIRROR_LEASES_H
@@ -14,32 +14,32 @@
 #include "base/err.h"
 #include "base/map.h"
 
-#define LEASE_HELD_S 600
+#define LEASE_EXTENDED_S 600
 
 struct mirror;
 
 enum lease_state {
     LEASE_NEW,
-    LEASE_LIVES, /* on both sides */
-    LEASE_GONE,  /* ended at the source */
-    LEASE_LOST,  /* ended at the target only */
+    LEASE_ACTIVE, /* on both sides */
+    LEASE_GONE,   /* ended at the source */
+    LEASE_LOST,   /* ended at the target only */
 };
 
 struct mirror_lease {
     struct map_link link;
     int64_t id;
     enum lease_state state;
-    int64_t ttl_s;      /* as granted at the source */
-    int64_t there_s;    /* as granted at the target */
-    int64_t renewed_ms; /* at the target */
-    uint64_t seen;      /* the last scan of the source that listed it */
+    int64_t ttl_s;        /* as granted at the source */
+    int64_t target_ttl_s; /* as granted at the target */
+    int64_t renewed_ms;   /* at the target */
+    uint64_t seen;        /* the last scan of the source that listed it */
 };
 
 struct mirror_leases {
     struct map by_id;
-    uint64_t looks;
-    int64_t looked_ms; /* time of the source's last response */
-    int64_t next_look_ms;
+    uint64_t scans;
+    int64_t scanned_ms; /* time of the source's last response */
+    int64_t next_scan_ms;
     int64_t intact; /* the lease of OWN_INTACT; 0: there is none */
     int64_t intact_renewed_ms;
 };
@@ -48,14 +48,14 @@ void mirror_leases_close(struct mirror_leases *leases);
 
 /* Ensures that the lease of a mirrored key exists at the target. Sets *id to 0 if it has
  * ended at the source. */
-int mirror_leases_need(struct mirror *m, int64_t *id, struct err *err);
+int mirror_leases_ensure(struct mirror *m, int64_t *id, struct err *err);
 
 /* Handles a lease that the target does not know. Sets *id to 0 if it has also ended at
  * the source; otherwise returns ERR_NOT_FOUND, since the target has lost its keys. */
 int mirror_leases_missing(struct mirror *m, int64_t *id, struct err *err);
 
 /* Lists the source's leases, and grants or revokes the target's to match. */
-int mirror_leases_look(struct mirror *m, struct err *err);
+int mirror_leases_scan(struct mirror *m, struct err *err);
 
 /* Renews the leases that are due. Returns ERR_NOT_FOUND if one has ended at the target
  * only, which also deleted its keys. */
@@ -69,16 +69,16 @@ int mirror_leases_mark_intact(struct mirror *m, struct err *err);
 int mirror_leases_unmark_intact(struct mirror *m, struct err *err);
 
 /* Revokes the leases at the target and grants them again. No keys may be attached. */
-int mirror_leases_grant_anew(struct mirror *m, struct mirror_lease *const *leases,
-                             size_t n, struct err *err);
+int mirror_leases_recreate(struct mirror *m, struct mirror_lease *const *leases, size_t n,
+                           struct err *err);
 
 /* ---- regrant.c ---- */
 
 /* Returns the TTL that a source lease gets at the target. */
-int64_t lease_ttl_there(const struct mirror *m, const struct mirror_lease *lease);
+int64_t lease_target_ttl(const struct mirror *m, const struct mirror_lease *lease);
 
 /* Returns true if the target's lease has the wrong TTL: extended or original. */
-bool lease_is_unlike(const struct mirror *m, const struct mirror_lease *lease);
+bool lease_has_wrong_ttl(const struct mirror *m, const struct mirror_lease *lease);
 
 /* Grants all such leases again and reattaches their keys. */
 int mirror_leases_regrant(struct mirror *m, struct err *err);

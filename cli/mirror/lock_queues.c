@@ -7,70 +7,71 @@
 #include "base/limits.h"
 #include "base/mem.h"
 
-void lines_open(struct lines *lines)
+void lock_queues_open(struct lock_queues *queues)
 {
-    *lines = (struct lines){0};
-    arena_init(&lines->arena, LIMIT_CLIENT_ARENA);
+    *queues = (struct lock_queues){0};
+    arena_init(&queues->arena, LIMIT_CLIENT_ARENA);
 }
 
-void lines_close(struct lines *lines)
+void lock_queues_close(struct lock_queues *queues)
 {
-    free(lines->keys);
-    arena_close(&lines->arena);
-    *lines = (struct lines){0};
+    free(queues->keys);
+    arena_close(&queues->arena);
+    *queues = (struct lock_queues){0};
 }
 
-void lines_add(struct lines *lines, const struct line_key *key)
+void lock_queues_add(struct lock_queues *queues, const struct queue_key *key)
 {
-    struct line_key *to;
+    struct queue_key *to;
 
-    if (lines->n == lines->room) {
-        lines->room = lines->room > 0 ? 2 * lines->room : 64;
-        lines->keys = mem_grow(lines->keys, lines->room * sizeof(*lines->keys));
+    if (queues->n == queues->capacity) {
+        queues->capacity = queues->capacity > 0 ? 2 * queues->capacity : 64;
+        queues->keys = mem_grow(queues->keys, queues->capacity * sizeof(*queues->keys));
     }
-    to = &lines->keys[lines->n++];
+    to = &queues->keys[queues->n++];
     *to = *key;
-    to->change.key = arena_dup(&lines->arena, key->change.key);
-    to->change.value = arena_dup(&lines->arena, key->change.value);
-    to->line = slice_of(to->change.key.ptr, key->line.len);
+    to->change.key = arena_dup(&queues->arena, key->change.key);
+    to->change.value = arena_dup(&queues->arena, key->change.value);
+    to->queue = slice_of(to->change.key.ptr, key->queue.len);
 }
 
 static int by_age(const void *one, const void *other)
 {
-    const struct line_key *a = one;
-    const struct line_key *b = other;
+    const struct queue_key *a = one;
+    const struct queue_key *b = other;
 
-    return a->made != b->made ? (a->made > b->made) - (a->made < b->made)
-                              : slice_cmp(a->change.key, b->change.key);
+    return a->created != b->created
+               ? (a->created > b->created) - (a->created < b->created)
+               : slice_cmp(a->change.key, b->change.key);
 }
 
-static int by_line(const void *one, const void *other)
+static int by_queue(const void *one, const void *other)
 {
-    const struct line_key *a = one;
-    const struct line_key *b = other;
-    int order = slice_cmp(a->line, b->line);
+    const struct queue_key *a = one;
+    const struct queue_key *b = other;
+    int order = slice_cmp(a->queue, b->queue);
 
     return order != 0 ? order : by_age(one, other);
 }
 
-/* Those that are missing are made behind all that are there. */
-static int64_t place_there(const struct line_key *key)
+/* A missing key is created after all existing ones. */
+static int64_t target_position(const struct queue_key *key)
 {
-    return key->made_there > 0 && !key->anew ? key->made_there : INT64_MAX;
+    return key->target_created > 0 && !key->recreate ? key->target_created : INT64_MAX;
 }
 
-void lines_plan(struct lines *lines)
+void lock_queues_plan(struct lock_queues *queues)
 {
-    if (lines->n == 0) {
+    if (queues->n == 0) {
         return;
     }
-    qsort(lines->keys, lines->n, sizeof(*lines->keys), by_line);
-    for (size_t i = 1; i < lines->n; i++) {
-        const struct line_key *before = &lines->keys[i - 1];
-        struct line_key *key = &lines->keys[i];
+    qsort(queues->keys, queues->n, sizeof(*queues->keys), by_queue);
+    for (size_t i = 1; i < queues->n; i++) {
+        const struct queue_key *before = &queues->keys[i - 1];
+        struct queue_key *key = &queues->keys[i];
 
-        key->anew = key->made_there > 0 && slice_eq(before->line, key->line) &&
-                    key->made_there < place_there(before);
+        key->recreate = key->target_created > 0 && slice_eq(before->queue, key->queue) &&
+                        key->target_created < target_position(before);
     }
-    qsort(lines->keys, lines->n, sizeof(*lines->keys), by_age);
+    qsort(queues->keys, queues->n, sizeof(*queues->keys), by_age);
 }

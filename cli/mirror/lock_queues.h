@@ -5,35 +5,35 @@
 
 #include "cli/mirror/batch.h"
 
-struct line_key {
-    struct change change; /* the key as it is at the source */
-    struct slice line;
-    int64_t made;       /* create revision at the source */
-    int64_t made_there; /* at the target; 0: missing */
-    bool same;          /* value and lease are equal */
-    bool anew;          /* out of order at the target; must be recreated */
+struct queue_key {
+    struct change change; /* with the source's value and lease */
+    struct slice queue;
+    int64_t created;        /* create revision at the source */
+    int64_t target_created; /* at the target; 0: missing */
+    bool same;              /* value and lease are equal */
+    bool recreate;          /* out of order at the target; must be recreated */
 };
 
-struct lines {
+struct lock_queues {
     struct arena arena;
-    struct line_key *keys;
+    struct queue_key *keys;
     size_t n;
-    size_t room;
+    size_t capacity;
 };
 
-void lines_open(struct lines *lines);
-void lines_close(struct lines *lines);
+void lock_queues_open(struct lock_queues *queues);
+void lock_queues_close(struct lock_queues *queues);
 
 /* Copies the key into lines. */
-void lines_add(struct lines *lines, const struct line_key *key);
+void lock_queues_add(struct lock_queues *queues, const struct queue_key *key);
 
 /* Sorts the keys by creation order and marks those that must be recreated. */
-void lines_plan(struct lines *lines);
+void lock_queues_plan(struct lock_queues *queues);
 
 /* Returns true if the key must be written to the target. */
-static inline bool line_key_differs(const struct line_key *key)
+static inline bool queue_key_differs(const struct queue_key *key)
 {
-    return key->made_there == 0 || key->anew || !key->same;
+    return key->target_created == 0 || key->recreate || !key->same;
 }
 
 #endif

@@ -22,7 +22,7 @@ static const char *const stages[CUTOVER_NSTAGES] = {
     [CUTOVER_DONE] = "done",
 };
 
-/* Which of the names the member has; n: none of them. */
+/* Returns the index of the member's value in names, or n if it is not there. */
 static size_t name_at(const json_t *object, const char *member, const char *const *names,
                       size_t n)
 {

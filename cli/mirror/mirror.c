@@ -17,17 +17,17 @@
 #define CUTOVER_MS     1000
 #define PAUSE_FIRST_MS 250
 #define PAUSE_MAX_MS   15000
-#define GOOD_MS        30000 /* an attempt that lasted so long was one */
-#define STANDBY_MS     1000  /* between looks at the mirror that runs */
+#define STABLE_MS      30000 /* a longer attempt resets the backoff */
+#define STANDBY_MS     1000  /* between checks for the active mirror */
 
-/* A transaction of the target has 128 operations, one of which is the position, and
- * 1.5 MiB. */
+/* The target allows 128 operations and 1.5 MiB per transaction. The position takes one
+ * operation. */
 #define OPS_MAX   (LIMIT_TXN_OPS - 1)
 #define BYTES_MAX (1 * MIB)
 
 static volatile sig_atomic_t stop;
 
-/* The second time at once. */
+/* A second signal exits immediately. */
 static void on_signal(int number)
 {
     if (stop != 0) {
@@ -41,7 +41,7 @@ int mirror_stopped(void)
     return stop != 0 ? ERR_CANCELED : 0;
 }
 
-static void hear_signals(void)
+static void catch_signals(void)
 {
     static const int ends[] = {SIGINT, SIGTERM, SIGHUP};
     struct sigaction action = {.sa_handler = on_signal};
@@ -71,7 +71,7 @@ enum exit_code mirror_open(struct mirror *m, const struct mirror_options *option
     code = code == EXIT_OK ? side_open(&m->to, "target", to, err) : code;
     if (code == EXIT_OK) {
         m->pool = pool_open(THREADS);
-        hear_signals();
+        catch_signals();
     }
     return code;
 }
@@ -85,22 +85,22 @@ void mirror_close(struct mirror *m)
     arena_close(&m->arena);
 }
 
-/* ---- now and then ---- */
+/* ---- periodic work ---- */
 
-/* The source may be away: then its leases are kept alive as they are. */
-static void look_at_leases(struct mirror *m)
+/* While the source is unreachable, its known leases are kept alive. */
+static void scan_leases(struct mirror *m)
 {
     struct err err;
 
-    if (clock_ms() >= m->leases.next_look_ms && mirror_leases_look(m, &err) != 0) {
-        m->leases.next_look_ms = clock_ms() + SIDE_SOON_MS;
+    if (clock_ms() >= m->leases.next_scan_ms && mirror_leases_scan(m, &err) != 0) {
+        m->leases.next_scan_ms = clock_ms() + SIDE_SHORT_MS;
         report_failure(&m->report, &err, "leases are still being kept alive");
     }
 }
 
 /* An idle mirror writes nothing, so no guard would reveal that the target was restored.
  */
-static int look_at_state(struct mirror *m, struct err *err)
+static int check_state(struct mirror *m, struct err *err)
 {
     bool same;
     int rc = state_is_current(m, &same, err);
@@ -112,7 +112,7 @@ static int look_at_state(struct mirror *m, struct err *err)
     return rc;
 }
 
-static int look_at_cutover(struct mirror *m, struct err *err)
+static int check_cutover(struct mirror *m, struct err *err)
 {
     int64_t before = m->cutover_revision;
     int rc;
@@ -125,7 +125,7 @@ static int look_at_cutover(struct mirror *m, struct err *err)
     if (rc == 0 && m->cutover_revision != before) {
         return err_set(err, ERR_STALE, "a cutover has started or advanced");
     }
-    return rc == 0 && m->report.phase == PHASE_FOLLOWING ? look_at_state(m, err) : rc;
+    return rc == 0 && m->report.phase == PHASE_FOLLOWING ? check_state(m, err) : rc;
 }
 
 int mirror_tick(struct mirror *m, struct err *err)
@@ -143,8 +143,8 @@ int mirror_tick(struct mirror *m, struct err *err)
     rc = rc == 0 ? mirror_leases_renew(m, err) : rc;
     if (rc == 0 && m->report.phase != PHASE_COPYING &&
         m->report.phase != PHASE_COMPARING) {
-        look_at_leases(m);
-        rc = look_at_cutover(m, err);
+        scan_leases(m);
+        rc = check_cutover(m, err);
     }
     m->next_tick_ms = clock_ms() + TICK_MS;
     return rc;
@@ -161,13 +161,13 @@ int mirror_wait(struct mirror *m, int64_t pause_ms)
     return mirror_stopped();
 }
 
-/* ---- an attempt ---- */
+/* ---- one attempt ---- */
 
-int mirror_meet(struct mirror *m, struct err *err)
+int mirror_refresh(struct mirror *m, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Mvccpb__KeyValue *kv;
-    int rc = side_look(&m->from, m->scope.own[OWN_STATE], &arena, &kv, err);
+    int rc = side_get(&m->from, m->scope.own[OWN_STATE], &arena, &kv, err);
 
     arena_close(&arena);
     rc = rc == 0 ? state_read(m, err) : rc;
@@ -184,18 +184,19 @@ static int claim(struct mirror *m, struct err *err)
     }
     state_release(m);
     rc = state_claim(m, err);
-    rc = rc == 0 ? mirror_meet(m, err) : rc; /* another one may have written until now */
+    rc = rc == 0 ? mirror_refresh(m, err)
+                 : rc; /* another mirror may have written meanwhile */
     return rc == 0 && had_state && m->mark_revision == 0
                ? err_set(err, ERR_STALE, "it was deleted at the target")
                : rc;
 }
 
-/* Leases of the kind that is wanted now, and a state that says so. */
+/* Gives the leases the TTL that the cutover stage requires, and records that. */
 static int settle_leases(struct mirror *m, struct err *err)
 {
     bool own_ttl = m->cutover.stage != CUTOVER_NONE;
     struct mark mark;
-    int rc = mirror_leases_look(m, err);
+    int rc = mirror_leases_scan(m, err);
 
     rc = rc == 0 ? mirror_leases_regrant(m, err) : rc;
     if (rc == 0 &&
@@ -212,14 +213,14 @@ static int settle_leases(struct mirror *m, struct err *err)
     if (own_ttl) { /* a cutover must not wait minutes for a lost lease to be noticed */
         mirror_leases_make_due(&m->leases);
     }
-    m->kept = rc == 0;
+    m->leases_kept = rc == 0;
     return rc;
 }
 
-/* The source does not answer. When the target was told that it is lost, its leases get
- * their own TTL as far as this process has seen them, so that locks of programs that went
- * with the source become free, and there is nothing more to do. */
-static int do_without_source(struct mirror *m, int failure, struct err *err)
+/* Handles an unreachable source. If the target was promoted without it, restores the
+ * original TTL of the known leases, so that the locks of lost clients expire, and
+ * exits. */
+static int handle_lost_source(struct mirror *m, int failure, struct err *err)
 {
     struct err other;
 
@@ -228,9 +229,9 @@ static int do_without_source(struct mirror *m, int failure, struct err *err)
     }
     failure = mirror_leases_regrant(m, err);
     if (failure == 0) {
-        report_say(&m->report,
-                   "The source is lost and the target is now the primary cluster; the "
-                   "mirror is exiting.");
+        report_print(&m->report,
+                     "The source is lost and the target is now the primary cluster; the "
+                     "mirror is exiting.");
     }
     return failure;
 }
@@ -251,17 +252,17 @@ static int attempt(struct mirror *m, struct err *err)
     int rc;
 
     m->last_position = m->mark_revision != 0 ? m->mark.revision : m->last_position;
-    rc = mirror_meet(m, err);
+    rc = mirror_refresh(m, err);
     if (rc != 0) {
-        return do_without_source(m, rc, err);
+        return handle_lost_source(m, rc, err);
     }
-    m->met = true;
+    m->connected = true;
     rc = was_reversed(m, &reversed, err);
     if (rc != 0) {
         return rc;
     }
     if (reversed) {
-        report_say(
+        report_print(
             &m->report,
             "The target no longer has this mirror's state; this mirror is exiting.");
         return 0;
@@ -274,19 +275,19 @@ static int attempt(struct mirror *m, struct err *err)
     }
     m->handed_over = m->cutover.stage == CUTOVER_DONE;
     if (m->handed_over) {
-        return hand_over_run(m, err);
+        return lease_handover_run(m, err);
     }
     rc = continuity_check(m, err);
     if (rc != 0) {
         return rc;
     }
-    if (m->mark.state < MARK_AHEAD || m->must_compare || !(m->intact || m->kept) ||
+    if (m->mark.state < MARK_AHEAD || m->must_compare || !(m->intact || m->leases_kept) ||
         m->options.once) {
         rc = copy_run(m, err);
         m->must_compare &= rc != 0;
     } else {
-        report_say(&m->report, "Resuming from source revision %lld.",
-                   (long long)m->mark.revision);
+        report_print(&m->report, "Resuming from source revision %lld.",
+                     (long long)m->mark.revision);
     }
     if (rc != 0 || m->options.once) {
         return rc;
@@ -295,14 +296,16 @@ static int attempt(struct mirror *m, struct err *err)
     return rc == 0 ? follow_run(m, err) : rc;
 }
 
-/* ---- all of them ---- */
+/* ---- retries ---- */
 
-static bool is_over(const struct mirror *m, int rc)
+static bool should_exit(const struct mirror *m, int rc)
 {
-    return rc == 0 || rc == ERR_CANCELED || rc == SIDE_NEVER || m->refused || !m->met;
+    return rc == 0 || rc == ERR_CANCELED || rc == SIDE_PERMANENT || m->refused ||
+           !m->connected;
 }
 
-/* How long to wait after a failure: 0: it is none, only news. */
+/* Returns the delay before the next attempt. ERR_BUSY and ERR_STALE are not failures and
+ * cause no backoff. */
 static int64_t pause_after(struct mirror *m, int rc, int64_t lasted_ms, int64_t pause_ms)
 {
     if (rc == SIDE_COMPACTED || rc == ERR_NOT_FOUND) {
@@ -311,18 +314,18 @@ static int64_t pause_after(struct mirror *m, int rc, int64_t lasted_ms, int64_t 
     if (rc == ERR_BUSY || rc == ERR_STALE) {
         return rc == ERR_BUSY ? STANDBY_MS : PAUSE_FIRST_MS;
     }
-    if (lasted_ms > GOOD_MS || pause_ms == 0) {
+    if (lasted_ms > STABLE_MS || pause_ms == 0) {
         return PAUSE_FIRST_MS;
     }
     return pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
 }
 
-static void tell(struct mirror *m, int rc, const struct err *err)
+static void report_retry(struct mirror *m, int rc, const struct err *err)
 {
     if (rc == ERR_BUSY) {
         report_failure(&m->report, err, "waiting for it to exit");
     } else if (rc == ERR_STALE) {
-        report_say(&m->report, "Reloading the mirror state: %s.", err->text);
+        report_print(&m->report, "Reloading the mirror state: %s.", err->text);
     } else {
         report_failure(&m->report, err, "retrying");
     }
@@ -337,13 +340,14 @@ enum exit_code mirror_run(struct mirror *m, struct err *err)
         int rc = attempt(m, err);
 
         continuity_close(m);
-        if (is_over(m, rc)) {
+        if (should_exit(m, rc)) {
             return rc == ERR_CANCELED ? EXIT_OK : exit_code_of(rc);
         }
         pause_ms = pause_after(m, rc, clock_ms() - began_ms, pause_ms);
         m->report.phase = PHASE_WAITING;
-        tell(m, rc, err);
-        if (m->kept && state_is_claimed(m)) { /* also while the source is unreachable */
+        report_retry(m, rc, err);
+        if (m->leases_kept &&
+            state_is_claimed(m)) { /* also while the source is unreachable */
             m->must_compare |= mirror_leases_renew(m, err) == ERR_NOT_FOUND;
         }
         if (mirror_wait(m, pause_ms) != 0) {

@@ -47,13 +47,13 @@ struct mirror {
     struct pool *pool;
     struct batch_limits limits; /* of a transaction of the target */
     struct report report;
-    bool met;            /* both sides have responded once */
+    bool connected;      /* both sides have responded once */
     bool checked;        /* plan_check has passed */
     bool replaces;       /* --replace was given, and has not taken effect yet */
     bool cannot_advance; /* the target rejected AdvanceRevision */
     bool handed_over;    /* the last attempt found the cutover complete */
     bool refused;        /* permanent failure: do not retry */
-    bool kept;           /* this process has kept the target's leases alive */
+    bool leases_kept;    /* this process has kept the target's leases alive */
     bool must_compare;   /* changes were missed, or a lost lease deleted keys */
     int64_t next_tick_ms;
     int64_t next_cutover_ms;
@@ -83,7 +83,7 @@ int plan_is_superseded(struct mirror *m, bool *is, struct err *err);
 int plan_find_newer(struct side *side, int64_t revision, char **key, struct err *err);
 
 /* Reads the IDs and revisions of both sides, and the mirror state. */
-int mirror_meet(struct mirror *m, struct err *err);
+int mirror_refresh(struct mirror *m, struct err *err);
 
 /* The source's newest timeline, or 0. */
 static inline uint64_t mirror_timeline(const struct mirror *m)
@@ -106,7 +106,7 @@ int copy_run(struct mirror *m, struct err *err);
 int follow_run(struct mirror *m, struct err *err);
 
 /* After a cutover, keeps alive the leases of clients that have not moved yet. */
-int hand_over_run(struct mirror *m, struct err *err);
+int lease_handover_run(struct mirror *m, struct err *err);
 
 /* Performs the periodic work that every step needs. */
 int mirror_tick(struct mirror *m, struct err *err);

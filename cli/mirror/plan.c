@@ -3,6 +3,7 @@
  * other target requires --replace. */
 #include <stdlib.h>
 
+#include "cli/files/layout.h"
 #include "cli/mirror/alarm.h"
 #include "cli/mirror/state.h"
 #include "cli/pages.h"
@@ -22,7 +23,7 @@ int plan_find_newer(struct side *side, int64_t revision, char **key, struct err 
     pages.page_bytes = SIDE_PAGE_BYTES;
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL && *key == NULL) {
         for (size_t i = 0; i < page->n_kvs && *key == NULL; i++) {
-            struct slice name = slice_of_data(page->kvs[i]->key);
+            struct slice name = api_slice(page->kvs[i]->key);
 
             if (page->kvs[i]->mod_revision > revision && !scope_is_own(name)) {
                 *key = quote_text(name, 64);
@@ -34,7 +35,7 @@ int plan_find_newer(struct side *side, int64_t revision, char **key, struct err 
     return rc;
 }
 
-/* Nobody but the mirror may have written since the revision. */
+/* Fails if any key other than mirror metadata was modified after the revision. */
 static int check_unchanged(struct mirror *m, int64_t revision, struct err *err)
 {
     char *key;
@@ -50,18 +51,12 @@ static int check_unchanged(struct mirror *m, int64_t revision, struct err *err)
     return rc;
 }
 
-static bool begins_with(struct slice text, struct slice beginning)
-{
-    return text.len >= beginning.len &&
-           (beginning.len == 0 || memcmp(text.ptr, beginning.ptr, beginning.len) == 0);
-}
-
 static bool overlap(struct slice one, struct slice other)
 {
-    return begins_with(one, other) || begins_with(other, one);
+    return slice_starts_with(one, other) || slice_starts_with(other, one);
 }
 
-/* Other mirrors write to the target, under prefixes of theirs. */
+/* Fails if another mirror writes to an overlapping prefix of the target. */
 static int check_neighbours(struct mirror *m, struct err *err)
 {
     static const struct slice all = {(const uint8_t *)OWN_KEYS "state/",
@@ -74,7 +69,7 @@ static int check_neighbours(struct mirror *m, struct err *err)
     pages_open_keys(&pages, m->to.client, all, 0, &arena);
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
         for (size_t i = 0; rc == 0 && i < page->n_kvs; i++) {
-            struct slice key = slice_of_data(page->kvs[i]->key);
+            struct slice key = api_slice(page->kvs[i]->key);
             struct slice prefix = slice_of(key.ptr + all.len, key.len - all.len);
 
             if (!slice_eq(prefix, m->scope.to) && overlap(prefix, m->scope.to)) {
@@ -97,17 +92,17 @@ static int check_neighbours(struct mirror *m, struct err *err)
     return rc;
 }
 
-/* What the source keeps of a cut-over from this target to it. */
-static int read_before(struct mirror *m, struct cutover *before, struct err *err)
+/* Reads the source's record of a cutover from this target to it. */
+static int read_reverse_cutover(struct mirror *m, struct cutover *before, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Mvccpb__KeyValue *kv;
-    int rc = side_look(&m->from, scope_own(OWN_CUTOVER, m->scope.from, &arena), &arena,
-                       &kv, err);
+    int rc = side_get(&m->from, scope_own(OWN_CUTOVER, m->scope.from, &arena), &arena,
+                      &kv, err);
 
     *before = (struct cutover){0};
     if (rc == 0 && kv != NULL) {
-        rc = cutover_read(slice_of_data(kv->value), before, err);
+        rc = cutover_read(api_slice(kv->value), before, err);
     }
     if (before->stage != CUTOVER_DONE || before->source != m->to.cluster) {
         *before = (struct cutover){0};
@@ -119,34 +114,34 @@ static int read_before(struct mirror *m, struct cutover *before, struct err *err
 int plan_is_superseded(struct mirror *m, bool *is, struct err *err)
 {
     struct cutover before = {0};
-    int rc = m->cutover.stage == CUTOVER_DONE ? read_before(m, &before, err) : 0;
+    int rc = m->cutover.stage == CUTOVER_DONE ? read_reverse_cutover(m, &before, err) : 0;
 
     *is = rc == 0 && before.stage == CUTOVER_DONE &&
           before.source_revision >= m->cutover_revision;
     return rc;
 }
 
-/* No mirror was here yet; or the source took over from this target: then what is here is
- * what the source had at the time. */
+/* Checks a target that has no mirror state. If the source took over from it, the target
+ * must be unchanged since that cutover. */
 static int check_new(struct mirror *m, struct err *err)
 {
     struct cutover before;
     int rc = check_neighbours(m, err);
 
-    rc = rc == 0 ? read_before(m, &before, err) : rc;
+    rc = rc == 0 ? read_reverse_cutover(m, &before, err) : rc;
     if (rc == 0 && !m->replaces) {
         rc = check_unchanged(m, before.source_revision, err);
     }
     if (rc != 0 || before.alarm == 0) {
         return rc;
     }
-    report_say(&m->report,
-               "The source took over from this target, which now becomes its mirror. "
-               "The target accepts writes again, but clients must not use it.");
-    return alarm_lower(&m->to, before.alarm, err);
+    report_print(&m->report,
+                 "The source took over from this target, which now becomes its mirror. "
+                 "The target accepts writes again, but clients must not use it.");
+    return alarm_disarm(&m->to, before.alarm, err);
 }
 
-/* What this or another mirror has left here. */
+/* Checks a target that has the state of this or another mirror. */
 static int check_known(struct mirror *m, struct err *err)
 {
     bool is_primary = m->cutover.stage == CUTOVER_DONE;
@@ -161,7 +156,7 @@ static int check_known(struct mirror *m, struct err *err)
     }
     if (m->replaces) {
         m->must_compare = true;
-        return is_primary ? state_forget(m, err) : 0;
+        return is_primary ? state_delete(m, err) : 0;
     }
     if (m->mark.source != m->from.cluster ||
         m->mark.prefix != mark_prefix(m->scope.from)) {
@@ -190,7 +185,7 @@ int plan_check(struct mirror *m, struct err *err)
         rc =
             m->mark_revision > 0 && !superseded ? check_known(m, err) : check_new(m, err);
     }
-    rc = rc == 0 && superseded ? state_forget(m, err) : rc;
+    rc = rc == 0 && superseded ? state_delete(m, err) : rc;
     m->checked = rc == 0;
     return rc;
 }

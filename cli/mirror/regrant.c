@@ -9,7 +9,7 @@
 
 #include "cli/mirror/state.h"
 
-struct hanging {
+struct attached_key {
     struct mirror_lease *lease;
     struct slice key;
 };
@@ -17,26 +17,27 @@ struct hanging {
 struct regrant {
     struct mirror *m;
     struct arena arena;
-    struct hanging *keys;
+    struct attached_key *keys;
     size_t n;
-    size_t room;
+    size_t capacity;
 };
 
-int64_t lease_ttl_there(const struct mirror *m, const struct mirror_lease *lease)
+int64_t lease_target_ttl(const struct mirror *m, const struct mirror_lease *lease)
 {
-    return m->cutover.stage == CUTOVER_NONE && lease->ttl_s < LEASE_HELD_S ? LEASE_HELD_S
-                                                                           : lease->ttl_s;
+    return m->cutover.stage == CUTOVER_NONE && lease->ttl_s < LEASE_EXTENDED_S
+               ? LEASE_EXTENDED_S
+               : lease->ttl_s;
 }
 
-bool lease_is_unlike(const struct mirror *m, const struct mirror_lease *lease)
+bool lease_has_wrong_ttl(const struct mirror *m, const struct mirror_lease *lease)
 {
-    bool held = lease->there_s >= LEASE_HELD_S;
+    bool extended = lease->target_ttl_s >= LEASE_EXTENDED_S;
 
-    return lease->state == LEASE_LIVES && lease->ttl_s < LEASE_HELD_S &&
-           held != (m->cutover.stage == CUTOVER_NONE);
+    return lease->state == LEASE_ACTIVE && lease->ttl_s < LEASE_EXTENDED_S &&
+           extended != (m->cutover.stage == CUTOVER_NONE);
 }
 
-static int note_keys(struct regrant *re, struct mirror_lease *lease, struct err *err)
+static int collect_keys(struct regrant *re, struct mirror_lease *lease, struct err *err)
 {
     struct kvd_lease_state *state;
     struct kvd_error why;
@@ -46,11 +47,11 @@ static int note_keys(struct regrant *re, struct mirror_lease *lease, struct err 
         return side_fail(&re->m->to, rc, &why, err);
     }
     for (size_t i = 0; i < state->n_keys; i++) {
-        if (re->n == re->room) {
-            re->room = re->room > 0 ? 2 * re->room : 64;
-            re->keys = mem_grow(re->keys, re->room * sizeof(*re->keys));
+        if (re->n == re->capacity) {
+            re->capacity = re->capacity > 0 ? 2 * re->capacity : 64;
+            re->keys = mem_grow(re->keys, re->capacity * sizeof(*re->keys));
         }
-        re->keys[re->n++] = (struct hanging){
+        re->keys[re->n++] = (struct attached_key){
             lease,
             arena_dup(&re->arena, slice_of(state->keys[i].ptr, state->keys[i].len))};
     }
@@ -58,8 +59,9 @@ static int note_keys(struct regrant *re, struct mirror_lease *lease, struct err 
     return 0;
 }
 
-/* Hangs all keys on their leases, or on none. Large values need smaller transactions. */
-static int hang(struct regrant *re, bool on, struct err *err)
+/* Attaches all keys to their leases, or detaches them. Large values need smaller
+ * transactions. */
+static int attach_keys(struct regrant *re, bool on, struct err *err)
 {
     size_t ops = re->m->limits.ops;
     size_t at = 0;
@@ -98,11 +100,11 @@ static int regrant(struct regrant *re, struct mirror_lease *const *leases, size_
     mark.state = MARK_COPYING;
     rc = state_save(re->m, &mark, err);
     for (size_t i = 0; rc == 0 && i < n; i++) {
-        rc = note_keys(re, leases[i], err);
+        rc = collect_keys(re, leases[i], err);
     }
-    rc = rc == 0 ? hang(re, false, err) : rc;
-    rc = rc == 0 ? mirror_leases_grant_anew(re->m, leases, n, err) : rc;
-    rc = rc == 0 ? hang(re, true, err) : rc;
+    rc = rc == 0 ? attach_keys(re, false, err) : rc;
+    rc = rc == 0 ? mirror_leases_recreate(re->m, leases, n, err) : rc;
+    rc = rc == 0 ? attach_keys(re, true, err) : rc;
     if (rc == 0) {
         mark.state = before;
         rc = state_save(re->m, &mark, err);
@@ -122,7 +124,7 @@ int mirror_leases_regrant(struct mirror *m, struct err *err)
     while ((link = map_walk(&m->leases.by_id, link)) != NULL) {
         struct mirror_lease *lease = container_of(link, struct mirror_lease, link);
 
-        if (lease_is_unlike(m, lease)) {
+        if (lease_has_wrong_ttl(m, lease)) {
             leases[n++] = lease;
         }
     }

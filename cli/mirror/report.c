@@ -18,7 +18,7 @@
 #include "cli/print/terminal.h"
 
 #define REDRAW_MS 250
-#define LINE_MS   60000 /* where it is no terminal */
+#define LINE_MS   60000 /* if stderr is not a terminal */
 #define FILE_MS   5000
 
 static const char *const phases[PHASE_NPHASES] = {
@@ -38,7 +38,7 @@ void report_open(struct report *report, const char *metrics_file)
                               .drawn_ms = clock_ms()};
 }
 
-void report_wipe(struct report *report)
+void report_erase(struct report *report)
 {
     if (report->visible) {
         terminal_control("\r\033[K");
@@ -73,7 +73,7 @@ static int64_t revisions_behind(const struct report *report)
     return i64_max(until - report->revision, 0);
 }
 
-/* ---- lines ---- */
+/* ---- status line ---- */
 
 static void write_line(const struct report *report)
 {
@@ -110,7 +110,7 @@ static void draw(struct report *report, int64_t now_ms)
         return;
     }
     report->drawn_ms = now_ms;
-    report_wipe(report);
+    report_erase(report);
     write_line(report);
     if (report->terminal) {
         report->visible = true;
@@ -128,7 +128,7 @@ void report_failure(struct report *report, const struct err *err, const char *ne
     report->last_error = *err;
     report->last_error_s = (int64_t)time(NULL);
     if (!again) {
-        report_say(report, "%s; %s.", err->text, next);
+        report_print(report, "%s; %s.", err->text, next);
     }
 }
 
@@ -189,15 +189,15 @@ char *report_metrics(const struct report *report)
     return text;
 }
 
-static void file_metrics(struct report *report)
+static void write_metrics(struct report *report)
 {
     char *text = report_metrics(report);
     struct err err = {.text = "out of memory"};
     bool good = text != NULL && file_replace(report->metrics_file, text, 0666, &err) == 0;
 
     if (!good && !report->file_failed) {
-        report_say(report, "--metrics-file %s cannot be written: %s",
-                   report->metrics_file, err.text);
+        report_print(report, "--metrics-file %s cannot be written: %s",
+                     report->metrics_file, err.text);
     }
     report->file_failed = !good;
     free(text);
@@ -208,16 +208,16 @@ void report_tick(struct report *report)
     int64_t now_ms = clock_ms();
 
     draw(report, now_ms);
-    if (report->metrics_file != NULL && now_ms - report->filed_ms >= FILE_MS) {
-        report->filed_ms = now_ms;
-        file_metrics(report);
+    if (report->metrics_file != NULL && now_ms - report->file_written_ms >= FILE_MS) {
+        report->file_written_ms = now_ms;
+        write_metrics(report);
     }
 }
 
 void report_close(struct report *report)
 {
-    report_wipe(report);
+    report_erase(report);
     if (report->metrics_file != NULL) {
-        file_metrics(report);
+        write_metrics(report);
     }
 }

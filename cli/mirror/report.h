@@ -42,18 +42,18 @@ struct report {
     bool visible;
     bool file_failed;
     int64_t drawn_ms;
-    int64_t filed_ms;
+    int64_t file_written_ms;
 };
 
 void report_open(struct report *report, const char *metrics_file);
 void report_close(struct report *report);
 
 /* Prints a message on its own line. */
-#define report_say(report, ...)                                                          \
-    (report_wipe(report), fprintf(stderr, __VA_ARGS__), fputc('\n', stderr))
+#define report_print(report, ...)                                                        \
+    (report_erase(report), fprintf(stderr, __VA_ARGS__), fputc('\n', stderr))
 
 /* Erases the status line until its next redraw. */
-void report_wipe(struct report *report);
+void report_erase(struct report *report);
 
 /* Counts a failure and prints it with the next action, unless it repeats the last one. */
 void report_failure(struct report *report, const struct err *err, const char *next);

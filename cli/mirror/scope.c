@@ -4,28 +4,17 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static struct slice join(struct slice first, struct slice second, struct arena *arena)
-{
-    uint8_t *bytes = arena_alloc(arena, first.len + second.len + 1);
-
-    if (first.len > 0) {
-        memcpy(bytes, first.ptr, first.len);
-    }
-    if (second.len > 0) {
-        memcpy(bytes + first.len, second.ptr, second.len);
-    }
-    return slice_of(bytes, first.len + second.len);
-}
+#include "cli/files/layout.h"
 
 struct slice scope_own(enum own_key key, struct slice to, struct arena *arena)
 {
     static const char *const names[OWN_NKEYS] = {
         [OWN_STATE] = OWN_KEYS "state/",   [OWN_RUNNING] = OWN_KEYS "running/",
         [OWN_INTACT] = OWN_KEYS "intact/", [OWN_CUTOVER] = OWN_KEYS "cutover/",
-        [OWN_LEVEL] = OWN_KEYS "level/",
+        [OWN_ADVANCE] = OWN_KEYS "level/",
     };
 
-    return join(slice_str(names[key]), to, arena);
+    return slice_join(slice_str(names[key]), to, arena);
 }
 
 void scope_init(struct scope *scope, const char *from, const char *to,
@@ -46,16 +35,17 @@ bool scope_is_own(struct slice key)
     return key.len >= len && memcmp(key.ptr, OWN_KEYS, len) == 0;
 }
 
-struct slice scope_there(const struct scope *scope, struct slice key, struct arena *arena)
+struct slice scope_target_key(const struct scope *scope, struct slice key,
+                              struct arena *arena)
 {
     if (slice_eq(scope->from, scope->to)) {
         return key;
     }
-    return join(scope->to, slice_of(key.ptr + scope->from.len, key.len - scope->from.len),
-                arena);
+    return slice_join(
+        scope->to, slice_of(key.ptr + scope->from.len, key.len - scope->from.len), arena);
 }
 
-bool line_of_key(struct slice key, int64_t lease, struct slice *line)
+bool lock_queue_of_key(struct slice key, int64_t lease, struct slice *queue)
 {
     struct slice name = slice_before_last(key, '/');
     char hex[24];
@@ -68,6 +58,6 @@ bool line_of_key(struct slice key, int64_t lease, struct slice *line)
     if (key.len < name.len + 1 + len || memcmp(key.ptr + name.len + 1, hex, len) != 0) {
         return false;
     }
-    *line = name;
+    *queue = name;
     return key.len == name.len + 1 + len || key.ptr[name.len + 1 + len] == '.';
 }

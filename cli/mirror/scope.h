@@ -15,7 +15,7 @@ enum own_key {
     OWN_RUNNING, /* identifies the running mirror */
     OWN_INTACT,  /* exists while no target lease can have expired unnoticed */
     OWN_CUTOVER, /* struct cutover */
-    OWN_LEVEL,   /* written to advance the revision */
+    OWN_ADVANCE, /* written to advance the revision */
     OWN_NKEYS,
 };
 
@@ -36,11 +36,11 @@ void scope_init(struct scope *scope, const char *from, const char *to,
 bool scope_is_own(struct slice key);
 
 /* Returns the target's name for a source key, allocated from the arena if necessary. */
-struct slice scope_there(const struct scope *scope, struct slice key,
-                         struct arena *arena);
+struct slice scope_target_key(const struct scope *scope, struct slice key,
+                              struct arena *arena);
 
 /* Returns true if the key belongs to the wait queue of a lock or an election, which is
  * ordered by creation: LOCK/<lease in hex>, optionally followed by a dot and a suffix. */
-bool line_of_key(struct slice key, int64_t lease, struct slice *line);
+bool lock_queue_of_key(struct slice key, int64_t lease, struct slice *queue);
 
 #endif

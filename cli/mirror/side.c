@@ -23,12 +23,6 @@ enum exit_code side_open(struct side *side, const char *role, struct session *se
     return EXIT_OK;
 }
 
-static bool is_too_big(enum refusal refusal)
-{
-    return refusal == REFUSAL_TOO_MANY_OPS || refusal == REFUSAL_REQUEST_TOO_LARGE ||
-           refusal == REFUSAL_TOO_MUCH_WORK || refusal == REFUSAL_MESSAGE_TOO_LARGE;
-}
-
 static bool is_final(int status, enum refusal refusal)
 {
     if (refusal == REFUSAL_NOT_LEADER || refusal == REFUSAL_NOT_FOR_LEARNER) {
@@ -46,7 +40,7 @@ static bool is_final(int status, enum refusal refusal)
     }
 }
 
-/* Advice names the options of every command, which are those of the target. */
+/* The hints in errors name the global options, which apply to the target. */
 static const char *hint(const struct side *side, const char *text)
 {
     return strcmp(side->role, SIDE_SOURCE) == 0 && strstr(text, "(kvctl: --") != NULL
@@ -59,17 +53,17 @@ int side_fail(const struct side *side, int rc, const struct kvd_error *why,
 {
     enum refusal refusal = refusal_in(why->text);
 
-    if (is_too_big(refusal)) {
+    if (refusal_txn_too_large(ERR_REFUSED, why->text)) {
         rc = SIDE_TOO_BIG;
     } else if (is_final(why->status, refusal)) {
-        rc = SIDE_NEVER;
+        rc = SIDE_PERMANENT;
     }
     return err_set(err, rc, "%s %s%s", side->role, why->text, hint(side, why->text));
 }
 
-int side_ask(struct side *side, const struct client_method *method,
-             const ProtobufCMessage *message, int64_t timeout_ms, struct arena *arena,
-             void *reply, struct err *err)
+int side_call(struct side *side, const struct client_method *method,
+              const ProtobufCMessage *message, int64_t timeout_ms, struct arena *arena,
+              void *reply, struct err *err)
 {
     struct kvd_call call = {
         .method = method, .message = message, .timeout_ms = timeout_ms};
@@ -127,15 +121,15 @@ int side_commit(struct side *side, struct kvd_txn *txn, int64_t *revision,
     return rc;
 }
 
-int side_look(struct side *side, struct slice key, struct arena *arena,
-              const Mvccpb__KeyValue **kv, struct err *err)
+int side_get(struct side *side, struct slice key, struct arena *arena,
+             const Mvccpb__KeyValue **kv, struct err *err)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     const Etcdserverpb__RangeResponse *res;
     int rc;
 
     request.key = binary_of(key);
-    rc = side_ask(side, &client_range, &request.base, SIDE_CALL_MS, arena, &res, err);
+    rc = side_call(side, &client_range, &request.base, SIDE_CALL_MS, arena, &res, err);
     if (rc != 0) {
         return rc;
     }

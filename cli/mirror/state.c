@@ -14,22 +14,22 @@
 
 #define PRESENCE_S 15
 
-static int look(struct mirror *m, enum own_key key, struct arena *arena,
-                const Mvccpb__KeyValue **kv, struct err *err)
+static int read_key(struct mirror *m, enum own_key key, struct arena *arena,
+                    const Mvccpb__KeyValue **kv, struct err *err)
 {
-    return side_look(&m->to, m->scope.own[key], arena, kv, err);
+    return side_get(&m->to, m->scope.own[key], arena, kv, err);
 }
 
 int state_read_cutover(struct mirror *m, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Mvccpb__KeyValue *kv;
-    int rc = look(m, OWN_CUTOVER, &arena, &kv, err);
+    int rc = read_key(m, OWN_CUTOVER, &arena, &kv, err);
 
     if (rc == 0) {
         m->cutover = (struct cutover){0};
         m->cutover_revision = kv != NULL ? kv->mod_revision : 0;
-        rc = kv != NULL ? cutover_read(slice_of_data(kv->value), &m->cutover, err) : 0;
+        rc = kv != NULL ? cutover_read(api_slice(kv->value), &m->cutover, err) : 0;
     }
     arena_close(&arena);
     return rc;
@@ -39,17 +39,17 @@ int state_read(struct mirror *m, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Mvccpb__KeyValue *kv;
-    int rc = look(m, OWN_INTACT, &arena, &kv, err);
+    int rc = read_key(m, OWN_INTACT, &arena, &kv, err);
 
     if (rc == 0) {
         m->intact = kv != NULL;
-        rc = look(m, OWN_STATE, &arena, &kv, err);
+        rc = read_key(m, OWN_STATE, &arena, &kv, err);
     }
     if (rc == 0) {
         m->state_revision = m->to.revision;
         m->mark = (struct mark){0};
         m->mark_revision = kv != NULL ? kv->mod_revision : 0;
-        rc = kv != NULL ? mark_read(slice_of_data(kv->value), &m->mark, err) : 0;
+        rc = kv != NULL ? mark_read(api_slice(kv->value), &m->mark, err) : 0;
     }
     arena_close(&arena);
     return rc == 0 ? state_read_cutover(m, err) : rc;
@@ -59,7 +59,7 @@ int state_is_current(struct mirror *m, bool *current, struct err *err)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Mvccpb__KeyValue *kv;
-    int rc = look(m, OWN_STATE, &arena, &kv, err);
+    int rc = read_key(m, OWN_STATE, &arena, &kv, err);
 
     if (rc == 0) {
         *current = (kv != NULL ? kv->mod_revision : 0) == m->mark_revision;
@@ -107,7 +107,7 @@ int state_save(struct mirror *m, const struct mark *mark, struct err *err)
     return rc;
 }
 
-int state_forget(struct mirror *m, struct err *err)
+int state_delete(struct mirror *m, struct err *err)
 {
     struct kvd_txn *txn = kvd_txn_new();
     int rc;
@@ -119,7 +119,7 @@ int state_forget(struct mirror *m, struct err *err)
     return rc == 0 ? state_read(m, err) : rc;
 }
 
-/* ---- who runs ---- */
+/* ---- the active mirror ---- */
 
 static void describe_self(char out[128])
 {
@@ -129,7 +129,7 @@ static void describe_self(char out[128])
     snprintf(out, 128, "%s, process %d", host, (int)getpid());
 }
 
-/* It was on this machine, and has ended without a word. */
+/* Returns whether that mirror ran on this host and its process is gone. */
 static bool is_dead(struct slice who)
 {
     char self[128];
@@ -168,10 +168,10 @@ int state_claim(struct mirror *m, struct err *err)
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     const Mvccpb__KeyValue *kv;
     struct kvd_error why;
-    int rc = look(m, OWN_RUNNING, &arena, &kv, err);
+    int rc = read_key(m, OWN_RUNNING, &arena, &kv, err);
 
-    if (rc == 0 && kv != NULL && !is_dead(slice_of_data(kv->value))) {
-        char *who = quote_text(slice_of_data(kv->value), 128);
+    if (rc == 0 && kv != NULL && !is_dead(api_slice(kv->value))) {
+        char *who = quote_text(api_slice(kv->value), 128);
 
         rc = err_set(err, ERR_BUSY, "another mirror is writing to this target: %s", who);
         free(who);
@@ -191,7 +191,7 @@ int state_claim(struct mirror *m, struct err *err)
 void state_release(struct mirror *m)
 {
     if (m->presence != NULL) {
-        kvd_lease_end(m->presence, SIDE_SOON_MS, NULL);
+        kvd_lease_end(m->presence, SIDE_SHORT_MS, NULL);
     }
     m->presence = NULL;
 }

@@ -24,7 +24,7 @@ int state_commit(struct mirror *m, struct kvd_txn *txn, const struct mark *mark,
 int state_save(struct mirror *m, const struct mark *mark, struct err *err);
 
 /* Deletes the mark and the cutover record. */
-int state_forget(struct mirror *m, struct err *err);
+int state_delete(struct mirror *m, struct err *err);
 
 /* Registers this process as the active mirror. Returns ERR_BUSY, with the name of the
  * other mirror, if one is running. */

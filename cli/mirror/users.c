@@ -34,10 +34,10 @@ static bool has(char *const *names, size_t n, const char *name)
 static int ask(struct copy *copy, struct side *side, const struct client_method *method,
                const ProtobufCMessage *request, void *reply, struct err *err)
 {
-    return side_ask(side, method, request, SIDE_CALL_MS, &copy->arena, reply, err);
+    return side_call(side, method, request, SIDE_CALL_MS, &copy->arena, reply, err);
 }
 
-static void say(const char *kind, const char *name, const char *what)
+static void print_result(const char *kind, const char *name, const char *what)
 {
     char *quoted = quote_text(slice_str(name), 256);
 
@@ -73,7 +73,7 @@ static int copy_role(struct copy *copy, char *name, struct err *err)
     }
     if (rc == 0) {
         snprintf(what, sizeof(what), "permissions: %zu", role->n_perm);
-        say("role", name, what);
+        print_result("role", name, what);
     }
     return rc;
 }
@@ -101,14 +101,14 @@ static int add_user(struct copy *copy, char *name, struct err *err)
 static int copy_user(struct copy *copy, char *name, struct err *err)
 {
     Etcdserverpb__AuthUserGetRequest get = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
-    bool is_there = has(copy->users->users, copy->users->n_users, name);
+    bool exists = has(copy->users->users, copy->users->n_users, name);
     const Etcdserverpb__AuthUserGetResponse *user;
     const ProtobufCMessage *ignored;
     int rc;
 
     get.name = name;
     rc = ask(copy, &copy->m->from, &client_user_get, &get.base, &user, err);
-    if (rc == 0 && !is_there) {
+    if (rc == 0 && !exists) {
         rc = add_user(copy, name, err);
     }
     for (size_t i = 0; rc == 0 && i < user->n_roles; i++) {
@@ -120,13 +120,13 @@ static int copy_user(struct copy *copy, char *name, struct err *err)
         rc = ask(copy, &copy->m->to, &client_user_grant_role, &grant.base, &ignored, err);
     }
     if (rc == 0) {
-        say("user", name,
-            is_there ? "already exists" : "needs a password: kvctl user passwd");
+        print_result("user", name,
+                     exists ? "already exists" : "needs a password: kvctl user passwd");
     }
     return rc;
 }
 
-/* ---- all ---- */
+/* ---- entry point ---- */
 
 static int list(struct copy *copy, struct side *side,
                 const Etcdserverpb__AuthRoleListResponse **roles,

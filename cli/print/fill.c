@@ -5,10 +5,10 @@
 struct fill {
     FILE *out;
     size_t column; /* of the cursor */
-    size_t indent; /* of each further line */
+    size_t indent; /* of continuation lines */
 };
 
-/* A space or an indented new line in front, unless it is the first of its line. */
+/* Precedes the word with a space or an indented line break, unless it begins a line. */
 static void put_word(struct fill *fill, const char *word, size_t len)
 {
     if (fill->column > fill->indent && fill->column + 1 + len > FILL_COLUMNS) {

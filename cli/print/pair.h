@@ -1,4 +1,4 @@
-/* A pair as libkvd gives it, as the message that the printers take. */
+/* Converts a key-value pair of libkvd to the message that the printers accept. */
 #ifndef KVD_CLI_PRINT_PAIR_H
 #define KVD_CLI_PRINT_PAIR_H
 

@@ -24,9 +24,9 @@ void rows_open(struct rows *rows, struct printer *printer, const char *const *he
 
 void rows_add(struct rows *rows, struct slice text)
 {
-    if (rows->n == rows->room) {
-        rows->room = rows->room > 0 ? 2 * rows->room : 64;
-        rows->cells = mem_grow(rows->cells, rows->room * sizeof(*rows->cells));
+    if (rows->n == rows->capacity) {
+        rows->capacity = rows->capacity > 0 ? 2 * rows->capacity : 64;
+        rows->cells = mem_grow(rows->cells, rows->capacity * sizeof(*rows->cells));
     }
     rows->cells[rows->n++] = quote_unless_plain(text);
 }
@@ -66,7 +66,7 @@ static bool is_empty(const struct rows *rows, size_t column)
     return true;
 }
 
-/* Without the spaces that fill the last columns. */
+/* Prints the text without trailing spaces. */
 static void print_trimmed(FILE *out, char *text)
 {
     char *rest = text;
@@ -123,7 +123,7 @@ void rows_close(struct rows *rows)
     struct libscols_table *table = scols_new_table();
 
     scols_table_enable_noheadings(table, rows->printer->format != PRINT_TABLE);
-    scols_table_enable_noencoding(table, 1); /* cells are harmless already */
+    scols_table_enable_noencoding(table, 1); /* cells are already quoted */
     fill(rows, table, rows->printer->format == PRINT_TABLE);
     rows_print_table(rows->printer->out, table);
     for (size_t i = 0; i < rows->n; i++) {

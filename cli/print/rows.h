@@ -12,7 +12,7 @@ struct rows {
     const char *headings[ROWS_COLUMNS]; /* NULL-terminated */
     size_t columns;
     char **cells;
-    size_t n, room;
+    size_t n, capacity;
 };
 
 /* headings: NULL-terminated. */

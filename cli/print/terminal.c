@@ -9,12 +9,12 @@
 #include "base/check.h"
 #include "cli/print/quote.h"
 
-#define RUNE_MAX 4 /* bytes of a character */
+#define RUNE_MAX 4 /* maximum bytes per character */
 
 struct guard {
     FILE *out;
-    char cut[RUNE_MAX]; /* the beginning of a character */
-    size_t n_cut;
+    char partial[RUNE_MAX]; /* an incomplete character */
+    size_t n_partial;
 };
 
 static size_t rune_size(uint8_t first)
@@ -22,8 +22,8 @@ static size_t rune_size(uint8_t first)
     return first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : first >= 0xc0 ? 2 : 1;
 }
 
-/* How many bytes at the end begin a character that goes on behind them. */
-static size_t cut_at_end(const char *bytes, size_t n)
+/* Returns the length of the incomplete character at the end, or 0. */
+static size_t partial_at_end(const char *bytes, size_t n)
 {
     for (size_t back = 1; back < RUNE_MAX && back <= n; back++) {
         uint8_t byte = (uint8_t)bytes[n - back];
@@ -40,17 +40,19 @@ static ssize_t write_guarded(void *cookie, const char *bytes, size_t n)
     struct guard *guard = cookie;
     size_t used = 0;
 
-    while (guard->n_cut > 0 && used < n) {
-        guard->cut[guard->n_cut++] = bytes[used++];
-        if (guard->n_cut == RUNE_MAX || cut_at_end(guard->cut, guard->n_cut) == 0) {
-            quote_write_lines(guard->out, slice_of(guard->cut, guard->n_cut));
-            guard->n_cut = 0;
+    while (guard->n_partial > 0 && used < n) {
+        guard->partial[guard->n_partial++] = bytes[used++];
+        if (guard->n_partial == RUNE_MAX ||
+            partial_at_end(guard->partial, guard->n_partial) == 0) {
+            quote_write_lines(guard->out, slice_of(guard->partial, guard->n_partial));
+            guard->n_partial = 0;
         }
     }
     if (used < n) {
-        guard->n_cut = cut_at_end(bytes + used, n - used);
-        memcpy(guard->cut, bytes + n - guard->n_cut, guard->n_cut);
-        quote_write_lines(guard->out, slice_of(bytes + used, n - used - guard->n_cut));
+        guard->n_partial = partial_at_end(bytes + used, n - used);
+        memcpy(guard->partial, bytes + n - guard->n_partial, guard->n_partial);
+        quote_write_lines(guard->out,
+                          slice_of(bytes + used, n - used - guard->n_partial));
     }
     return fflush(guard->out) == 0 && ferror(guard->out) == 0 ? (ssize_t)n : 0;
 }

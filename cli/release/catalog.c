@@ -1,5 +1,5 @@
-/* One pass over the keys of all releases, without values; then their notes, some in each
- * transaction. */
+/* Lists the keys of all releases without values, then reads their manifests in
+ * batches. */
 #include "cli/release/catalog.h"
 
 #include <stdlib.h>
@@ -12,32 +12,32 @@
 #include "cli/release/files.h"
 #include "cli/requests.h"
 
-#define NOTE_END     ".json"
-#define NOTES_READ   32 /* in one transaction */
-#define SUM_SHORTEST 4  /* characters that can mean a sum */
-#define NAMES_SHOWN  8  /* of those that a name may mean */
+#define MANIFEST_SUFFIX ".json"
+#define MANIFESTS_READ  32 /* in one transaction */
+#define SUM_SHORTEST    4  /* shortest checksum prefix that matches */
+#define NAMES_SHOWN     8  /* candidates for an ambiguous name */
 
 /* ---- keys ---- */
 
 struct infos {
     struct release_info *items;
-    size_t n, room;
+    size_t n, capacity;
 };
 
 static struct release_info *add(struct infos *infos)
 {
-    if (infos->n == infos->room) {
-        infos->room = infos->room > 0 ? 2 * infos->room : 16;
-        infos->items = mem_grow(infos->items, infos->room * sizeof(*infos->items));
+    if (infos->n == infos->capacity) {
+        infos->capacity = infos->capacity > 0 ? 2 * infos->capacity : 16;
+        infos->items = mem_grow(infos->items, infos->capacity * sizeof(*infos->items));
     }
     infos->items[infos->n] = (struct release_info){0};
     return &infos->items[infos->n++];
 }
 
-/* Files of a release come together. */
-static void take_file(struct infos *found, const struct layout *layout,
-                      struct slice release, const Mvccpb__KeyValue *kv,
-                      struct arena *arena)
+/* The files of a release are adjacent in key order. */
+static void add_file(struct infos *found, const struct layout *layout,
+                     struct slice release, const Mvccpb__KeyValue *kv,
+                     struct arena *arena)
 {
     struct release_info *info = found->n > 0 ? &found->items[found->n - 1] : NULL;
 
@@ -54,19 +54,19 @@ static void take_file(struct infos *found, const struct layout *layout,
     info->changed = i64_max(info->changed, kv->mod_revision);
 }
 
-static void take_note(struct infos *notes, const struct layout *layout,
-                      const Mvccpb__KeyValue *kv, struct arena *arena)
+static void add_manifest(struct infos *manifests, const struct layout *layout,
+                         const Mvccpb__KeyValue *kv, struct arena *arena)
 {
     size_t from = layout->releases.len;
-    size_t end = strlen(NOTE_END);
+    size_t end = strlen(MANIFEST_SUFFIX);
     struct slice name = slice_of(kv->key.data + from, kv->key.len - from);
     struct release_info *info;
 
     if (name.len <= end || memchr(name.ptr, '/', name.len) != NULL ||
-        !slice_eq(slice_of(name.ptr + name.len - end, end), slice_str(NOTE_END))) {
+        !slice_eq(slice_of(name.ptr + name.len - end, end), slice_str(MANIFEST_SUFFIX))) {
         return;
     }
-    info = add(notes);
+    info = add(manifests);
     info->prefix = layout_release(layout, slice_of(name.ptr, name.len - end), arena);
     info->id = release_id_of(layout, info->prefix);
     info->key = arena_dup(arena, slice_of(kv->key.data, kv->key.len));
@@ -75,7 +75,7 @@ static void take_note(struct infos *notes, const struct layout *layout,
 
 /* within: "<prefix>/releases/", or one release. */
 static int read_keys(struct client *client, const struct release_pointers *pointers,
-                     struct slice within, struct infos *found, struct infos *notes,
+                     struct slice within, struct infos *found, struct infos *manifests,
                      struct arena *arena, struct err *err)
 {
     const struct layout *layout = &pointers->layout;
@@ -90,9 +90,9 @@ static int read_keys(struct client *client, const struct release_pointers *point
                 layout, slice_of(page->kvs[i]->key.data, page->kvs[i]->key.len));
 
             if (release.len > 0) {
-                take_file(found, layout, release, page->kvs[i], arena);
+                add_file(found, layout, release, page->kvs[i], arena);
             } else {
-                take_note(notes, layout, page->kvs[i], arena);
+                add_manifest(manifests, layout, page->kvs[i], arena);
             }
         }
     }
@@ -100,13 +100,13 @@ static int read_keys(struct client *client, const struct release_pointers *point
     return rc;
 }
 
-/* ---- notes ---- */
+/* ---- manifests ---- */
 
-static int read_notes(struct catalog *catalog, struct release_info *infos, size_t n,
-                      struct arena *arena, struct err *err)
+static int read_manifests(struct catalog *catalog, struct release_info *infos, size_t n,
+                          struct arena *arena, struct err *err)
 {
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
-    Etcdserverpb__RequestOp *ops[NOTES_READ];
+    Etcdserverpb__RequestOp *ops[MANIFESTS_READ];
     Etcdserverpb__TxnResponse *res;
     int rc;
 
@@ -127,10 +127,10 @@ static int read_notes(struct catalog *catalog, struct release_info *infos, size_
         if (range != NULL && range->n_kvs == 1) {
             const Mvccpb__KeyValue *kv = range->kvs[0];
 
-            infos[i].note.key = infos[i].key;
-            infos[i].note.revision = kv->mod_revision;
-            release_note_take(&infos[i].note, slice_of(kv->value.data, kv->value.len),
-                              arena);
+            infos[i].manifest.key = infos[i].key;
+            infos[i].manifest.revision = kv->mod_revision;
+            release_manifest_parse(&infos[i].manifest,
+                                   slice_of(kv->value.data, kv->value.len), arena);
         }
     }
     return rc;
@@ -142,7 +142,7 @@ static int by_prefix(const void *a, const void *b)
                      ((const struct release_info *)b)->prefix);
 }
 
-/* Those that an undo brought back were created at one revision: the log tells more. */
+/* Releases that kvctl undo restored share a revision, so the switch log breaks ties. */
 static int newest_first(const void *a, const void *b)
 {
     const struct release_info *left = a;
@@ -168,22 +168,24 @@ static size_t switches_since(const struct release_pointers *pointers, struct sli
     return pointers->n_log;
 }
 
-/* A note without files is a release that was only begun, or deleted by hand. */
-static void join(struct infos *found, const struct infos *notes)
+/* A manifest without files belongs to an interrupted import or a manually deleted
+ * release. */
+static void join(struct infos *found, const struct infos *manifests)
 {
     size_t n = found->n;
 
-    for (size_t i = 0; i < notes->n; i++) {
-        struct release_info *note = &notes->items[i];
+    for (size_t i = 0; i < manifests->n; i++) {
+        struct release_info *manifest = &manifests->items[i];
         struct release_info *info =
-            n > 0 ? bsearch(note, found->items, n, sizeof(*note), by_prefix) : NULL;
+            n > 0 ? bsearch(manifest, found->items, n, sizeof(*manifest), by_prefix)
+                  : NULL;
 
-        if (info == NULL && note->note.files > 0) {
-            *add(found) = *note;
+        if (info == NULL && manifest->manifest.files > 0) {
+            *add(found) = *manifest;
         } else if (info != NULL) {
-            info->note = note->note;
-            info->key = note->key;
-            info->created = note->created;
+            info->manifest = manifest->manifest;
+            info->key = manifest->key;
+            info->created = manifest->created;
         }
     }
 }
@@ -191,21 +193,21 @@ static void join(struct infos *found, const struct infos *notes)
 int catalog_read(struct catalog *catalog, struct client *client, const char *prefix,
                  int64_t rev, struct arena *arena, struct err *err)
 {
-    struct infos found = {0}, notes = {0};
+    struct infos found = {0}, manifests = {0};
     int rc;
 
     *catalog = (struct catalog){.client = client};
     rc = release_pointers_read(&catalog->pointers, client, prefix, rev, arena, err);
     rc = rc == 0
              ? read_keys(client, &catalog->pointers, catalog->pointers.layout.releases,
-                         &found, &notes, arena, err)
+                         &found, &manifests, arena, err)
              : rc;
-    for (size_t i = 0; rc == 0 && i < notes.n; i += NOTES_READ) {
-        rc = read_notes(catalog, &notes.items[i], u64_min(notes.n - i, NOTES_READ), arena,
-                        err);
+    for (size_t i = 0; rc == 0 && i < manifests.n; i += MANIFESTS_READ) {
+        rc = read_manifests(catalog, &manifests.items[i],
+                            u64_min(manifests.n - i, MANIFESTS_READ), arena, err);
     }
     if (rc == 0) {
-        join(&found, &notes);
+        join(&found, &manifests);
         catalog->n = found.n;
         catalog->items = arena_alloc(arena, found.n * sizeof(*found.items));
         if (found.n > 0) {
@@ -218,19 +220,19 @@ int catalog_read(struct catalog *catalog, struct client *client, const char *pre
         }
     }
     free(found.items);
-    free(notes.items);
+    free(manifests.items);
     return rc;
 }
 
-/* ---- one of them ---- */
+/* ---- single releases ---- */
 
-int catalog_look(struct client *client, const struct release_pointers *pointers,
-                 struct slice id, struct arena *arena, struct release_info *out,
-                 struct err *err)
+int catalog_read_one(struct client *client, const struct release_pointers *pointers,
+                     struct slice id, struct arena *arena, struct release_info *out,
+                     struct err *err)
 {
-    struct infos found = {0}, notes = {0};
+    struct infos found = {0}, manifests = {0};
     struct slice release = layout_release(&pointers->layout, id, arena);
-    int rc = read_keys(client, pointers, release, &found, &notes, arena, err);
+    int rc = read_keys(client, pointers, release, &found, &manifests, arena, err);
 
     *out = (struct release_info){0};
     if (rc == 0 && found.n > 0) {
@@ -239,15 +241,15 @@ int catalog_look(struct client *client, const struct release_pointers *pointers,
     out->id = id;
     out->prefix = release;
     free(found.items);
-    free(notes.items);
-    return rc == 0 ? release_note_read(client, release, pointers->revision, arena,
-                                       &out->note, err)
+    free(manifests.items);
+    return rc == 0 ? release_manifest_read(client, release, pointers->revision, arena,
+                                           &out->manifest, err)
                    : rc;
 }
 
-bool catalog_whole(const struct release_info *info)
+bool catalog_is_complete(const struct release_info *info)
 {
-    return info->files > 0 && (int64_t)info->files >= info->note.files;
+    return info->files > 0 && (int64_t)info->files >= info->manifest.files;
 }
 
 const struct release_info *catalog_get(const struct catalog *catalog, struct slice id)
@@ -260,15 +262,15 @@ const struct release_info *catalog_get(const struct catalog *catalog, struct sli
     return NULL;
 }
 
-static bool may_mean(const struct release_info *info, struct slice name)
+static bool matches(const struct release_info *info, struct slice name)
 {
     const uint8_t *dash = memrchr(info->id.ptr, '-', info->id.len);
-    size_t behind = dash != NULL ? (size_t)(dash - info->id.ptr) + 1 : info->id.len;
+    size_t suffix = dash != NULL ? (size_t)(dash - info->id.ptr) + 1 : info->id.len;
 
     return slice_starts_with(info->id, name) ||
-           slice_starts_with(slice_of(info->id.ptr + behind, info->id.len - behind),
+           slice_starts_with(slice_of(info->id.ptr + suffix, info->id.len - suffix),
                              name) ||
-           (name.len >= SUM_SHORTEST && slice_starts_with(info->note.sum, name));
+           (name.len >= SUM_SHORTEST && slice_starts_with(info->manifest.sum, name));
 }
 
 static int ambiguous(const struct catalog *catalog, struct slice name, struct err *err)
@@ -278,7 +280,7 @@ static int ambiguous(const struct catalog *catalog, struct slice name, struct er
     int rc;
 
     for (size_t i = 0; i < catalog->n; i++) {
-        if (may_mean(&catalog->items[i], name) && ++n <= NAMES_SHOWN) {
+        if (matches(&catalog->items[i], name) && ++n <= NAMES_SHOWN) {
             char *id = quote_unless_plain(catalog->items[i].id);
             char *longer = mem_printf("%s%s%s", text, n > 1 ? ", " : "", id);
 
@@ -313,7 +315,7 @@ int catalog_find(const struct catalog *catalog, const char *text,
                              (int)layout->current.len, (const char *)layout->current.ptr);
     }
     for (size_t i = 0; name.len > 0 && i < catalog->n; i++) {
-        if (may_mean(&catalog->items[i], name)) {
+        if (matches(&catalog->items[i], name)) {
             *out = &catalog->items[i];
             n++;
         }
@@ -336,7 +338,7 @@ int catalog_sum(struct client *client, const struct release_pointers *pointers,
 
         if (slice_eq(pointer->name.id, info->id) && pointer->name.sum.len > 0 &&
             info->changed <= pointer->rev && pointer->rev <= pointers->log[0].rev &&
-            catalog_whole(info)) {
+            catalog_is_complete(info)) {
             *sum = pointer->name.sum;
             return 0;
         }
@@ -354,8 +356,8 @@ bool catalog_is_live(const struct release_pointers *pointers, struct slice id)
     return false;
 }
 
-const struct release_switch *catalog_taken_back(const struct release_pointers *pointers,
-                                                struct slice id)
+const struct release_switch *catalog_find_rollback(
+    const struct release_pointers *pointers, struct slice id)
 {
     for (size_t i = 0; i < pointers->n_log; i++) {
         const struct release_switch *done = &pointers->log[i];

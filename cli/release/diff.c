@@ -1,6 +1,5 @@
-/* Files that differ are gathered, so that one process compares many of them, and printed
- * in their order. What can fail: memory, and the program; where there is none, names
- * alone are told. */
+/* Differing files are batched, so that one process compares many, and are printed in
+ * order. Without the diff program only their names are printed. */
 #include "cli/release/diff.h"
 
 #include <ctype.h>
@@ -15,31 +14,31 @@
 #include "cli/release/text_diff.h"
 #include "cli/run/memory_file.h"
 
-#define NOTHING      "/dev/null" /* as git and patch call a file that is not there */
+#define MISSING_FILE "/dev/null" /* the name of a missing file for git and patch */
 #define RANGE_TEXT   32
-#define GATHERED_MAX (16 * MIB) /* bytes of contents that wait */
+#define BATCH_MAX    (16 * MIB) /* bytes of content in a batch */
 
-/* A side of a file that differs. */
+/* One side of a differing file. */
 struct difference_side {
     char *label; /* "v1/server.ini" */
-    bool there;
+    bool exists;
     unsigned modes;
-    int fd; /* of its text, to be compared; -1: none */
+    int fd; /* the text to compare; -1: none */
 };
 
 struct difference {
     struct slice path;
     struct difference_side left;
     struct difference_side right;
-    bool same;        /* but for the modes */
-    const char *kind; /* what there is to say in place of contents; or NULL */
-    char *text;       /* the difference; NULL: it is not known, or not to be shown */
+    bool same;        /* only the modes differ */
+    const char *kind; /* shown instead of the contents; or NULL */
+    char *text;       /* the diff; NULL: unknown or hidden */
     size_t len;
 };
 
-/* ---- what differs ---- */
+/* ---- differences ---- */
 
-/* Of a file that is new or gone: all of its lines. */
+/* Returns the diff of an added or deleted file. */
 static char *whole_file(const char *left, const char *right, struct slice bytes,
                         bool added, size_t *len)
 {
@@ -68,13 +67,13 @@ static char *whole_file(const char *left, const char *right, struct slice bytes,
     return text;
 }
 
-/* "v1/server.ini"; quoted as git does it where that could be misread. To be freed. */
+/* Returns an allocated label such as "v1/server.ini", quoted if it is ambiguous. */
 static char *label_of(const char *side, const struct file_item *item)
 {
     char *whole, *label;
 
     if (item->path.ptr == NULL) {
-        return mem_strdup(NOTHING);
+        return mem_strdup(MISSING_FILE);
     }
     whole = mem_printf("%s%s%.*s", side,
                        item->path.len > 0 && *item->path.ptr == '/' ? "" : "/",
@@ -89,9 +88,9 @@ static bool is_binary(struct slice bytes)
     return bytes.len > 0 && memchr(bytes.ptr, 0, bytes.len) != NULL;
 }
 
-/* What there is to say in place of contents; NULL: they can be compared. */
-static const char *what_kind(const struct diff *diff, const struct file_item *left,
-                             const struct file_item *right)
+/* Returns the word shown instead of the contents, or NULL if they can be compared. */
+static const char *hidden_kind(const struct diff *diff, const struct file_item *left,
+                               const struct file_item *right)
 {
     if (!diff->show_private && ((left->modes | right->modes) & FILE_PRIVATE) != 0) {
         return "private";
@@ -105,7 +104,7 @@ static const char *what_kind(const struct diff *diff, const struct file_item *le
 static struct difference_side side_of(const char *name, const struct file_item *item)
 {
     return (struct difference_side){.label = label_of(name, item),
-                                    .there = item->path.ptr != NULL,
+                                    .exists = item->path.ptr != NULL,
                                     .modes = item->modes,
                                     .fd = -1};
 }
@@ -160,9 +159,9 @@ static void print_json(struct diff *diff, const struct difference *difference)
     json_name(j, valid ? "path" : "path_base64");
     valid ? json_text(j, difference->path) : json_base64(j, difference->path);
     json_name(j, "change");
-    json_text(j, slice_str(!difference->left.there    ? "added"
-                           : !difference->right.there ? "deleted"
-                                                      : "changed"));
+    json_text(j, slice_str(!difference->left.exists    ? "added"
+                           : !difference->right.exists ? "deleted"
+                                                       : "changed"));
     if (difference->text != NULL) {
         text = slice_str(difference->text);
         valid = utf8_valid(text);
@@ -172,7 +171,7 @@ static void print_json(struct diff *diff, const struct difference *difference)
         json_name(j, "not_shown");
         json_text(j, slice_str(difference->kind));
     }
-    if (difference->left.there && difference->right.there &&
+    if (difference->left.exists && difference->right.exists &&
         difference->left.modes != difference->right.modes) {
         json_name(j, "mode");
         json_text(j, slice_str(mode_name(difference->right.modes)));
@@ -194,15 +193,15 @@ static void print(struct diff *diff, const struct difference *difference)
                 right, mode_name(difference->right.modes));
     } else if (difference->text != NULL) {
         print_text(diff, difference->text, difference->len);
-    } else { /* as git says it of binary files */
+    } else { /* git's wording for binary files */
         fprintf(out, "%c%s files %s and %s differ\n", toupper(*kind), kind + 1, left,
                 right);
     }
 }
 
-/* ---- many at once ---- */
+/* ---- batches ---- */
 
-static void take_hunks(struct difference *difference, struct slice hunks)
+static void set_hunks(struct difference *difference, struct slice hunks)
 {
     FILE *out = open_memstream(&difference->text, &difference->len);
 
@@ -212,7 +211,7 @@ static void take_hunks(struct difference *difference, struct slice hunks)
     fclose(out);
 }
 
-/* Those that wait for it. */
+/* Runs diff on the pending texts. */
 static int compare(struct diff *diff, struct err *err)
 {
     struct text_pair texts[TEXT_DIFF_MAX];
@@ -222,7 +221,7 @@ static int compare(struct diff *diff, struct err *err)
     int rc = 0;
 
     for (size_t i = 0; i < diff->n; i++) {
-        struct difference *difference = &diff->gathered[i];
+        struct difference *difference = &diff->batch[i];
 
         if (difference->left.fd >= 0) {
             texts[n] = (struct text_pair){.left = difference->left.fd,
@@ -235,16 +234,16 @@ static int compare(struct diff *diff, struct err *err)
         diff->no_program = rc == ERR_NOT_FOUND;
     }
     for (size_t i = 0; i < n && output != NULL; i++) {
-        take_hunks(of[i], texts[i].hunks);
+        set_hunks(of[i], texts[i].hunks);
     }
     free(output);
     return rc == ERR_NOT_FOUND ? 0 : rc;
 }
 
-static void forget(struct diff *diff)
+static void clear_batch(struct diff *diff)
 {
     for (size_t i = 0; i < diff->n; i++) {
-        difference_close(&diff->gathered[i]);
+        difference_close(&diff->batch[i]);
     }
     diff->n = 0;
     diff->bytes = 0;
@@ -255,13 +254,13 @@ static int flush(struct diff *diff, struct err *err)
     int rc = compare(diff, err);
 
     for (size_t i = 0; rc == 0 && i < diff->n; i++) {
-        print(diff, &diff->gathered[i]);
+        print(diff, &diff->batch[i]);
     }
-    forget(diff);
+    clear_batch(diff);
     return rc;
 }
 
-/* Keeps both texts for the program. */
+/* Stores both texts for the diff program. */
 static int keep_texts(struct difference *difference, struct slice left,
                       struct slice right, struct err *err)
 {
@@ -288,24 +287,24 @@ int diff_file(struct diff *diff, const struct file_item *left,
     };
     int rc = 0;
 
-    difference.kind = difference.same ? NULL : what_kind(diff, left, right);
+    difference.kind = difference.same ? NULL : hidden_kind(diff, left, right);
     if (difference.kind == NULL && !difference.same) {
-        if (difference.left.there && difference.right.there) {
+        if (difference.left.exists && difference.right.exists) {
             rc = keep_texts(&difference, left->content, right->content, err);
         } else {
             difference.text =
                 whole_file(difference.left.label, difference.right.label,
-                           difference.left.there ? left->content : right->content,
-                           !difference.left.there, &difference.len);
+                           difference.left.exists ? left->content : right->content,
+                           !difference.left.exists, &difference.len);
         }
     }
-    if (diff->gathered == NULL) {
-        diff->gathered = mem_alloc(TEXT_DIFF_MAX * sizeof(*diff->gathered));
+    if (diff->batch == NULL) {
+        diff->batch = mem_alloc(TEXT_DIFF_MAX * sizeof(*diff->batch));
     }
-    diff->gathered[diff->n++] = difference;
+    diff->batch[diff->n++] = difference;
     diff->bytes += left->content.len + right->content.len;
     diff->files++;
-    return rc == 0 && (diff->n == TEXT_DIFF_MAX || diff->bytes > GATHERED_MAX)
+    return rc == 0 && (diff->n == TEXT_DIFF_MAX || diff->bytes > BATCH_MAX)
                ? flush(diff, err)
                : rc;
 }
@@ -354,13 +353,13 @@ int diff_end(struct diff *diff, int rc, struct err *err)
     if (rc == 0) {
         rc = flush(diff, err);
     }
-    forget(diff);
+    clear_batch(diff);
     if (diff->no_program) {
         fputs(
             "only file names are shown: \"diff\" is not installed (package diffutils)\n",
             stderr);
     }
-    free(diff->gathered);
-    diff->gathered = NULL;
+    free(diff->batch);
+    diff->batch = NULL;
     return rc;
 }

@@ -1,5 +1,4 @@
-/* Files of a folder are read one by one, those of a release page by page, so memory stays
- * bounded. */
+/* Reads a directory file by file and a release page by page, so memory stays bounded. */
 #include "cli/release/files.h"
 
 #include <sys/stat.h>
@@ -7,7 +6,7 @@
 #include "base/limits.h"
 #include "cli/print/key_range.h"
 
-void file_source_nothing(struct file_source *source)
+void file_source_empty(struct file_source *source)
 {
     *source = (struct file_source){.arena = {.max = LIMIT_CLIENT_ARENA}};
 }
@@ -15,14 +14,14 @@ void file_source_nothing(struct file_source *source)
 void file_source_pairs(struct file_source *source, const struct load_pairs *pairs,
                        size_t skip)
 {
-    file_source_nothing(source);
+    file_source_empty(source);
     source->pairs = pairs;
     source->base = skip;
 }
 
 void file_source_folder(struct file_source *source, const struct tree *tree)
 {
-    file_source_nothing(source);
+    file_source_empty(source);
     source->tree = tree;
 }
 
@@ -32,7 +31,7 @@ void file_source_release(struct file_source *source, struct client *client,
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     struct key_range range;
 
-    file_source_nothing(source);
+    file_source_empty(source);
     range = key_range_of_prefix(release, &source->arena);
     request.key = range.key;
     request.range_end = range.range_end;
@@ -105,7 +104,7 @@ void file_source_close(struct file_source *source)
     *source = (struct file_source){0};
 }
 
-/* ---- as a whole ---- */
+/* ---- summaries ---- */
 
 static void add_path(json_t *list, bool wanted, const char *path)
 {

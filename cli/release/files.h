@@ -1,5 +1,5 @@
-/* The files of a release or of a folder, one after the other, in the order of their paths
- * as bytes; and what they are as a whole. */
+/* Iterates over the files of a release or a directory in bytewise path order, and
+ * summarizes their contents. */
 #ifndef KVD_CLI_RELEASE_FILES_H
 #define KVD_CLI_RELEASE_FILES_H
 
@@ -12,22 +12,22 @@
 
 enum file_mode {
     FILE_EXECUTABLE = 1,
-    FILE_PRIVATE = 2, /* for its owner alone: not to be shown */
+    FILE_PRIVATE = 2, /* readable only by its owner; never shown */
 };
 
 struct file_item {
-    struct slice path; /* ptr NULL: there are no more */
+    struct slice path; /* ptr NULL: end of the files */
     struct slice content;
     unsigned modes;
 };
 
 struct file_source {
-    struct file_item item;   /* the current one, until the next is asked for */
-    const struct tree *tree; /* private, as what follows: of a folder */
+    struct file_item item;   /* valid until the next file_source_next */
+    const struct tree *tree; /* private, like the fields below; for a directory */
     const struct load_pairs *pairs;
     size_t next;
     struct arena arena;
-    struct pages pages; /* of a release */
+    struct pages pages; /* for a release */
     const Etcdserverpb__RangeResponse *page;
     size_t base;
     struct file_modes modes;
@@ -35,7 +35,8 @@ struct file_source {
 
 void file_source_folder(struct file_source *source, const struct tree *tree);
 
-/* release: "<prefix>/releases/ID/"; modes: as in its note. Both must live as long. */
+/* release is "<prefix>/releases/ID/", and modes are those of its manifest. Both must
+ * outlive the source. */
 void file_source_release(struct file_source *source, struct client *client,
                          struct slice release, struct slice modes, int64_t rev);
 
@@ -43,13 +44,13 @@ void file_source_release(struct file_source *source, struct client *client,
 void file_source_pairs(struct file_source *source, const struct load_pairs *pairs,
                        size_t skip);
 
-/* Without any file. */
-void file_source_nothing(struct file_source *source);
+/* A source without files. */
+void file_source_empty(struct file_source *source);
 
 int file_source_next(struct file_source *source, struct err *err);
 void file_source_close(struct file_source *source);
 
-/* What a folder would be as a release. */
+/* The summary of a directory that is imported as a release. */
 struct contents {
     size_t files;
     uint64_t bytes;
@@ -58,15 +59,15 @@ struct contents {
     uint8_t (*hashes)[RELEASE_SUM_BYTES]; /* of each file */
 };
 
-/* Reads all files of the folder. */
+/* Reads all files of the directory. */
 int contents_of_folder(const struct tree *tree, struct arena *arena, struct contents *out,
                        struct err *err);
 
-/* Reads a file once more: ERR_INVALID when it has changed since. */
+/* Reads a file again. Returns ERR_INVALID if it has changed. */
 int contents_read(const struct contents *contents, const struct tree *tree, size_t file,
                   struct arena *arena, struct slice *content, struct err *err);
 
-/* The sum of the files that a release has at rev. */
+/* Computes the checksum of a release's files at rev. */
 int contents_sum(struct client *client, struct slice release, int64_t rev,
                  struct arena *arena, struct slice *sum, struct err *err);
 

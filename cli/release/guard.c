@@ -45,7 +45,7 @@ struct prefix {
 };
 
 struct release_state {
-    struct release_note note;
+    struct release_manifest manifest;
     size_t files;
     bool malformed; /* one of its templates is */
     char sum[RELEASE_SUM_TEXT];
@@ -174,8 +174,8 @@ static int read_pointers(struct prefix *p, struct err *err)
         }
     }
     p->pointers[BEFORE].revision = res->header != NULL ? res->header->revision : 0;
-    release_pointers_take(&p->pointers[BEFORE], res->kvs, res->n_kvs, &p->arena);
-    release_pointers_take(&p->pointers[AFTER], after, n, &p->arena);
+    release_pointers_parse(&p->pointers[BEFORE], res->kvs, res->n_kvs, &p->arena);
+    release_pointers_parse(&p->pointers[AFTER], after, n, &p->arena);
     return 0;
 }
 
@@ -188,12 +188,13 @@ static int read_release(struct prefix *p, struct slice release, int when,
     const struct guard_change *manifest;
     struct file_source files;
     struct release_sum sum;
-    int rc =
-        release_note_read(p->guard->client, release, rev, &p->arena, &out->note, err);
+    int rc = release_manifest_read(p->guard->client, release, rev, &p->arena,
+                                   &out->manifest, err);
 
-    manifest = when == AFTER ? find_write(p->guard, out->note.key) : NULL;
+    manifest = when == AFTER ? find_write(p->guard, out->manifest.key) : NULL;
     if (manifest != NULL) {
-        release_note_take(&out->note, slice_of_binary(manifest->kv.value), &p->arena);
+        release_manifest_parse(&out->manifest, slice_of_binary(manifest->kv.value),
+                               &p->arena);
     }
     out->files = 0;
     out->malformed = false;
@@ -232,8 +233,8 @@ static bool has_sum(const struct release_state *state, struct slice sum)
 
 static bool is_intact(const struct release_state *state)
 {
-    return state->files > 0 && (int64_t)state->files >= state->note.files &&
-           has_sum(state, state->note.sum);
+    return state->files > 0 && (int64_t)state->files >= state->manifest.files &&
+           has_sum(state, state->manifest.sum);
 }
 
 /* Can a host start from the pointer? */
@@ -287,7 +288,7 @@ static bool is_stray(const struct prefix *p, const struct release_state *before)
     struct changes pointers = changes_under(p->guard, p->pointers[BEFORE].layout.current);
 
     return p->guard->authored && has_releases(p) && pointers.from == pointers.to &&
-           !before->note.valid && find_write(p->guard, before->note.key) == NULL;
+           !before->manifest.valid && find_write(p->guard, before->manifest.key) == NULL;
 }
 
 static int check_release(struct prefix *p, struct slice release, struct slice key,
@@ -303,18 +304,19 @@ static int check_release(struct prefix *p, struct slice release, struct slice ke
                       "is in a release that does not exist, so no host receives it",
                       "import DIR --release --prefix", "", err);
     }
-    if (rc != 0 || before.files == 0 || (before.note.sum.len == 0 && !has_releases(p))) {
+    if (rc != 0 || before.files == 0 ||
+        (before.manifest.sum.len == 0 && !has_releases(p))) {
         return rc;
     }
     rc = read_release(p, release, AFTER, &after, err);
-    if (rc != 0 || (after.files == 0 && !after.note.valid)) {
+    if (rc != 0 || (after.files == 0 && !after.manifest.valid)) {
         return rc;
     }
-    manifest = find_write(p->guard, before.note.key);
+    manifest = find_write(p->guard, before.manifest.key);
     /* A damaged release may be restored step by step. */
     if (is_intact(&before) ? is_intact(&after) && strcmp(before.sum, after.sum) == 0 &&
-                                 !(manifest != NULL && before.note.valid &&
-                                   (authored || !after.note.valid))
+                                 !(manifest != NULL && before.manifest.valid &&
+                                   (authored || !after.manifest.valid))
                            : is_intact(&after) || !authored) {
         return 0;
     }

@@ -1,5 +1,5 @@
-/* All reports are one range; the time that a lease has left is asked for one by one.
- * What makes no sense in a report counts as absent: any client can write there. */
+/* Reads all reports as one range, and the TTL of each lease separately. Invalid members
+ * of a report are ignored, because any client can write there. */
 #include "cli/release/hosts.h"
 
 #include <inttypes.h>
@@ -15,8 +15,8 @@
 #include "cli/print/quote.h"
 #include "cli/release/switching.h"
 
-#define HERE_MS   60000
-#define WHY_SHOWN 300
+#define CONNECTED_MS 60000
+#define WHY_SHOWN    300
 
 void hosts_age_text(int64_t age_ms, char out[HOSTS_AGE_MAX])
 {
@@ -82,7 +82,7 @@ static int read_age(struct host_info *info, struct client *client, int64_t lease
         client_call(client, &client_lease_time_to_live, &request.base, &arena, &res, err);
     if (rc == 0 && res->ttl >= 0) {
         info->age_ms = (res->grantedttl - res->ttl) * 1000;
-        info->here = info->age_ms < HERE_MS;
+        info->connected = info->age_ms < CONNECTED_MS;
     }
     arena_close(&arena);
     return rc;
@@ -109,7 +109,7 @@ static void read_report(struct host_info *info, const struct hosts *hosts,
     read_labels(&info->host, json_object_get(report, "labels"), arena);
     json_decref(report);
     info->pointer = host_pointer(&info->host, &hosts->pointers);
-    info->meant = info->pointer != NULL ? info->pointer->name.id : slice_of("", 0);
+    info->assigned = info->pointer != NULL ? info->pointer->name.id : slice_of("", 0);
 }
 
 static int read_reports(struct hosts *hosts, struct client *client, bool ages,
@@ -122,7 +122,7 @@ static int read_reports(struct hosts *hosts, struct client *client, bool ages,
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     const Etcdserverpb__RangeResponse *page;
     struct pages pages;
-    size_t room = 0;
+    size_t capacity = 0;
     int rc;
 
     request.key = range.key;
@@ -134,11 +134,11 @@ static int read_reports(struct hosts *hosts, struct client *client, bool ages,
             const Mvccpb__KeyValue *kv = page->kvs[i];
 
             if (kv->key.len > prefix.len && kv->key.data[prefix.len] == '.') {
-                continue; /* turns, and who stopped them: no host is called so */
+                continue; /* rollout slots and their stop marker are not hosts */
             }
-            if (hosts->n == room) {
-                room = room > 0 ? 2 * room : 64;
-                hosts->items = mem_grow(hosts->items, room * sizeof(*hosts->items));
+            if (hosts->n == capacity) {
+                capacity = capacity > 0 ? 2 * capacity : 64;
+                hosts->items = mem_grow(hosts->items, capacity * sizeof(*hosts->items));
             }
             read_report(&hosts->items[hosts->n], hosts,
                         slice_of(kv->key.data + prefix.len, kv->key.len - prefix.len), kv,
@@ -154,7 +154,7 @@ static int read_reports(struct hosts *hosts, struct client *client, bool ages,
     return rc;
 }
 
-/* The age of a report is a call of its own. */
+/* The age of each report costs a separate call. */
 static int read_all(struct hosts *hosts, struct client *client, const char *prefix,
                     bool ages, struct arena *arena, struct err *err)
 {
@@ -181,30 +181,30 @@ void hosts_free(struct hosts *hosts)
     *hosts = (struct hosts){0};
 }
 
-/* ---- whom a word means ---- */
+/* ---- matching --to ---- */
 
-void hosts_remark_nobody(struct session *session, const char *prefix, const char *who)
+void hosts_warn_no_match(struct session *session, const char *prefix, const char *who)
 {
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     struct suggestion near = {0};
     struct hosts hosts;
     struct err err;
-    bool meant = false;
+    bool matched = false;
 
     if (read_all(&hosts, session_client(session), prefix, false, &arena, &err) != 0) {
-        arena_close(&arena); /* who may not read reports may still release */
+        arena_close(&arena); /* publishing needs no permission to read reports */
         return;
     }
     for (size_t i = 0; i < hosts.n; i++) {
         const struct host *host = &hosts.items[i].host;
 
-        meant = meant || host_rank(host, slice_str(who)) > 0;
+        matched = matched || host_rank(host, slice_str(who)) > 0;
         suggest_offer(&near, who, host->name);
         for (size_t k = 0; k < host->n_labels; k++) {
             suggest_offer(&near, who, host->labels[k]);
         }
     }
-    if (hosts.n > 0 && !meant) {
+    if (hosts.n > 0 && !matched) {
         char *name = near.best != NULL ? quote_unless_plain(slice_str(near.best)) : NULL;
 
         fprintf(stderr, "--to %s matches none of the %zu reporting hosts%s%s%s\n", who,
@@ -216,19 +216,19 @@ void hosts_remark_nobody(struct session *session, const char *prefix, const char
     arena_close(&arena);
 }
 
-/* ---- what they make of it ---- */
+/* ---- responses ---- */
 
 enum host_answer host_answer(const struct host_info *info)
 {
-    if (!slice_eq(info->wanted, info->meant) || info->trying.len > 0) {
-        return HOST_TAKES; /* it does not know yet, or not if it can */
+    if (!slice_eq(info->wanted, info->assigned) || info->trying.len > 0) {
+        return HOST_PENDING; /* it has not seen or not finished the switch */
     }
-    return info->state != HOST_RUNS               ? HOST_TOOK_NOT
-           : slice_eq(info->release, info->meant) ? HOST_TOOK
-                                                  : HOST_TAKES;
+    return info->state != HOST_RUNS                  ? HOST_REJECTED
+           : slice_eq(info->release, info->assigned) ? HOST_APPLIED
+                                                     : HOST_PENDING;
 }
 
-char *host_trouble_text(const struct host_info *info)
+char *host_problem_text(const struct host_info *info)
 {
     static const char *const formats[] = {
         [HOST_RUNS] = "has not applied %s yet%s%s",
@@ -237,24 +237,24 @@ char *host_trouble_text(const struct host_info *info)
         [HOST_WAITS] = "is holding back %s%s%s",
         [HOST_UNKNOWN] = "reports no status for %s%s%s",
     };
-    bool takes = host_answer(info) == HOST_TAKES;
-    char *meant = switching_id_text(info->meant);
+    bool pending = host_answer(info) == HOST_PENDING;
+    char *assigned = switching_id_text(info->assigned);
     char *release = switching_id_text(info->release);
     char *why = plain_text(info->why, WHY_SHOWN);
-    char *what = mem_printf(formats[takes ? HOST_RUNS : info->state], meant,
-                            takes || *why == '\0' ? "" : ": ", takes ? "" : why);
-    char *text = takes && info->trying.len > 0 && slice_eq(info->trying, info->meant)
-                     ? mem_printf("is trying %s (ran %s)", meant, release)
+    char *what = mem_printf(formats[pending ? HOST_RUNS : info->state], assigned,
+                            pending || *why == '\0' ? "" : ": ", pending ? "" : why);
+    char *text = pending && info->trying.len > 0 && slice_eq(info->trying, info->assigned)
+                     ? mem_printf("is trying %s (ran %s)", assigned, release)
                      : mem_printf("%s (runs %s)", what, release);
 
-    free(meant);
+    free(assigned);
     free(release);
     free(why);
     free(what);
     return text;
 }
 
-char *host_remark_text(const struct host_info *info)
+char *host_warning_text(const struct host_info *info)
 {
     char *release, *why, *text;
 

@@ -1,6 +1,6 @@
-/* Reads all reports, and again whenever one has changed, until every host has answered.
- * A refusal from before the switch is none of this one: a host that is asked again says
- * so again. */
+/* Reads all reports, and again after each change, until every host has responded. A
+ * refusal from before the switch is ignored, because a host repeats it for a new
+ * switch. */
 #include <stdlib.h>
 
 #include "base/limits.h"
@@ -11,23 +11,23 @@
 #include "cli/release/hosts.h"
 #include "cli/release/switching.h"
 
-#define GATHER_MS 100  /* reports come in swarms */
-#define LOOK_MS   5000 /* hosts go without a word */
+#define DEBOUNCE_MS 100  /* reports arrive in bursts */
+#define POLL_MS     5000 /* a host that disconnects causes no event */
 
 struct tally {
-    size_t all; /* in contact that are to run it */
+    size_t all; /* connected hosts that are assigned the release */
     size_t done;
-    const struct host_info *against; /* one that did not take it */
-    const struct host_info *open;    /* one that has not said */
+    const struct host_info *rejected; /* a host that rejected it */
+    const struct host_info *pending;  /* a host that has not responded */
 };
 
-/* What says that they are to run it; NULL: nothing does any more. */
+/* Returns the pointer that assigns the step's release, or NULL if it has changed. */
 static const struct release_pointer *pointer_of(const struct release_pointers *pointers,
                                                 const struct release_step *step)
 {
     const struct release_pointer *pointer = release_pointers_find(pointers, step->who);
 
-    if (pointer == NULL) { /* they follow what is for all */
+    if (pointer == NULL) { /* these hosts follow the default pointer */
         pointer = release_pointers_find(pointers, slice_of("", 0));
     }
     return pointer != NULL && slice_eq(pointer->name.id, step->to) ? pointer : NULL;
@@ -42,17 +42,17 @@ static struct tally count(const struct hosts *hosts,
         const struct host_info *info = &hosts->items[i];
         enum host_answer answer = host_answer(info);
 
-        if (!info->here || pointer == NULL || info->pointer != pointer) {
+        if (!info->connected || pointer == NULL || info->pointer != pointer) {
             continue;
         }
         tally.all++;
-        if (answer == HOST_TOOK) {
+        if (answer == HOST_APPLIED) {
             tally.done++;
-        } else if (answer == HOST_TOOK_NOT && info->rev > pointer->rev &&
-                   info->state != HOST_WAITS) { /* who does waits for one that failed */
-            tally.against = info;
+        } else if (answer == HOST_REJECTED && info->rev > pointer->rev &&
+                   info->state != HOST_WAITS) { /* a waiting host is not the cause */
+            tally.rejected = info;
         } else {
-            tally.open = info;
+            tally.pending = info;
         }
     }
     return tally;
@@ -61,7 +61,7 @@ static struct tally count(const struct hosts *hosts,
 /* "web-3 refused v2: unknown directive" */
 static void explain_refusal(const struct host_info *info, struct err *err)
 {
-    char *id = switching_id_text(info->meant);
+    char *id = switching_id_text(info->assigned);
     char *release = switching_id_text(info->release);
     char *name = quote_unless_plain(slice_str(info->name));
     char *why = plain_text(info->why, ERR_TEXT_MAX / 2);
@@ -85,7 +85,7 @@ static void explain_refusal(const struct host_info *info, struct err *err)
 static void explain_late(const struct tally *tally, const char *id, struct err *err)
 {
     char *name =
-        quote_unless_plain(slice_str(tally->open != NULL ? tally->open->name : ""));
+        quote_unless_plain(slice_str(tally->pending != NULL ? tally->pending->name : ""));
 
     if (tally->all == 0) {
         err_set(err, ERR_REFUSED, "no connected host is assigned %s", id);
@@ -97,7 +97,7 @@ static void explain_late(const struct tally *tally, const char *id, struct err *
     free(name);
 }
 
-/* True: it is decided, with *code. */
+/* Returns true and sets *code once the outcome is known. */
 static bool decide(struct session *session, const struct hosts *hosts,
                    const struct release_step *step, bool late, enum exit_code *code,
                    struct err *err)
@@ -109,8 +109,8 @@ static bool decide(struct session *session, const struct hosts *hosts,
     char *text;
 
     *code = EXIT_HOST;
-    if (tally.against != NULL) {
-        explain_refusal(tally.against, err);
+    if (tally.rejected != NULL) {
+        explain_refusal(tally.rejected, err);
         return true;
     }
     text = switching_id_text(step->to);
@@ -132,8 +132,7 @@ static bool decide(struct session *session, const struct hosts *hosts,
     return true;
 }
 
-/* Until a report changes that is newer than those that were read, or a pointer may have.
- */
+/* Waits for a newer report, or for POLL_MS, in which a pointer may have changed. */
 static int await_reports(struct session *session, struct kvd_watch **watch,
                          const struct hosts *hosts, struct arena *arena, int64_t until_ms,
                          struct err *err)
@@ -143,7 +142,7 @@ static int await_reports(struct session *session, struct kvd_watch **watch,
         slice_join(slice_of(base.ptr, base.len - 1), slice_str(HOSTS_FOLDER), arena);
     struct kvd_keys keys = {.span = KVD_PREFIX, .key = {prefix.ptr, prefix.len}};
     struct kvd_watch_options options = {.start_revision = hosts->revision + 1};
-    int64_t left_ms = i64_min(until_ms - clock_ms(), LOOK_MS);
+    int64_t left_ms = i64_min(until_ms - clock_ms(), POLL_MS);
     struct kvd_error error = {0};
     const struct kvd_news *news;
     int rc = 0;
@@ -156,9 +155,9 @@ static int await_reports(struct session *session, struct kvd_watch **watch,
     }
     rc = kvd_watch_next(*watch, i64_max(left_ms, 0), &news, &error);
     while (rc == 0) {
-        rc = kvd_watch_next(*watch, GATHER_MS, &news, &error);
+        rc = kvd_watch_next(*watch, DEBOUNCE_MS, &news, &error);
     }
-    if (rc != KVD_TIMEOUT) { /* it ended: another one is opened */
+    if (rc != KVD_TIMEOUT) { /* the watch ended; the next call reopens it */
         kvd_watch_close(*watch);
         *watch = NULL;
     }

@@ -1,5 +1,5 @@
-/* Happy path: read the folder and what is in place; compare them; choose an id. Modes
- * count as files do: a program that cannot be run is another release. */
+/* Reads the directory and the current release, compares them and chooses an ID. A
+ * difference in modes alone also makes a new release. */
 #include "cli/release/import_plan.h"
 
 #include <stdlib.h>
@@ -7,11 +7,11 @@
 #include "cli/files/copy_mark.h"
 #include "cli/print/quote.h"
 
-#define NOTE_MAX (1 * MIB) /* bytes; there must be room for a file */
+#define MANIFEST_MAX (1 * MIB) /* bytes; a file must fit into the same request */
 
-/* ---- what is in place ---- */
+/* ---- the current release ---- */
 
-/* Has the release the files of the folder, with the same modes? */
+/* Checks whether the release has the directory's files and modes. */
 static int has_same(struct import_plan *plan, const struct release_info *info, bool *same,
                     struct err *err)
 {
@@ -19,8 +19,8 @@ static int has_same(struct import_plan *plan, const struct release_info *info, b
     int rc;
 
     *same = false;
-    if (!catalog_whole(info) || info->files != plan->contents.files ||
-        !slice_eq(info->note.modes, plan->contents.modes)) {
+    if (!catalog_is_complete(info) || info->files != plan->contents.files ||
+        !slice_eq(info->manifest.modes, plan->contents.modes)) {
         return 0;
     }
     rc = catalog_sum(plan->import->client, &plan->pointers, info,
@@ -29,7 +29,7 @@ static int has_same(struct import_plan *plan, const struct release_info *info, b
     return rc;
 }
 
-static int look_at_live(struct import_plan *plan, struct err *err)
+static int read_live(struct import_plan *plan, struct err *err)
 {
     const struct release_pointer *own = release_pointers_find(&plan->pointers, plan->who);
     const struct release_pointer *all =
@@ -38,8 +38,8 @@ static int look_at_live(struct import_plan *plan, struct err *err)
 
     return live == NULL || live->release.len == 0
                ? 0
-               : catalog_look(plan->import->client, &plan->pointers, live->name.id,
-                              &plan->import->session->arena, &plan->live, err);
+               : catalog_read_one(plan->import->client, &plan->pointers, live->name.id,
+                                  &plan->import->session->arena, &plan->live, err);
 }
 
 /* --onto may abbreviate the live ID, but v1 does not stand for v10 if there was a v1. */
@@ -58,13 +58,13 @@ static bool abbreviates_live(const struct import_plan *plan, struct slice onto)
             }
         }
     }
-    return catalog_look(plan->import->client, pointers, onto,
-                        &plan->import->session->arena, &info, NULL) == 0 &&
+    return catalog_read_one(plan->import->client, pointers, onto,
+                            &plan->import->session->arena, &info, NULL) == 0 &&
            info.files == 0;
 }
 
-/* Who edits an old copy must not undo what others did since. A copy of what was deleted
- * may bring it back. */
+/* Importing an old copy must not revert later changes. A copy of a deleted release may
+ * restore it. */
 static int check_onto(const struct import_plan *plan, struct err *err)
 {
     const struct import_options *options = plan->import->options;
@@ -99,9 +99,9 @@ static int check_onto(const struct import_plan *plan, struct err *err)
     return rc;
 }
 
-/* ---- what was taken back ---- */
+/* ---- rolled-back releases ---- */
 
-/* The sum of the release that a step switched to. */
+/* Returns the checksum of the release that a step switched to. */
 static struct slice sum_after(const struct release_switch *done,
                               const struct release_step *step)
 {
@@ -113,8 +113,9 @@ static struct slice sum_after(const struct release_switch *done,
     return slice_of(NULL, 0);
 }
 
-static int refuse_back(const struct import_plan *plan, const struct release_switch *done,
-                       bool stored, struct err *err)
+static int refuse_rolled_back(const struct import_plan *plan,
+                              const struct release_switch *done, bool stored,
+                              struct err *err)
 {
     char *id = switching_id_text(done->back.id);
     char *message = quote_unless_plain(done->message);
@@ -130,8 +131,8 @@ static int refuse_back(const struct import_plan *plan, const struct release_swit
     return rc;
 }
 
-/* What a rollback took away does not come back by itself, whatever it is called. */
-static int check_back(struct import_plan *plan, struct err *err)
+/* Refuses files that were rolled back, under any ID. */
+static int check_rolled_back(struct import_plan *plan, struct err *err)
 {
     const struct release_pointers *pointers = &plan->pointers;
     struct slice sum = plan->contents.sum;
@@ -148,23 +149,23 @@ static int check_back(struct import_plan *plan, struct err *err)
         /* A rollback at a full quota records no sum; the manifest has it. */
         if (done->back.id.len > 0 &&
             (done->back.sum.len == 0 || slice_eq(done->back.sum, sum))) {
-            int rc = catalog_look(plan->import->client, pointers, done->back.id,
-                                  &plan->import->session->arena, &info, err);
+            int rc = catalog_read_one(plan->import->client, pointers, done->back.id,
+                                      &plan->import->session->arena, &info, err);
 
             if (rc != 0) {
                 return rc;
             }
-            if ((done->back.sum.len > 0 || slice_eq(info.note.sum, sum)) &&
-                (info.note.revision == 0 ||
-                 slice_eq(info.note.modes, plan->contents.modes))) {
-                return refuse_back(plan, done, info.files > 0, err);
+            if ((done->back.sum.len > 0 || slice_eq(info.manifest.sum, sum)) &&
+                (info.manifest.revision == 0 ||
+                 slice_eq(info.manifest.modes, plan->contents.modes))) {
+                return refuse_rolled_back(plan, done, info.files > 0, err);
             }
         }
     }
     return 0;
 }
 
-/* ---- the new one ---- */
+/* ---- the new release ---- */
 
 static int use_id(struct import_plan *plan, const struct release_info *info,
                   struct err *err)
@@ -176,10 +177,10 @@ static int use_id(struct import_plan *plan, const struct release_info *info,
         return rc;
     }
     plan->stored = same;
-    plan->begun = !same && !catalog_whole(info) && info->note.revision > 0 &&
-                  slice_eq(info->note.sum, plan->contents.sum) &&
-                  slice_eq(info->note.modes, plan->contents.modes);
-    return same || plan->begun || (info->files == 0 && info->note.revision == 0)
+    plan->begun = !same && !catalog_is_complete(info) && info->manifest.revision > 0 &&
+                  slice_eq(info->manifest.sum, plan->contents.sum) &&
+                  slice_eq(info->manifest.modes, plan->contents.modes);
+    return same || plan->begun || (info->files == 0 && info->manifest.revision == 0)
                ? 0
                : err_set(err, ERR_EXISTS,
                          "release %s already exists with different files; choose "
@@ -187,8 +188,8 @@ static int use_id(struct import_plan *plan, const struct release_info *info,
                          plan->import->options->release_id);
 }
 
-/* A release that has these files and was stored for nobody yet: storing it again and
- * again would only fill the store. */
+/* Reuses a stored release with these files, so that repeated imports with --to none do
+ * not fill the store. */
 static int find_stored(struct import_plan *plan, struct err *err)
 {
     struct import *import = plan->import;
@@ -197,7 +198,7 @@ static int find_stored(struct import_plan *plan, struct err *err)
                           plan->pointers.revision, &import->session->arena, err);
 
     for (size_t i = 0; rc == 0 && !plan->stored && i < catalog.n; i++) {
-        if (slice_eq(catalog.items[i].note.sum, plan->contents.sum)) {
+        if (slice_eq(catalog.items[i].manifest.sum, plan->contents.sum)) {
             rc = has_same(plan, &catalog.items[i], &plan->stored, err);
             plan->id = catalog.items[i].id;
         }
@@ -205,8 +206,8 @@ static int find_stored(struct import_plan *plan, struct err *err)
     return rc;
 }
 
-/* A release with these files that some hosts run already is given to others. */
-static int find_run(struct import_plan *plan, struct err *err)
+/* Reuses a release with these files that other hosts already run. */
+static int find_running(struct import_plan *plan, struct err *err)
 {
     const struct release_pointers *pointers = &plan->pointers;
     int rc = 0;
@@ -216,8 +217,8 @@ static int find_run(struct import_plan *plan, struct err *err)
         struct release_info info;
 
         if (slice_eq(pointers->items[i].name.sum, plan->contents.sum)) {
-            rc = catalog_look(plan->import->client, pointers, id,
-                              &plan->import->session->arena, &info, err);
+            rc = catalog_read_one(plan->import->client, pointers, id,
+                                  &plan->import->session->arena, &info, err);
             rc = rc == 0 ? has_same(plan, &info, &plan->stored, err) : rc;
             plan->id = id;
         }
@@ -234,11 +235,11 @@ static int choose_id(struct import_plan *plan, struct err *err)
 
     if (given != NULL) {
         plan->id = slice_str(given);
-        rc = catalog_look(plan->import->client, &plan->pointers, plan->id, arena, &info,
-                          err);
+        rc = catalog_read_one(plan->import->client, &plan->pointers, plan->id, arena,
+                              &info, err);
         rc = rc == 0 ? use_id(plan, &info, err) : rc;
     } else {
-        rc = plan->to_none ? find_stored(plan, err) : find_run(plan, err);
+        rc = plan->to_none ? find_stored(plan, err) : find_running(plan, err);
     }
     if (given == NULL && !plan->stored) {
         plan->id = switching_name(arena);
@@ -253,17 +254,17 @@ static struct slice message_of(const struct import *import)
     return slice_str(import->options->message != NULL ? import->options->message : "");
 }
 
-static int write_note(struct import_plan *plan, struct err *err)
+static int encode_manifest(struct import_plan *plan, struct err *err)
 {
-    struct release_note note = {.files = (int64_t)plan->contents.files,
-                                .bytes = (int64_t)plan->contents.bytes,
-                                .message = message_of(plan->import),
-                                .from = plan->live.id,
-                                .sum = plan->contents.sum,
-                                .modes = plan->contents.modes};
+    struct release_manifest manifest = {.files = (int64_t)plan->contents.files,
+                                        .bytes = (int64_t)plan->contents.bytes,
+                                        .message = message_of(plan->import),
+                                        .from = plan->live.id,
+                                        .sum = plan->contents.sum,
+                                        .modes = plan->contents.modes};
 
-    plan->note = release_note_text(&note, &plan->import->session->arena);
-    return plan->note.len <= NOTE_MAX
+    plan->manifest = release_manifest_text(&manifest, &plan->import->session->arena);
+    return plan->manifest.len <= MANIFEST_MAX
                ? 0
                : err_set(err, ERR_TOO_BIG,
                          "%s has too many executable or private files to list in one "
@@ -271,7 +272,7 @@ static int write_note(struct import_plan *plan, struct err *err)
                          plan->import->tree->name);
 }
 
-/* All that can be refused is refused here. */
+/* Makes all checks that can refuse the import. */
 int import_plan(struct import *import, struct import_plan *plan, struct err *err)
 {
     const struct import_options *options = import->options;
@@ -288,14 +289,14 @@ int import_plan(struct import *import, struct import_plan *plan, struct err *err
         plan->copied = copy_mark_read(import->tree->name, options->prefix, arena);
     }
     rc = rc == 0 ? contents_of_folder(import->tree, arena, &plan->contents, err) : rc;
-    rc = rc == 0 ? look_at_live(plan, err) : rc;
+    rc = rc == 0 ? read_live(plan, err) : rc;
     rc = rc == 0 && plan->live.id.len > 0 ? has_same(plan, &plan->live, &plan->same, err)
                                           : rc;
     if (rc != 0 || plan->same) {
         return rc;
     }
     rc = check_onto(plan, err);
-    rc = rc == 0 && !plan->to_none ? check_back(plan, err) : rc;
+    rc = rc == 0 && !plan->to_none ? check_rolled_back(plan, err) : rc;
     rc = rc == 0 ? choose_id(plan, err) : rc;
     if (rc == 0 && !plan->to_none) {
         struct release_name name = {plan->id, plan->contents.sum};
@@ -303,6 +304,6 @@ int import_plan(struct import *import, struct import_plan *plan, struct err *err
         rc = switching_plan(&plan->switching, &plan->pointers, plan->who, name,
                             message_of(import), arena, err);
     }
-    rc = rc == 0 ? write_note(plan, err) : rc;
+    rc = rc == 0 ? encode_manifest(plan, err) : rc;
     return rc == 0 ? import_room(plan, err) : rc;
 }

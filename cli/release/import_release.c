@@ -1,9 +1,8 @@
-/* A folder becomes a release. Happy path: the plan says that something differs; the files
- * are stored under a new release, and the pointer is switched; of a small folder all of
- * that is one transaction.
+/* Imports a directory as a release. If the plan finds a difference, stores the files
+ * under a new release and switches the pointer; a small directory needs one transaction.
  *
- * What can fail: any call. Before the switch, readers see nothing of it; a release that
- * was begun stays behind unused when the connection is lost, and the message names it. */
+ * Any call can fail. Readers see nothing before the switch. If the connection is lost, a
+ * partial release remains unused, and the error names it. */
 #include "cli/release/import_plan.h"
 
 #include <stdlib.h>
@@ -18,12 +17,12 @@
 #include "cli/print/quote.h"
 #include "cli/release/retention.h"
 
-#define TRIES    6     /* while others store the same release */
-#define ASIDE_US 50000 /* at most, the first time */
+#define TRIES      6     /* while other clients store the same release */
+#define BACKOFF_US 50000 /* upper bound of the first delay */
 
 /* ---- storing and switching ---- */
 
-/* Adds the deletions that make room under a quota. Plain keys must be as they were. */
+/* Adds the deletions that free quota, provided that the plain keys are unchanged. */
 static void add_freed(const struct import_plan *plan, struct txn_build *txn)
 {
     struct slice base = plan->import->layout.base;
@@ -39,8 +38,8 @@ static void add_freed(const struct import_plan *plan, struct txn_build *txn)
     }
 }
 
-/* Files, note and switch at once. *done: false when they do not fit, or when this user
- * may store, but not switch. */
+/* Writes files, manifest and switch in one transaction. Sets *done to false if they do
+ * not fit, or if this user may store but not switch. */
 static int store_at_once(struct import_plan *plan, bool *done, int64_t *revision,
                          struct err *err)
 {
@@ -63,7 +62,7 @@ static int store_at_once(struct import_plan *plan, bool *done, int64_t *revision
     if (plan->atomic) {
         add_freed(plan, &txn);
     }
-    txn_build_put(&txn, release_note_key(plan->release, arena), plan->note);
+    txn_build_put(&txn, release_manifest_key(plan->release, arena), plan->manifest);
     for (size_t i = 0; i < tree->n; i++) {
         struct slice key = import_key(plan->release, &tree->files[i], arena);
         struct slice content;
@@ -84,8 +83,8 @@ static int store_at_once(struct import_plan *plan, bool *done, int64_t *revision
                : rc;
 }
 
-/* Deletes what an import that failed has left, unless another one of the same files has
- * brought it live. Its failure says more than this one's. */
+/* Deletes what a failed import left, unless a concurrent import of the same files has
+ * activated it. Errors are dropped in favor of the import's error. */
 static bool drop_new(struct import_plan *plan)
 {
     struct import *import = plan->import;
@@ -119,7 +118,7 @@ static int store(struct import_plan *plan, struct err *err)
     struct storing storing = {.import = plan->import,
                               .contents = &plan->contents,
                               .release = plan->release,
-                              .note = plan->note,
+                              .manifest = plan->manifest,
                               .begun = plan->begun};
     int rc = plan->stored ? 0 : import_store(&storing, err);
 
@@ -145,9 +144,9 @@ static int explain_denied(const struct import_plan *plan, int rc, struct err *er
     return rc;
 }
 
-/* Has nobody switched since it was planned? Then it were others who store the same
- * release that were in the way, and who may switch to it yet. */
-static bool is_crowded(const struct import_plan *plan)
+/* Returns whether no switch has happened since the plan. The conflict was then with
+ * clients that store the same release and may still switch to it. */
+static bool is_contended(const struct import_plan *plan)
 {
     struct import *import = plan->import;
     struct release_pointers now;
@@ -161,7 +160,7 @@ static bool is_crowded(const struct import_plan *plan)
     return !moved && now.n == plan->pointers.n;
 }
 
-/* To files that are stored; they must be as they were. */
+/* Switches to stored files, provided that they are unchanged. */
 static int switch_to(struct import_plan *plan, int64_t *revision, struct err *err)
 {
     struct import *import = plan->import;
@@ -177,10 +176,10 @@ static int switch_to(struct import_plan *plan, int64_t *revision, struct err *er
                           import_key(plan->release, &import->tree->files[0], txn.arena),
                           plan->revision);
     if (!plan->stored) { /* the first file may have been stored after a deletion */
-        txn_build_if_there(&txn, release_note_key(plan->release, txn.arena));
+        txn_build_if_there(&txn, release_manifest_key(plan->release, txn.arena));
     }
     rc = switching_send(&plan->switching, import->session, &txn, revision, err);
-    if (rc == ERR_EXISTS && !plan->stored && !is_crowded(plan)) {
+    if (rc == ERR_EXISTS && !plan->stored && !is_contended(plan)) {
         drop_new(plan);
     }
     return switching_denied(rc, import->client) ? explain_denied(plan, rc, err) : rc;
@@ -203,12 +202,13 @@ static int free_first(struct import_plan *plan, struct err *err)
                             : rc;
 }
 
-static int bring(struct import_plan *plan, struct import_result *result, struct err *err)
+static int store_and_switch(struct import_plan *plan, struct import_result *result,
+                            struct err *err)
 {
     bool done = false;
     int rc = plan->atomic ? 0 : free_first(plan, err);
 
-    result->releases_gone = plan->freed_releases;
+    result->releases_deleted = plan->freed_releases;
     result->deleted = plan->freed_keys;
     rc = rc == 0 ? store_at_once(plan, &done, &result->revision, err) : rc;
     if (rc != 0 || done) {
@@ -222,10 +222,10 @@ static int bring(struct import_plan *plan, struct import_result *result, struct 
     return rc == 0 ? switch_to(plan, &result->revision, err) : rc;
 }
 
-/* ---- the rest ---- */
+/* ---- cleanup and retries ---- */
 
-/* Deletes the plain keys that an earlier import left beside the releases: an import of
- * nothing. */
+/* Deletes the plain keys that an earlier import left beside the releases, by importing an
+ * empty directory. */
 static int drop_plain(struct import *import, struct import_result *result,
                       struct err *err)
 {
@@ -252,9 +252,9 @@ static int show_diff(struct import_plan *plan, struct err *err)
     import->diff->left = name;
     if (plan->live.id.len > 0) {
         file_source_release(&live, import->client, plan->live.prefix,
-                            plan->live.note.modes, plan->pointers.revision);
+                            plan->live.manifest.modes, plan->pointers.revision);
     } else {
-        file_source_nothing(&live);
+        file_source_empty(&live);
     }
     file_source_folder(&folder, import->tree);
     rc = diff_all(import->diff, &live, &folder, err);
@@ -283,15 +283,15 @@ static int drop_old(struct import *import, int64_t now, struct import_result *re
     for (size_t i = 0; rc == 0 && done && i < n; i++) {
         rc = retention_delete(import->client, &import->layout, expired[i], now, &done,
                               err);
-        result->releases_gone += done;
+        result->releases_deleted += done;
     }
     retention_close(&retention);
     return rc;
 }
 
-/* now: the revision up to which releases are old. */
-static int tidy(struct import *import, int64_t now, struct import_result *result,
-                struct err *err)
+/* Only releases created up to revision now can expire. */
+static int prune(struct import *import, int64_t now, struct import_result *result,
+                 struct err *err)
 {
     const struct import_options *options = import->options;
     int rc = options->prune ? drop_plain(import, result, err) : 0;
@@ -309,8 +309,9 @@ static int tidy(struct import *import, int64_t now, struct import_result *result
                             "the release is active, but old releases were not deleted");
 }
 
-/* The folder is a copy of what all run now. */
-static void renew_mark(const struct import_plan *plan, const struct import_result *result)
+/* Records that the directory is a copy of the new default release. */
+static void update_mark(const struct import_plan *plan,
+                        const struct import_result *result)
 {
     const struct import_options *options = plan->import->options;
     struct err err;
@@ -323,7 +324,7 @@ static void renew_mark(const struct import_plan *plan, const struct import_resul
     }
 }
 
-/* *again: others were in the way, who store the same. */
+/* Sets *again after a conflict with clients that store the same release. */
 static int try_import(struct import *import, struct import_plan *plan,
                       struct import_result *result, bool *again, struct err *err)
 {
@@ -346,18 +347,18 @@ static int try_import(struct import *import, struct import_plan *plan,
     if (import->diff != NULL) {
         return show_diff(plan, err);
     }
-    rc = bring(plan, result, err);
-    *again = rc == ERR_EXISTS && is_crowded(plan);
+    rc = store_and_switch(plan, result, err);
+    *again = rc == ERR_EXISTS && is_contended(plan);
     return rc;
 }
 
-/* So that several who were in each other's way do not meet again. */
-static void step_aside(int tries)
+/* Sleeps for a random time, so that conflicting imports do not collide again. */
+static void back_off(int tries)
 {
     struct timespec now;
 
     clock_gettime(CLOCK_REALTIME, &now);
-    usleep((useconds_t)(now.tv_nsec / 1000 % (ASIDE_US << tries)));
+    usleep((useconds_t)(now.tv_nsec / 1000 % (BACKOFF_US << tries)));
 }
 
 int import_release(struct import *import, struct import_result *result, struct err *err)
@@ -367,12 +368,12 @@ int import_release(struct import *import, struct import_result *result, struct e
     int rc = try_import(import, &plan, result, &again, err);
 
     for (int tries = 0; again && tries < TRIES; tries++) {
-        step_aside(tries);
+        back_off(tries);
         rc = try_import(import, &plan, result, &again, err);
     }
     if (rc != 0 || import->diff != NULL) {
         return rc;
     }
-    renew_mark(&plan, result);
-    return tidy(import, i64_max(result->revision, plan.pointers.revision), result, err);
+    update_mark(&plan, result);
+    return prune(import, i64_max(result->revision, plan.pointers.revision), result, err);
 }

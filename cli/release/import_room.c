@@ -14,8 +14,8 @@ static void count_switch(const struct import_plan *plan, struct preflight *check
                          struct arena *arena)
 {
     const struct release_pointers *before = &plan->pointers;
-    const struct release_switch *note = &plan->switching.note;
-    struct slice record = release_switch_text(note, arena);
+    const struct release_switch *change = &plan->switching.record;
+    struct slice record = release_switch_text(change, arena);
 
     preflight_add(check, GUARD_PUT, plan->switching.key, PREFLIGHT_ABSENT, record);
     preflight_add(check, GUARD_PUT,
@@ -54,9 +54,10 @@ static int count_files(const struct import_plan *plan, struct preflight *check,
         return preflight_count_delete(check, key_range_of_prefix(plan->release, arena),
                                       &stored, err);
     }
-    preflight_add(check, GUARD_PUT, release_note_key(plan->release, arena),
-                  PREFLIGHT_ABSENT, plan->note);
-    check->envelope = plan->note.len + 3 * plan->release.len + 2 * TXN_BUILD_OP_OVERHEAD;
+    preflight_add(check, GUARD_PUT, release_manifest_key(plan->release, arena),
+                  PREFLIGHT_ABSENT, plan->manifest);
+    check->envelope =
+        plan->manifest.len + 3 * plan->release.len + 2 * TXN_BUILD_OP_OVERHEAD;
     return 0;
 }
 
@@ -83,7 +84,7 @@ static int free_releases(struct import_plan *plan, struct preflight *check, size
     if (rc == 0) {
         target = retention.target != NULL ? retention.target->prefix : target;
         if (!plan->to_none) {
-            retention_assume(&retention, &plan->switching.note, arena);
+            retention_assume(&retention, &plan->switching.record, arena);
         }
         expired =
             retention_expired(&retention, plan->id, import->options->keep, arena, &n);
@@ -91,7 +92,8 @@ static int free_releases(struct import_plan *plan, struct preflight *check, size
     while (rc == 0 && n > 0 && plan->n_freed + 2 <= max &&
            preflight_quotas(check, NULL) != 0) {
         struct slice release = expired[--n];
-        struct key_range manifest = {.key = binary_of(release_note_key(release, arena))};
+        struct key_range manifest = {.key =
+                                         binary_of(release_manifest_key(release, arena))};
 
         if (plan->atomic ||
             (!slice_eq(release, target) &&
@@ -116,7 +118,7 @@ static int free_plain(struct import_plan *plan, struct preflight *check, size_t 
     int rc = owned_find(&owned, import->client, &import->layout, &nothing, arena, err);
 
     /* The new release is not among the plain keys. */
-    owned_see(&owned, import_key(plan->release, &import->tree->files[0], arena));
+    owned_add_key(&owned, import_key(plan->release, &import->tree->files[0], arena));
     owned.ranges.n = 0;
     owned_end(&owned);
     for (size_t i = 0; rc == 0 && i < owned.ranges.n && plan->n_freed < max; i++) {

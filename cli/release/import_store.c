@@ -1,9 +1,9 @@
-/* The files of a release, before anybody reads it. Happy path: the first transaction
- * brings the note of how many there will be, on the condition that the prefix is unused.
+/* Stores the files of a release before it is activated. The first transaction writes the
+ * manifest, provided that the prefix is unused.
  *
- * Files that no ordinary request could hold come first, the largest at the front, each in
- * a transaction of its own: so a server that does not take them refuses before anything
- * is written. A server that takes less than others gets smaller transactions. */
+ * Files too large for an ordinary request come first, largest first and one per
+ * transaction, so that a server rejects them before anything is written. Transactions
+ * shrink if the server's limits are lower than the defaults. */
 #include "cli/release/import.h"
 
 #include <inttypes.h>
@@ -14,24 +14,24 @@
 #include "cli/print/key_range.h"
 #include "cli/print/progress.h"
 
-#define BATCH_TRIES 3 /* of one whose outcome is not known: its puts may be repeated */
+#define BATCH_TRIES 3 /* after an unknown outcome; the puts are idempotent */
 
-struct place {
+struct queued_file {
     size_t file;
-    uint64_t size; /* 0: it goes with others */
+    uint64_t size; /* 0: small enough to batch */
 };
 
 struct batches {
     struct storing *storing;
-    struct place *places;
+    struct queued_file *queue;
     size_t next;
     size_t ops_max, bytes_max;
 };
 
 static int large_first(const void *a, const void *b)
 {
-    const struct place *left = a;
-    const struct place *right = b;
+    const struct queued_file *left = a;
+    const struct queued_file *right = b;
 
     if (left->size != right->size) {
         return left->size > right->size ? -1 : 1;
@@ -39,43 +39,43 @@ static int large_first(const void *a, const void *b)
     return (left->file > right->file) - (left->file < right->file);
 }
 
-static struct place *places_of(const struct tree *tree)
+static struct queued_file *queue_of(const struct tree *tree)
 {
-    struct place *places = mem_alloc(tree->n * sizeof(*places));
+    struct queued_file *queue = mem_alloc(tree->n * sizeof(*queue));
 
     for (size_t i = 0; i < tree->n; i++) {
         bool large = tree->files[i].size + 2 * TXN_BUILD_ENVELOPE > LIMIT_REQUEST_BYTES;
 
-        places[i] = (struct place){i, large ? tree->files[i].size : 0};
+        queue[i] = (struct queued_file){i, large ? tree->files[i].size : 0};
     }
-    qsort(places, tree->n, sizeof(*places), large_first);
-    return places;
+    qsort(queue, tree->n, sizeof(*queue), large_first);
+    return queue;
 }
 
-/* Puts of the next files: as many as fit, and at least one. */
+/* Adds puts for as many of the next files as fit, and at least one. */
 static int fill(struct batches *b, struct txn_build *txn, size_t *n, struct err *err)
 {
     const struct storing *storing = b->storing;
     const struct tree *tree = storing->import->tree;
 
     for (*n = 0; b->next + *n < tree->n; (*n)++) {
-        const struct place *place = &b->places[b->next + *n];
-        const struct tree_file *file = &tree->files[place->file];
+        const struct queued_file *queued = &b->queue[b->next + *n];
+        const struct tree_file *file = &tree->files[queued->file];
         struct slice key = import_key(storing->release, file, txn->arena);
         struct slice content;
         int rc;
 
         if (*n > 0 &&
-            (place->size > 0 || !txn_build_fits(txn, key.len, (size_t)file->size, 0))) {
+            (queued->size > 0 || !txn_build_fits(txn, key.len, (size_t)file->size, 0))) {
             return 0;
         }
-        rc = contents_read(storing->contents, tree, place->file, txn->arena, &content,
+        rc = contents_read(storing->contents, tree, queued->file, txn->arena, &content,
                            err);
         if (rc != 0) {
             return rc;
         }
         txn_build_put(txn, key, content);
-        if (place->size > 0) {
+        if (queued->size > 0) {
             (*n)++;
             return 0;
         }
@@ -83,7 +83,7 @@ static int fill(struct batches *b, struct txn_build *txn, size_t *n, struct err 
     return 0;
 }
 
-/* Conditions count only the first time: puts may be repeated. */
+/* A retry drops the comparisons, because the first attempt may have been applied. */
 static int send(struct storing *storing, struct txn_build *txn, struct err *err)
 {
     Etcdserverpb__TxnResponse *res;
@@ -118,14 +118,15 @@ static void begin(struct batches *b, struct txn_build *txn)
     if (b->next == 0 && !storing->begun) {
         txn_build_if_empty(txn, storing->release,
                            slice_of(range.range_end.data, range.range_end.len));
-        txn_build_put(txn, release_note_key(storing->release, txn->arena), storing->note);
+        txn_build_put(txn, release_manifest_key(storing->release, txn->arena),
+                      storing->manifest);
     }
 }
 
 static int file_too_large(const struct batches *b, struct err *err)
 {
     const struct tree *tree = b->storing->import->tree;
-    const struct tree_file *file = &tree->files[b->places[b->next].file];
+    const struct tree_file *file = &tree->files[b->queue[b->next].file];
     char *path = tree_path_text(tree, file->path);
 
     err_set(err, ERR_TOO_BIG,
@@ -162,7 +163,7 @@ int import_store(struct storing *storing, struct err *err)
 {
     const struct tree *tree = storing->import->tree;
     struct batches b = {.storing = storing,
-                        .places = places_of(tree),
+                        .queue = queue_of(tree),
                         .ops_max = LIMIT_TXN_OPS,
                         .bytes_max = LIMIT_REQUEST_BYTES};
     struct progress progress;
@@ -174,6 +175,6 @@ int import_store(struct storing *storing, struct err *err)
         progress_show(&progress, b.next);
     }
     progress_stop(&progress);
-    free(b.places);
+    free(b.queue);
     return rc;
 }

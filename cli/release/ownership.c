@@ -1,5 +1,5 @@
-/* Happy path: the keys are listed, those of releases name the ranges that belong to
- * others, the gaps between these are ours. */
+/* Lists the keys and derives the excluded ranges from those of releases. The gaps between
+ * these ranges are owned. */
 #include "cli/release/ownership.h"
 
 #include <stdlib.h>
@@ -11,11 +11,11 @@
 static void add(struct owned *owned, struct owned_list *list, struct slice from,
                 struct slice to)
 {
-    if (list->n == list->room) {
+    if (list->n == list->capacity) {
         struct owned_range *old = list->items;
 
-        list->room = list->room > 0 ? 2 * list->room : 4;
-        list->items = arena_alloc(owned->arena, list->room * sizeof(*list->items));
+        list->capacity = list->capacity > 0 ? 2 * list->capacity : 4;
+        list->items = arena_alloc(owned->arena, list->capacity * sizeof(*list->items));
         if (list->n > 0) {
             memcpy(list->items, old, list->n * sizeof(*old));
         }
@@ -23,22 +23,22 @@ static void add(struct owned *owned, struct owned_list *list, struct slice from,
     list->items[list->n++] = (struct owned_range){from, to};
 }
 
-static void leave_prefix(struct owned *owned, struct slice prefix)
+static void exclude_prefix(struct owned *owned, struct slice prefix)
 {
     struct key_range range = key_range_of_prefix(prefix, owned->arena);
 
-    add(owned, &owned->others, slice_of(range.key.data, range.key.len),
+    add(owned, &owned->excluded, slice_of(range.key.data, range.key.len),
         slice_of(range.range_end.data, range.range_end.len));
 }
 
-static void leave_key(struct owned *owned, struct slice key)
+static void exclude_key(struct owned *owned, struct slice key)
 {
     static const uint8_t zero[1];
 
-    add(owned, &owned->others, key, slice_join(key, slice_of(zero, 1), owned->arena));
+    add(owned, &owned->excluded, key, slice_join(key, slice_of(zero, 1), owned->arena));
 }
 
-/* Has the folder files that would come under this prefix? */
+/* Returns whether the directory has files that would be stored under this prefix. */
 static bool folder_has(const struct owned *owned, struct slice prefix)
 {
     const struct tree *tree = owned->tree;
@@ -59,19 +59,19 @@ static bool folder_has(const struct owned *owned, struct slice prefix)
     return from < tree->n && slice_starts_with(slice_str(tree->files[from].path), folder);
 }
 
-/* "<prefix>/x/" as "<prefix>/x.hosts/". */
+/* Converts "<prefix>/x/" to "<prefix>/x.hosts/". */
 static struct slice hosts_of(struct owned *owned, struct slice prefix)
 {
     return slice_join(slice_of(prefix.ptr, prefix.len - 1), slice_str(LAYOUT_HOSTS),
                       owned->arena);
 }
 
-/* What tells who runs what below a prefix. */
-static void leave_pointers(struct owned *owned, struct slice prefix)
+/* Excludes the pointers and the switch log of a prefix. */
+static void exclude_pointers(struct owned *owned, struct slice prefix)
 {
-    leave_key(owned, slice_join(prefix, slice_str(LAYOUT_CURRENT), owned->arena));
-    leave_prefix(owned, slice_join(prefix, slice_str(LAYOUT_LOG), owned->arena));
-    leave_prefix(owned, slice_join(prefix, slice_str(LAYOUT_SOME), owned->arena));
+    exclude_key(owned, slice_join(prefix, slice_str(LAYOUT_CURRENT), owned->arena));
+    exclude_prefix(owned, slice_join(prefix, slice_str(LAYOUT_LOG), owned->arena));
+    exclude_prefix(owned, slice_join(prefix, slice_str(LAYOUT_SOME), owned->arena));
 }
 
 void owned_begin(struct owned *owned, const struct layout *layout,
@@ -80,7 +80,7 @@ void owned_begin(struct owned *owned, const struct layout *layout,
     *owned = (struct owned){.layout = layout, .tree = tree, .arena = arena};
 }
 
-void owned_see(struct owned *owned, struct slice key)
+void owned_add_key(struct owned *owned, struct slice key)
 {
     bool ours = layout_release_of(owned->layout, key).len > 0;
     struct slice prefix = ours ? owned->layout->base : layout_nested(owned->layout, key);
@@ -100,13 +100,13 @@ void owned_see(struct owned *owned, struct slice key)
     } else {
         owned->nested = prefix;
         owned->n_nested++;
-        leave_prefix(owned, hosts_of(owned, prefix));
+        exclude_prefix(owned, hosts_of(owned, prefix));
     }
     if (ours || folder_has(owned, prefix)) {
-        leave_pointers(owned, prefix);
-        leave_prefix(owned, releases);
+        exclude_pointers(owned, prefix);
+        exclude_prefix(owned, releases);
     } else {
-        leave_prefix(owned, prefix);
+        exclude_prefix(owned, prefix);
     }
 }
 
@@ -122,11 +122,12 @@ void owned_end(struct owned *owned)
     struct slice from = slice_of(all.key.data, all.key.len);
     struct slice to = slice_of(all.range_end.data, all.range_end.len);
 
-    if (owned->others.n > 0) {
-        qsort(owned->others.items, owned->others.n, sizeof(struct owned_range), by_start);
+    if (owned->excluded.n > 0) {
+        qsort(owned->excluded.items, owned->excluded.n, sizeof(struct owned_range),
+              by_start);
     }
-    for (size_t i = 0; i < owned->others.n; i++) {
-        const struct owned_range *other = &owned->others.items[i];
+    for (size_t i = 0; i < owned->excluded.n; i++) {
+        const struct owned_range *other = &owned->excluded.items[i];
 
         if (slice_cmp(from, other->from) < 0) {
             add(owned, &owned->ranges, from, other->from);
@@ -152,7 +153,7 @@ int owned_find(struct owned *owned, struct client *client, const struct layout *
             owned->revision = page->header->revision;
         }
         for (size_t i = 0; i < page->n_kvs; i++) {
-            owned_see(owned, slice_of(page->kvs[i]->key.data, page->kvs[i]->key.len));
+            owned_add_key(owned, slice_of(page->kvs[i]->key.data, page->kvs[i]->key.len));
         }
     }
     pages_close(&pages);

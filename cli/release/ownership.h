@@ -1,12 +1,13 @@
-/* Which keys under a prefix an import may take for its own: those that are gone from the
- * folder it may delete. Not its own are
+/* Determines which keys under a prefix an import owns, and may therefore delete if the
+ * directory lacks them. It does not own:
  *
- * - the pointers and the releases of the prefix, which --keep looks after;
- * - all below another prefix, "<prefix>/x/", that has releases; or, where the folder has
- *   files below x, only the pointers and the releases there;
- * - what the hosts of that other prefix report, "<prefix>/x.hosts/".
+ * - the pointers and releases of the prefix, which --keep manages;
+ * - anything below a nested prefix "<prefix>/x/" that has releases, or only its pointers
+ *   and releases if the directory has files below x;
+ * - the host reports of that nested prefix, "<prefix>/x.hosts/".
  *
- * What looks like a release is one, unless the folder has files among it itself. */
+ * Keys that look like releases are treated as such, unless the directory itself has files
+ * among them. */
 #ifndef KVD_CLI_RELEASE_OWNERSHIP_H
 #define KVD_CLI_RELEASE_OWNERSHIP_H
 
@@ -15,36 +16,36 @@
 
 struct owned_range {
     struct slice from;
-    struct slice to; /* the first key behind it */
+    struct slice to; /* exclusive */
 };
 
 struct owned_list {
     struct owned_range *items;
-    size_t n, room;
+    size_t n, capacity;
 };
 
 struct owned {
-    struct owned_list ranges; /* in order; the result */
-    bool has_releases;        /* the prefix itself */
-    struct slice nested;      /* a prefix below that was left out; len 0: there is none */
-    size_t n_nested;          /* how many there are */
-    int64_t revision;         /* at which it was so */
+    struct owned_list ranges; /* the result, in key order */
+    bool has_releases;        /* the prefix itself has releases */
+    struct slice nested;      /* an excluded nested prefix; len 0: none */
+    size_t n_nested;          /* number of such prefixes */
+    int64_t revision;         /* of the listing */
 
-    const struct layout *layout; /* private, as what follows */
+    const struct layout *layout; /* private, like the fields below */
     const struct tree *tree;
     struct arena *arena;
-    struct owned_list others;
+    struct owned_list excluded;
     struct slice last;
 };
 
-/* Looks at the keys under the prefix. What the result points to lives in the arena. */
+/* Lists the keys under the prefix. The result is allocated from the arena. */
 int owned_find(struct owned *owned, struct client *client, const struct layout *layout,
                const struct tree *tree, struct arena *arena, struct err *err);
 
-/* The same by hand: each key under the prefix, in order. */
+/* The steps of owned_find. Pass each key under the prefix, in order. */
 void owned_begin(struct owned *owned, const struct layout *layout,
                  const struct tree *tree, struct arena *arena);
-void owned_see(struct owned *owned, struct slice key);
+void owned_add_key(struct owned *owned, struct slice key);
 void owned_end(struct owned *owned);
 
 #endif

@@ -79,17 +79,17 @@ enum exit_code report_diff(struct session *session, const struct layout *layout,
         json_close_array(j);
         report_json_end(j);
     }
-    *err = (struct err){0}; /* differences are no error */
+    *err = (struct err){0}; /* differences are not an error */
     return diff->files > 0 ? EXIT_CONDITION : EXIT_OK;
 }
 
-void report_add_whose(struct rows *rows, const struct whose *whose)
+void report_add_writer(struct rows *rows, const struct last_writer *writer)
 {
-    char time[WHOSE_TIME];
+    char time[LAST_WRITER_TIME];
 
-    whose_time(whose, time);
+    last_writer_time(writer, time);
     rows_add(rows, slice_str(time));
-    rows_add(rows, slice_str(whose_name(whose)));
+    rows_add(rows, slice_str(last_writer_name(writer)));
 }
 
 void report_append(char **list, const char *word, struct slice suffix)

@@ -126,7 +126,7 @@ struct slice *retention_expired(const struct retention *retention, struct slice 
         }
         if (retention_use(retention, info) != NULL) {
             kept += info == retention->target && !is_reported(retention, info->id);
-        } else if (!catalog_whole(info) || ++kept > keep) {
+        } else if (!catalog_is_complete(info) || ++kept > keep) {
             expired[(*n)++] = info->prefix;
         }
     }
@@ -153,7 +153,7 @@ int retention_delete(struct client *client, const struct layout *layout,
     txn_build_if_unchanged(&txn, layout->current, slice_of_binary(pointers.range_end),
                            rev);
     txn_build_del(&txn, release, slice_of_binary(files.range_end));
-    txn_build_del(&txn, release_note_key(release, &arena), slice_of(NULL, 0));
+    txn_build_del(&txn, release_manifest_key(release, &arena), slice_of(NULL, 0));
     rc = client_call(client, &client_txn, &txn.request.base, &arena, &res, err);
     *done = rc == 0 && res->succeeded;
     arena_close(&arena);

@@ -6,8 +6,8 @@ static const struct release_info *usable(const struct catalog *catalog, struct s
 {
     const struct release_info *info = id.len > 0 ? catalog_get(catalog, id) : NULL;
 
-    return info != NULL && !slice_eq(id, current) && catalog_whole(info) &&
-                   catalog_taken_back(&catalog->pointers, id) == NULL
+    return info != NULL && !slice_eq(id, current) && catalog_is_complete(info) &&
+                   catalog_find_rollback(&catalog->pointers, id) == NULL
                ? info
                : NULL;
 }
@@ -50,7 +50,7 @@ struct rollback_target rollback_target(const struct catalog *catalog)
     }
     /* Only without a recorded switch does the manifest name the predecessor. */
     if (target.info == NULL && current != NULL && recorded_sum(pointers, id).len == 0) {
-        target.info = usable(catalog, current->note.from, id);
+        target.info = usable(catalog, current->manifest.from, id);
         target.seen = pointers->layout.pointer_rev;
     }
     if (target.info != NULL) {

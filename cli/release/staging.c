@@ -43,7 +43,7 @@ int staging_open(struct staging *staging, const struct catalog *catalog,
     int rc = verify_release(catalog->client, &catalog->pointers, info, arena, &sum, err);
 
     *staging = (struct staging){0};
-    if (rc == 0 && !info->note.valid) {
+    if (rc == 0 && !info->manifest.valid) {
         char *id = switching_id_text(info->id);
 
         rc =

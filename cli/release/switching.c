@@ -1,6 +1,6 @@
-/* Plans are made from the pointers as they were read; the transaction holds only if they
- * still are so. After a call without an answer the note, whose name nobody else has,
- * tells whether the switch took place. */
+/* A plan is based on the pointers as they were read, and its transaction succeeds only if
+ * they are unchanged. After an unknown outcome, the uniquely named record shows whether
+ * the switch took place. */
 #include "cli/release/switching.h"
 
 #include <stdio.h>
@@ -41,8 +41,8 @@ struct slice switching_name(struct arena *arena)
     return name_at(time(NULL), arena);
 }
 
-/* Behind that of the last switch, also when this one comes in the same second, or from a
- * machine whose clock is slow: notes are read in the order of their keys. */
+/* Records are read in key order, so the key must follow that of the last switch, even
+ * within the same second or with a slow clock. */
 static struct slice next_key(const struct release_pointers *before, struct arena *arena)
 {
     struct slice folder = slice_join(before->layout.base, slice_str(LAYOUT_LOG), arena);
@@ -73,7 +73,7 @@ int switching_check_message(const char *message, struct err *err)
                : err_set(err, ERR_INVALID, "--message: not valid UTF-8");
 }
 
-/* "10%" as 10; 0: it is no such number. */
+/* Parses "10%" as 10. Returns 0 if who is not such a number. */
 static long percentage_of(struct slice who)
 {
     long number = 0;
@@ -90,7 +90,7 @@ static long percentage_of(struct slice who)
     return number;
 }
 
-/* One that is harmless in keys, in lists and in a shell. */
+/* Returns whether who is safe in keys, lists and shell commands. */
 static bool is_word(const char *who)
 {
     char *plain = quote_unless_plain(slice_str(who));
@@ -129,12 +129,12 @@ static void begin(struct switching *out, const struct release_pointers *before,
 {
     size_t most = before->n + 1;
 
-    *out = (struct switching){.before = before, .note.message = message};
+    *out = (struct switching){.before = before, .record.message = message};
     out->key = next_key(before, arena);
-    out->note.steps = arena_zero(arena, most * sizeof(*out->note.steps));
-    out->note.after = arena_zero(arena, most * sizeof(*out->note.after));
+    out->record.steps = arena_zero(arena, most * sizeof(*out->record.steps));
+    out->record.after = arena_zero(arena, most * sizeof(*out->record.after));
     for (size_t i = before->n_log;
-         i >= POINTERS_NOTES && out->n_dropped < SWITCHING_DROPPED; i--) {
+         i >= POINTERS_LOG_MAX && out->n_dropped < SWITCHING_DROPPED; i--) {
         out->dropped[out->n_dropped++] = &before->log[i - 1];
     }
 }
@@ -142,25 +142,25 @@ static void begin(struct switching *out, const struct release_pointers *before,
 static void add_step(struct switching *s, struct slice who, struct slice from,
                      struct slice to)
 {
-    s->note.steps[s->note.n_steps++] = (struct release_step){who, from, to};
+    s->record.steps[s->record.n_steps++] = (struct release_step){who, from, to};
 }
 
 static void add_after(struct switching *s, struct slice who, struct release_name name)
 {
     if (name.id.len > 0) {
-        s->note.after[s->note.n_after++] =
+        s->record.after[s->record.n_after++] =
             (struct release_pointer){.who = who, .name = name};
     }
 }
 
-/* Another percentage: there is one at a time. */
+/* Only one percentage pointer exists at a time. */
 static bool replaces(struct slice who, struct slice other)
 {
     return percentage_of(who) > 0 && percentage_of(other) > 0 && !slice_eq(who, other);
 }
 
-static int some_try_another(const struct release_pointers *before,
-                            const struct release_pointer *other, struct err *err)
+static int refuse_while_testing(const struct release_pointers *before,
+                                const struct release_pointer *other, struct err *err)
 {
     char *id = switching_id_text(other->name.id);
     char *who = quote_unless_plain(other->who);
@@ -194,10 +194,10 @@ int switching_plan(struct switching *out, const struct release_pointers *before,
         const struct release_pointer *other = &before->items[i];
 
         if (slice_eq(other->who, who) || other->name.id.len == 0) {
-            continue; /* one that names no release goes */
+            continue; /* a pointer that names no release is dropped */
         }
         if (who.len == 0 && !slice_eq(other->name.id, to.id)) {
-            return some_try_another(before, other, err);
+            return refuse_while_testing(before, other, err);
         }
         if (who.len > 0 && !replaces(who, other->who)) {
             add_after(out, other->who, other->name);
@@ -208,12 +208,12 @@ int switching_plan(struct switching *out, const struct release_pointers *before,
     return 0;
 }
 
-void switching_plan_back(struct switching *out, const struct release_pointers *before,
-                         struct release_name back, struct release_name to,
-                         struct slice message, struct arena *arena)
+void switching_plan_rollback(struct switching *out, const struct release_pointers *before,
+                             struct release_name back, struct release_name to,
+                             struct slice message, struct arena *arena)
 {
     begin(out, before, message, arena);
-    out->note.back = back;
+    out->record.back = back;
     for (size_t i = 0; i < before->n; i++) {
         const struct release_pointer *pointer = &before->items[i];
         struct release_name next = pointer->name;
@@ -243,11 +243,11 @@ static bool drop_record(struct switching *s, const struct release_switch *record
 /* The newest record that activated the withdrawn release, or NULL. */
 static const struct release_switch *activation(const struct switching *s)
 {
-    for (size_t i = 0; s->note.back.id.len > 0 && i < s->before->n_log; i++) {
+    for (size_t i = 0; s->record.back.id.len > 0 && i < s->before->n_log; i++) {
         const struct release_switch *record = &s->before->log[i];
 
         if (record->back.id.len == 0 && record->n_steps > 0 &&
-            slice_eq(record->steps[0].to, s->note.back.id)) {
+            slice_eq(record->steps[0].to, s->record.back.id)) {
             return record;
         }
     }
@@ -259,7 +259,7 @@ static const struct release_switch *activation(const struct switching *s)
 bool switching_shrink(struct switching *s)
 {
     const struct release_pointers *before = s->before;
-    bool rollback = s->note.back.id.len > 0;
+    bool rollback = s->record.back.id.len > 0;
 
     if (activation(s) != NULL && drop_record(s, activation(s))) {
         return true;
@@ -287,15 +287,15 @@ bool switching_shrink(struct switching *s)
 
 bool switching_keeps(const struct switching *s, struct slice who)
 {
-    for (size_t i = 0; i < s->note.n_after; i++) {
-        if (slice_eq(s->note.after[i].who, who)) {
+    for (size_t i = 0; i < s->record.n_after; i++) {
+        if (slice_eq(s->record.after[i].who, who)) {
             return true;
         }
     }
     return false;
 }
 
-/* Pointers for some that go: one by one, or all at once, as there may be many. */
+/* Deletes the override pointers that are dropped, with one range if none remains. */
 static void drop_pointers(const struct switching *s, struct txn_build *txn)
 {
     const struct release_pointers *before = s->before;
@@ -304,8 +304,8 @@ static void drop_pointers(const struct switching *s, struct txn_build *txn)
     struct key_range range = key_range_of_prefix(some, txn->arena);
     bool any_stays = false;
 
-    for (size_t i = 0; i < s->note.n_after; i++) {
-        any_stays |= s->note.after[i].who.len > 0;
+    for (size_t i = 0; i < s->record.n_after; i++) {
+        any_stays |= s->record.after[i].who.len > 0;
     }
     if (!any_stays) {
         txn_build_del(txn, some, slice_of(range.range_end.data, range.range_end.len));
@@ -330,8 +330,8 @@ void switching_add(const struct switching *s, struct txn_build *txn)
     txn_build_if_unchanged(txn, layout->current,
                            slice_of(all.range_end.data, all.range_end.len),
                            before->revision);
-    for (size_t i = 0; i < s->note.n_steps; i++) {
-        const struct release_step *step = &s->note.steps[i];
+    for (size_t i = 0; i < s->record.n_steps; i++) {
+        const struct release_step *step = &s->record.steps[i];
 
         if (step->to.len > 0) {
             txn_build_put(txn, release_pointer_key(layout, step->who, txn->arena),
@@ -343,15 +343,15 @@ void switching_add(const struct switching *s, struct txn_build *txn)
     drop_pointers(s, txn);
     if (!s->unrecorded) {
         txn_build_put(txn, s->key,
-                      s->brief ? release_rollback_text(&s->note, txn->arena)
-                               : release_switch_text(&s->note, txn->arena));
+                      s->brief ? release_rollback_text(&s->record, txn->arena)
+                               : release_switch_text(&s->record, txn->arena));
     }
     for (size_t i = 0; i < s->n_dropped; i++) {
         txn_build_del(txn, s->dropped[i]->key, slice_of(NULL, 0));
     }
 }
 
-/* Who deletes a release deletes all that is there, so one file tells it. */
+/* A release is deleted as a whole, so checking one file suffices. */
 void switching_add_release(struct txn_build *txn, struct slice release, struct slice file,
                            int64_t rev)
 {
@@ -367,7 +367,7 @@ bool switching_denied(int rc, struct client *client)
     return rc == ERR_REFUSED && client_status_code(client) == GRPC_PERMISSION_DENIED;
 }
 
-/* The revision at which a switch without an answer took place; 0: it did not. */
+/* Finds the revision of a switch with an unknown outcome; 0 if it did not happen. */
 static int find_switch(const struct switching *s, struct session *session,
                        int64_t *revision)
 {
@@ -400,9 +400,9 @@ int switching_send(const struct switching *s, struct session *session,
 int switching_explain(const struct switching *s, struct session *session, struct err *err)
 {
     const struct layout *layout = &s->before->layout;
-    struct whose_source source = {.session = session};
+    struct last_writer_source source = {.session = session};
     struct release_pointers now;
-    struct whose whose = {.user = "", .address = ""};
+    struct last_writer writer = {.user = "", .address = ""};
     const char *base = slice_text(slice_before_last(layout->base, '/'), &session->arena);
     char *message, *who;
     int rc;
@@ -419,10 +419,11 @@ int switching_explain(const struct switching *s, struct session *session, struct
                        "release log %s",
                        base, base);
     }
-    whose_key(&source, now.log[0].key, now.revision, &whose, NULL);
+    last_writer_of_key(&source, now.log[0].key, now.revision, &writer, NULL);
     message = quote_text(now.log[0].message, 100);
-    who = *whose_name(&whose) != '\0' ? quote_unless_plain(slice_str(whose_name(&whose)))
-                                      : mem_strdup("another client");
+    who = *last_writer_name(&writer) != '\0'
+              ? quote_unless_plain(slice_str(last_writer_name(&writer)))
+              : mem_strdup("another client");
     rc = err_set(err, ERR_EXISTS,
                  "%s switched first%s%s; nothing was switched. Compare, then try again: "
                  "kvctl release diff %s",

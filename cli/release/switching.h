@@ -1,6 +1,6 @@
-/* A switch: what it changes, refused where it must be before anything is written, and the
- * transaction that does it. Pointers and a note of the switch are written together, on
- * the condition that nobody switched since the pointers were read. */
+/* Plans and validates a switch between releases, and builds its transaction. The pointers
+ * and a record of the switch are written together, provided that no other client has
+ * switched since the pointers were read. */
 #ifndef KVD_CLI_RELEASE_SWITCHING_H
 #define KVD_CLI_RELEASE_SWITCHING_H
 
@@ -15,34 +15,36 @@
 
 struct switching {
     const struct release_pointers *before;
-    struct release_switch note;
-    struct slice key; /* of the note: TIME-RANDOM at its end */
+    struct release_switch record;
+    struct slice key; /* of the record; ends with TIME-RANDOM */
     const struct release_switch *dropped[SWITCHING_DROPPED]; /* records that it deletes */
     size_t n_dropped;
     bool brief;      /* the record is that of release_rollback_text */
     bool unrecorded; /* no record is written */
 };
 
-/* Sorts by time, and differs when made twice in a second: "20261218T170511Z-1a2b3c4d".
- * For releases, too. */
+/* Returns a unique name that sorts by time: "20261218T170511Z-1a2b3c4d". Also used for
+ * release IDs. */
 struct slice switching_name(struct arena *arena);
 
-/* ERR_INVALID: too long, or no text. */
+/* Returns ERR_INVALID if the message is too long or not UTF-8. */
 int switching_check_message(const char *message, struct err *err);
 
-/* Can it be a host's name, a label or N%? ERR_INVALID with a sentence. */
+/* Returns ERR_INVALID unless who is a valid host name, label or percentage. */
 int switching_check_who(const char *who, struct err *err);
 
-/* who: len 0 for all. to.id.len 0: the pointer goes, and these hosts follow the one that
- * is for all. ERR_EXISTS: some hosts try another release than all would get. */
+/* Plans a switch for who (len 0: all hosts). If to.id is empty, the pointer is deleted
+ * and its hosts follow the default pointer. Returns ERR_EXISTS for a switch of all hosts
+ * while some are testing another release. */
 int switching_plan(struct switching *out, const struct release_pointers *before,
                    struct slice who, struct release_name to, struct slice message,
                    struct arena *arena, struct err *err);
 
-/* Takes a release away from all who run it; what all ran returns to `to`. */
-void switching_plan_back(struct switching *out, const struct release_pointers *before,
-                         struct release_name back, struct release_name to,
-                         struct slice message, struct arena *arena);
+/* Plans the rollback of a release on all its hosts. If it is the default release, the
+ * default pointer returns to `to`. */
+void switching_plan_rollback(struct switching *out, const struct release_pointers *before,
+                             struct release_name back, struct release_name to,
+                             struct slice message, struct arena *arena);
 
 /* Changes the plan so that it takes less space under a quota, at the cost of the switch
  * log. Returns false if there is nothing left to give up. */
@@ -51,27 +53,27 @@ bool switching_shrink(struct switching *switching);
 /* Does the pointer of these hosts exist after the switch? */
 bool switching_keeps(const struct switching *switching, struct slice who);
 
-/* Adds it to a transaction that has room for SWITCHING_OPS. */
+/* Adds the switch to a transaction that has room for SWITCHING_OPS. */
 void switching_add(const struct switching *switching, struct txn_build *txn);
 
-/* And that the files of a release, of which this is one, are as they were at rev. */
+/* Adds the condition that a release is unchanged since rev. file is one of its keys. */
 void switching_add_release(struct txn_build *txn, struct slice release, struct slice file,
                            int64_t rev);
 
-/* Sends a transaction with it. ERR_EXISTS: somebody else switched meanwhile, or a
- * condition of the caller does not hold; nothing was changed. ERR_UNKNOWN: and it could
- * not be found out. */
+/* Sends a transaction that contains the switch. Returns ERR_EXISTS, with nothing changed,
+ * if another client switched first or a comparison of the caller failed. Returns
+ * ERR_UNKNOWN if the outcome could not be determined. */
 int switching_send(const struct switching *switching, struct session *session,
                    struct txn_build *txn, int64_t *revision, struct err *err);
 
-/* After ERR_EXISTS: who was first. The same code. */
+/* Explains a conflict by naming the client that switched first. Returns ERR_EXISTS. */
 int switching_explain(const struct switching *switching, struct session *session,
                       struct err *err);
 
-/* Was it refused since this user may not do it? */
+/* Returns whether the switch failed for lack of permission. */
 bool switching_denied(int rc, struct client *client);
 
-/* "none" for no release; quoted if it must be. To be freed. */
+/* Returns the allocated ID, quoted if necessary, or "none". */
 char *switching_id_text(struct slice id);
 
 #endif

@@ -1,6 +1,6 @@
-/* diff compares two folders, in which links lead to the texts: these lie in memory, for
- * they may be secrets. Each difference begins with the command that would make it alone,
- * which ends with the name of the link; no other line begins with a letter. */
+/* diff compares two directories of links to in-memory files, because the texts may be
+ * secret. Each difference begins with a diff command line that ends with the link's name.
+ * No other line begins with a letter. */
 #include "cli/release/text_diff.h"
 
 #include <errno.h>
@@ -15,21 +15,21 @@
 #include "cli/run/child.h"
 #include "cli/run/memory_file.h"
 
-#define FAILED    2 /* from this exit code on diff had trouble */
-#define PATH_ROOM 64
+#define FAILED    2 /* lowest exit code of diff that means an error */
+#define PATH_SIZE 64
 #define COMMAND   "diff "
 
-/* Below a folder of ours: left/17 and right/17. */
-static void link_path(char path[PATH_ROOM], const char *folder, const char *side,
+/* Links are named left/17 and right/17 in the temporary directory. */
+static void link_path(char path[PATH_SIZE], const char *folder, const char *side,
                       size_t i)
 {
-    snprintf(path, PATH_ROOM, "%s/%s/%zu", folder, side, i);
+    snprintf(path, PATH_SIZE, "%s/%s/%zu", folder, side, i);
 }
 
 static int make_links(const char *folder, const char *side, const struct text_pair *texts,
                       size_t n)
 {
-    char path[PATH_ROOM], target[PATH_ROOM];
+    char path[PATH_SIZE], target[PATH_SIZE];
 
     snprintf(path, sizeof(path), "%s/%s", folder, side);
     if (mkdir(path, 0700) != 0) {
@@ -49,7 +49,7 @@ static int make_links(const char *folder, const char *side, const struct text_pa
 static void remove_links(const char *folder, size_t n)
 {
     static const char *const sides[] = {"left", "right"};
-    char path[PATH_ROOM];
+    char path[PATH_SIZE];
 
     for (size_t s = 0; s < ARRAY_LEN(sides); s++) {
         for (size_t i = 0; i < n; i++) {
@@ -65,7 +65,7 @@ static void remove_links(const char *folder, size_t n)
 static int run(const char *folder, int output, struct err *err)
 {
     static const char *const env[] = {"LC_ALL=C", NULL};
-    char left[PATH_ROOM], right[PATH_ROOM];
+    char left[PATH_SIZE], right[PATH_SIZE];
     const char *argv[] = {"diff", "-r", "-u", "--", left, right, NULL};
     struct child_spec spec = {
         .argv = argv, .env = env, .stdin_fd = -1, .stdout_fd = output};
@@ -87,8 +87,8 @@ static int run(const char *folder, int output, struct err *err)
                : err_set(err, ERR_IO, "diff ended with %d", child.exit_code);
 }
 
-/* "diff -r -u -- /tmp/x/left/17 /tmp/x/right/17", two lines with names, then hunks. */
-static void take_output(struct text_pair *texts, size_t n, char *text)
+/* Parses "diff -r -u -- /tmp/x/left/17 /tmp/x/right/17", two name lines and the hunks. */
+static void parse_output(struct text_pair *texts, size_t n, char *text)
 {
     struct slice *hunks = NULL;
 
@@ -112,7 +112,7 @@ static void take_output(struct text_pair *texts, size_t n, char *text)
 
 int text_diff(struct text_pair *texts, size_t n, char **output, struct err *err)
 {
-    char folders[][PATH_ROOM] = {"/dev/shm/kvctl-XXXXXX", "/tmp/kvctl-XXXXXX"};
+    char folders[][PATH_SIZE] = {"/dev/shm/kvctl-XXXXXX", "/tmp/kvctl-XXXXXX"};
     char *folder = mkdtemp(folders[0]);
     int fd = memory_file_open(slice_of(NULL, 0), true, err);
     size_t len;
@@ -129,7 +129,7 @@ int text_diff(struct text_pair *texts, size_t n, char **output, struct err *err)
     }
     if (rc == 0) {
         *output = memory_file_read(fd, &len);
-        take_output(texts, n, *output);
+        parse_output(texts, n, *output);
     }
     if (folder != NULL) {
         remove_links(folder, n);

@@ -1,20 +1,21 @@
-/* The program diff, which compares many texts at once: a process for each of hundreds
- * takes seconds. */
+/* Runs the diff program on many texts at once, because hundreds of processes would take
+ * seconds. */
 #ifndef KVD_CLI_RELEASE_TEXT_DIFF_H
 #define KVD_CLI_RELEASE_TEXT_DIFF_H
 
 #include "base/err.h"
 #include "base/slice.h"
 
-#define TEXT_DIFF_MAX 100 /* texts at once: each takes two descriptors */
+#define TEXT_DIFF_MAX 100 /* texts per run; each needs two descriptors */
 
 struct text_pair {
     int left; /* memory_file.h, inherited */
     int right;
-    struct slice hunks; /* out: what differs, from the first @@ on */
+    struct slice hunks; /* out: the diff from the first @@ on */
 };
 
-/* output: what the hunks lie in, to be freed. ERR_NOT_FOUND: there is no such program. */
+/* The hunks point into *output, which the caller frees. Returns ERR_NOT_FOUND if diff is
+ * not installed. */
 int text_diff(struct text_pair *texts, size_t n, char **output, struct err *err);
 
 #endif

@@ -181,7 +181,7 @@ static bool renders(struct client *client, const struct template *template,
                     struct arena *arena, struct err *err)
 {
     struct slice result = slice_before_last(slice_str(template->name), '.');
-    struct store_moment moment = {.client = client};
+    struct values_store moment = {.client = client};
     struct buf out = BUF_SECRET(LIMIT_FILTERED);
     struct values values;
     int rc;

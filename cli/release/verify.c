@@ -23,7 +23,7 @@ static bool is_modified(const struct release_pointers *pointers,
             return true;
         }
     }
-    return contradicts(info->note.sum, sum);
+    return contradicts(info->manifest.sum, sum);
 }
 
 int verify_release(struct client *client, const struct release_pointers *pointers,
@@ -33,14 +33,14 @@ int verify_release(struct client *client, const struct release_pointers *pointer
     char *id = switching_id_text(info->id);
     int rc;
 
-    if (catalog_whole(info)) {
+    if (catalog_is_complete(info)) {
         rc = contents_sum(client, info->prefix, pointers->revision, arena, sum, err);
-    } else if (info->note.files == 0) {
+    } else if (info->manifest.files == 0) {
         rc = err_set(err, ERR_EXISTS, "%s has no files", id);
     } else {
         rc = err_set(err, ERR_EXISTS,
                      "%s is not finished: %zu of %" PRId64 " files are stored", id,
-                     info->files, info->note.files);
+                     info->files, info->manifest.files);
     }
     if (rc == 0 && is_modified(pointers, info, *sum)) {
         rc = err_set(
@@ -56,7 +56,7 @@ int verify_id(struct client *client, const struct release_pointers *pointers,
 {
     struct release_info info;
     struct slice sum;
-    int rc = catalog_look(client, pointers, id, arena, &info, err);
+    int rc = catalog_read_one(client, pointers, id, arena, &info, err);
 
     return rc == 0 ? verify_release(client, pointers, &info, arena, &sum, err) : rc;
 }
@@ -74,7 +74,7 @@ static bool is_untouched(const struct release_pointers *pointers,
             }
         }
     }
-    return info->changed <= info->note.revision;
+    return info->changed <= info->manifest.revision;
 }
 
 int verify_modified(const struct catalog *catalog, const struct release_info *info,
@@ -85,9 +85,9 @@ int verify_modified(const struct catalog *catalog, const struct release_info *in
     int rc;
 
     *modified = false;
-    if (!catalog_whole(info) ||
+    if (!catalog_is_complete(info) ||
         (!catalog_is_live(pointers, info->id) &&
-         (info->note.sum.len == 0 || is_untouched(pointers, info)))) {
+         (info->manifest.sum.len == 0 || is_untouched(pointers, info)))) {
         return 0;
     }
     rc = verify_release(catalog->client, pointers, info, arena, &sum, err);

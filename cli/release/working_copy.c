@@ -113,12 +113,12 @@ int working_copy_update(struct client *client, const struct export *release,
     struct refresh refresh = {.overwrite = overwrite};
     struct release_info old;
     struct err why;
-    int rc = moved ? catalog_look(client, &now, old_id, &arena, &old, err) : 0;
+    int rc = moved ? catalog_read_one(client, &now, old_id, &arena, &old, err) : 0;
 
-    file_source_nothing(&refresh.old);
+    file_source_empty(&refresh.old);
     if (rc == 0 && moved) {
-        refresh.old_lost = !catalog_whole(&old);
-        file_source_release(&refresh.old, client, old.prefix, old.note.modes, 0);
+        refresh.old_lost = !catalog_is_complete(&old);
+        file_source_release(&refresh.old, client, old.prefix, old.manifest.modes, 0);
     }
     if (rc == 0 && (moved || overwrite || copy_mark_is_filtered(directory))) {
         if (tree_open(&refresh.tree, directory, TREE_NO_GIT | TREE_FOLLOW, &why) == 0) {

@@ -44,11 +44,11 @@ static void log_configuration(const char *title, const struct config_version *ve
 
 static void log_fall_back(const struct reload *r, const struct rollout_event *cause)
 {
-    const struct config_place *copy = r->restored ? &r->backup : &r->place;
+    const struct config_install *copy = r->restored ? &r->backup : &r->install;
     char age[HOSTS_AGE_MAX];
     int64_t age_ms = 0;
 
-    config_place_has_copy(copy, &age_ms);
+    config_install_has_copy(copy, &age_ms);
     hosts_age_text(age_ms, age);
     fprintf(stderr, "Starting with the files in %s%s, %s old: %s%s\n", copy->swap.folder,
             r->restored ? "" : " from an earlier run", age,
@@ -87,21 +87,21 @@ static void update_backup(struct reload *r)
 
 static void note_replaced(struct reload *r)
 {
-    r->remark[0] = '\0';
+    r->edit_warning[0] = '\0';
     r->restored = false;
-    edited_replaced(r->edited);
+    local_edits_reset(r->edits);
 }
 
 static int install(struct reload *r, struct err *err)
 {
     const struct rollout *state = &r->state;
-    int rc = config_place_take(&r->place, &state->next, state->now.known, err);
+    int rc = config_install_commit(&r->install, &state->next, state->now.known, err);
 
     if (rc == 0) {
         log_configuration(state->started ? "New configuration" : "Configuration",
                           &state->next);
         note_replaced(r);
-        r->trouble = (struct err){0};
+        r->read_error = (struct err){0};
     }
     return rc;
 }
@@ -111,17 +111,17 @@ static void relabel(struct reload *r)
 {
     struct err err;
 
-    if (config_place_relabel(&r->place, &r->state.now, &err) != 0) {
+    if (config_install_relabel(&r->install, &r->state.now, &err) != 0) {
         fprintf(stderr, "%s\n", err.text);
     }
 }
 
 static enum rollout_event_kind revert(struct reload *r, const struct rollout_event *cause)
 {
-    struct config_version failed = r->place.now;
+    struct config_version failed = r->install.now;
     struct config_version found = {0};
 
-    if (config_place_back(&r->place, r->err) != 0) {
+    if (config_install_roll_back(&r->install, r->err) != 0) {
         r->state.exit_code = EXIT_ERROR;
         r->exits = true;
         return ROLLOUT_TICK;
@@ -130,7 +130,7 @@ static enum rollout_event_kind revert(struct reload *r, const struct rollout_eve
                  cause->why);
     note_replaced(r);
     *r->err = (struct err){0}; /* if the program could not start, that is dealt with */
-    found.known = file_digest_of_folder(r->place.swap.folder, &found.digest) == 0;
+    found.known = file_digest_of_folder(r->install.swap.folder, &found.digest) == 0;
     return config_same_files(&found, &r->state.now) ? ROLLOUT_TICK : ROLLOUT_MODIFIED;
 }
 
@@ -176,7 +176,7 @@ static struct rollout_event perform(struct reload *r, enum rollout_action action
         }
         break;
     case ROLLOUT_SETTLE:
-        config_place_settle(&r->place);
+        config_install_settle(&r->install);
         relabel(r);
         update_backup(r);
         break;
@@ -239,7 +239,7 @@ void actions_run(struct reload *r, struct rollout_event event)
         event = perform(r, action, &cause, &why);
     } while (action != ROLLOUT_WAIT && !r->exits);
     if (rollout_status(&r->state, &status)) {
-        status.why = status.state == HOST_RUNS ? r->remark : status.why;
+        status.why = status.state == HOST_RUNS ? r->edit_warning : status.why;
         hosts_report_set(r->report, &status);
     }
 }

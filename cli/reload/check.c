@@ -1,5 +1,5 @@
-/* Happy path: a shell with a pipe for stderr; it ends with 0. Otherwise its first line
- * there is the reason or, without one, its exit code. */
+/* Runs a shell with a pipe for stderr. If it fails, the reason is the first line of
+ * stderr, or else the exit code. */
 #include "cli/reload/check.h"
 
 #include <errno.h>
@@ -28,10 +28,10 @@ int check_start(struct check *check, const char *command, const char *const *env
         .argv = argv, .env = env, .mask = mask, .group = true, .no_login = true};
     int rc;
 
-    *check = (struct check){.complaint.fd = -1, .until_ms = clock_ms() + CHECK_MAX_MS};
+    *check = (struct check){.capture.fd = -1, .until_ms = clock_ms() + CHECK_MAX_MS};
     snprintf(check->output, sizeof(check->output), "%s", output != NULL ? output : "");
     rc = output != NULL ? open_output(output, &spec, err)
-                        : complaint_open(&check->complaint, &spec.stderr_fd, err);
+                        : stderr_capture_open(&check->capture, &spec.stderr_fd, err);
     if (rc != 0) {
         return rc;
     }
@@ -47,9 +47,9 @@ int check_start(struct check *check, const char *command, const char *const *env
     return rc;
 }
 
-enum check_state check_look(struct check *check, struct err *err)
+enum check_state check_poll(struct check *check, struct err *err)
 {
-    complaint_read(&check->complaint);
+    stderr_capture_read(&check->capture);
     if (clock_ms() >= check->until_ms) {
         check->late = true;
         check->until_ms += 1000;
@@ -58,8 +58,8 @@ enum check_state check_look(struct check *check, struct err *err)
     if (child_check(&check->child) != CHILD_ENDED) {
         return CHECK_RUNS;
     }
-    complaint_read(&check->complaint);  /* what it wrote last */
-    complaint_close(&check->complaint); /* somebody whom it started may have the end */
+    stderr_capture_read(&check->capture);  /* the remaining output */
+    stderr_capture_close(&check->capture); /* its children may still hold the pipe */
     if (check->child.exit_code == 0 && !check->late) {
         return CHECK_PASSED;
     }
@@ -71,7 +71,7 @@ enum check_state check_look(struct check *check, struct err *err)
                 "the host",
                 check->child.exit_code, check->output);
     } else {
-        complaint_explain(&check->complaint, "the check", check->child.exit_code, err);
+        stderr_capture_explain(&check->capture, "the check", check->child.exit_code, err);
     }
     return CHECK_REFUSED;
 }
@@ -82,5 +82,5 @@ void check_stop(struct check *check)
         child_signal_group(&check->child, SIGKILL);
         child_wait(&check->child);
     }
-    complaint_close(&check->complaint);
+    stderr_capture_close(&check->capture);
 }

@@ -1,6 +1,6 @@
-/* A command that judges a new configuration before it is put in place. It may take a
- * minute; what it writes on stderr is passed on, and the first line is kept as its
- * reason. */
+/* Runs the command that validates a new configuration before it is installed. It may take
+ * a minute. Its stderr is forwarded, and the first line is kept as the reason for a
+ * refusal. */
 #ifndef KVD_CLI_RELOAD_CHECK_H
 #define KVD_CLI_RELOAD_CHECK_H
 
@@ -16,22 +16,22 @@ enum check_state {
 };
 
 struct check {
-    struct child child; /* pid 0: none runs */
-    struct complaint complaint;
-    int64_t until_ms; /* it is stopped then */
+    struct child child; /* pid 0: not running */
+    struct stderr_capture capture;
+    int64_t until_ms; /* deadline */
     bool late;
     char output[ERR_TEXT_MAX];
 };
 
-/* By /bin/sh -c; env beside our own. ERR_IO. If output is not NULL, stdout and stderr go
- * only to this private file. */
+/* Runs the command with /bin/sh -c and the additional variables in env. If output is not
+ * NULL, stdout and stderr go only to this private file. Returns ERR_IO on failure. */
 int check_start(struct check *check, const char *command, const char *const *env,
                 const sigset_t *mask, const char *output, struct err *err);
 
-/* Never blocks; to be called when the descriptor, SIGCHLD or until_ms wants it. */
-enum check_state check_look(struct check *check, struct err *err);
+/* Never blocks. Call when the descriptor is readable, on SIGCHLD and at until_ms. */
+enum check_state check_poll(struct check *check, struct err *err);
 
-/* Ends one that still runs. */
+/* Kills the command if it is still running. */
 void check_stop(struct check *check);
 
 #endif

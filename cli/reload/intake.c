@@ -29,14 +29,14 @@ struct intake {
     struct filter_options filter;
     bool stores; /* files are kept as released (stored.h) */
     struct config_follow *follow;
-    struct turn *turn;            /* NULL without --at-most */
+    struct rollout_slot *slot;    /* NULL without --at-most */
     atomic_bool follows_releases; /* as opposed to plain keys */
     int fd;
-    struct config_version wanted; /* the thread's, like the watches */
+    struct config_version wanted; /* thread only, like the watches */
     struct key_watch wanted_keys;
     struct key_watch running_keys;
 
-    pthread_mutex_t mutex; /* of what follows */
+    pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t changed;
     struct rollout_event event; /* ROLLOUT_TICK: none */
     struct err why;
@@ -170,19 +170,19 @@ static int present(struct intake *intake, struct offer *offer, struct err *err)
         }
         answer = ask(intake, rc == 0 ? ROLLOUT_STAGED : ROLLOUT_UNFIT, version, err);
     }
-    if (intake->turn == NULL) {
+    if (intake->slot == NULL) {
         return 0;
     }
     cause = name_cause(&intake->filter, offer);
-    rc = answer == ROLLOUT_QUEUE ? turn_take(intake->turn, cause, err) : 0;
+    rc = answer == ROLLOUT_QUEUE ? rollout_slot_acquire(intake->slot, cause, err) : 0;
     if (answer == ROLLOUT_QUEUE && (rc == 0 || rc == ERR_STALE)) {
         answer = ask(intake, rc == 0 ? ROLLOUT_ADMITTED : ROLLOUT_HALTED, version, err);
         rc = 0;
     }
     if (answer == ROLLOUT_HALT) {
-        turn_stop_others(intake->turn, cause);
+        rollout_slot_halt_others(intake->slot, cause);
     }
-    turn_end(intake->turn);
+    rollout_slot_release(intake->slot);
     free(cause);
     return rc;
 }
@@ -225,8 +225,8 @@ static void begin_round(struct intake *intake)
 {
     struct config_version used[3];
 
-    if (intake->turn != NULL) {
-        turn_begin(intake->turn);
+    if (intake->slot != NULL) {
+        rollout_slot_begin(intake->slot);
     }
     pthread_mutex_lock(&intake->mutex);
     used[0] = intake->now;
@@ -265,7 +265,7 @@ static int on_take(void *owner, struct layers *layers, struct err *err)
     intake->follows_releases = switches != NULL;
     free(switches);
     begin_round(intake);
-    config_version_take(&offer.version, layers);
+    config_version_from_layers(&offer.version, layers);
     switched = strcmp(offer.version.switches, intake->wanted.switches) != 0;
     if (!intake->stores) {
         rc = identify_plain(intake, &offer, err);
@@ -305,8 +305,8 @@ static void on_change(void *owner)
 {
     struct intake *intake = owner;
 
-    if (intake->turn != NULL && intake->follows_releases) {
-        turn_interrupt(intake->turn);
+    if (intake->slot != NULL && intake->follows_releases) {
+        rollout_slot_interrupt(intake->slot);
     }
 }
 
@@ -353,14 +353,15 @@ struct intake *intake_open(struct kvd_client *client,
     pthread_mutex_init(&intake->mutex, NULL);
     pthread_cond_init(&intake->changed, NULL);
     if (options->at_most > 0) {
-        intake->turn = turn_open(client, options->prefixes[options->n_prefixes - 1],
-                                 options->host.name, (uint32_t)options->at_most);
+        intake->slot =
+            rollout_slot_open(client, options->prefixes[options->n_prefixes - 1],
+                              options->host.name, (uint32_t)options->at_most);
     }
     return intake;
 }
 
-int intake_restore(struct intake *intake, const struct config_place *backup,
-                   struct config_place *place, struct err *err)
+int intake_restore(struct intake *intake, const struct config_install *backup,
+                   struct config_install *install, struct err *err)
 {
     const char *into = intake->options->into;
     struct offer offer = {.version = backup->now, .filter = open_filter(intake, 0)};
@@ -372,7 +373,7 @@ int intake_restore(struct intake *intake, const struct config_place *backup,
     }
     rc = rc == 0 ? stored_identify(into, offer.filter, &offer.version, err) : rc;
     rc = rc == 0 ? stage(intake, &offer, err) : rc;
-    rc = rc == 0 ? config_place_take(place, &offer.version, false, err) : rc;
+    rc = rc == 0 ? config_install_commit(install, &offer.version, false, err) : rc;
     filter_close(offer.filter);
     json_decref(values);
     return rc;
@@ -445,11 +446,11 @@ void intake_close(struct intake *intake)
     intake->closing = true;
     pthread_cond_broadcast(&intake->changed);
     pthread_mutex_unlock(&intake->mutex);
-    if (intake->turn != NULL) {
-        turn_interrupt(intake->turn);
+    if (intake->slot != NULL) {
+        rollout_slot_interrupt(intake->slot);
     }
     config_follow_close(intake->follow);
-    turn_close(intake->turn);
+    rollout_slot_close(intake->slot);
     key_watch_close(&intake->wanted_keys);
     key_watch_close(&intake->running_keys);
     pthread_mutex_destroy(&intake->mutex);

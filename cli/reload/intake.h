@@ -19,8 +19,8 @@ struct intake *intake_open(struct kvd_client *client,
                            mode_t umask);
 
 /* Fills the directory from the backup. Only before intake_start. */
-int intake_restore(struct intake *intake, const struct config_place *backup,
-                   struct config_place *place, struct err *err);
+int intake_restore(struct intake *intake, const struct config_install *backup,
+                   struct config_install *install, struct err *err);
 
 /* Starts the thread; call after signals_open. now and good are as in struct rollout. The
  * report must outlive the intake. */

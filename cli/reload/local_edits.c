@@ -1,5 +1,5 @@
-/* Two lists of files, in the order of their paths: the one from when the folder was put
- * in place, and the one of now. Where they differ first is what is told. */
+/* Compares the directory's sorted file list with the one from its installation, and
+ * reports the first difference. */
 #include "cli/reload/local_edits.h"
 
 #include <pthread.h>
@@ -12,30 +12,30 @@
 #include "base/mem.h"
 #include "cli/files/folder_read.h"
 
-struct edited {
+struct local_edits {
     const char *folder;
     int64_t every_ms;
     int fd;
     pthread_t thread;
-    struct tree right; /* only the thread looks, as at what follows */
+    struct tree baseline; /* thread only, like the next field */
     bool known;
 
-    pthread_mutex_t mutex; /* of what follows */
+    pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t changed;
     bool replaced;
     bool closing;
-    char *path; /* that was edited, until it is taken */
+    char *path; /* of the edited file, until it is taken */
 };
 
-/* NULL: they are the same. */
-static const char *find_difference(const struct tree *right, const struct tree *now)
+/* Returns the first path that differs, or NULL. */
+static const char *find_difference(const struct tree *baseline, const struct tree *now)
 {
-    for (size_t i = 0; i < right->n || i < now->n; i++) {
-        const struct tree_file *a = i < right->n ? &right->files[i] : NULL;
+    for (size_t i = 0; i < baseline->n || i < now->n; i++) {
+        const struct tree_file *a = i < baseline->n ? &baseline->files[i] : NULL;
         const struct tree_file *b = i < now->n ? &now->files[i] : NULL;
         int order = a == NULL ? 1 : b == NULL ? -1 : strcmp(a->path, b->path);
 
-        if (order != 0) { /* one that was deleted, or one that is new */
+        if (order != 0) { /* a deleted or a new file */
             return order < 0 ? a->path : b->path;
         }
         if (a->size != b->size || a->changed_ns != b->changed_ns) {
@@ -45,152 +45,152 @@ static const char *find_difference(const struct tree *right, const struct tree *
     return NULL;
 }
 
-static void forget(struct edited *edited)
+static void drop_baseline(struct local_edits *edits)
 {
-    if (edited->known) {
-        tree_close(&edited->right);
-        edited->known = false;
+    if (edits->known) {
+        tree_close(&edits->baseline);
+        edits->known = false;
     }
 }
 
-static void look(struct edited *edited)
+static void compare(struct local_edits *edits)
 {
     const char *path;
     struct tree now;
 
-    if (!edited->known || tree_open(&now, edited->folder, 0, NULL) != 0) {
+    if (!edits->known || tree_open(&now, edits->folder, 0, NULL) != 0) {
         return;
     }
-    path = find_difference(&edited->right, &now);
+    path = find_difference(&edits->baseline, &now);
     if (path != NULL) {
         uint64_t one = 1;
         ssize_t n;
 
-        pthread_mutex_lock(&edited->mutex);
-        if (!edited->replaced) { /* else it is that */
-            free(edited->path);
-            edited->path = mem_strdup(path);
-            n = write(edited->fd, &one, sizeof(one));
-            (void)n; /* a counter that is set already will do */
+        pthread_mutex_lock(&edits->mutex);
+        if (!edits->replaced) { /* else the replacement caused the difference */
+            free(edits->path);
+            edits->path = mem_strdup(path);
+            n = write(edits->fd, &one, sizeof(one));
+            (void)n; /* fails only if the counter is already set */
         }
-        pthread_mutex_unlock(&edited->mutex);
-        forget(edited); /* once is enough */
+        pthread_mutex_unlock(&edits->mutex);
+        drop_baseline(edits); /* report only once */
     }
     tree_close(&now);
 }
 
-/* With the mutex held: until there is something to do. */
-static void wait_a_while(struct edited *edited)
+/* Waits for the next poll, a replacement or the close. The caller holds the mutex. */
+static void wait_for_poll(struct local_edits *edits)
 {
     struct timespec until;
     int rc = 0;
 
     clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += edited->every_ms / 1000;
-    until.tv_nsec += edited->every_ms % 1000 * 1000000;
+    until.tv_sec += edits->every_ms / 1000;
+    until.tv_nsec += edits->every_ms % 1000 * 1000000;
     until.tv_sec += until.tv_nsec / 1000000000;
     until.tv_nsec %= 1000000000;
-    while (rc == 0 && !edited->closing && !edited->replaced) {
-        rc = pthread_cond_timedwait(&edited->changed, &edited->mutex, &until);
+    while (rc == 0 && !edits->closing && !edits->replaced) {
+        rc = pthread_cond_timedwait(&edits->changed, &edits->mutex, &until);
     }
 }
 
 static void *run(void *owner)
 {
-    struct edited *edited = owner;
+    struct local_edits *edits = owner;
 
-    pthread_mutex_lock(&edited->mutex);
-    while (!edited->closing) {
-        bool replaced = edited->replaced;
+    pthread_mutex_lock(&edits->mutex);
+    while (!edits->closing) {
+        bool replaced = edits->replaced;
 
-        edited->replaced = false;
-        pthread_mutex_unlock(&edited->mutex);
+        edits->replaced = false;
+        pthread_mutex_unlock(&edits->mutex);
         if (replaced) {
-            forget(edited);
-            edited->known = tree_open(&edited->right, edited->folder, 0, NULL) == 0;
+            drop_baseline(edits);
+            edits->known = tree_open(&edits->baseline, edits->folder, 0, NULL) == 0;
         } else {
-            look(edited);
+            compare(edits);
         }
-        pthread_mutex_lock(&edited->mutex);
-        wait_a_while(edited);
+        pthread_mutex_lock(&edits->mutex);
+        wait_for_poll(edits);
     }
-    pthread_mutex_unlock(&edited->mutex);
+    pthread_mutex_unlock(&edits->mutex);
     return NULL;
 }
 
-void edited_replaced(struct edited *edited)
+void local_edits_reset(struct local_edits *edits)
 {
-    if (edited != NULL) {
-        pthread_mutex_lock(&edited->mutex);
-        edited->replaced = true;
-        free(edited->path);
-        edited->path = NULL;
-        pthread_cond_broadcast(&edited->changed);
-        pthread_mutex_unlock(&edited->mutex);
+    if (edits != NULL) {
+        pthread_mutex_lock(&edits->mutex);
+        edits->replaced = true;
+        free(edits->path);
+        edits->path = NULL;
+        pthread_cond_broadcast(&edits->changed);
+        pthread_mutex_unlock(&edits->mutex);
     }
 }
 
-int edited_fd(const struct edited *edited)
+int local_edits_fd(const struct local_edits *edits)
 {
-    return edited != NULL ? edited->fd : -1;
+    return edits != NULL ? edits->fd : -1;
 }
 
-char *edited_take(struct edited *edited)
+char *local_edits_take(struct local_edits *edits)
 {
     uint64_t count;
-    ssize_t n = read(edited->fd, &count, sizeof(count));
+    ssize_t n = read(edits->fd, &count, sizeof(count));
     char *path;
 
     (void)n;
-    pthread_mutex_lock(&edited->mutex);
-    path = edited->path;
-    edited->path = NULL;
-    pthread_mutex_unlock(&edited->mutex);
+    pthread_mutex_lock(&edits->mutex);
+    path = edits->path;
+    edits->path = NULL;
+    pthread_mutex_unlock(&edits->mutex);
     return path;
 }
 
-static void edited_free(struct edited *edited)
+static void free_edits(struct local_edits *edits)
 {
-    forget(edited);
-    pthread_mutex_destroy(&edited->mutex);
-    pthread_cond_destroy(&edited->changed);
-    close(edited->fd);
-    free(edited->path);
-    free(edited);
+    drop_baseline(edits);
+    pthread_mutex_destroy(&edits->mutex);
+    pthread_cond_destroy(&edits->changed);
+    close(edits->fd);
+    free(edits->path);
+    free(edits);
 }
 
-struct edited *edited_open(const char *folder, int64_t every_ms)
+struct local_edits *local_edits_open(const char *folder, int64_t every_ms)
 {
-    struct edited *edited;
+    struct local_edits *edits;
     pthread_condattr_t attributes;
 
     if (folder == NULL) {
         return NULL;
     }
-    edited = mem_zero(sizeof(*edited));
-    edited->folder = folder;
-    edited->every_ms = every_ms;
-    edited->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    pthread_mutex_init(&edited->mutex, NULL);
+    edits = mem_zero(sizeof(*edits));
+    edits->folder = folder;
+    edits->every_ms = every_ms;
+    edits->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    pthread_mutex_init(&edits->mutex, NULL);
     pthread_condattr_init(&attributes);
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&edited->changed, &attributes);
+    pthread_cond_init(&edits->changed, &attributes);
     pthread_condattr_destroy(&attributes);
-    if (pthread_create(&edited->thread, NULL, run, edited) != 0) {
-        edited_free(edited);
+    if (pthread_create(&edits->thread, NULL, run, edits) != 0) {
+        free_edits(edits);
         return NULL;
     }
-    return edited;
+    return edits;
 }
 
-void edited_close(struct edited *edited)
+void local_edits_close(struct local_edits *edits)
 {
-    if (edited != NULL) {
-        pthread_mutex_lock(&edited->mutex);
-        edited->closing = true;
-        pthread_cond_broadcast(&edited->changed);
-        pthread_mutex_unlock(&edited->mutex);
-        pthread_join(edited->thread, NULL);
-        edited_free(edited);
+    if (edits != NULL) {
+        pthread_mutex_lock(&edits->mutex);
+        edits->closing = true;
+        pthread_cond_broadcast(&edits->changed);
+        pthread_mutex_unlock(&edits->mutex);
+        pthread_join(edits->thread, NULL);
+        free_edits(edits);
     }
 }

@@ -1,23 +1,23 @@
-/* Notices when somebody edits the folder on the host: sizes and times of its files are
- * looked at now and then, on a thread of its own, since disks may be slow. */
+/* Detects local edits of the directory by polling the sizes and times of its files. Uses
+ * its own thread, because the disk may be slow. */
 #ifndef KVD_CLI_RELOAD_LOCAL_EDITS_H
 #define KVD_CLI_RELOAD_LOCAL_EDITS_H
 
 #include <stdint.h>
 
-struct edited;
+struct local_edits;
 
-/* NULL: there is no folder, or no thread. */
-struct edited *edited_open(const char *folder, int64_t every_ms);
-void edited_close(struct edited *edited);
+/* Returns NULL if folder is NULL or the thread cannot be started. */
+struct local_edits *local_edits_open(const char *folder, int64_t every_ms);
+void local_edits_close(struct local_edits *edits);
 
-/* The folder was replaced: what is there now is right. */
-void edited_replaced(struct edited *edited);
+/* Call after replacing the directory: its contents become the new baseline. */
+void local_edits_reset(struct local_edits *edits);
 
-/* Readable when a file was edited; -1 without one. */
-int edited_fd(const struct edited *edited);
+/* Readable after a file was edited; -1 if the argument is NULL. */
+int local_edits_fd(const struct local_edits *edits);
 
-/* Its path, once for each replacement; NULL: there is none. To be freed. */
-char *edited_take(struct edited *edited);
+/* Returns the allocated path of the edited file, once per replacement; or NULL. */
+char *local_edits_take(struct local_edits *edits);
 
 #endif

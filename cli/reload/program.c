@@ -53,7 +53,7 @@ int program_start(struct reload *r, struct err *err)
                               .job = true,
                               .no_login = true};
     struct variables env;
-    int rc = read_environment(r, &r->state.now, r->place.swap.folder, &env, err);
+    int rc = read_environment(r, &r->state.now, r->install.swap.folder, &env, err);
 
     r->child.exit_code = 0;
     if (rc == 0) {
@@ -74,7 +74,7 @@ int program_start_check(struct reload *r, struct err *err)
 {
     const struct reload_options *options = r->options;
     struct variables env;
-    int rc = read_environment(r, &r->state.next, r->place.swap.next, &env, err);
+    int rc = read_environment(r, &r->state.next, r->install.swap.next, &env, err);
 
     if (rc == 0 && options->check != NULL) {
         char *output =

@@ -18,8 +18,8 @@
 #include "cli/reload/stored.h"
 #include "cli/run/reaper.h"
 
-#define EDITED_EVERY_MS 60000
-#define PATH_SHOWN      200
+#define EDIT_POLL_MS 60000
+#define PATH_SHOWN   200
 
 /* ---- events ---- */
 
@@ -69,7 +69,7 @@ static void poll_check(struct reload *r)
 {
     struct err why = {0};
     enum check_state state =
-        r->check.child.pid != 0 ? check_look(&r->check, &why) : CHECK_RUNS;
+        r->check.child.pid != 0 ? check_poll(&r->check, &why) : CHECK_RUNS;
 
     if (state != CHECK_RUNS) {
         actions_run(r, (struct rollout_event){.kind = state == CHECK_PASSED
@@ -95,35 +95,36 @@ static void poll_intake(struct reload *r)
     if (unreadable && !r->state.started) {
         *r->err = why;
     } else if (unreadable) {
-        if (started && strcmp(why.text, r->trouble.text) != 0) {
+        if (started && strcmp(why.text, r->read_error.text) != 0) {
             fprintf(stderr, "Keeping the current configuration: %s\n", why.text);
         }
-        r->trouble = why;
-    } else if (r->trouble.code != 0 && !r->state.refresh &&
+        r->read_error = why;
+    } else if (r->read_error.code != 0 && !r->state.refresh &&
                r->state.candidate == CANDIDATE_NONE) {
         if (r->state.wanted.state == HOST_RUNS) {
             fputs("The configuration is readable again and is the same as before.\n",
                   stderr);
         }
-        r->trouble = (struct err){0};
+        r->read_error = (struct err){0};
     }
 }
 
-static void note_edit(struct reload *r)
+static void report_edit(struct reload *r)
 {
-    char *path = edited_take(r->edited);
+    char *path = local_edits_take(r->edits);
     char *shown = path != NULL ? plain_text(slice_str(path), PATH_SHOWN) : NULL;
 
     if (shown != NULL) {
         fprintf(stderr, "%s in %s was edited locally; the next release replaces it.\n",
-                shown, r->place.swap.folder);
-        snprintf(r->remark, sizeof(r->remark), "%s was edited locally", shown);
+                shown, r->install.swap.folder);
+        snprintf(r->edit_warning, sizeof(r->edit_warning), "%s was edited locally",
+                 shown);
     }
     free(shown);
     free(path);
 }
 
-/* The time until something is due; -1: nothing is. */
+/* Returns the time until the next deadline, or -1. */
 static int wait_ms(const struct reload *r)
 {
     const int64_t due[] = {rollout_deadline_ms(&r->state),
@@ -146,11 +147,10 @@ static void run_loop(struct reload *r)
 {
     while (!r->exits) {
         struct pollfd wait[] = {
-            {.fd = edited_fd(r->edited), .events = POLLIN},
+            {.fd = local_edits_fd(r->edits), .events = POLLIN},
             {.fd = r->signals.fd, .events = POLLIN},
             {.fd = intake_fd(r->intake), .events = POLLIN},
-            {.fd = r->check.child.pid != 0 ? r->check.complaint.fd : -1,
-             .events = POLLIN}};
+            {.fd = r->check.child.pid != 0 ? r->check.capture.fd : -1, .events = POLLIN}};
 
         poll(wait, ARRAY_LEN(wait), wait_ms(r));
         poll_signals(r);
@@ -158,7 +158,7 @@ static void run_loop(struct reload *r)
         poll_check(r);
         poll_intake(r);
         if (wait[0].revents != 0) {
-            note_edit(r);
+            report_edit(r);
         }
         actions_run(r, (struct rollout_event){.kind = ROLLOUT_TICK});
     }
@@ -169,7 +169,7 @@ static void run_loop(struct reload *r)
 
 /* ---- start and exit ---- */
 
-/* Reading means setting it: before there are other threads. */
+/* Reading the umask changes it briefly, so call this before starting threads. */
 static mode_t own_umask(void)
 {
     mode_t mask = umask(0);
@@ -193,8 +193,8 @@ static void load_state(struct reload *r)
 
     if (rc != 0) {
         r->backup.now = (struct config_version){0};
-    } else if (!r->place.now.known && r->backup.now.known) {
-        rc = intake_restore(r->intake, &r->backup, &r->place, &why);
+    } else if (!r->install.now.known && r->backup.now.known) {
+        rc = intake_restore(r->intake, &r->backup, &r->install, &why);
         r->restored = rc == 0;
     }
     if (rc != 0) {
@@ -207,9 +207,9 @@ static void load_state(struct reload *r)
                                             .files = options->into != NULL,
                                             .settle_ms = options->settle_ms,
                                             .grace_ms = options->grace_ms};
-    r->state.now = r->place.now;
-    r->state.good = r->place.last;
-    r->state.good_proven = r->place.now.known;
+    r->state.now = r->install.now;
+    r->state.good = r->install.last;
+    r->state.good_proven = r->install.now.known;
     failures_load(options, &r->state);
 }
 
@@ -226,7 +226,7 @@ static enum exit_code run_connected(struct session *session, struct reload *r)
     if (code != EXIT_OK) {
         return code;
     }
-    r->intake = intake_open(client, options, &r->place.swap, &r->signals.old, mask);
+    r->intake = intake_open(client, options, &r->install.swap, &r->signals.old, mask);
     load_state(r);
     if (hosts_report_open(client, options->prefixes, options->n_prefixes, &options->host,
                           say, NULL, &r->report, &error) != 0 ||
@@ -234,14 +234,14 @@ static enum exit_code run_connected(struct session *session, struct reload *r)
         err_set(r->err, error.code, "%s", error.text);
         code = EXIT_ERROR;
     } else {
-        r->edited = edited_open(r->place.swap.folder, EDITED_EVERY_MS);
-        edited_replaced(r->edited);
+        r->edits = local_edits_open(r->install.swap.folder, EDIT_POLL_MS);
+        local_edits_reset(r->edits);
         run_loop(r);
         code = (enum exit_code)r->state.exit_code;
     }
     intake_close(r->intake);
     hosts_report_close(r->report, code == EXIT_OK || r->state.shutdown_signal != 0);
-    edited_close(r->edited);
+    local_edits_close(r->edits);
     return code;
 }
 
@@ -252,16 +252,17 @@ enum exit_code reload_run(struct session *session, const struct reload_options *
     enum exit_code code;
     int rc = reaper_start(err);
 
-    rc = rc == 0 ? config_place_open(&r.place, options->into, options->yes, err) : rc;
-    rc = rc == 0 ? config_place_open_backup(&r.backup, options->backup, options->prefixes,
-                                            options->n_prefixes, options->yes, err)
-                 : rc;
+    rc = rc == 0 ? config_install_open(&r.install, options->into, options->yes, err) : rc;
+    rc = rc == 0
+             ? config_install_open_backup(&r.backup, options->backup, options->prefixes,
+                                          options->n_prefixes, options->yes, err)
+             : rc;
     rc = rc == 0 ? signals_open(&r.signals, err) : rc;
     code = rc == 0 ? run_connected(session, &r) : exit_code_of(rc);
     if (rc == 0) {
         signals_close(&r.signals);
     }
-    config_place_close(&r.backup);
-    config_place_close(&r.place);
+    config_install_close(&r.backup);
+    config_install_close(&r.install);
     return code;
 }

@@ -1,6 +1,6 @@
-/* What the files of kvctl reload share. reload.c turns what happens into events for the
- * state machine (rollout.h), actions.c performs its actions, and program.c starts the
- * program and the check. */
+/* State shared by the files of kvctl reload. reload.c produces the events for the state
+ * machine (rollout.h), actions.c performs its actions, and program.c starts the program
+ * and the check. */
 #ifndef KVD_CLI_RELOAD_PARTS_H
 #define KVD_CLI_RELOAD_PARTS_H
 
@@ -18,17 +18,17 @@ struct reload {
     const char *const *command;
     struct rollout state;
     struct signals signals;
-    struct config_place place;  /* --into */
-    struct config_place backup; /* --backup */
-    bool restored;              /* the directory was filled from the backup */
+    struct config_install install; /* --into */
+    struct config_install backup;  /* --backup */
+    bool restored;                 /* the directory was filled from the backup */
     struct intake *intake;
     struct hosts_report *report;
-    struct edited *edited;
-    char remark[ERR_TEXT_MAX]; /* about a local edit, for the report */
+    struct local_edits *edits;
+    char edit_warning[ERR_TEXT_MAX]; /* about a local edit, for the report */
     struct child child;
     struct watchdog watchdog; /* stops the program's job if kvctl is killed */
     struct check check;
-    struct err trouble; /* why the cluster could not be read; logged once */
+    struct err read_error; /* why the cluster could not be read; logged once */
     bool exits;
     struct err *err; /* why kvctl exits */
 };

@@ -1,4 +1,4 @@
-/* The lock and the key lie among the reports of hosts, where hosts may write. */
+/* The semaphore and the key are stored among the host reports, where hosts may write. */
 #include "cli/reload/rollout_slot.h"
 
 #include <jansson.h>
@@ -10,28 +10,28 @@
 #include "cli/files/json_text.h"
 #include "cli/files/layout.h"
 
-struct turn {
+struct rollout_slot {
     struct kvd_client *client;
     const char *host;
     uint32_t slots;
     char *lock_name;
     char *stopped_key;
-    struct kvd_lock *lock; /* NULL: it is not ours */
+    struct kvd_lock *lock; /* NULL: not held */
 
-    pthread_mutex_t mutex;    /* of what follows */
-    struct kvd_client *scope; /* of who waits, and of the lock; or NULL */
+    pthread_mutex_t mutex;    /* protects the fields below */
+    struct kvd_client *scope; /* of the wait and the lock; or NULL */
     bool newer;
 };
 
-/* ---- who stopped it ---- */
+/* ---- halting ---- */
 
-/* ERR_STALE: these very switches brought what failed elsewhere. */
-static int look_if_stopped(struct turn *turn, const char *switches, struct err *err)
+/* Returns ERR_STALE if the same switches failed on another host. */
+static int check_halted(struct rollout_slot *slot, const char *switches, struct err *err)
 {
     struct kvd_error error = {0};
     struct kvd_result *found;
     json_t *stopped;
-    int rc = kvd_get(turn->client, kvd_key(turn->stopped_key), NULL, &found, &error);
+    int rc = kvd_get(slot->client, kvd_key(slot->stopped_key), NULL, &found, &error);
 
     if (rc != 0) {
         return err_set(err, ERR_NETWORK, "%s", error.text);
@@ -53,7 +53,7 @@ static int look_if_stopped(struct turn *turn, const char *switches, struct err *
     return rc;
 }
 
-void turn_stop_others(struct turn *turn, const char *switches)
+void rollout_slot_halt_others(struct rollout_slot *slot, const char *switches)
 {
     json_t *stopped;
     char *text;
@@ -61,40 +61,40 @@ void turn_stop_others(struct turn *turn, const char *switches)
     if (switches == NULL) {
         return;
     }
-    stopped = json_pack("{s:s,s:s}", "switches", switches, "host", turn->host);
+    stopped = json_pack("{s:s,s:s}", "switches", switches, "host", slot->host);
     text = json_dumps(stopped, JSON_COMPACT);
-    if (text != NULL) { /* not written: the others find out by themselves */
-        kvd_put(turn->client, kvd_str(turn->stopped_key), kvd_str(text), NULL, NULL,
+    if (text != NULL) { /* if this fails, each host detects the failure itself */
+        kvd_put(slot->client, kvd_str(slot->stopped_key), kvd_str(text), NULL, NULL,
                 NULL);
     }
     free(text);
     json_decref(stopped);
 }
 
-/* ---- turns ---- */
+/* ---- slots ---- */
 
-void turn_begin(struct turn *turn)
+void rollout_slot_begin(struct rollout_slot *slot)
 {
-    pthread_mutex_lock(&turn->mutex);
-    turn->newer = false;
-    pthread_mutex_unlock(&turn->mutex);
+    pthread_mutex_lock(&slot->mutex);
+    slot->newer = false;
+    pthread_mutex_unlock(&slot->mutex);
 }
 
-int turn_take(struct turn *turn, const char *switches, struct err *err)
+int rollout_slot_acquire(struct rollout_slot *slot, const char *switches, struct err *err)
 {
-    struct kvd_lock_options options = {.mode = KVD_SLOTS, .slots = turn->slots};
+    struct kvd_lock_options options = {.mode = KVD_SLOTS, .slots = slot->slots};
     struct kvd_error error = {.code = KVD_CANCELED,
                               .text = "a newer configuration exists"};
     bool newer;
     int rc;
 
-    pthread_mutex_lock(&turn->mutex);
-    newer = turn->newer;
-    rc = newer ? KVD_CANCELED : kvd_scope(turn->client, &turn->scope, &error);
-    pthread_mutex_unlock(&turn->mutex);
+    pthread_mutex_lock(&slot->mutex);
+    newer = slot->newer;
+    rc = newer ? KVD_CANCELED : kvd_scope(slot->client, &slot->scope, &error);
+    pthread_mutex_unlock(&slot->mutex);
     if (rc == 0) {
-        rc = kvd_lock_acquire(turn->scope, kvd_str(turn->lock_name), &options,
-                              &turn->lock, &error);
+        rc = kvd_lock_acquire(slot->scope, kvd_str(slot->lock_name), &options,
+                              &slot->lock, &error);
     }
     if (rc == KVD_UNSUPPORTED) {
         return err_set(err, rc,
@@ -104,61 +104,61 @@ int turn_take(struct turn *turn, const char *switches, struct err *err)
         return err_set(err, rc == KVD_CANCELED || rc == KVD_REFUSED ? rc : ERR_NETWORK,
                        "waiting for an --at-most slot: %s", error.text);
     }
-    return switches != NULL ? look_if_stopped(turn, switches, err) : 0;
+    return switches != NULL ? check_halted(slot, switches, err) : 0;
 }
 
-void turn_end(struct turn *turn)
+void rollout_slot_release(struct rollout_slot *slot)
 {
     struct kvd_client *scope;
 
-    if (turn->lock != NULL) {
-        kvd_lock_release(turn->lock, NULL);
-        turn->lock = NULL;
+    if (slot->lock != NULL) {
+        kvd_lock_release(slot->lock, NULL);
+        slot->lock = NULL;
     }
-    pthread_mutex_lock(&turn->mutex);
-    scope = turn->scope;
-    turn->scope = NULL;
-    pthread_mutex_unlock(&turn->mutex);
+    pthread_mutex_lock(&slot->mutex);
+    scope = slot->scope;
+    slot->scope = NULL;
+    pthread_mutex_unlock(&slot->mutex);
     kvd_close(scope);
 }
 
-void turn_interrupt(struct turn *turn)
+void rollout_slot_interrupt(struct rollout_slot *slot)
 {
-    pthread_mutex_lock(&turn->mutex);
-    turn->newer = true;
-    if (turn->scope != NULL) {
-        kvd_cancel(turn->scope); /* a lock that is held stays so */
+    pthread_mutex_lock(&slot->mutex);
+    slot->newer = true;
+    if (slot->scope != NULL) {
+        kvd_cancel(slot->scope); /* does not release a held lock */
     }
-    pthread_mutex_unlock(&turn->mutex);
+    pthread_mutex_unlock(&slot->mutex);
 }
 
-/* ---- life ---- */
+/* ---- open and close ---- */
 
-struct turn *turn_open(struct kvd_client *client, const char *prefix, const char *host,
-                       uint32_t slots)
+struct rollout_slot *rollout_slot_open(struct kvd_client *client, const char *prefix,
+                                       const char *host, uint32_t slots)
 {
-    struct turn *turn = mem_zero(sizeof(*turn));
+    struct rollout_slot *slot = mem_zero(sizeof(*slot));
     size_t len = strlen(prefix);
 
     while (len > 0 && prefix[len - 1] == '/') {
         len--;
     }
-    turn->client = client;
-    turn->host = host;
-    turn->slots = slots;
-    turn->lock_name = mem_printf("%.*s" LAYOUT_HOSTS ".turns", (int)len, prefix);
-    turn->stopped_key = mem_printf("%.*s" LAYOUT_HOSTS ".stopped", (int)len, prefix);
-    pthread_mutex_init(&turn->mutex, NULL);
-    return turn;
+    slot->client = client;
+    slot->host = host;
+    slot->slots = slots;
+    slot->lock_name = mem_printf("%.*s" LAYOUT_HOSTS ".turns", (int)len, prefix);
+    slot->stopped_key = mem_printf("%.*s" LAYOUT_HOSTS ".stopped", (int)len, prefix);
+    pthread_mutex_init(&slot->mutex, NULL);
+    return slot;
 }
 
-void turn_close(struct turn *turn)
+void rollout_slot_close(struct rollout_slot *slot)
 {
-    if (turn != NULL) {
-        turn_end(turn);
-        pthread_mutex_destroy(&turn->mutex);
-        free(turn->lock_name);
-        free(turn->stopped_key);
-        free(turn);
+    if (slot != NULL) {
+        rollout_slot_release(slot);
+        pthread_mutex_destroy(&slot->mutex);
+        free(slot->lock_name);
+        free(slot->stopped_key);
+        free(slot);
     }
 }

@@ -1,7 +1,7 @@
-/* Only so many hosts take a new configuration at a time: a lock with slots, which a host
- * holds until the program has settled. Where it fails first, it is stopped for all that
- * still wait, by the key <prefix>.hosts/.stopped, which names the switches that brought
- * it: so a new switch lets all of them try again. */
+/* Limits how many hosts apply a new configuration at a time. Each host holds a slot of a
+ * semaphore until its program has settled. The first host that fails halts the waiting
+ * ones with the key <prefix>.hosts/.stopped. That key names the switches that caused the
+ * rollout, so a new switch lets all hosts try again. */
 #ifndef KVD_CLI_RELOAD_ROLLOUT_SLOT_H
 #define KVD_CLI_RELOAD_ROLLOUT_SLOT_H
 
@@ -10,27 +10,28 @@
 #include "base/err.h"
 #include "cli/lib/kvd.h"
 
-struct turn;
+struct rollout_slot;
 
-/* What is passed in must live as long. */
-struct turn *turn_open(struct kvd_client *client, const char *prefix, const char *host,
-                       uint32_t slots);
-void turn_close(struct turn *turn);
+/* The arguments must outlive the slot. */
+struct rollout_slot *rollout_slot_open(struct kvd_client *client, const char *prefix,
+                                       const char *host, uint32_t slots);
+void rollout_slot_close(struct rollout_slot *slot);
 
-/* What comes from now on is newer than what this is about. */
-void turn_begin(struct turn *turn);
+/* Begins a round: only later calls of rollout_slot_interrupt cancel its wait. */
+void rollout_slot_begin(struct rollout_slot *slot);
 
-/* Waits for one. switches: of config_switches; NULL: there are none, it cannot be
- * stopped. ERR_STALE: it was stopped, err says by whom. ERR_CANCELED: there may be
- * something newer. Else the cluster did not answer. */
-int turn_take(struct turn *turn, const char *switches, struct err *err);
+/* Waits for a slot. switches is from config_switches, or NULL if the rollout cannot be
+ * halted. Returns ERR_STALE, naming the host, if it was halted, or ERR_CANCELED if there
+ * may be a newer configuration. Other errors come from the cluster. */
+int rollout_slot_acquire(struct rollout_slot *slot, const char *switches,
+                         struct err *err);
 
-/* Gives it to the next one, if there is any to give. */
-void turn_end(struct turn *turn);
+/* Releases the slot, if it is held. */
+void rollout_slot_release(struct rollout_slot *slot);
 
-void turn_stop_others(struct turn *turn, const char *switches);
+void rollout_slot_halt_others(struct rollout_slot *slot, const char *switches);
 
-/* There is something newer: ends the waiting in another thread. */
-void turn_interrupt(struct turn *turn);
+/* Cancels the wait in another thread, because there is a newer configuration. */
+void rollout_slot_interrupt(struct rollout_slot *slot);
 
 #endif

@@ -1,6 +1,6 @@
-/* An object with a member for each key ("=/db/host") and each prefix ("*" and it), whose
- * value is an array of keys and values in turn. Texts of JSON are characters, and these
- * are bytes: each byte becomes the character with its number. */
+/* A JSON object with a member for each key ("=/db/host") and each prefix (marked by "*"
+ * instead of "="), whose value is an array of alternating keys and values. JSON strings
+ * cannot hold arbitrary bytes, so each byte becomes the code point with its number. */
 #include "cli/reload/saved_values.h"
 
 #include <stdlib.h>
@@ -46,7 +46,7 @@ static struct slice bytes_of(const json_t *value, struct arena *arena)
     return slice_of(bytes, n);
 }
 
-/* The name of a member; to be freed. */
+/* Returns the allocated member name for a read. */
 static char *name_of(const struct values_read *read)
 {
     json_t *text = text_of(read->key);

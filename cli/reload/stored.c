@@ -120,7 +120,7 @@ int stored_add_backup(const char *into, const char *backup,
     return rc;
 }
 
-int stored_verify_backup(const struct config_place *backup, struct err *err)
+int stored_verify_backup(const struct config_install *backup, struct err *err)
 {
     struct file_digest digest;
     struct layers layers;
@@ -217,7 +217,7 @@ int stored_render(const char *into, struct filter *filter,
 }
 
 int stored_back_up(const char *into, const struct config_version *version,
-                   struct config_place *backup, struct err *err)
+                   struct config_install *backup, struct err *err)
 {
     struct path values = path_of(into, version->content);
     struct layers layers;
@@ -228,14 +228,14 @@ int stored_back_up(const char *into, const struct config_version *version,
     }
     if (strcmp(version->stored, backup->now.stored) == 0) {
         rc = saved_values_copy(values.text, backup->swap.folder, err);
-        return rc == 0 ? config_place_relabel(backup, version, err) : rc;
+        return rc == 0 ? config_install_relabel(backup, version, err) : rc;
     }
     rc = open_verified(into, version, &layers, err);
     rc = rc == 0 ? folder_swap_prepare(&backup->swap, err) : rc;
     rc = rc == 0 ? layers_write(&layers, backup->swap.next, false, err) : rc;
     rc = rc == 0 ? saved_values_copy(values.text, backup->swap.next, err) : rc;
     layers_close(&layers);
-    return rc == 0 ? config_place_take(backup, version, false, err) : rc;
+    return rc == 0 ? config_install_commit(backup, version, false, err) : rc;
 }
 
 void stored_prune(const char *into, const struct config_version *used, size_t n)

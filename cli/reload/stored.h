@@ -21,7 +21,7 @@ int stored_add_backup(const char *into, const char *backup,
                       struct config_version *version, struct err *err);
 
 /* Returns ERR_CORRUPT if the backup was modified since it was written. */
-int stored_verify_backup(const struct config_place *backup, struct err *err);
+int stored_verify_backup(const struct config_install *backup, struct err *err);
 
 bool stored_exists(const char *into, const struct config_version *version);
 
@@ -37,7 +37,7 @@ int stored_render(const char *into, struct filter *filter,
 
 /* Makes the version the backup, unless it already is. */
 int stored_back_up(const char *into, const struct config_version *version,
-                   struct config_place *backup, struct err *err);
+                   struct config_install *backup, struct err *err);
 
 /* Deletes everything that none of the versions refers to. */
 void stored_prune(const char *into, const struct config_version *used, size_t n);

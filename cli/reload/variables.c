@@ -13,15 +13,16 @@
 #include "cli/env_file.h"
 #include "cli/files/folder_read.h"
 
-#define ONE_BYTES (100 * KIB) /* the system takes a little more ... */
-#define ALL_BYTES (1 * MIB)   /* ... of each, and of all */
+#define ONE_BYTES (100 * KIB) /* per variable; below the kernel's limit */
+#define ALL_BYTES (1 * MIB)   /* in total; likewise */
 
-/* KVD_RELOAD_... are ours. */
+/* Names that begin with KVD_RELOAD_ are reserved. */
 static bool is_name(struct slice name)
 {
-    static const char ours[] = "KVD_RELOAD_";
+    static const char reserved[] = "KVD_RELOAD_";
 
-    if (name.len >= strlen(ours) && memcmp(name.ptr, ours, strlen(ours)) == 0) {
+    if (name.len >= strlen(reserved) &&
+        memcmp(name.ptr, reserved, strlen(reserved)) == 0) {
         return false;
     }
     for (size_t i = 0; i < name.len; i++) {
@@ -33,7 +34,7 @@ static bool is_name(struct slice name)
     return name.len > 0;
 }
 
-/* Values may be secrets: they are not shown. */
+/* Errors never quote a value, which may be secret. */
 static int add(void *owner, struct slice name, struct slice value, struct err *err)
 {
     struct variables *variables = owner;
@@ -47,7 +48,7 @@ static int add(void *owner, struct slice name, struct slice value, struct err *e
         if (strncmp(variables->items[i], (const char *)name.ptr, name.len) == 0 &&
             variables->items[i][name.len] == '=') {
             variables->bytes -= strlen(variables->items[i]) + 1;
-            free(variables->items[i]); /* the last one counts, as in a shell */
+            free(variables->items[i]); /* the last definition wins, as in a shell */
             variables->items[i] = variables->items[--variables->n];
         }
     }
@@ -74,7 +75,7 @@ static struct slice without_last(struct slice text, uint8_t byte)
                     text.len - (text.len > 0 && text.ptr[text.len - 1] == byte));
 }
 
-/* base: of the files, as it is said to people. */
+/* base is the directory's name in error messages. */
 static int add_files(struct variables *variables, const struct tree *tree,
                      const char *base, struct err *err)
 {

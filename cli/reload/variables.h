@@ -1,5 +1,5 @@
-/* Variables of a program's environment out of files: of a folder each file is one,
- * without the last newline; of a single file each line NAME=VALUE. */
+/* Reads a program's environment variables from files. In a directory each file is one
+ * variable, without its final newline. In a single file each line is NAME=VALUE. */
 #ifndef KVD_CLI_RELOAD_VARIABLES_H
 #define KVD_CLI_RELOAD_VARIABLES_H
 
@@ -13,7 +13,8 @@ struct variables {
     size_t bytes;
 };
 
-/* path: in the folder. ERR_INVALID says what cannot be one, and where. */
+/* path is relative to folder. Returns ERR_INVALID with the location of an invalid
+ * variable. */
 int variables_read(struct variables *variables, const char *folder, const char *path,
                    struct err *err);
 void variables_free(struct variables *variables);

@@ -16,15 +16,15 @@
 #include "cli/print/quote.h"
 #include "lock.pb-c.h"
 
-#define NOTICE_AFTER_MS 1000 /* shorter waits are nobody's concern */
-#define NOTICE_AGAIN_MS 5000 /* then it looks whether it waits for another one */
+#define NOTICE_AFTER_MS 1000 /* shorter waits print nothing */
+#define NOTICE_AGAIN_MS 5000 /* between checks for a new holder */
 #define OUTER_AFTER_MS  200
 #define OUTER_AGAIN_MS  500
-#define ANSWER_MS       3000 /* for the answer after the server has waited */
+#define ANSWER_MS       3000 /* added to the server's wait */
 #define NAME_SHOWN      100
 
-/* False: the wait is over. */
-static bool rest(struct lock_wait *wait, int64_t ms)
+/* Sleeps. Returns false if the wait is over. */
+static bool sleep_ms(struct lock_wait *wait, int64_t ms)
 {
     struct timespec until;
     bool over;
@@ -58,7 +58,7 @@ static int inspect(struct lock_wait *wait, struct arena *arena,
 }
 
 /* "Waiting for the lock "deploy", held by ada on host7, process 123, for 3m12s." */
-static void tell(const struct lock_wait *wait, const Kvd__V1__LockHold *first)
+static void print_holder(const struct lock_wait *wait, const Kvd__V1__LockHold *first)
 {
     char *name = plain_text(slice_str(wait->options.name), NAME_SHOWN);
     char owner[LOCK_TEXT_MAX];
@@ -80,16 +80,17 @@ static void tell(const struct lock_wait *wait, const Kvd__V1__LockHold *first)
 static void *notice(void *arg)
 {
     struct lock_wait *wait = arg;
-    int64_t told = 0; /* the token of whom */
+    int64_t reported = 0; /* token of the last reported holder */
 
-    for (int64_t pause = NOTICE_AFTER_MS; rest(wait, pause); pause = NOTICE_AGAIN_MS) {
+    for (int64_t pause = NOTICE_AFTER_MS; sleep_ms(wait, pause);
+         pause = NOTICE_AGAIN_MS) {
         struct arena arena = {.max = LIMIT_CALL_ARENA};
         const Kvd__V1__LockInspectResponse *res;
 
         if (inspect(wait, &arena, &res) == 0 && res->n_line > 0 &&
-            res->line[0]->granted && res->line[0]->token != told) {
-            told = res->line[0]->token;
-            tell(wait, res->line[0]);
+            res->line[0]->granted && res->line[0]->token != reported) {
+            reported = res->line[0]->token;
+            print_holder(wait, res->line[0]);
         }
         arena_close(&arena);
     }
@@ -98,7 +99,7 @@ static void *notice(void *arg)
 
 /* ---- the outer locks ---- */
 
-/* The holds of a lease: its keys that are named after it. */
+/* Counts the holds of a lease, which are the keys named after it. */
 static size_t count_holds(const struct kvd_lease_state *state)
 {
     char mark[32];
@@ -111,8 +112,8 @@ static size_t count_holds(const struct kvd_lease_state *state)
     return n;
 }
 
-/* Another command under this lock waits for something, too. Were the lease in both lines,
- * it would seem to need all at once that the one or the other needs. */
+/* Returns whether another command under this lock is waiting too. With the lease in both
+ * queues, it would appear to need both locks at once, a false deadlock. */
 static bool is_busy(struct lock_wait *wait, int64_t lease)
 {
     struct kvd_lease_state *state;
@@ -126,19 +127,19 @@ static bool is_busy(struct lock_wait *wait, int64_t lease)
     return busy;
 }
 
-static void say_circle(struct lock_wait *wait, const struct kvd_error *why)
+static void report_deadlock(struct lock_wait *wait, const struct kvd_error *why)
 {
     pthread_mutex_lock(&wait->mutex);
-    if (!wait->over && !wait->circle) {
-        wait->circle = true;
+    if (!wait->over && !wait->deadlock) {
+        wait->deadlock = true;
         wait->why = *why;
         kvd_cancel(wait->options.client);
     }
     pthread_mutex_unlock(&wait->mutex);
 }
 
-/* A grant is given back: it is not for this lease. */
-static void leave_line(struct lock_wait *wait, const Kvd__V1__AcquireRequest *place)
+/* Releases a granted hold, because the outer lease does not need the lock. */
+static void release_hold(struct lock_wait *wait, const Kvd__V1__AcquireRequest *acquire)
 {
     Kvd__V1__ReleaseRequest request = KVD__V1__RELEASE_REQUEST__INIT;
     const Kvd__V1__ReleaseResponse *res;
@@ -146,15 +147,15 @@ static void leave_line(struct lock_wait *wait, const Kvd__V1__AcquireRequest *pl
         .method = &client_lock_release, .message = &request.base, .canceled = &kvd_never};
     struct arena arena = {.max = LIMIT_CALL_ARENA};
 
-    request.name = place->name;
-    request.lease = place->lease;
-    request.hold = place->hold;
+    request.name = acquire->name;
+    request.lease = acquire->lease;
+    request.hold = acquire->hold;
     kvd_ask(wait->scope, &call, &arena, &res, NULL);
     arena_close(&arena);
 }
 
-/* Stands in the line for some time. */
-static void stand(struct lock_wait *wait, int64_t lease, unsigned attempt)
+/* Joins the wait queue with an outer lease for a limited time. */
+static void join_queue(struct lock_wait *wait, int64_t lease, unsigned attempt)
 {
     Kvd__V1__AcquireRequest request = KVD__V1__ACQUIRE_REQUEST__INIT;
     Kvd__V1__LockOwner owner = KVD__V1__LOCK_OWNER__INIT;
@@ -182,14 +183,14 @@ static void stand(struct lock_wait *wait, int64_t lease, unsigned attempt)
     call.timeout_ms = request.wait_ms + ANSWER_MS;
     rc = kvd_ask(wait->scope, &call, &arena, &res, &why);
     if (rc == 0 && res->acquired) {
-        leave_line(wait, &request);
+        release_hold(wait, &request);
     } else if (rc == KVD_REFUSED && refusal_in(why.text) == REFUSAL_DEADLOCK) {
-        say_circle(wait, &why);
+        report_deadlock(wait, &why);
     }
     arena_close(&arena);
 }
 
-static void *wait_outside(void *arg)
+static void *queue_outer_lease(void *arg)
 {
     struct lock_wait *wait = arg;
     unsigned attempt = 0;
@@ -198,9 +199,9 @@ static void *wait_outside(void *arg)
     pthread_mutex_lock(&wait->mutex);
     lease = wait->options.outer.items[wait->n_taken++].lease;
     pthread_mutex_unlock(&wait->mutex);
-    for (int64_t pause = OUTER_AFTER_MS; rest(wait, pause); pause = OUTER_AGAIN_MS) {
+    for (int64_t pause = OUTER_AFTER_MS; sleep_ms(wait, pause); pause = OUTER_AGAIN_MS) {
         if (!is_busy(wait, lease)) {
-            stand(wait, lease, attempt++);
+            join_queue(wait, lease, attempt++);
         }
     }
     return NULL;
@@ -228,7 +229,7 @@ void run_lock_wait_begin(struct lock_wait *wait, const struct lock_wait_options 
     }
     if (!options->election && options->mode != KVD_SLOTS) {
         for (size_t i = 0; i < options->outer.n; i++) {
-            start(wait, wait_outside);
+            start(wait, queue_outer_lease);
         }
     }
 }
@@ -246,10 +247,10 @@ bool run_lock_wait_end(struct lock_wait *wait, struct kvd_error *why)
         pthread_join(wait->threads[i], NULL);
     }
     kvd_close(wait->scope);
-    if (wait->circle) {
+    if (wait->deadlock) {
         *why = wait->why;
     }
     pthread_cond_destroy(&wait->changed);
     pthread_mutex_destroy(&wait->mutex);
-    return wait->circle;
+    return wait->deadlock;
 }

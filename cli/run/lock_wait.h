@@ -34,7 +34,7 @@ struct lock_wait {
     pthread_mutex_t mutex;
     pthread_cond_t changed;
     bool over;
-    bool circle;
+    bool deadlock;
     struct kvd_error why; /* describes the deadlock cycle */
 };
 

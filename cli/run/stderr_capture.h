@@ -8,23 +8,23 @@
 
 #include "base/err.h"
 
-struct complaint {
+struct stderr_capture {
     int fd;         /* read end of the pipe; -1: closed */
     bool discard;   /* neither forward nor keep anything; set after opening */
     char line[200]; /* private from here on */
     size_t len;
-    bool whole;
+    bool complete;
 };
 
 /* Stores the write end, for the command, in *theirs. Returns ERR_IO on failure. */
-int complaint_open(struct complaint *complaint, int *theirs, struct err *err);
+int stderr_capture_open(struct stderr_capture *capture, int *write_fd, struct err *err);
 
 /* Never blocks. */
-void complaint_read(struct complaint *complaint);
-void complaint_close(struct complaint *complaint);
+void stderr_capture_read(struct stderr_capture *capture);
+void stderr_capture_close(struct stderr_capture *capture);
 
 /* Returns ERR_REFUSED with the saved line or, if there is none, "WHO ended with CODE". */
-int complaint_explain(const struct complaint *complaint, const char *who, int exit_code,
-                      struct err *err);
+int stderr_capture_explain(const struct stderr_capture *capture, const char *who,
+                           int exit_code, struct err *err);
 
 #endif

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Runs on a thread of the library. The other threads go on with what they hold. */
+/* Runs on a library thread. Other threads keep using the files that they hold. */
 static int accept_release(void *owner, const struct kvd_files *files,
                           struct kvd_error *why)
 {
@@ -27,7 +27,7 @@ static int accept_release(void *owner, const struct kvd_files *files,
     return 0;
 }
 
-static void complain(void *owner, const char *text)
+static void print_message(void *owner, const char *text)
 {
     (void)owner;
     fprintf(stderr, "%s\n", text);
@@ -36,7 +36,7 @@ static void complain(void *owner, const char *text)
 int main(int argc, char **argv)
 {
     struct kvd_options options = {0};
-    struct kvd_config_options followed = {.accept = accept_release, .say = complain};
+    struct kvd_config_options followed = {.accept = accept_release, .say = print_message};
     const char *prefix = argc >= 4 ? argv[2] : NULL;
     struct kvd_client *client = NULL;
     struct kvd_config *config;
@@ -58,7 +58,7 @@ int main(int argc, char **argv)
         return 1;
     }
     sleep((unsigned)atoi(argv[3]));
-    files = kvd_config_files(config); /* whole as long as it is held */
+    files = kvd_config_files(config); /* unchanged until it is freed */
     printf("%zu files of %s\n", files->n_files, files->release);
     kvd_files_free(files);
     kvd_config_close(config);

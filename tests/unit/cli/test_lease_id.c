@@ -17,7 +17,7 @@ static int64_t parse(const char *text)
     return id;
 }
 
-Test(lease_id, hexadecimal_is_as_commands_print_it)
+Test(lease_id, hexadecimal_ids_are_accepted_as_printed)
 {
     cr_assert_eq(parse("694d5765fc71500b"), 0x694d5765fc71500b);
     cr_assert_eq(parse("1234567890123456"), 0x1234567890123456,
@@ -25,12 +25,12 @@ Test(lease_id, hexadecimal_is_as_commands_print_it)
     cr_assert_eq(parse("0"), 0);
 }
 
-Test(lease_id, decimals_of_whole_numbers_are_taken)
+Test(lease_id, exact_decimal_ids_are_accepted)
 {
     cr_assert_eq(parse("7587817042727751691"), 0x694d5765fc71500b);
 }
 
-Test(lease_id, ours_survive_readers_that_keep_53_bits)
+Test(lease_id, generated_ids_survive_rounding_to_53_bits)
 {
     for (int i = 0; i < 1000; i++) {
         int64_t id = lease_id_new();
@@ -46,7 +46,7 @@ Test(lease_id, ours_survive_readers_that_keep_53_bits)
     }
 }
 
-Test(lease_id, a_number_that_was_rounded_names_no_other_lease)
+Test(lease_id, a_rounded_id_never_names_another_lease)
 {
     int64_t id;
 
@@ -54,7 +54,7 @@ Test(lease_id, a_number_that_was_rounded_names_no_other_lease)
     cr_assert_not_null(strstr(err.text, "lease_hex"));
 }
 
-Test(lease_id, what_is_no_id_is_refused)
+Test(lease_id, invalid_ids_are_rejected)
 {
     static const char *const wrong[] = {"",  " 1", "x1", "1 ", "12345678901234567890123",
                                         "-", "0x"};

@@ -103,7 +103,7 @@ static int read_all(int *rc)
     return n;
 }
 
-Test(pages, small_keys_come_in_few_pages)
+Test(pages, small_keys_need_few_pages)
 {
     int rc;
 
@@ -113,7 +113,7 @@ Test(pages, small_keys_come_in_few_pages)
     cr_assert_leq(server.n_calls, 3);
 }
 
-Test(pages, what_is_too_large_comes_in_parts)
+Test(pages, an_oversized_page_is_split)
 {
     int rc;
 
@@ -123,7 +123,7 @@ Test(pages, what_is_too_large_comes_in_parts)
     cr_assert_gt(n_refused, 0);
 }
 
-Test(pages, one_key_that_is_too_large_is_a_failure)
+Test(pages, a_single_oversized_key_is_an_error)
 {
     int rc;
 

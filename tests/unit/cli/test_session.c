@@ -49,7 +49,7 @@ static bool same(const char *a, const char *b)
     return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
 }
 
-Test(session, the_command_line_says_who_calls_before_the_environment_does)
+Test(session, command_line_credentials_override_the_environment)
 {
     static const struct said rows[] = {
         {{"KVCTL_PASSWORD", "env"}, {"--user", "al:typed"}, "al", "typed", NULL, NULL},

@@ -97,7 +97,7 @@ static int read_when_it_is_gone(bool fixed, struct err *err)
     return rc;
 }
 
-Test(member_query, a_learned_member_serves_when_the_given_one_is_gone)
+Test(member_query, a_discovered_member_replaces_an_unreachable_endpoint)
 {
     struct err err;
 
@@ -105,7 +105,7 @@ Test(member_query, a_learned_member_serves_when_the_given_one_is_gone)
     cr_assert_eq(read_when_it_is_gone(false, &err), 0, "%s", err.text);
 }
 
-Test(member_query, another_cluster_behind_a_learned_address_is_not_asked_anything)
+Test(member_query, a_foreign_cluster_at_a_discovered_address_gets_no_calls)
 {
     struct err err;
 
@@ -116,7 +116,7 @@ Test(member_query, another_cluster_behind_a_learned_address_is_not_asked_anythin
     cr_assert_eq(atomic_load(&n_reads_of_b), 0, "but who it is");
 }
 
-Test(member_query, who_wants_the_given_endpoints_only_learns_of_no_others)
+Test(member_query, fixed_endpoints_disable_discovery)
 {
     struct err err;
 

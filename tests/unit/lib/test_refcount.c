@@ -262,7 +262,7 @@ static const struct waiting calls[] = {
     {"KV/Range", wait_load, KVD_CANCELED},
 };
 
-Test(life, closing_the_client_ends_every_call_that_waits)
+Test(refcount, closing_the_client_ends_every_waiting_call)
 {
     for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
         struct waiting w = calls[i];
@@ -277,7 +277,7 @@ Test(life, closing_the_client_ends_every_call_that_waits)
     }
 }
 
-Test(life, after_a_cancellation_nothing_waits_any_more)
+Test(refcount, no_call_waits_after_a_cancellation)
 {
     for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
         struct waiting w = calls[i];
@@ -329,7 +329,7 @@ static void resign(void)
     candidate = NULL;
 }
 
-Test(life, whoever_waits_for_something_is_woken_when_it_ends)
+Test(refcount, ending_an_object_wakes_its_waiters)
 {
     static const struct {
         struct waiting w;
@@ -375,7 +375,7 @@ static void on_lost(void *owner, const struct kvd_error *why)
     atomic_fetch_add((atomic_int *)owner, 1);
 }
 
-Test(life, what_is_closed_after_its_client_still_works_to_the_end)
+Test(refcount, objects_can_be_closed_after_their_client)
 {
     atomic_int n_losses = 0;
     struct kvd_lock_options options = {.lost = on_lost, .lost_owner = &n_losses};
@@ -405,7 +405,7 @@ Test(life, what_is_closed_after_its_client_still_works_to_the_end)
     end();
 }
 
-Test(life, a_lock_is_lost_with_the_lease_that_the_program_closes)
+Test(refcount, closing_a_lease_loses_its_lock)
 {
     atomic_int n_losses = 0;
     struct kvd_lock_options options = {.lost = on_lost, .lost_owner = &n_losses};
@@ -442,7 +442,7 @@ static void close_all(void *owner, struct kvd_watch *of, const struct kvd_news *
     atomic_store(&told, true);
 }
 
-Test(life, a_callback_may_close_the_client_and_itself)
+Test(refcount, a_callback_may_close_the_client_and_itself)
 {
     struct kvd_watch_options options = {.cb = close_all};
 
@@ -469,7 +469,7 @@ static void ask_in_callback(void *owner, struct kvd_watch *of,
     }
 }
 
-Test(life, a_callback_that_waits_does_not_hold_up_the_end)
+Test(refcount, a_waiting_callback_does_not_block_the_close)
 {
     struct waiting w = {"KV/Range", wait_get, KVD_CANCELED};
     struct kvd_watch_options options = {.cb = ask_in_callback, .owner = &w};
@@ -492,7 +492,7 @@ Test(life, a_callback_that_waits_does_not_hold_up_the_end)
 
 /* ---- scopes ---- */
 
-Test(life, a_scope_ends_by_itself_and_with_its_client)
+Test(refcount, a_scope_closes_separately_or_with_its_client)
 {
     struct waiting w = {"Acquire", wait_lock, KVD_CANCELED};
     struct kvd_client *whole;
@@ -595,7 +595,7 @@ static int use_all_in_child(void)
     return 0;
 }
 
-Test(life, after_a_fork_the_child_is_told_and_the_parents_go_on)
+Test(refcount, a_fork_fails_calls_in_the_child_only)
 {
     int status;
     pid_t child;

@@ -66,7 +66,7 @@ static void done(void)
     servers_close(&servers);
 }
 
-Test(servers, learned_ones_come_after_all_that_were_given, .fini = done)
+Test(servers, discovered_servers_follow_the_configured_ones, .fini = done)
 {
     struct endpoint b;
 
@@ -93,14 +93,14 @@ Test(servers, a_new_list_replaces_the_old_one, .fini = done)
     cr_assert_str_eq(round_of(), "a d ");
 }
 
-Test(servers, learners_are_passed_over, .fini = done)
+Test(servers, learners_are_skipped, .fini = done)
 {
     open_with("a", false);
     learn("a", (const char *[]){"http://b:1"}, 1, true);
     cr_assert_str_eq(round_of(), "a ");
 }
 
-Test(servers, addresses_that_lead_elsewhere_from_here_are_passed_over, .fini = done)
+Test(servers, addresses_local_to_another_host_are_skipped, .fini = done)
 {
     open_with("a", false);
     LEARN("a", "http://localhost:1", "http://127.0.0.2:1", "http://[::1]:1",
@@ -111,22 +111,21 @@ Test(servers, addresses_that_lead_elsewhere_from_here_are_passed_over, .fini = d
     cr_assert_str_eq(round_of(), "a localhost ::1 ");
 }
 
-Test(servers, who_was_given_tls_is_never_led_to_plain_text, .fini = done)
+Test(servers, a_tls_client_skips_plaintext_urls, .fini = done)
 {
     open_with("https://a,b", true);
     LEARN("a", "http://c:1", "https://d:1");
     cr_assert_str_eq(round_of(), "a b d ");
 }
 
-Test(servers, who_was_given_plain_text_has_no_authorities_to_judge_certificates,
-     .fini = done)
+Test(servers, a_plaintext_client_skips_tls_urls, .fini = done)
 {
     open_with("a", false);
     LEARN("a", "http://c:1", "https://d:1");
     cr_assert_str_eq(round_of(), "a c ");
 }
 
-Test(servers, no_more_are_learned_than_there_is_room_for, .fini = done)
+Test(servers, the_number_of_discovered_servers_is_limited, .fini = done)
 {
     char texts[SERVERS_LEARNED_MAX + 5][32];
     const char *urls[SERVERS_LEARNED_MAX + 5];

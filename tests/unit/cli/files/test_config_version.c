@@ -23,12 +23,12 @@ static void expect_text(char *text, const char *wanted)
     free(text);
 }
 
-Test(config_version, a_note_comes_back_as_it_was)
+Test(config_version, a_note_round_trips)
 {
     struct config_version version = version_of("/base/releases/v1/", "/app/, x/");
     struct config_version read = {0};
 
-    config_note_take(&read, config_note(&version));
+    config_note_parse(&read, config_note(&version));
     cr_assert_eq(read.n, 2);
     cr_assert_eq(read.revision, 34);
     cr_assert_eq(read.layers[1].files, 5);
@@ -36,16 +36,16 @@ Test(config_version, a_note_comes_back_as_it_was)
     cr_assert(!config_differs(&read, &version));
 }
 
-Test(config_version, notes_of_another_form_say_nothing)
+Test(config_version, unknown_note_lines_are_ignored)
 {
     struct config_version read = {0};
 
-    config_note_take(&read, NULL);
-    config_note_take(&read, strdup("some words\n\n3 files from nowhere"));
+    config_note_parse(&read, NULL);
+    config_note_parse(&read, strdup("some words\n\n3 files from nowhere"));
     cr_assert_eq(read.n, 0);
 }
 
-Test(config_version, what_is_different_is_named)
+Test(config_version, the_name_lists_the_changed_layers)
 {
     struct config_version old = version_of("/base/releases/v1/", "/app/releases/a1/");
     struct config_version new = version_of("/base/releases/v1/", "/app/releases/a2/");
@@ -60,7 +60,7 @@ Test(config_version, what_is_different_is_named)
     expect_text(config_ids(&new), "v1 a2");
 }
 
-Test(config_version, a_release_belongs_to_its_prefix_alone)
+Test(config_version, a_release_matches_only_its_own_prefix)
 {
     struct config_version version =
         version_of("/app/releases/a1/", "/app/eu/releases/e1/");

@@ -27,7 +27,7 @@ static struct slice read_of(const char *prefix)
     return copy_mark_read(rig_path("conf"), prefix, &arena);
 }
 
-Test(copy_mark, is_read_as_it_was_written)
+Test(copy_mark, round_trips)
 {
     cr_assert_eq(read_of("/app").len, 0);
     cr_assert_eq(copy_mark_write(rig_path("conf"), "/app/", slice_str("v1"), NULL), 0);
@@ -37,7 +37,7 @@ Test(copy_mark, is_read_as_it_was_written)
     cr_assert_str_eq(rig_read(".conf.release"), "v1\n/app\n");
 }
 
-Test(copy_mark, of_another_prefix_is_none)
+Test(copy_mark, is_ignored_for_another_prefix)
 {
     cr_assert_eq(copy_mark_write(rig_path("conf"), "/app", slice_str("v1"), NULL), 0);
 
@@ -45,7 +45,7 @@ Test(copy_mark, of_another_prefix_is_none)
     cr_assert_eq(read_of("/app2").len, 0);
 }
 
-Test(copy_mark, that_makes_no_sense_is_none)
+Test(copy_mark, is_ignored_if_malformed)
 {
     rig_write(".conf.release", "v1", 2);
 

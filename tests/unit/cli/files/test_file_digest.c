@@ -19,7 +19,7 @@ static bool same(const struct file_digest *a, const struct file_digest *b)
     return memcmp(a, b, sizeof(*a)) == 0;
 }
 
-Test(file_digest, content_names_and_modes_count)
+Test(file_digest, depends_on_content_names_and_modes)
 {
     struct file_digest first, other;
 
@@ -46,7 +46,7 @@ Test(file_digest, content_names_and_modes_count)
     cr_assert_not(same(&first, &other));
 }
 
-Test(file_digest, a_folder_with_a_link_is_not_from_here)
+Test(file_digest, a_directory_with_a_link_is_rejected)
 {
     struct file_digest digest;
 

@@ -10,7 +10,7 @@ static mode_t mode_of(const char *path)
     return file_modes_get(&modes, slice_str(path));
 }
 
-Test(file_modes, programs_and_private_files_have_their_own)
+Test(file_modes, executable_and_private_files_get_their_modes)
 {
     file_modes_open(&modes, slice_str("{\"executable\":[\"bin/run\",\"secret\"],"
                                       "\"private\":[\"db.password\",\"secret\"]}"));
@@ -22,7 +22,7 @@ Test(file_modes, programs_and_private_files_have_their_own)
     file_modes_close(&modes);
 }
 
-Test(file_modes, a_note_that_makes_no_sense_has_none)
+Test(file_modes, a_malformed_manifest_gives_default_modes)
 {
     static const char *const notes[] = {"", "{", "[]", "{\"executable\":\"a\"}",
                                         "{\"private\":[1,null,{}]}"};

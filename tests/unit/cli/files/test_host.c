@@ -25,7 +25,7 @@ static const char *followed(const char *const *who, size_t n)
     followed((const char *const[]){__VA_ARGS__},                                         \
              ARRAY_LEN(((const char *const[]){__VA_ARGS__})))
 
-Test(host, the_name_comes_before_labels_and_these_before_percentages)
+Test(host, ranks_name_then_labels_then_percentages)
 {
     cr_assert_str_eq(FOLLOWED("", "100%", "canary", "eu", "web-1"), "web-1");
     cr_assert_str_eq(FOLLOWED("", "100%", "eu", "canary"), "canary", "as given");
@@ -36,7 +36,7 @@ Test(host, the_name_comes_before_labels_and_these_before_percentages)
 }
 
 /* printf web-1 | sha256sum: c4719afa..., modulo 100 */
-Test(host, a_percentage_is_found_from_the_name_alone)
+Test(host, the_percentile_depends_only_on_the_name)
 {
     char below[8], above[8];
     unsigned at = host_percentile("web-1");
@@ -49,7 +49,7 @@ Test(host, a_percentage_is_found_from_the_name_alone)
     cr_assert_str_eq(FOLLOWED("", "100%", above), above, "the smallest one");
 }
 
-Test(host, what_is_no_percentage_is_a_word)
+Test(host, an_invalid_percentage_is_an_ordinary_word)
 {
     static const char *const words[] = {"%", "1000%", "x%", "-5%", "101%", "50"};
 

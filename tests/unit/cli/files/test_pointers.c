@@ -37,10 +37,10 @@ static void have(const char *key, struct slice value, int64_t rev)
 
 static void take(void)
 {
-    release_pointers_take(&all, list, n, &arena);
+    release_pointers_parse(&all, list, n, &arena);
 }
 
-Test(pointers, each_is_found_by_whose_it_is)
+Test(pointers, a_pointer_is_found_by_its_target)
 {
     have("/app/current", slice_str("/app/releases/v1/"), 5);
     have("/app/current-ly", slice_str("a file"), 5);
@@ -55,7 +55,7 @@ Test(pointers, each_is_found_by_whose_it_is)
     cr_assert_null(release_pointers_find(&all, slice_str("eu")));
 }
 
-Test(pointers, a_switch_is_read_as_it_was_written)
+Test(pointers, a_switch_record_round_trips)
 {
     struct release_step step = {slice_str(""), slice_str("v2"), slice_str("v1")};
     struct release_pointer after = {.name = {slice_str("v1"), slice_str("ab")}};
@@ -81,7 +81,7 @@ Test(pointers, a_switch_is_read_as_it_was_written)
     cr_assert(slice_eq(all.items[0].name.sum, slice_str("ab")), "as the note says");
 }
 
-Test(pointers, a_sum_is_only_that_of_what_was_switched_to)
+Test(pointers, a_checksum_applies_only_to_the_recorded_release)
 {
     struct release_pointer after = {.name = {slice_str("v1"), slice_str("ab")}};
     struct release_switch done = {.after = &after, .n_after = 1};

@@ -3,7 +3,7 @@
 
 #include "cli/files/release_sum.h"
 
-Test(release_sum, is_that_of_the_lines_of_sha256sum)
+Test(release_sum, matches_the_hash_of_sha256sum_output)
 {
     struct release_sum sum;
     char text[RELEASE_SUM_TEXT];

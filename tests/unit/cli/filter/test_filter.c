@@ -30,7 +30,7 @@ static void becomes(const char *path, const char *name)
               (const char *)found.ptr);
 }
 
-Test(filter, names_lose_the_ends_that_were_asked_for)
+Test(filter, configured_suffixes_are_removed_from_names)
 {
     open_with(true, ".age=age -d", ".gpg=gpg");
     becomes("a/up.conf.kvt", "a/up.conf");
@@ -66,7 +66,7 @@ static int apply(const char *path, const char *content)
     return filter_apply(filter, &file, &err);
 }
 
-Test(filter, the_last_end_comes_first)
+Test(filter, the_last_suffix_is_processed_first)
 {
     open_with(true, ".rot=tr A-Z N-ZA-M", NULL);
     cr_assert_eq(apply("a.conf.kvt.rot", "{{host}} FRPERG"), 0, "%s", err.text);
@@ -75,7 +75,7 @@ Test(filter, the_last_end_comes_first)
     cr_assert_eq(file.mode, 0600);
 }
 
-Test(filter, other_files_stay_as_they_are)
+Test(filter, other_files_are_unchanged)
 {
     open_with(true, ".rot=tr A-Z N-ZA-M", NULL);
     cr_assert_eq(apply("a.conf", "{{ANY}}"), 0);

@@ -27,7 +27,7 @@ static void gives(const char *command, const char *text, const char *expected)
               (int)buf_len(&out), (const char *)buf_slice(&out).ptr);
 }
 
-Test(pipe, the_result_is_what_comes_on_stdout)
+Test(pipe, the_result_is_stdout)
 {
     gives("tr a-z A-Z", "secret\n", "SECRET\n");
     gives("cat /dev/stdin", "by its name", "by its name");
@@ -35,7 +35,7 @@ Test(pipe, the_result_is_what_comes_on_stdout)
     gives("echo done", "not read at all", "done\n");
 }
 
-Test(pipe, large_files_go_through)
+Test(pipe, passes_large_files)
 {
     static char text[700 * 1000];
 
@@ -52,18 +52,18 @@ Test(pipe, the_reason_is_the_first_line_on_stderr)
     cr_assert_str_eq(err.text, "the command ended with 3");
 }
 
-Test(pipe, what_it_leaves_running_is_not_waited_for)
+Test(pipe, does_not_wait_for_background_processes)
 {
     gives("sleep 30 & echo done", "", "done\n");
 }
 
-Test(pipe, it_is_stopped_when_it_writes_too_much, .timeout = 30)
+Test(pipe, kills_a_command_with_too_much_output, .timeout = 30)
 {
     cr_assert_eq(run("yes", ""), ERR_TOO_BIG);
     cr_assert_str_eq(err.text, "the command wrote more than 1 MiB");
 }
 
-Test(pipe, nothing_of_it_reaches_our_own_output)
+Test(pipe, the_output_never_reaches_that_of_kvctl)
 {
     char path[] = "/tmp/kvd-pipe-XXXXXX";
     int fd = mkstemp(path);

@@ -73,7 +73,7 @@ static void refused(const char *text, int code, const char *why)
     cr_assert_str_eq(err.text, why);
 }
 
-Test(template, puts_values_and_defaults_in_place)
+Test(template, inserts_values_and_defaults)
 {
     gives("", "");
     gives("no place, { one } brace\r\n", "no place, { one } brace\r\n");
@@ -106,7 +106,7 @@ Test(template, has_literal_braces)
     gives("{{ \"{{\" }}host}}", "{{host}}");
 }
 
-Test(template, repeats_what_is_between_each_and_end)
+Test(template, repeats_the_body_of_each)
 {
     gives("{{each /web/}}{{name}}={{value}} on {{host}}\n{{end}}.",
           "a=10.0.0.1:80 on web-1\nb={{host}} on web-1\n.");
@@ -114,14 +114,14 @@ Test(template, repeats_what_is_between_each_and_end)
     gives("{{each /web/}}{{/db/host}} {{end}}", "10.0.0.9 10.0.0.9 ");
 }
 
-Test(template, lives_with_the_braces_of_json_and_shells)
+Test(template, allows_json_and_shell_braces)
 {
     gives("{\"a\":{\"h\":\"{{host}}\"}}", "{\"a\":{\"h\":\"web-1\"}}");
     gives("{{{/db/host}}}", "{10.0.0.9}");
     refused("{{/x|{}}}", ERR_INVALID, "a.kvt:1: {{/x|{}} cannot contain a brace");
 }
 
-Test(template, reads_a_key_once_and_tells_which)
+Test(template, reads_each_key_once_and_records_it)
 {
     gives("{{/db/host}}{{/db/host}}{{/no|}}{{/no|}}{{each /web/}}{{end}}",
           "10.0.0.910.0.0.9");
@@ -131,7 +131,7 @@ Test(template, reads_a_key_once_and_tells_which)
     cr_assert(values.reads[2].prefix);
 }
 
-Test(template, never_leaves_a_place_empty)
+Test(template, a_missing_key_is_an_error)
 {
     refused("a\nb {{/db/port}}", ERR_NOT_FOUND,
             "a.kvt:2: there is no key /db/port; if it is optional, use "
@@ -140,7 +140,7 @@ Test(template, never_leaves_a_place_empty)
     refused("\n\n{{/secret}}", ERR_REFUSED, "a.kvt:3: permission denied");
 }
 
-Test(template, refuses_what_it_does_not_know_with_its_line)
+Test(template, rejects_unknown_placeholders_with_the_line)
 {
     refused(
         "\n{{ .Host }}", ERR_INVALID,
@@ -159,7 +159,7 @@ Test(template, refuses_what_it_does_not_know_with_its_line)
             "a.kvt:1: {{each /b/}} cannot be nested");
 }
 
-Test(template, ends_where_the_result_gets_too_large)
+Test(template, fails_when_the_output_is_too_large)
 {
     room = 30;
     gives("{{host}}{{host}}{{host}}{{host}}{{host}}{{host}}",

@@ -175,7 +175,7 @@ static int64_t past(const char *text)
     return at_ms;
 }
 
-Test(moment, may_be_said_shortly_when_it_has_been)
+Test(moment, a_past_time_may_be_abbreviated)
 {
     setenv("TZ", "CET-1", 1);
     tzset();
@@ -189,7 +189,7 @@ Test(moment, may_be_said_shortly_when_it_has_been)
     cr_expect_eq(past("2026-12-18 14:05"), 1797599100000);
 }
 
-Test(moment, to_come_or_not_understood_is_refused)
+Test(moment, a_future_or_invalid_time_is_rejected)
 {
     static const char *const others[] = {"",      "2",   "7h later",        "24:00",
                                          "14:5x", "-2h", "2026-12-18 14:06"};

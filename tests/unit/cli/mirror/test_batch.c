@@ -39,7 +39,7 @@ static void add(struct change change)
 
 static bool takes(struct change change)
 {
-    return mirror_batch_takes(&batch, &change, 1, &limits);
+    return mirror_batch_fits(&batch, &change, 1, &limits);
 }
 
 Test(mirror_batch, only_the_last_value_of_a_key_is_kept)
@@ -54,7 +54,7 @@ Test(mirror_batch, only_the_last_value_of_a_key_is_kept)
     cr_assert(batch.changes[0].deleted);
 }
 
-Test(mirror_batch, a_key_that_is_made_anew_waits)
+Test(mirror_batch, a_recreated_key_needs_another_batch)
 {
     add(gone("a"));
     cr_assert_not(takes(put("a", "1")));
@@ -62,7 +62,7 @@ Test(mirror_batch, a_key_that_is_made_anew_waits)
     cr_assert(takes(put("b", "1")));
 }
 
-Test(mirror_batch, two_in_one_line_do_not_come_together)
+Test(mirror_batch, two_keys_of_one_queue_need_separate_batches)
 {
     add(hold("lock/1f", 0x1f));
     cr_assert_not(takes(hold("lock/2f", 0x2f)));
@@ -70,7 +70,7 @@ Test(mirror_batch, two_in_one_line_do_not_come_together)
     cr_assert(takes(hold("lock/data", 0x2f)), "it has no place in the line");
 }
 
-Test(mirror_batch, revisions_stay_whole)
+Test(mirror_batch, revisions_are_not_split)
 {
     struct change five[] = {put("a", ""), put("b", ""), put("c", ""), put("d", ""),
                             put("e", "")};
@@ -78,15 +78,15 @@ Test(mirror_batch, revisions_stay_whole)
 
     memset(large, 'x', 100);
     large[100] = '\0';
-    cr_assert(mirror_batch_takes(&batch, five, 5, &limits), "the first comes whole");
+    cr_assert(mirror_batch_fits(&batch, five, 5, &limits), "the first comes whole");
     add(put("z", ""));
-    cr_assert_not(mirror_batch_takes(&batch, five, 5, &limits));
-    cr_assert_not(mirror_batch_takes(&batch, five, 4, &limits));
-    cr_assert(mirror_batch_takes(&batch, five, 3, &limits));
+    cr_assert_not(mirror_batch_fits(&batch, five, 5, &limits));
+    cr_assert_not(mirror_batch_fits(&batch, five, 4, &limits));
+    cr_assert(mirror_batch_fits(&batch, five, 3, &limits));
     cr_assert_not(takes(put("y", large)));
 }
 
-Test(mirror_batch, what_was_made_stays_made)
+Test(mirror_batch, merging_preserves_the_created_flag)
 {
     struct change change = hold("lock/1f", 0x1f);
 

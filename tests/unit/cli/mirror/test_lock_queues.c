@@ -3,28 +3,28 @@
 
 #include "cli/mirror/lock_queues.h"
 
-static struct lines lines;
+static struct lock_queues queues;
 
 static void start(void)
 {
-    lines_open(&lines);
+    lock_queues_open(&queues);
 }
 
 static void stop(void)
 {
-    lines_close(&lines);
+    lock_queues_close(&queues);
 }
 
-TestSuite(mirror_lines, .init = start, .fini = stop);
+TestSuite(mirror_lock_queues, .init = start, .fini = stop);
 
 /* Names are LOCK/..., a letter for the lock. */
-static void add(const char *name, int64_t made, int64_t made_there)
+static void add(const char *name, int64_t created, int64_t target_created)
 {
-    lines_add(&lines, &(struct line_key){.change = {.key = slice_str(name)},
-                                         .line = slice_of(name, 1),
-                                         .made = made,
-                                         .made_there = made_there,
-                                         .same = true});
+    lock_queues_add(&queues, &(struct queue_key){.change = {.key = slice_str(name)},
+                                                 .queue = slice_of(name, 1),
+                                                 .created = created,
+                                                 .target_created = target_created,
+                                                 .same = true});
 }
 
 /* The names that must be written, in their order; those made anew in brackets. */
@@ -33,21 +33,21 @@ static const char *plan(void)
     static char text[100];
     size_t len = 0;
 
-    lines_plan(&lines);
+    lock_queues_plan(&queues);
     text[0] = '\0';
-    for (size_t i = 0; i < lines.n; i++) {
-        const struct line_key *key = &lines.keys[i];
+    for (size_t i = 0; i < queues.n; i++) {
+        const struct queue_key *key = &queues.keys[i];
 
-        if (line_key_differs(key)) {
+        if (queue_key_differs(key)) {
             len += (size_t)snprintf(
-                text + len, sizeof(text) - len, key->anew ? "(%.*s)" : "%.*s ",
+                text + len, sizeof(text) - len, key->recreate ? "(%.*s)" : "%.*s ",
                 (int)key->change.key.len, (const char *)key->change.key.ptr);
         }
     }
     return text;
 }
 
-Test(mirror_lines, who_came_first_is_written_first)
+Test(mirror_lock_queues, keys_are_written_in_creation_order)
 {
     add("a/1", 30, 0);
     add("a/2", 10, 0);
@@ -55,7 +55,7 @@ Test(mirror_lines, who_came_first_is_written_first)
     cr_assert_str_eq(plan(), "a/2 b/1 a/1 ");
 }
 
-Test(mirror_lines, a_line_in_order_stays)
+Test(mirror_lock_queues, an_ordered_queue_is_unchanged)
 {
     add("a/1", 30, 7);
     add("a/2", 10, 5);
@@ -63,7 +63,7 @@ Test(mirror_lines, a_line_in_order_stays)
     cr_assert_str_eq(plan(), "");
 }
 
-Test(mirror_lines, behind_a_wrong_place_all_are_made_anew)
+Test(mirror_lock_queues, keys_from_a_wrong_position_on_are_recreated)
 {
     add("a/1", 10, 7);
     add("a/2", 20, 5); /* it left and came back */
@@ -72,14 +72,14 @@ Test(mirror_lines, behind_a_wrong_place_all_are_made_anew)
     cr_assert_str_eq(plan(), "(a/2)(a/3)");
 }
 
-Test(mirror_lines, who_was_missing_comes_before_those_behind_him)
+Test(mirror_lock_queues, keys_after_a_missing_one_are_recreated)
 {
     add("a/1", 10, 0);
     add("a/2", 20, 5);
     cr_assert_str_eq(plan(), "a/1 (a/2)");
 }
 
-Test(mirror_lines, none_is_no_line)
+Test(mirror_lock_queues, no_keys_need_no_plan)
 {
     cr_assert_str_eq(plan(), "");
 }

@@ -3,7 +3,7 @@
 
 #include "cli/mirror/mark.h"
 
-Test(mirror_mark, a_position_comes_back)
+Test(mirror_mark, a_position_round_trips)
 {
     struct mark mark = {.state = MARK_EXACT,
                         .source = 0xfedcba9876543210,
@@ -23,7 +23,7 @@ Test(mirror_mark, a_position_comes_back)
     free(text);
 }
 
-Test(mirror_mark, a_cutover_comes_back)
+Test(mirror_mark, a_cutover_round_trips)
 {
     struct cutover cutover = {.stage = CUTOVER_FROZEN,
                               .source = 7,
@@ -42,7 +42,7 @@ Test(mirror_mark, a_cutover_comes_back)
     free(text);
 }
 
-Test(mirror_mark, what_others_wrote_is_refused)
+Test(mirror_mark, foreign_values_are_rejected)
 {
     static const char *const texts[] = {
         "", "x", "[]", "{}", "{\"state\":1}", "{\"state\":\"newer\",\"revision\":1}"};

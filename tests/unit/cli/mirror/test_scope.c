@@ -19,26 +19,28 @@ TestSuite(mirror_scope, .init = start, .fini = stop);
 
 static bool in_line(const char *key, int64_t lease, const char *name)
 {
-    struct slice line;
+    struct slice queue;
 
-    return line_of_key(slice_str(key), lease, &line) && slice_eq(line, slice_str(name));
+    return lock_queue_of_key(slice_str(key), lease, &queue) &&
+           slice_eq(queue, slice_str(name));
 }
 
-Test(mirror_scope, keys_get_the_other_prefix)
+Test(mirror_scope, keys_get_the_target_prefix)
 {
     struct scope scope;
 
     scope_init(&scope, "/app/", "/copy/of/", &arena);
-    cr_assert(slice_eq(scope_there(&scope, slice_str("/app/x"), &arena),
+    cr_assert(slice_eq(scope_target_key(&scope, slice_str("/app/x"), &arena),
                        slice_str("/copy/of/x")));
     cr_assert(slice_eq(scope.own[OWN_STATE], slice_str("_kvd/mirror/state//copy/of/")));
     scope_init(&scope, NULL, NULL, &arena);
-    cr_assert(slice_eq(scope_there(&scope, slice_str("x"), &arena), slice_str("x")));
+    cr_assert(slice_eq(scope_target_key(&scope, slice_str("x"), &arena), slice_str("x")));
     scope_init(&scope, "", "b/", &arena);
-    cr_assert(slice_eq(scope_there(&scope, slice_str("x"), &arena), slice_str("b/x")));
+    cr_assert(
+        slice_eq(scope_target_key(&scope, slice_str("x"), &arena), slice_str("b/x")));
 }
 
-Test(mirror_scope, its_own_keys_are_known)
+Test(mirror_scope, metadata_keys_are_recognized)
 {
     cr_assert(scope_is_own(slice_str("_kvd/mirror/state/")));
     cr_assert_not(scope_is_own(slice_str("_kvd/lock-released/a")));
@@ -46,7 +48,7 @@ Test(mirror_scope, its_own_keys_are_known)
     cr_assert_not(scope_is_own(slice_str("")));
 }
 
-Test(mirror_scope, places_in_line_are_known_by_their_names)
+Test(mirror_scope, queue_keys_are_recognized_by_name)
 {
     cr_assert(in_line("a/b/1f", 0x1f, "a/b"));
     cr_assert(in_line("a/1f.shared", 0x1f, "a"));

@@ -16,7 +16,7 @@ static FILE *begin(void)
     return out;
 }
 
-Test(fill, a_cell_goes_on_below_itself)
+Test(fill, a_cell_wraps_at_its_column)
 {
     FILE *out = begin();
 
@@ -32,7 +32,7 @@ Test(fill, a_cell_goes_on_below_itself)
     free(filled);
 }
 
-Test(fill, paragraphs_are_filled_and_examples_stay)
+Test(fill, paragraphs_wrap_and_examples_do_not)
 {
     char longest[201];
     FILE *out = begin();

@@ -12,7 +12,7 @@ static struct err err;
 static void have(const char *id, const char *sum)
 {
     items[catalog.n++] =
-        (struct release_info){.id = slice_str(id), .note.sum = slice_str(sum)};
+        (struct release_info){.id = slice_str(id), .manifest.sum = slice_str(sum)};
 }
 
 static void start(void)
@@ -39,7 +39,7 @@ static const struct release_info *found(const char *name)
     return catalog_find(&catalog, name, &info, &err) == 0 ? info : NULL;
 }
 
-Test(catalog, what_only_one_release_has_names_it)
+Test(catalog, a_unique_prefix_finds_a_release)
 {
     cr_assert_eq(found("v1"), &items[2]);
     cr_assert_eq(found("v"), &items[2]);
@@ -51,21 +51,21 @@ Test(catalog, what_only_one_release_has_names_it)
     cr_assert_null(found(""));
 }
 
-Test(catalog, what_several_have_is_refused)
+Test(catalog, an_ambiguous_prefix_is_rejected)
 {
     cr_assert_null(found("2026"));
     cr_assert_not_null(
         strstr(err.text, "is ambiguous: it matches 20261218T170511Z-1a2b3c4d, 2026"));
 }
 
-Test(catalog, current_is_what_the_pointer_names)
+Test(catalog, current_resolves_through_the_pointer)
 {
     cr_assert_null(found("current"));
     catalog.pointers.layout.pointer = slice_str("/app/releases/v1/");
     cr_assert_eq(found("current"), &items[2]);
 }
 
-Test(catalog, a_switch_ends_that_a_release_is_taken_back)
+Test(catalog, a_switch_clears_the_rolled_back_state)
 {
     struct release_step again = {.to = slice_str("v2")};
     struct release_switch log[] = {
@@ -75,7 +75,7 @@ Test(catalog, a_switch_ends_that_a_release_is_taken_back)
     };
     struct release_pointers pointers = {.log = log, .n_log = 3};
 
-    cr_assert_null(catalog_taken_back(&pointers, slice_str("v2")));
-    cr_assert_eq(catalog_taken_back(&pointers, slice_str("v3")), &log[2]);
-    cr_assert_null(catalog_taken_back(&pointers, slice_str("v4")));
+    cr_assert_null(catalog_find_rollback(&pointers, slice_str("v2")));
+    cr_assert_eq(catalog_find_rollback(&pointers, slice_str("v3")), &log[2]);
+    cr_assert_null(catalog_find_rollback(&pointers, slice_str("v4")));
 }

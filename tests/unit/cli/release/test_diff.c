@@ -43,14 +43,14 @@ Test(diff, text_is_compared_line_by_line)
                      "\\ No newline at end of file\n");
 }
 
-Test(diff, a_path_cannot_write_lines_of_its_own)
+Test(diff, a_path_cannot_inject_lines)
 {
     cr_assert_str_eq(of(item(NULL, "", 0), item("a\n+++ b", "x\n", 0)),
                      "--- /dev/null\n+++ \"conf/a\\n+++ b\"\n@@ -0,0 +1 @@\n+x\n");
 }
 
 /* As `diff -u` prints it. */
-Test(diff, files_that_come_and_go_are_shown_whole)
+Test(diff, added_and_deleted_files_are_shown_in_full)
 {
     cr_assert_str_eq(of(item("a", "x\n\ny", 0), item(NULL, "", 0)),
                      "--- v1/a\n+++ /dev/null\n@@ -1,3 +0,0 @@\n-x\n-\n-y\n"
@@ -69,7 +69,7 @@ Test(diff, a_mode_is_a_difference)
                      "v1/a is ordinary, conf/a is executable\n");
 }
 
-Test(diff, without_the_program_names_are_told)
+Test(diff, without_diff_only_names_are_printed)
 {
     setenv("PATH", "/nowhere", 1);
 
@@ -79,7 +79,7 @@ Test(diff, without_the_program_names_are_told)
 }
 
 /* More than one process compares at once. */
-Test(diff, many_files_are_printed_in_their_order)
+Test(diff, many_files_are_printed_in_order)
 {
     char path[16], left[32], right[32], expected[160];
     const char *at;

@@ -4,17 +4,18 @@
 
 #include "cli/release/hosts.h"
 
-static struct host_info report(const char *release, const char *wanted, const char *meant,
-                               enum host_state state, const char *why)
+static struct host_info report(const char *release, const char *wanted,
+                               const char *assigned, enum host_state state,
+                               const char *why)
 {
     return (struct host_info){.release = slice_str(release),
                               .wanted = slice_str(wanted),
-                              .meant = slice_str(meant),
+                              .assigned = slice_str(assigned),
                               .state = state,
                               .why = slice_str(why)};
 }
 
-Test(hosts, an_answer_counts_for_the_release_it_was_given_to)
+Test(hosts, a_report_applies_only_to_its_release)
 {
     struct host_info runs = report("v2", "v2", "v2", HOST_RUNS, "");
     struct host_info before = report("v1", "v1", "v2", HOST_RUNS, "");
@@ -23,23 +24,23 @@ Test(hosts, an_answer_counts_for_the_release_it_was_given_to)
     struct host_info back = report("v1", "v2", "v1", HOST_REFUSED, "no");
     struct host_info garbage = report("v1", "v2", "v2", HOST_UNKNOWN, "");
 
-    cr_assert_eq(host_answer(&runs), HOST_TOOK);
-    cr_assert_eq(host_answer(&before), HOST_TAKES);
-    cr_assert_eq(host_answer(&refused), HOST_TOOK_NOT);
-    cr_assert_eq(host_answer(&refused_another), HOST_TAKES);
-    cr_assert_eq(host_answer(&back), HOST_TAKES, "it has not said so yet");
-    cr_assert_eq(host_answer(&garbage), HOST_TOOK_NOT);
+    cr_assert_eq(host_answer(&runs), HOST_APPLIED);
+    cr_assert_eq(host_answer(&before), HOST_PENDING);
+    cr_assert_eq(host_answer(&refused), HOST_REJECTED);
+    cr_assert_eq(host_answer(&refused_another), HOST_PENDING);
+    cr_assert_eq(host_answer(&back), HOST_PENDING, "it has not said so yet");
+    cr_assert_eq(host_answer(&garbage), HOST_REJECTED);
 }
 
 static void expect_text(struct host_info info, const char *expected)
 {
-    char *text = host_trouble_text(&info);
+    char *text = host_problem_text(&info);
 
     cr_assert_str_eq(text, expected);
     free(text);
 }
 
-Test(hosts, troubles_are_told_in_words)
+Test(hosts, problems_are_described)
 {
     expect_text(report("v1", "v2", "v2", HOST_REFUSED, "bad \"prot\"\033[2J"),
                 "refused v2: bad \"prot\"\\x1b[2J (runs v1)");

@@ -32,7 +32,7 @@ static const char *ranges_after(const char *const *keys)
 
     owned_begin(&owned, &layout, &tree, &arena);
     for (; *keys != NULL; keys++) {
-        owned_see(&owned, slice_str(*keys));
+        owned_add_key(&owned, slice_str(*keys));
     }
     owned_end(&owned);
     text[0] = '\0';
@@ -50,13 +50,13 @@ static const char *ranges_after(const char *const *keys)
 
 #define RANGES(...) ranges_after((const char *const[]){__VA_ARGS__, NULL})
 
-Test(owned, all_below_the_prefix_is_ours_where_there_are_no_releases)
+Test(owned, a_prefix_without_releases_is_fully_owned)
 {
     cr_assert_str_eq(RANGES("/n/a", "/n/current", "/n/eu/current", "/n/releases/v1.md"),
                      "/n/ to /n0");
 }
 
-Test(owned, releases_and_their_pointer_are_not)
+Test(owned, releases_and_pointers_are_excluded)
 {
     cr_assert_str_eq(RANGES("/n/a", "/n/releases/r1/a", "/n/releases/r2/a"),
                      "/n/ to /n/current, /n/current+ to /n/current.log/, "
@@ -64,7 +64,7 @@ Test(owned, releases_and_their_pointer_are_not)
                      "/n/releases0 to /n0");
 }
 
-Test(owned, a_prefix_below_that_has_releases_is_another_s)
+Test(owned, a_nested_prefix_with_releases_is_excluded)
 {
     cr_assert_str_eq(RANGES("/n/eu-1/releases/r1/a", "/n/eu/x/releases/r1/a",
                             "/n/eu/releases/r1/a", "/n/eu/releases/r2/a"),
@@ -73,7 +73,7 @@ Test(owned, a_prefix_below_that_has_releases_is_another_s)
                      "/n/eu0 to /n0");
 }
 
-Test(owned, files_below_such_a_prefix_are_ours_but_not_its_releases)
+Test(owned, files_of_a_nested_prefix_are_owned_but_not_its_releases)
 {
     files[0] = (struct tree_file){.path = "eu/a"};
     tree.n = 1;
@@ -85,7 +85,7 @@ Test(owned, files_below_such_a_prefix_are_ours_but_not_its_releases)
                      "/n/eu/currentA to /n/eu/releases/, /n/eu/releases0 to /n0");
 }
 
-Test(owned, a_folder_may_have_files_that_look_like_releases)
+Test(owned, a_directory_may_have_files_that_look_like_releases)
 {
     files[0] = (struct tree_file){.path = "eu/releases/2024/notes"};
     tree.n = 1;

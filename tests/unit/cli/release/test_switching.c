@@ -47,8 +47,8 @@ static const char *after(void)
     size_t len = 0;
 
     text[0] = '\0';
-    for (size_t i = 0; i < plan.note.n_after; i++) {
-        const struct release_pointer *pointer = &plan.note.after[i];
+    for (size_t i = 0; i < plan.record.n_after; i++) {
+        const struct release_pointer *pointer = &plan.record.after[i];
 
         len += (size_t)snprintf(
             text + len, sizeof(text) - len, "%s%.*s %.*s", i > 0 ? ", " : "",
@@ -59,7 +59,7 @@ static const char *after(void)
     return text;
 }
 
-Test(switching, all_get_what_some_have_tried)
+Test(switching, a_canary_release_can_go_to_all_hosts)
 {
     runs("", "v1");
     runs("canary", "v2");
@@ -68,10 +68,10 @@ Test(switching, all_get_what_some_have_tried)
     cr_assert_eq(to("", "v2"), 0);
 
     cr_assert_str_eq(after(), "all v2");
-    cr_assert_eq(plan.note.n_steps, 1);
+    cr_assert_eq(plan.record.n_steps, 1);
 }
 
-Test(switching, all_get_nothing_else_while_some_try)
+Test(switching, a_canary_blocks_other_releases_for_all_hosts)
 {
     runs("", "v1");
     runs("canary", "v2");
@@ -81,7 +81,7 @@ Test(switching, all_get_nothing_else_while_some_try)
     cr_assert_not_null(strstr(err.text, "v2 is being tested on @canary"));
 }
 
-Test(switching, there_is_one_percentage)
+Test(switching, only_one_percentage_pointer_exists)
 {
     runs("", "v1");
     runs("10%", "v2");
@@ -92,7 +92,7 @@ Test(switching, there_is_one_percentage)
     cr_assert_str_eq(after(), "50% v2, all v1, eu v2");
 }
 
-Test(switching, none_ends_what_some_have)
+Test(switching, none_removes_an_override)
 {
     runs("", "v1");
     runs("eu", "v2");
@@ -100,22 +100,23 @@ Test(switching, none_ends_what_some_have)
     cr_assert_eq(to("eu", ""), 0);
 
     cr_assert_str_eq(after(), "all v1");
-    cr_assert_eq(plan.note.steps[0].to.len, 0);
+    cr_assert_eq(plan.record.steps[0].to.len, 0);
 }
 
-Test(switching, back_means_everywhere)
+Test(switching, a_rollback_applies_to_every_pointer)
 {
     runs("", "v2");
     runs("eu", "v2");
     runs("us", "v1");
 
-    switching_plan_back(&plan, &before, name("v2"), name("v0"), slice_str(""), &arena);
+    switching_plan_rollback(&plan, &before, name("v2"), name("v0"), slice_str(""),
+                            &arena);
 
     cr_assert_str_eq(after(), "all v0, us v1");
-    cr_assert_eq(plan.note.n_steps, 2);
+    cr_assert_eq(plan.record.n_steps, 2);
 }
 
-Test(switching, notes_sort_as_they_are_written)
+Test(switching, records_sort_in_write_order)
 {
     struct release_switch last = {
         .key = slice_str("/app/current.log/29991231T235959Z-ffffffff")};
@@ -128,7 +129,7 @@ Test(switching, notes_sort_as_they_are_written)
         slice_starts_with(plan.key, slice_str("/app/current.log/30000101T000000Z-")));
 }
 
-Test(switching, who_is_a_name_a_label_or_a_percentage)
+Test(switching, a_target_is_a_name_label_or_percentage)
 {
     static const char *const good[] = {"web-1", "eu", "1%", "99%", "b\xc3\xa9ta"};
     static const char *const bad[] = {"", "a/b", "0%", "100%", "x%", "a b", "\x1b", ".x"};

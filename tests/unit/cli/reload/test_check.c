@@ -19,13 +19,13 @@ static enum check_state judge(const char *command)
 
     err = (struct err){0};
     cr_assert_eq(check_start(&check, command, env, &mask, NULL, &err), 0, "%s", err.text);
-    while ((state = check_look(&check, &err)) == CHECK_RUNS) {
+    while ((state = check_poll(&check, &err)) == CHECK_RUNS) {
         usleep(1000);
     }
     return state;
 }
 
-Test(check, its_exit_code_decides)
+Test(check, the_exit_code_is_the_result)
 {
     cr_assert_eq(judge("test \"$KVD_RELOAD_DIR\" = new; "), CHECK_PASSED);
     cr_assert_eq(judge("echo fine >&2"), CHECK_PASSED);
@@ -42,7 +42,7 @@ Test(check, the_reason_is_the_first_line_on_stderr)
     cr_assert_str_eq(err.text, "a\\x1b[2Jb", "nothing for the terminal");
 }
 
-Test(check, much_output_does_not_stop_it)
+Test(check, large_output_does_not_block_the_command)
 {
     cr_assert_eq(dup2(open("/dev/null", O_WRONLY), STDERR_FILENO), STDERR_FILENO);
 
@@ -51,19 +51,19 @@ Test(check, much_output_does_not_stop_it)
     cr_assert_str_eq(err.text, "y");
 }
 
-Test(check, it_ends_when_its_time_is_over)
+Test(check, the_command_is_killed_at_the_deadline)
 {
     static const char *const env[] = {NULL};
 
     cr_assert_eq(check_start(&check, "sleep 100", env, &mask, NULL, &err), 0);
     check.until_ms = 0;
-    while (check_look(&check, &err) == CHECK_RUNS) {
+    while (check_poll(&check, &err) == CHECK_RUNS) {
         usleep(1000);
     }
     cr_assert_str_eq(err.text, "the check took longer than 60 s");
 }
 
-Test(check, the_login_of_the_cluster_is_not_for_it)
+Test(check, the_command_inherits_no_credentials)
 {
     setenv("KVCTL_PASSWORD", "secret", 1);
     setenv("ETCDCTL_USER", "root:secret", 1);

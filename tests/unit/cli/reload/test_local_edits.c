@@ -6,33 +6,33 @@
 
 #include "tests/unit/cli/folder_rig.h"
 
-static struct edited *edited;
+static struct local_edits *edited;
 
 static void start(void)
 {
     rig_start();
     rig_write("a", "1", 1);
     rig_write("b", "1", 1);
-    edited = edited_open(rig_folder, 20);
+    edited = local_edits_open(rig_folder, 20);
     cr_assert_not_null(edited);
-    edited_replaced(edited);
+    local_edits_reset(edited);
     usleep(100000);
 }
 
 static void stop(void)
 {
-    edited_close(edited);
+    local_edits_close(edited);
     rig_stop();
 }
 
-TestSuite(edited, .init = start, .fini = stop);
+TestSuite(local_edits, .init = start, .fini = stop);
 
 /* NULL: nothing was told for a while. */
 static char *told(int wait_ms)
 {
-    struct pollfd fd = {.fd = edited_fd(edited), .events = POLLIN};
+    struct pollfd fd = {.fd = local_edits_fd(edited), .events = POLLIN};
 
-    return poll(&fd, 1, wait_ms) == 1 ? edited_take(edited) : NULL;
+    return poll(&fd, 1, wait_ms) == 1 ? local_edits_take(edited) : NULL;
 }
 
 static void expect(const char *path)
@@ -44,7 +44,7 @@ static void expect(const char *path)
     free(found);
 }
 
-Test(edited, a_change_is_told_once)
+Test(local_edits, an_edit_is_reported_once)
 {
     cr_assert_null(told(100));
     rig_write("b", "2", 1);
@@ -53,19 +53,19 @@ Test(edited, a_change_is_told_once)
     cr_assert_null(told(100));
 }
 
-Test(edited, files_that_come_and_go_are_changes)
+Test(local_edits, added_and_deleted_files_are_edits)
 {
     rig_write("aa", "", 0);
     expect("aa");
-    edited_replaced(edited);
+    local_edits_reset(edited);
     usleep(100000);
     unlink(rig_path("a"));
     expect("a");
 }
 
-Test(edited, a_new_folder_is_no_edit)
+Test(local_edits, a_replaced_directory_is_not_an_edit)
 {
     rig_write("a", "2", 1);
-    edited_replaced(edited);
+    local_edits_reset(edited);
     cr_assert_null(told(200));
 }

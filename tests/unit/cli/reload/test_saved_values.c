@@ -6,7 +6,7 @@
 
 TestSuite(saved_values, .init = rig_start, .fini = rig_stop);
 
-Test(saved_values, any_bytes_come_back)
+Test(saved_values, arbitrary_bytes_round_trip)
 {
     uint8_t all[256];
     struct value pairs[2] = {{slice_str("/web/a"), slice_of(all, sizeof(all))},
@@ -36,7 +36,7 @@ Test(saved_values, any_bytes_come_back)
     arena_close(&arena);
 }
 
-Test(saved_values, what_was_not_saved_is_missed)
+Test(saved_values, an_unsaved_key_is_not_found)
 {
     struct values_read saved = {.key = slice_str("/db"), .prefix = true};
     struct values_read read = {.key = slice_str("/db")};

@@ -16,7 +16,7 @@ static int read_text(const char *text)
     return variables_read(&variables, rig_folder, "app.env", &err);
 }
 
-Test(variables, each_file_of_a_folder_is_one)
+Test(variables, each_file_of_a_directory_is_a_variable)
 {
     mkdir(rig_path("env"), 0777);
     rig_write("env/LEVEL", "info\n", 5);
@@ -31,7 +31,7 @@ Test(variables, each_file_of_a_folder_is_one)
     variables_free(&variables);
 }
 
-Test(variables, a_file_has_lines_as_people_save_them)
+Test(variables, common_env_file_syntax_is_accepted)
 {
     cr_assert_eq(read_text("\xef\xbb\xbf"
                            "# who\r\nexport A=1\r\n \t\r\n  # why\n\tB_2=x=y $A#1\nC="),
@@ -54,7 +54,7 @@ Test(variables, lines_may_end_with_carriage_returns)
     variables_free(&variables);
 }
 
-Test(variables, the_last_value_of_a_repeated_name_counts)
+Test(variables, the_last_value_of_a_repeated_name_wins)
 {
     cr_assert_eq(read_text("A=1\nAB=2\nA=3"), 0, "%s", err.text);
 
@@ -68,7 +68,7 @@ Test(variables, the_last_value_of_a_repeated_name_counts)
     "app.env, line 1: a variable name consists of letters, digits and underscores, "     \
     "and does not begin with a digit or KVD_RELOAD_"
 
-Test(variables, what_could_mean_two_things_is_refused)
+Test(variables, ambiguous_lines_are_rejected)
 {
     static const struct {
         const char *text, *why;
@@ -95,7 +95,7 @@ Test(variables, what_could_mean_two_things_is_refused)
     cr_assert_str_eq(err.text, "there is no none for --env");
 }
 
-Test(variables, what_the_system_does_not_take_is_refused)
+Test(variables, variables_that_exec_cannot_pass_are_rejected)
 {
     static char text[300000] = "A=";
 

@@ -27,7 +27,7 @@ static size_t read_from(const char *text)
     return outer.n;
 }
 
-Test(outer_locks, what_one_says_the_next_one_reads_the_innermost_first)
+Test(outer_locks, the_variable_round_trips_innermost_first)
 {
     struct outer_lock first = {0xfedcba9876543210, 0x12};
     struct outer_lock second = {1, INT64_MIN};
@@ -46,7 +46,7 @@ Test(outer_locks, what_one_says_the_next_one_reads_the_innermost_first)
     cr_assert_eq(read_from(strchr(text, '=') + 1), 2, "a lease is named once");
 }
 
-Test(outer_locks, very_deep_ones_leave_out_the_outermost)
+Test(outer_locks, deep_nesting_drops_the_outermost)
 {
     outer.n = 0;
     for (int64_t i = 1; i <= 3 * OUTER_LOCKS_MAX; i++) {
@@ -58,7 +58,7 @@ Test(outer_locks, very_deep_ones_leave_out_the_outermost)
     cr_assert_eq(outer.items[0].lease, 3 * OUTER_LOCKS_MAX);
 }
 
-Test(outer_locks, what_is_no_list_counts_as_none)
+Test(outer_locks, a_malformed_list_is_empty)
 {
     static const char *const wrong[] = {"",   "x",   "1",    "1/",
                                         "/1", "1/0", "1/2;", "1/2,zz"};

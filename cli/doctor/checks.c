@@ -7,14 +7,17 @@
 #include "api/cluster_version.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "cli/doctor/checkup.h"
-#include "cli/doctor/story.h"
+#include "cli/doctor/event_history.h"
 #include "cli/lib/refusal.h"
 #include "cli/print/quote.h"
 
-#define CLOCK_MS       1000 /* more than a slow answer makes */
-#define SLOW_WRITE_MS  256  /* at most, of 99 in 100 writes: more than half of it */
-#define WRITES_MIN     200  /* before their times mean something */
+#define CLOCK_MS 1000 /* exceeds the error from a slow response */
+#define SLOW_WRITE_MS                                                                    \
+    256                    /* upper bound of the p99 bucket, which begins at half of it  \
+                            */
+#define WRITES_MIN     200 /* minimum sample size */
 #define QUOTA_PERCENT  80
 #define FILES_LEFT_MIN 500
 #define DISK_FREE_MIN  (256 * MIB)
@@ -23,21 +26,11 @@
 #define DAY_MS         INT64_C(86400000)
 #define MINUTE_MS      60000
 
-struct judging {
+struct checks {
     const struct sources *sources;
     int64_t now_ms;
     struct findings *out;
 };
-
-static int64_t i64_min(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
-
-static int64_t i64_max(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
 
 static const struct checkup *checkup_of(const struct source *source)
 {
@@ -46,42 +39,43 @@ static const struct checkup *checkup_of(const struct source *source)
     return source->answer != NULL ? source->answer : &none;
 }
 
-/* ---- who answers ---- */
+/* ---- reachability ---- */
 
 static bool wants_tls(const struct source *source)
 {
     return source->urls[0].scheme == ENDPOINT_HTTPS;
 }
 
-/* What was found out about a port that answers something else. */
-static const char *port_text(const struct source *source, char text[2 * KNOCK_TEXT_MAX])
+/* Describes a port that does not serve gRPC, from the probe's result; or returns NULL. */
+static const char *port_text(const struct source *source, char text[2 * PORT_SERVER_MAX])
 {
     const struct checkup *checkup = checkup_of(source);
 
-    switch (checkup->knock) {
-    case KNOCK_TLS:
+    switch (checkup->port_kind) {
+    case PORT_TLS:
         return wants_tls(source) ? NULL
                                  : "the port uses TLS: use https:// in the endpoint";
-    case KNOCK_PLAIN:
+    case PORT_PLAIN:
         return wants_tls(source)
                    ? "the port does not use TLS: use http:// in the endpoint"
                    : "this is a peer port, not a client port";
-    case KNOCK_PEER:
+    case PORT_PEER:
         return "this is a peer port (--listen-peer-urls), not a client port";
-    case KNOCK_STRANGER:
-        snprintf(text, (size_t)2 * KNOCK_TEXT_MAX,
-                 "another program is listening on this port: %s", checkup->who);
+    case PORT_OTHER_PROGRAM:
+        snprintf(text, (size_t)2 * PORT_SERVER_MAX,
+                 "another program is listening on this port: %s", checkup->server_name);
         return text;
-    case KNOCK_SILENCE:
+    case PORT_SILENT:
         break;
     }
     return NULL;
 }
 
-/* The port of a member's peer URL, which with TLS says nothing to strangers. */
-static bool is_peer_url(const struct judging *judging, const struct source *source)
+/* Recognizes a peer port by the member list. With TLS it does not respond to the
+ * probe. */
+static bool is_peer_url(const struct checks *checks, const struct source *source)
 {
-    const Etcdserverpb__MemberListResponse *list = judging->sources->members;
+    const Etcdserverpb__MemberListResponse *list = checks->sources->members;
 
     for (size_t i = 0; list != NULL && i < list->n_members; i++) {
         for (size_t k = 0; k < list->members[i]->n_peerurls; k++) {
@@ -96,12 +90,12 @@ static bool is_peer_url(const struct judging *judging, const struct source *sour
     return false;
 }
 
-/* An endpoint of the command line is that of a member which others told of, and which
- * did not answer either. */
-static bool is_member_again(const struct judging *judging, const struct source *source)
+/* Returns whether this endpoint of the command line is also a listed member's URL that
+ * failed in the same way, so that it is reported once. */
+static bool is_duplicate(const struct checks *checks, const struct source *source)
 {
-    for (size_t i = 0; source->given && i < judging->sources->n; i++) {
-        const struct source *member = &judging->sources->items[i];
+    for (size_t i = 0; source->given && i < checks->sources->n; i++) {
+        const struct source *member = &checks->sources->items[i];
 
         for (size_t k = 0; k < member->n_urls && !member->given; k++) {
             if (member->rc == source->rc &&
@@ -115,20 +109,20 @@ static bool is_member_again(const struct judging *judging, const struct source *
 
 /* Returns whether the error says that the member cannot serve. It comes from the member's
  * status or, with authentication, from the login that precedes every request. */
-static bool judge_unavailable(const struct judging *judging, const struct source *source,
+static bool check_unavailable(const struct checks *checks, const struct source *source,
                               enum refusal refusal)
 {
     if (refusal == REFUSAL_DISK_FULL) {
         findings_add(
-            judging->out, FINDING_DISK_FULL,
+            checks->out, FINDING_DISK_FULL,
             mem_printf("the disk of %s is full: it accepts no writes", source->name));
     } else if (refusal == REFUSAL_LAGGING) {
         findings_add(
-            judging->out, FINDING_LAGGING,
+            checks->out, FINDING_LAGGING,
             mem_printf("%s cannot serve: it has stopped applying changes", source->name));
     } else if (refusal == REFUSAL_NO_LEADER) {
         findings_add(
-            judging->out, FINDING_NO_LEADER,
+            checks->out, FINDING_NO_LEADER,
             mem_printf("%s has no leader: writes are unavailable", source->name));
     } else {
         return false;
@@ -136,21 +130,21 @@ static bool judge_unavailable(const struct judging *judging, const struct source
     return true;
 }
 
-static void judge_answer(const struct judging *judging, const struct source *source)
+static void check_response(const struct checks *checks, const struct source *source)
 {
-    char text[2 * KNOCK_TEXT_MAX];
+    char text[2 * PORT_SERVER_MAX];
     const char *port = port_text(source, text);
 
-    if (source->rc == 0 || is_member_again(judging, source) ||
-        judge_unavailable(judging, source, refusal_in(source->err.text))) {
+    if (source->rc == 0 || is_duplicate(checks, source) ||
+        check_unavailable(checks, source, refusal_in(source->err.text))) {
         return;
     }
     if (source->rc == ERR_REFUSED) {
-        findings_add(judging->out, FINDING_LOGIN,
+        findings_add(checks->out, FINDING_LOGIN,
                      mem_printf("the cluster denied access: %s", source->err.text));
         return;
     }
-    if (port == NULL && is_peer_url(judging, source)) {
+    if (port == NULL && is_peer_url(checks, source)) {
         port = "this is a peer port (--listen-peer-urls), not a client port";
     }
     if (port == NULL &&
@@ -159,14 +153,14 @@ static void judge_answer(const struct judging *judging, const struct source *sou
                "overloaded or waiting to join a cluster";
     }
     if (port == NULL && strstr(source->err.text, "TLS handshake") != NULL) {
-        findings_add(judging->out, FINDING_TLS, mem_printf("%s", source->err.text));
+        findings_add(checks->out, FINDING_TLS, mem_printf("%s", source->err.text));
     } else if (source->given) {
-        findings_add(judging->out, FINDING_ENDPOINT,
+        findings_add(checks->out, FINDING_ENDPOINT,
                      mem_printf("%s%s%s", port != NULL ? source->urls[0].text : "",
                                 port != NULL ? ": " : "",
                                 port != NULL ? port : source->err.text));
     } else {
-        findings_add(judging->out, FINDING_MEMBER,
+        findings_add(checks->out, FINDING_MEMBER,
                      mem_printf("%s cannot be reached: %s%s%s", source->name,
                                 port != NULL ? source->urls[0].text : "",
                                 port != NULL ? ": " : "",
@@ -174,35 +168,35 @@ static void judge_answer(const struct judging *judging, const struct source *sou
     }
 }
 
-static void judge_identity(const struct judging *judging, const struct source *source)
+static void check_identity(const struct checks *checks, const struct source *source)
 {
-    const Etcdserverpb__MemberListResponse *first = judging->sources->members;
-    char said[17];
+    const Etcdserverpb__MemberListResponse *first = checks->sources->members;
+    char expected[17];
     char id[17];
 
     if (source->members == NULL || source->members->header == NULL) {
         return;
     }
-    if (sources_is_foreign(judging->sources, source)) {
+    if (sources_is_foreign(checks->sources, source)) {
         findings_add(
-            judging->out, FINDING_OTHER_CLUSTER,
+            checks->out, FINDING_OTHER_CLUSTER,
             mem_printf(
                 "%s belongs to another cluster: it is member %s of cluster %016" PRIx64
                 ", not a member of cluster %016" PRIx64,
                 source->urls[0].text, source->name, source->members->header->cluster_id,
                 first->header->cluster_id));
     } else if (source->expected != 0 && source->id != source->expected) {
-        findings_add(judging->out, FINDING_WRONG_URL,
+        findings_add(checks->out, FINDING_WRONG_URL,
                      mem_printf("%s advertises %s, but %s responds at that URL",
-                                sources_name(judging->sources, source->expected, said),
+                                sources_name(checks->sources, source->expected, expected),
                                 source->urls[0].text,
-                                sources_name(judging->sources, source->id, id)));
+                                sources_name(checks->sources, source->id, id)));
     }
 }
 
-/* ---- what it says of itself ---- */
+/* ---- member status ---- */
 
-static void judge_status(const struct judging *judging, const struct source *source)
+static void check_status(const struct checks *checks, const struct source *source)
 {
     const Etcdserverpb__StatusResponse *status = checkup_of(source)->status;
 
@@ -210,42 +204,42 @@ static void judge_status(const struct judging *judging, const struct source *sou
         return;
     }
     if (status->leader == 0) {
-        judge_unavailable(judging, source, REFUSAL_NO_LEADER);
+        check_unavailable(checks, source, REFUSAL_NO_LEADER);
     }
     for (size_t i = 0; i < status->n_errors; i++) {
         const char *error = status->errors[i];
         const char *id = strstr(error, "memberID:");
         char text[17];
         const char *name =
-            id != NULL ? sources_name(judging->sources, strtoull(id + 9, NULL, 10), text)
+            id != NULL ? sources_name(checks->sources, strtoull(id + 9, NULL, 10), text)
                        : source->name;
 
-        if (judge_unavailable(judging, source, refusal_of(error))) {
+        if (check_unavailable(checks, source, refusal_of(error))) {
             continue;
         }
         /* 0.3.0 reports the read-only state as an alarm. */
         if (refusal_of(error) == REFUSAL_READ_ONLY ||
             (id != NULL && strtoull(id + 9, NULL, 10) == ALARM_MEMBER_READ_ONLY)) {
-            findings_add(judging->out, FINDING_READ_ONLY,
+            findings_add(checks->out, FINDING_READ_ONLY,
                          mem_strdup("the cluster is read-only after a cutover"));
         } else if (id != NULL && strstr(id, "alarm:NOSPACE") != NULL) {
             findings_add(
-                judging->out, FINDING_NOSPACE,
+                checks->out, FINDING_NOSPACE,
                 mem_printf("%s has raised the NOSPACE alarm: puts are refused", name));
         } else if (id != NULL && strstr(id, "alarm:CORRUPT") != NULL) {
             findings_add(
-                judging->out, FINDING_CORRUPT,
+                checks->out, FINDING_CORRUPT,
                 mem_printf("%s has raised the CORRUPT alarm: its data differs from that "
                            "of the other members",
                            name));
         } else if (strncmp(error, "kvd: ", 5) == 0) {
-            findings_add(judging->out, FINDING_NOT_READY,
+            findings_add(checks->out, FINDING_NOT_READY,
                          mem_printf("%s is not ready: %s", source->name, error + 5));
         }
     }
 }
 
-static void judge_quota(const struct judging *judging, const struct source *source)
+static void check_quota(const struct checks *checks, const struct source *source)
 {
     const struct checkup *checkup = checkup_of(source);
     int64_t quota = checkup->report != NULL   ? checkup->report->quota_bytes
@@ -254,14 +248,14 @@ static void judge_quota(const struct judging *judging, const struct source *sour
     int64_t used = checkup->status != NULL ? checkup->status->dbsizeinuse : 0;
 
     if (quota > 0 && used / (quota / 100 + 1) >= QUOTA_PERCENT) {
-        findings_add(judging->out, FINDING_QUOTA,
+        findings_add(checks->out, FINDING_QUOTA,
                      mem_printf("the database of %s uses %" PRId64 "%% of its quota "
                                 "(--quota-backend-bytes)",
                                 source->name, used * 100 / quota));
     }
 }
 
-static void judge_prefixes(const struct judging *judging, const struct source *source)
+static void check_prefixes(const struct checks *checks, const struct source *source)
 {
     const Kvd__V1__ListQuotasResponse *list = checkup_of(source)->quotas;
 
@@ -272,7 +266,7 @@ static void judge_prefixes(const struct judging *judging, const struct source *s
             char *prefix =
                 quote_unless_plain(slice_of(quota->prefix.data, quota->prefix.len));
 
-            findings_add(judging->out, FINDING_THROTTLED,
+            findings_add(checks->out, FINDING_THROTTLED,
                          mem_printf("the prefix %s is throttled: puts are refused "
                                     "because its old versions take too much space",
                                     prefix));
@@ -281,40 +275,40 @@ static void judge_prefixes(const struct judging *judging, const struct source *s
     }
 }
 
-static void judge_disk(const struct judging *judging, const struct source *source)
+static void check_disk(const struct checks *checks, const struct source *source)
 {
     const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
-    char span[STORY_SPAN_MAX];
+    char span[HISTORY_SPAN_MAX];
 
     if (report->disk_free_bytes < (int64_t)DISK_FREE_MIN) {
-        findings_add(judging->out, FINDING_DISK_FULL,
+        findings_add(checks->out, FINDING_DISK_FULL,
                      mem_printf("the disk of %s has only %" PRId64 " MiB left",
                                 source->name, report->disk_free_bytes / (int64_t)MIB));
     }
     if (report->writes >= WRITES_MIN && report->write_p99_ms >= SLOW_WRITE_MS) {
         findings_add(
-            judging->out, FINDING_DISK_SLOW,
+            checks->out, FINDING_DISK_SLOW,
             mem_printf("the disk of %s is slow: 1 in 100 Raft log writes took more than "
                        "%" PRId64 " ms in the last %s",
                        source->name, report->write_p99_ms / 2,
-                       story_span(report->writes_span_ms, span)));
+                       history_span_text(report->writes_span_ms, span)));
     }
 }
 
-static void judge_limits(const struct judging *judging, const struct source *source)
+static void check_limits(const struct checks *checks, const struct source *source)
 {
     const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
-    int64_t left_ms = report->cert_expires_ms - judging->now_ms;
+    int64_t left_ms = report->cert_expires_ms - checks->now_ms;
 
     if (report->open_files_max > 0 &&
         report->open_files + FILES_LEFT_MIN > report->open_files_max) {
-        findings_add(judging->out, FINDING_FILES,
+        findings_add(checks->out, FINDING_FILES,
                      mem_printf("%s uses %" PRIu64 " of %" PRIu64 " file descriptors",
                                 source->name, report->open_files,
                                 report->open_files_max));
     }
     if (report->cert_expires_ms != 0 && left_ms < CERT_DAYS * DAY_MS) {
-        findings_add(judging->out, FINDING_CERTIFICATE,
+        findings_add(checks->out, FINDING_CERTIFICATE,
                      mem_printf("%s of %s %s %" PRId64 " days%s", report->cert_option,
                                 source->name, left_ms < 0 ? "expired" : "expires in",
                                 (left_ms < 0 ? -left_ms : left_ms) / DAY_MS,
@@ -322,26 +316,26 @@ static void judge_limits(const struct judging *judging, const struct source *sou
     }
     for (size_t i = 0; i < report->n_issuer_failures; i++) {
         findings_add(
-            judging->out, FINDING_ISSUER,
+            checks->out, FINDING_ISSUER,
             mem_printf("%s cannot load %s", source->name, report->issuer_failures[i]));
     }
     for (size_t i = 0; i < report->n_reload_failures; i++) {
         findings_add(
-            judging->out, FINDING_RELOAD,
+            checks->out, FINDING_RELOAD,
             mem_printf("%s cannot reload %s", source->name, report->reload_failures[i]));
     }
     if (report->listens_beyond && !report->auth_enabled && !report->demands_certs) {
         findings_add(
-            judging->out, FINDING_OPEN,
+            checks->out, FINDING_OPEN,
             mem_printf("%s gives every client full access: it listens on a non-loopback "
                        "address without authentication",
                        source->name));
     }
 }
 
-/* ---- members among each other ---- */
+/* ---- between members ---- */
 
-static bool answers(const struct sources *sources, uint64_t id)
+static bool responds(const struct sources *sources, uint64_t id)
 {
     for (size_t i = 0; i < sources->n; i++) {
         if (sources->items[i].id == id && sources->items[i].rc == 0 &&
@@ -352,36 +346,37 @@ static bool answers(const struct sources *sources, uint64_t id)
     return false;
 }
 
-/* A member that answers nobody is no news of the others. */
-static void judge_peers(const struct judging *judging, const struct source *source)
+/* Skips peers that kvctl cannot reach either. */
+static void check_peers(const struct checks *checks, const struct source *source)
 {
     const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
-    char span[STORY_SPAN_MAX];
+    char span[HISTORY_SPAN_MAX];
 
     for (size_t i = 0; i < report->n_peers; i++) {
         const Kvd__V1__PeerReport *peer = report->peers[i];
 
-        if (!peer->reachable && answers(judging->sources, peer->id)) {
-            findings_add(
-                judging->out, FINDING_APART,
-                mem_printf("%s cannot reach %s%s%s", source->name, peer->name,
-                           peer->since_ms > 0 ? " for " : "",
-                           peer->since_ms > 0 ? story_span(peer->since_ms, span) : ""));
+        if (!peer->reachable && responds(checks->sources, peer->id)) {
+            findings_add(checks->out, FINDING_APART,
+                         mem_printf("%s cannot reach %s%s%s", source->name, peer->name,
+                                    peer->since_ms > 0 ? " for " : "",
+                                    peer->since_ms > 0
+                                        ? history_span_text(peer->since_ms, span)
+                                        : ""));
         }
     }
 }
 
 /* Such a member advertises no client URL, so it is not among the sources. */
-static void judge_unstarted(const struct judging *judging)
+static void check_unstarted(const struct checks *checks)
 {
-    const Etcdserverpb__MemberListResponse *list = judging->sources->members;
+    const Etcdserverpb__MemberListResponse *list = checks->sources->members;
 
     for (size_t i = 0; list != NULL && i < list->n_members; i++) {
         const Etcdserverpb__Member *member = list->members[i];
 
-        if (member->name[0] == '\0' && !answers(judging->sources, member->id)) {
+        if (member->name[0] == '\0' && !responds(checks->sources, member->id)) {
             findings_add(
-                judging->out, FINDING_UNSTARTED,
+                checks->out, FINDING_UNSTARTED,
                 mem_printf("member %" PRIx64 " (%s) has never joined the cluster",
                            member->id,
                            member->n_peerurls > 0 ? member->peerurls[0] : "no peer URL"));
@@ -397,12 +392,13 @@ static int compare_clocks(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* This machine has a say, too: of two clocks nobody knows which one is right. */
-static void judge_clocks(const struct judging *judging)
+/* Compares with the median. The local clock takes part, as a tie-breaker between two
+ * members. */
+static void check_clocks(const struct checks *checks)
 {
-    const struct sources *sources = judging->sources;
+    const struct sources *sources = checks->sources;
     int64_t *clocks = mem_alloc((sources->n + 1) * sizeof(*clocks));
-    char span[STORY_SPAN_MAX];
+    char span[HISTORY_SPAN_MAX];
     int64_t middle;
     size_t n = 0;
 
@@ -420,22 +416,22 @@ static void judge_clocks(const struct judging *judging)
         int64_t off_ms = checkup->ahead_ms - middle;
 
         if (checkup->report != NULL && llabs(off_ms) >= CLOCK_MS) {
-            findings_add(judging->out, FINDING_CLOCK,
+            findings_add(checks->out, FINDING_CLOCK,
                          mem_printf("the clock of %s is %s %s the others",
                                     sources->items[i].name,
-                                    story_span(llabs(off_ms), span),
+                                    history_span_text(llabs(off_ms), span),
                                     off_ms > 0 ? "ahead of" : "behind"));
         }
     }
     if (llabs(middle) >= CLOCK_MS) {
-        findings_add(judging->out, FINDING_OWN_CLOCK,
+        findings_add(checks->out, FINDING_OWN_CLOCK,
                      mem_printf("the clock of this machine is %s %s the members",
-                                story_span(llabs(middle), span),
+                                history_span_text(llabs(middle), span),
                                 middle < 0 ? "ahead of" : "behind"));
     }
 }
 
-/* ---- lately ---- */
+/* ---- recent events ---- */
 
 struct stalls {
     const char *what;
@@ -455,15 +451,15 @@ static const char *times(size_t n, char out[TIMES_TEXT])
     return n == 1 ? "once" : out;
 }
 
-/* A stall is noted at its end, with how long it was. */
-static void judge_stalls(const struct judging *judging, const struct source *source,
+/* A stall is recorded at its end, with its duration. */
+static void check_stalls(const struct checks *checks, const struct source *source,
                          const struct stalls *stalls)
 {
     const Kvd__V1__NotesResponse *notes = checkup_of(source)->notes;
     const Kvd__V1__Note *last = NULL;
     char many[TIMES_TEXT];
-    char span[STORY_SPAN_MAX];
-    char ago[STORY_SPAN_MAX];
+    char span[HISTORY_SPAN_MAX];
+    char ago[HISTORY_SPAN_MAX];
     size_t n = 0;
 
     for (size_t i = 0; i < notes->n_notes; i++) {
@@ -474,21 +470,21 @@ static void judge_stalls(const struct judging *judging, const struct source *sou
         }
     }
     if (n > 0) {
-        findings_add(judging->out, FINDING_STALLS,
+        findings_add(checks->out, FINDING_STALLS,
                      mem_printf("%s%s %s in the last day, most recently %s ago for %s",
                                 source->name, stalls->what, times(n, many),
-                                story_span(notes->wall_ms - last->at_ms, ago),
-                                story_span(last->lasted_ms, span)));
+                                history_span_text(notes->wall_ms - last->at_ms, ago),
+                                history_span_text(last->lasted_ms, span)));
     }
 }
 
-/* It started, and had not said before that it stops. */
-static void judge_kills(const struct judging *judging, const struct source *source)
+/* A start without a preceding clean stop means that the member was killed. */
+static void check_kills(const struct checks *checks, const struct source *source)
 {
     const Kvd__V1__NotesResponse *notes = checkup_of(source)->notes;
     const Kvd__V1__Note *last = NULL;
     char many[TIMES_TEXT];
-    char ago[STORY_SPAN_MAX];
+    char ago[HISTORY_SPAN_MAX];
     size_t n = 0;
 
     for (size_t i = 1; i < notes->n_notes; i++) {
@@ -501,18 +497,19 @@ static void judge_kills(const struct judging *judging, const struct source *sour
     }
     if (n > 0) {
         findings_add(
-            judging->out, FINDING_KILLED,
+            checks->out, FINDING_KILLED,
             mem_printf("%s was killed, or its host failed, %s in the last day; it "
                        "last restarted %s ago",
                        source->name, times(n, many),
-                       story_span(notes->wall_ms - last->at_ms, ago)));
+                       history_span_text(notes->wall_ms - last->at_ms, ago)));
     }
 }
 
 /* ---- backups ---- */
 
-/* What a member says of those that it makes itself. True: they are well. */
-static bool judge_own_backups(const struct judging *judging, const struct source *source)
+/* Checks a member's automatic backups. Returns true if they are enabled and succeed. */
+static bool check_automatic_backups(const struct checks *checks,
+                                    const struct source *source)
 {
     const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
 
@@ -520,31 +517,32 @@ static bool judge_own_backups(const struct judging *judging, const struct source
         return false;
     }
     if (report->backup_gap[0] != '\0') {
-        findings_add(judging->out, FINDING_BACKUP_GAP,
+        findings_add(checks->out, FINDING_BACKUP_GAP,
                      mem_printf("the log archive of %s has a gap: its backups cannot "
                                 "restore revisions %s",
                                 source->name, report->backup_gap));
     }
     if (report->backup_fails) {
-        findings_add(judging->out, FINDING_BACKUP_FAILS,
+        findings_add(checks->out, FINDING_BACKUP_FAILS,
                      mem_printf("backups on %s: %s", source->name, report->backup));
     }
     return !report->backup_fails;
 }
 
-/* Any member's will do. Where notes are younger than a day nobody has missed one yet. */
-static void judge_backups(const struct judging *judging)
+/* A backup by any member suffices. Its age is capped at the period that the journals
+ * cover. */
+static void check_backups(const struct checks *checks)
 {
-    int64_t known_ms = 0; /* so far back the notes reach */
+    int64_t known_ms = 0; /* period covered by the journals */
     int64_t age_ms = INT64_MAX;
-    char span[STORY_SPAN_MAX];
-    bool are_made = false;
+    char span[HISTORY_SPAN_MAX];
+    bool automatic = false;
 
-    for (size_t i = 0; i < judging->sources->n; i++) {
+    for (size_t i = 0; i < checks->sources->n; i++) {
         const Kvd__V1__NotesResponse *notes =
-            checkup_of(&judging->sources->items[i])->notes;
+            checkup_of(&checks->sources->items[i])->notes;
 
-        are_made |= judge_own_backups(judging, &judging->sources->items[i]);
+        automatic |= check_automatic_backups(checks, &checks->sources->items[i]);
         if (notes == NULL || notes->reach_ms == 0) {
             continue;
         }
@@ -556,21 +554,21 @@ static void judge_backups(const struct judging *judging)
         }
     }
     age_ms = i64_min(age_ms, known_ms);
-    if (!are_made && age_ms >= BACKUP_DAYS * DAY_MS) {
-        findings_add(
-            judging->out, FINDING_BACKUP,
-            mem_printf("no backup has been created for %s", story_span(age_ms, span)));
+    if (!automatic && age_ms >= BACKUP_DAYS * DAY_MS) {
+        findings_add(checks->out, FINDING_BACKUP,
+                     mem_printf("no backup has been created for %s",
+                                history_span_text(age_ms, span)));
     }
 }
 
 /* ---- versions ---- */
 
-static void judge_versions(const struct judging *judging)
+static void check_versions(const struct checks *checks)
 {
     const struct source *first = NULL;
 
-    for (size_t i = 0; i < judging->sources->n; i++) {
-        const struct source *source = &judging->sources->items[i];
+    for (size_t i = 0; i < checks->sources->n; i++) {
+        const struct source *source = &checks->sources->items[i];
         const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
 
         if (report == NULL) {
@@ -578,7 +576,7 @@ static void judge_versions(const struct judging *judging)
         }
         first = first == NULL ? source : first;
         if (strcmp(report->version, checkup_of(first)->report->version) != 0) {
-            findings_add(judging->out, FINDING_VERSIONS,
+            findings_add(checks->out, FINDING_VERSIONS,
                          mem_printf("%s runs kvd %s, %s runs kvd %s", first->name,
                                     checkup_of(first)->report->version, source->name,
                                     report->version));
@@ -586,25 +584,25 @@ static void judge_versions(const struct judging *judging)
     }
 }
 
-static void judge_upgrade(const struct judging *judging, const struct source *source)
+static void check_upgrade(const struct checks *checks, const struct source *source)
 {
     const Kvd__V1__UpgradeStatusResponse *upgrade = checkup_of(source)->upgrade;
-    char span[STORY_SPAN_MAX];
+    char span[HISTORY_SPAN_MAX];
 
     if (upgrade != NULL && upgrade->next > upgrade->version) {
         findings_add(
-            judging->out, FINDING_UPGRADE,
+            checks->out, FINDING_UPGRADE,
             mem_printf(
                 "the cluster version is %u and all members support %u; the upgrade "
                 "finishes automatically in %s",
                 upgrade->version, upgrade->next,
-                story_span(upgrade->hold_ms / MINUTE_MS * MINUTE_MS, span)));
+                history_span_text(upgrade->hold_ms / MINUTE_MS * MINUTE_MS, span)));
     }
 }
 
-/* ---- all ---- */
+/* ---- entry point ---- */
 
-static void judge_source(const struct judging *judging, const struct source *source)
+static void check_source(const struct checks *checks, const struct source *source)
 {
     static const struct stalls stalls[] = {
         {"'s disk stalled", KVD__V1__NOTE_KIND__NOTE_DISK_STALLED},
@@ -613,35 +611,35 @@ static void judge_source(const struct judging *judging, const struct source *sou
     };
     const struct checkup *checkup = checkup_of(source);
 
-    judge_answer(judging, source);
-    judge_identity(judging, source);
-    judge_status(judging, source);
-    judge_quota(judging, source);
-    judge_prefixes(judging, source);
+    check_response(checks, source);
+    check_identity(checks, source);
+    check_status(checks, source);
+    check_quota(checks, source);
+    check_prefixes(checks, source);
     if (checkup->report != NULL) {
-        judge_disk(judging, source);
-        judge_limits(judging, source);
-        judge_peers(judging, source);
+        check_disk(checks, source);
+        check_limits(checks, source);
+        check_peers(checks, source);
     }
     for (size_t i = 0; checkup->notes != NULL && i < ARRAY_LEN(stalls); i++) {
-        judge_stalls(judging, source, &stalls[i]);
+        check_stalls(checks, source, &stalls[i]);
     }
     if (checkup->notes != NULL) {
-        judge_kills(judging, source);
+        check_kills(checks, source);
     }
-    judge_upgrade(judging, source);
+    check_upgrade(checks, source);
 }
 
-void checkup_judge(const struct sources *sources, int64_t now_ms, struct findings *out)
+void checkup_evaluate(const struct sources *sources, int64_t now_ms, struct findings *out)
 {
-    const struct judging judging = {.sources = sources, .now_ms = now_ms, .out = out};
+    const struct checks checks = {.sources = sources, .now_ms = now_ms, .out = out};
 
     for (size_t i = 0; i < sources->n; i++) {
-        judge_source(&judging, &sources->items[i]);
+        check_source(&checks, &sources->items[i]);
     }
-    judge_unstarted(&judging);
-    judge_clocks(&judging);
-    judge_backups(&judging);
-    judge_versions(&judging);
+    check_unstarted(&checks);
+    check_clocks(&checks);
+    check_backups(&checks);
+    check_versions(&checks);
     findings_sort(out);
 }

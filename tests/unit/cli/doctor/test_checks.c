@@ -51,12 +51,12 @@ static void teardown(void)
     findings_close(&findings);
 }
 
-TestSuite(judge, .init = setup, .fini = teardown);
+TestSuite(checks, .init = setup, .fini = teardown);
 
 static void check(enum finding_kind kind, const char *text)
 {
     findings_close(&findings);
-    checkup_judge(&sources, NOW, &findings);
+    checkup_evaluate(&sources, NOW, &findings);
     cr_assert_eq(findings.n, 1, "%zu findings, first: %s", findings.n,
                  findings.n > 0 ? findings.items[0].text : "none");
     cr_expect_eq(findings.items[0].kind, kind);
@@ -64,13 +64,13 @@ static void check(enum finding_kind kind, const char *text)
                        findings.items[0].text);
 }
 
-Test(judge, members_that_are_well_have_no_findings)
+Test(checks, healthy_members_have_no_findings)
 {
-    checkup_judge(&sources, NOW, &findings);
+    checkup_evaluate(&sources, NOW, &findings);
     cr_expect_eq(findings.n, 0);
 }
 
-Test(judge, every_kind_has_a_name_and_advice)
+Test(checks, every_kind_has_a_name_and_advice)
 {
     for (int kind = 0; kind < FINDING_NKINDS; kind++) {
         cr_expect_not_null(finding_name((enum finding_kind)kind), "%d", kind);
@@ -78,7 +78,7 @@ Test(judge, every_kind_has_a_name_and_advice)
     }
 }
 
-Test(judge, what_a_member_reports)
+Test(checks, a_members_report_causes_findings)
 {
     reports[1].disk_free_bytes = 100 << 20;
     check(FINDING_DISK_FULL, "the disk of m2 has only 100 MiB left");
@@ -97,7 +97,7 @@ Test(judge, what_a_member_reports)
     reports[0].listens_beyond = true;
     check(FINDING_OPEN, "m1 gives every client full access");
     reports[0].demands_certs = true;
-    checkup_judge(&sources, NOW, &findings);
+    checkup_evaluate(&sources, NOW, &findings);
     cr_expect_eq(findings.n, 1, "only the one from before");
     setup();
     reports[1].cert_option = (char *)"--cert-file";
@@ -114,7 +114,7 @@ Test(judge, what_a_member_reports)
     check(FINDING_VERSIONS, "m1 runs kvd 0.2.0, m3 runs kvd 0.3.0");
 }
 
-Test(judge, the_quota_of_kvd_and_of_etcd)
+Test(checks, the_quota_is_checked_for_kvd_and_etcd)
 {
     reports[1].quota_bytes = 1000000000;
     statuses[1].dbsizeinuse = 850000000;
@@ -126,7 +126,7 @@ Test(judge, the_quota_of_kvd_and_of_etcd)
     check(FINDING_QUOTA, "the database of m1 uses 95%");
 }
 
-Test(judge, alarms_are_told_once_whoever_says_so)
+Test(checks, an_alarm_is_reported_once_for_all_members)
 {
     char *corrupt = (char *)"memberID:2 alarm:CORRUPT ";
 
@@ -137,7 +137,7 @@ Test(judge, alarms_are_told_once_whoever_says_so)
     check(FINDING_CORRUPT, "2 has raised the CORRUPT alarm");
 }
 
-Test(judge, members_that_do_not_reach_each_other)
+Test(checks, unreachable_peers_are_reported)
 {
     Kvd__V1__PeerReport peer = KVD__V1__PEER_REPORT__INIT;
     Kvd__V1__PeerReport *peers = &peer;
@@ -153,7 +153,7 @@ Test(judge, members_that_do_not_reach_each_other)
     check(FINDING_MEMBER, "m3 cannot be reached");
 }
 
-Test(judge, a_member_is_missing_once_also_where_its_endpoint_was_given)
+Test(checks, an_unreachable_member_given_as_endpoint_is_reported_once)
 {
     for (size_t i = 1; i < 3; i++) {
         snprintf(urls[i].authority, sizeof(urls[i].authority), "10.0.0.2:2379");
@@ -164,7 +164,7 @@ Test(judge, a_member_is_missing_once_also_where_its_endpoint_was_given)
     check(FINDING_MEMBER, "m3 cannot be reached");
 }
 
-Test(judge, the_clock_that_differs_from_most)
+Test(checks, a_clock_that_differs_from_the_majority_is_reported)
 {
     checkups[1].ahead_ms = -300000;
     check(FINDING_CLOCK, "the clock of m2 is 5 min behind the others");
@@ -175,7 +175,7 @@ Test(judge, the_clock_that_differs_from_most)
     check(FINDING_OWN_CLOCK, "the clock of this machine is 60 s behind the members");
 }
 
-Test(judge, who_answers_at_a_url)
+Test(checks, the_identity_behind_a_url_is_checked)
 {
     Etcdserverpb__ResponseHeader other = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__MemberListResponse others = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
@@ -190,7 +190,7 @@ Test(judge, who_answers_at_a_url)
     check(FINDING_OTHER_CLUSTER, "http://10.0.0.3:2379 belongs to another cluster");
 }
 
-Test(judge, an_upgrade_that_is_not_finished)
+Test(checks, an_unfinished_upgrade_is_reported)
 {
     Kvd__V1__UpgradeStatusResponse upgrade = KVD__V1__UPGRADE_STATUS_RESPONSE__INIT;
 
@@ -202,7 +202,7 @@ Test(judge, an_upgrade_that_is_not_finished)
     check(FINDING_UPGRADE, "the cluster version is 4 and all members support 5");
 }
 
-Test(judge, a_backup_that_nobody_has_made)
+Test(checks, a_missing_backup_is_reported)
 {
     Kvd__V1__NotesResponse notes = KVD__V1__NOTES_RESPONSE__INIT;
     Kvd__V1__Note backup = KVD__V1__NOTE__INIT;
@@ -211,7 +211,7 @@ Test(judge, a_backup_that_nobody_has_made)
     notes.wall_ms = NOW;
     notes.reach_ms = NOW - DAY;
     checkups[1].notes = &notes;
-    checkup_judge(&sources, NOW, &findings);
+    checkup_evaluate(&sources, NOW, &findings);
     cr_expect_eq(findings.n, 0, "a new cluster");
     notes.reach_ms = NOW - 30 * DAY;
     check(FINDING_BACKUP, "no backup has been created for 30 days");
@@ -222,11 +222,11 @@ Test(judge, a_backup_that_nobody_has_made)
     check(FINDING_BACKUP, "for 3 days");
     backup.at_ms = NOW - DAY;
     findings_close(&findings);
-    checkup_judge(&sources, NOW, &findings);
+    checkup_evaluate(&sources, NOW, &findings);
     cr_expect_eq(findings.n, 0);
 }
 
-Test(judge, backups_that_a_member_makes_itself)
+Test(checks, automatic_backups_are_checked)
 {
     Kvd__V1__NotesResponse notes = KVD__V1__NOTES_RESPONSE__INIT;
 
@@ -234,10 +234,10 @@ Test(judge, backups_that_a_member_makes_itself)
     notes.reach_ms = NOW - 30 * DAY;
     checkups[0].notes = &notes;
     reports[1].backup = (char *)"restored 02:14 today, 3.1 s, equal at revision 88120";
-    checkup_judge(&sources, NOW, &findings);
+    checkup_evaluate(&sources, NOW, &findings);
     cr_expect_eq(findings.n, 0, "one member's will do");
     reports[1].backup_fails = true;
-    checkup_judge(&sources, NOW, &findings);
+    checkup_evaluate(&sources, NOW, &findings);
     cr_assert_eq(findings.n, 2);
     cr_expect_eq(findings.items[0].kind, FINDING_BACKUP_FAILS);
 }

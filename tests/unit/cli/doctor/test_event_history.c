@@ -1,5 +1,5 @@
 /* The notes of members with different clocks become one story. */
-#include "cli/doctor/story.h"
+#include "cli/doctor/event_history.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -10,8 +10,8 @@
 static Kvd__V1__Note notes[8];
 static Kvd__V1__Note *of_member[4][8];
 static size_t n_notes;
-static struct story_source sources[3];
-static struct story story;
+static struct history_source sources[3];
+static struct event_history history;
 static char lines[1000];
 
 static void setup(void)
@@ -19,20 +19,20 @@ static void setup(void)
     n_notes = 0;
     lines[0] = '\0';
     for (uint64_t i = 0; i < 3; i++) {
-        sources[i] = (struct story_source){.id = i + 1, .notes = of_member[i]};
+        sources[i] = (struct history_source){.id = i + 1, .notes = of_member[i]};
     }
 }
 
 static void teardown(void)
 {
-    story_close(&story);
+    event_history_close(&history);
 }
 
-TestSuite(story, .init = setup, .fini = teardown);
+TestSuite(history, .init = setup, .fini = teardown);
 
 static Kvd__V1__Note *add(uint64_t member, Kvd__V1__NoteKind kind, int64_t at_ms)
 {
-    struct story_source *source = &sources[member - 1];
+    struct history_source *source = &sources[member - 1];
     Kvd__V1__Note *note = &notes[n_notes++];
 
     kvd__v1__note__init(note);
@@ -59,11 +59,11 @@ static void keep(void *owner, int64_t at_ms, uint64_t member, const char *text)
 
 static void tell(int64_t from_ms, int64_t to_ms)
 {
-    story_open(&story, sources, 3);
-    story_tell(&story, from_ms, to_ms, name_of, keep, NULL);
+    event_history_open(&history, sources, 3);
+    event_history_report(&history, from_ms, to_ms, name_of, keep, NULL);
 }
 
-Test(story, a_clock_that_is_off_does_not_change_the_order)
+Test(history, clock_skew_does_not_change_the_order)
 {
     sources[1].ahead_ms = 5 * MINUTE;
     add(1, KVD__V1__NOTE_KIND__NOTE_DISK_STALLED, 3000)->lasted_ms = 1800;
@@ -73,7 +73,7 @@ Test(story, a_clock_that_is_off_does_not_change_the_order)
                             "1200 m1's disk stalled for 1.8 s\n");
 }
 
-Test(story, what_was_noted_before_a_clock_was_set_moves_with_it)
+Test(history, a_clock_change_shifts_earlier_events)
 {
     add(1, KVD__V1__NOTE_KIND__NOTE_STOPPED, 1000);
     add(1, KVD__V1__NOTE_KIND__NOTE_CLOCK_SET, 10 * MINUTE)->lasted_ms = 9 * MINUTE;
@@ -82,7 +82,7 @@ Test(story, what_was_noted_before_a_clock_was_set_moves_with_it)
                             "600000 m1's clock was set forward by 9 min\n");
 }
 
-Test(story, what_all_members_note_is_told_once)
+Test(history, a_cluster_wide_event_appears_once)
 {
     for (uint64_t member = 1; member <= 3; member++) {
         Kvd__V1__Note *note = add(member, KVD__V1__NOTE_KIND__NOTE_LOCK_LOST, 1000);
@@ -96,13 +96,13 @@ Test(story, what_all_members_note_is_told_once)
     add(1, KVD__V1__NOTE_KIND__NOTE_LEADER, 950)->member = 2;
     add(3, KVD__V1__NOTE_KIND__NOTE_LEADER, 951)->member = 2;
     tell(0, MINUTE);
-    cr_expect_eq(story.n, 5);
-    cr_expect_eq(story_loss(&story)->from, 2, "whose clock is known");
+    cr_expect_eq(history.n, 5);
+    cr_expect_eq(event_history_loss(&history)->from, 2, "whose clock is known");
     cr_expect_str_eq(
         lines, "950 leadership moved from m1 to m2, after 250 ms without a leader\n");
 }
 
-Test(story, to_let_go_is_no_loss)
+Test(history, a_voluntary_release_is_not_a_loss)
 {
     Kvd__V1__NoteClient holder = KVD__V1__NOTE_CLIENT__INIT;
     Kvd__V1__NoteClient other = KVD__V1__NOTE_CLIENT__INIT;
@@ -114,8 +114,8 @@ Test(story, to_let_go_is_no_loss)
     lost->holder = &holder;
     lost->by = &holder;
     tell(0, MINUTE);
-    cr_expect_null(story_loss(&story));
-    cr_expect_not_null(story_release(&story));
+    cr_expect_null(event_history_loss(&history));
+    cr_expect_not_null(event_history_release(&history));
     lost->by = &other;
-    cr_expect_not_null(story_loss(&story), "somebody else deleted the key");
+    cr_expect_not_null(event_history_loss(&history), "somebody else deleted the key");
 }
