@@ -95,7 +95,7 @@ static void on_link(void *owner, uint64_t member, bool up)
                               !peers_speak(node->peers, member, CLUSTER_VERSION_5));
     }
     if (!up) {
-        witness_part(&node->witness, member);
+        rollback_check_disconnected(&node->witness, member);
     }
     raftlog_link_changed(node->log, member, up);
 }
@@ -115,20 +115,21 @@ static void on_fetching(void *owner, uint64_t member, struct stream *stream,
     snapshot_install_accept(&node->snapshot_install, member, stream, more);
 }
 
-static void on_connecting(void *owner, struct witness_baseline *out)
+static void on_connecting(void *owner, struct rollback_baseline *out)
 {
-    witness_get_baseline(&((struct node *)owner)->witness, out);
+    rollback_check_get_baseline(&((struct node *)owner)->witness, out);
 }
 
 static int on_meet(void *owner, const Kvd__Peer__Hello *hello,
-                   const struct witness_baseline *baseline, struct err *err)
+                   const struct rollback_baseline *baseline, struct err *err)
 {
-    return witness_meet(&((struct node *)owner)->witness, hello, baseline, err);
+    return rollback_check_handshake(&((struct node *)owner)->witness, hello, baseline,
+                                    err);
 }
 
 static bool on_trusts(void *owner, uint64_t member)
 {
-    return witness_trusts(&((struct node *)owner)->witness, member);
+    return rollback_check_trusts(&((struct node *)owner)->witness, member);
 }
 
 static void retire(struct node *node, int code, const char *why)
@@ -336,8 +337,8 @@ static int open_directory(struct node *node, struct err *err)
     if (node->config->force_new_cluster) {
         rc = force_new_cluster_begin(node, err);
     }
-    return rc == 0 ? witness_open(&node->witness, node->env, &node->dir.identity,
-                                  node->dir.path, err)
+    return rc == 0 ? rollback_check_open(&node->witness, node->env, &node->dir.identity,
+                                         node->dir.path, err)
                    : rc;
 }
 
@@ -442,7 +443,7 @@ static int find_members(struct node *node, struct err *err)
     }
     rc = node->retired ? ERR_NOT_FOUND : identity_load(&id, disk, config->data_dir, err);
     if (rc == 0) {
-        return roster_recall(&node->members, &id, config, disk, err);
+        return roster_load(&node->members, &id, config, disk, err);
     }
     if (rc == ERR_NOT_FOUND) {
         rc = config_check_cluster(config, err);
@@ -741,7 +742,8 @@ bool node_idle(const struct node *node)
     return raftlog_idle(node->log) && kv_idle(node->kv) && !node->commit_mark.busy &&
            snapshot_install_idle(&node->snapshot_install) && node->n_backup_jobs == 0 &&
            backups_idle(&node->backups) && roster_idle(&node->following.roster) &&
-           witness_idle(&node->witness) && passwords_idle(&node->authn.passwords) &&
+           rollback_check_idle(&node->witness) &&
+           passwords_idle(&node->authn.passwords) &&
            issuers_reload_idle(&node->authn.issuers) && audit_idle(&node->audit) &&
            notes_idle(&node->self_notes.notes);
 }

@@ -20,14 +20,14 @@ struct stream_group {
     char user[];
 };
 
-void guests_init(struct guests *guests)
+void user_streams_init(struct guests *guests)
 {
     *guests = (struct guests){0};
     list_init(&guests->in);
     list_init(&guests->out);
 }
 
-void guests_close(struct guests *guests)
+void user_streams_close(struct guests *guests)
 {
     CHECK(guests->by_user.n == 0 && list_empty(&guests->out));
     map_close(&guests->by_user);
@@ -81,8 +81,8 @@ static void revoke_group(struct guests *guests, struct stream_group *stream_grou
 
 /* ---- calls ---- */
 
-void guests_register(struct guests *guests, struct guest *guest, const char *user,
-                     bool with_token, uint64_t revision)
+void user_streams_register(struct guests *guests, struct guest *guest, const char *user,
+                           bool with_token, uint64_t revision)
 {
     struct stream_group *stream_group;
 
@@ -116,19 +116,19 @@ void guests_unregister(struct guests *guests, struct guest *guest)
     }
 }
 
-const char *guest_user(const struct guest *guest)
+const char *user_stream_user(const struct guest *guest)
 {
     return guest->stream_group != NULL ? guest->stream_group->user : NULL;
 }
 
-bool guest_is_revoked(const struct guest *guest)
+bool user_stream_is_revoked(const struct guest *guest)
 {
     return guest->stream_group != NULL && guest->stream_group->is_revoked;
 }
 
 /* ---- revocation ---- */
 
-void guests_revoke(struct guests *guests, const char *user, bool is_deleted)
+void user_streams_revoke(struct guests *guests, const char *user, bool is_deleted)
 {
     revoke_group(guests, find(guests, user, true));
     if (is_deleted) {
@@ -151,7 +151,7 @@ static bool must_revoke(const struct stream_group *stream_group, const struct kv
     return stream_group->with_token && user.made > stream_group->revision;
 }
 
-void guests_recheck(struct guests *guests, const struct kv *kv)
+void user_streams_recheck(struct guests *guests, const struct kv *kv)
 {
     LIST_FOREACH_SAFE (at, &guests->in) {
         struct stream_group *stream_group = container_of(at, struct stream_group, link);
@@ -162,7 +162,7 @@ void guests_recheck(struct guests *guests, const struct kv *kv)
     }
 }
 
-struct guest *guests_next_revoked(const struct guests *guests)
+struct guest *user_streams_next_revoked(const struct guests *guests)
 {
     const struct stream_group *stream_group;
 

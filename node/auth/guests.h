@@ -2,9 +2,10 @@
  * password change cancels the calls authenticated with the old password. Deleting a user
  * cancels all of that user's calls.
  *
- * guests_register adds a call once its user is known, and authn.h reports changes to
- * users. A revoked call satisfies guest_is_revoked and is returned by guests_next_revoked
- * until the caller cancels it. Nothing can fail. Loop thread only. */
+ * user_streams_register adds a call once its user is known, and authn.h reports changes
+ * to users. A revoked call satisfies user_stream_is_revoked and is returned by
+ * user_streams_next_revoked until the caller cancels it. Nothing can fail. Loop thread
+ * only. */
 #ifndef KVD_NODE_AUTH_GUESTS_H
 #define KVD_NODE_AUTH_GUESTS_H
 
@@ -30,27 +31,27 @@ struct guests {
     struct list out;    /* private: revoked parties */
 };
 
-void guests_init(struct guests *guests);
-void guests_close(struct guests *guests); /* must be empty */
+void user_streams_init(struct guests *guests);
+void user_streams_close(struct guests *guests); /* must be empty */
 
 /* with_token is true for password authentication and false for a client certificate.
  * revision is the current auth revision. An already registered call keeps its user. */
-void guests_register(struct guests *guests, struct guest *guest, const char *user,
-                     bool with_token, uint64_t revision);
+void user_streams_register(struct guests *guests, struct guest *guest, const char *user,
+                           bool with_token, uint64_t revision);
 void guests_unregister(struct guests *guests, struct guest *guest); /* idempotent */
 
 /* Returns NULL if the call is not registered. Valid until guests_unregister. */
-const char *guest_user(const struct guest *guest);
-bool guest_is_revoked(const struct guest *guest);
+const char *user_stream_user(const struct guest *guest);
+bool user_stream_is_revoked(const struct guest *guest);
 
 /* Revokes a user's calls after a password change, or after deletion (is_deleted). */
-void guests_revoke(struct guests *guests, const char *user, bool is_deleted);
+void user_streams_revoke(struct guests *guests, const char *user, bool is_deleted);
 
 /* Rechecks all calls after a snapshot replaced the state, which reports no individual
  * changes. */
-void guests_recheck(struct guests *guests, const struct kv *kv);
+void user_streams_recheck(struct guests *guests, const struct kv *kv);
 
 /* Returns a revoked call, or NULL. Canceling the call unregisters it. */
-struct guest *guests_next_revoked(const struct guests *guests);
+struct guest *user_streams_next_revoked(const struct guests *guests);
 
 #endif

@@ -437,18 +437,18 @@ static void retain(struct process *process)
     struct backup_folder folder;
     struct err err;
     uint64_t oldest = UINT64_MAX;
-    bool *stays;
+    bool *retained;
 
     if (backup_folder_read(&folder, process->folder, &err) != 0) {
         backup_folder_close(&folder);
         return;
     }
-    stays = mem_zero((folder.n_states + 1) * sizeof(*stays));
-    backup_keep(&folder, process->setup.keep, process->setup.interval_ms, stays);
+    retained = mem_zero((folder.n_states + 1) * sizeof(*retained));
+    backup_keep(&folder, process->setup.keep, process->setup.interval_ms, retained);
     for (size_t i = 0; i < folder.n_states; i++) {
         const struct backup_file *state = &folder.states[i];
 
-        if (stays[i]) {
+        if (retained[i]) {
             oldest = u64_min(oldest, state->name.index);
         } else {
             char *proof = mem_printf("%s" BACKUP_PROOF_SUFFIX, state->text);
@@ -463,7 +463,7 @@ static void retain(struct process *process)
             remove_file(process, folder.archives[i].text);
         }
     }
-    free(stays);
+    free(retained);
     backup_folder_close(&folder);
 }
 

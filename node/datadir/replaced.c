@@ -9,12 +9,12 @@
 #include "node/datadir/atomic_file.h"
 #include "node/datadir/contents.h"
 
-#define NAME     "RETIRED"
-#define FOLDER   "replaced-"
-#define KEPT     FOLDER "diverged-" /* never removed automatically */
-#define NAME_MAX 255
+#define NAME            "RETIRED"
+#define PREFIX          "replaced-"
+#define DIVERGED_PREFIX PREFIX "diverged-" /* never removed automatically */
+#define NAME_MAX        255
 
-/* ---- why ---- */
+/* ---- reasons ---- */
 
 static const struct {
     int code;
@@ -33,7 +33,8 @@ static const struct {
     {ERR_CORRUPT, "diverged",
      "%s holds another history than the cluster: %s. This happens when the other members "
      "were rolled back to an earlier state. Start this member with --rejoin (or restart "
-     "it if that is already set); it keeps the current files in " KEPT "N, because "
+     "it if that is already set); it keeps the current files in " DIVERGED_PREFIX
+     "N, because "
      "they may hold writes that the cluster lacks"},
 };
 
@@ -75,15 +76,15 @@ int replaced_check(struct disk *disk, const char *dir, struct err *err)
     return refuse(dir, reason, why != NULL ? why : "", err);
 }
 
-/* ---- what it holds ---- */
+/* ---- moving and removing the contents ---- */
 
 bool replaced_is(const char *name)
 {
-    return strncmp(name, FOLDER, strlen(FOLDER)) == 0;
+    return strncmp(name, PREFIX, strlen(PREFIX)) == 0;
 }
 
 struct search {
-    unsigned highest; /* of what was set aside */
+    unsigned highest; /* highest number among the replaced directories */
     char name[NAME_MAX + 1];
 };
 
@@ -98,15 +99,15 @@ static bool find_number(void *owner, const char *name)
     struct search *search = owner;
     unsigned number;
 
-    if ((sscanf(name, FOLDER "%u", &number) == 1 ||
-         sscanf(name, KEPT "%u", &number) == 1) &&
+    if ((sscanf(name, PREFIX "%u", &number) == 1 ||
+         sscanf(name, DIVERGED_PREFIX "%u", &number) == 1) &&
         number > search->highest) {
         search->highest = number;
     }
     return true;
 }
 
-static bool find_rest(void *owner, const char *name)
+static bool find_movable(void *owner, const char *name)
 {
     static const char *const stays[] = {"LOCK", NAME};
 
@@ -132,17 +133,17 @@ static int move_one(struct disk *disk, const char *dir, const char *to, const ch
 int replaced_set_aside(struct disk *disk, const char *dir, struct err *err)
 {
     struct search search = {0};
-    char *note = mem_printf("%s/" NAME, dir);
+    char *marker = mem_printf("%s/" NAME, dir);
     struct err reason;
     bool keep = replaced_check(disk, dir, &reason) == ERR_CORRUPT;
     char *to;
     int rc = disk->ops->list(disk, dir, find_number, &search);
 
-    to = mem_printf("%s/%s%u", dir, keep ? KEPT : FOLDER, search.highest + 1);
+    to = mem_printf("%s/%s%u", dir, keep ? DIVERGED_PREFIX : PREFIX, search.highest + 1);
     rc = rc == 0 ? disk->ops->mkdir(disk, to) : rc;
     while (rc == 0) {
         search.name[0] = '\0';
-        rc = disk->ops->list(disk, dir, find_rest, &search);
+        rc = disk->ops->list(disk, dir, find_movable, &search);
         if (rc != 0 || search.name[0] == '\0') {
             break;
         }
@@ -150,18 +151,18 @@ int replaced_set_aside(struct disk *disk, const char *dir, struct err *err)
     }
     rc = rc == 0 ? disk->ops->sync_dir(disk, to) : rc;
     rc = rc == 0 ? disk->ops->sync_dir(disk, dir) : rc;
-    rc = rc == 0 ? disk->ops->unlink(disk, note) : rc;
+    rc = rc == 0 ? disk->ops->unlink(disk, marker) : rc;
     rc = rc == 0 || rc == -ENOENT ? disk->ops->sync_dir(disk, dir) : rc;
     if (rc != 0) {
         rc = atomic_file_error(err, rc, "move aside the contents of", dir);
     }
-    free(note);
+    free(marker);
     free(to);
     return rc;
 }
 
-/* A file, or a folder with what is in it, which has no folders but log/. False: it stays.
- */
+/* Removes a file, or a directory and its contents to the given depth. Returns false on
+ * failure. */
 static bool remove_all(struct disk *disk, const char *path, int depth)
 {
     struct search search = {0};
@@ -191,7 +192,7 @@ void replaced_remove(struct disk *disk, const char *dir)
         return;
     }
     for (unsigned i = 1; i <= search.highest; i++) {
-        char *path = mem_printf("%s/" FOLDER "%u", dir, i);
+        char *path = mem_printf("%s/" PREFIX "%u", dir, i);
 
         remove_all(disk, path, 2);
         free(path);

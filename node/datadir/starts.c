@@ -8,7 +8,7 @@
 
 #define NAME          "STARTS"
 #define STARTS_FORMAT 1
-#define ID_LINE       17 /* characters: a line end and an id */
+#define ID_LINE       17 /* a newline and a 16-digit ID */
 
 static void render(const struct starts *starts, char text[SMALLFILE_MAX])
 {

@@ -13,7 +13,7 @@ int twin_file_read(struct disk *disk, const char *dir, const char *name,
 {
     char *path = mem_printf("%s/%s", dir, name);
     struct disk_file *file;
-    bool whole = false;
+    bool intact = false;
     int rc = disk->ops->open(disk, path, DISK_READ_ONLY, &file);
 
     if (rc < 0) {
@@ -21,14 +21,14 @@ int twin_file_read(struct disk *disk, const char *dir, const char *name,
         free(path);
         return rc;
     }
-    for (uint64_t i = 0; i < N_COPIES && rc == 0 && !whole; i++) {
+    for (uint64_t i = 0; i < N_COPIES && rc == 0 && !intact; i++) {
         ssize_t len = disk_read_all(disk, file, text, SMALLFILE_MAX, i * SMALLFILE_MAX);
 
         rc = len < 0 ? atomic_file_error(err, (int)len, "read", path) : 0;
-        whole = len == SMALLFILE_MAX && atomic_file_is_sealed(text);
+        intact = len == SMALLFILE_MAX && atomic_file_is_sealed(text);
     }
     disk->ops->close(file);
-    if (rc == 0 && !whole) {
+    if (rc == 0 && !intact) {
         rc = err_set(err, ERR_CORRUPT,
                      "%s is damaged: neither of its two copies is intact", path);
     }
@@ -49,24 +49,24 @@ static int write_copies(struct disk *disk, struct disk_file *file, const char *t
     return rc;
 }
 
-/* The file gets its name when it is complete. */
+/* Renames the file into place once it is complete. */
 static int create(struct disk *disk, const char *dir, const char *path, const char *text)
 {
-    char *draft = mem_printf("%s.tmp", path);
+    char *tmp_path = mem_printf("%s.tmp", path);
     struct disk_file *file;
-    int rc = disk->ops->open(disk, draft, DISK_CREATE, &file);
+    int rc = disk->ops->open(disk, tmp_path, DISK_CREATE, &file);
 
     if (rc == 0) {
         rc = write_copies(disk, file, text);
         disk->ops->close(file);
     }
     if (rc == 0) {
-        rc = disk->ops->rename(disk, draft, path);
+        rc = disk->ops->rename(disk, tmp_path, path);
     }
     if (rc == 0) {
         rc = disk->ops->sync_dir(disk, dir);
     }
-    free(draft);
+    free(tmp_path);
     return rc;
 }
 

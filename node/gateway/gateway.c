@@ -11,7 +11,7 @@
 #include "node/gateway/read_json.h"
 #include "node/gateway/write_json.h"
 
-#define BODY_OVERHEAD 4096 /* of names and white space; base64 adds a third */
+#define BODY_OVERHEAD 4096 /* for names and white space; base64 adds a third */
 #define HTTP_INTERNAL 500
 
 struct gateway {
@@ -19,17 +19,17 @@ struct gateway {
     struct wire_memory *memory; /* may be NULL */
     struct buf body;
 
-    /* the request under way */
+    /* of the current request */
     const struct gateway_path *path;
-    struct wire_call *call; /* NULL: refused before there was one, or over */
+    struct wire_call *call; /* NULL if rejected early or finished */
     struct err refused;
-    struct json_writer *writer; /* of the message that has begun, or NULL */
-    size_t size;                /* of that message, not converted yet */
-    bool in_message;            /* a part of it was given out */
-    bool streaming;             /* a part of the answer was given out */
+    struct json_writer *writer; /* for the current message, or NULL */
+    size_t size;                /* bytes of that message not yet converted */
+    bool in_message;            /* part of it was returned */
+    bool streaming;             /* part of the response was returned */
 };
 
-/* As grpc-gateway maps them. */
+/* The same mapping as grpc-gateway's. */
 static const int http_status[GRPC_NCODES] = {
     [GRPC_OK] = 200,
     [GRPC_CANCELLED] = 499,
@@ -54,7 +54,7 @@ static const int http_status[GRPC_NCODES] = {
 
 static void drop_body(struct gateway *g)
 {
-    buf_wipe(&g->body); /* it may be a password */
+    buf_wipe(&g->body); /* it may contain a password */
     buf_clear(&g->body);
     buf_trim(&g->body, 0);
     wire_gather(g->wire, 0);
@@ -86,7 +86,7 @@ int gateway_body(struct gateway *g, struct slice bytes)
     return ERR_TOO_BIG;
 }
 
-/* Packs the next message of the body and hands it over. */
+/* Packs the body's next message and passes it to the call. */
 static int send_message(struct gateway *g, struct slice *text)
 {
     struct arena arena = {.max = LIMIT_CALL_ARENA};
@@ -107,8 +107,8 @@ static int send_message(struct gateway *g, struct slice *text)
     return message != NULL ? 0 : g->refused.code;
 }
 
-/* Hands over the next messages of the body, as many as a call hears in a turn. Without a
- * body a message is empty, and a stream of them too. */
+/* Passes on the body's next messages, as many as a call accepts per loop iteration. An
+ * empty body is an empty message, or an empty stream of messages. */
 static void send_body(struct gateway *g)
 {
     struct slice text = buf_slice(&g->body);
@@ -144,7 +144,7 @@ void gateway_call(struct gateway *g, const char *const *metadata)
     snprintf(path, sizeof(path), "/%s/%s", g->path->service->name, g->path->method);
     g->call = wire_accept(g->wire, path, metadata);
     if (wire_outcome(g->call, &code, &text)) {
-        drop_body(g); /* refused, before the work of reading it */
+        drop_body(g); /* rejected: no need to parse the body */
     } else {
         send_body(g);
     }
@@ -171,11 +171,10 @@ void gateway_cancel(struct gateway *g)
 
 /* ---- the reply ---- */
 
-/* Streams nest their errors. Old and new versions of grpc-gateway call the code
- * differently.
- */
-static enum gateway_step give_error(struct gateway *g, int code, const char *text,
-                                    struct gateway_reply *out)
+/* Streams nest their errors. Old and new versions of grpc-gateway name the code field
+ * differently. */
+static enum gateway_step reply_error(struct gateway *g, int code, const char *text,
+                                     struct gateway_reply *out)
 {
     bool nested = g->path->kind != GATEWAY_UNARY;
     int status = code >= 0 && code < GRPC_NCODES ? http_status[code] : HTTP_INTERNAL;
@@ -189,7 +188,7 @@ static enum gateway_step give_error(struct gateway *g, int code, const char *tex
     buf_printf(&out->json, ",\"code\":%d,\"message\":", code);
     json_write_text(text, &out->json);
     buf_printf(&out->json, nested ? "}}\n" : "}");
-    gateway_cancel(g); /* text was the call's */
+    gateway_cancel(g); /* frees text */
     out->status = status;
     return g->streaming ? GATEWAY_PIECE : GATEWAY_ANSWER;
 }
@@ -235,10 +234,10 @@ enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
                                   .json = BUF_INIT(LIMIT_JSON_PIECE + JSON_WRITER_SLACK)};
     if (g->refused.code != 0) {
         g->refused.code = 0;
-        return give_error(g, GRPC_INVALID_ARGUMENT, g->refused.text, out);
+        return reply_error(g, GRPC_INVALID_ARGUMENT, g->refused.text, out);
     }
     if (g->call == NULL) {
-        return GATEWAY_END; /* behind an error */
+        return GATEWAY_END; /* after an error */
     }
     ended = wire_outcome(g->call, &code, &text);
     if (g->writer == NULL && wire_next(g->call, &g->size)) {
@@ -247,7 +246,7 @@ enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
     if (g->writer != NULL && ended && code != GRPC_OK &&
         wire_unread(g->call).len < g->size) {
         if (!g->in_message) {
-            return give_error(g, code, text, out);
+            return reply_error(g, code, text, out);
         }
         gateway_cancel(g);
         return GATEWAY_BROKEN;
@@ -255,7 +254,7 @@ enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
     if (g->writer != NULL && (!is_provisional(g) || (ended && code == GRPC_OK))) {
         if (convert(g, &out->json) != 0) {
             buf_clear(&out->json);
-            return give_error(g, GRPC_INTERNAL, "kvd: the response is malformed", out);
+            return reply_error(g, GRPC_INTERNAL, "kvd: the response is malformed", out);
         }
         if (g->streaming || g->writer != NULL || g->path->kind != GATEWAY_UNARY) {
             g->streaming = true;
@@ -270,7 +269,7 @@ enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
         return GATEWAY_WAITS;
     }
     if (code != GRPC_OK) {
-        return give_error(g, code, text, out);
+        return reply_error(g, code, text, out);
     }
     gateway_cancel(g);
     return g->streaming ? GATEWAY_END : GATEWAY_ANSWER;

@@ -31,10 +31,10 @@ void gateway_call(struct gateway *gateway, const char *const *metadata);
 
 enum gateway_step {
     GATEWAY_WAITS,  /* nothing yet */
-    GATEWAY_BUSY,   /* more of a long body was handed over: ask again in the next turn */
+    GATEWAY_BUSY,   /* more of a long body was passed on: call again next iteration */
     GATEWAY_ANSWER, /* a complete response with an HTTP status */
     GATEWAY_PIECE,  /* part of a stream or of a large response, with status 200 */
-    GATEWAY_END,    /* of the pieces */
+    GATEWAY_END,    /* all pieces were returned */
     GATEWAY_BROKEN, /* the call failed in the middle of a message: abort the response */
 };
 

@@ -15,7 +15,7 @@ static const struct gateway_path paths[] = {
 #undef PATH
 };
 
-/* Those of etcd 3.4 and later, 3.3, and before. */
+/* The prefixes of etcd 3.4 and later, of 3.3, and of earlier versions. */
 static const char *const prefixes[] = {"/v3/", "/v3beta/", "/v3alpha/"};
 
 const struct gateway_path *gateway_path_at(size_t i)
@@ -23,7 +23,7 @@ const struct gateway_path *gateway_path_at(size_t i)
     return i < ARRAY_LEN(paths) ? &paths[i] : NULL;
 }
 
-/* What follows the prefix, without the query; an empty one: it is another path. */
+/* Returns what follows the prefix, without the query; empty if no prefix matches. */
 static struct slice without_prefix(struct slice target)
 {
     const uint8_t *query = target.len > 0 ? memchr(target.ptr, '?', target.len) : NULL;

@@ -21,22 +21,22 @@
 #include "base/number.h"
 #include "base/utf8.h"
 
-#define DEPTH_MAX  (3 * LIMIT_MESSAGE_DEPTH) /* a message may stand in a list */
-#define FIELDS_MAX 64                        /* of a message: each has a bit in a mask */
+#define DEPTH_MAX  (3 * LIMIT_MESSAGE_DEPTH) /* a message may be inside a list */
+#define FIELDS_MAX 64                        /* per message: each has a bit in a mask */
 
 struct reader {
     struct slice left;
-    size_t len; /* of all the text */
+    size_t len; /* of the whole text */
     struct arena *arena;
     struct err *err;
-    size_t n_left; /* values that may still come */
+    size_t n_left; /* values still allowed */
     int depth;
 };
 
-/* A string, or what is written without quotes. */
+/* A string or an unquoted literal. */
 struct token {
     bool in_quotes;
-    struct slice text; /* followed by a quote or a NUL byte, if it was in quotes */
+    struct slice text; /* if in quotes, followed by a quote or a NUL byte */
     struct slice raw;  /* as it was sent */
 };
 
@@ -57,13 +57,13 @@ static int no_memory(struct reader *r)
                    "kvd: the JSON needs more than %zu bytes of memory", r->arena->max);
 }
 
-static int refuse(struct reader *r, const ProtobufCFieldDescriptor *field,
-                  const char *wanted)
+static int wrong_type(struct reader *r, const ProtobufCFieldDescriptor *field,
+                      const char *wanted)
 {
     return err_set(r->err, ERR_INVALID, "kvd: %s: not %s", field->name, wanted);
 }
 
-/* ---- signs ---- */
+/* ---- punctuation ---- */
 
 static void skip(struct slice *text, size_t len)
 {
@@ -79,23 +79,23 @@ bool json_skip_space(struct slice *text)
     return text->len > 0;
 }
 
-static bool is_next(struct reader *r, char sign)
+static bool is_next(struct reader *r, char symbol)
 {
-    return json_skip_space(&r->left) && r->left.ptr[0] == (uint8_t)sign;
+    return json_skip_space(&r->left) && r->left.ptr[0] == (uint8_t)symbol;
 }
 
-static bool take(struct reader *r, char sign)
+static bool take(struct reader *r, char symbol)
 {
-    bool found = is_next(r, sign);
+    bool found = is_next(r, symbol);
 
     skip(&r->left, found);
     return found;
 }
 
-/* One more object or list is open, or one less. */
-static int enter(struct reader *r, char sign)
+/* enter and leave track the nesting of objects and lists. */
+static int enter(struct reader *r, char symbol)
 {
-    if (!take(r, sign)) {
+    if (!take(r, symbol)) {
         return not_json(r);
     }
     if (++r->depth > DEPTH_MAX) {
@@ -105,10 +105,10 @@ static int enter(struct reader *r, char sign)
     return 0;
 }
 
-static int leave(struct reader *r, char sign)
+static int leave(struct reader *r, char symbol)
 {
     r->depth--;
-    return take(r, sign) ? 0 : not_json(r);
+    return take(r, symbol) ? 0 : not_json(r);
 }
 
 static int count_value(struct reader *r)
@@ -122,7 +122,7 @@ static int count_value(struct reader *r)
 
 /* ---- strings ---- */
 
-/* Four hex digits; -1: there are none. */
+/* Reads four hex digits, or returns -1. */
 static int read_hex(struct slice text)
 {
     int value = 0;
@@ -151,8 +151,8 @@ static char *put_utf8(char *out, unsigned code)
     return out + len;
 }
 
-/* What follows "\\u", which may be two halves of a character. False: it is none. */
-static bool read_code(struct slice *text, char **out)
+/* Decodes what follows "\u", which may be a surrogate pair. Returns false if invalid. */
+static bool read_unicode_escape(struct slice *text, char **out)
 {
     int code = read_hex(*text);
 
@@ -161,25 +161,25 @@ static bool read_code(struct slice *text, char **out)
     }
     skip(text, 4);
     if (code >> 10 == 0xd800 >> 10) {
-        int half = text->len > 2 && text->ptr[0] == '\\' && text->ptr[1] == 'u'
-                       ? read_hex(slice_of(text->ptr + 2, text->len - 2))
-                       : -1;
+        int low = text->len > 2 && text->ptr[0] == '\\' && text->ptr[1] == 'u'
+                      ? read_hex(slice_of(text->ptr + 2, text->len - 2))
+                      : -1;
 
-        if (half < 0 || half >> 10 != 0xdc00 >> 10) {
+        if (low < 0 || low >> 10 != 0xdc00 >> 10) {
             return false;
         }
         skip(text, 6);
-        code = 0x10000 + ((code & 0x3ff) << 10) + (half & 0x3ff);
+        code = 0x10000 + ((code & 0x3ff) << 10) + (low & 0x3ff);
     }
     *out = put_utf8(*out, (unsigned)code);
     return true;
 }
 
-/* Replaces text by a copy without backslashes. */
+/* Replaces text with an unescaped copy. */
 static int unescape(struct reader *r, struct slice *text)
 {
-    static const char signs[] = "\"\\/bfnrt";
-    static const char meant[] = "\"\\/\b\f\n\r\t";
+    static const char escapes[] = "\"\\/bfnrt";
+    static const char unescaped[] = "\"\\/\b\f\n\r\t";
     char *copy = arena_try(r->arena, text->len + 1);
     struct slice rest = *text;
     char *out = copy;
@@ -188,23 +188,23 @@ static int unescape(struct reader *r, struct slice *text)
         return no_memory(r);
     }
     while (rest.len > 0) {
-        const char *sign;
+        const char *symbol;
 
         if (rest.ptr[0] != '\\') {
             *out++ = (char)rest.ptr[0];
             skip(&rest, 1);
             continue;
         }
-        skip(&rest, 1); /* a sign follows, or the string would not have ended */
-        sign = rest.ptr[0] != '\0' ? strchr(signs, rest.ptr[0]) : NULL;
-        if (sign != NULL) {
-            *out++ = meant[sign - signs];
+        skip(&rest, 1); /* a character follows, since the string is terminated */
+        symbol = rest.ptr[0] != '\0' ? strchr(escapes, rest.ptr[0]) : NULL;
+        if (symbol != NULL) {
+            *out++ = unescaped[symbol - escapes];
         }
-        if (sign == NULL && rest.ptr[0] != 'u') {
+        if (symbol == NULL && rest.ptr[0] != 'u') {
             return not_json(r);
         }
         skip(&rest, 1);
-        if (sign == NULL && !read_code(&rest, &out)) {
+        if (symbol == NULL && !read_unicode_escape(&rest, &out)) {
             return not_json(r);
         }
     }
@@ -275,32 +275,32 @@ static int read_number(struct reader *r, const ProtobufCFieldDescriptor *field,
                        struct slice text, void *out)
 {
     int64_t number;
-    uint64_t natural;
+    uint64_t unsigned_number;
 
     switch (field->type) {
     case PROTOBUF_C_TYPE_INT32:
         if (!number_json_signed(text, INT32_MAX, &number)) {
-            return refuse(r, field, "a 32-bit integer");
+            return wrong_type(r, field, "a 32-bit integer");
         }
         *(int32_t *)out = (int32_t)number;
         return 0;
     case PROTOBUF_C_TYPE_INT64:
         return number_json_signed(text, INT64_MAX, out)
                    ? 0
-                   : refuse(r, field, "a 64-bit integer");
+                   : wrong_type(r, field, "a 64-bit integer");
     case PROTOBUF_C_TYPE_UINT32:
-        if (!number_json_unsigned(text, UINT32_MAX, &natural)) {
-            return refuse(r, field, "an unsigned 32-bit integer");
+        if (!number_json_unsigned(text, UINT32_MAX, &unsigned_number)) {
+            return wrong_type(r, field, "an unsigned 32-bit integer");
         }
-        *(uint32_t *)out = (uint32_t)natural;
+        *(uint32_t *)out = (uint32_t)unsigned_number;
         return 0;
     case PROTOBUF_C_TYPE_UINT64:
     case PROTOBUF_C_TYPE_FIXED64:
         return number_json_unsigned(text, UINT64_MAX, out)
                    ? 0
-                   : refuse(r, field, "an unsigned 64-bit integer");
+                   : wrong_type(r, field, "an unsigned 64-bit integer");
     default:
-        return refuse(r, field, "of a type that kvd reads from JSON");
+        return wrong_type(r, field, "of a type that kvd reads from JSON");
     }
 }
 
@@ -325,7 +325,7 @@ static int read_enum(struct reader *r, const ProtobufCFieldDescriptor *field,
 
     if (token->in_quotes ? !find_enum(field->descriptor, token->text, &number)
                          : !number_json_signed(token->text, INT32_MAX, &number)) {
-        return refuse(r, field, "a valid enum name or number");
+        return wrong_type(r, field, "a valid enum name or number");
     }
     *out = (int)number;
     return 0;
@@ -359,7 +359,7 @@ static bool drop_line_breaks(struct reader *r, struct slice *text)
     return true;
 }
 
-/* With the alphabet and the end that the decoder wants. */
+/* Returns a copy with the standard alphabet and padding, which the decoder requires. */
 static const char *plain_base64(struct reader *r, const char *text, size_t n_letters,
                                 size_t size)
 {
@@ -380,8 +380,8 @@ static const char *plain_base64(struct reader *r, const char *text, size_t n_let
     return copy;
 }
 
-/* RFC 4648, section 4, or section 5 (for URLs); the "=" at the end may be missing. So do
- * newer versions of etcd take it. */
+/* Accepts RFC 4648 section 4 or section 5 (URL-safe), with or without padding, as newer
+ * etcd versions do. */
 static int decode_base64(struct reader *r, const ProtobufCFieldDescriptor *field,
                          const struct token *token, ProtobufCBinaryData *out)
 {
@@ -395,7 +395,7 @@ static int decode_base64(struct reader *r, const ProtobufCFieldDescriptor *field
 
     if (!token->in_quotes || n_letters + n_pads != len || n_letters % 4 == 1 ||
         (n_pads > 0 && len != size)) {
-        return refuse(r, field, "a base64 string");
+        return wrong_type(r, field, "a base64 string");
     }
     out->data = arena_try(r->arena, size / 4 * 3 + 1);
     if (out->data != NULL && (len != size || memchr(text, '-', n_letters) != NULL ||
@@ -427,10 +427,10 @@ static int read_text(struct reader *r, const ProtobufCFieldDescriptor *field,
                      const struct token *token, char **out)
 {
     if (!token->in_quotes) {
-        return refuse(r, field, "text");
+        return wrong_type(r, field, "text");
     }
     if (has_byte(token->text, '\0') || !utf8_valid(token->text)) {
-        return refuse(r, field, "text in UTF-8 without NUL characters");
+        return wrong_type(r, field, "text in UTF-8 without NUL characters");
     }
     *out = arena_try(r->arena, token->text.len + 1);
     if (*out == NULL) {
@@ -449,7 +449,7 @@ static int read_scalar(struct reader *r, const ProtobufCFieldDescriptor *field,
         *(protobuf_c_boolean *)out = is_word(token, "true");
         return is_word(token, "true") || is_word(token, "false")
                    ? 0
-                   : refuse(r, field, "true or false");
+                   : wrong_type(r, field, "true or false");
     case PROTOBUF_C_TYPE_ENUM:
         return read_enum(r, field, token, out);
     case PROTOBUF_C_TYPE_STRING:
@@ -457,7 +457,7 @@ static int read_scalar(struct reader *r, const ProtobufCFieldDescriptor *field,
     case PROTOBUF_C_TYPE_BYTES:
         return read_bytes(r, field, *token, out);
     case PROTOBUF_C_TYPE_MESSAGE:
-        return refuse(r, field, "an object");
+        return wrong_type(r, field, "an object");
     default:
         return read_number(r, field, token->text, out);
     }
@@ -465,12 +465,12 @@ static int read_scalar(struct reader *r, const ProtobufCFieldDescriptor *field,
 
 /* ---- objects and lists; recursion is bounded by DEPTH_MAX ---- */
 
-/* Of a type, or of none: then all is passed over. */
+/* If type is NULL, the object is skipped. */
 static int read_object(struct reader *r, const ProtobufCMessageDescriptor *type,
                        ProtobufCMessage **out);
 
-/* Passes over a value that nobody wants. */
-static int pass_over(struct reader *r)
+/* Skips a value. */
+static int skip_value(struct reader *r)
 {
     struct token token;
     int rc;
@@ -490,7 +490,7 @@ static int pass_over(struct reader *r)
     if (rc == 0 && !is_next(r, ']')) {
         do {
             rc = count_value(r);
-            rc = rc != 0 ? rc : pass_over(r);
+            rc = rc != 0 ? rc : skip_value(r);
         } while (rc == 0 && take(r, ','));
     }
     return rc != 0 ? rc : leave(r, ']');
@@ -505,30 +505,30 @@ static int read_value(struct reader *r, const ProtobufCFieldDescriptor *field, v
         return read_object(r, field->descriptor, out);
     }
     if (is_next(r, '{') || is_next(r, '[')) {
-        token = (struct token){.text = slice_str("")}; /* fits nothing */
-        rc = pass_over(r);
+        token = (struct token){.text = slice_str("")}; /* matches no type */
+        rc = skip_value(r);
     } else {
         rc = read_token(r, &token);
     }
     return rc != 0 ? rc : read_scalar(r, field, &token, out);
 }
 
-/* Room for one more element: twice as much each time it is full. */
-static int make_room(struct reader *r, size_t n, size_t size, char **items)
+/* Makes space for one more element, doubling the array when it is full. */
+static int grow_list(struct reader *r, size_t n, size_t size, char **items)
 {
-    char *room;
+    char *larger;
 
     if ((n & (n - 1)) != 0) {
-        return 0; /* it is full when n is 0, 1, 2, 4 ... */
+        return 0; /* full when n is 0, 1, 2, 4, ... */
     }
-    room = arena_try(r->arena, (n == 0 ? 1 : 2 * n) * size);
-    if (room == NULL) {
+    larger = arena_try(r->arena, (n == 0 ? 1 : 2 * n) * size);
+    if (larger == NULL) {
         return no_memory(r);
     }
     if (n > 0) {
-        memcpy(room, *items, n * size);
+        memcpy(larger, *items, n * size);
     }
-    *items = room;
+    *items = larger;
     return 0;
 }
 
@@ -538,12 +538,12 @@ static int read_list(struct reader *r, const ProtobufCFieldDescriptor *field,
     size_t size = field_size(field);
     char *items = NULL;
     size_t n = 0;
-    int rc = is_next(r, '[') ? enter(r, '[') : refuse(r, field, "a list");
+    int rc = is_next(r, '[') ? enter(r, '[') : wrong_type(r, field, "a list");
 
     if (rc == 0 && !is_next(r, ']')) {
         do {
             rc = count_value(r);
-            rc = rc != 0 ? rc : make_room(r, n, size, &items);
+            rc = rc != 0 ? rc : grow_list(r, n, size, &items);
             rc = rc != 0 ? rc : read_value(r, field, items + n * size);
             n++;
         } while (rc == 0 && take(r, ','));
@@ -553,7 +553,7 @@ static int read_list(struct reader *r, const ProtobufCFieldDescriptor *field,
     return rc != 0 ? rc : leave(r, ']');
 }
 
-/* "create_request" is also called "createRequest". */
+/* Matches "create_request" as well as "createRequest". */
 static bool has_name(const ProtobufCFieldDescriptor *field, struct slice name)
 {
     const char *own = field->name;
@@ -640,7 +640,7 @@ static int read_member(struct reader *r, const ProtobufCMessageDescriptor *type,
         return rc;
     }
     if (field == NULL || is_next(r, 'n')) { /* null */
-        return pass_over(r);
+        return skip_value(r);
     }
     if (field->label == PROTOBUF_C_LABEL_REPEATED) {
         return read_list(r, field, message);

@@ -24,7 +24,7 @@ enum step { STEP_DONE, STEP_NEEDS_INPUT, STEP_MALFORMED };
 /* A message whose end has not been reached. */
 struct level {
     const ProtobufCMessageDescriptor *type;
-    const ProtobufCFieldDescriptor *last; /* written; NULL: none yet */
+    const ProtobufCFieldDescriptor *last; /* last field written, or NULL */
     size_t end;
 };
 
@@ -71,10 +71,10 @@ static void put_escaped(struct buf *out, struct slice text)
 static void put_base64(struct buf *out, struct slice bytes)
 {
     size_t len = (bytes.len + 2) / 3 * 4;
-    uint8_t *room = buf_reserve(out, len + 1); /* and a final NUL */
+    uint8_t *space = buf_reserve(out, len + 1); /* and a final NUL */
 
-    CHECK(room != NULL);
-    EVP_EncodeBlock(room, bytes.ptr, (int)bytes.len);
+    CHECK(space != NULL);
+    EVP_EncodeBlock(space, bytes.ptr, (int)bytes.len);
     buf_commit(out, len);
 }
 
@@ -105,7 +105,7 @@ static void put_number(struct buf *out, const ProtobufCFieldDescriptor *field,
     case PROTOBUF_C_TYPE_INT64:
         snprintf(number, sizeof(number), "\"%" PRId64 "\"", (int64_t)value);
         break;
-    default: /* a test looks for types that are not here */
+    default: /* a test checks for unhandled types */
         snprintf(number, sizeof(number), "\"%" PRIu64 "\"", value);
         break;
     }

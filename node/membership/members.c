@@ -169,7 +169,7 @@ static void adopt(struct node *node, struct membership *next)
     disk_health_forget(&node->disk_health, fresh);
     alarms_forget(&node->alarms, fresh);
     peers_follow(node->peers);
-    roster_note(&node->following.roster, &node->members);
+    roster_set(&node->following.roster, &node->members);
     for (size_t i = 0; i < node->members.n; i++) {
         members_send_list(node, node->members.items[i].id);
     }

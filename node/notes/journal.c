@@ -14,19 +14,19 @@ int journal_put(struct buf *out, struct slice record)
 {
     uint32_t head[2] = {htole32((uint32_t)record.len),
                         htole32(crc32c(0, record.ptr, record.len))};
-    uint8_t *room = buf_reserve(out, sizeof(head) + record.len);
+    uint8_t *space = buf_reserve(out, sizeof(head) + record.len);
 
     _Static_assert(sizeof(head) == JOURNAL_HEAD, "as the header says");
-    if (room == NULL) {
+    if (space == NULL) {
         return ERR_TOO_BIG;
     }
-    memcpy(room, head, sizeof(head));
-    memcpy(room + sizeof(head), record.ptr, record.len);
+    memcpy(space, head, sizeof(head));
+    memcpy(space + sizeof(head), record.ptr, record.len);
     buf_commit(out, sizeof(head) + record.len);
     return 0;
 }
 
-/* Takes the first record off; false: nothing whole is there. */
+/* Removes the first record from bytes. Returns false if no intact record is there. */
 static bool next_record(struct slice *bytes, struct slice *record)
 {
     uint32_t head[2];
@@ -51,7 +51,7 @@ static char *path_of(const struct journal *journal, const char *suffix)
     return mem_printf("%s/%s%s", journal->dir, journal->name, suffix);
 }
 
-/* All of it, to be freed; one that is missing is empty. */
+/* Reads a whole file into a buffer that the caller frees. A missing file is empty. */
 static int read_file(struct journal *journal, const char *suffix, uint8_t **bytes,
                      size_t *len)
 {
@@ -74,7 +74,7 @@ static int read_file(struct journal *journal, const char *suffix, uint8_t **byte
     return n < 0 ? (int)n : 0;
 }
 
-static size_t whole_bytes(const uint8_t *bytes, size_t len)
+static size_t intact_bytes(const uint8_t *bytes, size_t len)
 {
     struct slice left = slice_of(bytes, len);
     struct slice record;
@@ -84,8 +84,8 @@ static size_t whole_bytes(const uint8_t *bytes, size_t len)
     return len - left.len;
 }
 
-/* Goes on behind what is whole. */
-static int open_end(struct journal *journal)
+/* Opens the file for appending after the last intact record. */
+static int open_for_append(struct journal *journal)
 {
     struct disk *disk = journal->disk;
     uint8_t *bytes;
@@ -93,7 +93,7 @@ static int open_end(struct journal *journal)
     int rc = read_file(journal, "", &bytes, &len);
     char *path = path_of(journal, "");
 
-    journal->end = rc == 0 ? whole_bytes(bytes, len) : 0;
+    journal->end = rc == 0 ? intact_bytes(bytes, len) : 0;
     if (rc == 0) {
         rc = disk->ops->open(disk, path, DISK_CREATE, &journal->file);
     }
@@ -108,8 +108,8 @@ static int open_end(struct journal *journal)
     return rc;
 }
 
-/* The file is full: it becomes the old one. */
-static int turn_page(struct journal *journal)
+/* Makes the full file the old one. */
+static int rotate(struct journal *journal)
 {
     char *path = path_of(journal, "");
     char *old = path_of(journal, OLD);
@@ -119,17 +119,17 @@ static int turn_page(struct journal *journal)
     free(old);
     if (rc == 0) {
         journal_close(journal);
-        rc = open_end(journal);
+        rc = open_for_append(journal);
     }
     return rc;
 }
 
 int journal_append(struct journal *journal, struct slice records)
 {
-    int rc = journal->file == NULL ? open_end(journal) : 0;
+    int rc = journal->file == NULL ? open_for_append(journal) : 0;
 
     if (rc == 0 && journal->end + records.len > journal->file_bytes) {
-        rc = turn_page(journal);
+        rc = rotate(journal);
     }
     if (rc == 0) {
         rc = disk_write_all(journal->disk, journal->file, records.ptr, records.len,

@@ -11,12 +11,12 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 
-#define WRITE_MS     1000
-#define RETRY_MS     10000
-#define WAITING_MAX  (128 * KIB) /* of each kind; a file takes more */
-#define QUESTION_MAX (64 * MIB)  /* more than all journals, decoded */
+#define WRITE_MS    1000
+#define RETRY_MS    10000
+#define WAITING_MAX (128 * KIB) /* per kind; less than a file holds */
+#define QUERY_MAX   (64 * MIB)  /* more than all journals, decoded */
 
-/* What is kept, and how many in a second: each costs a look into the history. */
+/* The size of each journal and its rate limit; a note can cost a history lookup. */
 static const struct {
     const char *name;
     size_t file_bytes;
@@ -42,7 +42,7 @@ void notes_open(struct notes *notes, struct env *env, const char *dir)
     }
 }
 
-/* ---- in ---- */
+/* ---- adding notes ---- */
 
 bool notes_take(struct notes *notes, enum notes_kind kind)
 {
@@ -79,14 +79,14 @@ void notes_add(struct notes *notes, enum notes_kind kind, Kvd__V1__Note *note)
     free(bytes);
 }
 
-/* ---- on the lane: questions ---- */
+/* ---- queries, on the worker ---- */
 
 struct slice notes_cut(struct slice name)
 {
     return slice_of(name.ptr, name.len < NOTES_KEY_MAX ? name.len : NOTES_KEY_MAX);
 }
 
-/* Of locks and leases, which are for those who may read them. */
+/* Lock and lease notes are shown only to callers that may read their keys. */
 static bool is_about_keys(const Kvd__V1__Note *note)
 {
     return note->kind == KVD__V1__NOTE_KIND__NOTE_LOCK_GOT ||
@@ -94,57 +94,56 @@ static bool is_about_keys(const Kvd__V1__Note *note)
            note->kind == KVD__V1__NOTE_KIND__NOTE_LEASE_ENDED;
 }
 
-static bool concerns(const struct notes_question *question, const Kvd__V1__Note *note)
+static bool matches(const struct notes_question *query, const Kvd__V1__Note *note)
 {
-    if (note->at_ms < question->since_ms) {
+    if (note->at_ms < query->since_ms) {
         return false;
     }
     if (!is_about_keys(note)) {
         return true;
     }
-    if (question->sees_lock && note->name.len > 0 &&
-        slice_eq(api_slice(note->name), question->name)) {
+    if (query->sees_lock && note->name.len > 0 &&
+        slice_eq(api_slice(note->name), query->name)) {
         return true;
     }
-    for (size_t i = 0; question->sees_key && i < note->n_keys; i++) {
-        if (slice_eq(api_slice(note->keys[i]), question->name)) {
+    for (size_t i = 0; query->sees_key && i < note->n_keys; i++) {
+        if (slice_eq(api_slice(note->keys[i]), query->name)) {
             return true;
         }
     }
     return false;
 }
 
-static void keep(struct notes_question *question, Kvd__V1__Note *note)
+static void keep(struct notes_question *query, Kvd__V1__Note *note)
 {
-    if (question->n == question->room) {
-        question->room = question->room > 0 ? 2 * question->room : 64;
-        question->found =
-            mem_grow(question->found, question->room * sizeof(question->found[0]));
+    if (query->n == query->capacity) {
+        query->capacity = query->capacity > 0 ? 2 * query->capacity : 64;
+        query->found = mem_grow(query->found, query->capacity * sizeof(query->found[0]));
     }
-    question->found[question->n++] = note;
+    query->found[query->n++] = note;
 }
 
-struct answering {
-    struct notes_question *question;
-    int64_t first_ms; /* of the journal; 0: it is empty */
+struct search {
+    struct notes_question *query;
+    int64_t first_ms; /* of the journal; 0 if it is empty */
 };
 
-static void look_at(void *owner, struct slice record)
+static void visit_record(void *owner, struct slice record)
 {
-    struct answering *answering = owner;
-    struct notes_question *question = answering->question;
-    struct arena_mark mark = arena_mark(&question->arena);
+    struct search *search = owner;
+    struct notes_question *query = search->query;
+    struct arena_mark mark = arena_mark(&query->arena);
     Kvd__V1__Note *note = (Kvd__V1__Note *)api_decode_own(&kvd__v1__note__descriptor,
-                                                          record, &question->arena, NULL);
+                                                          record, &query->arena, NULL);
 
     if (note == NULL) {
         return;
     }
-    answering->first_ms = answering->first_ms == 0 ? note->at_ms : answering->first_ms;
-    if (concerns(question, note)) {
-        keep(question, note);
+    search->first_ms = search->first_ms == 0 ? note->at_ms : search->first_ms;
+    if (matches(query, note)) {
+        keep(query, note);
     } else {
-        arena_rewind(&question->arena, mark);
+        arena_rewind(&query->arena, mark);
     }
 }
 
@@ -156,20 +155,20 @@ static int by_time(const void *a, const void *b)
     return (x->at_ms > y->at_ms) - (x->at_ms < y->at_ms);
 }
 
-/* Where nothing was dropped yet, notes reach back to the first start that is noted. */
-static void answer(struct notes *notes, struct notes_question *question)
+/* If nothing has been dropped, the notes reach back to the first recorded start. */
+static void run_query(struct notes *notes, struct notes_question *query)
 {
     for (size_t i = 0; i < NOTES_NKINDS && notes->rc == 0; i++) {
-        struct answering answering = {.question = question};
+        struct search search = {.query = query};
         bool wrapped;
 
-        notes->rc = journal_read(&notes->journals[i], look_at, &answering, &wrapped);
+        notes->rc = journal_read(&notes->journals[i], visit_record, &search, &wrapped);
         if (i == NOTES_MEMBER || (i == NOTES_LOST && wrapped)) {
-            question->reach_ms = answering.first_ms;
+            query->reach_ms = search.first_ms;
         }
     }
-    if (question->n > 0) {
-        qsort(question->found, question->n, sizeof(question->found[0]), by_time);
+    if (query->n > 0) {
+        qsort(query->found, query->n, sizeof(query->found[0]), by_time);
     }
 }
 
@@ -195,21 +194,21 @@ static void run(struct env_job *job)
         notes->rc = write_one(notes, i);
     }
     LIST_FOREACH (pos, &notes->reading) {
-        answer(notes, container_of(pos, struct notes_question, link));
+        run_query(notes, container_of(pos, struct notes_question, link));
     }
 }
 
 static bool has_unwritten(const struct notes *notes)
 {
-    bool some = false;
+    bool any = false;
 
     for (size_t i = 0; i < NOTES_NKINDS; i++) {
-        some |= buf_len(&notes->writing[i]) > 0 || buf_len(&notes->waiting[i]) > 0;
+        any |= buf_len(&notes->writing[i]) > 0 || buf_len(&notes->waiting[i]) > 0;
     }
-    return some;
+    return any;
 }
 
-static void judge(struct notes *notes, uint64_t now_ms)
+static void handle_result(struct notes *notes, uint64_t now_ms)
 {
     if (notes->rc < 0 && !notes->failed) {
         log_warn("notes-write-failed",
@@ -226,15 +225,15 @@ static void judge(struct notes *notes, uint64_t now_ms)
 
 static void submit(struct notes *notes);
 
-/* Whoever asked is told, if only that there is nothing. */
-static void answer_all(struct list *questions)
+/* Completes every query, even one without results. */
+static void complete_queries(struct list *queries)
 {
-    while (!list_empty(questions)) {
-        struct notes_question *question =
-            container_of(questions->next, struct notes_question, link);
+    while (!list_empty(queries)) {
+        struct notes_question *query =
+            container_of(queries->next, struct notes_question, link);
 
-        list_del(&question->link);
-        question->done(question);
+        list_del(&query->link);
+        query->done(query);
     }
 }
 
@@ -244,10 +243,10 @@ static void on_done(struct env_job *job)
     struct list answered;
 
     notes->busy = false;
-    judge(notes, env_mono_ms(notes->env));
+    handle_result(notes, env_mono_ms(notes->env));
     list_init(&answered);
     list_splice_tail(&answered, &notes->reading);
-    answer_all(&answered);
+    complete_queries(&answered);
     if (notes->ending && notes->rc == 0 && has_unwritten(notes)) {
         submit(notes);
     }
@@ -277,14 +276,14 @@ static void submit(struct notes *notes)
     env_submit(notes->env, ENV_LANE_WORK, &notes->job);
 }
 
-void notes_ask(struct notes *notes, struct notes_question *question)
+void notes_ask(struct notes *notes, struct notes_question *query)
 {
-    arena_init(&question->arena, QUESTION_MAX);
-    question->found = NULL;
-    question->n = 0;
-    question->room = 0;
-    question->reach_ms = 0;
-    list_add_tail(&notes->asked, &question->link);
+    arena_init(&query->arena, QUERY_MAX);
+    query->found = NULL;
+    query->n = 0;
+    query->capacity = 0;
+    query->reach_ms = 0;
+    list_add_tail(&notes->asked, &query->link);
     notes->env->ops->wake(notes->env);
 }
 
@@ -307,7 +306,7 @@ uint64_t notes_deadline_ms(const struct notes *notes)
     return notes->busy ? UINT64_MAX : u64_min(notes->write_ms, notes->sync_ms);
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 void notes_end(struct notes *notes)
 {
@@ -328,7 +327,7 @@ void notes_close(struct notes *notes)
         return;
     }
     CHECK(!notes->busy);
-    answer_all(&notes->asked);
+    complete_queries(&notes->asked);
     for (size_t i = 0; i < NOTES_NKINDS; i++) {
         journal_close(&notes->journals[i]);
         buf_close(&notes->writing[i]);

@@ -28,7 +28,7 @@ struct notes {
     struct env *env;                       /* private from here on; NULL: not open */
     struct journal journals[NOTES_NKINDS]; /* owned by the job while it runs */
     struct buf writing[NOTES_NKINDS];      /* likewise */
-    struct list reading;                   /* likewise: questions */
+    struct list reading;                   /* likewise: queries */
     struct buf waiting[NOTES_NKINDS];      /* for the next job */
     struct list asked;
     uint64_t left_out[NOTES_NKINDS]; /* dropped since the last accepted */
@@ -57,15 +57,15 @@ struct notes_question {
     bool sees_lock;    /* notes of the lock of that name */
     bool sees_key;     /* notes of that key */
     int64_t since_ms;
-    void (*done)(struct notes_question *question); /* on the loop */
+    void (*done)(struct notes_question *query); /* on the loop */
     struct arena arena; /* holds the result; the caller closes it */
     Kvd__V1__Note **found;
     size_t n;
-    size_t room;      /* private */
+    size_t capacity;  /* private */
     int64_t reach_ms; /* 0: there are no notes */
     struct list link; /* private */
 };
-void notes_ask(struct notes *notes, struct notes_question *question);
+void notes_ask(struct notes *notes, struct notes_question *query);
 
 struct slice notes_cut(struct slice name);
 

@@ -16,8 +16,8 @@ static const char headers[] =
     "Referrer-Policy: no-referrer\r\n"
     "Cross-Origin-Resource-Policy: same-origin\r\n";
 
-/* Where the files find each other. */
-static const char to_folder[] = "Location: ui/\r\n";
+/* The files refer to each other relative to this directory. */
+static const char redirect_header[] = "Location: ui/\r\n";
 
 static const struct console_file *find_file(struct slice name)
 {
@@ -44,7 +44,7 @@ static void render_file(const struct page_request *request,
     }
 }
 
-/* Without the query. */
+/* Returns the path without the query. */
 static struct slice path_of(const struct page_request *request)
 {
     struct slice path = request->target;
@@ -72,7 +72,7 @@ bool console_render(const struct page_request *request, struct page *out)
         page_render_error(405, "Method Not Allowed", out);
     } else if (is_short) {
         page_render_error(307, "The console is at /ui/", out);
-        out->headers = to_folder;
+        out->headers = redirect_header;
     } else {
         render_file(request, file, out);
     }

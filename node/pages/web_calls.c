@@ -8,28 +8,37 @@
 #include "base/mem.h"
 #include "node/gateway/paths.h"
 
-/* Of paths.def: nothing that changes keys, users or members. */
-static const char *const reading[] = {
-    "auth/authenticate",   "auth/status",          "auth/user/get",
-    "auth/role/get",       "kv/range",             "watch",
-    "lease/timetolive",    "cluster/member/list",  "maintenance/status",
-    "kvd/history/changes", "kvd/lock/list",        "kvd/lock/inspect",
-    "kvd/diagnosis/notes", "kvd/diagnosis/report",
+/* The paths in paths.def that change no keys, users or members. */
+static const char *const read_only_paths[] = {
+    "auth/authenticate",
+    "auth/status",
+    "auth/user/get",
+    "auth/role/get",
+    "kv/range",
+    "watch",
+    "lease/timetolive",
+    "cluster/member/list",
+    "maintenance/status",
+    "kvd/history/changes",
+    "kvd/lock/list",
+    "kvd/lock/inspect",
+    "kvd/diagnosis/notes",
+    "kvd/diagnosis/report",
 };
 
 static bool only_reads(const struct gateway_path *path)
 {
-    for (size_t i = 0; i < ARRAY_LEN(reading); i++) {
-        if (strcmp(path->path, reading[i]) == 0) {
+    for (size_t i = 0; i < ARRAY_LEN(read_only_paths); i++) {
+        if (strcmp(path->path, read_only_paths[i]) == 0) {
             return true;
         }
     }
     return false;
 }
 
-/* ---- where the page came from ---- */
+/* ---- the page's origin ---- */
 
-/* As browsers write it: scheme, host, and a port that is not the scheme's own. */
+/* Compares in the form that browsers send: scheme, host, and any non-default port. */
 static bool is_origin(struct slice origin, const char *scheme, struct slice host)
 {
     size_t len = strlen(scheme);
@@ -40,7 +49,7 @@ static bool is_origin(struct slice origin, const char *scheme, struct slice host
                        host.len) == 0;
 }
 
-/* Browsers take it for their own machine, and ask nobody. */
+/* Browsers resolve these names to the local machine without asking DNS. */
 static bool is_localhost(const char *name)
 {
     const char *end = strrchr(name, '.');
@@ -48,7 +57,7 @@ static bool is_localhost(const char *name)
     return strcasecmp(end != NULL ? end + 1 : name, "localhost") == 0;
 }
 
-static bool is_among(const struct config_urls *urls, const char *name)
+static bool has_host(const struct config_urls *urls, const char *name)
 {
     struct address own;
     struct err err;
@@ -62,7 +71,7 @@ static bool is_among(const struct config_urls *urls, const char *name)
     return false;
 }
 
-/* Without a port it is the scheme's. */
+/* A host without a port has the scheme's default port. */
 static bool parse_host(struct slice host, struct address *out)
 {
     char text[ADDRESS_HOST_MAX + 16];
@@ -91,14 +100,13 @@ static bool is_own_name(const struct config *config, struct slice host)
     return inet_pton(AF_INET, address.host, &number) == 1 ||
            inet_pton(AF_INET6, address.host, &number) == 1 ||
            is_localhost(address.host) ||
-           is_among(&config->advertise_client, address.host) ||
-           is_among(&config->listen_client, address.host);
+           has_host(&config->advertise_client, address.host) ||
+           has_host(&config->listen_client, address.host);
 }
 
 bool web_calls_allow(const struct config *config, const struct web_call *call)
 {
-    return only_reads(call->path) &&
-           (is_origin(call->origin, "https://", call->host) ||
-            (is_origin(call->origin, "http://", call->host) &&
-             is_own_name(config, call->host)));
+    return only_reads(call->path) && (is_origin(call->origin, "https://", call->host) ||
+                                      (is_origin(call->origin, "http://", call->host) &&
+                                       is_own_name(config, call->host)));
 }

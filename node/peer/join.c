@@ -12,17 +12,17 @@
 #include "node/peer/peer_handshake.h"
 #include "raftlog/link.h"
 
-#define ANSWER_MS 2000 /* to connect, and to answer */
+#define RESPONSE_MS 2000 /* to connect and respond */
 
-/* Between two rounds: longer each time. The first answers only say that somebody begins
- * to see to it. */
+/* The delay between two rounds doubles each time. Early refusals are not logged: they
+ * only mean that the responder has started to handle the request. */
 #define PAUSE_FIRST_MS 20
 #define PAUSE_MAX_MS   1000
 #define QUIET_MS       200
 
-/* ---- whom to ask ---- */
+/* ---- members to ask ---- */
 
-/* The URL of that number among those of the other members; NULL: there are fewer. */
+/* Returns the URL at this position among the other members' URLs, or NULL. */
 static const struct config_url *url_of(const struct config *config, size_t number)
 {
     for (size_t i = 0; i < config->n_peers; i++) {
@@ -65,7 +65,7 @@ int join_begin(struct join *join, const struct config *config, struct env *env,
     return 0;
 }
 
-/* ---- the question ---- */
+/* ---- the request ---- */
 
 static void on_opened(void *owner, int rc, bool refused)
 {
@@ -110,12 +110,12 @@ static void ask(struct join *join, uint64_t now_ms)
 
     join->opened = false;
     join->ended = false;
-    join->due_ms = now_ms + ANSWER_MS;
+    join->due_ms = now_ms + RESPONSE_MS;
     join->stream =
         net->ops->connect(net, url->address, config_peer_security(url), &events, join);
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 static int take_members(struct join *join, const Kvd__Peer__Hello *hello, struct err *err)
 {
@@ -150,8 +150,8 @@ static int take_members(struct join *join, const Kvd__Peer__Hello *hello, struct
     return 0;
 }
 
-/* 1: this member knows who it is; 0: nothing came yet; negative: it is not told. */
-static int listen_for_answer(struct join *join, struct err *err)
+/* Returns 1 once this member has its ID, 0 if nothing has arrived yet, or an error. */
+static int read_response(struct join *join, struct err *err)
 {
     struct link_frame frame;
     int rc = link_next(&join->in, &join->arena, &frame, err);
@@ -171,9 +171,9 @@ static int listen_for_answer(struct join *join, struct err *err)
     return rc;
 }
 
-/* ---- by the turn ---- */
+/* ---- event loop ---- */
 
-static void hang_up(struct join *join)
+static void disconnect(struct join *join)
 {
     if (join->stream != NULL) {
         join->env->net->ops->close(join->stream, true);
@@ -182,17 +182,17 @@ static void hang_up(struct join *join)
     buf_clear(&join->in);
 }
 
-static void say(struct join *join)
+static void log_reason(struct join *join)
 {
-    if (strcmp(join->said.text, join->answer.text) != 0) {
-        join->said = join->answer;
+    if (strcmp(join->logged.text, join->answer.text) != 0) {
+        join->logged = join->answer;
         log_warn("join-waits", "waiting to join the cluster; retrying",
-                 LOG_TEXT("why", join->said.text));
+                 LOG_TEXT("why", join->logged.text));
     }
 }
 
-/* What a member answered says more than that another one was not reached. */
-static void note(struct join *join, const struct err *err)
+/* A member's refusal is more informative than a failure to reach another member. */
+static void record_error(struct join *join, const struct err *err)
 {
     if (join->answer.text[0] == '\0' || err->code != ERR_NETWORK) {
         join->answer = *err;
@@ -201,7 +201,7 @@ static void note(struct join *join, const struct err *err)
 
 static void ask_next(struct join *join, uint64_t now_ms)
 {
-    hang_up(join);
+    disconnect(join);
     join->next++;
     join->due_ms = now_ms;
     if (url_of(join->config, join->next) == NULL) {
@@ -209,7 +209,7 @@ static void ask_next(struct join *join, uint64_t now_ms)
         join->n_rounds++;
         join->due_ms = now_ms + join->pause_ms;
         if (join->pause_ms > QUIET_MS) {
-            say(join);
+            log_reason(join);
         }
         join->pause_ms = u64_min(2 * join->pause_ms, PAUSE_MAX_MS);
         join->answer = (struct err){0};
@@ -225,7 +225,7 @@ bool join_continue(struct join *join, uint64_t now_ms)
         return true;
     }
     if (join->stream != NULL) {
-        rc = listen_for_answer(join, &err);
+        rc = read_response(join, &err);
         if (rc == 0 && (join->ended || now_ms >= join->due_ms)) {
             rc = err_set(&err, ERR_NETWORK, "%s is not responding%s%s",
                          url_of(join->config, join->next)->text,
@@ -236,11 +236,11 @@ bool join_continue(struct join *join, uint64_t now_ms)
         }
     }
     if (rc > 0) {
-        hang_up(join);
+        disconnect(join);
         return true;
     }
     if (rc < 0) {
-        note(join, &err);
+        record_error(join, &err);
         ask_next(join, now_ms);
     }
     if (join->stream == NULL && now_ms >= join->due_ms) {
@@ -269,7 +269,7 @@ void join_take(struct join *join, struct membership *out)
 void join_close(struct join *join)
 {
     if (join->env != NULL) {
-        hang_up(join);
+        disconnect(join);
         buf_close(&join->in);
         arena_close(&join->arena);
         membership_close(&join->found);

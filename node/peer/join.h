@@ -33,8 +33,8 @@ struct join {
     struct buf in;
     struct arena arena;
     struct err answer; /* the most informative error of this round */
-    struct err said;
-    struct membership found; /* n 0: not yet */
+    struct err logged;
+    struct membership found; /* empty until a response arrives */
 };
 
 /* Returns ERR_INVALID if there is no other member to ask. A zeroed join is a finished

@@ -31,12 +31,12 @@ struct peers_events {
     void (*received)(void *owner, uint64_t from, const struct link_frame *frame);
     /* From peers_receive and peers_follow only. */
     void (*changed)(void *owner, uint64_t member, bool up);
-    /* A connection is being opened or accepted; see witness_get_baseline. */
-    void (*connecting)(void *owner, struct witness_baseline *out);
-    /* A member says hello: 0 to go on; see witness_meet. */
+    /* A connection is being opened or accepted; see rollback_check_get_baseline. */
+    void (*connecting)(void *owner, struct rollback_baseline *out);
+    /* A member says hello: 0 to go on; see rollback_check_handshake. */
     int (*meet)(void *owner, const Kvd__Peer__Hello *hello,
-                const struct witness_baseline *baseline, struct err *err);
-    /* It says something: whether that counts yet; see witness_trusts. */
+                const struct rollback_baseline *baseline, struct err *err);
+    /* It says something: whether that counts yet; see rollback_check_trusts. */
     bool (*trusts)(void *owner, uint64_t member);
     /* A member knows that the data directory of this one is an old copy, and why. */
     void (*outdated)(void *owner, const char *why);

@@ -37,8 +37,8 @@ struct dial {
     uint64_t up_since_ms;
     uint32_t backoff_ms;
     size_t next_url;
-    size_t n_refused;                 /* tries in a row that met nobody listening */
-    struct witness_baseline baseline; /* as of the last connection attempt */
+    size_t n_refused;                  /* tries in a row that met nobody listening */
+    struct rollback_baseline baseline; /* as of the last connection attempt */
 };
 
 /* One accepted connection. */
@@ -54,7 +54,7 @@ struct inlink {
     bool doubted;    /* nothing came until due_ms, which was put off once */
     uint64_t due_ms; /* closed then: no hello came, or nothing at all */
     struct list place;
-    struct witness_baseline baseline; /* as of its acceptance */
+    struct rollback_baseline baseline; /* as of its acceptance */
 };
 
 struct peer {

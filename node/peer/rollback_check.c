@@ -11,36 +11,36 @@
 #include "node/datadir/twin_file.h"
 #include "node/peer/peer_handshake.h"
 
-#define NAME           "PEER_STARTS"
-#define WITNESS_FORMAT 1
-#define RETRY_MS       1000
+#define NAME        "PEER_STARTS"
+#define FILE_FORMAT 1
+#define RETRY_MS    1000
 
-static struct witness_entry *find(const struct witness *witness, uint64_t member)
+static struct rollback_entry *find(const struct witness *witness, uint64_t member)
 {
     for (size_t i = 0; i < witness->n; i++) {
         if (witness->entries[i].member == member) {
-            return (struct witness_entry *)&witness->entries[i];
+            return (struct rollback_entry *)&witness->entries[i];
         }
     }
     return NULL;
 }
 
-/* Of a member that is new here; where there is no room, whoever was not met for longest
- * is a member no more. */
-static struct witness_entry *begin(struct witness *witness, uint64_t member)
+/* Adds an entry for a new member. If the table is full, reuses the entry with the oldest
+ * contact, which belongs to a former member. */
+static struct rollback_entry *add_entry(struct witness *witness, uint64_t member)
 {
-    struct witness_entry *entry = &witness->entries[0];
+    struct rollback_entry *entry = &witness->entries[0];
 
-    if (witness->n < WITNESS_MAX) {
+    if (witness->n < ROLLBACK_MEMBERS_MAX) {
         entry = &witness->entries[witness->n++];
     } else {
         for (size_t i = 1; i < witness->n; i++) {
-            if (witness->entries[i].met < entry->met) {
+            if (witness->entries[i].last_contact < entry->last_contact) {
                 entry = &witness->entries[i];
             }
         }
     }
-    *entry = (struct witness_entry){.member = member};
+    *entry = (struct rollback_entry){.member = member};
     return entry;
 }
 
@@ -48,10 +48,10 @@ static struct witness_entry *begin(struct witness *witness, uint64_t member)
 
 static void render(const struct witness *witness, char text[SMALLFILE_MAX])
 {
-    int len = snprintf(text, SMALLFILE_MAX, "kvd-peer-starts %d\n", WITNESS_FORMAT);
+    int len = snprintf(text, SMALLFILE_MAX, "kvd-peer-starts %d\n", FILE_FORMAT);
 
     for (size_t i = 0; i < witness->n; i++) {
-        const struct witness_entry *entry = &witness->entries[i];
+        const struct rollback_entry *entry = &witness->entries[i];
 
         len += snprintf(text + len, SMALLFILE_MAX - (size_t)len,
                         "member %016" PRIx64 " start %" PRIu64 " %016" PRIx64
@@ -69,21 +69,21 @@ static int parse(struct witness *witness, const char *text, struct err *err)
     int len = 0;
 
     if (sscanf(text, "kvd-peer-starts %d%n", &format, &at) != 1 ||
-        format != WITNESS_FORMAT) {
+        format != FILE_FORMAT) {
         return err_set(err, ERR_VERSION,
                        "%s/" NAME
                        " was written by a newer kvd: start it with that version",
                        witness->dir);
     }
-    while (witness->n < WITNESS_MAX) {
-        struct witness_entry *entry = &witness->entries[witness->n];
+    while (witness->n < ROLLBACK_MEMBERS_MAX) {
+        struct rollback_entry *entry = &witness->entries[witness->n];
 
         if (sscanf(text + at,
                    " member %" SCNx64 " start %" SCNu64 " %" SCNx64 " term %" SCNu64
                    " stored %" SCNu64 "%n",
                    &entry->member, &entry->start.number, &entry->start.id, &entry->term,
                    &entry->stored, &len) != 5) {
-            *entry = (struct witness_entry){0};
+            *entry = (struct rollback_entry){0};
             break;
         }
         witness->n++;
@@ -92,8 +92,8 @@ static int parse(struct witness *witness, const char *text, struct err *err)
     return 0;
 }
 
-int witness_open(struct witness *witness, struct env *env, struct identity *identity,
-                 const char *dir, struct err *err)
+int rollback_check_open(struct witness *witness, struct env *env,
+                        struct identity *identity, const char *dir, struct err *err)
 {
     char text[SMALLFILE_MAX];
     int rc;
@@ -160,15 +160,16 @@ static void write_changes(struct witness *witness, uint64_t now_ms)
     env_submit(witness->env, ENV_LANE_WORK, &witness->job);
 }
 
-/* ---- hellos ---- */
+/* ---- handshakes ---- */
 
-static struct witness_record record_of(const struct witness_entry *entry)
+static struct rollback_record record_of(const struct rollback_entry *entry)
 {
-    return (struct witness_record){entry->member, entry->start, entry->term,
-                                   entry->stored};
+    return (struct rollback_record){entry->member, entry->start, entry->term,
+                                    entry->stored};
 }
 
-void witness_get_baseline(const struct witness *witness, struct witness_baseline *out)
+void rollback_check_get_baseline(const struct witness *witness,
+                                 struct rollback_baseline *out)
 {
     out->n = witness->n;
     for (size_t i = 0; i < witness->n; i++) {
@@ -176,9 +177,9 @@ void witness_get_baseline(const struct witness *witness, struct witness_baseline
     }
 }
 
-/* Members of the first release show nothing of their past. */
-static int judge(const struct witness_record *entry, const Kvd__Peer__Hello *hello,
-                 struct err *err)
+/* Members that run kvd 0.1.0 present no history. */
+static int check_history(const struct rollback_record *entry,
+                         const Kvd__Peer__Hello *hello, struct err *err)
 {
     if (hello->start_count == 0) {
         return 0;
@@ -202,15 +203,16 @@ static int judge(const struct witness_record *entry, const Kvd__Peer__Hello *hel
     return 0;
 }
 
-static int judge_by_baseline(const struct witness_entry *entry,
-                             const Kvd__Peer__Hello *hello,
-                             const struct witness_baseline *baseline, struct err *err)
+static int check_against_baseline(const struct rollback_entry *entry,
+                                  const Kvd__Peer__Hello *hello,
+                                  const struct rollback_baseline *baseline,
+                                  struct err *err)
 {
-    struct witness_record known = record_of(entry);
+    struct rollback_record known = record_of(entry);
     int rc;
 
     if (baseline != NULL) {
-        known = (struct witness_record){.member = entry->member};
+        known = (struct rollback_record){.member = entry->member};
         for (size_t i = 0; i < baseline->n; i++) {
             if (baseline->records[i].member == entry->member) {
                 known = baseline->records[i];
@@ -222,7 +224,7 @@ static int judge_by_baseline(const struct witness_entry *entry,
     if (hello->purpose == HELLO_FETCH && hello->epoch == entry->start.id) {
         return 0;
     }
-    rc = judge(&known, hello, err);
+    rc = check_history(&known, hello, err);
     RARE_PATH_IF(rc == 0 && hello->last_index < entry->stored,
                  "a handshake is overtaken by later messages");
     if (rc == 0 && hello->start_count > 0 &&
@@ -235,10 +237,10 @@ static int judge_by_baseline(const struct witness_entry *entry,
     return rc;
 }
 
-int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
-                 const struct witness_baseline *baseline, struct err *err)
+int rollback_check_handshake(struct witness *witness, const Kvd__Peer__Hello *hello,
+                             const struct rollback_baseline *baseline, struct err *err)
 {
-    struct witness_entry *entry = find(witness, hello->from);
+    struct rollback_entry *entry = find(witness, hello->from);
     int is_new = identity_meet(witness->identity, hello->from, hello->store_id, err);
     int rc;
 
@@ -246,7 +248,7 @@ int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
         return is_new;
     }
     if (entry == NULL) {
-        entry = begin(witness, hello->from);
+        entry = add_entry(witness, hello->from);
     }
     if (is_new > 0) {
         entry->change = witness->store_change = ++witness->changes;
@@ -256,14 +258,14 @@ int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
     }
     rc = INJECTED(witness->plants, RAFTLOG_PLANT_OLD_COPY)
              ? 0
-             : judge_by_baseline(entry, hello, baseline, err);
+             : check_against_baseline(entry, hello, baseline, err);
     if (rc == 0) {
-        entry->shown = (struct start){0};
+        entry->presented = (struct start){0};
         if (hello->start_count > 0 && hello->n_starts > 0) {
-            entry->shown.number = hello->start_count;
-            entry->shown.id = hello->starts[hello->n_starts - 1];
+            entry->presented.number = hello->start_count;
+            entry->presented.id = hello->starts[hello->n_starts - 1];
         }
-        entry->met = ++witness->meetings;
+        entry->last_contact = ++witness->n_contacts;
     } else if (rc == ERR_STALE && entry->refused != hello->epoch) {
         RARE_PATH("an old copy of a data directory is refused");
         entry->refused = hello->epoch;
@@ -275,15 +277,15 @@ int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
     return rc;
 }
 
-bool witness_trusts(struct witness *witness, uint64_t member)
+bool rollback_check_trusts(struct witness *witness, uint64_t member)
 {
-    struct witness_entry *entry = find(witness, member);
+    struct rollback_entry *entry = find(witness, member);
 
     if (entry == NULL) {
         return false;
     }
-    if (entry->shown.number > 0 && entry->shown.id != entry->start.id) {
-        entry->start = entry->shown;
+    if (entry->presented.number > 0 && entry->presented.id != entry->start.id) {
+        entry->start = entry->presented;
         entry->change = ++witness->changes;
     }
     return entry->change <= witness->durable;
@@ -291,7 +293,7 @@ bool witness_trusts(struct witness *witness, uint64_t member)
 
 /* ---- what members have stored ---- */
 
-static void note(struct witness_entry *entry, uint64_t term, uint64_t stored)
+static void record_progress(struct rollback_entry *entry, uint64_t term, uint64_t stored)
 {
     if (entry != NULL && (term > entry->term || stored > entry->stored)) {
         entry->term = u64_max(entry->term, term);
@@ -300,7 +302,7 @@ static void note(struct witness_entry *entry, uint64_t term, uint64_t stored)
     }
 }
 
-/* Who asks whether he would get votes names a term that he has not begun. */
+/* A pre-vote names a term that its sender has not begun. */
 static uint64_t term_of(const struct link_frame *frame)
 {
     const ProtobufCMessage *message = frame->message;
@@ -325,7 +327,8 @@ static uint64_t term_of(const struct link_frame *frame)
     return 0;
 }
 
-/* A leader says so before it answers a client: that may have counted on its own disk. */
+/* A leader reports its stored index before it replies to a client, because the commit may
+ * have counted the leader's own disk. */
 static uint64_t stored_of(const struct link_frame *frame)
 {
     const ProtobufCMessage *message = frame->message;
@@ -338,29 +341,29 @@ static uint64_t stored_of(const struct link_frame *frame)
                : 0;
 }
 
-void witness_hear(struct witness *witness, uint64_t member,
-                  const struct link_frame *frame)
+void rollback_check_receive(struct witness *witness, uint64_t member,
+                            const struct link_frame *frame)
 {
-    note(find(witness, member), term_of(frame), stored_of(frame));
+    record_progress(find(witness, member), term_of(frame), stored_of(frame));
 }
 
 void witness_turn(struct witness *witness, const struct raftlog *log,
                   const struct raftlog_status *status, uint64_t now_ms)
 {
     for (size_t i = 0; status->role == RAFTLOG_LEADER && i < witness->n; i++) {
-        struct witness_entry *entry = &witness->entries[i];
+        struct rollback_entry *entry = &witness->entries[i];
         uint64_t match = raftlog_match(log, entry->member);
 
         if (entry->member != status->id) {
-            note(entry, 0, u64_min(match, status->commit_index));
+            record_progress(entry, 0, u64_min(match, status->commit_index));
         }
     }
     write_changes(witness, now_ms);
 }
 
-void witness_part(struct witness *witness, uint64_t member)
+void rollback_check_disconnected(struct witness *witness, uint64_t member)
 {
-    struct witness_entry *entry = find(witness, member);
+    struct rollback_entry *entry = find(witness, member);
 
     if (entry != NULL && entry->advanced) {
         entry->advanced = false;
@@ -368,7 +371,7 @@ void witness_part(struct witness *witness, uint64_t member)
     }
 }
 
-bool witness_idle(const struct witness *witness)
+bool rollback_check_idle(const struct witness *witness)
 {
     return !witness->writing;
 }

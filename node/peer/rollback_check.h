@@ -4,8 +4,8 @@
  * In its handshake a member presents its list of starts and the end of its log; both must
  * include what is recorded here. It sends messages only after it has asked all other
  * members. On its first message a worker writes its new start to DIR/PEER_STARTS, and its
- * messages count only once that is durable (witness_trusts). The log position that a
- * member acknowledges is tracked in memory and written when its connection closes. A
+ * messages count only once that is durable (rollback_check_trusts). The log position that
+ * a member acknowledges is tracked in memory and written when its connection closes. A
  * failed write is retried while the member waits. */
 #ifndef KVD_NODE_PEER_ROLLBACK_CHECK_H
 #define KVD_NODE_PEER_ROLLBACK_CHECK_H
@@ -21,30 +21,30 @@
 #include "raftlog/link.h"
 #include "raftlog/raftlog.h"
 
-#define WITNESS_MAX (2 * LIMIT_MEMBERS) /* includes former members */
+#define ROLLBACK_MEMBERS_MAX (2 * LIMIT_MEMBERS) /* includes former members */
 
-struct witness_entry {
+struct rollback_entry {
     uint64_t member;
-    struct start shown; /* from its last handshake; number 0: none */
-    struct start start; /* the last accepted start */
-    uint64_t term;      /* the term that it acknowledged storing */
-    uint64_t stored;    /* it stored all committed entries up to here */
-    uint64_t change;    /* the number of the last change that must be durable */
-    uint64_t met;       /* order of last contact; 0: none since startup */
-    bool advanced;      /* term or stored changed since the last write */
-    uint64_t refused;   /* id of the start that was refused last */
+    struct start presented; /* from its last handshake; number 0: none */
+    struct start start;     /* the last accepted start */
+    uint64_t term;          /* the term that it acknowledged storing */
+    uint64_t stored;        /* it stored all committed entries up to here */
+    uint64_t change;        /* the number of the last change that must be durable */
+    uint64_t last_contact;  /* order of last contact; 0: none since startup */
+    bool advanced;          /* term or stored changed since the last write */
+    uint64_t refused;       /* id of the start that was refused last */
 };
 
 /* What was known of each member when a connection was opened. A hello describes its
  * sender as of some moment after that, and may arrive long afterwards: what has been
  * learned meanwhile through other connections proves nothing against it. */
-struct witness_baseline {
-    struct witness_record {
+struct rollback_baseline {
+    struct rollback_record {
         uint64_t member;
         struct start start;
         uint64_t term;
         uint64_t stored;
-    } records[WITNESS_MAX];
+    } records[ROLLBACK_MEMBERS_MAX];
     size_t n;
 };
 
@@ -52,9 +52,9 @@ struct witness {
     struct env *env;
     struct identity *identity;
     const char *dir;
-    struct witness_entry entries[WITNESS_MAX]; /* private from here on */
+    struct rollback_entry entries[ROLLBACK_MEMBERS_MAX]; /* private from here on */
     size_t n;
-    uint64_t meetings;
+    uint64_t n_contacts;
     uint64_t changes;      /* so far */
     uint64_t store_change; /* the last that DIR/PEERS must have, too */
     uint64_t durable;      /* changes up to this one are on disk */
@@ -69,35 +69,36 @@ struct witness {
     unsigned plants; /* injected bugs: enum raftlog_plant */
 };
 
-/* Reads DIR/PEER_STARTS. identity and dir must outlive the witness. */
-int witness_open(struct witness *witness, struct env *env, struct identity *identity,
-                 const char *dir, struct err *err);
+/* Reads DIR/PEER_STARTS. identity and dir must outlive the rollback check. */
+int rollback_check_open(struct witness *witness, struct env *env,
+                        struct identity *identity, const char *dir, struct err *err);
 
-void witness_get_baseline(const struct witness *witness, struct witness_baseline *out);
+void rollback_check_get_baseline(const struct witness *witness,
+                                 struct rollback_baseline *out);
 
 /* Checks the handshake of a member of this cluster, against current knowledge if baseline
  * is NULL. Returns 0 to accept it, ERR_STALE if its data directory is an old copy,
  * ERR_INVALID if its store ID changed, or ERR_BUSY if the handshake predates its last
  * restart. */
-int witness_meet(struct witness *witness, const Kvd__Peer__Hello *hello,
-                 const struct witness_baseline *baseline, struct err *err);
+int rollback_check_handshake(struct witness *witness, const Kvd__Peer__Hello *hello,
+                             const struct rollback_baseline *baseline, struct err *err);
 
 /* Call when an accepted member sends a message. Returns true once its start is durable
  * here, so that its votes and acknowledgments count. */
-bool witness_trusts(struct witness *witness, uint64_t member);
+bool rollback_check_trusts(struct witness *witness, uint64_t member);
 
 /* Records what a member's message acknowledges. */
-void witness_hear(struct witness *witness, uint64_t member,
-                  const struct link_frame *frame);
+void rollback_check_receive(struct witness *witness, uint64_t member,
+                            const struct link_frame *frame);
 
 /* Call once per loop iteration. On the leader, records what the members have stored. */
 void witness_turn(struct witness *witness, const struct raftlog *log,
                   const struct raftlog_status *status, uint64_t now_ms);
 
 /* Called when the connection to the member has closed. */
-void witness_part(struct witness *witness, uint64_t member);
+void rollback_check_disconnected(struct witness *witness, uint64_t member);
 
 /* True if no worker job is running. */
-bool witness_idle(const struct witness *witness);
+bool rollback_check_idle(const struct witness *witness);
 
 #endif

@@ -10,26 +10,27 @@
 
 #define FORMAT         1
 #define RETRY_MS       30000
-#define NOTED_NAME_MAX 100 /* a longer one is left out */
-#define NAMELESS       "=" /* no name has that sign */
+#define SAVED_NAME_MAX 100 /* a longer name is omitted */
+#define NAMELESS       "=" /* no name contains this character */
 
 /* ---- the file: a line for each member ---- */
 
-static size_t render_member(const struct member *member, char *text, size_t room)
+static size_t render_member(const struct member *member, char *text, size_t capacity)
 {
     const struct config_urls *urls = &member->peer_urls;
-    const char *name = member->name[0] != '\0' && strlen(member->name) <= NOTED_NAME_MAX
+    const char *name = member->name[0] != '\0' && strlen(member->name) <= SAVED_NAME_MAX
                            ? member->name
                            : NAMELESS;
-    size_t len = (size_t)snprintf(text, room, "%016" PRIx64 " %s %s", member->id,
+    size_t len = (size_t)snprintf(text, capacity, "%016" PRIx64 " %s %s", member->id,
                                   member->learner ? "learner" : "voter", name);
 
     for (size_t i = 0; i < urls->n; i++) {
-        if (len + strlen(urls->items[i].text) + 2 < room) {
-            len += (size_t)snprintf(text + len, room - len, " %s", urls->items[i].text);
+        if (len + strlen(urls->items[i].text) + 2 < capacity) {
+            len +=
+                (size_t)snprintf(text + len, capacity - len, " %s", urls->items[i].text);
         }
     }
-    return len + (size_t)snprintf(text + len, room - len, "\n");
+    return len + (size_t)snprintf(text + len, capacity - len, "\n");
 }
 
 void roster_render(const struct membership *m, char text[SMALLFILE_MAX])
@@ -50,7 +51,7 @@ void roster_init(struct roster *roster, struct env *env, const char *dir)
     *roster = (struct roster){.env = env, .dir = dir};
 }
 
-void roster_note(struct roster *roster, const struct membership *m)
+void roster_set(struct roster *roster, const struct membership *m)
 {
     roster_render(m, roster->text);
     roster->changed = true;
@@ -62,10 +63,10 @@ static void run_write(struct env_job *job)
     struct roster *roster = container_of(job, struct roster, job);
 
     roster->rc = atomic_file_replace(roster->env->disk, roster->dir, "MEMBERS",
-                                     roster->handed, &roster->err);
+                                     roster->job_text, &roster->err);
 }
 
-/* Nothing depends on the file while there is a state: a failure is said, no more. */
+/* Nothing depends on the file while the state exists, so a failure is only logged. */
 static void on_written(struct env_job *job)
 {
     struct roster *roster = container_of(job, struct roster, job);
@@ -84,7 +85,7 @@ void roster_turn(struct roster *roster, uint64_t now_ms)
     if (roster->changed && !roster->writing && now_ms >= roster->retry_ms) {
         roster->changed = false;
         roster->writing = true;
-        strcpy(roster->handed, roster->text);
+        strcpy(roster->job_text, roster->text);
         roster->job = (struct env_job){.run = run_write, .done = on_written};
         env_submit(roster->env, ENV_LANE_WORK, &roster->job);
     }
@@ -153,14 +154,14 @@ bool roster_is_noted(struct disk *disk, const char *dir)
 
 /* ---- without the file ---- */
 
-/* The cluster began with this member alone. */
+/* Whether the cluster began with only this member. */
 static bool is_founder(const struct identity *id)
 {
     return identity_cluster_id(&id->member_id, 1) == id->cluster_id;
 }
 
-/* As long as nobody was added or removed, the cluster id tells whether the list is whole.
- */
+/* Until a member is added or removed, the cluster ID shows whether the list is
+ * complete. */
 static int recall_founders(struct membership *out, const struct identity *id,
                            const struct config *config, struct err *err)
 {
@@ -189,7 +190,7 @@ static int recall_founders(struct membership *out, const struct identity *id,
     return rc;
 }
 
-/* ---- with it ---- */
+/* ---- with the file ---- */
 
 static bool share_url(const struct config_urls *a, const struct config_urls *b)
 {
@@ -203,31 +204,33 @@ static bool share_url(const struct config_urls *a, const struct config_urls *b)
     return false;
 }
 
-/* A member may get another name, or be found elsewhere; whoever has both, or the name of
- * another member, was given the wrong directory. */
-static int judge(const struct membership *m, const struct config *config, struct err *err)
+/* A member may change its name or its URLs. If it changes both, or has another member's
+ * name, it was given the wrong directory. */
+static int check_owner(const struct membership *m, const struct config *config,
+                       struct err *err)
 {
     const struct member *self = membership_find(m, m->self);
-    const struct member *namesake = NULL;
+    const struct member *same_name = NULL;
 
     for (size_t i = 0; i < m->n; i++) {
-        namesake = strcmp(m->items[i].name, config->name) == 0 ? &m->items[i] : namesake;
+        same_name =
+            strcmp(m->items[i].name, config->name) == 0 ? &m->items[i] : same_name;
     }
-    if (self == NULL || self->name[0] == '\0' || namesake == self ||
-        (namesake == NULL && share_url(&self->peer_urls, &config->advertise_peer))) {
+    if (self == NULL || self->name[0] == '\0' || same_name == self ||
+        (same_name == NULL && share_url(&self->peer_urls, &config->advertise_peer))) {
         return 0;
     }
     return err_set(err, ERR_INVALID,
                    "%s belongs to member %s, but --name=%s is %s; start with --name=%s, "
                    "or choose another --data-dir",
                    config->data_dir, self->name, config->name,
-                   namesake != NULL ? "another member"
-                                    : "configured with different peer URLs",
+                   same_name != NULL ? "another member"
+                                     : "configured with different peer URLs",
                    self->name);
 }
 
-int roster_recall(struct membership *out, const struct identity *id,
-                  const struct config *config, struct disk *disk, struct err *err)
+int roster_load(struct membership *out, const struct identity *id,
+                const struct config *config, struct disk *disk, struct err *err)
 {
     struct membership m = {0};
     int rc = load(&m, disk, config->data_dir, err);
@@ -250,7 +253,7 @@ int roster_recall(struct membership *out, const struct identity *id,
     }
     m.cluster_id = id->cluster_id;
     m.self = id->member_id;
-    rc = judge(&m, config, err);
+    rc = check_owner(&m, config, err);
     if (rc != 0) {
         membership_close(&m);
         return rc;

@@ -15,10 +15,10 @@ struct roster {
     char text[SMALLFILE_MAX]; /* the content to write */
     bool changed;             /* not yet written */
     uint64_t retry_ms;
-    struct env_job job; /* writes */
+    struct env_job job; /* writes the file */
     bool writing;
-    char handed[SMALLFILE_MAX]; /* the job's */
-    int rc;                     /* likewise */
+    char job_text[SMALLFILE_MAX]; /* owned by the job */
+    int rc;                       /* likewise */
     struct err err;
 };
 
@@ -28,7 +28,7 @@ void roster_render(const struct membership *m, char text[SMALLFILE_MAX]);
 void roster_init(struct roster *roster, struct env *env, const char *dir);
 
 /* Sets the current member list. */
-void roster_note(struct roster *roster, const struct membership *m);
+void roster_set(struct roster *roster, const struct membership *m);
 
 /* Call once per loop iteration. Writes changes on a worker queue. */
 void roster_turn(struct roster *roster, uint64_t now_ms);
@@ -41,7 +41,7 @@ bool roster_is_noted(struct disk *disk, const char *dir);
  * or, if an earlier kvd wrote none, from --initial-cluster, provided that it is unchanged
  * since the first start. A member that started alone has none. Returns ERR_INVALID if the
  * directory belongs to another member, or ERR_IO. */
-int roster_recall(struct membership *out, const struct identity *id,
-                  const struct config *config, struct disk *disk, struct err *err);
+int roster_load(struct membership *out, const struct identity *id,
+                const struct config *config, struct disk *disk, struct err *err);
 
 #endif

@@ -15,7 +15,7 @@ struct own_command {
     void (*applied)(struct own_command *own, enum api_status status);
 };
 
-/* applied is called with the outcome of each. */
+/* `applied` is called with the outcome of each command. */
 void own_command_init(struct own_command *own, size_t arena_max,
                       void (*applied)(struct own_command *own, enum api_status status));
 

@@ -21,7 +21,8 @@
 
 #define HOLD_MS 50 /* after "not the leader", unless the leader changes */
 
-/* Before those that came later. from: where to look on. */
+/* Queues the command ahead of those with a later sequence. The search starts at `from`;
+ * the result is where the next search can start. */
 static struct list *queue_again(struct proposals *m, struct proposal *op,
                                 struct list *from)
 {
@@ -64,7 +65,7 @@ void resubmit_lost(struct proposals *m, uint64_t term)
     }
 }
 
-/* The leader of now does not take commands: it is asked again a little later. */
+/* The current leader is not accepting commands: delays the next attempt. */
 static void hold(struct proposals *m, uint64_t from)
 {
     if (from == m->leader) {
@@ -95,7 +96,8 @@ void proposals_refused(struct proposals *m, uint64_t from,
         RARE_PATH_IF(op != NULL && op->state == MACHINE_FORWARDED &&
                          op->term != frame->term,
                      "a refusal arrives after the proposal was resubmitted");
-        /* It may be late: the command is then on its way to another leader already. */
+        /* A late refusal is ignored: the command is already on its way to another
+         * leader. */
         if (op == NULL || op->state != MACHINE_FORWARDED ||
             (op->term != frame->term &&
              !INJECTED(m->plants, RAFTLOG_PLANT_LATE_REFUSAL))) {

@@ -65,8 +65,8 @@ static void keep(struct call *call, const struct who *who)
 
 static void let_in(struct call *call, const char *user)
 {
-    guests_register(&call->node->authn.guests, &call->guest, user, call->token[0] != '\0',
-                    kv_auth_revision(state_of(call)));
+    user_streams_register(&call->node->authn.guests, &call->guest, user,
+                          call->token[0] != '\0', kv_auth_revision(state_of(call)));
 }
 
 /* While the call waited, this member may have heard that its token is void. What was let
@@ -75,8 +75,8 @@ static bool is_void(struct call *call)
 {
     struct who who;
 
-    if (guest_user(&call->guest) != NULL) {
-        return guest_is_revoked(&call->guest);
+    if (user_stream_user(&call->guest) != NULL) {
+        return user_stream_is_revoked(&call->guest);
     }
     return call->user != NULL && call->n_voided != authn_n_voided(&call->node->authn) &&
            kv_auth_enabled(state_of(call)) && find(call, &who) != AUTHN_KNOWN;
@@ -95,11 +95,11 @@ enum api_status authz_stay(struct call *call)
 
 bool authz_put_out(struct node *node)
 {
-    struct guest *guest = guests_next_revoked(&node->authn.guests);
+    struct guest *guest = user_streams_next_revoked(&node->authn.guests);
 
     for (int n = 0; n < LIMIT_PUT_OUT && guest != NULL; n++) {
         call_fail(container_of(guest, struct call, guest), API_INVALID_AUTH_TOKEN);
-        guest = guests_next_revoked(&node->authn.guests);
+        guest = user_streams_next_revoked(&node->authn.guests);
     }
     return guest != NULL;
 }
@@ -114,7 +114,8 @@ static void start(struct call *call)
 /* Whether a user's requests are not too many. */
 static enum api_status count(struct call *call, const char *user)
 {
-    bool within = dispatch_is_within(call, &call->node->calls.user_rate, slice_str(user));
+    bool within =
+        dispatch_within_rate(call, &call->node->calls.user_rate, slice_str(user));
 
     return within ? API_OK : API_TOO_MANY_REQUESTS;
 }
@@ -312,7 +313,8 @@ static bool outlives_token(const struct call *call, enum authn_verdict verdict,
                        ? who->why == API_TOKEN_EXPIRED
                        : verdict == AUTHN_INVALID && call->node->authn.signer == NULL;
 
-    return is_over && guest_user(&call->guest) != NULL && !guest_is_revoked(&call->guest);
+    return is_over && user_stream_user(&call->guest) != NULL &&
+           !user_stream_is_revoked(&call->guest);
 }
 
 enum api_status authz_message(struct call *call, const char **user)
@@ -328,9 +330,9 @@ enum api_status authz_message(struct call *call, const char **user)
     }
     verdict = find(call, &who);
     if (outlives_token(call, verdict, &who)) {
-        who.user = guest_user(&call->guest);
+        who.user = user_stream_user(&call->guest);
         verdict = AUTHN_KNOWN;
-    } else if (verdict == AUTHN_REFUSED && guest_user(&call->guest) != NULL) {
+    } else if (verdict == AUTHN_REFUSED && user_stream_user(&call->guest) != NULL) {
         /* The token was valid when the stream opened, and the client may have a newer one
          * by now. Clients answer this error by reopening the stream with that. */
         verdict = AUTHN_INVALID;
@@ -352,8 +354,8 @@ const char *authz_user(struct call *call)
 {
     struct who who = {0};
 
-    if (guest_user(&call->guest) != NULL) {
-        return guest_user(&call->guest);
+    if (user_stream_user(&call->guest) != NULL) {
+        return user_stream_user(&call->guest);
     }
     if (!kv_auth_enabled(state_of(call)) ||
         status_of(call, find(call, &who), &who) != API_OK) {

@@ -11,14 +11,14 @@
 #include "node/rpc/fence_header.h"
 #include "node/rpc/request_id.h"
 
-/* ---- 1. the headers: a method that exists, not too often, well-formed ---- */
+/* ---- 1. the headers: known method, rate limit, valid metadata ---- */
 
 static bool is_urgent(const struct call *call)
 {
     return rpc_get(call->method)->flags & RPC_URGENT;
 }
 
-bool dispatch_is_within(struct call *call, struct rate *rate, struct slice client)
+bool dispatch_within_rate(struct call *call, struct rate *rate, struct slice client)
 {
     struct node *node = call->node;
     uint64_t wait_ms = 0;
@@ -43,9 +43,9 @@ bool dispatch_counts(struct call *call)
     if (!rate_is_limited(rate)) {
         return true;
     }
-    /* The port is another one for each connection. */
+    /* The port differs for each connection. */
     client = slice_before_last(slice_str(conn_address(call->conn)), ':');
-    if (dispatch_is_within(call, rate, client)) {
+    if (dispatch_within_rate(call, rate, client)) {
         return true;
     }
     call_fail(call, API_TOO_MANY_REQUESTS);
@@ -94,7 +94,7 @@ bool dispatch_headers(struct call *call, const struct wire_metadata *metadata)
     return true;
 }
 
-/* ---- 2. the message: room for it, and its form ---- */
+/* ---- 2. the message: memory and decoding ---- */
 
 ProtobufCMessage *dispatch_decode(struct call *call, struct slice message)
 {
@@ -118,7 +118,7 @@ ProtobufCMessage *dispatch_decode(struct call *call, struct slice message)
     return decoded;
 }
 
-/* ---- 3. the member: it has a state, a leader and sound data ---- */
+/* ---- 3. the member: state, leader and data integrity ---- */
 
 static bool has_waited(const struct call *call, uint64_t ms)
 {
@@ -127,7 +127,7 @@ static bool has_waited(const struct call *call, uint64_t ms)
     return env_mono_ms(call->node->env) >= began_ms + ms;
 }
 
-/* As who reads or writes on a member that has lost its leader. */
+/* Fails like a read or write on a member that has lost its leader. */
 static void start_if_served(struct call *call)
 {
     struct node *node = call->node;
@@ -151,9 +151,9 @@ static void start_when_served(struct call *call)
     call_wait(call, start_if_served);
 }
 
-/* As etcd's learners, so that clients go to another member: what has no vote may be far
- * behind. */
-static bool is_for_voters(const struct call *call)
+/* Like etcd's learners, rejects the call so that clients use another member: a learner
+ * may be far behind. */
+static bool needs_voter(const struct call *call)
 {
     bool serves = rpc_get(call->method)->flags & RPC_LEARNER;
 
@@ -165,7 +165,7 @@ static bool is_for_voters(const struct call *call)
 
 /* A client reopens its streams as soon as the leader's process dies, and etcd's client
  * does not retry them after "no leader". They therefore get the time of an election. */
-static bool misses_leader(const struct call *call)
+static bool lacks_leader(const struct call *call)
 {
     const struct node *node = call->node;
     uint64_t since_ms = node->leaderless_since_ms;
@@ -186,9 +186,9 @@ void dispatch_start(struct call *call)
 
     if (!serves && node->status.needs_state != 0) {
         call_fail(call, API_NO_STATE);
-    } else if (is_for_voters(call)) {
+    } else if (needs_voter(call)) {
         call_fail(call, API_NOT_FOR_LEARNER);
-    } else if (misses_leader(call)) {
+    } else if (lacks_leader(call)) {
         call_fail(call, API_NO_LEADER);
     } else if (availability_rejects(call)) {
         call_fail(call, node->availability.status);

@@ -29,6 +29,6 @@ void dispatch_start(struct call *call);
 /* Counts a request against a client. Returns false if the client exceeds its rate limit;
  * the caller then fails the call with API_TOO_MANY_REQUESTS, which reports when to
  * retry. */
-bool dispatch_is_within(struct call *call, struct rate *rate, struct slice client);
+bool dispatch_within_rate(struct call *call, struct rate *rate, struct slice client);
 
 #endif

@@ -23,7 +23,7 @@ static bool is_connected(const struct node *node, uint64_t id)
            (since_ms != 0 && since_ms + HEALTHY_MS <= env_mono_ms(node->env));
 }
 
-/* All but one; 0: all. */
+/* Counts the voters except `id`, or all of them if id is 0. */
 static struct voters voters_without(const struct node *node, uint64_t id)
 {
     struct voters voters = {0};
@@ -45,8 +45,8 @@ static size_t majority(size_t n)
     return n / 2 + 1;
 }
 
-/* It is alone, and need not be. */
-static bool hears_nobody(const struct config *config)
+/* Whether this single member leaves a peer URL unbound, and so cannot gain peers. */
+static bool skips_peer_listener(const struct config *config)
 {
     for (size_t i = 0; i < config->listen_peer.n; i++) {
         if (!config_hears_peers_at(config, &config->listen_peer.items[i])) {
@@ -60,7 +60,7 @@ enum api_status member_check_add(const struct node *node, bool learner)
 {
     struct voters voters = voters_without(node, 0);
 
-    if (hears_nobody(node->config)) {
+    if (skips_peer_listener(node->config)) {
         return API_PEERS_IN_CLEAR;
     }
     if (config_find_any_peer_port(node->config) != NULL) {
@@ -87,7 +87,7 @@ enum api_status member_check_remove(const struct node *node, uint64_t id)
         return API_NOT_ENOUGH_STARTED;
     }
     if (id != node->members.self && peers_up_since(node->peers, id) == 0) {
-        return API_OK; /* nobody counts on it */
+        return API_OK; /* the quorum does not depend on it */
     }
     return left.connected < majority(left.n) ? API_UNHEALTHY : API_OK;
 }

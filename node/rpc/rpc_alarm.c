@@ -20,12 +20,12 @@ static const Etcdserverpb__AlarmRequest *request_of(const struct call *call)
     return (const Etcdserverpb__AlarmRequest *)call->request;
 }
 
-/* Both lists have room for ALARMS_MAX. */
+/* n is at most ALARMS_MAX. */
 static void reply_alarms(struct call *call, const struct alarm *alarms, size_t n)
 {
     Etcdserverpb__AlarmResponse reply = ETCDSERVERPB__ALARM_RESPONSE__INIT;
     Etcdserverpb__AlarmMember items[ALARMS_MAX];
-    Etcdserverpb__AlarmMember *places[ALARMS_MAX];
+    Etcdserverpb__AlarmMember *pointers[ALARMS_MAX];
 
     for (size_t i = 0; i < n; i++) {
         etcdserverpb__alarm_member__init(&items[i]);
@@ -36,14 +36,14 @@ static void reply_alarms(struct call *call, const struct alarm *alarms, size_t n
             items[i].n_revisions = alarms[i].difference->n;
             items[i].revisions = (int64_t *)alarms[i].difference->revisions;
         }
-        places[i] = &items[i];
+        pointers[i] = &items[i];
     }
     reply.n_alarms = n;
-    reply.alarms = places;
+    reply.alarms = pointers;
     call_reply(call, &reply.base);
 }
 
-/* The alarms of a kind; NONE: all. */
+/* Lists the alarms of the requested type, or all for NONE. */
 static void list_now(struct call *call)
 {
     Etcdserverpb__AlarmType type = request_of(call)->alarm;
@@ -62,7 +62,7 @@ static void list_now(struct call *call)
     reply_alarms(call, alarms, n);
 }
 
-/* One of a member's own may have ended, too. */
+/* Also disarms an alarm that a member raised about itself. */
 static void disarmed(struct call *call, enum api_status status,
                      ProtobufCMessage *response)
 {
@@ -76,14 +76,14 @@ static void disarmed(struct call *call, enum api_status status,
     }
 }
 
-/* An earlier kvd would stop at the command. */
+/* An earlier kvd would exit on this command. */
 static void change(struct call *call, bool raises)
 {
-    bool is_early = kv_cluster_version(call->node->kv) < CLUSTER_VERSION_5;
+    bool before_version_5 = kv_cluster_version(call->node->kv) < CLUSTER_VERSION_5;
 
     if (authz_root(call) != API_OK) {
         call_fail(call, API_PERMISSION_DENIED);
-    } else if (!is_early) {
+    } else if (!before_version_5) {
         call_propose(call, call->request, raises ? call_answer : disarmed);
     } else if (raises) {
         call_fail(call, API_ALARMS_LATER);

@@ -4,7 +4,7 @@
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
 
-/* Of everything that is replicated: equal on all members at the same applied index. */
+/* Hashes all replicated state; equal on all members at the same applied index. */
 void rpc_hash(struct call *call)
 {
     Etcdserverpb__HashResponse reply = ETCDSERVERPB__HASH_RESPONSE__INIT;

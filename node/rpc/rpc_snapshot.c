@@ -25,16 +25,16 @@
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
 
-#define BLOB_SIZE (32 * KIB) /* as etcd's */
-#define COPY_MS   300000     /* members that fetch an older copy may take a while */
+#define BLOB_SIZE (32 * KIB) /* as in etcd */
+#define COPY_MS   300000     /* members receiving an older copy may take a while */
 #define STALL_MS  300000
 
 struct backup {
-    struct call *call; /* NULL: it has ended, and so does this, when nothing uses it */
+    struct call *call; /* NULL: the call ended; this is freed once unused */
     struct node *node;
-    bool in_turn;      /* go_on uses it */
-    uint64_t at_least; /* index */
-    uint64_t copy;     /* the id of the one in use; 0: none, or it is whole and open */
+    bool in_use;       /* poll_backup is using it */
+    uint64_t at_least; /* minimum applied index */
+    uint64_t copy;     /* ID of the copy in use; 0 if none, or complete and open */
     uint64_t due_ms;
     uint64_t began_ms;
     struct backup_about about; /* size 0: there is no copy yet */
@@ -42,13 +42,13 @@ struct backup {
     uint64_t sent;
     struct env_job job; /* reads the next part */
     bool working;
-    struct disk_file *file; /* the job's, as all below; the turn's while there is none */
+    struct disk_file *file; /* from here on: the job's while it runs, else the loop's */
     EVP_MD_CTX *sha;
-    bool is_taken; /* the block holds what is next */
-    uint64_t read; /* bytes of the database */
+    bool has_block; /* the block already holds the next part */
+    uint64_t read;  /* bytes of the database */
     uint8_t *block;
-    uint8_t *end; /* what follows the database */
-    size_t end_size;
+    uint8_t *trailer; /* what follows the database */
+    size_t trailer_size;
     struct slice part; /* not sent yet */
     int rc;
     struct err err;
@@ -61,19 +61,19 @@ static void backup_free(struct backup *backup)
     }
     EVP_MD_CTX_free(backup->sha);
     free(backup->block);
-    free(backup->end);
+    free(backup->trailer);
     backup->node->n_backups--;
     free(backup);
 }
 
 static void backup_drop(struct backup *backup)
 {
-    if (backup->call == NULL && !backup->working && !backup->in_turn) {
+    if (backup->call == NULL && !backup->working && !backup->in_use) {
         backup_free(backup);
     }
 }
 
-static void leave_copy(struct backup *backup)
+static void release_copy(struct backup *backup)
 {
     snapshot_source_leave(&backup->node->snapshot_install.copy, backup->copy,
                           env_mono_ms(backup->node->env));
@@ -84,12 +84,12 @@ static void on_close(struct call *call)
 {
     struct backup *backup = call->owner;
 
-    leave_copy(backup);
+    release_copy(backup);
     backup->call = NULL;
     backup_drop(backup);
 }
 
-/* ---- the next part, on the bulk lane ---- */
+/* ---- reading the next part, on the bulk worker ---- */
 
 static int read_block(struct backup *backup)
 {
@@ -105,13 +105,13 @@ static int read_block(struct backup *backup)
             return atomic_file_error(&backup->err, rc, "open", path);
         }
     }
-    n = backup->is_taken
+    n = backup->has_block
             ? (ssize_t)len
             : disk_read_all(disk, backup->file, backup->block, len, backup->read);
     if (n != (ssize_t)len) {
         return atomic_file_error(&backup->err, n < 0 ? (int)n : -EIO, "read", path);
     }
-    backup_sum_put(backup->end, backup->read / BACKUP_BLOCK,
+    backup_sum_put(backup->trailer, backup->read / BACKUP_BLOCK,
                    crc32c(0, backup->block, len));
     backup->read += len;
     backup->part = slice_of(backup->block, len);
@@ -125,7 +125,7 @@ static void run_read(struct env_job *job)
     if (backup->read < backup->about.size) {
         backup->rc = read_block(backup);
     } else {
-        backup->part = slice_of(backup->end, backup->end_size);
+        backup->part = slice_of(backup->trailer, backup->trailer_size);
     }
     if (backup->rc == 0) {
         CHECK(EVP_DigestUpdate(backup->sha, backup->part.ptr, backup->part.len) == 1);
@@ -141,15 +141,15 @@ static void on_read(struct env_job *job)
     backup_drop(backup);
 }
 
-/* Blocks are read whole, and not before they can be. */
+/* Reads only whole blocks, and only once the copy contains them. */
 static void read_more(struct backup *backup)
 {
     struct snapshot_source *copy = &backup->node->snapshot_install.copy;
     uint64_t wanted = u64_min(backup->read + BACKUP_BLOCK, backup->about.size);
 
-    backup->is_taken =
+    backup->has_block =
         backup->copy != 0 && snapshot_source_take(copy, backup->read, &backup->block);
-    if (backup->copy != 0 && !backup->is_taken && copy->filled < wanted) {
+    if (backup->copy != 0 && !backup->has_block && copy->filled < wanted) {
         return;
     }
     backup->job = (struct env_job){.run = run_read, .done = on_read};
@@ -158,7 +158,7 @@ static void read_more(struct backup *backup)
     env_submit(backup->node->env, ENV_LANE_BULK, &backup->job);
 }
 
-/* ---- by the turn ---- */
+/* ---- event loop ---- */
 
 static void begin(struct backup *backup)
 {
@@ -170,15 +170,15 @@ static void begin(struct backup *backup)
     backup->about =
         snapshot_source_about(copy, node->members.cluster_id, node->members.self);
     backup->block = mem_alloc(BACKUP_BLOCK);
-    backup->end_size = sums + BACKUP_ABOUT_SIZE;
-    backup->end = mem_zero(backup->end_size);
-    backup_about_write(&backup->about, backup->end + sums);
-    backup->total = backup->about.size + backup->end_size;
+    backup->trailer_size = sums + BACKUP_ABOUT_SIZE;
+    backup->trailer = mem_zero(backup->trailer_size);
+    backup_about_write(&backup->about, backup->trailer + sums);
+    backup->total = backup->about.size + backup->trailer_size;
     backup->sha = EVP_MD_CTX_new();
     CHECK(backup->sha != NULL && EVP_DigestInit_ex(backup->sha, EVP_sha256(), NULL) == 1);
 }
 
-/* False: there is no copy yet, or the call has ended. */
+/* Returns false if there is no copy yet or the call has ended. */
 static bool find_copy(struct backup *backup, uint64_t now_ms)
 {
     struct err err;
@@ -209,8 +209,8 @@ static void send_blob(struct backup *backup, struct slice blob)
     call_send(backup->call, &reply.base);
 }
 
-/* The part that was read, whole, when the client has taken most of the one before. False:
- * it has not. */
+/* Sends all of the part that was read, once the client has received most of the previous
+ * one. Returns false until then. */
 static bool send_part(struct backup *backup, uint64_t now_ms)
 {
     if (!call_takes_more(backup->call)) {
@@ -245,8 +245,8 @@ static void finish(struct backup *backup, uint64_t now_ms)
     call_finish(backup->call);
 }
 
-/* The copy is not needed any more once it is whole and open. */
-static bool keeps_copy(struct backup *backup)
+/* Releases the copy once it is complete and open. Returns false if it was abandoned. */
+static bool check_copy(struct backup *backup)
 {
     const struct snapshot_source *copy = &backup->node->snapshot_install.copy;
 
@@ -257,7 +257,7 @@ static bool keeps_copy(struct backup *backup)
         return false;
     }
     if (copy->state == COPY_WHOLE && backup->file != NULL) {
-        leave_copy(backup);
+        release_copy(backup);
     }
     return true;
 }
@@ -271,7 +271,7 @@ static void step(struct backup *backup, uint64_t now_ms)
     }
     if (backup->rc != 0) {
         call_fail_text(call, GRPC_INTERNAL, backup->err.text);
-    } else if (!keeps_copy(backup)) {
+    } else if (!check_copy(backup)) {
         call_fail_text(call, GRPC_UNAVAILABLE, "could not take a snapshot");
     } else if (!send_part(backup, now_ms)) {
         if (now_ms >= backup->due_ms) {
@@ -285,14 +285,14 @@ static void step(struct backup *backup, uint64_t now_ms)
     }
 }
 
-static void go_on(struct call *call)
+static void poll_backup(struct call *call)
 {
     struct backup *backup = call->owner;
 
     if (!backup->working) {
-        backup->in_turn = true;
+        backup->in_use = true;
         step(backup, env_mono_ms(call->node->env));
-        backup->in_turn = false;
+        backup->in_use = false;
         backup_drop(backup);
     }
 }
@@ -318,5 +318,5 @@ void rpc_snapshot(struct call *call)
     backup->due_ms = backup->began_ms + COPY_MS;
     call->owner = backup;
     call->events = &events;
-    call_wait(call, go_on);
+    call_wait(call, poll_backup);
 }

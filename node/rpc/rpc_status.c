@@ -7,7 +7,7 @@
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
 
-/* The versions of the API that clients probe for: semantic versions of etcd. */
+/* The etcd versions that clients probe for to detect API features. */
 static char api_version[] = "3.6.0";
 char rpc_storage_version[] = "3.6.0";
 
@@ -22,7 +22,7 @@ static char *wait_text(struct arena *arena, const char *what)
     return arena_text(arena, text);
 }
 
-/* As etcd prints them, with the blank at the end. */
+/* Formats an alarm as etcd does, with a trailing space. */
 static char *alarm_text(struct arena *arena, const struct alarm *alarm)
 {
     char text[64];

@@ -14,10 +14,10 @@ static void let_in_all(void)
 {
     uint64_t now = kv_auth_revision(fx.kv);
 
-    guests_register(&guests, &tokens[0], "ann", true, now);
-    guests_register(&guests, &tokens[1], "ann", true, now);
-    guests_register(&guests, &certificate, "ann", false, now);
-    guests_register(&guests, &other, "bob", true, now);
+    user_streams_register(&guests, &tokens[0], "ann", true, now);
+    user_streams_register(&guests, &tokens[1], "ann", true, now);
+    user_streams_register(&guests, &certificate, "ann", false, now);
+    user_streams_register(&guests, &other, "bob", true, now);
 }
 
 static void open_all(void)
@@ -26,7 +26,7 @@ static void open_all(void)
     raise_to(&fx, CLUSTER_VERSION_5);
     cr_assert_eq(user_add(&fx, "ann", "hash"), API_OK);
     cr_assert_eq(user_add(&fx, "bob", "hash"), API_OK);
-    guests_init(&guests);
+    user_streams_init(&guests);
     let_in_all();
 }
 
@@ -36,7 +36,7 @@ static void close_all(void)
     guests_unregister(&guests, &tokens[1]);
     guests_unregister(&guests, &certificate);
     guests_unregister(&guests, &other);
-    guests_close(&guests);
+    user_streams_close(&guests);
     fixture_close(&fx);
 }
 
@@ -46,11 +46,11 @@ static void expect_out(bool with_token, bool with_certificate)
 {
     size_t n = 0;
 
-    cr_expect_eq(guest_is_revoked(&tokens[0]), with_token);
-    cr_expect_eq(guest_is_revoked(&tokens[1]), with_token);
-    cr_expect_eq(guest_is_revoked(&certificate), with_certificate);
-    cr_expect_not(guest_is_revoked(&other));
-    for (struct guest *next; (next = guests_next_revoked(&guests)) != NULL; n++) {
+    cr_expect_eq(user_stream_is_revoked(&tokens[0]), with_token);
+    cr_expect_eq(user_stream_is_revoked(&tokens[1]), with_token);
+    cr_expect_eq(user_stream_is_revoked(&certificate), with_certificate);
+    cr_expect_not(user_stream_is_revoked(&other));
+    for (struct guest *next; (next = user_streams_next_revoked(&guests)) != NULL; n++) {
         cr_assert(next != &other);
         guests_unregister(&guests, next);
     }
@@ -59,13 +59,13 @@ static void expect_out(bool with_token, bool with_certificate)
 
 Test(guests, another_password_puts_out_who_came_with_the_old_one)
 {
-    guests_revoke(&guests, "ann", false);
+    user_streams_revoke(&guests, "ann", false);
     expect_out(true, false);
 }
 
 Test(guests, the_end_of_a_user_puts_out_all_of_his)
 {
-    guests_revoke(&guests, "ann", true);
+    user_streams_revoke(&guests, "ann", true);
     expect_out(true, true);
 }
 
@@ -73,31 +73,31 @@ Test(guests, who_comes_with_the_new_password_stays)
 {
     struct guest late = {0};
 
-    guests_revoke(&guests, "ann", false);
-    guests_register(&guests, &late, "ann", true, kv_auth_revision(fx.kv));
-    cr_expect_not(guest_is_revoked(&late));
+    user_streams_revoke(&guests, "ann", false);
+    user_streams_register(&guests, &late, "ann", true, kv_auth_revision(fx.kv));
+    cr_expect_not(user_stream_is_revoked(&late));
     guests_unregister(&guests, &late);
-    cr_expect_null(guest_user(&late));
+    cr_expect_null(user_stream_user(&late));
     expect_out(true, false);
 }
 
 Test(guests, a_state_in_which_nothing_happened_to_them_puts_nobody_out)
 {
     cr_assert_eq(user_add(&fx, "eve", "hash"), API_OK);
-    guests_recheck(&guests, fx.kv);
+    user_streams_recheck(&guests, fx.kv);
     expect_out(false, false);
 }
 
 Test(guests, a_state_tells_of_another_password)
 {
     cr_assert_eq(user_password(&fx, "ann", "another"), API_OK);
-    guests_recheck(&guests, fx.kv);
+    user_streams_recheck(&guests, fx.kv);
     expect_out(true, false);
 }
 
 Test(guests, a_state_tells_that_a_user_is_gone)
 {
     cr_assert_eq(user_delete(&fx, "ann"), API_OK);
-    guests_recheck(&guests, fx.kv);
+    user_streams_recheck(&guests, fx.kv);
     expect_out(true, true);
 }

@@ -64,13 +64,13 @@ static void on_changed(void *owner, uint64_t member, bool up)
     side->changes++;
 }
 
-static void on_connecting(void *owner, struct witness_baseline *out)
+static void on_connecting(void *owner, struct rollback_baseline *out)
 {
     out->n = 0;
 }
 
 static int on_meet(void *owner, const Kvd__Peer__Hello *hello,
-                   const struct witness_baseline *baseline, struct err *err)
+                   const struct rollback_baseline *baseline, struct err *err)
 {
     struct side *side = owner;
 

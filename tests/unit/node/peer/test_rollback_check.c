@@ -26,8 +26,8 @@ static void keep_line(void *owner, const char *line)
 /* This member starts anew, or is started for the first time. */
 static void open_again(void)
 {
-    cr_assert_eq(witness_open(&witness, &small.env, &identity, small.dir, &err), 0, "%s",
-                 err.text);
+    cr_assert_eq(rollback_check_open(&witness, &small.env, &identity, small.dir, &err), 0,
+                 "%s", err.text);
 }
 
 static void set_up(void)
@@ -60,7 +60,7 @@ static void start(struct copy *copy, uint64_t id)
 }
 
 static int meet_on(struct copy *copy, enum hello_purpose purpose,
-                   const struct witness_baseline *baseline)
+                   const struct rollback_baseline *baseline)
 {
     Kvd__Peer__Hello hello = KVD__PEER__HELLO__INIT;
 
@@ -73,7 +73,7 @@ static int meet_on(struct copy *copy, enum hello_purpose purpose,
     hello.term = copy->term;
     hello.last_index = copy->last_index;
     hello.purpose = purpose;
-    return witness_meet(&witness, &hello, baseline, &err);
+    return rollback_check_handshake(&witness, &hello, baseline, &err);
 }
 
 static int meet(struct copy *copy)
@@ -86,7 +86,7 @@ static void write_down(void)
 {
     const struct raftlog_status status = {.role = RAFTLOG_FOLLOWER};
 
-    (void)witness_trusts(&witness, OTHER);
+    (void)rollback_check_trusts(&witness, OTHER);
     witness_turn(&witness, NULL, &status, small.now_ns / 1000000);
     small_env_run(&small);
 }
@@ -96,27 +96,27 @@ static void say(enum link_type type, const ProtobufCMessage *message)
     const struct link_frame frame = {.type = type,
                                      .message = (ProtobufCMessage *)message};
 
-    witness_hear(&witness, OTHER, &frame);
+    rollback_check_receive(&witness, OTHER, &frame);
 }
 
 Test(rollback_check, a_start_counts_once_it_is_durable)
 {
     struct copy other = {0};
 
-    cr_assert_not(witness_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&witness, OTHER));
     start(&other, 7);
     cr_assert_eq(meet(&other), 0, "%s", err.text);
-    cr_assert_not(witness_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&witness, OTHER));
     write_down();
-    cr_assert(witness_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&witness, OTHER));
 
     cr_assert_eq(meet(&other), 0, "the same start again");
-    cr_assert(witness_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&witness, OTHER));
     start(&other, 8);
     cr_assert_eq(meet(&other), 0);
-    cr_assert_not(witness_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&witness, OTHER));
     write_down();
-    cr_assert(witness_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&witness, OTHER));
 }
 
 /* Somebody else has told the old copy, and its own directory is put back. */
@@ -127,7 +127,7 @@ Test(rollback_check, a_start_that_said_nothing_is_not_held_against_a_later_one)
 
     start(&other, 1);
     cr_assert_eq(meet(&other), 0);
-    cr_assert_not(witness_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&witness, OTHER));
     copy = other;
     start(&other, 2);
     start(&copy, 3);
@@ -170,7 +170,7 @@ Test(rollback_check, what_a_member_had_stored_must_be_there)
     hash.applied_index = 75;
     hash.stored_index = 70;
     say(LINK_STATE_HASH, &hash.base);
-    witness_part(&witness, OTHER);
+    rollback_check_disconnected(&witness, OTHER);
     write_down();
     open_again();
 
@@ -208,7 +208,7 @@ Test(rollback_check, members_of_the_first_release_show_no_past)
 
     cr_assert_eq(meet(&other), 0, "%s", err.text);
     write_down();
-    cr_assert(witness_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&witness, OTHER));
     start(&other, 1);
     cr_assert_eq(meet(&other), 0, "it was upgraded");
     write_down();
@@ -242,15 +242,15 @@ Test(rollback_check, a_disk_that_fails_is_told_and_tried_again)
     start(&other, 1);
     cr_assert_eq(meet(&other), 0);
     write_down();
-    cr_assert_not(witness_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&witness, OTHER));
     cr_assert_not_null(strstr(seen, "peer-starts-unwritten"));
 
     witness.dir = dir;
     write_down();
-    cr_assert_not(witness_trusts(&witness, OTHER), "not at once");
+    cr_assert_not(rollback_check_trusts(&witness, OTHER), "not at once");
     small.now_ns += 1100000000;
     write_down();
-    cr_assert(witness_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&witness, OTHER));
 }
 
 Test(rollback_check, many_members_come_and_go)
@@ -258,7 +258,7 @@ Test(rollback_check, many_members_come_and_go)
     struct copy other = {0};
 
     start(&other, 1);
-    for (uint64_t i = 0; i < 3 * WITNESS_MAX; i++) {
+    for (uint64_t i = 0; i < 3 * ROLLBACK_MEMBERS_MAX; i++) {
         identity.n_pins = 0;
         cr_assert_eq(meet(&other), 0, "%s", err.text);
         for (size_t k = 0; k < witness.n; k++) {
@@ -269,9 +269,9 @@ Test(rollback_check, many_members_come_and_go)
     identity.n_pins = 0;
     cr_assert_eq(meet(&other), 0, "%s", err.text);
     write_down();
-    cr_assert(witness_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&witness, OTHER));
     open_again();
-    cr_assert_eq(witness.n, WITNESS_MAX);
+    cr_assert_eq(witness.n, ROLLBACK_MEMBERS_MAX);
 }
 
 Test(rollback_check, a_damaged_file_may_be_removed)
@@ -280,7 +280,7 @@ Test(rollback_check, a_damaged_file_may_be_removed)
 
     cr_assert_eq(twin_file_write(small.env.disk, small.dir, "PEER_STARTS", text, &err),
                  0);
-    cr_assert_eq(witness_open(&witness, &small.env, &identity, small.dir, &err),
+    cr_assert_eq(rollback_check_open(&witness, &small.env, &identity, small.dir, &err),
                  ERR_CORRUPT);
     cr_assert_not_null(strstr(err.text, "remove the file"));
 }
@@ -296,13 +296,13 @@ static void report_stored(uint64_t index)
 Test(rollback_check, a_delayed_hello_is_judged_by_what_was_known_before_it)
 {
     struct copy other = {.last_index = 10};
-    struct witness_baseline baseline;
+    struct rollback_baseline baseline;
 
     start(&other, 7);
     cr_assert_eq(meet(&other), 0, "%s", err.text);
     write_down();
     report_stored(10);
-    witness_get_baseline(&witness, &baseline);
+    rollback_check_get_baseline(&witness, &baseline);
     report_stored(20);
 
     cr_expect_eq(meet_on(&other, HELLO_LINK, &baseline), 0, "%s", err.text);
@@ -316,11 +316,11 @@ Test(rollback_check, a_hello_from_before_a_restart_is_rejected_but_not_reported)
 {
     struct copy other = {0};
     struct copy before;
-    struct witness_baseline baseline;
+    struct rollback_baseline baseline;
 
     start(&other, 7);
     before = other;
-    witness_get_baseline(&witness, &baseline);
+    rollback_check_get_baseline(&witness, &baseline);
     start(&other, 8);
     cr_assert_eq(meet(&other), 0, "%s", err.text);
     write_down();

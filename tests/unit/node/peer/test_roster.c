@@ -52,7 +52,7 @@ static int recall_as(const char *name, const char *url)
     config_urls_close(&config.advertise_peer);
     add_urls(&config.advertise_peer, url);
     membership_close(&found);
-    return roster_recall(&found, &self, &config, small.env.disk, &err);
+    return roster_load(&found, &self, &config, small.env.disk, &err);
 }
 
 /* This member, a, and a learner. */
@@ -68,7 +68,7 @@ static void note(void)
     membership_add(&m, 0x2222, "b", &urls)->learner = true;
     config_urls_close(&urls);
     roster_init(&roster, &small.env, small.dir);
-    roster_note(&roster, &m);
+    roster_set(&roster, &m);
     roster_turn(&roster, 0);
     cr_assert_not(roster_idle(&roster));
     small_env_run(&small);
