@@ -46,6 +46,7 @@ static void act_role(struct raftlog *log)
     }
     log->role = role;
     if (role == RAFTLOG_LEADER && log->lead_term != log->raft.current_term) {
+        CHECK(log->raft.current_term > log->lead_term);
         log->elections++;
         log->lead_term = log->raft.current_term;
         log->transfer = (struct transfer){0};
@@ -65,6 +66,7 @@ static void act_entries(struct raftlog *log, const struct raft_update *update,
 
     if (update->entries.index <= store_last_index(log->store)) {
         CHECK(update->entries.index > log->commit);
+        CHECK(log->role != RAFTLOG_LEADER || store_is_dead(log->store));
         RARE_PATH("conflicting entries are truncated");
         store_truncate_suffix(log->store, update->entries.index);
         configuration_cut(log, update->entries.index);
@@ -80,6 +82,7 @@ static void act_entries(struct raftlog *log, const struct raft_update *update,
         }
         entry.index = update->entries.index + i;
         entry.term = batch[i].term;
+        CHECK(entry.term <= log->raft.current_term);
         store_append(log->store, &entry);
         if (entry.type == RAFTLOG_CHANGE) {
             configuration_append(log, entry.index, entry.payload);
@@ -412,6 +415,9 @@ bool core_submit(struct raftlog *log, struct raftlog_entry *entry)
     struct raft_event event = {.type = RAFT_SUBMIT, .submit = {.entries = &raft, .n = 1}};
     int rc;
 
+    CHECK(log->role == RAFTLOG_LEADER);
+    /* The target of a leadership transfer must be able to reach the end of the log. */
+    CHECK(!log->transfer.closed);
     CHECK(raft.batch != NULL);
     entry->index = store_last_index(log->store) + 1;
     entry->term = raft.term;
@@ -506,6 +512,7 @@ struct store_anchor core_anchor(const struct raftlog *log, uint64_t index)
 void core_adopt(struct raftlog *log, uint64_t index)
 {
     if (index > log->commit) {
+        CHECK(index <= store_last_index(log->store));
         log->guard.commit = index;
         log->raft.commit_index = index;
         log->commit = index;
