@@ -15,7 +15,7 @@ static const struct backup_about about = {
     .size = 8192,
 };
 
-Test(backup, what_is_written_is_read)
+Test(backup, trailer_round_trips)
 {
     uint8_t bytes[BACKUP_ABOUT_SIZE];
     struct backup_about read = {0};
@@ -25,7 +25,7 @@ Test(backup, what_is_written_is_read)
     cr_assert_eq(memcmp(&read, &about, sizeof(about)), 0);
 }
 
-Test(backup, no_byte_may_be_another_sign)
+Test(backup, any_changed_trailer_byte_is_rejected)
 {
     uint8_t bytes[BACKUP_ABOUT_SIZE];
     struct backup_about read;
@@ -40,7 +40,7 @@ Test(backup, no_byte_may_be_another_sign)
     }
 }
 
-Test(backup, its_parts_are_whole_sectors)
+Test(backup, sections_are_whole_sectors)
 {
     cr_assert_eq(backup_sums_size(4096), 512);
     cr_assert_eq(backup_sums_size(128 * BACKUP_BLOCK), 512);

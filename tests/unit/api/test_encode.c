@@ -17,7 +17,7 @@ static const ProtobufCMessageDescriptor *const types[] = {
     &etcdserverpb__status_response__descriptor,
 };
 
-Test(encode, the_same_bytes_as_protobuf_c)
+Test(encode, output_matches_protobuf_c)
 {
     static uint8_t want[ROOM];
     static uint8_t room[ROOM];
@@ -45,7 +45,7 @@ Test(encode, the_same_bytes_as_protobuf_c)
     arena_close(&arena);
 }
 
-Test(encode, what_only_protobuf_c_packs_is_left_to_it)
+Test(encode, unsupported_messages_are_left_to_protobuf_c)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     ProtobufCMessageUnknownField unknown = {.tag = 99};

@@ -96,7 +96,7 @@ static struct outcome dial(const char *host, int64_t timeout_ms, int64_t lookup_
     return out;
 }
 
-Test(connector, an_address_needs_no_name_service)
+Test(connector, a_numeric_address_needs_no_lookup)
 {
     struct outcome out;
 
@@ -108,7 +108,7 @@ Test(connector, an_address_needs_no_name_service)
     cr_assert_eq(service.n_asked, 0);
 }
 
-Test(connector, a_silent_address_costs_a_quarter_of_a_second)
+Test(connector, an_unresponsive_address_delays_by_250_ms)
 {
     struct outcome out;
 
@@ -127,7 +127,7 @@ Test(connector, a_silent_address_costs_a_quarter_of_a_second)
     cr_assert_lt(out.took_ms, CONNECTOR_DELAY_MS);
 }
 
-Test(connector, the_other_family_comes_second)
+Test(connector, address_families_alternate)
 {
     struct outcome out;
 
@@ -142,7 +142,7 @@ Test(connector, the_other_family_comes_second)
     cr_assert_lt(out.took_ms, 2 * CONNECTOR_DELAY_MS);
 }
 
-Test(connector, a_refusal_costs_nothing)
+Test(connector, a_refusal_causes_no_delay)
 {
     struct outcome out;
 
@@ -154,7 +154,7 @@ Test(connector, a_refusal_costs_nothing)
     cr_assert_lt(out.took_ms, CONNECTOR_DELAY_MS);
 }
 
-Test(connector, refused_by_all_is_told_apart)
+Test(connector, refusal_by_all_addresses_is_reported)
 {
     struct outcome out;
 
@@ -167,7 +167,7 @@ Test(connector, refused_by_all_is_told_apart)
     cr_assert_not_null(strstr(out.err.text, "Connection refused"), "%s", out.err.text);
 }
 
-Test(connector, the_address_that_worked_is_dialled_while_its_name_is_looked_up)
+Test(connector, the_last_working_address_is_tried_during_the_lookup)
 {
     struct outcome out;
     int fd = serve("127.0.0.2", false);
@@ -188,7 +188,7 @@ Test(connector, the_address_that_worked_is_dialled_while_its_name_is_looked_up)
     cr_assert_lt(out.took_ms, 1000);
 }
 
-Test(connector, a_host_that_has_moved_is_found)
+Test(connector, a_changed_address_is_found)
 {
     struct outcome out;
 
@@ -205,7 +205,7 @@ Test(connector, a_host_that_has_moved_is_found)
     cr_assert_str_eq(out.host, "127.0.0.3");
 }
 
-Test(connector, what_failed_is_said)
+Test(connector, errors_name_the_failed_step)
 {
     struct outcome out;
 

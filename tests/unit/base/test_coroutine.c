@@ -29,7 +29,7 @@ static void run(void *owner)
     counter->sum = count(counter, 100);
 }
 
-Test(coroutine, goes_on_where_it_stopped)
+Test(coroutine, resumes_where_it_yielded)
 {
     struct counter one = {.coroutine = coroutine_open()};
     struct counter other = {.coroutine = coroutine_open()};
@@ -62,7 +62,7 @@ static void nothing(void *owner)
     (*(int *)owner)++;
 }
 
-Test(coroutine, need_not_stop)
+Test(coroutine, may_return_without_yielding)
 {
     struct coroutine *coroutine = coroutine_open();
     int n = 0;

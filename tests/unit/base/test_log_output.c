@@ -61,7 +61,7 @@ static size_t read_all(char *bytes, size_t room)
     return len;
 }
 
-Test(log_output, lines_leave_in_their_order)
+Test(log_output, lines_are_written_in_order)
 {
     static char bytes[100000];
 
@@ -76,7 +76,7 @@ Test(log_output, lines_leave_in_their_order)
     cr_assert_eq(log_output_lost(), 0);
 }
 
-Test(log_output, nobody_waits_for_who_does_not_read)
+Test(log_output, a_blocked_reader_does_not_block_logging)
 {
     static char bytes[LINES * 300];
     double began = seconds();

@@ -57,7 +57,7 @@ static struct sockaddr_storage address_of(const char *text)
     return address;
 }
 
-Test(lookup, one_lookup_serves_all_who_ask)
+Test(lookup, one_lookup_serves_all_callers)
 {
     struct lookup *asked[5];
 
@@ -74,7 +74,7 @@ Test(lookup, one_lookup_serves_all_who_ask)
     cr_assert_eq(service.n_asked, 1);
 }
 
-Test(lookup, a_slow_name_holds_up_no_other)
+Test(lookup, a_slow_name_delays_no_other)
 {
     struct lookup *slow;
     struct lookup *quick;
@@ -89,7 +89,7 @@ Test(lookup, a_slow_name_holds_up_no_other)
     lookup_end(slow); /* and nobody waits for it at the end of the process */
 }
 
-Test(lookup, an_answer_serves_those_who_come_when_the_first_has_given_up)
+Test(lookup, a_result_is_reused_after_the_first_caller_gives_up)
 {
     struct lookup *again;
 
@@ -107,7 +107,7 @@ Test(lookup, an_answer_serves_those_who_come_when_the_first_has_given_up)
     cr_assert_eq(service.n_asked, 1);
 }
 
-Test(lookup, threads_are_bounded_and_all_names_get_their_turn)
+Test(lookup, threads_are_bounded_and_all_names_resolve)
 {
     struct lookup *asked[3 * LOOKUP_THREADS];
     char name[32];
@@ -127,7 +127,7 @@ Test(lookup, threads_are_bounded_and_all_names_get_their_turn)
     cr_assert_leq(service.n_asking_max, LOOKUP_THREADS);
 }
 
-Test(lookup, a_name_without_addresses_says_why)
+Test(lookup, a_name_without_addresses_reports_the_reason)
 {
     struct lookup *lookup = ask("nobody.test");
 
@@ -135,7 +135,7 @@ Test(lookup, a_name_without_addresses_says_why)
     lookup_end(lookup);
 }
 
-Test(lookup, the_address_that_worked_is_known_until_the_host_has_moved)
+Test(lookup, the_working_address_is_kept_until_the_host_moves)
 {
     struct sockaddr_storage address = address_of("10.1.1.5");
     struct lookup *lookup;
@@ -155,7 +155,7 @@ Test(lookup, the_address_that_worked_is_known_until_the_host_has_moved)
     cr_assert_eq(worked.ss_family, AF_UNSPEC);
 }
 
-Test(lookup, a_child_asks_anew)
+Test(lookup, a_forked_child_resolves_again)
 {
     struct lookup *parents;
     int status;

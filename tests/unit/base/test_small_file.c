@@ -72,7 +72,7 @@ static size_t count_in_memory(const char *around)
     return found;
 }
 
-Test(small_file, a_secret_is_nowhere_once_its_buffer_is_closed)
+Test(small_file, a_secret_is_erased_when_its_buffer_is_closed)
 {
     struct buf bytes = BUF_SECRET(64 * KIB);
     struct err err;
@@ -89,7 +89,7 @@ Test(small_file, a_secret_is_nowhere_once_its_buffer_is_closed)
     cr_expect_eq(count_in_memory(at), 0);
 }
 
-Test(small_file, a_byte_order_mark_is_no_part_of_the_text)
+Test(small_file, a_byte_order_mark_is_stripped)
 {
     struct buf bytes = BUF_INIT(KIB * 8);
     struct err err;
@@ -103,7 +103,7 @@ Test(small_file, a_byte_order_mark_is_no_part_of_the_text)
     buf_close(&bytes);
 }
 
-Test(small_file, the_limit_of_the_buffer_is_the_limit_of_the_file)
+Test(small_file, the_buffer_limit_bounds_the_file_size)
 {
     const size_t size = 1000 * sizeof(masked);
     struct buf fits = BUF_INIT(size);

@@ -20,7 +20,7 @@ static int read_answer(const char *bytes, size_t len)
 
 #define READ(text) read_answer(text, sizeof(text) - 1)
 
-Test(srv, records_are_in_the_order_of_their_priority)
+Test(srv, records_are_sorted_by_priority)
 {
     cr_assert_eq(READ(HEADER("\3") SRV("\x11") "\0\2\0\0\x09\x4b" A_EXAMPLE SRV(
                      "\x09") "\0\1\0\0\x09\x4c"
@@ -34,7 +34,7 @@ Test(srv, records_are_in_the_order_of_their_priority)
     cr_assert_str_eq(found[2].host, "c");
 }
 
-Test(srv, a_lone_dot_says_that_there_is_no_service)
+Test(srv, a_single_dot_means_no_service)
 {
     cr_assert_eq(READ(HEADER("\1") SRV("\x07") "\0\0\0\0\0\0"
                                                "\0"),
@@ -42,7 +42,7 @@ Test(srv, a_lone_dot_says_that_there_is_no_service)
     cr_assert_eq(READ(HEADER("\0")), ERR_NOT_FOUND);
 }
 
-Test(srv, more_than_there_is_room_for_is_refused)
+Test(srv, too_many_records_are_rejected)
 {
 #define ONE                                                                              \
     SRV("\x09")                                                                          \
@@ -52,7 +52,7 @@ Test(srv, more_than_there_is_room_for_is_refused)
     cr_assert_eq(READ(HEADER("\5") ONE ONE ONE ONE ONE), ERR_TOO_BIG);
 }
 
-Test(srv, nonsense_is_refused_wherever_it_is_cut)
+Test(srv, a_truncated_response_is_rejected)
 {
     static const char whole[] = HEADER("\1") SRV("\x11") "\0\2\0\0\x09\x4b" A_EXAMPLE;
 
@@ -70,7 +70,7 @@ Test(srv, nonsense_is_refused_wherever_it_is_cut)
                  ERR_CORRUPT, "a name that points to itself");
 }
 
-Test(srv, what_cannot_be_a_name_is_not_asked_for)
+Test(srv, an_invalid_name_is_not_queried)
 {
     char name[70];
 

@@ -26,7 +26,7 @@ static void put_after(uint64_t ms)
     put(&fx, "a", "1");
 }
 
-Test(ages, a_revision_is_found_by_its_age_to_a_tenth)
+Test(ages, a_revision_is_found_within_a_tenth_of_its_age)
 {
     enum { MINUTES = 3 * 24 * 60 };
     static uint64_t put_at[MINUTES + 2];
@@ -47,7 +47,7 @@ Test(ages, a_revision_is_found_by_its_age_to_a_tenth)
     cr_expect_eq(kv_revision_at(fx.kv, 0), -1);
 }
 
-Test(ages, what_was_written_last_grows_old_without_further_entries)
+Test(ages, the_last_write_ages_without_further_entries)
 {
     put_after(0);
     put(&fx, "a", "2");
@@ -55,7 +55,7 @@ Test(ages, what_was_written_last_grows_old_without_further_entries)
     cr_expect_eq(kv_revision_at(fx.kv, kv_cluster_ms(fx.kv)), 3);
 }
 
-Test(ages, are_part_of_the_state)
+Test(ages, samples_are_part_of_the_state)
 {
     uint64_t at;
 
@@ -85,7 +85,7 @@ Test(ages, are_part_of_the_state)
 }
 
 /* A pair each second for as long as it takes: the array has a limit. */
-Test(ages, a_few_hundred_last_for_ever)
+Test(ages, a_few_hundred_samples_cover_any_age)
 {
     for (uint64_t ms = 1000; ms < UINT64_MAX / 64; ms += ms / 16) {
         put_after(ms);
@@ -94,7 +94,7 @@ Test(ages, a_few_hundred_last_for_ever)
     cr_expect_gt(kv_revision_at(fx.kv, kv_cluster_ms(fx.kv) - DAY_MS), 1);
 }
 
-Test(ages, a_cluster_knows_whether_it_began_with_this)
+Test(ages, a_cluster_records_whether_it_compacts_by_default)
 {
     Kvd__Command__Raise *req = message_new(&fx, &kvd__command__raise__descriptor);
 

@@ -46,7 +46,7 @@ static size_t n_raised(void)
     return kv_alarms(fx.kv, &list);
 }
 
-Test(alarm, is_listed_until_it_is_ended)
+Test(alarm, is_listed_until_cleared)
 {
     const struct kv_alarm *list;
 
@@ -65,7 +65,7 @@ Test(alarm, is_listed_until_it_is_ended)
     cr_expect_eq(n_raised(), 1);
 }
 
-Test(alarm, no_space_forbids_what_adds_keys_also_locks)
+Test(alarm, nospace_rejects_new_keys_and_locks)
 {
     struct reply_case {
         const char *what;
@@ -100,7 +100,7 @@ Test(alarm, no_space_forbids_what_adds_keys_also_locks)
     cr_expect_eq(run_put(&fx, put_new(&fx, "k", "v")), API_OK);
 }
 
-Test(alarm, corrupt_forbids_all_changes_but_leases_end)
+Test(alarm, corrupt_rejects_all_changes_but_leases_expire)
 {
     cr_assert_eq(run_grant(&fx, 1, 2), API_OK);
     cr_assert_eq(run_put_lease(&fx, "leased", 1), API_OK);
@@ -113,7 +113,7 @@ Test(alarm, corrupt_forbids_all_changes_but_leases_end)
     cr_expect_not(kv_lease_exists(fx.kv, 1));
 }
 
-Test(alarm, is_part_of_the_state_and_of_a_restored_one)
+Test(alarm, is_part_of_the_state_and_survives_a_restore)
 {
     static const char *const urls[] = {"http://p:1"};
     const struct kv_member members[] = {
@@ -134,7 +134,7 @@ Test(alarm, is_part_of_the_state_and_of_a_restored_one)
     cr_expect_eq(run_put(&fx, put_new(&fx, "k", "v")), API_NO_SPACE);
 }
 
-Test(alarm, there_are_so_many_and_no_more)
+Test(alarm, the_number_of_alarms_is_limited)
 {
     for (uint64_t member = 1; member <= LIMIT_ALARMS; member++) {
         cr_assert_eq(run_alarm(ON, member, NO_SPACE), API_OK);

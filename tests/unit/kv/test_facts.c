@@ -61,7 +61,7 @@ static void check_holder(size_t which, const char *address)
     cr_expect_eq(memcmp(holder.address.ptr, address, holder.address.len), 0);
 }
 
-Test(facts, a_lock_is_got_let_go_and_passed_on)
+Test(facts, a_lock_is_acquired_released_and_passed_on)
 {
     cr_assert(acquire(&fx, "a", 1, "h", EXCLUSIVE, 0));
     fx.client = client_at("10.0.0.8:1");
@@ -78,7 +78,7 @@ Test(facts, a_lock_is_got_let_go_and_passed_on)
     check_holder(2, "10.0.0.8");
 }
 
-Test(facts, a_lock_whose_lease_ends_tells_how)
+Test(facts, a_lock_lost_with_its_lease_reports_the_cause)
 {
     int64_t renewed = 1;
 
@@ -96,7 +96,7 @@ Test(facts, a_lock_whose_lease_ends_tells_how)
     check_holder(4, "10.0.0.7");
 }
 
-Test(facts, a_lock_taken_by_force_tells_the_reason)
+Test(facts, a_forced_release_reports_the_reason)
 {
     Kvd__V1__ForceReleaseRequest *req =
         message_new(&fx, &kvd__v1__force_release_request__descriptor);
@@ -111,7 +111,7 @@ Test(facts, a_lock_taken_by_force_tells_the_reason)
     cr_expect_str_eq(told[1], "lost a forced by 10.0.0.7:99: burnt down");
 }
 
-Test(facts, a_lease_is_told_with_keys_that_are_no_locks)
+Test(facts, a_lease_is_reported_with_its_ordinary_keys)
 {
     cr_assert_eq(run_put_lease(&fx, "/svc/x", 1), API_OK);
     cr_assert(acquire(&fx, "a", 2, "h", EXCLUSIVE, 0));
@@ -124,7 +124,7 @@ Test(facts, a_lease_is_told_with_keys_that_are_no_locks)
     cr_expect_str_eq(told[1], "lost a revoked by 10.0.0.7:99");
 }
 
-Test(facts, what_is_read_from_the_disk_is_no_news)
+Test(facts, loading_the_state_reports_no_events)
 {
     cr_assert(acquire(&fx, "a", 1, "h", EXCLUSIVE, 0));
     n_told = 0;

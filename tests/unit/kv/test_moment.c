@@ -44,7 +44,7 @@ static int64_t revision_at(int64_t at_ms)
     return status == API_OK ? res->revision : 0;
 }
 
-Test(moment, is_that_of_the_last_change_up_to_it)
+Test(moment, is_the_revision_of_the_last_earlier_change)
 {
     for (int i = 0; i < 100; i++) { /* revisions 2 to 101 */
         hours_pass(1);
@@ -71,7 +71,7 @@ Test(moment, reaches_back_to_the_last_compaction)
 }
 
 /* The row of the revision that was compacted last is gone: it was a delete. */
-Test(moment, is_known_while_nothing_happens)
+Test(moment, is_known_while_the_store_is_idle)
 {
     int64_t deleted_ms;
 
@@ -93,7 +93,7 @@ Test(moment, is_known_while_nothing_happens)
 }
 
 /* As by a leader whose clock is behind that of the one before. */
-Test(moment, a_clock_that_went_back_counts_as_standing_still)
+Test(moment, a_clock_that_went_back_is_treated_as_stopped)
 {
     for (int i = 0; i < 1000; i++) { /* one a second, and five seconds twice */
         fx.wall_ms += i == 500 ? -5000 : 1000;
@@ -111,7 +111,7 @@ Test(moment, a_clock_that_went_back_counts_as_standing_still)
 }
 
 /* Then much has to be looked at, in slices. */
-Test(moment, is_found_behind_a_clock_that_was_far_ahead)
+Test(moment, is_found_after_a_clock_was_far_ahead)
 {
     Kvd__V1__RevisionAtRequest *req =
         message_new(&fx, &kvd__v1__revision_at_request__descriptor);

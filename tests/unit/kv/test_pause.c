@@ -300,7 +300,7 @@ static void apply_whole(uint64_t index)
     pull(&whole);
 }
 
-Test(pause, parts_come_to_the_same, .timeout = 300)
+Test(pause, incremental_apply_yields_the_same_state, .timeout = 300)
 {
     int kills = 0;
 

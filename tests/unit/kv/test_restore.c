@@ -40,7 +40,7 @@ static void fill(struct fixture *of)
     }
 }
 
-Test(restore, revisions_go_on_ahead_and_the_history_is_compacted)
+Test(restore, the_revision_jumps_and_the_history_is_compacted)
 {
     int64_t before;
 
@@ -55,7 +55,7 @@ Test(restore, revisions_go_on_ahead_and_the_history_is_compacted)
     cr_expect_eq(kv_revision(fx.kv), before + BUMP + 1);
 }
 
-Test(restore, leases_have_their_full_time)
+Test(restore, leases_restart_with_their_full_ttl)
 {
     uint64_t deadline_ms;
 
@@ -86,7 +86,7 @@ Test(restore, the_members_are_those_of_the_new_cluster)
     cr_expect_eq(index, kv_applied_index(fx.kv));
 }
 
-Test(restore, equal_states_become_equal_ones)
+Test(restore, restoring_is_deterministic)
 {
     struct fixture other;
 
@@ -99,7 +99,7 @@ Test(restore, equal_states_become_equal_ones)
     fixture_close(&other);
 }
 
-Test(restore, revisions_never_go_back)
+Test(restore, revisions_never_decrease)
 {
     fill(&fx);
     cr_expect_eq(restore(&fx, -5), ERR_INVALID);

@@ -59,7 +59,7 @@ static void compact(struct fixture *of, int64_t revision)
     cr_assert_eq(fixture_run(of, KVD__COMMAND__COMMAND__REQUEST_COMPACT, req), API_OK);
 }
 
-Test(sums, equal_keys_have_equal_hashes_however_far_compaction_has_come)
+Test(sums, the_hash_is_independent_of_compaction_progress)
 {
     uint32_t before;
 
@@ -81,7 +81,7 @@ Test(sums, equal_keys_have_equal_hashes_however_far_compaction_has_come)
     cr_expect_eq(hash(&fx, 0)->hash, hash(&other, 0)->hash);
 }
 
-Test(sums, an_older_revision_keeps_its_hash_and_another_value_has_another_one)
+Test(sums, the_hash_depends_on_values_and_not_on_later_revisions)
 {
     int64_t rev;
     uint32_t then;
@@ -96,7 +96,7 @@ Test(sums, an_older_revision_keeps_its_hash_and_another_value_has_another_one)
     cr_expect_neq(hash(&fx, 0)->hash, hash(&other, 0)->hash);
 }
 
-Test(sums, revisions_that_are_not_there_are_refused)
+Test(sums, unavailable_revisions_are_rejected)
 {
     write_both(100);
     compact(&fx, 50);
@@ -108,7 +108,7 @@ Test(sums, revisions_that_are_not_there_are_refused)
     cr_expect_eq(fx.status, API_FUTURE_REV);
 }
 
-Test(sums, a_compaction_on_the_way_begins_it_anew)
+Test(sums, a_concurrent_compaction_restarts_the_sum)
 {
     ProtobufCMessage *out = NULL;
     struct kv_scan *scan = NULL;
@@ -128,7 +128,7 @@ Test(sums, a_compaction_on_the_way_begins_it_anew)
                  hash(&other, 0)->hash);
 }
 
-Test(sums, parts_show_where_a_difference_lies)
+Test(sums, partial_sums_locate_a_difference)
 {
     struct fixture *const both[] = {&fx, &other};
     uint64_t parts[2][KV_SUMS_PARTS];

@@ -92,7 +92,7 @@ Test(usage, deleted_keys_count_until_they_are_compacted)
     expect_about(0, "new/", 99);
 }
 
-Test(usage, long_and_binary_names_are_cut)
+Test(usage, long_and_binary_names_are_truncated)
 {
     char name[200];
 

@@ -38,7 +38,7 @@ static void expect_equal(int round)
     cr_expect_eq(found.applied_index, kv_applied_index(fx.kv));
 }
 
-Test(verify, finds_the_last_commit_while_the_wal_begins_anew_again_and_again)
+Test(verify, finds_the_last_commit_across_wal_restarts)
 {
     struct kv_stats stats;
     char value[3000];
@@ -71,7 +71,7 @@ Test(verify, finds_the_last_commit_while_the_wal_begins_anew_again_and_again)
     expect_equal(-2);
 }
 
-Test(verify, an_empty_file_and_one_of_another_program_are_refused)
+Test(verify, empty_and_foreign_files_are_rejected)
 {
     const char *paths[] = {"build/kv-tests/empty.db", "build/kv-tests/text.db"};
     struct kv_contents found;
@@ -89,7 +89,7 @@ Test(verify, an_empty_file_and_one_of_another_program_are_refused)
     }
 }
 
-Test(verify, the_file_of_a_copy_is_what_its_store_was)
+Test(verify, a_copy_matches_its_store)
 {
     struct kv_verify how = {.disk = fx.env.disk};
     struct kv_contents found;

@@ -181,7 +181,7 @@ static void check_frames(const char *dir)
     expect_file(dir, "frames.txt");
 }
 
-Test(released, frames_and_commands_mean_what_they_meant)
+Test(released, frames_and_commands_keep_their_meaning)
 {
     for_each_version(check_frames);
 }
@@ -265,7 +265,7 @@ static void check_log(const char *dir)
     fixture_stop(&fx);
 }
 
-Test(released, logs_give_the_state_that_they_gave)
+Test(released, logs_replay_to_the_same_state)
 {
     for_each_version(check_log);
 }
@@ -286,7 +286,7 @@ static void check_databases(const char *dir)
     expect_file(dir, "databases.txt");
 }
 
-Test(released, databases_go_on_where_they_were)
+Test(released, databases_resume_from_the_same_state)
 {
     for_each_version(check_databases);
 }

@@ -56,7 +56,7 @@ static void one(void)
 
 TestSuite(year, .init = one, .fini = close_world, .timeout = 110);
 
-Test(year, of_puts_ends_never_out_of_space)
+Test(year, of_puts_never_runs_out_of_space)
 {
     static char value[VALUE_MAX];
     struct node *node = members[1].node;

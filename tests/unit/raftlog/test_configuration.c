@@ -76,7 +76,7 @@ Test(configuration, a_cluster_grows_from_one_to_five_and_shrinks_to_one)
                  rig_status(&rig, leader).last_index);
 }
 
-Test(configuration, one_change_waits_for_the_other)
+Test(configuration, a_change_waits_for_the_previous_one)
 {
     open_with_first("one", 3);
     cr_assert_eq(change(RAFTLOG_ADD_LEARNER, 4), 0);
@@ -85,7 +85,7 @@ Test(configuration, one_change_waits_for_the_other)
     cr_assert_eq(change(RAFTLOG_ADD_LEARNER, 5), 0);
 }
 
-Test(configuration, changes_that_make_no_sense_are_refused)
+Test(configuration, invalid_changes_are_rejected)
 {
     uint64_t leader;
 
@@ -118,7 +118,7 @@ Test(configuration, a_learner_does_not_count)
 
 /* The only voter promotes another one and dies before that one hears of it: from then on
  * it needs a vote of a member that does not know that it has one. */
-Test(configuration, who_does_not_know_yet_that_it_votes_gives_its_vote)
+Test(configuration, a_member_votes_before_it_learns_of_its_promotion)
 {
     open_with_first("r7", 1);
     must_change(RAFTLOG_ADD_LEARNER, 2);
@@ -135,7 +135,7 @@ Test(configuration, who_does_not_know_yet_that_it_votes_gives_its_vote)
     expect_members(2, "12");
 }
 
-Test(configuration, a_change_that_was_not_committed_is_taken_back)
+Test(configuration, an_uncommitted_change_is_rolled_back)
 {
     uint64_t leader;
     uint64_t next;
@@ -156,7 +156,7 @@ Test(configuration, a_change_that_was_not_committed_is_taken_back)
     expect_members(next, "123");
 }
 
-Test(configuration, a_restart_finds_who_took_part)
+Test(configuration, a_restart_recovers_the_configuration)
 {
     rig.keep_entries = 1;
     open_with_first("restart", 1);
@@ -181,7 +181,7 @@ Test(configuration, a_restart_finds_who_took_part)
 }
 
 /* What only the survivor has counts as committed: others may have acknowledged it. */
-Test(configuration, a_survivor_goes_on_alone_with_all_it_has)
+Test(configuration, a_forced_single_member_keeps_its_whole_log)
 {
     uint64_t leader;
     uint64_t last;

@@ -43,7 +43,7 @@ static void gives(uint64_t last, uint64_t term)
     cr_assert_eq(raftlog_follow_next(&follow, &entry, &rig.err), 0);
 }
 
-Test(follow, reads_what_a_member_writes_through_all_its_files)
+Test(follow, reads_a_members_entries_across_segments)
 {
     for (uint64_t last = 10; last <= 200; last += 10) {
         rig_append_stored(&rig, last - 9, last, 1);
@@ -51,7 +51,7 @@ Test(follow, reads_what_a_member_writes_through_all_its_files)
     }
 }
 
-Test(follow, entries_that_lost_are_never_given)
+Test(follow, overwritten_entries_are_never_returned)
 {
     rig_append_stored(&rig, 1, 50, 1);
     gives(40, 1);
@@ -60,7 +60,7 @@ Test(follow, entries_that_lost_are_never_given)
     gives(90, 2);
 }
 
-Test(follow, begins_anywhere_and_says_when_the_log_does_not_hold_it)
+Test(follow, starts_at_any_index_and_reports_missing_entries)
 {
     const struct store_anchor anchor = {.index = 120, .term = 1};
     struct raftlog_entry entry;

@@ -22,7 +22,7 @@ static int propose(uint64_t id)
     return raftlog_propose(rig.members[id].log, slice_str("x"), &index);
 }
 
-Test(transfer, leadership_goes_to_the_member_named)
+Test(transfer, leadership_goes_to_the_named_member)
 {
     uint64_t leader;
     uint64_t other;
@@ -40,7 +40,7 @@ Test(transfer, leadership_goes_to_the_member_named)
     cr_assert_eq(rig_status(&rig, leader).leader, other);
 }
 
-Test(transfer, without_a_name_the_one_furthest_along_takes_over)
+Test(transfer, by_default_the_most_advanced_member_takes_over)
 {
     uint64_t leader;
     uint64_t behind;
@@ -57,7 +57,7 @@ Test(transfer, without_a_name_the_one_furthest_along_takes_over)
     cr_assert_eq(rig_status(&rig, rig_other(&rig, behind)).role, RAFTLOG_LEADER);
 }
 
-Test(transfer, entries_under_way_do_not_delay_it)
+Test(transfer, entries_in_flight_do_not_delay_it)
 {
     uint64_t leader;
     uint64_t other;
@@ -90,7 +90,7 @@ static bool loses_the_first(struct log_rig *r, uint64_t from, uint64_t to,
     return frame->type != LINK_TIMEOUT_NOW || r->counted++ > 0;
 }
 
-Test(transfer, it_is_said_again_with_the_next_heartbeat)
+Test(transfer, timeout_now_is_repeated_with_each_heartbeat)
 {
     uint64_t leader;
 
@@ -105,7 +105,7 @@ Test(transfer, it_is_said_again_with_the_next_heartbeat)
     cr_assert_neq(rig_status(&rig, leader).role, RAFTLOG_LEADER);
 }
 
-Test(transfer, a_member_that_does_not_follow_stops_no_entries)
+Test(transfer, an_unresponsive_target_blocks_no_entries)
 {
     uint64_t leader;
     uint64_t other;
@@ -125,7 +125,7 @@ Test(transfer, a_member_that_does_not_follow_stops_no_entries)
     cr_assert_eq(rig_status(&rig, leader).transferee, 0);
 }
 
-Test(transfer, one_that_does_not_come_about_stops_entries_for_half_an_election_timeout)
+Test(transfer, a_failed_transfer_blocks_entries_for_half_an_election_timeout)
 {
     uint64_t leader;
     uint64_t other;
@@ -143,7 +143,7 @@ Test(transfer, one_that_does_not_come_about_stops_entries_for_half_an_election_t
     cr_assert_eq(rig_status(&rig, leader).transferee, 0);
 }
 
-Test(transfer, refusals_say_why)
+Test(transfer, refusals_report_the_reason)
 {
     uint64_t leader;
     uint64_t other;
@@ -160,7 +160,7 @@ Test(transfer, refusals_say_why)
     cr_assert_eq(transfer(leader, other), ERR_BUSY);
 }
 
-Test(transfer, a_sole_member_has_nobody_to_hand_over_to)
+Test(transfer, a_single_member_cannot_transfer)
 {
     rig_open(&rig, "sole", 1);
     rig_elect(&rig);

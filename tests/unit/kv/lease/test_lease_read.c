@@ -46,7 +46,7 @@ static void run_all(Kvd__Command__Command **commands, size_t n)
     cr_assert_eq(fx.status, API_OK);
 }
 
-Test(lease_read, many_keys_of_a_lease_are_told_each_once)
+Test(lease_read, each_of_many_keys_is_listed_once)
 {
     static Kvd__Command__Command *commands[KEYS + 1];
     Etcdserverpb__LeaseTimeToLiveRequest *req =
@@ -91,7 +91,7 @@ Test(lease_read, many_keys_of_a_lease_are_told_each_once)
     cr_expect_eq(seen, KEYS);
 }
 
-Test(lease_read, many_leases_are_told_each_once)
+Test(lease_read, each_of_many_leases_is_listed_once)
 {
     static Kvd__Command__Command *commands[LEASES];
     static bool told[LEASES + 1];

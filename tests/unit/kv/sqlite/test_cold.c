@@ -146,7 +146,7 @@ Test(cold, range_by_value_counts_each_key_once)
     cr_expect_eq(response->n_kvs, N_KEYS);
 }
 
-Test(cold, changes_are_told_whole)
+Test(cold, changes_are_returned_completely)
 {
     Kvd__V1__ChangesRequest *req =
         message_new(&fx, &kvd__v1__changes_request__descriptor);
@@ -160,7 +160,7 @@ Test(cold, changes_are_told_whole)
     cr_expect_eq(response->n_changes, 100);
 }
 
-Test(cold, moment_is_looked_for_in_the_background)
+Test(cold, revision_at_reads_in_the_background)
 {
     Kvd__V1__RevisionAtRequest *req =
         message_new(&fx, &kvd__v1__revision_at_request__descriptor);
@@ -178,7 +178,7 @@ static bool never_blocked(struct env *env)
     return false;
 }
 
-Test(cold, preemption_is_not_taken_for_a_slow_disk)
+Test(cold, preemption_is_not_mistaken_for_a_slow_disk)
 {
     static struct env_ops ops;
     Etcdserverpb__RangeResponse *response = NULL;
@@ -215,7 +215,7 @@ Test(cold, transaction_reads_one_state)
     cr_expect_eq(response->responses[1]->response_range->kvs[0]->value.len, VALUE_BYTES);
 }
 
-Test(cold, holder_is_found_out_in_the_background)
+Test(cold, lock_holder_is_read_in_the_background)
 {
     struct kv_holder holder;
     int n_waits = 0;
@@ -262,7 +262,7 @@ Test(cold, watch_catches_up)
     watch_remove(fx.kv, &watch);
 }
 
-Test(cold, compaction_rests_while_it_waits)
+Test(cold, compaction_pauses_during_a_prefetch)
 {
     int n_waits = 0;
 
@@ -303,7 +303,7 @@ static bool never(void *owner, size_t steps)
     return false;
 }
 
-Test(cold, an_entry_gives_the_loop_back_after_each_slow_read)
+Test(cold, an_entry_yields_after_each_slow_read)
 {
     Etcdserverpb__DeleteRangeRequest *req = delete_new(&fx, "k", "l");
     Kvd__Command__Command *command =

@@ -57,19 +57,19 @@ static void expect_out(bool with_token, bool with_certificate)
     cr_expect_eq(n, 2 * with_token + with_certificate);
 }
 
-Test(guests, another_password_puts_out_who_came_with_the_old_one)
+Test(guests, a_password_change_revokes_streams_of_the_old_password)
 {
     user_streams_revoke(&guests, "ann", false);
     expect_out(true, false);
 }
 
-Test(guests, the_end_of_a_user_puts_out_all_of_his)
+Test(guests, deleting_a_user_revokes_all_its_streams)
 {
     user_streams_revoke(&guests, "ann", true);
     expect_out(true, true);
 }
 
-Test(guests, who_comes_with_the_new_password_stays)
+Test(guests, streams_of_the_new_password_stay)
 {
     struct guest late = {0};
 
@@ -81,21 +81,21 @@ Test(guests, who_comes_with_the_new_password_stays)
     expect_out(true, false);
 }
 
-Test(guests, a_state_in_which_nothing_happened_to_them_puts_nobody_out)
+Test(guests, a_snapshot_without_user_changes_revokes_nothing)
 {
     cr_assert_eq(user_add(&fx, "eve", "hash"), API_OK);
     user_streams_recheck(&guests, fx.kv);
     expect_out(false, false);
 }
 
-Test(guests, a_state_tells_of_another_password)
+Test(guests, a_snapshot_reveals_a_password_change)
 {
     cr_assert_eq(user_password(&fx, "ann", "another"), API_OK);
     user_streams_recheck(&guests, fx.kv);
     expect_out(true, false);
 }
 
-Test(guests, a_state_tells_that_a_user_is_gone)
+Test(guests, a_snapshot_reveals_a_deleted_user)
 {
     cr_assert_eq(user_delete(&fx, "ann"), API_OK);
     user_streams_recheck(&guests, fx.kv);

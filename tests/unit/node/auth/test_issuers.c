@@ -93,7 +93,7 @@ static void is_nobody(const char *claims)
                  found.user);
 }
 
-Test(issuers, a_claim_is_the_name)
+Test(issuers, a_claim_gives_the_user_name)
 {
     read_with("  user: a.b\n  prefix: 'us:'\n");
     is_user("\"a.b\":\"x\"", "us:x");
@@ -104,7 +104,7 @@ Test(issuers, a_claim_is_the_name)
     is_nobody("");
 }
 
-Test(issuers, nobody_calls_himself_root)
+Test(issuers, a_claimed_name_never_maps_to_root)
 {
     read_with("  user: name\n  users: [{claim: groups, value: admins, user: root}]\n");
     is_nobody("\"name\":\"root\"");
@@ -112,7 +112,7 @@ Test(issuers, nobody_calls_himself_root)
     is_user("\"name\":\"x\",\"groups\":[\"admins2\"]", "x");
 }
 
-Test(issuers, a_longer_name_than_a_user_has_is_nobodys)
+Test(issuers, an_overlong_name_is_rejected)
 {
     char claims[400] = "\"name\":\"";
 
@@ -122,7 +122,7 @@ Test(issuers, a_longer_name_than_a_user_has_is_nobodys)
     is_nobody(claims);
 }
 
-Test(issuers, an_address_that_nobody_checked_is_no_name)
+Test(issuers, an_unverified_address_is_rejected)
 {
     read_with("  user: email\n");
     is_user("\"email\":\"x@y\",\"email_verified\":true", "x@y");
@@ -168,7 +168,7 @@ Test(issuers, root_requires_an_address_that_is_marked_as_verified)
     is_nobody("\"https://a.example/email\":\"x@y\"");
 }
 
-Test(issuers, the_first_rule_that_fits_counts)
+Test(issuers, the_first_matching_rule_applies)
 {
     read_with("  users:\n"
               "    - {claim: kubernetes.io.namespace, value: shop, user: shop}\n"

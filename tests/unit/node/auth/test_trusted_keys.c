@@ -32,7 +32,7 @@ static int read_text(const char *text, struct trusted_keys *keys, struct err *er
     return rc;
 }
 
-Test(trusted_keys, those_for_signatures_are_taken)
+Test(trusted_keys, only_signing_keys_are_loaded)
 {
     static const struct {
         const char *text;
@@ -59,7 +59,7 @@ Test(trusted_keys, those_for_signatures_are_taken)
     }
 }
 
-Test(trusted_keys, what_is_wrong_is_said)
+Test(trusted_keys, errors_name_the_problem)
 {
     static const struct {
         const char *text;

@@ -89,7 +89,7 @@ static void refused(size_t len, const char *text)
     cr_assert_not_null(strstr(err.text, text), "%s", err.text);
 }
 
-Test(archive, gives_back_what_was_added)
+Test(archive, entries_round_trip)
 {
     int rc;
 
@@ -97,14 +97,14 @@ Test(archive, gives_back_what_was_added)
     cr_assert_eq(rc, 0);
 }
 
-Test(archive, one_that_is_cut_off_is_refused_with_the_place)
+Test(archive, truncation_is_reported_with_its_offset)
 {
     refused(100, "a.log is truncated at offset 100");
     refused(ARCHIVE_ABOUT_SIZE, "truncated at offset 512");
     refused(buf_len(&bytes) - 1, "a.log is truncated at offset");
 }
 
-Test(archive, one_that_is_damaged_is_refused_with_the_place)
+Test(archive, damage_is_reported_with_its_offset)
 {
     uint8_t *at = (uint8_t *)buf_slice(&bytes).ptr;
 

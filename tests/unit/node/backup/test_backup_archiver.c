@@ -94,7 +94,7 @@ static void check(uint64_t last)
     backup_folder_close(&found);
 }
 
-Test(backup_archiver, each_word_is_archived_in_few_files)
+Test(backup_archiver, frequent_progress_is_archived_in_few_files)
 {
     for (uint64_t last = 5; last <= 1000; last += 5) {
         rig_append_stored(&rig, last - 4, last, 1);
@@ -104,7 +104,7 @@ Test(backup_archiver, each_word_is_archived_in_few_files)
     cr_assert_leq(n_archives(), 12, "%zu", n_archives());
 }
 
-Test(backup_archiver, goes_on_where_another_one_ended)
+Test(backup_archiver, resumes_after_an_earlier_archiver)
 {
     rig_append_stored(&rig, 1, 100, 1);
     cr_assert_eq(take(60), 0);
@@ -114,7 +114,7 @@ Test(backup_archiver, goes_on_where_another_one_ended)
     check(100);
 }
 
-Test(backup_archiver, much_at_once_becomes_several_files)
+Test(backup_archiver, a_large_backlog_is_split_into_files)
 {
     rig.payload_len = 100000;
     rig_append_stored(&rig, 1, 120, 1);
@@ -123,7 +123,7 @@ Test(backup_archiver, much_at_once_becomes_several_files)
     cr_assert_geq(n_archives(), 2);
 }
 
-Test(backup_archiver, what_the_log_does_not_hold_is_a_gap)
+Test(backup_archiver, entries_missing_from_the_log_are_a_gap)
 {
     const struct store_anchor anchor = {.index = 50, .term = 1};
 
@@ -137,7 +137,7 @@ Test(backup_archiver, what_the_log_does_not_hold_is_a_gap)
     cr_assert_eq(n_archives(), 1);
 }
 
-Test(backup_archiver, what_could_not_be_written_is_written_later)
+Test(backup_archiver, a_failed_write_is_retried)
 {
     rig_append_stored(&rig, 1, 20, 1);
     cr_assert_eq(take(10), 0);

@@ -64,12 +64,12 @@ static void refused(size_t len, const char *text)
     cr_assert_not_null(strstr(err.text, text), "%s", err.text);
 }
 
-Test(backup_check, a_whole_one_is_fine)
+Test(backup_check, an_intact_backup_passes)
 {
     cr_assert_eq(check(WHOLE), 0, "%s", err.text);
 }
 
-Test(backup_check, a_damaged_one_is_refused_with_the_place)
+Test(backup_check, damage_is_reported_with_its_offset)
 {
     file[BACKUP_BLOCK + 77] ^= 1;
     refused(WHOLE, "between offsets 1048576 and 2097152");
@@ -78,7 +78,7 @@ Test(backup_check, a_damaged_one_is_refused_with_the_place)
     refused(WHOLE, "after offset 2101248");
 }
 
-Test(backup_check, one_that_was_cut_off_is_refused)
+Test(backup_check, a_truncated_backup_is_rejected)
 {
     static const size_t lens[] = {16,         100,         4096,     SIZE,
                                   SIZE + 544, WHOLE - 512, WHOLE - 1};
@@ -91,7 +91,7 @@ Test(backup_check, one_that_was_cut_off_is_refused)
     }
 }
 
-Test(backup_check, other_files_are_named)
+Test(backup_check, other_formats_are_identified)
 {
     refused(0, "not a kvd backup");
     strcpy((char *)file, "age-encryption.org/v1");

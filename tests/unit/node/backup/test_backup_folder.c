@@ -19,7 +19,7 @@ static void reaches(size_t state, uint64_t index, int64_t revision)
     cr_assert_eq(reach.revision, revision, "%ld", (long)reach.revision);
 }
 
-Test(backup_folder, archives_lead_on_from_a_state_as_far_as_there_is_no_gap)
+Test(backup_folder, archives_extend_a_snapshot_up_to_the_first_gap)
 {
     file_make("20261223T100000.000Z-r10-i20.db", "");
     file_make("20261223T100000.500Z-r11-i15-22.log", "");
@@ -36,7 +36,7 @@ Test(backup_folder, archives_lead_on_from_a_state_as_far_as_there_is_no_gap)
     backup_folder_close(&found);
 }
 
-Test(backup_folder, what_was_quiet_for_long_is_complete_until_it_was_said)
+Test(backup_folder, an_idle_archive_extends_to_the_until_marker)
 {
     struct backup_reach reach;
 
@@ -53,7 +53,7 @@ Test(backup_folder, what_was_quiet_for_long_is_complete_until_it_was_said)
     backup_folder_close(&found);
 }
 
-Test(backup_folder, one_that_is_not_there_is_an_error)
+Test(backup_folder, a_missing_directory_is_an_error)
 {
     cr_assert_lt(backup_folder_read(&found, "build/none", &err), 0);
     cr_assert_not_null(strstr(err.text, "build/none"), "%s", err.text);

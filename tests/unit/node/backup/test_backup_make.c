@@ -23,7 +23,7 @@ static int make(const char *pipe, const char *pipe_back)
     return backup_make(&how, &record, &err);
 }
 
-Test(backup_make, one_is_whole_and_proven_and_says_so)
+Test(backup_make, a_backup_is_complete_verified_and_recorded)
 {
     struct backup_about found;
     struct backup_record read;
@@ -40,7 +40,7 @@ Test(backup_make, one_is_whole_and_proven_and_says_so)
     expect_same(&read, &record);
 }
 
-Test(backup_make, a_state_that_is_damaged_is_no_backup)
+Test(backup_make, a_damaged_state_fails_verification)
 {
     damage(copied);
     cr_assert_eq(make(NULL, NULL), ERR_CORRUPT);
@@ -48,7 +48,7 @@ Test(backup_make, a_state_that_is_damaged_is_no_backup)
     cr_assert_eq(files_in_folder(), 0);
 }
 
-Test(backup_make, a_state_that_is_another_one_is_no_backup)
+Test(backup_make, a_different_state_fails_verification)
 {
     about.hash++;
     cr_assert_eq(make(NULL, NULL), ERR_CORRUPT);
@@ -56,7 +56,7 @@ Test(backup_make, a_state_that_is_another_one_is_no_backup)
     cr_assert_eq(files_in_folder(), 0);
 }
 
-Test(backup_make, what_went_through_a_command_is_proven_as_far_as_it_can_be)
+Test(backup_make, a_filtered_backup_is_verified_as_far_as_possible)
 {
     cr_assert_eq(make("gzip", NULL), 0, "%s", err.text);
     cr_assert_eq(record.proof, BACKUP_PROOF_UNFILTERED);
@@ -64,7 +64,7 @@ Test(backup_make, what_went_through_a_command_is_proven_as_far_as_it_can_be)
     cr_assert_eq(record.proof, BACKUP_PROOF_READ_BACK);
 }
 
-Test(backup_make, a_command_that_loses_something_is_found_out)
+Test(backup_make, a_lossy_command_is_detected)
 {
     cr_assert_eq(make("head -c 9000; cat >/dev/null", "cat"), ERR_CORRUPT);
     cr_assert_not_null(strstr(err.text, "9000 bytes read back"), "%s", err.text);

@@ -16,7 +16,7 @@ static void same(const struct backup_name *name, const char *text)
     cr_assert_eq(read.at_ms, name->at_ms);
 }
 
-Test(backup_name, tells_all_that_a_restore_must_know)
+Test(backup_name, contains_all_that_a_restore_needs)
 {
     struct backup_name state, archive;
 
@@ -36,7 +36,7 @@ Test(backup_name, tells_all_that_a_restore_must_know)
     cr_assert_not(backup_name_is_piped("piped"));
 }
 
-Test(backup_name, other_files_are_none)
+Test(backup_name, other_names_are_rejected)
 {
     static const char *const others[] = {
         "",

@@ -10,7 +10,7 @@ static struct backup_pipe pipe_;
 static sigset_t mask;
 static int fd;
 
-Test(backup_pipe, what_it_makes_of_a_file_is_read)
+Test(backup_pipe, filters_a_file)
 {
     char found[8] = "";
     int file;
@@ -26,7 +26,7 @@ Test(backup_pipe, what_it_makes_of_a_file_is_read)
     cr_assert_eq(backup_pipe_close(&pipe_, &err), 0); /* again is fine */
 }
 
-Test(backup_pipe, how_it_failed_is_told)
+Test(backup_pipe, a_failure_is_reported)
 {
     int file = open("/dev/null", O_WRONLY);
 

@@ -38,7 +38,7 @@ static void begins_with(const char *state, size_t n_archives)
     backup_plan_close(&plan);
 }
 
-Test(backup_plan, the_newest_state_before_the_goal_is_the_shortest_way)
+Test(backup_plan, the_newest_snapshot_before_the_goal_is_chosen)
 {
     cr_assert_eq(make(0, 0), 0, "%s", err.text);
     begins_with("20261223T110000.000Z-r50-i80.db", 1);
@@ -54,7 +54,7 @@ Test(backup_plan, the_newest_state_before_the_goal_is_the_shortest_way)
     begins_with("20261223T100000.000Z-r10-i20.db", 2);
 }
 
-Test(backup_plan, what_is_out_of_reach_is_refused_with_what_is_not)
+Test(backup_plan, an_unreachable_goal_lists_the_restorable_ranges)
 {
     cr_assert_eq(make(71, 0), ERR_NOT_FOUND);
     cr_assert_not_null(
@@ -65,7 +65,7 @@ Test(backup_plan, what_is_out_of_reach_is_refused_with_what_is_not)
     cr_assert_eq(make(0, 1), ERR_NOT_FOUND);
 }
 
-Test(backup_plan, members_share_a_folder_and_clusters_do_not)
+Test(backup_plan, members_may_share_a_directory_but_clusters_may_not)
 {
     static const char *const members[] = {"m1-00000000000000aa-0000000000000001",
                                           "m-2-00000000000000aa-0000000000000002",
@@ -150,7 +150,7 @@ Test(backup_plan, a_rebuilt_cluster_without_timelines_is_not_a_stale_member)
     cr_assert_not_null(strstr(err.text, "several clusters"), "%s", err.text);
 }
 
-Test(backup_plan, a_folder_without_backups_is_refused)
+Test(backup_plan, a_directory_without_backups_is_rejected)
 {
     folder_remove();
     folder_make();
@@ -188,7 +188,7 @@ Test(backup_plan, retention_keeps_days_and_never_loses_the_newest)
     keeps(3, (int[]){0, 24, 25, 48}, 4, "++++");
 }
 
-Test(backup_plan, one_is_due_in_each_interval_at_a_time_of_its_member)
+Test(backup_plan, a_backup_is_due_once_per_interval_at_the_members_offset)
 {
     struct backup_folder none = of;
     struct backup_folder some = of;

@@ -77,7 +77,7 @@ static int replay(struct backup_goal goal)
     return backup_replay(&how, restored, &err);
 }
 
-Test(backup_replay, all_of_it_leads_to_the_same_state)
+Test(backup_replay, a_full_replay_yields_the_same_state)
 {
     archive_rest(0);
     cr_assert_eq(replay((struct backup_goal){0}), 0, "%s", err.text);
@@ -93,21 +93,21 @@ Test(backup_replay, a_revision_may_lie_within_an_entry)
     cr_assert_eq(replay((struct backup_goal){.revision = 99}), ERR_INVALID);
 }
 
-Test(backup_replay, a_time_ends_before_the_first_entry_behind_it)
+Test(backup_replay, a_time_stops_before_the_first_later_entry)
 {
     archive_rest(0);
     cr_assert_eq(replay((struct backup_goal){.at_ms = 3500}), 0, "%s", err.text);
     cr_assert_eq(kv_applied_index(restored), 54);
 }
 
-Test(backup_replay, an_archive_that_leads_elsewhere_is_refused)
+Test(backup_replay, an_archive_that_yields_another_state_is_rejected)
 {
     archive_rest(77);
     cr_assert_eq(replay((struct backup_goal){0}), ERR_INVALID);
     cr_assert_not_null(strstr(err.text, "a different state"), "%s", err.text);
 }
 
-Test(backup_replay, one_that_does_not_follow_is_refused)
+Test(backup_replay, a_discontinuous_archive_is_rejected)
 {
     put(&fx, "between", "");
     archive_rest(0);

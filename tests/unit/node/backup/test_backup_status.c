@@ -37,7 +37,7 @@ static void says(const struct backup_news *news, const char *expected)
     cr_expect_str_eq(text, expected);
 }
 
-Test(backup_status, is_told_in_a_sentence)
+Test(backup_status, is_formatted_as_one_line)
 {
     struct backup_news news = {.on = true, .newest = record};
 
@@ -53,7 +53,7 @@ Test(backup_status, is_told_in_a_sentence)
     says(&(struct backup_news){0}, "off: no --backup-dir");
 }
 
-Test(backup_status, does_not_say_more_than_was_seen)
+Test(backup_status, claims_only_what_was_verified)
 {
     struct backup_news news = {.on = true, .newest = record};
 
@@ -62,7 +62,7 @@ Test(backup_status, does_not_say_more_than_was_seen)
                 "revision 88120");
 }
 
-Test(backup_status, is_kept_beside_the_backup)
+Test(backup_status, the_record_is_stored_beside_the_backup)
 {
     struct backup_record read;
 

@@ -55,7 +55,7 @@ static int runs(void)
     return n;
 }
 
-Test(backup_sync, it_runs_once_for_each_change_and_not_too_often)
+Test(backup_sync, runs_once_per_change_at_a_limited_rate)
 {
     struct backup_sync sync = {.command = "echo r >>\"$1/runs\"", .folder = folder};
     struct err err;
@@ -96,7 +96,7 @@ Test(backup_sync, an_overdue_command_is_reported_until_it_succeeds)
     cr_assert_eq(sync.trouble.code, 0);
 }
 
-Test(backup_sync, one_that_failed_runs_again)
+Test(backup_sync, a_failed_command_is_retried)
 {
     struct backup_sync sync = {.command = "mkdir \"$1/once\" && exit 7",
                                .folder = folder};

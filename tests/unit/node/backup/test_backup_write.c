@@ -22,7 +22,7 @@ static int write_text(const char *name, const char *text, const char *command)
     return rc;
 }
 
-Test(backup_write, a_file_is_there_whole_and_only_for_its_owner)
+Test(backup_write, a_file_appears_atomically_and_is_private)
 {
     struct stat file;
 
@@ -33,7 +33,7 @@ Test(backup_write, a_file_is_there_whole_and_only_for_its_owner)
     cr_assert_eq(files_in_folder(), 1);
 }
 
-Test(backup_write, a_command_makes_something_else_of_it)
+Test(backup_write, a_command_filters_the_data)
 {
     cr_assert_eq(write_text("b", "abc", "tr a-z A-Z"), 0, "%s", err.text);
     cr_assert(file_is("b", "ABC"));
@@ -48,7 +48,7 @@ Test(backup_write, a_command_that_fails_leaves_the_earlier_file)
     cr_assert_eq(files_in_folder(), 1);
 }
 
-Test(backup_write, two_do_not_write_one_file)
+Test(backup_write, concurrent_writers_are_rejected)
 {
     int other = open(in_folder("b.part"), O_RDWR | O_CREAT, 0600);
 
@@ -58,7 +58,7 @@ Test(backup_write, two_do_not_write_one_file)
     cr_assert_eq(write_text("b", "abc", NULL), 0, "%s", err.text);
 }
 
-Test(backup_write, a_folder_that_is_not_there_is_told)
+Test(backup_write, a_missing_directory_is_reported)
 {
     cr_assert_eq(write_text("none/b", "abc", NULL), ERR_IO);
     cr_assert_not_null(strstr(err.text, "none/b.part"), "%s", err.text);

@@ -15,7 +15,7 @@ static int parse(const char *mode, const char *text)
     return config_retention(&config, &retention, &error);
 }
 
-Test(config_retention, forms_of_etcd_mean_the_same)
+Test(config_retention, etcd_forms_have_the_same_meaning)
 {
     static const struct {
         const char *mode;
@@ -45,7 +45,7 @@ Test(config_retention, forms_of_etcd_mean_the_same)
     }
 }
 
-Test(config_retention, anything_else_is_refused_with_what_would_be_right)
+Test(config_retention, invalid_values_are_rejected_with_the_valid_forms)
 {
     static const struct {
         const char *mode;

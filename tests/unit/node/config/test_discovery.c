@@ -39,7 +39,7 @@ static const char *url_of(const char *name)
 }
 
 /* Addresses only: no name server is asked. */
-Test(discovery, the_record_of_this_member_has_its_address_however_it_is_written)
+Test(discovery, the_own_record_is_found_by_address_in_any_spelling)
 {
     begin("https://127.0.0.1:2380");
     cr_assert_eq(add("https", "127.0.0.2", "2380"), 0);
@@ -51,7 +51,7 @@ Test(discovery, the_record_of_this_member_has_its_address_however_it_is_written)
     config_close(&config);
 }
 
-Test(discovery, names_of_others_are_not_waited_for)
+Test(discovery, other_members_names_need_not_resolve)
 {
     static const struct srv_record records[] = {
         {.host = "m1.test", .port = "2380"},
@@ -78,7 +78,7 @@ Test(discovery, a_member_that_advertises_an_address_is_found_by_it)
     config_close(&config);
 }
 
-Test(discovery, a_record_with_the_other_scheme_is_a_mistake)
+Test(discovery, a_record_with_the_other_scheme_is_an_error)
 {
     begin("https://127.0.0.1:2380");
     cr_assert_eq(add("http", "127.0.0.1", "2380"), ERR_INVALID);
@@ -87,7 +87,7 @@ Test(discovery, a_record_with_the_other_scheme_is_a_mistake)
     config_close(&config);
 }
 
-Test(discovery, no_cluster_has_more_members_than_the_limit)
+Test(discovery, the_member_limit_is_enforced)
 {
     char port[6];
 

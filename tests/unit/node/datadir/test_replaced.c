@@ -46,13 +46,13 @@ static bool exists(const char *name)
     return stat(path_of(name), &found) == 0;
 }
 
-Test(replaced, a_directory_that_was_not_retired_is_fine)
+Test(replaced, a_directory_that_was_not_retired_passes)
 {
     cr_expect_eq(replaced_check(disk, small.dir, &err), 0);
     cr_expect_eq(replaced_check(disk, "/nowhere/at/all", &err), 0);
 }
 
-Test(replaced, the_sentence_stays_and_names_the_way_on)
+Test(replaced, the_error_persists_and_names_the_remedy)
 {
     cr_expect_eq(replaced_retire(disk, small.dir, ERR_STALE, "they know better", &err),
                  ERR_STALE);
@@ -65,7 +65,7 @@ Test(replaced, the_sentence_stays_and_names_the_way_on)
     cr_expect_not_null(strstr(err.text, "kvctl member add"));
 }
 
-Test(replaced, what_it_holds_is_set_aside_whole_and_removed_later)
+Test(replaced, the_contents_are_set_aside_and_removed_later)
 {
     make("IDENTITY");
     make("LOCK");

@@ -32,7 +32,7 @@ static bool knows(uint64_t number, uint64_t id)
     return starts_include(starts.ids, starts.n, starts.count, (struct start){number, id});
 }
 
-Test(starts, each_one_is_added)
+Test(starts, each_start_is_recorded)
 {
     for (uint64_t id = 0xc1; id <= 0xc3; id++) {
         cr_assert_eq(starts_add(&starts, disk, "/d", id, &err), 0, "%s", err.text);
@@ -47,7 +47,7 @@ Test(starts, each_one_is_added)
     cr_assert(knows(0, 0), "nobody was met");
 }
 
-Test(starts, very_old_ones_are_forgotten_and_held_against_nobody)
+Test(starts, very_old_starts_are_dropped_and_accepted)
 {
     for (uint64_t id = 1; id <= STARTS_MAX + 10; id++) {
         cr_assert_eq(starts_add(&starts, disk, "/d", id, &err), 0, "%s", err.text);
@@ -62,7 +62,7 @@ Test(starts, very_old_ones_are_forgotten_and_held_against_nobody)
 }
 
 /* Nobody was shown a start that is not in the list when the next one begins. */
-Test(starts, a_crash_leaves_the_list_before_or_after)
+Test(starts, a_crash_leaves_the_old_or_the_new_list)
 {
     uint64_t known = 0;
 
@@ -84,7 +84,7 @@ Test(starts, a_crash_leaves_the_list_before_or_after)
     }
 }
 
-Test(starts, a_full_disk_stops_nobody_who_has_started_before)
+Test(starts, a_full_disk_does_not_prevent_a_restart)
 {
     cr_assert_eq(starts_add(&starts, disk, "/d", 1, &err), 0);
     sim_disk_set_capacity(sim, sim_disk_used(sim));
@@ -92,7 +92,7 @@ Test(starts, a_full_disk_stops_nobody_who_has_started_before)
     cr_assert_eq(starts_add(&starts, disk, "/d", 2, &err), 0, "%s", err.text);
 }
 
-Test(starts, either_copy_may_rot_and_both_are_told)
+Test(starts, one_corrupt_copy_is_tolerated_and_two_are_reported)
 {
     cr_assert_eq(starts_add(&starts, disk, "/d", 1, &err), 0);
     sim_disk_flip(sim, "/d/STARTS", 20, 1);

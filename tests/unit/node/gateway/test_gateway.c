@@ -99,7 +99,7 @@ static void expect(enum gateway_step step, int status, const char *json)
 /* A message whose field 1 is an object, which is empty. */
 static const char header[] = "\x0a\x00";
 
-Test(gateway, a_unary_reply_counts_once_the_call_has_ended)
+Test(gateway, a_unary_reply_is_valid_once_the_call_has_ended)
 {
     ask("/v3/kv/put", "{\"key\":\"YQ==\"}");
     cr_assert_str_eq(token, "/etcdserverpb.KV/Put me");
@@ -146,7 +146,7 @@ Test(gateway, a_malformed_reply_is_an_internal_error)
            "\"message\":\"kvd: the response is malformed\"}");
 }
 
-Test(gateway, errors_have_a_status_of_http)
+Test(gateway, errors_have_an_http_status)
 {
     ask("/v3/kv/put", "");
     wire_finish(call, GRPC_NOT_FOUND, "no \"x\"");
@@ -160,7 +160,7 @@ Test(gateway, errors_have_a_status_of_http)
            "\"message\":\"kvd: lease: not a 64-bit integer\"}");
 }
 
-Test(gateway, a_stream_goes_on_until_it_ends)
+Test(gateway, a_stream_continues_until_it_ends)
 {
     ask("/v3/watch", "{\"create_request\":{}} {\"cancel_request\":{}}");
     cr_assert_eq(n_messages, 2);
@@ -176,7 +176,7 @@ Test(gateway, a_stream_goes_on_until_it_ends)
     expect(GATEWAY_END, 0, NULL);
 }
 
-Test(gateway, a_long_body_is_handed_over_in_several_turns)
+Test(gateway, a_long_body_takes_several_loop_iterations)
 {
     static char body[2 * (3 * LIMIT_HEARD - 1) + 1];
 
@@ -194,7 +194,7 @@ Test(gateway, a_long_body_is_handed_over_in_several_turns)
     cr_assert_eq(memory.received.held, 0);
 }
 
-Test(gateway, a_call_can_be_taken_back)
+Test(gateway, a_call_can_be_canceled)
 {
     ask("/v3/lock/lock", "{}");
     gateway_cancel(gateway);
@@ -203,7 +203,7 @@ Test(gateway, a_call_can_be_taken_back)
     cr_assert_not_null(call);
 }
 
-Test(gateway, what_is_held_has_limits_and_is_given_back)
+Test(gateway, memory_is_limited_and_released)
 {
     static char spaces[60000];
 

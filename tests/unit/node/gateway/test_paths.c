@@ -19,7 +19,7 @@ static enum rpc_id method_of(const struct gateway_path *path)
     return rpc_find(name, unknown, sizeof(unknown));
 }
 
-Test(paths, each_is_a_method_of_its_kind)
+Test(paths, each_path_maps_to_a_method_of_its_kind)
 {
     for (size_t i = 0; gateway_path_at(i) != NULL; i++) {
         const struct gateway_path *path = gateway_path_at(i);
@@ -32,7 +32,7 @@ Test(paths, each_is_a_method_of_its_kind)
     }
 }
 
-Test(paths, every_method_of_etcd_and_kvd_has_one)
+Test(paths, every_etcd_and_kvd_method_has_a_path)
 {
     bool has_path[RPC_NMETHODS] = {[RPC_KV_RangeStream] = true}; /* neither has etcd */
 
@@ -46,7 +46,7 @@ Test(paths, every_method_of_etcd_and_kvd_has_one)
     }
 }
 
-Test(paths, are_found_behind_each_prefix_and_without_their_query)
+Test(paths, paths_match_after_each_prefix_and_ignore_the_query)
 {
     const struct gateway_path *range = find("/v3/kv/range");
 

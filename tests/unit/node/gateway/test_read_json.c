@@ -44,7 +44,7 @@ static void goes_and_comes_back(const ProtobufCMessageDescriptor *type, unsigned
     arena_reset(&arena);
 }
 
-Test(read_json, every_message_is_the_same_after_its_way_to_json_and_back)
+Test(read_json, every_message_round_trips_through_json)
 {
     const char *given = getenv("SEED");
 
@@ -79,7 +79,7 @@ static const Etcdserverpb__RangeRequest *read_range(const char *json)
     return (const Etcdserverpb__RangeRequest *)range;
 }
 
-Test(read_json, numbers_come_plain_or_as_text_and_enums_by_name_or_number)
+Test(read_json, numbers_may_be_quoted_and_enums_named_or_numbered)
 {
     const ProtobufCMessage *member =
         read(&etcdserverpb__member_remove_request__descriptor,
@@ -112,7 +112,7 @@ Test(read_json, a_oneof_has_one_member_besides_nulls)
         "kvd: request_range: cannot be combined with request_put in one RequestOp");
 }
 
-Test(read_json, names_come_in_both_ways_and_what_is_unknown_or_null_is_passed_over)
+Test(read_json, both_name_styles_work_and_unknown_or_null_fields_are_skipped)
 {
     const Etcdserverpb__RangeRequest *range =
         read_range(" {\"countOnly\":true, \"range_end\":\"/+8=\", \"limit\":null,"
@@ -124,7 +124,7 @@ Test(read_json, names_come_in_both_ways_and_what_is_unknown_or_null_is_passed_ov
                        slice_of("\xff\xef", 2)));
 }
 
-Test(read_json, base64_may_lack_its_end_and_be_that_of_urls)
+Test(read_json, base64_may_be_unpadded_or_url_safe)
 {
     static const char *const forms[] = {"/+8=", "/+8", "_-8=", "_-8"};
 
@@ -139,7 +139,7 @@ Test(read_json, base64_may_lack_its_end_and_be_that_of_urls)
     }
 }
 
-Test(read_json, what_does_not_fit_is_refused_with_its_field)
+Test(read_json, a_wrong_type_is_rejected_with_its_field)
 {
     static const struct {
         const char *json, *why;
@@ -184,7 +184,7 @@ Test(read_json, what_does_not_fit_is_refused_with_its_field)
     }
 }
 
-Test(read_json, one_object_after_the_other)
+Test(read_json, consecutive_objects_are_parsed)
 {
     struct slice text = slice_str("{\"limit\":1}\n{\"limit\":2} ");
 
@@ -214,7 +214,7 @@ static void is_refused(const char *piece, size_t n, const char *why)
     buf_close(&json);
 }
 
-Test(read_json, neither_depth_nor_the_number_of_values_is_unbounded)
+Test(read_json, depth_and_value_count_are_limited)
 {
     is_refused("[", 100000, "nests deeper");
     is_refused("{},", 100000, "more than 65536 values");

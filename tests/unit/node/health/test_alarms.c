@@ -65,7 +65,7 @@ static bool status_says(const char *text)
     return false;
 }
 
-Test(alarms, a_full_store_is_told_by_every_member)
+Test(alarms, every_member_reports_a_full_store)
 {
     char text[80];
 
@@ -86,7 +86,7 @@ Test(alarms, a_full_store_is_told_by_every_member)
     cr_assert_not(status_says(text));
 }
 
-Test(alarms, the_alarm_of_a_member_that_is_gone_lapses)
+Test(alarms, the_alarm_of_a_stopped_member_expires)
 {
     connect_to(2);
     members[1].config.quota_bytes = 1;
@@ -99,7 +99,7 @@ Test(alarms, the_alarm_of_a_member_that_is_gone_lapses)
     cr_assert_eq(n_alarms(), 0);
 }
 
-Test(alarms, who_slept_does_not_take_the_alarms_of_others_for_lapsed)
+Test(alarms, a_paused_member_does_not_expire_other_members_alarms)
 {
     connect_to(2);
     members[1].config.quota_bytes = 1;
@@ -112,7 +112,7 @@ Test(alarms, who_slept_does_not_take_the_alarms_of_others_for_lapsed)
     }
 }
 
-Test(alarms, any_member_disarms_any_and_the_cause_raises_it_again)
+Test(alarms, any_member_can_disarm_and_the_cause_raises_it_again)
 {
     const Etcdserverpb__AlarmRequest__AlarmAction off =
         ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
@@ -130,7 +130,7 @@ Test(alarms, any_member_disarms_any_and_the_cause_raises_it_again)
     cr_assert_eq(n_alarms(), 0);
 }
 
-Test(alarms, on_a_full_store_leases_locks_and_registrations_go_on)
+Test(alarms, leases_locks_and_registrations_work_on_a_full_store)
 {
     connect_to(1);
     set_quota(1);

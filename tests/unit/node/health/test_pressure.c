@@ -34,7 +34,7 @@ static void run(int seconds, int every)
     }
 }
 
-Test(pressure, is_told_when_it_lasts_and_when_it_ends)
+Test(pressure, lasting_throttling_and_its_end_are_logged)
 {
     run(9, 3);
     cr_expect_eq(n_lines, 0, "%s", lines);
@@ -45,7 +45,7 @@ Test(pressure, is_told_when_it_lasts_and_when_it_ends)
     cr_expect_eq(n_lines, 2, "%s", lines);
 }
 
-Test(pressure, is_not_told_for_occasional_large_writes)
+Test(pressure, occasional_large_writes_are_not_logged)
 {
     run(600, 20);
 

@@ -53,7 +53,7 @@ static void remove_keys(const char *from, const char *to)
     run_ms(2000);
 }
 
-Test(quota_notice, comes_once_at_four_fifths_and_names_what_is_large)
+Test(quota_notice, warns_once_at_80_percent_with_the_largest_prefixes)
 {
     put_keys("logs/web/", 90);
     put_keys("users/", 30);

@@ -74,7 +74,7 @@ static int serving(void)
     return ((const Grpc__Health__V1__HealthCheckResponse *)answer_reply)->status;
 }
 
-Test(readiness, one_of_three_serves_what_it_has_and_says_what_it_waits_for)
+Test(readiness, a_lone_member_serves_local_state_and_reports_its_wait)
 {
     uint64_t began_ms;
 
@@ -103,7 +103,7 @@ Test(readiness, one_of_three_serves_what_it_has_and_says_what_it_waits_for)
     cr_assert_eq(put("k", "w"), GRPC_OK, "%s", answer_text);
 }
 
-Test(readiness, a_write_that_waits_for_a_leader_is_done_when_there_is_one)
+Test(readiness, a_waiting_write_completes_once_there_is_a_leader)
 {
     Etcdserverpb__PutRequest req = ETCDSERVERPB__PUT_REQUEST__INIT;
 
@@ -128,7 +128,7 @@ static void assert_serves_nobody(void)
     cr_assert_eq(get("k", true), GRPC_UNAVAILABLE);
 }
 
-Test(readiness, the_first_of_a_new_cluster_has_no_state_to_serve)
+Test(readiness, the_first_member_of_a_new_cluster_has_no_state_to_serve)
 {
     kill_all();
     remove_files("m*");
@@ -140,7 +140,7 @@ Test(readiness, the_first_of_a_new_cluster_has_no_state_to_serve)
     cr_assert_eq(get("k", true), GRPC_OK, "%s", answer_text);
 }
 
-Test(readiness, a_state_that_is_being_filled_again_is_not_served)
+Test(readiness, a_state_that_is_being_rebuilt_is_not_served)
 {
     leave_one();
     run_ms(100);
@@ -164,7 +164,7 @@ Test(readiness, a_state_that_is_being_filled_again_is_not_served)
 }
 
 /* Where a leader is, another member serves sooner than this one. */
-Test(readiness, a_member_that_catches_up_keeps_clients_of_grpc_waiting)
+Test(readiness, grpc_clients_wait_while_a_member_catches_up)
 {
     uint32_t late;
 
@@ -178,7 +178,7 @@ Test(readiness, a_member_that_catches_up_keeps_clients_of_grpc_waiting)
     cr_assert(node_ready(members[late].node));
 }
 
-Test(readiness, clients_hear_of_the_health_when_it_changes)
+Test(readiness, health_changes_reach_clients)
 {
     Grpc__Health__V1__HealthCheckRequest req =
         GRPC__HEALTH__V1__HEALTH_CHECK_REQUEST__INIT;
@@ -213,7 +213,7 @@ static uint32_t watched_follower(void)
     return number;
 }
 
-Test(readiness, a_watch_that_wants_a_leader_outlives_the_sleep_of_its_member)
+Test(readiness, a_require_leader_watch_survives_a_pause_of_its_member)
 {
     uint32_t number = watched_follower();
 
@@ -227,7 +227,7 @@ Test(readiness, a_watch_that_wants_a_leader_outlives_the_sleep_of_its_member)
     cr_assert_eq(next_heard()->n_events, 1);
 }
 
-Test(readiness, a_watch_that_wants_a_leader_ends_when_there_is_none_for_a_while)
+Test(readiness, a_require_leader_watch_ends_after_a_leaderless_period)
 {
     uint32_t number = watched_follower();
 
@@ -259,7 +259,7 @@ static void begin_put(void)
 }
 
 /* Its first news may be the write, and then that the way to the leader is gone. */
-Test(readiness, what_is_written_while_a_member_sleeps_is_done_when_it_wakes)
+Test(readiness, a_write_sent_during_a_pause_completes_afterward)
 {
     for (int i = 0; i < 100; i++) {
         uint32_t number = leader_number() % 3 + 1;
@@ -274,7 +274,7 @@ Test(readiness, what_is_written_while_a_member_sleeps_is_done_when_it_wakes)
     }
 }
 
-Test(readiness, who_slept_through_the_answer_to_a_write_waits_for_it)
+Test(readiness, a_member_paused_during_a_write_waits_for_its_result)
 {
     uint32_t number = leader_number() % 3 + 1;
 
@@ -292,7 +292,7 @@ Test(readiness, who_slept_through_the_answer_to_a_write_waits_for_it)
 }
 
 /* At any moment on the way of the question. */
-Test(readiness, who_slept_through_the_permission_to_read_waits_for_it)
+Test(readiness, a_member_paused_during_a_read_waits_for_its_read_index)
 {
     Etcdserverpb__RangeRequest req = ETCDSERVERPB__RANGE_REQUEST__INIT;
 
@@ -312,7 +312,7 @@ Test(readiness, who_slept_through_the_permission_to_read_waits_for_it)
     }
 }
 
-Test(readiness, members_that_all_slept_keep_their_leader)
+Test(readiness, members_that_were_all_paused_keep_their_leader)
 {
     uint32_t leader = leader_number();
 
@@ -345,7 +345,7 @@ static ssize_t write_nothing(struct disk_file *file, const void *bytes, size_t l
 }
 
 /* It leads at once, and announces itself before it has looked at its disk. */
-Test(readiness_of_one, serves_reads_although_its_log_has_no_room_for_an_entry)
+Test(readiness_of_one, serves_reads_although_its_log_has_no_disk_space)
 {
     cr_assert_eq(put("k", "v"), GRPC_OK);
     kill_all();

@@ -39,7 +39,7 @@ static void put_each_second(int n)
     }
 }
 
-Test(compactor, forgets_what_is_older_than_the_retention)
+Test(compactor, compacts_history_older_than_the_retention)
 {
     restart_with("periodic", "20s");
     put_each_second(15);
@@ -52,7 +52,7 @@ Test(compactor, forgets_what_is_older_than_the_retention)
     cr_expect_eq(compacted(), newest(), "what was written last grows old as well");
 }
 
-Test(compactor, the_next_leader_goes_on_with_what_the_last_one_knew)
+Test(compactor, a_new_leader_continues_the_retention_period)
 {
     uint32_t first;
 
@@ -67,7 +67,7 @@ Test(compactor, the_next_leader_goes_on_with_what_the_last_one_knew)
     start_member(first);
 }
 
-Test(compactor, a_restart_of_all_members_begins_no_period_anew)
+Test(compactor, a_full_restart_does_not_reset_the_period)
 {
     restart_with("periodic", "30s");
     for (int i = 0; i < 3; i++) {
@@ -78,7 +78,7 @@ Test(compactor, a_restart_of_all_members_begins_no_period_anew)
     cr_expect_gt(compacted(), 1);
 }
 
-Test(compactor, leaves_so_many_revisions)
+Test(compactor, retains_the_configured_number_of_revisions)
 {
     restart_with("revision", "10");
     put_each_second(30);
@@ -116,7 +116,7 @@ static void limit_to(int64_t quota_bytes)
     connect_to(leader_number());
 }
 
-Test(compactor, a_new_cluster_forgets_before_it_refuses_writes)
+Test(compactor, a_new_cluster_compacts_before_it_rejects_writes)
 {
     limit_to(8 * MIB);
     put_each_second(5);
@@ -127,7 +127,7 @@ Test(compactor, a_new_cluster_forgets_before_it_refuses_writes)
 }
 
 /* Compaction would bring nothing, and take the history from those who read it. */
-Test(compactor, leaves_history_alone_where_live_keys_take_the_room)
+Test(compactor, keeps_history_when_live_keys_fill_the_quota)
 {
     char key[16];
 
@@ -155,7 +155,7 @@ static void keep_advice(void *owner, const char *line)
     }
 }
 
-Test(compactor, an_older_cluster_keeps_everything_and_says_so_once)
+Test(compactor, an_older_cluster_keeps_everything_and_warns_once)
 {
     for (uint32_t i = 1; i <= n_members; i++) {
         kill_member(i);

@@ -44,7 +44,7 @@ Test(upgrade, a_new_cluster_has_the_newest_version_at_once)
     expect_version(CLUSTER_VERSION_MAX);
 }
 
-Test(upgrade, a_cluster_is_raised_when_all_members_have_known_the_version_for_a_while)
+Test(upgrade, the_version_is_raised_after_the_hold_period)
 {
     begin_old();
     restart_knowing(1, CLUSTER_VERSION_MAX);
@@ -59,7 +59,7 @@ Test(upgrade, a_cluster_is_raised_when_all_members_have_known_the_version_for_a_
     expect_version(CLUSTER_VERSION_MAX);
 }
 
-Test(upgrade, an_earlier_kvd_can_be_put_back_until_then)
+Test(upgrade, a_downgrade_is_possible_during_the_hold)
 {
     begin_old();
     for (uint32_t i = 1; i <= n_members; i++) {
@@ -75,7 +75,7 @@ Test(upgrade, an_earlier_kvd_can_be_put_back_until_then)
     cr_assert_eq(got()->n_kvs, 1);
 }
 
-Test(upgrade, a_member_that_was_not_heard_of_may_know_anything)
+Test(upgrade, a_member_that_never_connected_blocks_the_raise)
 {
     begin_old();
     kill_member(3);
@@ -92,7 +92,7 @@ Test(upgrade, a_member_that_was_not_heard_of_may_know_anything)
 }
 
 /* Nobody can take its place before the cluster is raised: what it knows counts. */
-Test(upgrade, a_disk_that_is_lost_on_the_way_holds_nothing_up)
+Test(upgrade, a_disk_lost_during_the_upgrade_does_not_block_it)
 {
     begin_old();
     restart_knowing(1, CLUSTER_VERSION_MAX);
@@ -127,7 +127,7 @@ static int finish(void)
                &kvd__v1__upgrade_finish_response__descriptor);
 }
 
-Test(upgrade, somebody_who_is_sure_need_not_wait)
+Test(upgrade, finish_skips_the_hold)
 {
     begin_old();
     restart_knowing(1, CLUSTER_VERSION_MAX);
@@ -147,7 +147,7 @@ Test(upgrade, somebody_who_is_sure_need_not_wait)
     cr_expect_eq(ask_status()->hold_ms, 0);
 }
 
-Test(upgrade, is_not_finished_while_a_member_may_know_anything)
+Test(upgrade, finish_fails_while_a_members_version_is_unknown)
 {
     begin_old();
     kill_member(3);

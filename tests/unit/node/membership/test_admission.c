@@ -45,7 +45,7 @@ static void add_member(uint32_t number, bool learner)
 
 /* ---- tests ---- */
 
-Test(admission, who_lost_its_data_takes_its_own_place_under_another_id)
+Test(admission, a_member_that_lost_its_data_rejoins_under_a_new_id)
 {
     uint64_t before = id_of(3);
 
@@ -63,7 +63,7 @@ Test(admission, who_lost_its_data_takes_its_own_place_under_another_id)
     cr_expect_eq(membership_voters(&members[3].node->members), 3);
 }
 
-Test(admission, with_its_data_rejoin_does_nothing)
+Test(admission, rejoin_does_nothing_if_the_data_is_intact)
 {
     uint64_t before = id_of(3);
 
@@ -74,7 +74,7 @@ Test(admission, with_its_data_rejoin_does_nothing)
     cr_expect_eq(id_of(3), before);
 }
 
-Test(admission, a_removed_member_stops_and_comes_back_only_when_it_was_added)
+Test(admission, a_removed_member_stops_and_returns_only_if_added_again)
 {
     uint64_t before = id_of(3);
     struct err err;
@@ -101,7 +101,7 @@ Test(admission, a_removed_member_stops_and_comes_back_only_when_it_was_added)
     cr_expect_eq(membership_voters(&members[1].node->members), 3);
 }
 
-Test(admission, an_empty_directory_alone_takes_no_place)
+Test(admission, an_empty_directory_does_not_replace_a_member_without_rejoin)
 {
     lose_disk(3);
     members[3].config.cluster_new = false;
@@ -145,7 +145,7 @@ Test(admission, members_that_all_moved_find_each_other_by_initial_cluster)
 }
 
 /* Its state may be old: the member that it takes for a new one may have voted since. */
-Test(admission, nobody_is_told_who_he_is_by_a_member_without_a_majority)
+Test(admission, a_member_without_a_quorum_assigns_no_id)
 {
     run_ms(CONNECTED_MS);
     remove_member(id_of(3));
@@ -177,7 +177,7 @@ static void renew(uint32_t number, uint32_t other, bool learner)
     cr_assert(node_ready(members[number].node));
 }
 
-Test(admission, who_was_away_hears_members_that_it_never_knew)
+Test(admission, a_returning_member_accepts_members_that_it_never_knew)
 {
     run_ms(CONNECTED_MS);
     renew(3, 1, true);

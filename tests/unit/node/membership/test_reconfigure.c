@@ -51,7 +51,7 @@ static void put_much(void)
 }
 
 /* A member alone needs the second one for each write from the moment of its vote. */
-Test(reconfigure, no_write_waits_until_a_new_member_has_copied_what_it_lacks)
+Test(reconfigure, writes_do_not_wait_for_a_new_member_to_catch_up)
 {
     uint64_t end;
 

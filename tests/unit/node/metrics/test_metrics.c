@@ -16,7 +16,7 @@ static uint64_t own_max(void)
     return metrics.times[METRIC_TIME_TURN_OWN].max_ns;
 }
 
-Test(metrics, what_the_machine_gave_to_others_is_not_the_turns_own)
+Test(metrics, preempted_time_is_not_charged_to_the_iteration)
 {
     metrics_turn_begins(&metrics, 0);
     metrics_turn(&metrics, LONG_NS); /* it did next to nothing, and never waited */
@@ -24,7 +24,7 @@ Test(metrics, what_the_machine_gave_to_others_is_not_the_turns_own)
     cr_expect_lt(own_max(), LONG_NS / 2);
 }
 
-Test(metrics, a_turn_that_waited_is_its_own_whole)
+Test(metrics, blocked_time_is_charged_to_the_iteration)
 {
     metrics_turn_begins(&metrics, 0);
     usleep(100);
@@ -33,7 +33,7 @@ Test(metrics, a_turn_that_waited_is_its_own_whole)
 }
 
 /* Others want the one processor that this thread may use. */
-Test(metrics, a_turn_that_waited_for_a_processor_too_owns_the_rest, .timeout = 20)
+Test(metrics, a_blocked_and_preempted_iteration_is_charged_the_rest, .timeout = 20)
 {
     struct timespec began;
     struct timespec now;

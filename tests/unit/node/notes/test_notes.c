@@ -83,7 +83,7 @@ static void ask(const char *name, bool sees_lock)
     cr_assert(answered);
 }
 
-Test(notes, are_there_after_a_restart)
+Test(notes, survive_a_restart)
 {
     add(NOTES_MEMBER, KVD__V1__NOTE_KIND__NOTE_STARTED, "", 5);
     add_lost("a", 20);
@@ -105,7 +105,7 @@ Test(notes, are_there_after_a_restart)
     cr_expect_eq(question.reach_ms, 5);
 }
 
-Test(notes, of_a_lock_are_only_for_those_who_may_read_it)
+Test(notes, lock_notes_require_read_permission)
 {
     add(NOTES_MEMBER, KVD__V1__NOTE_KIND__NOTE_STARTED, "", 5);
     add_lost("a", 20);
@@ -114,7 +114,7 @@ Test(notes, of_a_lock_are_only_for_those_who_may_read_it)
     cr_expect_eq(question.found[0]->kind, KVD__V1__NOTE_KIND__NOTE_STARTED);
 }
 
-Test(notes, of_too_much_the_oldest_go_and_what_was_left_out_is_counted)
+Test(notes, overflow_drops_the_oldest_and_counts_omissions)
 {
     char name[401];
     uint64_t left_out = 0;
@@ -141,7 +141,7 @@ Test(notes, of_too_much_the_oldest_go_and_what_was_left_out_is_counted)
     cr_expect_gt(left_out, 0);
 }
 
-Test(notes, a_torn_write_costs_what_was_torn)
+Test(notes, a_torn_write_loses_only_the_torn_notes)
 {
     struct disk *disk = small.env.disk;
     struct disk_file *file;
@@ -161,7 +161,7 @@ Test(notes, a_torn_write_costs_what_was_torn)
     cr_expect_eq(question.found[1]->at_ms, 30);
 }
 
-Test(notes, wait_for_a_disk_without_room)
+Test(notes, are_buffered_while_the_disk_is_full)
 {
     add_lost("a", 20);
     small.now_ns += 2000000000;
@@ -172,7 +172,7 @@ Test(notes, wait_for_a_disk_without_room)
     cr_expect_eq(question.n, 1);
 }
 
-Test(notes, who_asks_at_the_end_is_told_too)
+Test(notes, queries_pending_at_shutdown_complete)
 {
     question = (struct notes_question){.name = slice_str("a"), .done = on_done};
     answered = false;

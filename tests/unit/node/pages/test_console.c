@@ -16,7 +16,7 @@ static bool get(const char *target, const char *known)
     return console_render(&request, &page);
 }
 
-Test(console, each_file_has_its_place)
+Test(console, each_file_is_served_at_its_path)
 {
     for (const struct console_file *file = console_files; file->name != NULL; file++) {
         char target[128];
@@ -33,7 +33,7 @@ Test(console, each_file_has_its_place)
     buf_close(&page.body);
 }
 
-Test(console, what_a_browser_has_is_not_sent_again)
+Test(console, a_cached_file_is_not_sent_again)
 {
     cr_assert(get("/ui/", ""));
     cr_assert(get("/ui/", page.etag));
@@ -42,7 +42,7 @@ Test(console, what_a_browser_has_is_not_sent_again)
     buf_close(&page.body);
 }
 
-Test(console, other_paths_are_other_pages)
+Test(console, other_paths_are_not_handled)
 {
     cr_assert(get("/ui", ""));
     cr_assert_eq(page.status, 307);

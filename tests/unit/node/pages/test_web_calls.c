@@ -27,7 +27,7 @@ static bool allows_reading(const char *origin, const char *host)
     return allows(origin, host, "/v3/kv/range");
 }
 
-Test(web_calls, a_page_of_this_member_may_read)
+Test(web_calls, a_same_origin_page_may_read)
 {
     cr_assert(allows_reading("http://10.0.0.1:2379", "10.0.0.1:2379"));
     cr_assert(allows_reading("http://10.0.0.1", "10.0.0.1"));
@@ -39,7 +39,7 @@ Test(web_calls, a_page_of_this_member_may_read)
     cr_assert(allows_reading("https://any.example.com", "any.example.com"));
 }
 
-Test(web_calls, other_pages_may_nothing)
+Test(web_calls, other_origins_are_rejected)
 {
     cr_assert_not(allows_reading("http://10.0.0.2:2379", "10.0.0.1:2379"));
     cr_assert_not(allows_reading("http://10.0.0.1:80", "10.0.0.1:2379"));
@@ -51,7 +51,7 @@ Test(web_calls, other_pages_may_nothing)
     cr_assert_not(allows_reading("http://10.0.0.1, http://10.0.0.1", "10.0.0.1"));
 }
 
-Test(web_calls, a_name_that_is_not_its_own_may_be_anybodys)
+Test(web_calls, an_unknown_host_name_is_rejected)
 {
     cr_assert_not(allows_reading("http://bad.example.com:2379", "bad.example.com:2379"));
     cr_assert_not(allows_reading("http://example.com", "example.com"));
@@ -59,7 +59,7 @@ Test(web_calls, a_name_that_is_not_its_own_may_be_anybodys)
     cr_assert_not(allows_reading("http://10.0.0.1.example.com", "10.0.0.1.example.com"));
 }
 
-Test(web_calls, nothing_is_changed)
+Test(web_calls, writes_are_rejected)
 {
     static const char *const may[] = {"kv/range", "watch", "auth/authenticate"};
     size_t n = 0;

@@ -28,7 +28,7 @@ static int judge(struct hello_versions own, uint32_t min, uint32_t max, struct e
     return hello_judge(&self, &hello, 0, err);
 }
 
-Test(hello, the_first_release_spoke_a_protocol_that_it_called_2)
+Test(hello, the_first_release_announces_protocol_2)
 {
     const struct hello_versions first = {CLUSTER_VERSION_4, CLUSTER_VERSION_4};
     const struct hello_versions later = {CLUSTER_VERSION_4, CLUSTER_VERSION_5};
@@ -39,7 +39,7 @@ Test(hello, the_first_release_spoke_a_protocol_that_it_called_2)
     cr_expect_eq(judge(first, 2, 5, &err), 0);
 }
 
-Test(hello, once_the_cluster_was_raised_an_earlier_kvd_is_told_to_be_replaced)
+Test(hello, an_earlier_kvd_is_told_to_upgrade_after_a_raise)
 {
     const struct hello_versions raised = {CLUSTER_VERSION_5, CLUSTER_VERSION_5};
     const struct hello_versions first = {CLUSTER_VERSION_4, CLUSTER_VERSION_4};
@@ -59,7 +59,7 @@ Test(hello, once_the_cluster_was_raised_an_earlier_kvd_is_told_to_be_replaced)
 }
 
 /* The longest there is fits. */
-Test(hello, a_refusal_says_whether_the_copy_is_old)
+Test(hello, a_refusal_reports_whether_the_copy_is_old)
 {
     const struct hello_versions versions = {CLUSTER_VERSION_4, CLUSTER_VERSION_MAX};
     struct starts starts = {.count = 1000, .n = STARTS_MAX};
@@ -97,7 +97,7 @@ Test(hello, a_refusal_says_whether_the_copy_is_old)
     buf_close(&bytes);
 }
 
-Test(hello, what_is_said_is_understood)
+Test(hello, a_handshake_round_trips)
 {
     const struct hello_versions versions = {CLUSTER_VERSION_4, CLUSTER_VERSION_MAX};
     const struct hello_self self = {

@@ -99,7 +99,7 @@ static void say(enum link_type type, const ProtobufCMessage *message)
     rollback_check_receive(&witness, OTHER, &frame);
 }
 
-Test(rollback_check, a_start_counts_once_it_is_durable)
+Test(rollback_check, a_start_is_trusted_once_it_is_durable)
 {
     struct copy other = {0};
 
@@ -120,7 +120,7 @@ Test(rollback_check, a_start_counts_once_it_is_durable)
 }
 
 /* Somebody else has told the old copy, and its own directory is put back. */
-Test(rollback_check, a_start_that_said_nothing_is_not_held_against_a_later_one)
+Test(rollback_check, a_start_without_messages_is_not_recorded)
 {
     struct copy other = {0};
     struct copy copy;
@@ -137,7 +137,7 @@ Test(rollback_check, a_start_that_said_nothing_is_not_held_against_a_later_one)
     cr_assert_eq(meet(&other), 0, "%s", err.text);
 }
 
-Test(rollback_check, an_old_copy_is_refused_however_often_it_started_alone)
+Test(rollback_check, an_old_copy_is_rejected_however_often_it_started_alone)
 {
     struct copy other = {0};
     struct copy copy;
@@ -159,7 +159,7 @@ Test(rollback_check, an_old_copy_is_refused_however_often_it_started_alone)
 }
 
 /* Its starts are all there: the copy was made while it ran. */
-Test(rollback_check, what_a_member_had_stored_must_be_there)
+Test(rollback_check, acknowledged_entries_must_be_present)
 {
     struct copy other = {.term = 3, .last_index = 50};
     struct copy copy;
@@ -184,7 +184,7 @@ Test(rollback_check, what_a_member_had_stored_must_be_there)
     cr_assert_eq(meet(&copy), 0, "%s", err.text);
 }
 
-Test(rollback_check, a_term_does_not_go_back)
+Test(rollback_check, a_term_must_not_decrease)
 {
     struct copy other = {.term = 3};
     Kvd__Peer__RequestVote vote = KVD__PEER__REQUEST_VOTE__INIT;
@@ -202,7 +202,7 @@ Test(rollback_check, a_term_does_not_go_back)
     cr_assert_eq(meet(&other), ERR_STALE);
 }
 
-Test(rollback_check, members_of_the_first_release_show_no_past)
+Test(rollback_check, members_of_the_first_release_present_no_history)
 {
     struct copy other = {0};
 
@@ -216,7 +216,7 @@ Test(rollback_check, members_of_the_first_release_show_no_past)
     cr_assert_eq(meet(&other), 0, "and went back");
 }
 
-Test(rollback_check, another_store_is_refused_for_ever)
+Test(rollback_check, another_store_id_is_rejected_permanently)
 {
     struct copy other = {0};
 
@@ -233,7 +233,7 @@ Test(rollback_check, another_store_is_refused_for_ever)
     cr_assert_not_null(strstr(err.text, "restarted with a different store ID"));
 }
 
-Test(rollback_check, a_disk_that_fails_is_told_and_tried_again)
+Test(rollback_check, a_failed_write_is_logged_and_retried)
 {
     struct copy other = {0};
     const char *dir = witness.dir;
@@ -293,7 +293,7 @@ static void report_stored(uint64_t index)
     say(LINK_STATE_HASH, &frame.base);
 }
 
-Test(rollback_check, a_delayed_hello_is_judged_by_what_was_known_before_it)
+Test(rollback_check, a_delayed_handshake_is_checked_against_its_baseline)
 {
     struct copy other = {.last_index = 10};
     struct rollback_baseline baseline;
@@ -312,7 +312,7 @@ Test(rollback_check, a_delayed_hello_is_judged_by_what_was_known_before_it)
     cr_expect_eq(meet_on(&other, HELLO_LINK, &baseline), ERR_STALE);
 }
 
-Test(rollback_check, a_hello_from_before_a_restart_is_rejected_but_not_reported)
+Test(rollback_check, a_handshake_from_before_a_restart_is_rejected_silently)
 {
     struct copy other = {0};
     struct copy before;

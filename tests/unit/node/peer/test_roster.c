@@ -76,7 +76,7 @@ static void note(void)
     membership_close(&m);
 }
 
-Test(roster, what_was_noted_is_recalled)
+Test(roster, the_saved_list_is_loaded)
 {
     const struct member *learner;
 
@@ -94,7 +94,7 @@ Test(roster, what_was_noted_is_recalled)
     cr_expect(learner->peer_urls.items[1].tls);
 }
 
-Test(roster, a_member_may_move_or_get_another_name_but_not_both)
+Test(roster, a_member_may_change_its_urls_or_name_but_not_both)
 {
     note();
     cr_expect_eq(recall_as("a", "http://10.9.9.9:2380"), 0, "%s", err.text);
@@ -128,7 +128,7 @@ Test(roster, nine_members_with_many_long_urls_fit)
     membership_close(&m);
 }
 
-Test(roster, who_began_alone_needs_no_note)
+Test(roster, a_single_founder_needs_no_file)
 {
     const struct identity before = self;
 
@@ -139,13 +139,13 @@ Test(roster, who_began_alone_needs_no_note)
     self = before;
 }
 
-Test(roster, without_a_note_the_options_must_be_those_of_the_first_start)
+Test(roster, without_the_file_the_options_must_match_the_first_start)
 {
     cr_assert_eq(recall_as(config.peers[0].name, "http://10.0.0.1:2380"), ERR_INVALID);
     cr_expect_not_null(strstr(err.text, "belongs to cluster 000000000000000c"));
 }
 
-Test(roster, a_damaged_note_is_passed_over)
+Test(roster, a_damaged_file_is_ignored)
 {
     char text[SMALLFILE_MAX];
 

@@ -65,7 +65,7 @@ static struct raftlog_status status_of(uint32_t member)
 }
 
 /* A follower that has voted in the new term holds the write until it hears the winner. */
-Test(resubmit, a_write_to_a_leader_that_has_handed_over_is_made_by_the_next)
+Test(resubmit, a_write_after_a_transfer_is_applied_by_the_next_leader)
 {
     uint32_t old = leader_number();
     uint32_t follower = old % 3 + 1;
@@ -120,7 +120,7 @@ Test(resubmit, a_write_during_a_transfer_over_slow_links_is_applied_once)
 }
 
 /* Its entry has another one in its place when the member is back. */
-Test(resubmit, a_write_of_a_leader_that_lost_its_office_is_made_by_the_next)
+Test(resubmit, a_deposed_leaders_write_is_applied_by_the_next_leader)
 {
     uint32_t old = leader_number();
 
@@ -137,7 +137,7 @@ Test(resubmit, a_write_of_a_leader_that_lost_its_office_is_made_by_the_next)
 }
 
 /* What the leader was told before its links stalled arrives when it leads again. */
-Test(resubmit, a_leader_takes_no_command_that_names_an_earlier_term)
+Test(resubmit, a_leader_rejects_commands_of_an_earlier_term)
 {
     struct node *node = members[leader_number()].node;
     uint64_t other = members[leader_number() % 3 + 1].node->members.self;

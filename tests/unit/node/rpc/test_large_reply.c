@@ -67,7 +67,7 @@ static void free_values(void)
 
 TestSuite(large_reply, .init = make_reply, .fini = free_values);
 
-Test(large_reply, parts_are_the_same_bytes_and_values_are_given_back)
+Test(large_reply, parts_match_the_packed_message_and_values_are_freed)
 {
     struct large_reply *large;
     uint8_t *usual;
@@ -93,7 +93,7 @@ Test(large_reply, parts_are_the_same_bytes_and_values_are_given_back)
     free(usual);
 }
 
-Test(large_reply, may_end_before_all_was_packed)
+Test(large_reply, may_be_closed_before_it_is_fully_packed)
 {
     struct large_reply *large = large_reply_open(&reply.base, NULL, NULL);
 

@@ -139,7 +139,7 @@ Test(rpc_cluster_one, a_cluster_of_one_grows)
                      api_status_text(API_NOT_ENOUGH_STARTED));
 }
 
-Test(rpc_cluster_one, its_last_member_stays)
+Test(rpc_cluster_one, the_last_member_cannot_be_removed)
 {
     cr_expect_str_eq(remove_member(id_of(1)), api_status_text(API_NOT_ENOUGH_STARTED));
     members[1].config.strict_reconfig = false;
@@ -181,7 +181,7 @@ Test(rpc_cluster_one, urls_are_checked)
 
 /* ---- three ---- */
 
-Test(rpc_cluster, one_that_is_added_is_nameless_until_it_starts)
+Test(rpc_cluster, an_added_member_has_no_name_until_it_starts)
 {
     uint64_t id;
 
@@ -200,7 +200,7 @@ Test(rpc_cluster, one_that_is_added_is_nameless_until_it_starts)
     cr_expect_eq(list()->header->revision, 0);
 }
 
-Test(rpc_cluster, what_is_known_is_not_added_again)
+Test(rpc_cluster, an_existing_member_is_not_added_again)
 {
     cr_expect_str_eq(add("http://10.0.0.9:2380", false), "");
     cr_expect_str_eq(add("http://10.0.0.9:2380", false),
@@ -229,7 +229,7 @@ Test(rpc_cluster, an_address_is_changed)
                      api_status_text(API_MEMBER_NOT_FOUND));
 }
 
-Test(rpc_cluster, a_cluster_that_just_began_is_not_changed)
+Test(rpc_cluster, a_cluster_that_just_started_rejects_changes)
 {
     kill_member(2);
     start_member(2);
@@ -244,7 +244,7 @@ Test(rpc_cluster, a_cluster_that_just_began_is_not_changed)
     cr_expect_str_eq(add("http://10.0.0.9:2380", false), "");
 }
 
-Test(rpc_cluster, who_is_down_may_be_removed_but_nobody_else)
+Test(rpc_cluster, only_the_unreachable_member_may_be_removed)
 {
     uint64_t down = id_of(3);
 
@@ -257,7 +257,7 @@ Test(rpc_cluster, who_is_down_may_be_removed_but_nobody_else)
     cr_expect_eq(list()->n_members, 2);
 }
 
-Test(rpc_cluster, a_learner_far_behind_gets_no_vote_whoever_is_asked)
+Test(rpc_cluster, no_member_promotes_a_lagging_learner)
 {
     uint64_t id;
 
@@ -274,7 +274,7 @@ Test(rpc_cluster, a_learner_far_behind_gets_no_vote_whoever_is_asked)
     }
 }
 
-Test(rpc_cluster, a_learner_that_has_caught_up_gets_a_vote_whoever_is_asked)
+Test(rpc_cluster, any_member_promotes_a_caught_up_learner)
 {
     for (uint32_t i = 1; i <= n_members; i++) {
         uint32_t learner = i % n_members + 1;

@@ -13,7 +13,7 @@ static void one(void)
 
 TestSuite(rpc_diagnosis, .init = one, .fini = close_world);
 
-Test(rpc_diagnosis, a_member_tells_that_it_has_started)
+Test(rpc_diagnosis, a_member_reports_its_start)
 {
     const Kvd__V1__NotesRequest request = KVD__V1__NOTES_REQUEST__INIT;
     const Kvd__V1__NotesResponse *notes;
@@ -28,7 +28,7 @@ Test(rpc_diagnosis, a_member_tells_that_it_has_started)
 }
 
 /* The notes are being written when the question comes, and it waits. */
-Test(rpc_diagnosis, a_member_that_ends_while_it_is_asked_leaves_nothing_behind)
+Test(rpc_diagnosis, stopping_during_a_query_leaks_nothing)
 {
     const Kvd__V1__NotesRequest request = KVD__V1__NOTES_REQUEST__INIT;
     struct notes *notes = &members[1].node->self_notes.notes;
