@@ -186,7 +186,7 @@ static bool fetch(struct changes *changes)
         int64_t seq = changes->rows[changes->res->n_changes];
         struct row row;
 
-        if (left-- == 0 || cold_met(changes->base.kv)) {
+        if (left-- == 0 || cold_has_deferred(changes->base.kv)) {
             return false;
         }
         if (history_read_any(changes->base.kv, seq, &row)) {
@@ -204,7 +204,7 @@ static bool fetch_shortly(struct changes *changes)
     bool ends;
 
     cold_begin(changes->base.kv);
-    ends = fetch(changes) && !cold_met(changes->base.kv);
+    ends = fetch(changes) && !cold_has_deferred(changes->base.kv);
     changes->base.awaits = cold_end(changes->base.kv);
     return ends;
 }

@@ -258,7 +258,7 @@ bool compact_step(struct kv *kv)
         return true;
     }
     if (c->phase != COMPACT_WALK || stored != kv->meta.compact_revision ||
-        !cold_arrived(kv, c->awaits) || !extend(kv)) {
+        !cold_is_finished(kv, c->awaits) || !extend(kv)) {
         return false;
     }
     walk_slice(kv);

@@ -168,7 +168,7 @@ static enum verdict judge(struct kv *kv, const struct group *group, const struct
     if (reads) {
         history_release(kv);
     }
-    if (cold_met(kv)) {
+    if (cold_has_deferred(kv)) {
         return VERDICT_DEFERRED;
     }
     return holds ? VERDICT_HOLDS : VERDICT_FAILS;

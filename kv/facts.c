@@ -138,7 +138,7 @@ bool kv_fact_holder(struct kv *kv, int64_t row, bool is_lock, struct arena *aren
         return false;
     }
     cold_begin(kv);
-    known = history_find(kv, row, &found) && !cold_met(kv);
+    known = history_find(kv, row, &found) && !cold_has_deferred(kv);
     if (known) {
         out->user = arena_dup(arena, found.author.user);
         out->address = arena_dup(arena, found.author.address);
@@ -153,5 +153,5 @@ bool kv_fact_holder(struct kv *kv, int64_t row, bool is_lock, struct arena *aren
 
 bool kv_fact_arrived(const struct kv *kv, uint64_t awaits)
 {
-    return cold_arrived(kv, awaits);
+    return cold_is_finished(kv, awaits);
 }

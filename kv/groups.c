@@ -87,7 +87,7 @@ static bool add_versions(struct usage_page *page, const struct key *key, int64_t
             return false;
         }
         bytes = key->len + (uint64_t)history_value_bytes(page->base.kv, seq);
-        if (cold_met(page->base.kv)) {
+        if (cold_has_deferred(page->base.kv)) {
             return false;
         }
         row = row_for(page, key);
@@ -136,7 +136,7 @@ static bool fill_page(struct usage_page *page)
         if (add_versions(page, key, &before)) {
             continue;
         }
-        if (cold_met(kv)) {
+        if (cold_has_deferred(kv)) {
             prefetch(page, &place);
         }
         if (page->n_versions == 0) {

@@ -46,7 +46,7 @@ static bool scan_rows(struct moment *moment, struct kv *kv)
     if (moment->seq < 0) {
         int64_t seq = history_up_to(kv, moment->at_ms - kv->setback.most_ms);
 
-        if (cold_met(kv)) {
+        if (cold_has_deferred(kv)) {
             return false;
         }
         moment->seq = seq;

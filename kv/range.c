@@ -211,7 +211,7 @@ static bool measure_old(struct range_scan *scan, struct match *match,
     match->version.value_len =
         (uint32_t)history_measure(kv, match->version.seq, &match->version.lease);
     scan_page_take(page, 0);
-    if (cold_met(kv)) {
+    if (cold_has_deferred(kv)) {
         ask_ahead(scan, scan->n_done, false);
         return false;
     }

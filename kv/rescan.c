@@ -62,7 +62,7 @@ bool kv_rescan_step(struct kv *kv)
 
     CHECK(!kv->in_batch);
     /* Rows that are being removed may be gone before the meta row here says so. */
-    if (kv->dead || kv->compact.n_removing > 0 || !cold_arrived(kv, r->awaits)) {
+    if (kv->dead || kv->compact.n_removing > 0 || !cold_is_finished(kv, r->awaits)) {
         return true;
     }
     switch (r->part) {
@@ -80,7 +80,7 @@ bool kv_rescan_step(struct kv *kv)
     }
     if (!good) {
         *r = (struct rescan){0};
-    } else if (r->row == 0 && cold_arrived(kv, r->awaits)) {
+    } else if (r->row == 0 && cold_is_finished(kv, r->awaits)) {
         r->part = (enum rescan_part)((r->part + 1) % RESCAN_NPARTS);
         r->sum = 0;
     }

@@ -34,7 +34,7 @@ static int64_t count_back(struct kv *kv, int64_t n)
         int64_t after = i64_max(list->items[i - 1].revision, kv->meta.compact_revision);
         int64_t written = count_written(kv, after, last);
 
-        if (written >= n || cold_met(kv)) {
+        if (written >= n || cold_has_deferred(kv)) {
             return last - n;
         }
         n -= written;
@@ -62,7 +62,7 @@ int64_t kv_revision_after_share(struct kv *kv, double share)
 
     cold_begin(kv);
     seq = history_before(kv, kv->meta.compact_revision + 1);
-    if (seq < kv->meta.seq && !cold_met(kv)) {
+    if (seq < kv->meta.seq && !cold_has_deferred(kv)) {
         seq += 1 + (int64_t)((double)(kv->meta.seq - seq) * share);
         revision = history_revision_from(kv, i64_min(seq, kv->meta.seq));
     }

@@ -10,7 +10,7 @@ int kv_scan_step(struct kv_scan *scan, enum api_status *status, ProtobufCMessage
 
 bool kv_scan_awaits_disk(const struct kv_scan *scan)
 {
-    return !cold_arrived(scan->kv, scan->awaits);
+    return !cold_is_finished(scan->kv, scan->awaits);
 }
 
 void kv_scan_close(struct kv_scan *scan)

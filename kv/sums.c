@@ -122,7 +122,7 @@ bool kv_sums_step(struct kv_sums *sums)
     if (sums->seq < 0) {
         int64_t seq = first_row(kv, sums->from);
 
-        sums->seq = cold_met(kv) ? -1 : seq;
+        sums->seq = cold_has_deferred(kv) ? -1 : seq;
     }
     if (sums->seq >= 0) {
         finished = add_rows(sums);
@@ -133,7 +133,7 @@ bool kv_sums_step(struct kv_sums *sums)
 
 bool kv_sums_awaits_disk(const struct kv_sums *sums)
 {
-    return !cold_arrived(sums->kv, sums->awaits);
+    return !cold_is_finished(sums->kv, sums->awaits);
 }
 
 struct kv_sums *kv_sums_begin(struct kv *kv, int64_t from, int64_t to, int64_t compacted)

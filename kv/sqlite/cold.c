@@ -208,7 +208,7 @@ void cold_record_read(struct kv *kv, uint64_t began_ns, size_t bytes)
     }
 }
 
-bool cold_met(const struct kv *kv)
+bool cold_has_deferred(const struct kv *kv)
 {
     return kv->cold->may_defer && kv->cold->has_deferred;
 }
@@ -229,7 +229,7 @@ uint64_t cold_end(struct kv *kv)
     return cold->started;
 }
 
-bool cold_arrived(const struct kv *kv, uint64_t job)
+bool cold_is_finished(const struct kv *kv, uint64_t job)
 {
     return kv->cold->finished >= job;
 }

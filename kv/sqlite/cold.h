@@ -39,12 +39,12 @@ void cold_record_read(struct kv *kv, uint64_t began_ns, size_t bytes);
 
 /* Whether a read was deferred since cold_begin. Others may still be tried, so that they
  * are prefetched together. */
-bool cold_met(const struct kv *kv);
+bool cold_has_deferred(const struct kv *kv);
 
 /* Returns 0 if nothing was deferred, or else the number of the job that prefetches the
  * rows. The event loop wakes when that job ends. */
 uint64_t cold_end(struct kv *kv);
-bool cold_arrived(const struct kv *kv, uint64_t job);
+bool cold_is_finished(const struct kv *kv, uint64_t job);
 
 bool cold_is_busy(const struct kv *kv);
 

@@ -335,7 +335,7 @@ int64_t history_before(struct kv *kv, int64_t rev)
     int64_t low = 1;
     int64_t high = kv->meta.seq + 1;
 
-    while (low < high && !kv->dead && !cold_met(kv)) {
+    while (low < high && !kv->dead && !cold_has_deferred(kv)) {
         int64_t middle = low + (high - low) / 2;
         struct row row;
 
@@ -354,7 +354,7 @@ int64_t history_up_to(struct kv *kv, int64_t at_ms)
     int64_t high = kv->meta.seq + 1;
     int64_t found = 0;
 
-    while (low < high && !kv->dead && !cold_met(kv)) {
+    while (low < high && !kv->dead && !cold_has_deferred(kv)) {
         int64_t middle = low + (high - low) / 2;
         struct row row;
 

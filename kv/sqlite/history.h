@@ -19,8 +19,8 @@ void history_number(struct kv *kv, struct row *row);
 
 /* The row of a version that the index knows; a row that is missing or damaged is fatal.
  * Borrowed until history_release, which must follow also when this returned false: the
- * store failed, or the read was deferred (cold_met), and the row is empty. It may come
- * from the cache, and then lacks prev, author and hash. */
+ * store failed, or the read was deferred (cold_has_deferred), and the row is empty. It
+ * may come from the cache, and then lacks prev, author and hash. */
 bool history_read(struct kv *kv, struct slice name, int64_t seq, struct row *row);
 /* The same with all columns, bypassing the cache. */
 bool history_read_whole(struct kv *kv, struct slice name, int64_t seq, struct row *row);
@@ -65,15 +65,15 @@ static inline bool history_is_intact(const struct row *row)
 }
 
 /* The revision of the first row at or after seq; 0: there is none, or the read was
- * deferred (cold_met). */
+ * deferred (cold_has_deferred). */
 int64_t history_revision_from(struct kv *kv, int64_t seq);
 
 /* The row after which those of revision rev or a later one follow; at most the store's
- * revision. Any row, when a read was deferred (cold_met). */
+ * revision. Any row, when a read was deferred (cold_has_deferred). */
 int64_t history_before(struct kv *kv, int64_t rev);
 
 /* A row that is not later than at_ms, while one behind it is; 0: there is none. Any row,
- * when a read was deferred (cold_met). */
+ * when a read was deferred (cold_has_deferred). */
 int64_t history_up_to(struct kv *kv, int64_t at_ms);
 
 /* The first read begins a read transaction, so that many reads look at the WAL once. This

@@ -75,8 +75,8 @@ static bool add_event(struct kv *kv, const struct row *row, const struct row *ol
     return bytes != NULL;
 }
 
-/* A row of the watch's range. When the one before it is not in memory (cold_met), nothing
- * was done. */
+/* A row of the watch's range. When the one before it is not in memory
+ * (cold_has_deferred), nothing was done. */
 static bool take_row(struct kv *kv, const struct watch *watch, const struct row *row)
 {
     struct row old;
@@ -88,7 +88,7 @@ static bool take_row(struct kv *kv, const struct watch *watch, const struct row 
         return true;
     }
     with_prev = (watch->flags & WATCH_PREV_KV) != 0 && watch_find_prev(kv, row, &old);
-    if (!cold_met(kv)) {
+    if (!cold_has_deferred(kv)) {
         fits = add_event(kv, row, with_prev ? &old : NULL);
     }
     history_release_old(kv);
@@ -113,7 +113,7 @@ static enum stop read_key(struct kv *kv, const struct watch *watch)
         }
         if (!history_read_whole(kv, key_name(key), seq, &row)) {
             history_release(kv);
-            return cold_met(kv) ? STOP_BUDGET : STOP_FAILED;
+            return cold_has_deferred(kv) ? STOP_BUDGET : STOP_FAILED;
         }
         charge(r, 1);
         if (batch_ends(kv, row.rev)) {
@@ -122,7 +122,7 @@ static enum stop read_key(struct kv *kv, const struct watch *watch)
         }
         fits = take_row(kv, watch, &row);
         history_release(kv);
-        if (cold_met(kv)) {
+        if (cold_has_deferred(kv)) {
             return STOP_BUDGET;
         }
         r->seq = seq;
@@ -153,12 +153,12 @@ static enum stop visit_row(struct kv *kv, const struct watch *watch,
     if (lies_in(&watch->spot->span, head->key) &&
         !watch_drops(watch, head->number == 0)) {
         if (!history_read_exactly(kv, head->key, head->seq, &row)) {
-            return cold_met(kv) ? STOP_BUDGET : STOP_FAILED;
+            return cold_has_deferred(kv) ? STOP_BUDGET : STOP_FAILED;
         }
         if (!take_row(kv, watch, &row)) {
             return STOP_TOO_LARGE;
         }
-        if (cold_met(kv)) {
+        if (cold_has_deferred(kv)) {
             return STOP_BUDGET;
         }
     }
@@ -177,7 +177,7 @@ static enum stop walk_rows(struct kv *kv, const struct watch *watch)
     if (r->seq == 0) {
         int64_t before = history_before(kv, watch->next);
 
-        if (cold_met(kv)) {
+        if (cold_has_deferred(kv)) {
             return STOP_BUDGET;
         }
         r->seq = r->whole_seq = before;
@@ -296,7 +296,7 @@ enum watch_news watch_catch_up(struct kv *kv, struct watch *watch,
 
 bool watch_awaits_disk(const struct kv *kv)
 {
-    return !cold_arrived(kv, kv->watches.reading.awaits);
+    return !cold_is_finished(kv, kv->watches.reading.awaits);
 }
 
 void watch_begin_turn(struct kv *kv)

@@ -11,7 +11,7 @@ int authn_open(struct authn *authn, const struct config *config, struct env *env
                struct err *err)
 {
     *authn = (struct authn){.env = env, .config = config};
-    user_streams_init(&authn->guests);
+    user_streams_init(&authn->user_streams);
     tokens_init(&authn->simple, LIMIT_TOKENS);
     tokens_init(&authn->checked, LIMIT_TOKENS);
     tokens_init(&authn->foreign, LIMIT_TOKENS);
@@ -27,7 +27,7 @@ int authn_open(struct authn *authn, const struct config *config, struct env *env
 void authn_close(struct authn *authn)
 {
     if (authn->env != NULL) {
-        user_streams_close(&authn->guests);
+        user_streams_close(&authn->user_streams);
         tokens_close(&authn->simple);
         tokens_close(&authn->checked);
         tokens_close(&authn->foreign);
@@ -64,13 +64,13 @@ void authn_note(struct authn *authn, const struct kv_auth_event *event)
         break;
     case KV_AUTH_USER_OUT:
         tokens_forget_user(&authn->simple, event->user);
-        user_streams_revoke(&authn->guests, event->user,
+        user_streams_revoke(&authn->user_streams, event->user,
                             !kv_auth_find_user(authn->kv, event->user, &user));
         authn->n_voided++;
         break;
     case KV_AUTH_ALL_OUT:
         tokens_forget_all(&authn->simple);
-        user_streams_recheck(&authn->guests, authn->kv);
+        user_streams_recheck(&authn->user_streams, authn->kv);
         authn->n_voided++;
         break;
     }

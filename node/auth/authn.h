@@ -20,7 +20,7 @@
 #include "node/config/config.h"
 
 struct authn {
-    struct guests guests;
+    struct user_streams user_streams;
     struct issuers_reload issuers; /* identity providers */
     struct env *env;               /* private, as all below */
     const struct config *config;

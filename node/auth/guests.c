@@ -20,30 +20,31 @@ struct stream_group {
     char user[];
 };
 
-void user_streams_init(struct guests *guests)
+void user_streams_init(struct user_streams *user_streams)
 {
-    *guests = (struct guests){0};
-    list_init(&guests->in);
-    list_init(&guests->out);
+    *user_streams = (struct user_streams){0};
+    list_init(&user_streams->in);
+    list_init(&user_streams->out);
 }
 
-void user_streams_close(struct guests *guests)
+void user_streams_close(struct user_streams *user_streams)
 {
-    CHECK(guests->by_user.n == 0 && list_empty(&guests->out));
-    map_close(&guests->by_user);
+    CHECK(user_streams->by_user.n == 0 && list_empty(&user_streams->out));
+    map_close(&user_streams->by_user);
 }
 
 /* ---- groups ---- */
 
-static uint64_t hash_of(const struct guests *guests, const char *user)
+static uint64_t hash_of(const struct user_streams *user_streams, const char *user)
 {
-    return map_hash_bytes(&guests->by_user, slice_str(user));
+    return map_hash_bytes(&user_streams->by_user, slice_str(user));
 }
 
-static struct stream_group *find(const struct guests *guests, const char *user,
-                                 bool with_token)
+static struct stream_group *find(const struct user_streams *user_streams,
+                                 const char *user, bool with_token)
 {
-    for (struct map_link *at = map_first(&guests->by_user, hash_of(guests, user));
+    for (struct map_link *at =
+             map_first(&user_streams->by_user, hash_of(user_streams, user));
          at != NULL; at = map_next(at)) {
         struct stream_group *stream_group =
             container_of(at, struct stream_group, by_user);
@@ -56,7 +57,8 @@ static struct stream_group *find(const struct guests *guests, const char *user,
     return NULL;
 }
 
-static struct stream_group *add(struct guests *guests, const char *user, bool with_token)
+static struct stream_group *add(struct user_streams *user_streams, const char *user,
+                                bool with_token)
 {
     size_t size = strlen(user) + 1;
     struct stream_group *stream_group = mem_zero(sizeof(*stream_group) + size);
@@ -64,75 +66,79 @@ static struct stream_group *add(struct guests *guests, const char *user, bool wi
     memcpy(stream_group->user, user, size);
     stream_group->with_token = with_token;
     list_init(&stream_group->members);
-    list_add_tail(&guests->in, &stream_group->link);
-    map_add(&guests->by_user, &stream_group->by_user, hash_of(guests, user));
+    list_add_tail(&user_streams->in, &stream_group->link);
+    map_add(&user_streams->by_user, &stream_group->by_user, hash_of(user_streams, user));
     return stream_group;
 }
 
-static void revoke_group(struct guests *guests, struct stream_group *stream_group)
+static void revoke_group(struct user_streams *user_streams,
+                         struct stream_group *stream_group)
 {
     if (stream_group != NULL) {
-        map_remove(&guests->by_user, &stream_group->by_user);
+        map_remove(&user_streams->by_user, &stream_group->by_user);
         stream_group->is_revoked = true;
         list_del(&stream_group->link);
-        list_add_tail(&guests->out, &stream_group->link);
+        list_add_tail(&user_streams->out, &stream_group->link);
     }
 }
 
 /* ---- calls ---- */
 
-void user_streams_register(struct guests *guests, struct guest *guest, const char *user,
+void user_streams_register(struct user_streams *user_streams,
+                           struct user_stream *user_stream, const char *user,
                            bool with_token, uint64_t revision)
 {
     struct stream_group *stream_group;
 
-    if (guest->stream_group != NULL) {
+    if (user_stream->stream_group != NULL) {
         return;
     }
-    stream_group = find(guests, user, with_token);
+    stream_group = find(user_streams, user, with_token);
     if (stream_group == NULL) {
-        stream_group = add(guests, user, with_token);
+        stream_group = add(user_streams, user, with_token);
     }
     stream_group->revision = revision;
-    guest->stream_group = stream_group;
-    list_add_tail(&stream_group->members, &guest->link);
+    user_stream->stream_group = stream_group;
+    list_add_tail(&stream_group->members, &user_stream->link);
 }
 
-void guests_unregister(struct guests *guests, struct guest *guest)
+void user_streams_unregister(struct user_streams *user_streams,
+                             struct user_stream *user_stream)
 {
-    struct stream_group *stream_group = guest->stream_group;
+    struct stream_group *stream_group = user_stream->stream_group;
 
     if (stream_group == NULL) {
         return;
     }
-    guest->stream_group = NULL;
-    list_del(&guest->link);
+    user_stream->stream_group = NULL;
+    list_del(&user_stream->link);
     if (list_empty(&stream_group->members)) {
         if (!stream_group->is_revoked) {
-            map_remove(&guests->by_user, &stream_group->by_user);
+            map_remove(&user_streams->by_user, &stream_group->by_user);
         }
         list_del(&stream_group->link);
         free(stream_group);
     }
 }
 
-const char *user_stream_user(const struct guest *guest)
+const char *user_stream_user(const struct user_stream *user_stream)
 {
-    return guest->stream_group != NULL ? guest->stream_group->user : NULL;
+    return user_stream->stream_group != NULL ? user_stream->stream_group->user : NULL;
 }
 
-bool user_stream_is_revoked(const struct guest *guest)
+bool user_stream_is_revoked(const struct user_stream *user_stream)
 {
-    return guest->stream_group != NULL && guest->stream_group->is_revoked;
+    return user_stream->stream_group != NULL && user_stream->stream_group->is_revoked;
 }
 
 /* ---- revocation ---- */
 
-void user_streams_revoke(struct guests *guests, const char *user, bool is_deleted)
+void user_streams_revoke(struct user_streams *user_streams, const char *user,
+                         bool is_deleted)
 {
-    revoke_group(guests, find(guests, user, true));
+    revoke_group(user_streams, find(user_streams, user, true));
     if (is_deleted) {
-        revoke_group(guests, find(guests, user, false));
+        revoke_group(user_streams, find(user_streams, user, false));
     }
 }
 
@@ -151,24 +157,24 @@ static bool must_revoke(const struct stream_group *stream_group, const struct kv
     return stream_group->with_token && user.made > stream_group->revision;
 }
 
-void user_streams_recheck(struct guests *guests, const struct kv *kv)
+void user_streams_recheck(struct user_streams *user_streams, const struct kv *kv)
 {
-    LIST_FOREACH_SAFE (at, &guests->in) {
+    LIST_FOREACH_SAFE (at, &user_streams->in) {
         struct stream_group *stream_group = container_of(at, struct stream_group, link);
 
         if (must_revoke(stream_group, kv)) {
-            revoke_group(guests, stream_group);
+            revoke_group(user_streams, stream_group);
         }
     }
 }
 
-struct guest *user_streams_next_revoked(const struct guests *guests)
+struct user_stream *user_streams_next_revoked(const struct user_streams *user_streams)
 {
     const struct stream_group *stream_group;
 
-    if (list_empty(&guests->out)) {
+    if (list_empty(&user_streams->out)) {
         return NULL;
     }
-    stream_group = container_of(guests->out.next, struct stream_group, link);
-    return container_of(stream_group->members.next, struct guest, link);
+    stream_group = container_of(user_streams->out.next, struct stream_group, link);
+    return container_of(stream_group->members.next, struct user_stream, link);
 }

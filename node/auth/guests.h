@@ -20,38 +20,41 @@ struct kv;
 struct stream_group;
 
 /* One authenticated call. Embedded in the call and initially zeroed. */
-struct guest {
+struct user_stream {
     struct stream_group *stream_group; /* private; NULL if not registered */
     struct list link;
 };
 
-struct guests {
+struct user_streams {
     struct map by_user; /* private: valid parties, by user */
     struct list in;     /* private: valid parties */
     struct list out;    /* private: revoked parties */
 };
 
-void user_streams_init(struct guests *guests);
-void user_streams_close(struct guests *guests); /* must be empty */
+void user_streams_init(struct user_streams *user_streams);
+void user_streams_close(struct user_streams *user_streams); /* must be empty */
 
 /* with_token is true for password authentication and false for a client certificate.
  * revision is the current auth revision. An already registered call keeps its user. */
-void user_streams_register(struct guests *guests, struct guest *guest, const char *user,
+void user_streams_register(struct user_streams *user_streams,
+                           struct user_stream *user_stream, const char *user,
                            bool with_token, uint64_t revision);
-void guests_unregister(struct guests *guests, struct guest *guest); /* idempotent */
+void user_streams_unregister(struct user_streams *user_streams,
+                             struct user_stream *user_stream); /* idempotent */
 
-/* Returns NULL if the call is not registered. Valid until guests_unregister. */
-const char *user_stream_user(const struct guest *guest);
-bool user_stream_is_revoked(const struct guest *guest);
+/* Returns NULL if the call is not registered. Valid until user_streams_unregister. */
+const char *user_stream_user(const struct user_stream *user_stream);
+bool user_stream_is_revoked(const struct user_stream *user_stream);
 
 /* Revokes a user's calls after a password change, or after deletion (is_deleted). */
-void user_streams_revoke(struct guests *guests, const char *user, bool is_deleted);
+void user_streams_revoke(struct user_streams *user_streams, const char *user,
+                         bool is_deleted);
 
 /* Rechecks all calls after a snapshot replaced the state, which reports no individual
  * changes. */
-void user_streams_recheck(struct guests *guests, const struct kv *kv);
+void user_streams_recheck(struct user_streams *user_streams, const struct kv *kv);
 
 /* Returns a revoked call, or NULL. Canceling the call unregisters it. */
-struct guest *user_streams_next_revoked(const struct guests *guests);
+struct user_stream *user_streams_next_revoked(const struct user_streams *user_streams);
 
 #endif

@@ -52,7 +52,7 @@ struct backup_order {
 
 /* From the backup process to the member. */
 struct backup_report {
-    struct backup_news news;
+    struct backup_summary news;
     uint32_t wants; /* number of the snapshot request; 0: none */
 };
 

@@ -107,7 +107,7 @@ static size_t describe(const struct backup_record *newest, int64_t now_ms, char 
         moment, (double)newest->proof_took_ms / 1000, newest->revision);
 }
 
-void backup_status_text(const struct backup_news *news, int64_t now_ms,
+void backup_status_text(const struct backup_summary *news, int64_t now_ms,
                         char out[BACKUP_STATUS_MAX])
 {
     size_t len;

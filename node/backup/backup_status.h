@@ -35,7 +35,7 @@ int backup_record_save(const struct backup_record *record, struct disk *disk,
 int backup_record_load(struct backup_record *out, struct disk *disk, const char *folder,
                        const char *name, struct err *err);
 
-struct backup_news {
+struct backup_summary {
     bool on;                     /* there is a --backup-dir */
     bool late;                   /* the newest verified backup is too old */
     struct backup_record newest; /* newest verified backup */
@@ -50,7 +50,7 @@ struct backup_news {
  * 88120", followed by any problems. /readyz?verbose shows it after "[+]backup " or
  * "[!]backup ". */
 #define BACKUP_STATUS_MAX 1024
-void backup_status_text(const struct backup_news *news, int64_t now_ms,
+void backup_status_text(const struct backup_summary *news, int64_t now_ms,
                         char out[BACKUP_STATUS_MAX]);
 
 #endif

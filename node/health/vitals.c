@@ -8,7 +8,7 @@
 
 void vitals_get_own(const struct node *node, Kvd__Peer__Vitals *out)
 {
-    const struct backup_news *news = &node->backups.news;
+    const struct backup_summary *news = &node->backups.news;
 
     kvd__peer__vitals__init(out);
     out->disk_free_bytes = node->disk_health.space;

@@ -15,8 +15,8 @@
 struct node;
 
 struct backups {
-    struct backup_news news; /* current status */
-    struct env_job start;    /* private from here on; starts the process */
+    struct backup_summary news; /* current status */
+    struct env_job start;       /* private from here on; starts the process */
     bool starting;
     int link;  /* socket to the process while it runs */
     pid_t pid; /* 0 if there is no process */

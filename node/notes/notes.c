@@ -94,7 +94,7 @@ static bool is_about_keys(const Kvd__V1__Note *note)
            note->kind == KVD__V1__NOTE_KIND__NOTE_LEASE_ENDED;
 }
 
-static bool matches(const struct notes_question *query, const Kvd__V1__Note *note)
+static bool matches(const struct notes_query *query, const Kvd__V1__Note *note)
 {
     if (note->at_ms < query->since_ms) {
         return false;
@@ -114,7 +114,7 @@ static bool matches(const struct notes_question *query, const Kvd__V1__Note *not
     return false;
 }
 
-static void keep(struct notes_question *query, Kvd__V1__Note *note)
+static void keep(struct notes_query *query, Kvd__V1__Note *note)
 {
     if (query->n == query->capacity) {
         query->capacity = query->capacity > 0 ? 2 * query->capacity : 64;
@@ -124,14 +124,14 @@ static void keep(struct notes_question *query, Kvd__V1__Note *note)
 }
 
 struct search {
-    struct notes_question *query;
+    struct notes_query *query;
     int64_t first_ms; /* of the journal; 0 if it is empty */
 };
 
 static void visit_record(void *owner, struct slice record)
 {
     struct search *search = owner;
-    struct notes_question *query = search->query;
+    struct notes_query *query = search->query;
     struct arena_mark mark = arena_mark(&query->arena);
     Kvd__V1__Note *note = (Kvd__V1__Note *)api_decode_own(&kvd__v1__note__descriptor,
                                                           record, &query->arena, NULL);
@@ -156,7 +156,7 @@ static int by_time(const void *a, const void *b)
 }
 
 /* If nothing has been dropped, the notes reach back to the first recorded start. */
-static void run_query(struct notes *notes, struct notes_question *query)
+static void run_query(struct notes *notes, struct notes_query *query)
 {
     for (size_t i = 0; i < NOTES_NKINDS && notes->rc == 0; i++) {
         struct search search = {.query = query};
@@ -194,7 +194,7 @@ static void run(struct env_job *job)
         notes->rc = write_one(notes, i);
     }
     LIST_FOREACH (pos, &notes->reading) {
-        run_query(notes, container_of(pos, struct notes_question, link));
+        run_query(notes, container_of(pos, struct notes_query, link));
     }
 }
 
@@ -229,8 +229,7 @@ static void submit(struct notes *notes);
 static void complete_queries(struct list *queries)
 {
     while (!list_empty(queries)) {
-        struct notes_question *query =
-            container_of(queries->next, struct notes_question, link);
+        struct notes_query *query = container_of(queries->next, struct notes_query, link);
 
         list_del(&query->link);
         query->done(query);
@@ -276,7 +275,7 @@ static void submit(struct notes *notes)
     env_submit(notes->env, ENV_LANE_WORK, &notes->job);
 }
 
-void notes_ask(struct notes *notes, struct notes_question *query)
+void notes_ask(struct notes *notes, struct notes_query *query)
 {
     arena_init(&query->arena, QUERY_MAX);
     query->found = NULL;

@@ -52,20 +52,20 @@ bool notes_take(struct notes *notes, enum notes_kind kind);
 void notes_add(struct notes *notes, enum notes_kind kind, Kvd__V1__Note *note);
 
 /* A query. The caller keeps it alive until done is called. */
-struct notes_question {
+struct notes_query {
     struct slice name; /* lock or key, truncated by notes_cut */
     bool sees_lock;    /* notes of the lock of that name */
     bool sees_key;     /* notes of that key */
     int64_t since_ms;
-    void (*done)(struct notes_question *query); /* on the loop */
-    struct arena arena; /* holds the result; the caller closes it */
+    void (*done)(struct notes_query *query); /* on the loop */
+    struct arena arena;                      /* holds the result; the caller closes it */
     Kvd__V1__Note **found;
     size_t n;
     size_t capacity;  /* private */
     int64_t reach_ms; /* 0: there are no notes */
     struct list link; /* private */
 };
-void notes_ask(struct notes *notes, struct notes_question *query);
+void notes_ask(struct notes *notes, struct notes_query *query);
 
 struct slice notes_cut(struct slice name);
 

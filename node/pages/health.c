@@ -100,7 +100,7 @@ static bool is_asked(const struct check *check, enum health_page page,
  * service. */
 static void render_backup(const struct health *health, struct buf *out)
 {
-    const struct backup_news *news = &health->backups;
+    const struct backup_summary *news = &health->backups;
     char text[BACKUP_STATUS_MAX];
 
     if (news->on) {

@@ -54,7 +54,7 @@ struct health {
     const char *name;
     uint64_t n_issuers_failing; /* see issuers_reload.h */
     uint64_t n_key_commands;
-    struct backup_news backups;
+    struct backup_summary backups;
     int64_t wall_ms; /* since 1970: now */
 };
 

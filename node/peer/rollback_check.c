@@ -347,8 +347,8 @@ void rollback_check_receive(struct witness *witness, uint64_t member,
     record_progress(find(witness, member), term_of(frame), stored_of(frame));
 }
 
-void witness_turn(struct witness *witness, const struct raftlog *log,
-                  const struct raftlog_status *status, uint64_t now_ms)
+void rollback_check_turn(struct witness *witness, const struct raftlog *log,
+                         const struct raftlog_status *status, uint64_t now_ms)
 {
     for (size_t i = 0; status->role == RAFTLOG_LEADER && i < witness->n; i++) {
         struct rollback_entry *entry = &witness->entries[i];

@@ -92,8 +92,8 @@ void rollback_check_receive(struct witness *witness, uint64_t member,
                             const struct link_frame *frame);
 
 /* Call once per loop iteration. On the leader, records what the members have stored. */
-void witness_turn(struct witness *witness, const struct raftlog *log,
-                  const struct raftlog_status *status, uint64_t now_ms);
+void rollback_check_turn(struct witness *witness, const struct raftlog *log,
+                         const struct raftlog_status *status, uint64_t now_ms);
 
 /* Called when the connection to the member has closed. */
 void rollback_check_disconnected(struct witness *witness, uint64_t member);

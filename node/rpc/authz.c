@@ -65,7 +65,7 @@ static void keep(struct call *call, const struct who *who)
 
 static void let_in(struct call *call, const char *user)
 {
-    user_streams_register(&call->node->authn.guests, &call->guest, user,
+    user_streams_register(&call->node->authn.user_streams, &call->user_stream, user,
                           call->token[0] != '\0', kv_auth_revision(state_of(call)));
 }
 
@@ -75,8 +75,8 @@ static bool is_void(struct call *call)
 {
     struct who who;
 
-    if (user_stream_user(&call->guest) != NULL) {
-        return user_stream_is_revoked(&call->guest);
+    if (user_stream_user(&call->user_stream) != NULL) {
+        return user_stream_is_revoked(&call->user_stream);
     }
     return call->user != NULL && call->n_voided != authn_n_voided(&call->node->authn) &&
            kv_auth_enabled(state_of(call)) && find(call, &who) != AUTHN_KNOWN;
@@ -95,13 +95,15 @@ enum api_status authz_stay(struct call *call)
 
 bool authz_put_out(struct node *node)
 {
-    struct guest *guest = user_streams_next_revoked(&node->authn.guests);
+    struct user_stream *user_stream =
+        user_streams_next_revoked(&node->authn.user_streams);
 
-    for (int n = 0; n < LIMIT_PUT_OUT && guest != NULL; n++) {
-        call_fail(container_of(guest, struct call, guest), API_INVALID_AUTH_TOKEN);
-        guest = user_streams_next_revoked(&node->authn.guests);
+    for (int n = 0; n < LIMIT_PUT_OUT && user_stream != NULL; n++) {
+        call_fail(container_of(user_stream, struct call, user_stream),
+                  API_INVALID_AUTH_TOKEN);
+        user_stream = user_streams_next_revoked(&node->authn.user_streams);
     }
-    return guest != NULL;
+    return user_stream != NULL;
 }
 
 /* ---- the beginning of a call ---- */
@@ -313,8 +315,8 @@ static bool outlives_token(const struct call *call, enum authn_verdict verdict,
                        ? who->why == API_TOKEN_EXPIRED
                        : verdict == AUTHN_INVALID && call->node->authn.signer == NULL;
 
-    return is_over && user_stream_user(&call->guest) != NULL &&
-           !user_stream_is_revoked(&call->guest);
+    return is_over && user_stream_user(&call->user_stream) != NULL &&
+           !user_stream_is_revoked(&call->user_stream);
 }
 
 enum api_status authz_message(struct call *call, const char **user)
@@ -330,9 +332,9 @@ enum api_status authz_message(struct call *call, const char **user)
     }
     verdict = find(call, &who);
     if (outlives_token(call, verdict, &who)) {
-        who.user = user_stream_user(&call->guest);
+        who.user = user_stream_user(&call->user_stream);
         verdict = AUTHN_KNOWN;
-    } else if (verdict == AUTHN_REFUSED && user_stream_user(&call->guest) != NULL) {
+    } else if (verdict == AUTHN_REFUSED && user_stream_user(&call->user_stream) != NULL) {
         /* The token was valid when the stream opened, and the client may have a newer one
          * by now. Clients answer this error by reopening the stream with that. */
         verdict = AUTHN_INVALID;
@@ -354,8 +356,8 @@ const char *authz_user(struct call *call)
 {
     struct who who = {0};
 
-    if (user_stream_user(&call->guest) != NULL) {
-        return user_stream_user(&call->guest);
+    if (user_stream_user(&call->user_stream) != NULL) {
+        return user_stream_user(&call->user_stream);
     }
     if (!kv_auth_enabled(state_of(call)) ||
         status_of(call, find(call, &who), &who) != API_OK) {

@@ -110,7 +110,7 @@ static void call_stop(struct call *call)
     call_end_scan(call);
     reply_memory_release(call);
     list_del(&call->talking);
-    guests_unregister(&call->node->authn.guests, &call->guest);
+    user_streams_unregister(&call->node->authn.user_streams, &call->user_stream);
     call_place(call, &calls->all);
     call_move(call, CALL_ENDED);
     if (call->events != NULL && call->events->on_close != NULL) {
@@ -216,7 +216,7 @@ static void call_begin(struct node *node, struct conn *conn, struct wire_call *s
 static void inbox_add(struct call *call, struct slice bytes)
 {
     ProtobufCMessage *message =
-        dispatch_counts(call) ? dispatch_decode(call, bytes) : NULL;
+        dispatch_limit_address(call) ? dispatch_decode(call, bytes) : NULL;
     struct inbox_item *item;
 
     if (message == NULL) {

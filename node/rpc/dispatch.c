@@ -35,7 +35,7 @@ bool dispatch_within_rate(struct call *call, struct rate *rate, struct slice cli
     return wait_ms == 0;
 }
 
-bool dispatch_counts(struct call *call)
+bool dispatch_limit_address(struct call *call)
 {
     struct rate *rate = &call->node->calls.rate;
     struct slice client;
@@ -68,7 +68,7 @@ bool dispatch_headers(struct call *call, const struct wire_metadata *metadata)
         call->secret = true;
         wire_keep_secret(call->stream);
     }
-    if (method->kind != RPC_BIDI && !dispatch_counts(call)) {
+    if (method->kind != RPC_BIDI && !dispatch_limit_address(call)) {
         return false;
     }
     if (metadata->bad_version) {

@@ -19,7 +19,7 @@
 bool dispatch_headers(struct call *call, const struct wire_metadata *metadata);
 
 /* Counts a request against the client's address. */
-bool dispatch_counts(struct call *call);
+bool dispatch_limit_address(struct call *call);
 
 /* Returns NULL if it failed the call. */
 ProtobufCMessage *dispatch_decode(struct call *call, struct slice message);

@@ -20,7 +20,7 @@
 
 /* It lives until both the call has ended and the notes were read. */
 struct asking {
-    struct notes_question question;
+    struct notes_query question;
     struct call *call;
     bool ended; /* the call */
     bool read;
@@ -81,7 +81,7 @@ static void reply_notes(struct call *call)
     call_reply(call, &reply.base);
 }
 
-static void on_read(struct notes_question *question)
+static void on_read(struct notes_query *question)
 {
     struct asking *asking = container_of(question, struct asking, question);
     struct call *call = asking->call;
@@ -102,7 +102,7 @@ static enum api_status authz_prefix(struct call *call, struct slice prefix)
 /* Whoever may read the keys of the lock, or the key. A member without a state does not
  * know who that is. */
 static enum api_status permit(struct call *call, ProtobufCBinaryData name,
-                              struct notes_question *question)
+                              struct notes_query *question)
 {
     enum api_status status;
 
@@ -243,7 +243,7 @@ static void fill_writes(const struct node *node, Kvd__V1__ReportResponse *reply)
 
 static void fill_backup(struct call *call, Kvd__V1__ReportResponse *reply)
 {
-    const struct backup_news *news = &call->node->backups.news;
+    const struct backup_summary *news = &call->node->backups.news;
     char text[BACKUP_STATUS_MAX];
 
     if (news->on) {

@@ -60,7 +60,8 @@ static struct slice first_key(const ProtobufCMessage *message)
 
 static struct slice user_of(const struct call *call)
 {
-    const char *user = call->user != NULL ? call->user : user_stream_user(&call->guest);
+    const char *user =
+        call->user != NULL ? call->user : user_stream_user(&call->user_stream);
 
     if (user == NULL && call->conn != NULL && !call->from_gateway) {
         user = conn_peer_name(call->conn);

@@ -212,12 +212,12 @@ static bool still_may(struct watcher *watcher)
     if (watcher->auth_epoch == kv_auth_epoch(kv)) {
         return true;
     }
-    if (user_stream_is_revoked(&stream->call->guest)) {
+    if (user_stream_is_revoked(&stream->call->user_stream)) {
         call_fail(stream->call, API_INVALID_AUTH_TOKEN);
         return false;
     }
     watcher->auth_epoch = kv_auth_epoch(kv);
-    status = watch_may(kv, &watcher->watch, user_stream_user(&stream->call->guest));
+    status = watch_may(kv, &watcher->watch, user_stream_user(&stream->call->user_stream));
     if (status == API_OK) {
         return true;
     }

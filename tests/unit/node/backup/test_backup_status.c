@@ -29,7 +29,7 @@ static const struct backup_record record = {
     .proof_took_ms = 3100,
 };
 
-static void says(const struct backup_news *news, const char *expected)
+static void says(const struct backup_summary *news, const char *expected)
 {
     char text[BACKUP_STATUS_MAX];
 
@@ -39,7 +39,7 @@ static void says(const struct backup_news *news, const char *expected)
 
 Test(backup_status, is_formatted_as_one_line)
 {
-    struct backup_news news = {.on = true, .newest = record};
+    struct backup_summary news = {.on = true, .newest = record};
 
     says(&news, "completed 02:14 today, 3.1 s, verified at revision 88120");
     news.newest.proven_ms -= 24 * 3600000;
@@ -49,13 +49,13 @@ Test(backup_status, is_formatted_as_one_line)
     snprintf(news.trouble, sizeof(news.trouble), "the disk is full");
     says(&news, "completed 02:14 on 2026-12-21, 3.1 s, verified at revision 88120; "
                 "overdue; since then: the disk is full");
-    says(&(struct backup_news){.on = true}, "no backup yet");
-    says(&(struct backup_news){0}, "off: no --backup-dir");
+    says(&(struct backup_summary){.on = true}, "no backup yet");
+    says(&(struct backup_summary){0}, "off: no --backup-dir");
 }
 
 Test(backup_status, claims_only_what_was_verified)
 {
-    struct backup_news news = {.on = true, .newest = record};
+    struct backup_summary news = {.on = true, .newest = record};
 
     news.newest.proof = BACKUP_PROOF_UNFILTERED;
     says(&news, "completed (before --backup-pipe) 02:14 today, 3.1 s, verified at "

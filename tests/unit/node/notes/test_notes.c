@@ -14,7 +14,7 @@
 static struct small_env small;
 static struct sim_disk *sim;
 static struct notes notes;
-static struct notes_question question;
+static struct notes_query question;
 static bool answered;
 static char logged[4096];
 
@@ -66,7 +66,7 @@ static void add_lost(const char *name, int64_t at_ms)
     add(NOTES_LOST, KVD__V1__NOTE_KIND__NOTE_LOCK_LOST, name, at_ms);
 }
 
-static void on_done(struct notes_question *asked)
+static void on_done(struct notes_query *asked)
 {
     answered = true;
 }
@@ -75,7 +75,7 @@ static void ask(const char *name, bool sees_lock)
 {
     arena_close(&question.arena);
     free(question.found);
-    question = (struct notes_question){
+    question = (struct notes_query){
         .name = slice_str(name), .sees_lock = sees_lock, .done = on_done};
     answered = false;
     notes_ask(&notes, &question);
@@ -174,7 +174,7 @@ Test(notes, are_buffered_while_the_disk_is_full)
 
 Test(notes, queries_pending_at_shutdown_complete)
 {
-    question = (struct notes_question){.name = slice_str("a"), .done = on_done};
+    question = (struct notes_query){.name = slice_str("a"), .done = on_done};
     answered = false;
     notes_ask(&notes, &question);
     notes_close(&notes);

@@ -87,7 +87,7 @@ static void write_down(void)
     const struct raftlog_status status = {.role = RAFTLOG_FOLLOWER};
 
     (void)rollback_check_trusts(&witness, OTHER);
-    witness_turn(&witness, NULL, &status, small.now_ns / 1000000);
+    rollback_check_turn(&witness, NULL, &status, small.now_ns / 1000000);
     small_env_run(&small);
 }
 
