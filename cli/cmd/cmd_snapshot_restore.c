@@ -1,8 +1,8 @@
 /* kvctl snapshot restore: creates the data directory for a member of a new cluster.
  *
  * Selects the files needed to reach the recovery target, copies the backup (through a
- * command, if one is given) and verifies its checksum. node/restore.h does the rest. An
- * etcd snapshot is converted instead of copied. */
+ * command, if one is given) and verifies its checksum. node/offline/restore.h does the
+ * rest. An etcd snapshot is converted instead of copied. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -24,7 +24,7 @@
 #include "node/backup/backup_folders.h"
 #include "node/backup/backup_pipe.h"
 #include "node/backup/backup_plan.h"
-#include "node/restore.h"
+#include "node/offline/restore.h"
 
 #define DAMAGED_MAX 32 /* files to skip before giving up */
 

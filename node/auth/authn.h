@@ -12,11 +12,11 @@
 #include "base/env.h"
 #include "base/err.h"
 #include "kv/auth/auth.h"
-#include "node/auth/guests.h"
 #include "node/auth/issuers_reload.h"
 #include "node/auth/password_queue.h"
 #include "node/auth/token_signer.h"
 #include "node/auth/tokens.h"
+#include "node/auth/user_streams.h"
 #include "node/config/config.h"
 
 struct authn {

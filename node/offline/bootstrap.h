@@ -4,8 +4,8 @@
  * directory may be a lost one. This command writes an initial member's identity to the
  * directory and exits. The permission to create the cluster is thus stored on the volume
  * and is lost with it (ADR 36). */
-#ifndef KVD_NODE_BOOTSTRAP_H
-#define KVD_NODE_BOOTSTRAP_H
+#ifndef KVD_NODE_OFFLINE_BOOTSTRAP_H
+#define KVD_NODE_OFFLINE_BOOTSTRAP_H
 
 #include "node/config/config.h"
 

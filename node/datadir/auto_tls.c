@@ -1,7 +1,7 @@
 /* A joining member needs its certificate before it opens the data directory. The
  * directory is therefore checked and durably created here, so that a wrong --data-dir,
  * such as etcd's, is rejected before any file in it is written. */
-#include "node/auto_tls.h"
+#include "node/datadir/auto_tls.h"
 
 #include "node/datadir/datadir.h"
 #include "node/datadir/identity.h"

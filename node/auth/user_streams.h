@@ -6,8 +6,8 @@
  * to users. A revoked call satisfies user_stream_is_revoked and is returned by
  * user_streams_next_revoked until the caller cancels it. Nothing can fail. Loop thread
  * only. */
-#ifndef KVD_NODE_AUTH_GUESTS_H
-#define KVD_NODE_AUTH_GUESTS_H
+#ifndef KVD_NODE_AUTH_USER_STREAMS_H
+#define KVD_NODE_AUTH_USER_STREAMS_H
 
 #include <stdbool.h>
 #include <stddef.h>

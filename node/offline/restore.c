@@ -8,7 +8,7 @@
  * also from the state, the options that change its revision and the cluster version that
  * it gets. Members restored to different states therefore reject each other, as do the
  * members of the original cluster. */
-#include "node/restore.h"
+#include "node/offline/restore.h"
 
 #include <errno.h>
 #include <inttypes.h>

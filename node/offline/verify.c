@@ -2,7 +2,7 @@
  * database is current, the vote and Raft log, the database, and that log and database are
  * consistent. Each check prints one line, even after an earlier one found damage. The
  * result is the exit code. */
-#include "node/verify.h"
+#include "node/offline/verify.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,8 +1,8 @@
 /* Reloads the log level and format from the configuration after SIGHUP, by the rules of
  * node/config/file_reload.h. A worker parses the configuration. After a failure the
  * previous settings stay in effect, and it is parsed again until it is valid. */
-#ifndef KVD_NODE_CONFIG_RELOAD_H
-#define KVD_NODE_CONFIG_RELOAD_H
+#ifndef KVD_NODE_MAINTENANCE_CONFIG_RELOAD_H
+#define KVD_NODE_MAINTENANCE_CONFIG_RELOAD_H
 
 #include "base/env.h"
 #include "node/config/config.h"

@@ -1,5 +1,5 @@
 /* Whose calls end when a password changes, a user goes, or another state comes. */
-#include "node/auth/guests.h"
+#include "node/auth/user_streams.h"
 
 #include "api/cluster_version.h"
 #include "tests/unit/kv/auths.h"

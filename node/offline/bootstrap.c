@@ -1,15 +1,15 @@
 /* Checks that the data directory is empty, sends each other initial member a join request
  * that changes nothing, and creates the identity if none responds. The next start then
  * continues like a first start that was interrupted. */
-#include "node/bootstrap.h"
+#include "node/offline/bootstrap.h"
 
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/disk_posix.h"
-#include "node/auto_tls.h"
 #include "node/config/config_check.h"
+#include "node/datadir/auto_tls.h"
 #include "node/datadir/datadir.h"
 #include "node/datadir/replaced.h"
 #include "node/os/env_uv.h"

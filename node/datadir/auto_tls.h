@@ -1,6 +1,6 @@
 /* Prepares the data directory for the files of --auto-tls and --peer-auto-tls. */
-#ifndef KVD_NODE_AUTO_TLS_H
-#define KVD_NODE_AUTO_TLS_H
+#ifndef KVD_NODE_DATADIR_AUTO_TLS_H
+#define KVD_NODE_DATADIR_AUTO_TLS_H
 
 #include "base/env.h"
 #include "base/err.h"

@@ -1,6 +1,6 @@
 /* kvd verify: checks the data directory of a stopped member. */
-#ifndef KVD_NODE_VERIFY_H
-#define KVD_NODE_VERIFY_H
+#ifndef KVD_NODE_OFFLINE_VERIFY_H
+#define KVD_NODE_OFFLINE_VERIFY_H
 
 #include "base/env.h"
 

@@ -1,5 +1,5 @@
 /* The job runs only after a request, and then until one load has succeeded. */
-#include "node/config_reload.h"
+#include "node/maintenance/config_reload.h"
 
 #include "base/log.h"
 #include "base/mem.h"

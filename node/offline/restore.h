@@ -7,8 +7,8 @@
  *
  * Until restore_finish completes, no member starts from the directory, and another
  * restore may start over in it. Blocks; do not call on an event loop. */
-#ifndef KVD_NODE_RESTORE_H
-#define KVD_NODE_RESTORE_H
+#ifndef KVD_NODE_OFFLINE_RESTORE_H
+#define KVD_NODE_OFFLINE_RESTORE_H
 
 #include <stdint.h>
 

@@ -1,4 +1,4 @@
-#include "node/auth/guests.h"
+#include "node/auth/user_streams.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +12,7 @@
  * or two streams on a member, but some have a hundred thousand. */
 struct stream_group {
     struct map_link by_user; /* unless revoked */
-    struct list link;        /* in guests->in or guests->out */
+    struct list link;        /* in user_streams.in or .out */
     struct list members;
     uint64_t revision; /* auth revision when the last call was registered */
     bool with_token;
