@@ -1,4 +1,4 @@
-// Where this address takes no calls: what the pages of the member say, which everybody may see.
+// The view for an address that accepts no API calls: it shows the member's public HTTP endpoints.
 
 import {fetchText} from "./api.mjs";
 import {h} from "./dom.mjs";

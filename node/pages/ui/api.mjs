@@ -1,5 +1,5 @@
-// Calls of the member that gave this page. The token of who signed in is kept here alone, in
-// memory: when the page is closed or loaded anew it is gone.
+// API calls to the member that served this page. The auth token is kept only here, in memory, so it
+// is lost when the page is closed or reloaded.
 
 import {fromPermission, joined, asRequest} from "./ranges.mjs";
 
@@ -21,7 +21,8 @@ export class Refused extends Error {
     }
 }
 
-// Called when the session is over: the token is void, or users were switched on.
+// Registers a callback for the end of the session: the token is invalid, or authentication was
+// enabled.
 export function whenSignedOut(callback) {
     onEnded = callback;
 }
@@ -90,7 +91,7 @@ export async function call(path, request = {}) {
     return answer;
 }
 
-// ---- who looks, and what he may read ----
+// ---- authentication and permissions ----
 
 export async function signIn(name, password) {
     token = (await call("auth/authenticate", {name, password})).token;
@@ -100,7 +101,7 @@ export function signOut() {
     token = null;
 }
 
-// Asks for what a member also tells without the others, so that it is seen when those are lost.
+// Uses a call that needs no quorum, so that the console also works after quorum loss.
 export async function needsSignIn() {
     try {
         await call("kvd/diagnosis/report");
@@ -113,7 +114,7 @@ export async function needsSignIn() {
     }
 }
 
-// All that the user may read, as ranges; root and everybody without users: all.
+// Returns the ranges that the user may read: all keys for root, or if authentication is disabled.
 export async function readable(name) {
     const all = [["", null]];
     if (name === null) {
@@ -143,7 +144,7 @@ export async function readPage(range, limit, options) {
     };
 }
 
-// The names of keys in a range, as listFolder and finder want them.
+// Returns the key names in a range, in the form that listFolder and finder expect.
 export async function readNames(range, limit) {
     const {kvs, more} = await readPage(range, limit, {keys_only: true});
     return {keys: kvs.map((kv) => kv.key), more};
@@ -151,11 +152,12 @@ export async function readNames(range, limit) {
 
 // ---- watching ----
 
-const PAUSE_MS = 150; // between two looks at what came, however much there is
-const MOST_PER_MS = 4000; // characters
+const PAUSE_MS = 150; // minimum pause between two reads of the stream
+const MAX_PER_MS = 4000; // characters
 
-// Follows the ranges from a revision on. events(list) gets {key, deleted}; it ends with the signal
-// or throws. One that cannot keep up reads slowly, and the member holds back what it has.
+// Watches the ranges from a revision on, and passes lists of {key, deleted, revision} to events. It
+// runs until the signal aborts it or an error is thrown. Reading is throttled, so the member holds
+// back events that the page cannot keep up with.
 export async function watch(ranges, revision, events, signal) {
     const body = ranges
         .map((range) =>
@@ -186,7 +188,7 @@ export async function watch(ranges, revision, events, signal) {
         }
         if (lines.length > 0) {
             await new Promise((resolve) =>
-                setTimeout(resolve, Math.max(PAUSE_MS, read / MOST_PER_MS)),
+                setTimeout(resolve, Math.max(PAUSE_MS, read / MAX_PER_MS)),
             );
             read = 0;
         }

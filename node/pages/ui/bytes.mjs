@@ -1,10 +1,11 @@
-// Keys and values are bytes. Here they are strings of one character a byte, as atob gives them:
-// their order is that of the store. Only what people see is decoded.
+// Keys and values are bytes, represented as strings with one character per byte, as atob returns
+// them. They sort as in the store, and are decoded only for display.
 
 const decoder = new TextDecoder("utf-8", {fatal: true, ignoreBOM: true});
 
-// What would move, hide or forge other text: controls, marks of direction, invisible characters.
-const UNSEEN =
+// Characters that could move, hide or forge other text: controls, direction marks and invisible
+// characters.
+const UNSAFE =
     /[\0-\x1f\x7f-\x9f\xad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/g;
 const SHORT = {"\n": "\\n", "\t": "\\t", "\r": "\\r"};
 
@@ -12,7 +13,7 @@ export function toBytes(binary) {
     return Uint8Array.from(binary, (c) => c.charCodeAt(0));
 }
 
-// The text that the bytes are in UTF-8, or null.
+// Decodes UTF-8, or returns null if the bytes are invalid.
 export function textOf(binary) {
     try {
         return decoder.decode(toBytes(binary));
@@ -33,22 +34,22 @@ function escapeOne(c) {
     );
 }
 
-// Text that came as text, such as a user's name, on one line.
-export const plain = (text) => String(text).replace(UNSEEN, escapeOne);
+// Escapes decoded text, such as a user name, for display on one line.
+export const plain = (text) => String(text).replace(UNSAFE, escapeOne);
 
-// One line that shows every byte of a key: text as it is, the rest escaped.
+// Formats a key on one line: text unchanged, and all other bytes escaped.
 export function nameOf(binary) {
     const text = textOf(binary);
-    return text === null ? binary.replace(/[^ -~]/g, escapeOne) : text.replace(UNSEEN, escapeOne);
+    return text === null ? binary.replace(/[^ -~]/g, escapeOne) : text.replace(UNSAFE, escapeOne);
 }
 
-// A value for people: its lines when it is text, else null. Line ends and tabs stay.
+// Returns the lines of a text value, with tabs unescaped, or null for a binary value.
 export function linesOf(binary) {
     const text = textOf(binary);
     if (text === null || /[\u0000-\u0008\u000e-\u001a]/.test(text)) {
         return null;
     }
-    return text.replace(UNSEEN, (c) => (c === "\n" || c === "\t" ? c : escapeOne(c))).split("\n");
+    return text.replace(UNSAFE, (c) => (c === "\n" || c === "\t" ? c : escapeOne(c))).split("\n");
 }
 
 // The first bytes as hexdump -C shows them.
@@ -88,7 +89,7 @@ const SPANS = [
     [1e3, "s"],
 ];
 
-// "3 min", "2 h 5 min": the two largest units, or one from ten on.
+// Formats a duration such as "2 h 5 min": the two largest units, or only the largest from 10 on.
 export function spanOf(ms) {
     for (let i = 0; i < SPANS.length; i++) {
         const [unit, name] = SPANS[i];
@@ -102,7 +103,7 @@ export function spanOf(ms) {
     return "0 s";
 }
 
-// ---- in addresses of the page ----
+// ---- URL paths ----
 
 export const toPath = (binary) =>
     binary.replace(

@@ -1,5 +1,5 @@
-// The last changes of some keys, so that people see what people did, although programs write all
-// the time.
+// Recent changes to a set of keys, grouped so that manual changes stay visible among frequent
+// automated writes.
 
 import {call} from "./api.mjs";
 import {h} from "./dom.mjs";
@@ -7,9 +7,9 @@ import {ago, authorOf, badge, keyLink} from "./parts.mjs";
 import {asRequest, childOf, isFolder, prefixEnd, without} from "./ranges.mjs";
 
 const READ = 200;
-const BUSY_FOLDERS = 3; // beyond so many all is shown as it comes
-const MOST_RANGES = 12;
-const MOST_OF_FOLDER = 4; // keys; more are one row
+const BUSY_FOLDERS = 3; // at most this many are set aside
+const MAX_RANGES = 12;
+const MAX_FOLDER_KEYS = 4; // keys; more are one row
 const LEVELS = {deleted: "bad", new: "good", changed: "plain"};
 
 const byRevision = (a, b) => Number(b.kv.mod_revision) - Number(a.kv.mod_revision);
@@ -24,7 +24,7 @@ async function readSome(ranges) {
     };
 }
 
-// The folder, inside of this one, of more than half of the changes; or null.
+// Returns the child of `inside` that has more than half of the changes, or null.
 function busiest(changes, inside) {
     const counts = new Map();
     for (const {kv} of changes) {
@@ -35,10 +35,11 @@ function busiest(changes, inside) {
     return count > changes.length / 2 ? folder : null;
 }
 
-// The newest first. Of a busy folder only the newest ones are there, and then those elsewhere.
+// Returns the changes, newest first. A busy directory contributes only its newest changes, so that
+// older changes elsewhere are included too.
 export async function readChanges(ranges, inside = "") {
     const kept = [];
-    ranges = ranges.slice(0, MOST_RANGES);
+    ranges = ranges.slice(0, MAX_RANGES);
     for (let busy = 0; ; busy++) {
         const {found, more} = await readSome(ranges);
         const folder = more && busy < BUSY_FOLDERS ? busiest(found, inside) : null;
@@ -51,7 +52,7 @@ export async function readChanges(ranges, inside = "") {
     }
 }
 
-// Rows of what somebody did at one go: a key, or many keys of a folder.
+// Groups consecutive changes by one author into rows: a single key, or many keys of a directory.
 export function grouped(changes, inside = "") {
     const rows = [];
     for (const {kv, deleted, user, address, at_ms: at} of changes) {
@@ -70,7 +71,7 @@ export function grouped(changes, inside = "") {
         }
         last.keys.get(key).times++;
     }
-    return rows.flatMap((row) => (row.keys.size > MOST_OF_FOLDER ? [row] : [...row.keys.values()]));
+    return rows.flatMap((row) => (row.keys.size > MAX_FOLDER_KEYS ? [row] : [...row.keys.values()]));
 }
 
 function drawRow(row) {
@@ -88,11 +89,11 @@ function drawRow(row) {
 }
 
 export const drawOmitted = (ranges) =>
-    ranges.length > MOST_RANGES &&
+    ranges.length > MAX_RANGES &&
     h(
         "p",
         {class: "warn"},
-        `Only ${MOST_RANGES} of your ${ranges.length} permitted key ranges are included. `,
+        `Only ${MAX_RANGES} of your ${ranges.length} permitted key ranges are included. `,
         "Open a directory to see its changes.",
     );
 

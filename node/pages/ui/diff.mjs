@@ -1,12 +1,12 @@
-// What is different between two texts, line by line (Myers, "An O(ND) Difference Algorithm").
+// A line-by-line diff (Myers, "An O(ND) Difference Algorithm").
 
-const MOST_STEPS = 500; // beyond, the middle is shown as replaced
+const MAX_STEPS = 500; // beyond this, the middle is shown as replaced
 
-// Which lines of the middles are the same: pairs of their numbers, in order. null: too many steps.
+// Returns the index pairs of equal lines, in order, or null after too many steps.
 function pairs(left, right) {
     const trace = [];
     let ends = new Map([[1, 0]]);
-    for (let steps = 0; steps <= MOST_STEPS; steps++) {
+    for (let steps = 0; steps <= MAX_STEPS; steps++) {
         const next = new Map(ends);
         for (let k = -steps; k <= steps; k += 2) {
             const down = k === -steps || (k !== steps && ends.get(k - 1) < ends.get(k + 1));
@@ -45,7 +45,7 @@ function walkBack(trace, x, y) {
     return same.reverse();
 }
 
-// How much two lines, or two lists of lines, have in common before and behind what differs.
+// Returns the lengths of the common prefix and suffix of two lines or two lists of lines.
 export function commonEnds(left, right) {
     let head = 0;
     while (head < left.length && head < right.length && left[head] === right[head]) {
@@ -99,7 +99,7 @@ export function sideBySide(left, right) {
     return rows;
 }
 
-// Unchanged lines far from a change become one row {hidden: how many}.
+// Collapses unchanged lines that are far from a change into one row {hidden: count}.
 export function folded(rows, around = 3) {
     const near = new Array(rows.length).fill(false);
     rows.forEach((row, at) => {

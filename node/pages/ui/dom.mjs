@@ -1,4 +1,4 @@
-// Elements of the page. All text goes in as text: nothing here reads HTML.
+// Builds and updates DOM elements. All text is inserted as text; nothing here parses HTML.
 
 const EVENTS = ["onclick", "onkeydown", "oninput", "onsubmit", "onchange"];
 
@@ -39,7 +39,7 @@ function syncElement(old, now) {
         old[event] = now[event];
     }
     if (!now.hasAttribute("data-own")) {
-        // what is inside is somebody else's
+        // an element with data-own manages its own children
         fill(old, [...now.childNodes]);
     }
 }
@@ -49,8 +49,9 @@ const isAlike = (old, now) =>
     (old.nodeType !== Node.ELEMENT_NODE ||
         old.getAttribute("data-key") === now.getAttribute("data-key"));
 
-// Makes the children of an element these, and keeps those that are there: so focus, selection and
-// what screen readers are at survive when news come in. Those with a data-key are found anywhere.
+// Updates an element's children to match these and reuses existing nodes, so that focus, selection
+// and the screen reader's position survive an update. Children with a data-key are matched at any
+// position.
 export function fill(parent, children) {
     const keyed = new Map();
     for (const child of parent.children) {

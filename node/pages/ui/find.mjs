@@ -1,30 +1,30 @@
-// Finds keys by a part of their name. The store knows keys by their beginning only: those are there
-// at once. For the others all names are read, page by page, and kept while people type.
+// Searches keys by substring. The store can search only by prefix, so prefix matches appear first.
+// For the others, all names are read page by page and cached while the user types.
 
 import {fromText} from "./bytes.mjs";
 import {prefixEnd, within} from "./ranges.mjs";
 
 const PAGE = 5000;
-const MOST_KNOWN = 200000; // names kept
-export const MOST_FOUND = 200;
+const MAX_CACHED = 200000; // names kept
+export const MAX_FOUND = 200;
 
 const fold = (name) => name.toLowerCase();
 
-// read(range, limit) gives {keys, more}; ranges() those that the user may read.
+// read(range, limit) returns {keys, more}; ranges() returns the ranges that the user may read.
 export function finder(read, ranges) {
     let known = new Set();
-    let from = ""; // names before are known; null: all are
+    let from = ""; // names before this are cached; null: all are
 
     async function begin(text, found) {
         for (const start of [text, "/" + text]) {
             const part = within(ranges(), start, prefixEnd(start))[0];
             if (part) {
-                (await read(part, MOST_FOUND)).keys.forEach((key) => found.add(key));
+                (await read(part, MAX_FOUND)).keys.forEach((key) => found.add(key));
             }
         }
     }
 
-    // The next names, and keeps them.
+    // Reads and caches the next page of names.
     async function readPage() {
         const part = within(ranges(), from, null)[0];
         if (!part) {
@@ -38,8 +38,8 @@ export function finder(read, ranges) {
     }
 
     return {
-        // Calls told({keys, looked, done}) as often as there is more; it returns false to end that.
-        async find(query, told) {
+        // Calls report({keys, looked, done, all}) after each page, until it returns false.
+        async find(query, report) {
             const text = fromText(query.trim());
             const found = new Set();
             const wanted = fold(text);
@@ -50,13 +50,13 @@ export function finder(read, ranges) {
                         found.add(key);
                     }
                 }
-                const done = from === null || found.size >= MOST_FOUND || known.size >= MOST_KNOWN;
+                const done = from === null || found.size >= MAX_FOUND || known.size >= MAX_CACHED;
                 if (
-                    !told({
-                        keys: [...found].sort().slice(0, MOST_FOUND),
+                    !report({
+                        keys: [...found].sort().slice(0, MAX_FOUND),
                         looked: known.size,
                         done,
-                        all: from === null && found.size <= MOST_FOUND,
+                        all: from === null && found.size <= MAX_FOUND,
                     }) ||
                     done
                 ) {
@@ -65,8 +65,8 @@ export function finder(read, ranges) {
             }
         },
 
-        // events as of watch(); null: begin anew.
-        news(events) {
+        // Takes events as watch() delivers them; null clears the cache.
+        onEvents(events) {
             if (events === null) {
                 known = new Set();
                 from = "";

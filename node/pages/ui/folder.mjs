@@ -1,4 +1,4 @@
-// A folder: what was changed in it last, and by whom.
+// The view of a directory: its recent changes and their authors.
 
 import {nameOf} from "./bytes.mjs";
 import {drawChanges, drawOmitted, readChanges} from "./changes.mjs";

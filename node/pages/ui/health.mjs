@@ -1,19 +1,18 @@
-// From what members say to what people want to know: is the cluster well, and if not, what is
-// wrong?
+// Derives the cluster's health, and a list of its problems, from the members' reports.
 
 import {plain, sizeOf, spanOf} from "./bytes.mjs";
 
-const LAGS = 1000; // entries behind, after some seconds
+const LAG_ENTRIES = 1000; // entries behind the previous poll
 const DAY_MS = 86400e3;
-const LITTLE_ROOM = 512 * 1024 * 1024;
+const LOW_DISK_BYTES = 512 * 1024 * 1024;
 const SLOW_WRITE_MS = 400;
-const SOME_WRITES = 200; // fewer say little
+const MIN_WRITES = 200; // fewer are not significant
 // kvd 0.3.0 reports the state as an alarm of a reserved member ID.
 const READ_ONLY = /read-only after a cutover|^memberID:7743486759961325164 /;
 
 const plural = (n, what) => n + " " + what + (n === 1 ? "" : "s");
 
-// How far the members are, as this one knows.
+// The highest applied index of any member, as far as this member knows.
 export function furthestOf({status, report}) {
     return Math.max(
         ...[status.raftAppliedIndex, ...(report.peers || []).map((peer) => peer.applied_index)].map(
@@ -54,14 +53,14 @@ function vitalsOf(vitals, report) {
     }
     const free = Number(vitals.disk_free_bytes || 0);
     return {
-        disk: {level: free < LITTLE_ROOM ? "warn" : "", text: sizeOf(free)},
+        disk: {level: free < LOW_DISK_BYTES ? "warn" : "", text: sizeOf(free)},
         certificate: certificateOf(vitals, Number(report.wall_ms)),
         backup: backupOf(vitals, Number(report.wall_ms)),
     };
 }
 
-// The members as rows. told: {status, report, members} as the calls answer; before: how far they
-// were some seconds ago, since what others say is older than what this one knows of itself.
+// Returns one row per member, from the responses {status, report, members}. `before` is the highest
+// applied index at the previous poll, because the peers' indexes are older than this member's own.
 export function membersOf({status, report, members}, before) {
     const own = status.header.member_id;
     const peers = new Map((report.peers || []).map((peer) => [peer.id, peer]));
@@ -91,7 +90,7 @@ export function membersOf({status, report, members}, before) {
         .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function judgeMember(member) {
+function checkMember(member) {
     const name = member.name || "An unstarted member";
     if (!member.here) {
         return [
@@ -106,15 +105,15 @@ function judgeMember(member) {
         return ["warn", name + ": " + member.troubles.join(", ")];
     }
     return (
-        member.behind > LAGS && [
+        member.behind > LAG_ENTRIES && [
             "warn",
             name + " is " + member.behind.toLocaleString("en") + " entries behind",
         ]
     );
 }
 
-// This member's own are reported in more detail by judgeRoom and judgeSelf.
-function judgeVitals({name, self, vitals}) {
+// This member's own are reported in more detail by checkSpace and checkSelf.
+function checkVitals({name, self, vitals}) {
     if (self || !vitals) {
         return [];
     }
@@ -126,7 +125,7 @@ function judgeVitals({name, self, vitals}) {
     ].filter(([level]) => level);
 }
 
-function judgeRoom(report) {
+function checkSpace(report) {
     const quota = Number(report.quota_bytes || 0);
     const used = Number(report.used_bytes || 0);
     const free = Number(report.disk_free_bytes || 0);
@@ -141,14 +140,14 @@ function judgeRoom(report) {
                     "); writes are rejected at 100%",
             ],
         free > 0 &&
-            free < LITTLE_ROOM && [
+            free < LOW_DISK_BYTES && [
                 "warn",
                 "Only " + sizeOf(free) + " is free on this member's disk",
             ],
     ];
 }
 
-function judgeSelf(report) {
+function checkSelf(report) {
     const expires = Number(report.cert_expires_ms || 0) - Number(report.wall_ms || 0);
     return [
         report.cert_expires_ms &&
@@ -162,7 +161,7 @@ function judgeSelf(report) {
         ...(report.reload_failures || []).map((what) => ["warn", "Cannot reload " + what]),
         report.backup_fails && ["warn", "Backups: " + report.backup],
         report.backup_gap && ["warn", "Backups cannot restore revisions " + report.backup_gap],
-        Number(report.writes || 0) > SOME_WRITES &&
+        Number(report.writes || 0) > MIN_WRITES &&
             Number(report.write_p99_ms || 0) > SLOW_WRITE_MS && [
                 "warn",
                 "This member's disk is slow: p99 write latency is " +
@@ -172,7 +171,7 @@ function judgeSelf(report) {
     ];
 }
 
-function judgeMajority(rows, status) {
+function checkQuorum(rows, status) {
     const voters = rows.filter((row) => !row.learner);
     const here = voters.filter((row) => row.here).length;
     const majority = Math.floor(voters.length / 2) + 1;
@@ -197,8 +196,8 @@ function judgeMajority(rows, status) {
     );
 }
 
-// Errors of a status that say no more than the above, or name a member by its number.
-function judgeErrors(errors, rows) {
+// Drops status errors that the checks above already cover, and replaces member IDs with names.
+function checkErrors(errors, rows) {
     return errors
         .filter((text) => !/no leader|majority/.test(text))
         .map((text) => {
@@ -212,14 +211,14 @@ function judgeErrors(errors, rows) {
 }
 
 // {level: "good", "warn" or "bad", title, findings: [[level, sentence]]}, the worst first.
-export function judge(told, rows) {
+export function assess(polled, rows) {
     const findings = [
-        judgeMajority(rows, told.status),
-        ...judgeErrors(told.status.errors || [], rows),
-        ...rows.map(judgeMember),
-        ...rows.flatMap(judgeVitals),
-        ...judgeRoom(told.report),
-        ...judgeSelf(told.report),
+        checkQuorum(rows, polled.status),
+        ...checkErrors(polled.status.errors || [], rows),
+        ...rows.map(checkMember),
+        ...rows.flatMap(checkVitals),
+        ...checkSpace(polled.report),
+        ...checkSelf(polled.report),
     ]
         .filter(Boolean)
         .sort((a, b) => (a[0] > b[0]) - (a[0] < b[0]));
@@ -233,12 +232,12 @@ export function judge(told, rows) {
     };
 }
 
-// ---- what a member noted ----
+// ---- the diagnostic journal ----
 
 const lengthOf = (ms) => (ms < 1000 ? ms + " ms" : spanOf(ms));
 const lasted = (note) => (note.lasted_ms ? " for " + lengthOf(Number(note.lasted_ms)) : "");
 
-const SENTENCES = {
+const MESSAGES = {
     NOTE_STARTED: (note, name) => [name(null) + " started with kvd " + note.text],
     NOTE_STOPPED: (note, name) => [name(null) + " was stopped"],
     NOTE_LEADER: (note, name) =>
@@ -264,15 +263,15 @@ const SENTENCES = {
 };
 
 // The newest first: {atMs, text, level}.
-export function storyOf(notes, rows, self) {
+export function timelineOf(notes, rows, self) {
     const name = (id) => {
         const row = rows.find((one) => one.id === id);
         return id === null ? self : row && row.name ? row.name : "A removed member";
     };
     return (notes || [])
-        .filter((note) => SENTENCES[note.kind])
+        .filter((note) => MESSAGES[note.kind])
         .map((note) => {
-            const [text, level = "good"] = SENTENCES[note.kind](note, name);
+            const [text, level = "good"] = MESSAGES[note.kind](note, name);
             return {atMs: Number(note.at_ms), text, level};
         })
         .reverse();

@@ -1,15 +1,15 @@
-// Keys as a tree, found by a part of their name; one of them is open.
+// The Keys view: a tree, a search by substring, and the selected key or directory.
 
 import {readNames} from "./api.mjs";
 import {h} from "./dom.mjs";
-import {finder, MOST_FOUND} from "./find.mjs";
+import {finder, MAX_FOUND} from "./find.mjs";
 import {folder} from "./folder.mjs";
 import {keyLink} from "./parts.mjs";
 import {isFolder} from "./ranges.mjs";
 import {tree} from "./tree.mjs";
 import {keyVersions} from "./versions.mjs";
 
-const TYPING_MS = 150; // between two letters
+const TYPING_MS = 150; // debounce delay
 
 export function keys(app) {
     const ranges = () => app.ranges;
@@ -49,7 +49,7 @@ export function keys(app) {
             h(
                 "p",
                 {class: "quiet", role: "status"},
-                (found.keys.length >= MOST_FOUND ? "The first " : "") +
+                (found.keys.length >= MAX_FOUND ? "The first " : "") +
                     found.keys.length +
                     " found" +
                     (found.done
@@ -66,7 +66,7 @@ export function keys(app) {
         ];
     }
 
-    // From the search down into what was found, and back.
+    // Moves the focus between the search field and its results.
     function onKey(event) {
         const links = [...event.currentTarget.querySelectorAll("#find, .found a")];
         const step = {ArrowDown: 1, ArrowUp: -1}[event.key];
@@ -96,9 +96,9 @@ export function keys(app) {
                 }
             }
         },
-        async news(events) {
-            names.news(events);
-            await folders.news(events);
+        async onEvents(events) {
+            names.onEvents(events);
+            await folders.onEvents(events);
             if (open && (events === null || events.some(({key}) => open.touches(key)))) {
                 await open.read();
             }

@@ -1,4 +1,4 @@
-// Who holds which lock, and who waits for it since when.
+// The Locks view: each lock's holders and waiters.
 
 import {call} from "./api.mjs";
 import {nameOf, plain, spanOf, toPath} from "./bytes.mjs";
@@ -6,7 +6,7 @@ import {h} from "./dom.mjs";
 import {ago, badge, counted} from "./parts.mjs";
 import {prefixEnd} from "./ranges.mjs";
 
-const MOST_LINES = 10; // of locks that somebody waits for, shown without being asked
+const MAX_QUEUES = 10; // wait queues that are expanded by default
 const TIMES_CHOSEN = 10; // queue times looked up per lock, at one request each
 const TIMES_OTHER = 2;
 
@@ -74,7 +74,8 @@ export function locks(app) {
         return app.run(readList);
     }
 
-    // The locks of all ranges that are what begins with something: only of those there are lists.
+    // Lists the locks in each readable range that is a prefix, because locks are listed only by
+    // prefix.
     async function readList() {
         const prefixes = app.ranges
             .filter(([from, to]) => prefixEnd(from) === to)
@@ -93,10 +94,10 @@ export function locks(app) {
         loaded = true;
     }
 
-    async function readLine(name) {
+    async function readQueue(name) {
         const reply = await call("kvd/lock/inspect", {name: btoa(name)});
         const line = reply.line || [];
-        // etcd's clients do not write down since when they wait; the history of the key has it.
+        // etcd's clients do not record when they began to wait, but the key's history does.
         await Promise.all(
             line
                 .filter((hold) => !hold.since_ms)
@@ -114,14 +115,14 @@ export function locks(app) {
         const wanted = new Set(
             list
                 .filter((lock) => lock.waiting)
-                .slice(0, MOST_LINES)
+                .slice(0, MAX_QUEUES)
                 .map((lock) => lock.name),
         );
         if (chosen) {
             wanted.add(chosen);
         }
         [...lines.keys()].filter((one) => !wanted.has(one)).forEach((one) => lines.delete(one));
-        await Promise.all([...wanted].map(readLine));
+        await Promise.all([...wanted].map(readQueue));
     }
 
     // ---- drawing ----
@@ -142,7 +143,7 @@ export function locks(app) {
         );
     }
 
-    function drawLine({line, forced}) {
+    function drawQueue({line, forced}) {
         let place = 0;
         return h(
             "div",
@@ -204,7 +205,7 @@ export function locks(app) {
                     first.since_ms &&
                     h("span", {class: "quiet"}, "acquired ", ago(Number(first.since_ms))),
             ),
-            line && drawLine(line),
+            line && drawQueue(line),
         );
     }
 
@@ -213,7 +214,7 @@ export function locks(app) {
         read,
         again: () => read(),
         everyMs: 4000,
-        news: (events) => (events === null || events.some(isLockKey) ? read() : undefined),
+        onEvents: (events) => (events === null || events.some(isLockKey) ? read() : undefined),
         draw() {
             if (!loaded) {
                 return null;
@@ -238,7 +239,7 @@ export function locks(app) {
                     !known &&
                     lines.has(chosen) && [
                         h("h3", {class: "name"}, nameOf(chosen)),
-                        drawLine(lines.get(chosen)),
+                        drawQueue(lines.get(chosen)),
                     ],
                 seen.length === 0
                     ? h(

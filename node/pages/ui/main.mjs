@@ -1,12 +1,12 @@
-// The frame around the views: who looks, how the cluster is, what is new, and which view is open.
+// The frame around the views: sign-in, cluster health, change events and routing.
 //
-// While the page is seen, it asks this member how things are every few seconds, and follows the
-// keys that its user may read by one watch. Hidden, it asks for nothing.
+// While the page is visible, it polls this member every few seconds and follows the user's readable
+// keys with one watch. A hidden page sends no requests.
 
 import * as api from "./api.mjs";
 import {fromPath, plain, spanOf} from "./bytes.mjs";
 import {fill, h} from "./dom.mjs";
-import {furthestOf, judge, membersOf} from "./health.mjs";
+import {furthestOf, assess, membersOf} from "./health.mjs";
 import {keys} from "./keys.mjs";
 import {locks} from "./locks.mjs";
 import {overview} from "./overview.mjs";
@@ -15,13 +15,13 @@ import {releases} from "./releases.mjs";
 import {signInForm} from "./sign_in.mjs";
 import {aloneView} from "./alone.mjs";
 
-const LOOK_MS = 2500;
+const POLL_MS = 2500;
 const STALE_MS = 8000; // without new health data, the page no longer claims to be current
 const FAULT = "Internal console error; please report it: ";
-const NO_CALLS = [403, 404, 405]; // an address for pages, or a switch
-const REST = 10; // times what it took to read news, before the next ones are read
-const REST_MS = 300; // at least
-const FAR_BEHIND = 5000; // revisions: the watch begins anew, and all that is seen is read again
+const NO_CALLS = [403, 404, 405]; // a metrics address, or the gateway is disabled
+const PAUSE_FACTOR = 10; // pause after an update, as a multiple of its duration
+const PAUSE_MIN_MS = 300; // at least
+const FAR_BEHIND = 5000; // revisions: restart the watch and reload the view
 const VIEWS = [
     ["", "Overview", overview],
     ["keys", "Keys", keys],
@@ -34,7 +34,7 @@ const at = (id) => document.getElementById(id);
 const app = {
     ranges: [["", null]],
     user: null,
-    told: null,
+    polled: null,
     rows: [],
     verdict: null,
     draw,
@@ -42,18 +42,18 @@ const app = {
     isStale,
 };
 let view = null;
-let before = 0; // how far any member was at the look before
-let lostMs = 0; // since when it does not answer
+let before = 0; // highest applied index at the previous poll
+let lostMs = 0; // since when the member has not responded
 let updatedMs = 0; // when the health data arrived
 let drawnStale = false;
 let refreshing = false; // view.again is running
-let seen = 0; // the last revision that the watch told of
+let seen = 0; // the last revision that the watch delivered
 let watching = null;
 let timer = null;
-let againMs = 0; // when the view read what changes without a key
-let rights = null; // the revision of users and roles that they are of
-let alone = null; // this address takes no calls: the view of what it shows instead
-const problems = {look: "", view: ""};
+let againMs = 0; // when view.again last ran
+let knownAuthRevision = null; // the auth revision of app.ranges
+let alone = null; // the fallback view, if this address accepts no API calls
+const problems = {poll: "", view: ""};
 
 // ---- drawing ----
 
@@ -103,7 +103,7 @@ function drawNotice() {
     const others = app.rows.filter((row) => !row.self).flatMap((row) => row.urls);
     fill(
         at("notice"),
-        lostMs || (isStale() && !problems.look)
+        lostMs || (isStale() && !problems.poll)
             ? [
                   h(
                       "p",
@@ -114,7 +114,7 @@ function drawNotice() {
                       others.length > 0 && ["Try ", others.map((url) => [link(url), " "])],
                   ),
               ]
-            : [problems.look, problems.view]
+            : [problems.poll, problems.view]
                   .filter(Boolean)
                   .map((text) => h("p", {class: "warn"}, text)),
     );
@@ -131,7 +131,7 @@ function drawView() {
 
 function draw() {
     if (!view) {
-        return; // somebody signs in
+        return; // the sign-in form is shown
     }
     drawnStale = isStale();
     at("main").classList.toggle("stale", drawnStale);
@@ -142,45 +142,45 @@ function draw() {
     fill(at("main"), content ? [content] : [h("p", {class: "quiet"}, "Loading ...")]);
 }
 
-// ---- looking ----
+// ---- polling ----
 
-async function look() {
+async function poll() {
     const status = await api.call("maintenance/status");
     const [report, list] = await Promise.all([
         api.call("kvd/diagnosis/report"),
         api.call("cluster/member/list", {linearizable: false}),
     ]);
     setClock(Number(report.wall_ms));
-    app.told = {status, report, members: list.members || []};
-    app.rows = membersOf(app.told, before);
-    app.verdict = judge(app.told, app.rows);
-    before = furthestOf(app.told);
+    app.polled = {status, report, members: list.members || []};
+    app.rows = membersOf(app.polled, before);
+    app.verdict = assess(app.polled, app.rows);
+    before = furthestOf(app.polled);
     markUpdated();
     if (app.user !== null) {
-        await checkRights();
+        await checkPermissions();
     }
 }
 
-async function lookAlone() {
+async function pollAlone() {
     await alone.read();
     markUpdated();
 }
 
 function markUpdated() {
     if (lostMs) {
-        news(null); // a read of the view may have failed
+        onEvents(null); // a read of the view may have failed
     }
     lostMs = 0;
     updatedMs = Date.now();
 }
 
-// What a user might see before, and may not any more, leaves the page, too.
-async function checkRights() {
+// Reloads the view after a permission change, to remove data that the user may no longer read.
+async function checkPermissions() {
     const {authRevision} = await api.call("auth/status");
-    if (authRevision !== rights) {
-        const isFirst = rights === null;
+    if (authRevision !== knownAuthRevision) {
+        const isFirst = knownAuthRevision === null;
         app.ranges = await api.readable(app.user);
-        rights = authRevision;
+        knownAuthRevision = authRevision;
         if (!isFirst) {
             unfollow();
             view = null;
@@ -189,7 +189,7 @@ async function checkRights() {
     }
 }
 
-// A failure is told once, above what was seen last, and passes by itself.
+// Shows a failure above the last known data, until the next success.
 async function attempt(what, work) {
     try {
         await work();
@@ -222,28 +222,28 @@ async function tick() {
     if (document.hidden || !view) {
         return;
     }
-    await attempt("look", alone ? lookAlone : look);
+    await attempt("poll", alone ? pollAlone : poll);
     if (!lostMs && view && view.again && Date.now() - againMs > view.everyMs) {
         refresh();
     }
-    if (!lostMs && !watching && !alone && view && app.told && app.ranges.length > 0) {
+    if (!lostMs && !watching && !alone && view && app.polled && app.ranges.length > 0) {
         follow();
     }
     draw();
     clearTimeout(timer);
-    timer = setTimeout(tick, LOOK_MS);
+    timer = setTimeout(tick, POLL_MS);
 }
 
-// ---- news ----
+// ---- change events ----
 
 async function follow() {
     const stop = new AbortController();
     watching = stop;
-    const revision = Number(app.told.status.header.revision || 0);
+    const revision = Number(app.polled.status.header.revision || 0);
     const missed = seen > 0 && revision > seen;
     seen = revision;
     if (missed) {
-        news(null);
+        onEvents(null);
     }
     try {
         await api.watch(
@@ -251,8 +251,8 @@ async function follow() {
             revision + 1,
             (events) => {
                 seen = events[events.length - 1].revision;
-                news(events);
-                if (Number(app.told.status.header.revision) - seen > FAR_BEHIND) {
+                onEvents(events);
+                if (Number(app.polled.status.header.revision) - seen > FAR_BEHIND) {
                     stop.abort();
                 }
             },
@@ -275,32 +275,32 @@ function unfollow() {
     }
 }
 
-let told = []; // events that the view has not seen; null: all may have changed
-let telling = false;
+let queued = []; // events that the view has not seen; null: all may have changed
+let updating = false;
 
-// One reading at a time, however fast news come.
-async function news(events) {
-    told =
-        events === null || told === null || told.length > FAR_BEHIND ? null : told.concat(events);
-    if (telling) {
+// Updates the view, one update at a time however fast events arrive.
+async function onEvents(events) {
+    queued =
+        events === null || queued === null || queued.length > FAR_BEHIND ? null : queued.concat(events);
+    if (updating) {
         return;
     }
-    telling = true;
-    while (told === null || told.length > 0) {
-        const part = told;
+    updating = true;
+    while (queued === null || queued.length > 0) {
+        const part = queued;
         const began = Date.now();
-        told = [];
-        await attempt("view", () => view && view.news && view.news(part));
+        queued = [];
+        await attempt("view", () => view && view.onEvents && view.onEvents(part));
         draw();
-        const pauseMs = Math.max(REST_MS, REST * (Date.now() - began));
+        const pauseMs = Math.max(PAUSE_MIN_MS, PAUSE_FACTOR * (Date.now() - began));
         await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
-    telling = false;
+    updating = false;
 }
 
-// ---- which view ----
+// ---- routing ----
 
-// What a click or a key began: its failure is told, and what it changed is seen.
+// Runs a user action, reports its failure, and redraws.
 async function run(work) {
     await attempt("view", work);
     draw();
@@ -326,7 +326,7 @@ async function route() {
     }
 }
 
-// ---- who looks ----
+// ---- sign-in ----
 
 function leave() {
     api.signOut();
@@ -342,10 +342,10 @@ async function begin(why) {
     ["nav", "pulse", "age", "who", "notice", "main"].forEach((id) => fill(at(id), []));
     if (await api.needsSignIn()) {
         app.user = await signInForm(at("main"), why);
-        rights = null;
+        knownAuthRevision = null;
     }
-    problems.look = "";
-    await attempt("look", look);
+    problems.poll = "";
+    await attempt("poll", poll);
     await route();
     await tick();
 }
@@ -363,9 +363,9 @@ async function start(why = "") {
             return;
         }
         lostMs = error.status === 0 ? lostMs || Date.now() : 0;
-        problems.look = error.message;
+        problems.poll = error.message;
         drawNotice();
-        setTimeout(start, LOOK_MS);
+        setTimeout(start, POLL_MS);
     }
 }
 

@@ -1,10 +1,10 @@
-// The first view: is the cluster well, who leads, who lags, what was just changed and by whom?
+// The Overview: cluster health, the leader, lagging members and recent changes.
 
 import {call} from "./api.mjs";
 import {plain, sizeOf, spanOf} from "./bytes.mjs";
 import {drawChanges, drawOmitted, readChanges} from "./changes.mjs";
 import {h} from "./dom.mjs";
-import {storyOf} from "./health.mjs";
+import {timelineOf} from "./health.mjs";
 import {ago, badge, card, drawUnknown, hostOf, link, nowMs, table} from "./parts.mjs";
 
 const SHOWN = 12;
@@ -127,19 +127,19 @@ function selfCard({report, status}) {
     );
 }
 
-// The story is null until it has been read.
-function storyCard(story) {
+// The timeline is null until it has been read.
+function timelineCard(timeline) {
     return card(
         "Recent events",
-        !story?.length
-            ? h("p", {class: "quiet"}, story ? "No events." : "Loading ...")
+        !timeline?.length
+            ? h("p", {class: "quiet"}, timeline ? "No events." : "Loading ...")
             : h(
                   "table",
                   {class: "feed"},
                   h(
                       "tbody",
                       {},
-                      story
+                      timeline
                           .slice(0, SHOWN)
                           .map((note) =>
                               h(
@@ -196,9 +196,9 @@ export function overview(app) {
     }
 
     function draw() {
-        const {verdict, told, rows} = app;
+        const {verdict, polled, rows} = app;
         return (
-            told && [
+            polled && [
                 app.isStale() ? drawUnknown() : drawVerdict(verdict, rows),
                 h(
                     "div",
@@ -208,7 +208,7 @@ export function overview(app) {
                         {},
                         membersCard(rows, verdict.leader),
                         vitalsCard(rows),
-                        selfCard(told),
+                        selfCard(polled),
                     ),
                     h(
                         "div",
@@ -220,12 +220,12 @@ export function overview(app) {
                                 ? drawChanges(changes, SHOWN)
                                 : h("p", {class: "quiet"}, "Loading ..."),
                         ),
-                        storyCard(notes && storyOf(notes, rows, told.report.name)),
+                        timelineCard(notes && timelineOf(notes, rows, polled.report.name)),
                     ),
                 ),
             ]
         );
     }
 
-    return {title: "Overview", read, news: read, again: readNotes, everyMs: 2000, draw};
+    return {title: "Overview", read, onEvents: read, again: readNotes, everyMs: 2000, draw};
 }

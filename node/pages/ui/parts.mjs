@@ -1,4 +1,4 @@
-// Small pieces that several views show.
+// Small components that several views share.
 
 import {nameOf, plain, spanOf, toPath} from "./bytes.mjs";
 import {h} from "./dom.mjs";
@@ -86,7 +86,7 @@ export const keyLink = (key) => h("a", {href: keyPath(key)}, nameOf(key));
 
 export const hostOf = (url) => url.replace(/^https?:\/\//, "");
 
-// The console of another member. Its address comes from a member, and may be anything.
+// Links to another member's console. The address comes from a member and is untrusted.
 export function link(url) {
     if (!/^https?:\/\/[^/]+$/.test(url)) {
         return plain(url);

@@ -1,6 +1,6 @@
 // Ranges of keys: [from, to), where to is null for no end. Keys are strings of bytes (bytes.mjs).
 
-// The first key behind all that begin with the prefix; null: there is none.
+// Returns the first key after all keys with the prefix, or null if there is none.
 export function prefixEnd(prefix) {
     const cut = prefix.replace(/\xff+$/, "");
     return cut === ""
@@ -11,7 +11,7 @@ export function prefixEnd(prefix) {
 const isBefore = (key, end) => end === null || key < end;
 const least = (a, b) => (a === null ? b : b === null || a < b ? a : b);
 
-// As requests have it: a single key, or a range, where a zero byte stands for no end.
+// Converts to request fields: a single key, or a range in which a zero byte means no end.
 export function asRequest([from, to]) {
     if (to === from + "\0") {
         return {key: btoa(from)};
@@ -25,7 +25,7 @@ export function fromPermission({key = "", range_end: end = ""}) {
     return [from === "\0" ? "" : from, to === "" ? from + "\0" : to === "\0" ? null : to];
 }
 
-// In order, and joined where they touch.
+// Sorts the ranges and merges those that touch or overlap.
 export function joined(ranges) {
     const result = [];
     for (const [from, to] of [...ranges].sort((a, b) => (a[0] < b[0] ? -1 : 1))) {
@@ -39,7 +39,7 @@ export function joined(ranges) {
     return result;
 }
 
-// What of the ranges, which are joined, lies in [from, to).
+// Intersects merged ranges with [from, to).
 export function within(ranges, from, to) {
     return ranges
         .map(([low, high]) => [low > from ? low : from, least(high, to)])
@@ -57,21 +57,21 @@ export function covers(ranges, from, to) {
     );
 }
 
-// The child of a folder in which the key lies: the folder's own path and what follows to the next
-// slash. One at the very beginning belongs to the name, as in /app/.
+// Returns the directory's child that contains the key: the key up to the next slash. A slash
+// directly after the directory's path belongs to the name, as in /app/.
 export function childOf(folder, key) {
     const slash = key.indexOf("/", folder.length + 1);
     return slash < 0 ? key : key.slice(0, slash + 1);
 }
 
-// Whether a child is a folder; else it is a key. One with the folder's own name is a key in it.
+// Whether a child is a directory rather than a key. A child with the directory's own path is a key.
 export const isFolder = (path, folder = null) =>
     path.length > 1 && path.endsWith("/") && path !== folder;
 
 const behind = (path, folder) => (isFolder(path, folder) ? prefixEnd(path) : path + "\0");
 
-// Lists what is in a folder, without reading what lies deeper: of a folder with many keys the first
-// ones are seen, then the next request begins behind it. read(range, limit) gives {keys, more}.
+// Lists a directory's children without reading their descendants: after a page, the next request
+// starts after the last child. read(range, limit) returns {keys, more}.
 export async function listFolder(read, ranges, folder, after, want, pageSize = 100) {
     const end = folder === "" ? null : prefixEnd(folder);
     const found = [];

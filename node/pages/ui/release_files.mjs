@@ -107,7 +107,7 @@ export function releaseFiles(prefix, id, changed) {
 
     return {
         read,
-        async news(events) {
+        async onEvents(events) {
             const starts = [id, before].filter(Boolean).map((one) => prefix + "/releases/" + one);
             const touches = ({key}) =>
                 starts.some((start) => key.startsWith(start + "/") || key === start + ".json");

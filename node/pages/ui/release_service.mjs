@@ -158,7 +158,7 @@ export function serviceView(app, prefix) {
     return {
         read: () => read(true),
         again: () => read(false),
-        async news(events) {
+        async onEvents(events) {
             const under = (start) =>
                 events === null || events.some(({key}) => key.startsWith(start));
             if (

@@ -128,7 +128,7 @@ function summaryView(app) {
         read,
         again: () => (ready ? undefined : read()),
         prefixes: () => [...(finder?.found ?? [])],
-        async news(events) {
+        async onEvents(events) {
             const removesRelease = ({key, deleted}) => deleted && /\/current$/.test(key);
             if (events === null || !finder || events.some(removesRelease)) {
                 return read();
@@ -191,7 +191,7 @@ export function releases(app) {
             return open.read();
         },
         again: () => open?.again?.(),
-        news: (events) => open?.news?.(events),
+        onEvents: (events) => open?.onEvents?.(events),
         draw: () =>
             isRelease
                 ? open.draw()

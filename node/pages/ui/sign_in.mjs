@@ -1,11 +1,11 @@
-// Name and password, once: the member gives a token for them.
+// The sign-in form, which exchanges a user name and password for an auth token.
 
 import {Refused, signIn} from "./api.mjs";
 import {fill, h} from "./dom.mjs";
 
 const REFUSED = "etcdserver: authentication failed, invalid user ID or password";
 
-// Resolves with the name when somebody has signed in.
+// Resolves with the user name after a successful sign-in.
 export function signInForm(parent, why) {
     return new Promise((resolve) => {
         const name = h("input", {

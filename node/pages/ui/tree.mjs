@@ -1,4 +1,4 @@
-// Keys as folders, by their slashes. Only what is open is read, and of that a page at a time.
+// Shows keys as a tree, split at slashes. Only expanded directories are read, a page at a time.
 
 import {nameOf} from "./bytes.mjs";
 import {h} from "./dom.mjs";
@@ -6,12 +6,12 @@ import {keyPath} from "./parts.mjs";
 import {childOf, isFolder, listFolder} from "./ranges.mjs";
 
 const PAGE = 200;
-const DEEPEST = 9; // further ones are not moved in any more
+const DEEPEST = 9; // deeper levels are not indented further
 
-// read(range, limit) gives {keys, more}; changed() is called when there is something to draw.
+// read(range, limit) returns {keys, more}; changed() is called when a redraw is needed.
 export function tree(read, ranges, changed) {
     const open = new Map([["", null]]); // by path: {found, more}, null: not read yet
-    let current = null; // where the tab key comes in
+    let current = null; // the row that the Tab key focuses
     let selected = null;
 
     async function load(folder, after = null) {
@@ -37,7 +37,7 @@ export function tree(read, ranges, changed) {
         open.set(folder, null);
         changed();
         await load(folder);
-        // A folder with nothing but another folder in it opens that one, too.
+        // If the only child is a directory, expand it too.
         const {found} = open.get(folder);
         if (found.length === 1 && isFolder(found[0], folder) && !open.has(found[0])) {
             await toggle(found[0]);
@@ -45,7 +45,7 @@ export function tree(read, ranges, changed) {
         changed();
     }
 
-    // All rows that are seen, in order.
+    // Returns all visible rows, in order.
     function rows(folder = "", level = 1) {
         const list = open.get(folder);
         if (!list) {
@@ -129,7 +129,7 @@ export function tree(read, ranges, changed) {
     }
 
     return {
-        // Opens the folders in which the key lies.
+        // Expands the directories that contain the key.
         async show(key) {
             selected = key;
             current = "=" + key;
@@ -145,8 +145,9 @@ export function tree(read, ranges, changed) {
             }
         },
 
-        // events as of watch(): folders that are open and have new or lost children are read again.
-        async news(events) {
+        // Takes events as watch() delivers them, and reloads the expanded directories whose
+        // children changed.
+        async onEvents(events) {
             const stale = new Set(events === null ? open.keys() : []);
             for (const {key, deleted} of events || []) {
                 for (const [folder, list] of open) {

@@ -1,16 +1,17 @@
-// Draws a value, or the difference of two. A value is {bytes, lines}; one that is no text has none.
+// Draws a value, or the difference between two. A value is {bytes, lines}; lines is null if it is
+// binary.
 
 import {dump, linesOf, sizeOf} from "./bytes.mjs";
 import {commonEnds, folded, sideBySide} from "./diff.mjs";
 import {h} from "./dom.mjs";
 
-const MOST_LINES = 2000;
-const MOST_LENGTH = 2000; // of a line
+const MAX_LINES = 2000;
+const MAX_LENGTH = 2000; // of a line
 const DUMPED = 1024;
 
 export const valueOf = (bytes) => ({bytes, lines: linesOf(bytes)});
 
-const cut = (line) => (line.length > MOST_LENGTH ? line.slice(0, MOST_LENGTH) + " ..." : line);
+const cut = (line) => (line.length > MAX_LENGTH ? line.slice(0, MAX_LENGTH) + " ..." : line);
 
 function drawText(text) {
     return h("pre", {class: "value", tabindex: "0"}, text);
@@ -19,7 +20,7 @@ function drawText(text) {
 const drawRestLines = (rest, showAll) =>
     rest > 0 && h("p", {class: "rest"}, rest.toLocaleString("en") + " more lines ", showAll());
 
-// showAll: a button for the rest, or null when all lines are to be there.
+// showAll creates a button that reveals the rest; if it is null, all lines are drawn.
 export function drawValue({bytes, lines}, showAll) {
     if (lines === null) {
         const what = bytes.length > DUMPED ? "; showing the first KiB:" : ":";
@@ -28,11 +29,11 @@ export function drawValue({bytes, lines}, showAll) {
             drawText(dump(bytes, DUMPED).join("\n")),
         ];
     }
-    const rows = showAll ? lines.slice(0, MOST_LINES) : lines;
+    const rows = showAll ? lines.slice(0, MAX_LINES) : lines;
     return [drawText(rows.map(cut).join("\n")), drawRestLines(lines.length - rows.length, showAll)];
 }
 
-// What two lines do not have in common is marked.
+// Highlights the part in which two lines differ.
 function drawMarked(name, text, partner) {
     if (partner === null) {
         return h(name, {}, text);
@@ -77,7 +78,7 @@ export function comparer() {
 
 const NO_LINES = [];
 
-// null stands for a value that was not there; names: what the two are called; compare: a comparer.
+// A null value was absent. `names` labels the two sides, and `compare` comes from comparer().
 export function drawDifference([left, right], names, showAll, compare) {
     if ([left, right].some((value) => value && value.lines === null)) {
         const draw = (value, i) =>
@@ -89,7 +90,7 @@ export function drawDifference([left, right], names, showAll, compare) {
         return [h("p", {class: "quiet"}, "No differences."), right && drawValue(right, showAll)];
     }
     const all = showAll ? folded(rows) : rows;
-    const seen = showAll ? all.slice(0, MOST_LINES) : all;
+    const seen = showAll ? all.slice(0, MAX_LINES) : all;
     const table = h(
         "table",
         {class: "diff"},

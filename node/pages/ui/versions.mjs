@@ -1,4 +1,4 @@
-// One key: what it is, who changed it when, and two of its versions side by side.
+// The view of one key: its value, its history, and two versions side by side.
 
 import {call} from "./api.mjs";
 import {sizeOf, spanOf} from "./bytes.mjs";
@@ -9,12 +9,12 @@ import {isPrivate} from "./releases_read.mjs";
 import {comparer, drawDifference, drawValue, valueOf} from "./values.mjs";
 
 const PAGE = 30;
-const MOST_KEPT = 20; // values
+const MAX_CACHED = 20; // values
 
 export function keyVersions(key, changed) {
     let changes = null;
     let listedAt = null; // the revision at which changes was read
-    let next = null; // to go on reading
+    let next = null; // the request for the next page
     let chosen = null; // a revision; null: the newest
     let other = "before"; // "before", "none", or a revision
     let all = false; // every line
@@ -63,7 +63,7 @@ export function keyVersions(key, changed) {
     async function readPair() {
         if (changes.length > 0) {
             const {right, left} = pair();
-            if (values.size > MOST_KEPT) {
+            if (values.size > MAX_CACHED) {
                 values.clear();
             }
             await Promise.all([readValue(revisionOf(right)), readValue(left)]);

@@ -11,7 +11,7 @@ const {childOf, fromPermission, joined, listFolder, prefixEnd, within} = await f
 const {folded, sideBySide} = await from("diff");
 const {grouped, readChanges} = await from("changes");
 const {finder} = await from("find");
-const {judge, membersOf, storyOf} = await from("health");
+const {assess, membersOf, timelineOf} = await from("health");
 const {compareFiles} = await from("release_files");
 const {isFailing, readService, releaseFinder, serviceFinder} = await from("releases_read");
 const {readAll} = await from("scan");
@@ -65,7 +65,7 @@ function told(change = {}) {
 
 function verdict(change) {
     const one = told(change);
-    return judge(one, membersOf(one, 4990));
+    return assess(one, membersOf(one, 4990));
 }
 
 const tests = {
@@ -159,7 +159,7 @@ const tests = {
         const find = (text) => names.find(text, (now) => (last = now));
         await find("need");
         assert.deepEqual([last.keys, last.all], [["/k/Needle"], true]);
-        names.news([
+        names.onEvents([
             {key: "/k/Needle", deleted: true},
             {key: "/a/needless", deleted: false},
         ]);
@@ -362,7 +362,7 @@ const tests = {
     "a stall of less than a second has a duration"() {
         const notes = ["640", "2500"].map((lasted_ms) => ({kind: "NOTE_LOOP_STALLED", lasted_ms}));
         assert.deepEqual(
-            storyOf(notes, [], "m1").map((note) => note.text),
+            timelineOf(notes, [], "m1").map((note) => note.text),
             ["The event loop was blocked for 2 s", "The event loop was blocked for 640 ms"],
         );
     },
