@@ -1,7 +1,7 @@
 /* Writes member events to the diagnostic journal, by polling the member's components once
  * per loop iteration for changes. */
-#ifndef KVD_NODE_SELF_NOTES_H
-#define KVD_NODE_SELF_NOTES_H
+#ifndef KVD_NODE_HEALTH_SELF_NOTES_H
+#define KVD_NODE_HEALTH_SELF_NOTES_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "node/self_notes.h"
+#include "node/health/self_notes.h"
 
 #include <stdlib.h>
 #include <string.h>
