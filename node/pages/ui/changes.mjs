@@ -71,7 +71,9 @@ export function grouped(changes, inside = "") {
         }
         last.keys.get(key).times++;
     }
-    return rows.flatMap((row) => (row.keys.size > MAX_FOLDER_KEYS ? [row] : [...row.keys.values()]));
+    return rows.flatMap((row) =>
+        row.keys.size > MAX_FOLDER_KEYS ? [row] : [...row.keys.values()],
+    );
 }
 
 function drawRow(row) {

@@ -6,7 +6,7 @@
 import * as api from "./api.mjs";
 import {fromPath, plain, spanOf} from "./bytes.mjs";
 import {fill, h} from "./dom.mjs";
-import {furthestOf, assess, membersOf} from "./health.mjs";
+import {assess, furthestOf, membersOf} from "./health.mjs";
 import {keys} from "./keys.mjs";
 import {locks} from "./locks.mjs";
 import {overview} from "./overview.mjs";
@@ -281,7 +281,9 @@ let updating = false;
 // Updates the view, one update at a time however fast events arrive.
 async function onEvents(events) {
     queued =
-        events === null || queued === null || queued.length > FAR_BEHIND ? null : queued.concat(events);
+        events === null || queued === null || queued.length > FAR_BEHIND
+            ? null
+            : queued.concat(events);
     if (updating) {
         return;
     }
