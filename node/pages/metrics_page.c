@@ -535,7 +535,7 @@ static void add_peers(struct buf *out, const struct metrics *m, uint64_t own_id)
 _Static_assert(RPC_NMETHODS <= METRIC_METHODS, "each method is counted");
 
 #define RPC_SERVICE(service, descriptor) SERVICE_##service,
-#define RPC_METHOD(service, method, kind, start, needs, flags)
+#define RPC_METHOD(...)
 enum service {
 #include "node/rpc/rpc.def"
 };
@@ -543,7 +543,7 @@ enum service {
 #undef RPC_METHOD
 
 #define RPC_SERVICE(service, descriptor) [SERVICE_##service] = &(descriptor),
-#define RPC_METHOD(service, method, kind, start, needs, flags)
+#define RPC_METHOD(...)
 static const ProtobufCServiceDescriptor *const services[] = {
 #include "node/rpc/rpc.def"
 };
@@ -551,7 +551,7 @@ static const ProtobufCServiceDescriptor *const services[] = {
 #undef RPC_METHOD
 
 #define RPC_SERVICE(service, descriptor)
-#define RPC_METHOD(service, method, kind, start, needs, flags)                           \
+#define RPC_METHOD(service, method, kind, ...)                                           \
     [RPC_##service##_##method] = {SERVICE_##service, #method, METHOD_TYPE_##kind},
 #define METHOD_TYPE_UNARY         "unary"
 #define METHOD_TYPE_SERVER_STREAM "server_stream"

@@ -14,62 +14,6 @@
 
 /* ---- what a request is about ---- */
 
-#define TOLD_MAX 4
-
-/* The fields that are told of each method's request, also where they are deep in it; no
- * other one ever is. Of a sign-in there are none: a password may stand where the name
- * belongs. */
-static const char *const told[RPC_NMETHODS][TOLD_MAX] = {
-    [RPC_KV_Range] = {"key", "range_end"},
-    [RPC_KV_RangeStream] = {"key", "range_end"},
-    [RPC_KV_Put] = {"key"},
-    [RPC_KV_DeleteRange] = {"key", "range_end"},
-    [RPC_KV_Txn] = {"key", "range_end"},
-    [RPC_KV_Compact] = {"revision"},
-    [RPC_History_AdvanceRevision] = {"revision"},
-    [RPC_Sharing_SetQuota] = {"prefix", "max_bytes", "max_keys"},
-    [RPC_Sharing_DeleteQuota] = {"prefix"},
-    [RPC_Sharing_SetLeaseOwnership] = {"enabled"},
-    [RPC_Watch_Watch] = {"key", "range_end"},
-    [RPC_Lease_LeaseRevoke] = {"ID"},
-    [RPC_Lease_LeaseKeepAlive] = {"ID"},
-    [RPC_Lease_LeaseTimeToLive] = {"ID"},
-    [RPC_Cluster_MemberAdd] = {"peerURLs"},
-    [RPC_Cluster_MemberRemove] = {"ID"},
-    [RPC_Cluster_MemberUpdate] = {"ID", "peerURLs"},
-    [RPC_Cluster_MemberPromote] = {"ID"},
-    [RPC_Maintenance_Alarm] = {"action", "alarm"},
-    [RPC_Maintenance_HashKV] = {"revision"},
-    [RPC_Maintenance_MoveLeader] = {"targetID"},
-    [RPC_Maintenance_Downgrade] = {"action", "version"},
-    [RPC_Auth_UserAdd] = {"name"},
-    [RPC_Auth_UserGet] = {"name"},
-    [RPC_Auth_UserDelete] = {"name"},
-    [RPC_Auth_UserChangePassword] = {"name"},
-    [RPC_Auth_UserGrantRole] = {"user", "role"},
-    [RPC_Auth_UserRevokeRole] = {"name", "role"},
-    [RPC_Auth_RoleAdd] = {"name"},
-    [RPC_Auth_RoleGet] = {"role"},
-    [RPC_Auth_RoleDelete] = {"role"},
-    [RPC_Auth_RoleGrantPermission] = {"name", "permType", "key", "range_end"},
-    [RPC_Auth_RoleRevokePermission] = {"role", "key", "range_end"},
-    [RPC_Lock_Lock] = {"name"},
-    [RPC_Lock_Unlock] = {"key"},
-    [RPC_Election_Campaign] = {"name"},
-    [RPC_Election_Proclaim] = {"name"},
-    [RPC_Election_Leader] = {"name"},
-    [RPC_Election_Observe] = {"name"},
-    [RPC_Election_Resign] = {"name"},
-    [RPC_KvdLock_Acquire] = {"name"},
-    [RPC_KvdLock_Release] = {"name"},
-    [RPC_KvdLock_List] = {"prefix"},
-    [RPC_KvdLock_Inspect] = {"name"},
-    [RPC_Diagnosis_Top] = {"prefix"},
-    [RPC_Diagnosis_DiskUsage] = {"prefix"},
-    [RPC_History_Changes] = {"key", "range_end"},
-    [RPC_KvdLock_ForceRelease] = {"name", "token", "reason"}, /* the fencing token */
-};
-
 struct about {
     char *text;
     size_t len;
@@ -203,12 +147,16 @@ static void add_values(struct about *about, const ProtobufCFieldDescriptor *fiel
     }
 }
 
-static bool is_told(const char *const names[TOLD_MAX], const char *name)
+/* Whether name is one of the space-separated names. */
+static bool is_audited(const char *names, const char *name)
 {
-    for (size_t i = 0; i < TOLD_MAX && names[i] != NULL; i++) {
-        if (strcmp(names[i], name) == 0) {
+    while (*names != '\0') {
+        size_t len = strcspn(names, " ");
+
+        if (slice_eq(slice_of(names, len), slice_str(name))) {
             return true;
         }
+        names += len + (names[len] == ' ');
     }
     return false;
 }
@@ -235,7 +183,7 @@ static size_t messages_in(const ProtobufCMessage *message,
 }
 
 static void add_message(struct about *about, const ProtobufCMessage *message,
-                        const char *const names[TOLD_MAX])
+                        const char *names)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
 
@@ -249,7 +197,7 @@ static void add_message(struct about *about, const ProtobufCMessage *message,
             for (size_t j = 0; j < n; j++) {
                 add_message(about, inner[j], names);
             }
-        } else if (is_told(names, field->name)) {
+        } else if (is_audited(names, field->name)) {
             add_values(about, field, message);
         }
     }
@@ -259,9 +207,10 @@ void audit_about(enum rpc_id method, const ProtobufCMessage *request,
                  char out[AUDIT_ABOUT_MAX])
 {
     struct about about = {.text = out};
+    const char *names = request != NULL ? rpc_get(method)->audited : "";
 
-    if (request != NULL && told[method][0] != NULL) {
-        add_message(&about, request, told[method]);
+    if (names[0] != '\0') {
+        add_message(&about, request, names);
     }
     if (about.full) {
         while (about.len > 0 && (uint8_t)out[about.len - 1] >= 0x80) {

@@ -6,35 +6,14 @@
 #include "node/node_parts.h"
 #include "node/rpc/handlers.h"
 
-/* Each proposes one command and replies with its result; see kv/request/requests.c. */
-static const bool takes_id[RPC_NMETHODS] = {
-    [RPC_KV_Put] = true,
-    [RPC_KV_DeleteRange] = true,
-    [RPC_KV_Txn] = true,
-    [RPC_KV_Compact] = true,
-    [RPC_Lease_LeaseGrant] = true,
-    [RPC_Lease_LeaseRevoke] = true,
-    [RPC_Auth_UserAdd] = true,
-    [RPC_Auth_UserDelete] = true,
-    [RPC_Auth_UserChangePassword] = true,
-    [RPC_Auth_UserGrantRole] = true,
-    [RPC_Auth_UserRevokeRole] = true,
-    [RPC_Auth_RoleAdd] = true,
-    [RPC_Auth_RoleDelete] = true,
-    [RPC_Auth_RoleGrantPermission] = true,
-    [RPC_Auth_RoleRevokePermission] = true,
-    [RPC_KvdLock_Release] = true,
-    [RPC_KvdLock_ForceRelease] = true,
-};
-
 enum api_status request_id_take(struct call *call, const struct wire_metadata *metadata)
 {
-    enum rpc_need needs = rpc_get(call->method)->needs;
+    const struct rpc_method *method = rpc_get(call->method);
     uint8_t *id;
 
     /* etcd's Go client authenticates with the metadata of the write that it retries. */
-    if (!takes_id[call->method]) {
-        return needs == RPC_NEEDS_WRITE || needs == RPC_NEEDS_ADMIN
+    if ((method->flags & RPC_REQUEST_ID) == 0) {
+        return method->needs == RPC_NEEDS_WRITE || method->needs == RPC_NEEDS_ADMIN
                    ? API_REQUEST_ID_UNUSED
                    : API_OK;
     }

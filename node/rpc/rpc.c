@@ -22,9 +22,9 @@
 
 static const struct rpc_method methods[RPC_NMETHODS] = {
 #define RPC_SERVICE(service, descriptor)
-#define RPC_METHOD(service, method, kind, start, needs, flags)                           \
-    [RPC_##service##_##                                                                  \
-        method] = {#service, #method, RPC_##kind, RPC_NEEDS_##needs, flags, start},
+#define RPC_METHOD(service, method, kind, start, needs, flags, audited)                  \
+    [RPC_##service##_##method] = {#service, #method, RPC_##kind, RPC_NEEDS_##needs,      \
+                                  flags,    audited, start},
 #include "node/rpc/rpc.def"
 #undef RPC_METHOD
 #undef RPC_SERVICE
@@ -33,8 +33,8 @@ static const struct rpc_method methods[RPC_NMETHODS] = {
 /* Methods of services, counted in order of rpc.def: a service's rows begin where the
  * place of its own marker, less the markers before it, says. */
 enum place {
-#define RPC_SERVICE(service, descriptor)                       PLACE_##service,
-#define RPC_METHOD(service, method, kind, start, needs, flags) PLACE_##service##_##method,
+#define RPC_SERVICE(service, descriptor) PLACE_##service,
+#define RPC_METHOD(service, method, ...) PLACE_##service##_##method,
 #include "node/rpc/rpc.def"
 #undef RPC_METHOD
 #undef RPC_SERVICE
@@ -42,7 +42,7 @@ enum place {
 
 enum service_id {
 #define RPC_SERVICE(service, descriptor) SERVICE_##service,
-#define RPC_METHOD(service, method, kind, start, needs, flags)
+#define RPC_METHOD(...)
 #include "node/rpc/rpc.def"
 #undef RPC_METHOD
 #undef RPC_SERVICE
@@ -55,7 +55,7 @@ static const struct {
 } services[NSERVICES] = {
 #define RPC_SERVICE(service, descriptor)                                                 \
     {&descriptor, (unsigned)PLACE_##service - (unsigned)SERVICE_##service},
-#define RPC_METHOD(service, method, kind, start, needs, flags)
+#define RPC_METHOD(...)
 #include "node/rpc/rpc.def"
 #undef RPC_METHOD
 #undef RPC_SERVICE

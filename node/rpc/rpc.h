@@ -11,7 +11,7 @@ struct call;
 
 enum rpc_id {
 #define RPC_SERVICE(service, descriptor)
-#define RPC_METHOD(service, method, kind, start, needs, flags) RPC_##service##_##method,
+#define RPC_METHOD(service, method, ...) RPC_##service##_##method,
 #include "node/rpc/rpc.def"
 #undef RPC_METHOD
 #undef RPC_SERVICE
@@ -43,6 +43,9 @@ enum rpc_flag {
     RPC_SECRET = 1 << 7,  /* brings a password or a token: none of it stays in memory */
     RPC_LEARNER = 1 << 8, /* a learner answers it, too; of reads, serializable ones */
     RPC_QUORUM = 1 << 9,  /* an isolated or lagging member rejects it: availability.h */
+    /* Accepts a request ID. The handler must propose one command and reply with its
+     * result; see kv/request/requests.c. */
+    RPC_REQUEST_ID = 1 << 10,
 };
 
 struct rpc_method {
@@ -51,6 +54,7 @@ struct rpc_method {
     enum rpc_kind kind;
     enum rpc_need needs;
     unsigned flags;
+    const char *audited; /* request fields for the audit log, separated by spaces */
     /* Begins a call whose request was decoded; ends it now or later by call_reply or
      * call_fail. NULL: this version does not have it. */
     void (*start)(struct call *call);
