@@ -76,7 +76,7 @@ static void on_fact(void *owner, const struct kv_fact *fact)
 {
     struct node *node = owner;
 
-    fact_notes_hear(&node->self_notes.facts, fact);
+    fact_notes_record(&node->self_notes.facts, fact);
 }
 
 static void on_frame(void *owner, uint64_t from, const struct link_frame *frame)

@@ -5,10 +5,10 @@
 
 #include "node/node_parts.h"
 
-#define LOOK_MS   1000
-#define LOST_MS   1000   /* a link that is down for less is no news */
-#define JUMP_MS   1000   /* so is a clock that is corrected by less */
-#define WRITES_MS 300000 /* between two looks at the writes of the log */
+#define CHECK_MS  1000
+#define LOST_MS   1000   /* shorter outages are not recorded */
+#define JUMP_MS   1000   /* smaller clock corrections are not recorded */
+#define WRITES_MS 300000 /* between two samples of the log's write latency */
 
 static Kvd__V1__Note note_new(const struct node *node, Kvd__V1__NoteKind kind)
 {
@@ -46,9 +46,9 @@ static void add_text(struct node *node, Kvd__V1__NoteKind kind, const char *text
     add(node, &note);
 }
 
-/* ---- what changes ---- */
+/* ---- detecting changes ---- */
 
-static void look_at_leader(struct node *node)
+static void check_leader(struct node *node)
 {
     struct self_notes *mine = &node->self_notes;
 
@@ -58,8 +58,9 @@ static void look_at_leader(struct node *node)
     }
 }
 
-/* A write that is over is noted with its time; one that does not end, when it stalls. */
-static void look_at_disk(struct node *node)
+/* A slow write is recorded with its duration when it ends, and a hung one when it
+ * stalls. */
+static void check_disk(struct node *node)
 {
     struct self_notes *mine = &node->self_notes;
     const struct slow_write *write = slow_writes_last(&node->calls.slow_writes);
@@ -83,7 +84,7 @@ static void look_at_disk(struct node *node)
     }
 }
 
-static void look_at_alarms(struct node *node)
+static void check_alarms(struct node *node)
 {
     static const char *const names[] = {[ETCDSERVERPB__ALARM_TYPE__NOSPACE] = "NOSPACE",
                                         [ETCDSERVERPB__ALARM_TYPE__CORRUPT] = "CORRUPT"};
@@ -101,7 +102,7 @@ static void look_at_alarms(struct node *node)
     }
 }
 
-static void look_at_peer(struct node *node, const struct member *peer, uint64_t now_ms)
+static void check_peer(struct node *node, const struct member *peer, uint64_t now_ms)
 {
     struct noted_peer *seen = &node->self_notes.peers[peer->place];
 
@@ -134,8 +135,8 @@ uint64_t self_notes_peer_down_ms(const struct node *node, const struct member *p
     return seen->id == peer->id && seen->down_ms != 0 ? now_ms - seen->down_ms : 0;
 }
 
-/* Who reads the notes corrects those before by this. */
-static void look_at_clock(struct node *node, uint64_t now_ms)
+/* Readers use this note to correct the times of earlier notes. */
+static void check_clock(struct node *node, uint64_t now_ms)
 {
     struct self_notes *mine = &node->self_notes;
     int64_t clock_ms = env_wall_ms(node->env) - (int64_t)now_ms;
@@ -147,18 +148,18 @@ static void look_at_clock(struct node *node, uint64_t now_ms)
     mine->clock_ms = clock_ms;
 }
 
-static void look_each_second(struct node *node, uint64_t now_ms)
+static void check_each_second(struct node *node, uint64_t now_ms)
 {
     struct self_notes *mine = &node->self_notes;
 
-    if (now_ms < mine->look_ms) {
+    if (now_ms < mine->check_ms) {
         return;
     }
-    mine->look_ms = now_ms + LOOK_MS;
-    look_at_clock(node, env_mono_ms(node->env));
+    mine->check_ms = now_ms + CHECK_MS;
+    check_clock(node, env_mono_ms(node->env));
     for (size_t i = 0; i < node->members.n; i++) {
         if (node->members.items[i].id != node->members.self) {
-            look_at_peer(node, &node->members.items[i], now_ms);
+            check_peer(node, &node->members.items[i], now_ms);
         }
     }
     if (now_ms >= mine->writes_ms[1] + WRITES_MS) {
@@ -173,10 +174,10 @@ void self_notes_turn(struct node *node, uint64_t now_ms)
 {
     struct self_notes *mine = &node->self_notes;
 
-    look_at_leader(node);
-    look_at_disk(node);
-    look_at_alarms(node);
-    look_each_second(node, now_ms);
+    check_leader(node);
+    check_disk(node);
+    check_alarms(node);
+    check_each_second(node, now_ms);
     fact_notes_settle(&mine->facts, node->kv, node->status.leader, node->status.term);
     notes_turn(&mine->notes, now_ms, node->disk_health.lacks & DISK_FULL);
 }
@@ -199,7 +200,7 @@ void self_notes_backup(struct node *node)
     add_about(node, KVD__V1__NOTE_KIND__NOTE_BACKUP, 0, 0);
 }
 
-/* ---- writes of the log ---- */
+/* ---- Raft log writes ---- */
 
 static int64_t bucket_ms(size_t bucket)
 {

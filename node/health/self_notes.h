@@ -30,7 +30,7 @@ struct self_notes {
     unsigned alarms;
     struct noted_peer peers[LIMIT_MEMBERS]; /* by member slot */
     int64_t clock_ms;                       /* wall clock minus monotonic clock */
-    uint64_t look_ms;
+    uint64_t check_ms;
     struct metric_histogram writes[2]; /* earlier samples, oldest first */
     uint64_t writes_ms[2];             /* their times */
 };

@@ -3,7 +3,7 @@
 #include "api/bytes.h"
 #include "base/limits.h"
 
-#define ARENA_MAX (64 * MIB) /* notes_take bounds what comes in */
+#define ARENA_MAX (64 * MIB) /* notes_take limits the input */
 
 struct fact_note {
     struct fact_note *next;
@@ -50,8 +50,8 @@ static Kvd__V1__NoteClient *client_new(struct arena *arena, struct slice user,
     return client;
 }
 
-static Kvd__V1__NoteClient *doer_of(struct arena *arena,
-                                    const Kvd__Command__Client *client)
+static Kvd__V1__NoteClient *actor_of(struct arena *arena,
+                                     const Kvd__Command__Client *client)
 {
     const char *user = client->user[0] != '\0' ? client->user : client->certificate;
 
@@ -74,12 +74,12 @@ static void copy_keys(struct fact_notes *facts, const struct kv_fact *fact,
 
 static enum notes_kind kind_of(const struct kv_fact *fact)
 {
-    bool let_go = fact->cause == KV_CAUSE_CLIENT || fact->cause == KV_CAUSE_REVOKED;
+    bool released = fact->cause == KV_CAUSE_CLIENT || fact->cause == KV_CAUSE_REVOKED;
 
-    return fact->kind == KV_FACT_LOCK_GOT || let_go ? NOTES_GOT : NOTES_LOST;
+    return fact->kind == KV_FACT_LOCK_GOT || released ? NOTES_GOT : NOTES_LOST;
 }
 
-void fact_notes_hear(struct fact_notes *facts, const struct kv_fact *fact)
+void fact_notes_record(struct fact_notes *facts, const struct kv_fact *fact)
 {
     static const Kvd__V1__NoteKind kinds[] = {
         [KV_FACT_LOCK_GOT] = KVD__V1__NOTE_KIND__NOTE_LOCK_GOT,
@@ -114,13 +114,13 @@ void fact_notes_hear(struct fact_notes *facts, const struct kv_fact *fact)
         note->text = arena_text(&facts->arena, fact->reason);
     }
     if (fact->client != NULL) {
-        note->by = doer_of(&facts->arena, fact->client);
+        note->by = actor_of(&facts->arena, fact->client);
     }
     *facts->end = item;
     facts->end = &item->next;
 }
 
-/* ---- afterwards ---- */
+/* ---- after the entry was applied ---- */
 
 static bool is_client(const Kvd__V1__NoteClient *client, const struct kv_holder *holder)
 {
@@ -128,9 +128,9 @@ static bool is_client(const Kvd__V1__NoteClient *client, const struct kv_holder 
            slice_eq(slice_str(client->user), holder->user);
 }
 
-/* What the holder said of itself is read only where somebody will ask who it was: most
- * locks are got and let go by the same client, over and over. Not 0: what it waits for.
- */
+/* Reads the holder's own record only if another client ended the hold, because most locks
+ * are repeatedly acquired and released by one client. Returns the pending prefetch job,
+ * or 0. */
 static uint64_t add_holder(struct fact_notes *facts, struct kv *kv,
                            struct fact_note *item)
 {

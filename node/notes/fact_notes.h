@@ -19,7 +19,7 @@ struct fact_notes {
 
 void fact_notes_init(struct fact_notes *facts, struct notes *notes);
 
-void fact_notes_hear(struct fact_notes *facts, const struct kv_fact *fact);
+void fact_notes_record(struct fact_notes *facts, const struct kv_fact *fact);
 
 /* Call once per loop iteration, after applying entries. leader and term identify the
  * clock that timestamps the entries. */

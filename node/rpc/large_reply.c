@@ -13,7 +13,7 @@
 #include "base/varint.h"
 #include "kv/pin.h"
 
-#define LONG_VALUE    (64 * KIB) /* a page, where they are largest */
+#define LONG_VALUE    (64 * KIB) /* the largest page size */
 #define STAGE_BYTES   (16 * KIB)
 #define PACKED_PART   (512 * KIB)
 #define LISTED_PART   LIMIT_RANGE_BYTES  /* so that a chunk of RangeStream is one part */
@@ -28,10 +28,10 @@ struct large_reply {
     struct kv_reader *reader;
     struct kv_pin pin; /* for the listings of a Txn that have no reader yet */
     size_t size;
-    size_t left;   /* not queued */
+    size_t left;   /* bytes not yet queued */
     size_t packed; /* bytes in this part */
     size_t listed;
-    bool has_started; /* the packer */
+    bool has_started; /* the packer has started */
     enum api_status status;
     size_t n_staged;
     uint8_t stage[STAGE_BYTES]; /* protobuf-c appends a few bytes at a time */
@@ -85,7 +85,7 @@ static size_t range_size(const Etcdserverpb__RangeResponse *range)
            (listing != NULL ? listing->size : 0);
 }
 
-/* Of a ResponseOp, or of a RangeStreamResponse: in both the range is field 1. */
+/* The size of a ResponseOp or RangeStreamResponse; in both the range is field 1. */
 static size_t wrapper_size(const ProtobufCMessage *reply, size_t i)
 {
     const Etcdserverpb__RangeResponse *range = range_at(reply, i);
@@ -132,7 +132,7 @@ static void fail(struct large_reply *large, enum api_status status)
 
 static void flush(struct large_reply *large)
 {
-    uint8_t *room;
+    uint8_t *space;
 
     if (!large_reply_has_begun(large) && !wire_message_open(large->stream, large->size)) {
         fail(large, API_RESPONSE_TOO_LARGE);
@@ -140,12 +140,12 @@ static void flush(struct large_reply *large)
     if (large->n_staged == 0) {
         return;
     }
-    room = wire_message_part(large->stream, large->n_staged);
-    if (room == NULL) {
+    space = wire_message_part(large->stream, large->n_staged);
+    if (space == NULL) {
         fail(large, API_CANCELED);
         return;
     }
-    memcpy(room, large->stage, large->n_staged);
+    memcpy(space, large->stage, large->n_staged);
     large->left -= large->n_staged;
     large->packed += large->n_staged;
     large->n_staged = 0;

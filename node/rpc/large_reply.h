@@ -16,13 +16,12 @@
 
 struct large_reply;
 
-/* For a result of a read of the state: the memory that sending its listings takes; 0 if
- * it has none. */
+/* Returns the memory needed to send the listings of a read's result; 0 if it has none. */
 size_t large_reply_memory(const struct kv *kv, const ProtobufCMessage *result);
 
 /* Large values must be on the heap and owned by the reply, and must not be read
  * afterward. kv: NULL if the reply has no listings; otherwise it is a RangeResponse, a
- * RangeStreamResponse or a TxnResponse that kv returned in this turn. */
+ * RangeStreamResponse or a TxnResponse that kv returned in this loop iteration. */
 struct large_reply *large_reply_open(const ProtobufCMessage *reply, struct kv *kv,
                                      struct wire_call *stream);
 

@@ -28,9 +28,9 @@ struct range_stream {
     Etcdserverpb__RangeRequest part;           /* to be read next */
     Etcdserverpb__RangeStreamResponse message; /* being sent */
     struct kv_pin pin;                         /* if the client named no revision */
-    uint8_t *from;    /* its key, behind the part before; or NULL */
+    uint8_t *from;    /* its start key, after the previous part; or NULL */
     int64_t limit;    /* keys that are still wanted; 0: all */
-    int64_t keys;     /* in a part */
+    int64_t keys;     /* per part */
     int64_t revision; /* the header's; 0: nothing was read yet */
     int64_t sent;     /* keys */
     int64_t count;    /* keys in the whole range; -1: not counted */
@@ -66,8 +66,8 @@ static void read_part(struct call *call)
     call_finish_read(call, status, (ProtobufCMessage *)reply);
 }
 
-/* The first name behind this one. */
-static void go_on_behind(struct range_stream *stream, struct slice name)
+/* Starts the next part at the first possible key after name. */
+static void resume_after(struct range_stream *stream, struct slice name)
 {
     uint8_t *from = mem_alloc(name.len + 1);
 
@@ -86,7 +86,7 @@ static void prepare_next(struct range_stream *stream,
     stream->sent += reply->count;
     /* Large values fill a part early; the keys found beyond it would be found again. */
     stream->keys = i64_min(2 * i64_max(reply->count, FIRST_KEYS), PART_KEYS);
-    go_on_behind(stream, listing != NULL ? listing->last_key
+    resume_after(stream, listing != NULL ? listing->last_key
                                          : api_slice(reply->kvs[reply->n_kvs - 1]->key));
     if (stream->limit > 0) {
         stream->limit -= reply->count;
@@ -97,7 +97,7 @@ static void on_read(struct call *call, enum api_status status, ProtobufCMessage 
 {
     Etcdserverpb__RangeResponse *reply = (Etcdserverpb__RangeResponse *)read;
     struct range_stream *stream = call->owner;
-    bool goes_on;
+    bool continues;
 
     if (status != API_OK) {
         call_fail(call, status);
@@ -111,8 +111,8 @@ static void on_read(struct call *call, enum api_status status, ProtobufCMessage 
         call_read_more(call);
         return;
     }
-    goes_on = reply->more && !stream->whole && reply->count != stream->limit;
-    if (goes_on) {
+    continues = reply->more && !stream->whole && reply->count != stream->limit;
+    if (continues) {
         prepare_next(stream, reply);
         reply->header = NULL;
         reply->more = false;
@@ -123,7 +123,7 @@ static void on_read(struct call *call, enum api_status status, ProtobufCMessage 
         rpc_fill_header(call, read);
     }
     stream->message.range_response = reply;
-    call_send_read(call, &stream->message.base, goes_on ? call_read_more : call_finish);
+    call_send_read(call, &stream->message.base, continues ? call_read_more : call_finish);
 }
 
 static void on_close(struct call *call)
@@ -136,7 +136,7 @@ static void on_close(struct call *call)
     free(stream);
 }
 
-/* Others need the whole range before the first key is known. */
+/* Other sort orders and filters need the whole range before the first key is known. */
 static enum api_status check(const Etcdserverpb__RangeRequest *req)
 {
     enum api_status status = kv_check_range(req);
