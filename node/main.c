@@ -325,8 +325,7 @@ static int discover(struct daemon *daemon, struct err *err)
 {
     struct config *config = &daemon->config;
 
-    if (config->discovery_srv == NULL ||
-        roster_is_noted(disk_posix(), config->data_dir)) {
+    if (config->discovery_srv == NULL || roster_exists(disk_posix(), config->data_dir)) {
         return 0;
     }
     if (discovery_run(config, DISCOVERY_WAIT_MS, err) != 0) {

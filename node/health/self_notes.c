@@ -50,11 +50,11 @@ static void add_text(struct node *node, Kvd__V1__NoteKind kind, const char *text
 
 static void check_leader(struct node *node)
 {
-    struct self_notes *mine = &node->self_notes;
+    struct self_notes *journal = &node->self_notes;
 
-    if (mine->leader != node->status.leader) {
-        mine->leader = node->status.leader;
-        add_about(node, KVD__V1__NOTE_KIND__NOTE_LEADER, mine->leader, 0);
+    if (journal->leader != node->status.leader) {
+        journal->leader = node->status.leader;
+        add_about(node, KVD__V1__NOTE_KIND__NOTE_LEADER, journal->leader, 0);
     }
 }
 
@@ -62,18 +62,18 @@ static void check_leader(struct node *node)
  * stalls. */
 static void check_disk(struct node *node)
 {
-    struct self_notes *mine = &node->self_notes;
+    struct self_notes *journal = &node->self_notes;
     const struct slow_write *write = slow_writes_last(&node->calls.slow_writes);
     unsigned lacks = node->disk_health.lacks;
-    unsigned changed = (mine->lacks ^ lacks) & (DISK_STALLED | DISK_FULL);
+    unsigned changed = (journal->lacks ^ lacks) & (DISK_STALLED | DISK_FULL);
 
-    mine->lacks = lacks;
+    journal->lacks = lacks;
     if (changed & lacks & DISK_STALLED) {
         add_about(node, KVD__V1__NOTE_KIND__NOTE_DISK_STALLED, 0, 0);
     }
-    if (write->ended_ms != mine->written_ms &&
+    if (write->ended_ms != journal->written_ms &&
         write->ms >= node->config->election_ms / 2) {
-        mine->written_ms = write->ended_ms;
+        journal->written_ms = write->ended_ms;
         add_about(node, KVD__V1__NOTE_KIND__NOTE_DISK_STALLED, 0, write->ms);
     }
     if (changed & DISK_FULL) {
@@ -88,10 +88,10 @@ static void check_alarms(struct node *node)
 {
     static const char *const names[] = {[ETCDSERVERPB__ALARM_TYPE__NOSPACE] = "NOSPACE",
                                         [ETCDSERVERPB__ALARM_TYPE__CORRUPT] = "CORRUPT"};
-    struct self_notes *mine = &node->self_notes;
-    unsigned changed = mine->alarms ^ node->alarms.own;
+    struct self_notes *journal = &node->self_notes;
+    unsigned changed = journal->alarms ^ node->alarms.own;
 
-    mine->alarms = node->alarms.own;
+    journal->alarms = node->alarms.own;
     for (size_t i = 1; changed != 0 && i < ARRAY_LEN(names); i++) {
         if (changed & 1u << i) {
             add_text(node,
@@ -138,48 +138,48 @@ uint64_t self_notes_peer_down_ms(const struct node *node, const struct member *p
 /* Readers use this note to correct the times of earlier notes. */
 static void check_clock(struct node *node, uint64_t now_ms)
 {
-    struct self_notes *mine = &node->self_notes;
+    struct self_notes *journal = &node->self_notes;
     int64_t clock_ms = env_wall_ms(node->env) - (int64_t)now_ms;
-    int64_t jump_ms = clock_ms - mine->clock_ms;
+    int64_t jump_ms = clock_ms - journal->clock_ms;
 
     if (llabs(jump_ms) >= JUMP_MS) {
         add_about(node, KVD__V1__NOTE_KIND__NOTE_CLOCK_SET, 0, (uint64_t)jump_ms);
     }
-    mine->clock_ms = clock_ms;
+    journal->clock_ms = clock_ms;
 }
 
 static void check_each_second(struct node *node, uint64_t now_ms)
 {
-    struct self_notes *mine = &node->self_notes;
+    struct self_notes *journal = &node->self_notes;
 
-    if (now_ms < mine->check_ms) {
+    if (now_ms < journal->check_ms) {
         return;
     }
-    mine->check_ms = now_ms + CHECK_MS;
+    journal->check_ms = now_ms + CHECK_MS;
     check_clock(node, env_mono_ms(node->env));
     for (size_t i = 0; i < node->members.n; i++) {
         if (node->members.items[i].id != node->members.self) {
             check_peer(node, &node->members.items[i], now_ms);
         }
     }
-    if (now_ms >= mine->writes_ms[1] + WRITES_MS) {
-        mine->writes[0] = mine->writes[1];
-        mine->writes_ms[0] = mine->writes_ms[1];
-        mine->writes[1] = node->metrics.times[METRIC_TIME_FSYNC];
-        mine->writes_ms[1] = now_ms;
+    if (now_ms >= journal->writes_ms[1] + WRITES_MS) {
+        journal->writes[0] = journal->writes[1];
+        journal->writes_ms[0] = journal->writes_ms[1];
+        journal->writes[1] = node->metrics.times[METRIC_TIME_FSYNC];
+        journal->writes_ms[1] = now_ms;
     }
 }
 
 void self_notes_turn(struct node *node, uint64_t now_ms)
 {
-    struct self_notes *mine = &node->self_notes;
+    struct self_notes *journal = &node->self_notes;
 
     check_leader(node);
     check_disk(node);
     check_alarms(node);
     check_each_second(node, now_ms);
-    fact_notes_settle(&mine->facts, node->kv, node->status.leader, node->status.term);
-    notes_turn(&mine->notes, now_ms, node->disk_health.lacks & DISK_FULL);
+    fact_notes_settle(&journal->facts, node->kv, node->status.leader, node->status.term);
+    notes_turn(&journal->notes, now_ms, node->disk_health.lacks & DISK_FULL);
 }
 
 uint64_t self_notes_deadline_ms(const struct node *node)
@@ -209,13 +209,13 @@ static int64_t bucket_ms(size_t bucket)
 
 void self_notes_get_writes(const struct node *node, struct self_notes_writes *out)
 {
-    const struct self_notes *mine = &node->self_notes;
+    const struct self_notes *journal = &node->self_notes;
     const uint64_t *now = node->metrics.times[METRIC_TIME_FSYNC].buckets;
-    const uint64_t *before = mine->writes[0].buckets;
+    const uint64_t *before = journal->writes[0].buckets;
     uint64_t n = 0;
 
     *out = (struct self_notes_writes){
-        .span_ms = (int64_t)(env_mono_ms(node->env) - mine->writes_ms[0])};
+        .span_ms = (int64_t)(env_mono_ms(node->env) - journal->writes_ms[0])};
     for (size_t i = 0; i < METRIC_BUCKETS; i++) {
         out->n += now[i] - before[i];
         out->max_ms = now[i] > before[i] ? bucket_ms(i) : out->max_ms;
@@ -230,15 +230,15 @@ void self_notes_get_writes(const struct node *node, struct self_notes_writes *ou
 
 void self_notes_open(struct node *node)
 {
-    struct self_notes *mine = &node->self_notes;
+    struct self_notes *journal = &node->self_notes;
     uint64_t now_ms = env_mono_ms(node->env);
 
-    notes_open(&mine->notes, node->env, node->dir.path);
-    fact_notes_init(&mine->facts, &mine->notes);
-    mine->clock_ms = env_wall_ms(node->env) - (int64_t)now_ms;
-    mine->began_ms = now_ms;
-    mine->writes_ms[0] = now_ms;
-    mine->writes_ms[1] = now_ms;
+    notes_open(&journal->notes, node->env, node->dir.path);
+    fact_notes_init(&journal->facts, &journal->notes);
+    journal->clock_ms = env_wall_ms(node->env) - (int64_t)now_ms;
+    journal->began_ms = now_ms;
+    journal->writes_ms[0] = now_ms;
+    journal->writes_ms[1] = now_ms;
     add_text(node, KVD__V1__NOTE_KIND__NOTE_STARTED, KVD_VERSION);
 }
 

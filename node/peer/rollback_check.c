@@ -15,11 +15,11 @@
 #define FILE_FORMAT 1
 #define RETRY_MS    1000
 
-static struct rollback_entry *find(const struct witness *witness, uint64_t member)
+static struct rollback_entry *find(const struct rollback_check *check, uint64_t member)
 {
-    for (size_t i = 0; i < witness->n; i++) {
-        if (witness->entries[i].member == member) {
-            return (struct rollback_entry *)&witness->entries[i];
+    for (size_t i = 0; i < check->n; i++) {
+        if (check->entries[i].member == member) {
+            return (struct rollback_entry *)&check->entries[i];
         }
     }
     return NULL;
@@ -27,16 +27,16 @@ static struct rollback_entry *find(const struct witness *witness, uint64_t membe
 
 /* Adds an entry for a new member. If the table is full, reuses the entry with the oldest
  * contact, which belongs to a former member. */
-static struct rollback_entry *add_entry(struct witness *witness, uint64_t member)
+static struct rollback_entry *add_entry(struct rollback_check *check, uint64_t member)
 {
-    struct rollback_entry *entry = &witness->entries[0];
+    struct rollback_entry *entry = &check->entries[0];
 
-    if (witness->n < ROLLBACK_MEMBERS_MAX) {
-        entry = &witness->entries[witness->n++];
+    if (check->n < ROLLBACK_MEMBERS_MAX) {
+        entry = &check->entries[check->n++];
     } else {
-        for (size_t i = 1; i < witness->n; i++) {
-            if (witness->entries[i].last_contact < entry->last_contact) {
-                entry = &witness->entries[i];
+        for (size_t i = 1; i < check->n; i++) {
+            if (check->entries[i].last_contact < entry->last_contact) {
+                entry = &check->entries[i];
             }
         }
     }
@@ -46,12 +46,12 @@ static struct rollback_entry *add_entry(struct witness *witness, uint64_t member
 
 /* ---- the file ---- */
 
-static void render(const struct witness *witness, char text[SMALLFILE_MAX])
+static void render(const struct rollback_check *check, char text[SMALLFILE_MAX])
 {
     int len = snprintf(text, SMALLFILE_MAX, "kvd-peer-starts %d\n", FILE_FORMAT);
 
-    for (size_t i = 0; i < witness->n; i++) {
-        const struct rollback_entry *entry = &witness->entries[i];
+    for (size_t i = 0; i < check->n; i++) {
+        const struct rollback_entry *entry = &check->entries[i];
 
         len += snprintf(text + len, SMALLFILE_MAX - (size_t)len,
                         "member %016" PRIx64 " start %" PRIu64 " %016" PRIx64
@@ -62,7 +62,7 @@ static void render(const struct witness *witness, char text[SMALLFILE_MAX])
     atomic_file_seal(text);
 }
 
-static int parse(struct witness *witness, const char *text, struct err *err)
+static int parse(struct rollback_check *check, const char *text, struct err *err)
 {
     int format;
     int at = 0;
@@ -73,10 +73,10 @@ static int parse(struct witness *witness, const char *text, struct err *err)
         return err_set(err, ERR_VERSION,
                        "%s/" NAME
                        " was written by a newer kvd: start it with that version",
-                       witness->dir);
+                       check->dir);
     }
-    while (witness->n < ROLLBACK_MEMBERS_MAX) {
-        struct rollback_entry *entry = &witness->entries[witness->n];
+    while (check->n < ROLLBACK_MEMBERS_MAX) {
+        struct rollback_entry *entry = &check->entries[check->n];
 
         if (sscanf(text + at,
                    " member %" SCNx64 " start %" SCNu64 " %" SCNx64 " term %" SCNu64
@@ -86,19 +86,19 @@ static int parse(struct witness *witness, const char *text, struct err *err)
             *entry = (struct rollback_entry){0};
             break;
         }
-        witness->n++;
+        check->n++;
         at += len;
     }
     return 0;
 }
 
-int rollback_check_open(struct witness *witness, struct env *env,
+int rollback_check_open(struct rollback_check *check, struct env *env,
                         struct identity *identity, const char *dir, struct err *err)
 {
     char text[SMALLFILE_MAX];
     int rc;
 
-    *witness = (struct witness){.env = env, .identity = identity, .dir = dir};
+    *check = (struct rollback_check){.env = env, .identity = identity, .dir = dir};
     rc = twin_file_read(env->disk, dir, NAME, text, err);
     if (rc == ERR_CORRUPT) {
         return err_set(err, rc,
@@ -107,57 +107,56 @@ int rollback_check_open(struct witness *witness, struct env *env,
                        "data directories; remove the file and kvd recreates it",
                        dir);
     }
-    return rc == 0 ? parse(witness, text, err) : rc == ERR_NOT_FOUND ? 0 : rc;
+    return rc == 0 ? parse(check, text, err) : rc == ERR_NOT_FOUND ? 0 : rc;
 }
 
 static void run_write(struct env_job *job)
 {
-    struct witness *witness = container_of(job, struct witness, job);
-    struct disk *disk = witness->env->disk;
+    struct rollback_check *check = container_of(job, struct rollback_check, job);
+    struct disk *disk = check->env->disk;
 
-    witness->job_rc = 0;
-    if (witness->job_peers[0] != '\0') {
-        witness->job_rc = atomic_file_replace(disk, witness->dir, "PEERS",
-                                              witness->job_peers, &witness->job_err);
+    check->job_rc = 0;
+    if (check->job_peers[0] != '\0') {
+        check->job_rc = atomic_file_replace(disk, check->dir, "PEERS", check->job_peers,
+                                            &check->job_err);
     }
-    if (witness->job_rc == 0) {
-        witness->job_rc = twin_file_write(disk, witness->dir, NAME, witness->job_starts,
-                                          &witness->job_err);
+    if (check->job_rc == 0) {
+        check->job_rc =
+            twin_file_write(disk, check->dir, NAME, check->job_starts, &check->job_err);
     }
 }
 
 static void on_written(struct env_job *job)
 {
-    struct witness *witness = container_of(job, struct witness, job);
+    struct rollback_check *check = container_of(job, struct rollback_check, job);
 
-    witness->writing = false;
-    if (witness->job_rc == 0) {
-        witness->durable = witness->job_changes;
+    check->writing = false;
+    if (check->job_rc == 0) {
+        check->durable = check->job_changes;
     } else {
-        witness->retry_ms = env_mono_ms(witness->env) + RETRY_MS;
+        check->retry_ms = env_mono_ms(check->env) + RETRY_MS;
         log_error("peer-starts-unwritten",
                   "cannot record the starts of other members; their connections wait "
                   "until this write succeeds",
-                  LOG_TEXT("detail", witness->job_err.text));
+                  LOG_TEXT("detail", check->job_err.text));
     }
-    witness->env->ops->wake(witness->env);
+    check->env->ops->wake(check->env);
 }
 
-static void write_changes(struct witness *witness, uint64_t now_ms)
+static void write_changes(struct rollback_check *check, uint64_t now_ms)
 {
-    if (witness->changes == witness->durable || witness->writing ||
-        now_ms < witness->retry_ms) {
+    if (check->changes == check->durable || check->writing || now_ms < check->retry_ms) {
         return;
     }
-    witness->writing = true;
-    witness->job_changes = witness->changes;
-    witness->job_peers[0] = '\0';
-    if (witness->store_change > witness->durable) {
-        identity_render_peers(witness->identity, witness->job_peers);
+    check->writing = true;
+    check->job_changes = check->changes;
+    check->job_peers[0] = '\0';
+    if (check->store_change > check->durable) {
+        identity_render_peers(check->identity, check->job_peers);
     }
-    render(witness, witness->job_starts);
-    witness->job = (struct env_job){.run = run_write, .done = on_written};
-    env_submit(witness->env, ENV_LANE_WORK, &witness->job);
+    render(check, check->job_starts);
+    check->job = (struct env_job){.run = run_write, .done = on_written};
+    env_submit(check->env, ENV_LANE_WORK, &check->job);
 }
 
 /* ---- handshakes ---- */
@@ -168,12 +167,12 @@ static struct rollback_record record_of(const struct rollback_entry *entry)
                                     entry->stored};
 }
 
-void rollback_check_get_baseline(const struct witness *witness,
+void rollback_check_get_baseline(const struct rollback_check *check,
                                  struct rollback_baseline *out)
 {
-    out->n = witness->n;
-    for (size_t i = 0; i < witness->n; i++) {
-        out->records[i] = record_of(&witness->entries[i]);
+    out->n = check->n;
+    for (size_t i = 0; i < check->n; i++) {
+        out->records[i] = record_of(&check->entries[i]);
     }
 }
 
@@ -237,26 +236,26 @@ static int check_against_baseline(const struct rollback_entry *entry,
     return rc;
 }
 
-int rollback_check_handshake(struct witness *witness, const Kvd__Peer__Hello *hello,
+int rollback_check_handshake(struct rollback_check *check, const Kvd__Peer__Hello *hello,
                              const struct rollback_baseline *baseline, struct err *err)
 {
-    struct rollback_entry *entry = find(witness, hello->from);
-    int is_new = identity_meet(witness->identity, hello->from, hello->store_id, err);
+    struct rollback_entry *entry = find(check, hello->from);
+    int is_new = identity_meet(check->identity, hello->from, hello->store_id, err);
     int rc;
 
     if (is_new < 0) {
         return is_new;
     }
     if (entry == NULL) {
-        entry = add_entry(witness, hello->from);
+        entry = add_entry(check, hello->from);
     }
     if (is_new > 0) {
-        entry->change = witness->store_change = ++witness->changes;
+        entry->change = check->store_change = ++check->changes;
     }
-    if (INJECTED(witness->plants, RAFTLOG_PLANT_LATE_HELLO)) {
+    if (INJECTED(check->plants, RAFTLOG_PLANT_LATE_HELLO)) {
         baseline = NULL;
     }
-    rc = INJECTED(witness->plants, RAFTLOG_PLANT_OLD_COPY)
+    rc = INJECTED(check->plants, RAFTLOG_PLANT_OLD_COPY)
              ? 0
              : check_against_baseline(entry, hello, baseline, err);
     if (rc == 0) {
@@ -265,7 +264,7 @@ int rollback_check_handshake(struct witness *witness, const Kvd__Peer__Hello *he
             entry->presented.number = hello->start_count;
             entry->presented.id = hello->starts[hello->n_starts - 1];
         }
-        entry->last_contact = ++witness->n_contacts;
+        entry->last_contact = ++check->n_contacts;
     } else if (rc == ERR_STALE && entry->refused != hello->epoch) {
         RARE_PATH("an old copy of a data directory is refused");
         entry->refused = hello->epoch;
@@ -277,18 +276,18 @@ int rollback_check_handshake(struct witness *witness, const Kvd__Peer__Hello *he
     return rc;
 }
 
-bool rollback_check_trusts(struct witness *witness, uint64_t member)
+bool rollback_check_trusts(struct rollback_check *check, uint64_t member)
 {
-    struct rollback_entry *entry = find(witness, member);
+    struct rollback_entry *entry = find(check, member);
 
     if (entry == NULL) {
         return false;
     }
     if (entry->presented.number > 0 && entry->presented.id != entry->start.id) {
         entry->start = entry->presented;
-        entry->change = ++witness->changes;
+        entry->change = ++check->changes;
     }
-    return entry->change <= witness->durable;
+    return entry->change <= check->durable;
 }
 
 /* ---- what members have stored ---- */
@@ -341,37 +340,37 @@ static uint64_t stored_of(const struct link_frame *frame)
                : 0;
 }
 
-void rollback_check_receive(struct witness *witness, uint64_t member,
+void rollback_check_receive(struct rollback_check *check, uint64_t member,
                             const struct link_frame *frame)
 {
-    record_progress(find(witness, member), term_of(frame), stored_of(frame));
+    record_progress(find(check, member), term_of(frame), stored_of(frame));
 }
 
-void rollback_check_turn(struct witness *witness, const struct raftlog *log,
+void rollback_check_turn(struct rollback_check *check, const struct raftlog *log,
                          const struct raftlog_status *status, uint64_t now_ms)
 {
-    for (size_t i = 0; status->role == RAFTLOG_LEADER && i < witness->n; i++) {
-        struct rollback_entry *entry = &witness->entries[i];
+    for (size_t i = 0; status->role == RAFTLOG_LEADER && i < check->n; i++) {
+        struct rollback_entry *entry = &check->entries[i];
         uint64_t match = raftlog_match(log, entry->member);
 
         if (entry->member != status->id) {
             record_progress(entry, 0, u64_min(match, status->commit_index));
         }
     }
-    write_changes(witness, now_ms);
+    write_changes(check, now_ms);
 }
 
-void rollback_check_disconnected(struct witness *witness, uint64_t member)
+void rollback_check_disconnected(struct rollback_check *check, uint64_t member)
 {
-    struct rollback_entry *entry = find(witness, member);
+    struct rollback_entry *entry = find(check, member);
 
     if (entry != NULL && entry->advanced) {
         entry->advanced = false;
-        witness->changes++;
+        check->changes++;
     }
 }
 
-bool rollback_check_idle(const struct witness *witness)
+bool rollback_check_idle(const struct rollback_check *check)
 {
-    return !witness->writing;
+    return !check->writing;
 }

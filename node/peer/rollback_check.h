@@ -48,7 +48,7 @@ struct rollback_baseline {
     size_t n;
 };
 
-struct witness {
+struct rollback_check {
     struct env *env;
     struct identity *identity;
     const char *dir;
@@ -70,35 +70,35 @@ struct witness {
 };
 
 /* Reads DIR/PEER_STARTS. identity and dir must outlive the rollback check. */
-int rollback_check_open(struct witness *witness, struct env *env,
+int rollback_check_open(struct rollback_check *check, struct env *env,
                         struct identity *identity, const char *dir, struct err *err);
 
-void rollback_check_get_baseline(const struct witness *witness,
+void rollback_check_get_baseline(const struct rollback_check *check,
                                  struct rollback_baseline *out);
 
 /* Checks the handshake of a member of this cluster, against current knowledge if baseline
  * is NULL. Returns 0 to accept it, ERR_STALE if its data directory is an old copy,
  * ERR_INVALID if its store ID changed, or ERR_BUSY if the handshake predates its last
  * restart. */
-int rollback_check_handshake(struct witness *witness, const Kvd__Peer__Hello *hello,
+int rollback_check_handshake(struct rollback_check *check, const Kvd__Peer__Hello *hello,
                              const struct rollback_baseline *baseline, struct err *err);
 
 /* Call when an accepted member sends a message. Returns true once its start is durable
  * here, so that its votes and acknowledgments count. */
-bool rollback_check_trusts(struct witness *witness, uint64_t member);
+bool rollback_check_trusts(struct rollback_check *check, uint64_t member);
 
 /* Records what a member's message acknowledges. */
-void rollback_check_receive(struct witness *witness, uint64_t member,
+void rollback_check_receive(struct rollback_check *check, uint64_t member,
                             const struct link_frame *frame);
 
 /* Call once per loop iteration. On the leader, records what the members have stored. */
-void rollback_check_turn(struct witness *witness, const struct raftlog *log,
+void rollback_check_turn(struct rollback_check *check, const struct raftlog *log,
                          const struct raftlog_status *status, uint64_t now_ms);
 
 /* Called when the connection to the member has closed. */
-void rollback_check_disconnected(struct witness *witness, uint64_t member);
+void rollback_check_disconnected(struct rollback_check *check, uint64_t member);
 
 /* True if no worker job is running. */
-bool rollback_check_idle(const struct witness *witness);
+bool rollback_check_idle(const struct rollback_check *check);
 
 #endif

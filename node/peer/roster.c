@@ -144,7 +144,7 @@ static int load(struct membership *out, struct disk *disk, const char *dir,
     return rc != 0 ? err_set(err, ERR_CORRUPT, "%s/MEMBERS is damaged", dir) : 0;
 }
 
-bool roster_is_noted(struct disk *disk, const char *dir)
+bool roster_exists(struct disk *disk, const char *dir)
 {
     char text[SMALLFILE_MAX];
     struct err err;

@@ -35,7 +35,7 @@ void roster_turn(struct roster *roster, uint64_t now_ms);
 bool roster_idle(const struct roster *roster);
 
 /* Whether the file exists, so that --initial-cluster is no longer needed. */
-bool roster_is_noted(struct disk *disk, const char *dir);
+bool roster_exists(struct disk *disk, const char *dir);
 
 /* Determines the peers of a member that has started before. They come from DIR/MEMBERS
  * or, if an earlier kvd wrote none, from --initial-cluster, provided that it is unchanged

@@ -311,7 +311,7 @@ static bool may_name_others(const struct node_member *member)
 {
     return member->cluster->changes &&
            (!member->config.cluster_new ||
-            roster_is_noted(sim_disk_as_disk(member->disk), member->config.data_dir));
+            roster_exists(sim_disk_as_disk(member->disk), member->config.data_dir));
 }
 
 static void configure(struct node_member *member)
@@ -580,10 +580,10 @@ void node_member_roll_back(struct node_member *member)
 
 bool node_member_knows(const struct node_member *member, const struct node_member *other)
 {
-    const struct witness *witness = &member->node->witness;
+    const struct rollback_check *rollback_check = &member->node->rollback_check;
 
-    for (size_t i = 0; i < witness->n; i++) {
-        if (witness->entries[i].start.id == other->node->epoch) {
+    for (size_t i = 0; i < rollback_check->n; i++) {
+        if (rollback_check->entries[i].start.id == other->node->epoch) {
             return true;
         }
     }

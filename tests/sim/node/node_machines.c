@@ -128,7 +128,7 @@ bool node_member_may_move(const struct node_member *member)
 {
     return node_member_is_up(member) && !member->stopping && !member->doomed &&
            roster_idle(&member->node->following.roster) &&
-           roster_is_noted(sim_disk_as_disk(member->disk), member->config.data_dir);
+           roster_exists(sim_disk_as_disk(member->disk), member->config.data_dir);
 }
 
 void node_member_move(struct node_member *member, uint32_t port)

@@ -12,7 +12,7 @@
 
 static struct small_env small;
 static struct identity identity;
-static struct witness witness;
+static struct rollback_check rollback_check;
 static struct err err;
 static char seen[8192]; /* log lines */
 
@@ -26,8 +26,9 @@ static void keep_line(void *owner, const char *line)
 /* This member starts anew, or is started for the first time. */
 static void open_again(void)
 {
-    cr_assert_eq(rollback_check_open(&witness, &small.env, &identity, small.dir, &err), 0,
-                 "%s", err.text);
+    cr_assert_eq(
+        rollback_check_open(&rollback_check, &small.env, &identity, small.dir, &err), 0,
+        "%s", err.text);
 }
 
 static void set_up(void)
@@ -73,7 +74,7 @@ static int meet_on(struct copy *copy, enum hello_purpose purpose,
     hello.term = copy->term;
     hello.last_index = copy->last_index;
     hello.purpose = purpose;
-    return rollback_check_handshake(&witness, &hello, baseline, &err);
+    return rollback_check_handshake(&rollback_check, &hello, baseline, &err);
 }
 
 static int meet(struct copy *copy)
@@ -86,8 +87,8 @@ static void write_down(void)
 {
     const struct raftlog_status status = {.role = RAFTLOG_FOLLOWER};
 
-    (void)rollback_check_trusts(&witness, OTHER);
-    rollback_check_turn(&witness, NULL, &status, small.now_ns / 1000000);
+    (void)rollback_check_trusts(&rollback_check, OTHER);
+    rollback_check_turn(&rollback_check, NULL, &status, small.now_ns / 1000000);
     small_env_run(&small);
 }
 
@@ -96,27 +97,27 @@ static void say(enum link_type type, const ProtobufCMessage *message)
     const struct link_frame frame = {.type = type,
                                      .message = (ProtobufCMessage *)message};
 
-    rollback_check_receive(&witness, OTHER, &frame);
+    rollback_check_receive(&rollback_check, OTHER, &frame);
 }
 
 Test(rollback_check, a_start_is_trusted_once_it_is_durable)
 {
     struct copy other = {0};
 
-    cr_assert_not(rollback_check_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&rollback_check, OTHER));
     start(&other, 7);
     cr_assert_eq(meet(&other), 0, "%s", err.text);
-    cr_assert_not(rollback_check_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&rollback_check, OTHER));
     write_down();
-    cr_assert(rollback_check_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&rollback_check, OTHER));
 
     cr_assert_eq(meet(&other), 0, "the same start again");
-    cr_assert(rollback_check_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&rollback_check, OTHER));
     start(&other, 8);
     cr_assert_eq(meet(&other), 0);
-    cr_assert_not(rollback_check_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&rollback_check, OTHER));
     write_down();
-    cr_assert(rollback_check_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&rollback_check, OTHER));
 }
 
 /* Somebody else has told the old copy, and its own directory is put back. */
@@ -127,7 +128,7 @@ Test(rollback_check, a_start_without_messages_is_not_recorded)
 
     start(&other, 1);
     cr_assert_eq(meet(&other), 0);
-    cr_assert_not(rollback_check_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&rollback_check, OTHER));
     copy = other;
     start(&other, 2);
     start(&copy, 3);
@@ -170,7 +171,7 @@ Test(rollback_check, acknowledged_entries_must_be_present)
     hash.applied_index = 75;
     hash.stored_index = 70;
     say(LINK_STATE_HASH, &hash.base);
-    rollback_check_disconnected(&witness, OTHER);
+    rollback_check_disconnected(&rollback_check, OTHER);
     write_down();
     open_again();
 
@@ -208,7 +209,7 @@ Test(rollback_check, members_of_the_first_release_present_no_history)
 
     cr_assert_eq(meet(&other), 0, "%s", err.text);
     write_down();
-    cr_assert(rollback_check_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&rollback_check, OTHER));
     start(&other, 1);
     cr_assert_eq(meet(&other), 0, "it was upgraded");
     write_down();
@@ -236,21 +237,21 @@ Test(rollback_check, another_store_id_is_rejected_permanently)
 Test(rollback_check, a_failed_write_is_logged_and_retried)
 {
     struct copy other = {0};
-    const char *dir = witness.dir;
+    const char *dir = rollback_check.dir;
 
-    witness.dir = "build/no/such/directory";
+    rollback_check.dir = "build/no/such/directory";
     start(&other, 1);
     cr_assert_eq(meet(&other), 0);
     write_down();
-    cr_assert_not(rollback_check_trusts(&witness, OTHER));
+    cr_assert_not(rollback_check_trusts(&rollback_check, OTHER));
     cr_assert_not_null(strstr(seen, "peer-starts-unwritten"));
 
-    witness.dir = dir;
+    rollback_check.dir = dir;
     write_down();
-    cr_assert_not(rollback_check_trusts(&witness, OTHER), "not at once");
+    cr_assert_not(rollback_check_trusts(&rollback_check, OTHER), "not at once");
     small.now_ns += 1100000000;
     write_down();
-    cr_assert(rollback_check_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&rollback_check, OTHER));
 }
 
 Test(rollback_check, many_members_come_and_go)
@@ -261,17 +262,17 @@ Test(rollback_check, many_members_come_and_go)
     for (uint64_t i = 0; i < 3 * ROLLBACK_MEMBERS_MAX; i++) {
         identity.n_pins = 0;
         cr_assert_eq(meet(&other), 0, "%s", err.text);
-        for (size_t k = 0; k < witness.n; k++) {
-            witness.entries[k].member +=
-                witness.entries[k].member == OTHER ? 1000 + i : 0;
+        for (size_t k = 0; k < rollback_check.n; k++) {
+            rollback_check.entries[k].member +=
+                rollback_check.entries[k].member == OTHER ? 1000 + i : 0;
         }
     }
     identity.n_pins = 0;
     cr_assert_eq(meet(&other), 0, "%s", err.text);
     write_down();
-    cr_assert(rollback_check_trusts(&witness, OTHER));
+    cr_assert(rollback_check_trusts(&rollback_check, OTHER));
     open_again();
-    cr_assert_eq(witness.n, ROLLBACK_MEMBERS_MAX);
+    cr_assert_eq(rollback_check.n, ROLLBACK_MEMBERS_MAX);
 }
 
 Test(rollback_check, a_damaged_file_may_be_removed)
@@ -280,8 +281,9 @@ Test(rollback_check, a_damaged_file_may_be_removed)
 
     cr_assert_eq(twin_file_write(small.env.disk, small.dir, "PEER_STARTS", text, &err),
                  0);
-    cr_assert_eq(rollback_check_open(&witness, &small.env, &identity, small.dir, &err),
-                 ERR_CORRUPT);
+    cr_assert_eq(
+        rollback_check_open(&rollback_check, &small.env, &identity, small.dir, &err),
+        ERR_CORRUPT);
     cr_assert_not_null(strstr(err.text, "remove the file"));
 }
 
@@ -302,7 +304,7 @@ Test(rollback_check, a_delayed_handshake_is_checked_against_its_baseline)
     cr_assert_eq(meet(&other), 0, "%s", err.text);
     write_down();
     report_stored(10);
-    rollback_check_get_baseline(&witness, &baseline);
+    rollback_check_get_baseline(&rollback_check, &baseline);
     report_stored(20);
 
     cr_expect_eq(meet_on(&other, HELLO_LINK, &baseline), 0, "%s", err.text);
@@ -320,7 +322,7 @@ Test(rollback_check, a_handshake_from_before_a_restart_is_rejected_silently)
 
     start(&other, 7);
     before = other;
-    rollback_check_get_baseline(&witness, &baseline);
+    rollback_check_get_baseline(&rollback_check, &baseline);
     start(&other, 8);
     cr_assert_eq(meet(&other), 0, "%s", err.text);
     write_down();
