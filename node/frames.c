@@ -34,5 +34,5 @@ void frames_dispatch(struct node *node, uint64_t from, const struct link_frame *
     } else {
         raftlog_receive(node->log, from, frame);
     }
-    rollback_check_receive(&node->rollback_check, from, frame);
+    rollback_check_receive(&node->rollback, from, frame);
 }

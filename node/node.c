@@ -95,7 +95,7 @@ static void on_link(void *owner, uint64_t member, bool up)
                               !peers_speak(node->peers, member, CLUSTER_VERSION_5));
     }
     if (!up) {
-        rollback_check_disconnected(&node->rollback_check, member);
+        rollback_check_disconnected(&node->rollback, member);
     }
     raftlog_link_changed(node->log, member, up);
 }
@@ -117,19 +117,18 @@ static void on_fetching(void *owner, uint64_t member, struct stream *stream,
 
 static void on_connecting(void *owner, struct rollback_baseline *out)
 {
-    rollback_check_get_baseline(&((struct node *)owner)->rollback_check, out);
+    rollback_check_get_baseline(&((struct node *)owner)->rollback, out);
 }
 
 static int on_meet(void *owner, const Kvd__Peer__Hello *hello,
                    const struct rollback_baseline *baseline, struct err *err)
 {
-    return rollback_check_handshake(&((struct node *)owner)->rollback_check, hello,
-                                    baseline, err);
+    return rollback_check_hello(&((struct node *)owner)->rollback, hello, baseline, err);
 }
 
 static bool on_trusts(void *owner, uint64_t member)
 {
-    return rollback_check_trusts(&((struct node *)owner)->rollback_check, member);
+    return rollback_check_trusts(&((struct node *)owner)->rollback, member);
 }
 
 static void retire(struct node *node, int code, const char *why)
@@ -337,8 +336,8 @@ static int open_directory(struct node *node, struct err *err)
     if (node->config->force_new_cluster) {
         rc = force_new_cluster_begin(node, err);
     }
-    return rc == 0 ? rollback_check_open(&node->rollback_check, node->env,
-                                         &node->dir.identity, node->dir.path, err)
+    return rc == 0 ? rollback_check_open(&node->rollback, node->env, &node->dir.identity,
+                                         node->dir.path, err)
                    : rc;
 }
 
@@ -742,10 +741,9 @@ bool node_idle(const struct node *node)
     return raftlog_idle(node->log) && kv_idle(node->kv) && !node->commit_mark.busy &&
            snapshot_install_idle(&node->snapshot_install) && node->n_backup_jobs == 0 &&
            backups_idle(&node->backups) && roster_idle(&node->following.roster) &&
-           rollback_check_idle(&node->rollback_check) &&
-           passwords_idle(&node->authn.passwords) &&
-           issuers_reload_idle(&node->authn.issuers) && audit_idle(&node->audit) &&
-           notes_idle(&node->self_notes.notes);
+           rollback_check_idle(&node->rollback) && audit_idle(&node->audit) &&
+           issuers_reload_idle(&node->authn.issuers) &&
+           passwords_idle(&node->authn.passwords) && notes_idle(&node->self_notes.notes);
 }
 
 int node_close_checked(struct node *node, struct err *err)

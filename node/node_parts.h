@@ -82,7 +82,7 @@ struct node {
     uint64_t turned_ms;           /* when the last turn ended */
     uint64_t woke_ms;             /* when it began to turn again after it was stopped */
     struct peers *peers;
-    struct rollback_check rollback_check;
+    struct rollback_check rollback;
     struct commit_mark commit_mark;
     struct proposals *proposals;
     struct state_check state_check;

@@ -7,7 +7,7 @@ void node_set_plants(struct node *node, unsigned log_plants, unsigned kv_plants)
 {
     raftlog_set_plants(node->log, log_plants);
     node->reconfigure.plants = log_plants;
-    node->rollback_check.plants = log_plants;
+    node->rollback.plants = log_plants;
     proposals_plant(node->proposals, log_plants);
     kv_set_plants(node->kv, kv_plants);
     node->authn.plants = kv_plants;

@@ -42,8 +42,7 @@ static int judge(void *owner, struct err *err)
 
 static int on_meet(void *owner, const Kvd__Peer__Hello *hello, struct err *err)
 {
-    return rollback_check_handshake(&((struct node *)owner)->rollback_check, hello, NULL,
-                                    err);
+    return rollback_check_hello(&((struct node *)owner)->rollback, hello, NULL, err);
 }
 
 void snapshot_install_init(struct snapshot_install *snapshot_install, struct node *node,

@@ -172,7 +172,7 @@ static void turn_log(struct node *node, uint64_t now_ms)
     node->metrics.counters[METRIC_READ_ROUNDS] = node->status.read_rounds;
     metrics_watch_log(&node->metrics, &node->status);
     slow_writes_watch(&node->calls.slow_writes, &node->status, now_ms);
-    rollback_check_turn(&node->rollback_check, node->log, &node->status, now_ms);
+    rollback_check_turn(&node->rollback, node->log, &node->status, now_ms);
     watch_leader(node, now_ms);
 }
 

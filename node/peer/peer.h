@@ -33,7 +33,7 @@ struct peers_events {
     void (*changed)(void *owner, uint64_t member, bool up);
     /* A connection is being opened or accepted; see rollback_check_get_baseline. */
     void (*connecting)(void *owner, struct rollback_baseline *out);
-    /* A member says hello: 0 to go on; see rollback_check_handshake. */
+    /* A member says hello: 0 to go on; see rollback_check_hello. */
     int (*meet)(void *owner, const Kvd__Peer__Hello *hello,
                 const struct rollback_baseline *baseline, struct err *err);
     /* It says something: whether that counts yet; see rollback_check_trusts. */

@@ -236,8 +236,8 @@ static int check_against_baseline(const struct rollback_entry *entry,
     return rc;
 }
 
-int rollback_check_handshake(struct rollback_check *check, const Kvd__Peer__Hello *hello,
-                             const struct rollback_baseline *baseline, struct err *err)
+int rollback_check_hello(struct rollback_check *check, const Kvd__Peer__Hello *hello,
+                         const struct rollback_baseline *baseline, struct err *err)
 {
     struct rollback_entry *entry = find(check, hello->from);
     int is_new = identity_meet(check->identity, hello->from, hello->store_id, err);

@@ -80,8 +80,8 @@ void rollback_check_get_baseline(const struct rollback_check *check,
  * is NULL. Returns 0 to accept it, ERR_STALE if its data directory is an old copy,
  * ERR_INVALID if its store ID changed, or ERR_BUSY if the handshake predates its last
  * restart. */
-int rollback_check_handshake(struct rollback_check *check, const Kvd__Peer__Hello *hello,
-                             const struct rollback_baseline *baseline, struct err *err);
+int rollback_check_hello(struct rollback_check *check, const Kvd__Peer__Hello *hello,
+                         const struct rollback_baseline *baseline, struct err *err);
 
 /* Call when an accepted member sends a message. Returns true once its start is durable
  * here, so that its votes and acknowledgments count. */

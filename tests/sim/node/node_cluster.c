@@ -580,10 +580,10 @@ void node_member_roll_back(struct node_member *member)
 
 bool node_member_knows(const struct node_member *member, const struct node_member *other)
 {
-    const struct rollback_check *rollback_check = &member->node->rollback_check;
+    const struct rollback_check *check = &member->node->rollback;
 
-    for (size_t i = 0; i < rollback_check->n; i++) {
-        if (rollback_check->entries[i].start.id == other->node->epoch) {
+    for (size_t i = 0; i < check->n; i++) {
+        if (check->entries[i].start.id == other->node->epoch) {
             return true;
         }
     }

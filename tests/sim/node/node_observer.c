@@ -324,12 +324,12 @@ static void check_leader(struct node_observer *observer, struct node_member *lea
 
 static void check_old_copy_reports(const struct node_member *member)
 {
-    const struct rollback_check *rollback_check = &member->node->rollback_check;
+    const struct rollback_check *check = &member->node->rollback;
 
-    for (size_t i = 0; i < rollback_check->n && member->cluster->old_starts == 0; i++) {
-        if (rollback_check->entries[i].refused != 0) {
+    for (size_t i = 0; i < check->n && member->cluster->old_starts == 0; i++) {
+        if (check->entries[i].refused != 0) {
             fail(member, "reports the healthy member %016" PRIx64 " as an old copy",
-                 rollback_check->entries[i].member);
+                 check->entries[i].member);
         }
     }
 }

@@ -74,7 +74,7 @@ static int meet_on(struct copy *copy, enum hello_purpose purpose,
     hello.term = copy->term;
     hello.last_index = copy->last_index;
     hello.purpose = purpose;
-    return rollback_check_handshake(&rollback_check, &hello, baseline, &err);
+    return rollback_check_hello(&rollback_check, &hello, baseline, &err);
 }
 
 static int meet(struct copy *copy)
