@@ -13,12 +13,12 @@
 
 #define RECORD_ARENA (1 * MIB)
 
-static bool is_heard(const struct kv *kv)
+static bool has_listener(const struct kv *kv)
 {
     return kv->fact != NULL && kv->in_batch;
 }
 
-/* The lease was granted or renewed when it got its deadline: see lease_deadline. */
+/* Derives the time of the last grant or renewal from the deadline; see lease_deadline. */
 static uint64_t idle_ms(const struct kv *kv, const struct lease *lease)
 {
     uint64_t given_ms = (uint64_t)lease->ttl * 1000 + 1;
@@ -28,7 +28,7 @@ static uint64_t idle_ms(const struct kv *kv, const struct lease *lease)
     return kv->meta.cluster_ms > renewed_ms ? kv->meta.cluster_ms - renewed_ms : 0;
 }
 
-static void tell(struct kv *kv, struct kv_fact *fact, const struct lease *lease)
+static void report(struct kv *kv, struct kv_fact *fact, const struct lease *lease)
 {
     fact->index = kv->meta.applied_index;
     fact->term = kv->meta.applied_term;
@@ -54,29 +54,29 @@ void fact_lock(struct kv *kv, enum kv_fact_kind kind, const struct lock_hold *ho
         .row = key->seq,
     };
 
-    if (!is_heard(kv)) {
+    if (!has_listener(kv)) {
         return;
     }
     if (kind == KV_FACT_LOCK_LOST) {
         fact.row = key_row_before(key, key->seq, 0);
         fact.cause = kv->ending.cause;
         fact.reason = kv->ending.reason;
-        tell(kv, &fact, kv->ending.lease);
+        report(kv, &fact, kv->ending.lease);
     } else {
-        bool at_once = kv->client != NULL && key->rev > kv->meta.revision;
+        bool immediate = kv->client != NULL && key->rev > kv->meta.revision;
 
-        fact.row = at_once ? 0 : key->seq;
-        tell(kv, &fact, lease_find(kv, key->lease));
+        fact.row = immediate ? 0 : key->seq;
+        report(kv, &fact, lease_find(kv, key->lease));
     }
 }
 
-/* The first of its keys stands for all of them, but that locks have facts of their own.
- */
+/* The first key's row represents the lease. Lock keys are skipped, because locks have
+ * their own events. */
 void fact_lease(struct kv *kv, const struct lease *lease, enum kv_cause cause)
 {
     struct kv_fact fact = {.kind = KV_FACT_LEASE_ENDED, .cause = cause};
 
-    if (!is_heard(kv)) {
+    if (!has_listener(kv)) {
         return;
     }
     for (uint32_t i = 0; i < lease->n_keys; i++) {
@@ -93,13 +93,13 @@ void fact_lease(struct kv *kv, const struct lease *lease, enum kv_cause cause)
     }
     if (fact.n_keys > 0 || lease->n_keys == 0) {
         fact.n_keys_all = lease->n_keys;
-        tell(kv, &fact, lease);
+        report(kv, &fact, lease);
     }
 }
 
-/* ---- who held it ---- */
+/* ---- the holder ---- */
 
-static char *cut_text(struct arena *arena, const char *text)
+static char *truncate_text(struct arena *arena, const char *text)
 {
     size_t len = strnlen(text, LIMIT_LOCK_TEXT);
     char *out = arena_alloc(arena, len + 1);
@@ -109,8 +109,9 @@ static char *cut_text(struct arena *arena, const char *text)
     return out;
 }
 
-/* What was put by hand may be any record: it is decoded apart, and little is taken. */
-static void take_value(struct slice value, struct arena *arena, struct kv_holder *out)
+/* A manually written value can be arbitrary, so it is decoded in a separate arena and
+ * only bounded parts are copied. */
+static void copy_value(struct slice value, struct arena *arena, struct kv_holder *out)
 {
     struct arena own = {.max = RECORD_ARENA};
     const Kvd__V1__LockRecord *record = lock_record_decode(value, &own);
@@ -121,8 +122,8 @@ static void take_value(struct slice value, struct arena *arena, struct kv_holder
     } else if (record->owner != NULL) {
         out->owner = arena_alloc(arena, sizeof(*out->owner));
         *out->owner = *record->owner;
-        out->owner->owner = cut_text(arena, record->owner->owner);
-        out->owner->host = cut_text(arena, record->owner->host);
+        out->owner->owner = truncate_text(arena, record->owner->owner);
+        out->owner->host = truncate_text(arena, record->owner->host);
     }
     arena_close(&own);
 }
@@ -144,7 +145,7 @@ bool kv_fact_holder(struct kv *kv, int64_t row, bool is_lock, struct arena *aren
         out->address = arena_dup(arena, found.author.address);
     }
     if (known && is_lock) {
-        take_value(found.value, arena, out);
+        copy_value(found.value, arena, out);
     }
     history_release(kv);
     out->awaits = cold_end(kv);

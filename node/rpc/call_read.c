@@ -8,11 +8,11 @@
 #include "node/rpc/calls.h"
 #include "node/rpc/large_reply.h"
 
-#define FIRST_PAGES 16 /* of long reads in one turn, over many connections */
+#define FIRST_PAGES 16 /* of long reads per loop iteration, over all connections */
 
 /* ---- the read index ---- */
 
-/* Recorded here, acted on in the turn. */
+/* Only records the result; the loop iteration acts on it. */
 static void on_read(struct raftlog_read *read, int rc)
 {
     struct call *call = container_of(read, struct call, read);
@@ -49,15 +49,15 @@ void call_pause(struct call *call, uint64_t ms, void (*go_on)(struct call *call)
 
 /* ---- the reply ---- */
 
-static bool user_reads_much(const struct call *call)
+static bool user_is_reading_much(const struct call *call)
 {
     return flow_user_unsent(call->flow) > LIMIT_CLIENT_UNSENT / 2 ||
            (call->account != NULL && !list_empty(&call->account->long_reads));
 }
 
-/* A read that turns out to be long costs a page before it joins the line. After some in
- * one turn, those wait whose connection has a long read already; after more, also those
- * whose user has. */
+/* A read that turns out to be long costs a page before it is queued. After a few such
+ * reads in one loop iteration, new reads wait if their connection already has a long
+ * read, and after more also if their user has one. */
 static bool can_build(const struct call *call)
 {
     int n_long = call->node->calls.n_long;
@@ -67,7 +67,7 @@ static bool can_build(const struct call *call)
     }
     return flow_takes_more(call->flow) &&
            (n_long < LIMIT_SCAN_STEPS || call->flow->n_long_reads == 0) &&
-           (n_long < FIRST_PAGES || !user_reads_much(call));
+           (n_long < FIRST_PAGES || !user_is_reading_much(call));
 }
 
 void call_when_whole(struct call *call, void (*build)(struct call *call))
@@ -116,7 +116,7 @@ void call_resume_when_writable(struct call *call, void (*go_on)(struct call *cal
     call_wait(call, go_on_if_taken);
 }
 
-/* ---- the line of long reads ---- */
+/* ---- the queue of long reads ---- */
 
 void call_drop_scan(struct call *call)
 {
@@ -137,7 +137,7 @@ static bool is_first_in_line(struct call *call)
     return call_account(call)->long_reads.next == &call->in_line;
 }
 
-/* Each user has a line of its own, and the first reads of all lines take turns. */
+/* Each user has its own queue, and the first reads of all queues take turns. */
 static void join_line(struct call *call)
 {
     struct calls *calls = &call->node->calls;
@@ -196,7 +196,8 @@ static void join_if_reserved(struct call *call)
     }
 }
 
-/* False: there is no memory for what was built, and the read waits outside the line. */
+/* Returns false if there is no memory for the built reply; the read then waits outside
+ * the queue. */
 static bool keep_built(struct call *call)
 {
     if (reply_memory_grow(call)) {
@@ -210,7 +211,7 @@ static bool keep_built(struct call *call)
     return false;
 }
 
-static void hand_over(struct call *call, enum api_status status, ProtobufCMessage *reply)
+static void deliver(struct call *call, enum api_status status, ProtobufCMessage *reply)
 {
     call_drop_scan(call);
     call->charge.ahead =
@@ -234,7 +235,7 @@ void call_finish_read(struct call *call, enum api_status status, ProtobufCMessag
 {
     call->owns_reply = true;
     if (call->scan == NULL) {
-        hand_over(call, status, reply);
+        deliver(call, status, reply);
         return;
     }
     if (list_empty(&call->in_line)) {
@@ -248,7 +249,7 @@ void call_finish_read(struct call *call, enum api_status status, ProtobufCMessag
     }
 }
 
-/* ---- what the turn does with it ---- */
+/* ---- event loop ---- */
 
 void call_stop_reading(struct call *call)
 {
@@ -258,7 +259,7 @@ void call_stop_reading(struct call *call)
     }
 }
 
-static void gate_fails(struct call *call, enum api_status status)
+static void fail_read_index(struct call *call, enum api_status status)
 {
     call->limit_ms = UINT64_MAX;
     call_arm(call);
@@ -273,11 +274,11 @@ void call_abort_read(struct call *call, enum api_status status)
 {
     if (!authz_allows_unconfirmed(call)) {
         call_stop_reading(call);
-        gate_fails(call, status);
+        fail_read_index(call, status);
     }
 }
 
-/* When the leader changes the next one is asked, within the same limit. */
+/* After a leader change, asks the new leader within the same time limit. */
 void call_resume_read(struct call *call)
 {
     call_place(call, &call->node->calls.all);
@@ -293,7 +294,7 @@ void call_resume_read(struct call *call)
         call->unconfirmed = true;
         call_when_writable(call, call->opened);
     } else {
-        gate_fails(call, API_NO_LEADER);
+        fail_read_index(call, API_NO_LEADER);
     }
 }
 
@@ -312,7 +313,7 @@ void call_read_page(struct call *call)
     if (call->scan == NULL) {
         call->build(call);
     } else if (kv_scan_step(call->scan, &status, &reply) != 0) {
-        hand_over(call, status, reply);
+        deliver(call, status, reply);
     } else {
         keep_built(call);
     }
@@ -321,7 +322,7 @@ void call_read_page(struct call *call)
 void call_timeout(struct call *call, uint64_t now_ms)
 {
     const struct node *node = call->node;
-    /* It could not hear of the read while it slept, nor read behind a long command. */
+    /* Time does not count while the member was paused or applying a long command. */
     uint64_t woke_limit_ms = u64_max(node->woke_ms, proposals_busy_ms(node->proposals)) +
                              proposals_timeout_ms(node->proposals);
 
@@ -334,7 +335,7 @@ void call_timeout(struct call *call, uint64_t now_ms)
         call_arm(call);
     } else if (call->limit_ms <= now_ms) {
         call_stop_reading(call);
-        gate_fails(call, API_TIMEOUT);
+        fail_read_index(call, API_TIMEOUT);
     } else {
         call_arm(call);
     }

@@ -17,33 +17,33 @@
 
 uint8_t *call_send_begin(struct call *call, size_t size)
 {
-    uint8_t *room =
+    uint8_t *space =
         size > LIMIT_RESPONSE_BYTES ? NULL : wire_message_begin(call->stream, size);
 
     CHECK(call->permitted);
-    if (room == NULL) {
+    if (space == NULL) {
         call_fail(call, API_RESPONSE_TOO_LARGE);
         return NULL;
     }
     top_count_sent(call, size);
     conn_mark(call->conn);
-    return room;
+    return space;
 }
 
-/* Most answers are small: packed here, they need not be measured first. False: this one
- * is not. */
+/* Most replies are small, and are packed here without being measured first. Returns false
+ * if this one is not. */
 static bool send_small(struct call *call, const ProtobufCMessage *message)
 {
     uint8_t packed[SMALL_REPLY];
     struct slice bytes;
-    uint8_t *room;
+    uint8_t *space;
 
     if (!api_encode(message, packed, sizeof(packed), &bytes)) {
         return false;
     }
-    room = call_send_begin(call, bytes.len);
-    if (room != NULL) {
-        memcpy(room, bytes.ptr, bytes.len);
+    space = call_send_begin(call, bytes.len);
+    if (space != NULL) {
+        memcpy(space, bytes.ptr, bytes.len);
     }
     explicit_bzero((void *)bytes.ptr, bytes.len); /* it may be a token */
     return true;
@@ -51,10 +51,10 @@ static bool send_small(struct call *call, const ProtobufCMessage *message)
 
 static void send_sized(struct call *call, const ProtobufCMessage *message, size_t size)
 {
-    uint8_t *room = call_send_begin(call, size);
+    uint8_t *space = call_send_begin(call, size);
 
-    if (room != NULL) {
-        CHECK(protobuf_c_message_pack(message, room) == size);
+    if (space != NULL) {
+        CHECK(protobuf_c_message_pack(message, space) == size);
     }
 }
 
@@ -108,7 +108,7 @@ static bool stream_takes_more(const struct call *call)
     return wire_queued(call->stream) < LIMIT_STREAM_UNSENT;
 }
 
-/* The reply's memory is held already, so no other client can hold it up. */
+/* The reply's memory is held already, so no other client can block it. */
 static void send_more_if_taken(struct call *call)
 {
     bool takes_more = stream_takes_more(call);

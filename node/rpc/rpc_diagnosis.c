@@ -18,29 +18,29 @@
 
 /* ---- notes ---- */
 
-/* It lives until both the call has ended and the notes were read. */
-struct asking {
-    struct notes_query question;
+/* Lives until the call has ended and the journal has been read. */
+struct notes_call {
+    struct notes_query query;
     struct call *call;
-    bool ended; /* the call */
+    bool ended; /* the call has ended */
     bool read;
 };
 
-static void asking_drop(struct asking *asking)
+static void release(struct notes_call *notes_call)
 {
-    if (asking->ended && asking->read) {
-        arena_close(&asking->question.arena);
-        free(asking->question.found);
-        free(asking);
+    if (notes_call->ended && notes_call->read) {
+        arena_close(&notes_call->query.arena);
+        free(notes_call->query.found);
+        free(notes_call);
     }
 }
 
 static void on_close(struct call *call)
 {
-    struct asking *asking = call->owner;
+    struct notes_call *notes_call = call->owner;
 
-    asking->ended = true;
-    asking_drop(asking);
+    notes_call->ended = true;
+    release(notes_call);
 }
 
 /* A lease can have keys of several users. The note's holder is the author of its first
@@ -65,29 +65,29 @@ static void hide_unreadable_keys(struct call *call, Kvd__V1__Note *note)
 
 static void reply_notes(struct call *call)
 {
-    const struct asking *asking = call->owner;
+    const struct notes_call *notes_call = call->owner;
     const struct node *node = call->node;
     Kvd__V1__NotesResponse reply = KVD__V1__NOTES_RESPONSE__INIT;
 
-    for (size_t i = 0; i < asking->question.n; i++) {
-        hide_unreadable_keys(call, asking->question.found[i]);
+    for (size_t i = 0; i < notes_call->query.n; i++) {
+        hide_unreadable_keys(call, notes_call->query.found[i]);
     }
-    reply.notes = asking->question.found;
-    reply.n_notes = asking->question.n;
-    reply.reach_ms = asking->question.reach_ms;
+    reply.notes = notes_call->query.found;
+    reply.n_notes = notes_call->query.n;
+    reply.reach_ms = notes_call->query.reach_ms;
     reply.wall_ms = env_wall_ms(node->env);
     reply.cluster_ms = kv_cluster_ms(node->kv);
     reply.name = (char *)node->config->name;
     call_reply(call, &reply.base);
 }
 
-static void on_read(struct notes_query *question)
+static void on_read(struct notes_query *query)
 {
-    struct asking *asking = container_of(question, struct asking, question);
-    struct call *call = asking->call;
+    struct notes_call *notes_call = container_of(query, struct notes_call, query);
+    struct call *call = notes_call->call;
 
-    asking->read = true;
-    asking_drop(asking);
+    notes_call->read = true;
+    release(notes_call);
     call_resume(call, reply_notes);
 }
 
@@ -99,10 +99,10 @@ static enum api_status authz_prefix(struct call *call, struct slice prefix)
                        api_bytes(kv_prefix_end(prefix, &call->arena)));
 }
 
-/* Whoever may read the keys of the lock, or the key. A member without a state does not
- * know who that is. */
-static enum api_status permit(struct call *call, ProtobufCBinaryData name,
-                              struct notes_query *question)
+/* Requires read permission for the lock's keys or for the key. A member without a state
+ * cannot check that. */
+static enum api_status authorize(struct call *call, ProtobufCBinaryData name,
+                                 struct notes_query *query)
 {
     enum api_status status;
 
@@ -112,36 +112,37 @@ static enum api_status permit(struct call *call, ProtobufCBinaryData name,
     if (!call->node->readiness.state) {
         return API_NO_STATE;
     }
-    if (name.len >= NOTES_KEY_MAX) { /* it matches every name that begins alike */
+    if (name.len >=
+        NOTES_KEY_MAX) { /* a truncated name matches every name with that prefix */
         status = authz_prefix(call, notes_cut(api_slice(name)));
-        question->sees_lock = question->sees_key = status == API_OK;
+        query->sees_lock = query->sees_key = status == API_OK;
         return status;
     }
     status = authz_lock(call, api_slice(name));
-    question->sees_lock = status == API_OK;
-    question->sees_key = authz_range(call, name, (ProtobufCBinaryData){0}) == API_OK;
-    return question->sees_key ? API_OK : status;
+    query->sees_lock = status == API_OK;
+    query->sees_key = authz_range(call, name, (ProtobufCBinaryData){0}) == API_OK;
+    return query->sees_key ? API_OK : status;
 }
 
 void rpc_notes(struct call *call)
 {
     const Kvd__V1__NotesRequest *req = (const Kvd__V1__NotesRequest *)call->request;
-    struct asking *asking = mem_zero(sizeof(*asking));
-    enum api_status status = permit(call, req->name, &asking->question);
+    struct notes_call *notes_call = mem_zero(sizeof(*notes_call));
+    enum api_status status = authorize(call, req->name, &notes_call->query);
 
     if (status != API_OK) {
-        free(asking);
+        free(notes_call);
         call_fail(call, status);
         return;
     }
-    asking->call = call;
-    asking->question.name = notes_cut(api_slice(req->name));
-    asking->question.since_ms = req->since_ms;
-    asking->question.done = on_read;
-    call->owner = asking;
+    notes_call->call = call;
+    notes_call->query.name = notes_cut(api_slice(req->name));
+    notes_call->query.since_ms = req->since_ms;
+    notes_call->query.done = on_read;
+    call->owner = notes_call;
     call->events = &notes_events;
-    call_hold(call); /* the name is in its memory, too */
-    notes_ask(&call->node->self_notes.notes, &asking->question);
+    call_hold(call); /* the name points into the call's memory */
+    notes_ask(&call->node->self_notes.notes, &notes_call->query);
 }
 
 /* ---- disk usage ---- */
