@@ -131,8 +131,9 @@ endif
 # The flavour fail differs from rel where there are failpoints or injected bugs; the rest is rel's.
 FAIL_SRC := $(shell grep -lsE "failpoint.h|injected.h|rare_path.h" $(SRC_base) $(SRC_raftlog) $(SRC_kv) node/main.c $(SRC_node))
 COV_SRC  := $(SRC_raftlog) $(wildcard node/propose/*.c node/snapshot/*.c node/rpc/member_*.c) \
-            $(addprefix node/,admission.c members.c reconfigure.c reseed.c snapshot_install.c \
-              peer/join.c peer/witness.c rpc/rpc_cluster.c)
+            $(addprefix node/,membership/admission.c membership/members.c \
+              membership/reconfigure.c reseed.c snapshot_install.c \
+              peer/join.c peer/rollback_check.c rpc/rpc_cluster.c)
 own_or_rel = $(if $(filter-out fail,$(1))$(filter $(2),$(FAIL_SRC)),$(1),rel)
 flavour_of = $(call own_or_rel,$(if $(filter-out cov,$(1))$(filter $(2),$(COV_SRC)),$(1),fail),$(2))
 obj     = $(foreach s,$(2),$(B)/$(call flavour_of,$(1),$(s))/$(patsubst %.c,%.o,$(patsubst $(B)/gen/%,gen/%,$(s))))
@@ -275,9 +276,8 @@ $(B)/kvd $(B)/kvctl:
 
 SONAME     := libkvd.so.$(firstword $(subst ., ,$(VERSION)))
 LIBKVD_USE := -lnghttp2 -lprotobuf-c -lssl -lcrypto -ljansson -lresolv -lpthread
-# kvd_config is made of what kvctl follows releases with.
-SRC_config := $(wildcard cli/files/*.c) cli/pages.c \
-              $(addprefix cli/print/,key_range.c progress.c quote.c terminal.c)
+# What kvd_config needs besides cli/lib. tests/layers declares the same set.
+SRC_config := $(wildcard cli/files/*.c) cli/pages.c cli/print/key_range.c cli/print/quote.c
 
 # One object of all that it needs, in which only the public functions are left global.
 $(B)/rel/kvd.o: $(call libs,rel,lib wire api base) $(call obj,rel,$(SRC_config))
@@ -498,6 +498,7 @@ soak: ## run the full-length version of each test suite (takes hours)
 
 bench: $(B)/rel/bench/load $(B)/rel/chaos/slow_disk.so $(B)/kvd $(B)/kvctl ## run benchmarks and timing tests [PEER=etcd compares with etcd]
 	@tests/bench/run $(BENCH)
+	@tests/bench/chart.py build/bench/results.json build/bench/throughput.svg
 	@$(if $(BENCH),,tests/run --soak limits)
 	@$(if $(BENCH),,tests/bench/change_feed.py)
 

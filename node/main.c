@@ -23,21 +23,22 @@
 #include "base/minmax.h"
 #include "node/auth/issuers.h"
 #include "node/auth/token_signer.h"
-#include "node/auto_tls.h"
 #include "node/backup/backup_process.h"
-#include "node/bootstrap.h"
 #include "node/config/config.h"
 #include "node/config/config_check.h"
 #include "node/config/config_tls.h"
 #include "node/config/discovery.h"
 #include "node/config/version.h"
-#include "node/config_reload.h"
+#include "node/datadir/auto_tls.h"
 #include "node/datadir/contents.h"
 #include "node/datadir/identity.h"
 #include "node/etcd_name.h"
 #include "node/io/io_threads.h"
+#include "node/maintenance/config_reload.h"
 #include "node/metrics/trace_exporter.h"
 #include "node/node.h"
+#include "node/offline/bootstrap.h"
+#include "node/offline/verify.h"
 #include "node/os/cgroup.h"
 #include "node/os/env_uv.h"
 #include "node/os/hardening.h"
@@ -47,7 +48,6 @@
 #include "node/peer/roster.h"
 #include "node/rpc/call_trace.h"
 #include "node/tls/tls.h"
-#include "node/verify.h"
 
 #define EXIT_CONFIG 2
 #define LOADING_MS  1000 /* from turn to turn, while the state is read */
@@ -370,8 +370,7 @@ static int discover(struct daemon *daemon, struct err *err)
 {
     struct config *config = &daemon->config;
 
-    if (config->discovery_srv == NULL ||
-        roster_is_noted(disk_posix(), config->data_dir)) {
+    if (config->discovery_srv == NULL || roster_exists(disk_posix(), config->data_dir)) {
         return 0;
     }
     if (discovery_run(config, DISCOVERY_WAIT_MS, err) != 0) {

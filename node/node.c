@@ -21,11 +21,11 @@
 #include "node/datadir/replaced.h"
 #include "node/frames.h"
 #include "node/listen.h"
+#include "node/membership/force_new_cluster.h"
+#include "node/membership/quorum_probe.h"
 #include "node/node_parts.h"
 #include "node/pages/pages.h"
 #include "node/peer/roster.h"
-#include "node/quorum_probe.h"
-#include "node/survivor.h"
 
 static const unsigned node_next[NODE_NSTATES] = {
     [NODE_STARTING] = 1u << NODE_SERVING | 1u << NODE_STOPPING,
@@ -76,12 +76,12 @@ static void on_fact(void *owner, const struct kv_fact *fact)
 {
     struct node *node = owner;
 
-    fact_notes_hear(&node->self_notes.facts, fact);
+    fact_notes_record(&node->self_notes.facts, fact);
 }
 
 static void on_frame(void *owner, uint64_t from, const struct link_frame *frame)
 {
-    frames_hear(owner, from, frame);
+    frames_dispatch(owner, from, frame);
 }
 
 static void on_link(void *owner, uint64_t member, bool up)
@@ -90,12 +90,12 @@ static void on_link(void *owner, uint64_t member, bool up)
 
     if (up) {
         disk_health_met(node, member);
-        members_tell(node, member);
+        members_send_list(node, member);
         raftlog_set_forgetful(node->log, member,
                               !peers_speak(node->peers, member, CLUSTER_VERSION_5));
     }
     if (!up) {
-        witness_part(&node->witness, member);
+        rollback_check_disconnected(&node->rollback, member);
     }
     raftlog_link_changed(node->log, member, up);
 }
@@ -115,20 +115,20 @@ static void on_fetching(void *owner, uint64_t member, struct stream *stream,
     snapshot_install_accept(&node->snapshot_install, member, stream, more);
 }
 
-static void on_connecting(void *owner, struct witness_baseline *out)
+static void on_connecting(void *owner, struct rollback_baseline *out)
 {
-    witness_get_baseline(&((struct node *)owner)->witness, out);
+    rollback_check_get_baseline(&((struct node *)owner)->rollback, out);
 }
 
 static int on_meet(void *owner, const Kvd__Peer__Hello *hello,
-                   const struct witness_baseline *baseline, struct err *err)
+                   const struct rollback_baseline *baseline, struct err *err)
 {
-    return witness_meet(&((struct node *)owner)->witness, hello, baseline, err);
+    return rollback_check_hello(&((struct node *)owner)->rollback, hello, baseline, err);
 }
 
 static bool on_trusts(void *owner, uint64_t member)
 {
-    return witness_trusts(&((struct node *)owner)->witness, member);
+    return rollback_check_trusts(&((struct node *)owner)->rollback, member);
 }
 
 static void retire(struct node *node, int code, const char *why)
@@ -334,10 +334,10 @@ static int open_directory(struct node *node, struct err *err)
     }
     peers_set_store(node->peers, node->dir.identity.store_id);
     if (node->config->force_new_cluster) {
-        rc = survivor_begin(node, err);
+        rc = force_new_cluster_begin(node, err);
     }
-    return rc == 0 ? witness_open(&node->witness, node->env, &node->dir.identity,
-                                  node->dir.path, err)
+    return rc == 0 ? rollback_check_open(&node->rollback, node->env, &node->dir.identity,
+                                         node->dir.path, err)
                    : rc;
 }
 
@@ -370,7 +370,7 @@ static int open_log(struct node *node, struct err *err)
     kv_configuration(node->kv, &options.installed.configuration,
                      &options.installed.configuration_index);
     if (node->config->force_new_cluster) {
-        rc = survivor_command(node, &alone, err);
+        rc = force_new_cluster_command(node, &alone, err);
         options.alone = buf_slice(&alone);
     }
     rc = rc == 0 ? raftlog_open(&node->log, &options, err) : rc;
@@ -434,7 +434,7 @@ static int find_members(struct node *node, struct err *err)
     const struct config *config = node->config;
     struct disk *disk = node->env->disk;
     struct identity id;
-    int rc = replaced_judge(disk, config->data_dir, err);
+    int rc = replaced_check(disk, config->data_dir, err);
 
     node->retired = rc != 0;
     if (node->retired && !config->rejoin) {
@@ -442,7 +442,7 @@ static int find_members(struct node *node, struct err *err)
     }
     rc = node->retired ? ERR_NOT_FOUND : identity_load(&id, disk, config->data_dir, err);
     if (rc == 0) {
-        return roster_recall(&node->members, &id, config, disk, err);
+        return roster_load(&node->members, &id, config, disk, err);
     }
     if (rc == ERR_NOT_FOUND) {
         rc = config_check_cluster(config, err);
@@ -741,9 +741,9 @@ bool node_idle(const struct node *node)
     return raftlog_idle(node->log) && kv_idle(node->kv) && !node->commit_mark.busy &&
            snapshot_install_idle(&node->snapshot_install) && node->n_backup_jobs == 0 &&
            backups_idle(&node->backups) && roster_idle(&node->following.roster) &&
-           witness_idle(&node->witness) && passwords_idle(&node->authn.passwords) &&
-           issuers_reload_idle(&node->authn.issuers) && audit_idle(&node->audit) &&
-           notes_idle(&node->self_notes.notes);
+           rollback_check_idle(&node->rollback) && audit_idle(&node->audit) &&
+           issuers_reload_idle(&node->authn.issuers) &&
+           passwords_idle(&node->authn.passwords) && notes_idle(&node->self_notes.notes);
 }
 
 int node_close_checked(struct node *node, struct err *err)

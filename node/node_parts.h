@@ -4,42 +4,42 @@
 #ifndef KVD_NODE_NODE_PARTS_H
 #define KVD_NODE_NODE_PARTS_H
 
-#include "node/admission.h"
-#include "node/alarms.h"
 #include "node/auth/audit.h"
 #include "node/auth/authn.h"
-#include "node/availability.h"
-#include "node/backups.h"
-#include "node/compactor.h"
 #include "node/datadir/commit_mark.h"
 #include "node/datadir/datadir.h"
-#include "node/defrag.h"
 #include "node/disk_health.h"
+#include "node/health/alarms.h"
+#include "node/health/availability.h"
+#include "node/health/quota_notice.h"
+#include "node/health/readiness.h"
+#include "node/health/self_notes.h"
+#include "node/health/vitals.h"
 #include "node/http/conn.h"
 #include "node/lock/lock_waiters.h"
-#include "node/members.h"
+#include "node/maintenance/backups.h"
+#include "node/maintenance/compactor.h"
+#include "node/maintenance/defrag.h"
+#include "node/maintenance/upgrade.h"
+#include "node/membership/admission.h"
+#include "node/membership/members.h"
+#include "node/membership/reconfigure.h"
 #include "node/metrics/metrics.h"
 #include "node/node.h"
 #include "node/pages/probe.h"
 #include "node/peer/join.h"
 #include "node/peer/membership.h"
 #include "node/peer/peer.h"
+#include "node/peer/rollback_check.h"
 #include "node/peer/state_check.h"
-#include "node/peer/witness.h"
 #include "node/propose/proposals.h"
 #include "node/publish.h"
-#include "node/quota_notice.h"
-#include "node/readiness.h"
-#include "node/reconfigure.h"
 #include "node/reseed.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/quota.h"
 #include "node/rpc/renewals.h"
-#include "node/self_notes.h"
 #include "node/snapshot_install.h"
-#include "node/upgrade.h"
 #include "node/upkeep.h"
-#include "node/vitals.h"
 #include "node/watch/watch_scheduler.h"
 
 /*   STARTING --readiness.h--> SERVING --node_stop--> STOPPING --> STOPPED
@@ -82,7 +82,7 @@ struct node {
     uint64_t turned_ms;           /* when the last turn ended */
     uint64_t woke_ms;             /* when it began to turn again after it was stopped */
     struct peers *peers;
-    struct witness witness;
+    struct rollback_check rollback;
     struct commit_mark commit_mark;
     struct proposals *proposals;
     struct state_check state_check;

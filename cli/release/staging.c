@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "cli/files/folder_swap.h"
 #include "cli/files/layers.h"
+#include "cli/filter/layers_write.h"
 #include "cli/release/switching.h"
 #include "cli/release/verify.h"
 
@@ -42,7 +43,7 @@ int staging_open(struct staging *staging, const struct catalog *catalog,
     int rc = verify_release(catalog->client, &catalog->pointers, info, arena, &sum, err);
 
     *staging = (struct staging){0};
-    if (rc == 0 && !info->note.valid) {
+    if (rc == 0 && !info->manifest.valid) {
         char *id = switching_id_text(info->id);
 
         rc =

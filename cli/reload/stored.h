@@ -9,7 +9,7 @@
 #ifndef KVD_CLI_RELOAD_STORED_H
 #define KVD_CLI_RELOAD_STORED_H
 
-#include "cli/files/config_place.h"
+#include "cli/files/config_install.h"
 #include "cli/filter/filter.h"
 
 /* Stores the files of the layers and sets version->stored. */
@@ -21,7 +21,7 @@ int stored_add_backup(const char *into, const char *backup,
                       struct config_version *version, struct err *err);
 
 /* Returns ERR_CORRUPT if the backup was modified since it was written. */
-int stored_verify_backup(const struct config_place *backup, struct err *err);
+int stored_verify_backup(const struct config_install *backup, struct err *err);
 
 bool stored_exists(const char *into, const struct config_version *version);
 
@@ -37,7 +37,7 @@ int stored_render(const char *into, struct filter *filter,
 
 /* Makes the version the backup, unless it already is. */
 int stored_back_up(const char *into, const struct config_version *version,
-                   struct config_place *backup, struct err *err);
+                   struct config_install *backup, struct err *err);
 
 /* Deletes everything that none of the versions refers to. */
 void stored_prune(const char *into, const struct config_version *used, size_t n);

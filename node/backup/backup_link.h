@@ -45,14 +45,14 @@ struct backup_order {
     struct backup_history history; /* as of the mark */
     int64_t complete_ms;           /* Unix time; includes all earlier commits */
 
-    uint32_t copied; /* request that DATADIR_COPY fulfills, as of: */
+    uint32_t copied; /* the request that DATADIR_COPY fulfills */
     struct backup_about about;
     bool last; /* the member stops */
 };
 
 /* From the backup process to the member. */
 struct backup_report {
-    struct backup_news news;
+    struct backup_summary news;
     uint32_t wants; /* number of the snapshot request; 0: none */
 };
 

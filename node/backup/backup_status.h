@@ -12,8 +12,8 @@
 
 enum backup_proof {
     BACKUP_PROOF_NONE,
-    BACKUP_PROOF_WHOLE,  /* the final file was read back and verified */
-    BACKUP_PROOF_BEFORE, /* verified before it was filtered by a command */
+    BACKUP_PROOF_READ_BACK,  /* the final file was read back and verified */
+    BACKUP_PROOF_UNFILTERED, /* verified before it was filtered by a command */
 };
 
 /* A verified backup. */
@@ -35,13 +35,13 @@ int backup_record_save(const struct backup_record *record, struct disk *disk,
 int backup_record_load(struct backup_record *out, struct disk *disk, const char *folder,
                        const char *name, struct err *err);
 
-struct backup_news {
+struct backup_summary {
     bool on;                     /* there is a --backup-dir */
     bool late;                   /* the newest verified backup is too old */
     struct backup_record newest; /* newest verified backup */
     int64_t archived_ms;         /* entries up to then are archived; 0: none */
     struct backup_gap gap;       /* in the archive; zero: none */
-    uint64_t made;               /* since start, as failures */
+    uint64_t made;               /* since start, like failures */
     uint64_t failures;           /* of backups and archives */
     char trouble[ERR_TEXT_MAX];  /* the last error, until the next success */
 };
@@ -50,7 +50,7 @@ struct backup_news {
  * 88120", followed by any problems. /readyz?verbose shows it after "[+]backup " or
  * "[!]backup ". */
 #define BACKUP_STATUS_MAX 1024
-void backup_status_text(const struct backup_news *news, int64_t now_ms,
+void backup_status_text(const struct backup_summary *news, int64_t now_ms,
                         char out[BACKUP_STATUS_MAX]);
 
 #endif

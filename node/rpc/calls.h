@@ -14,8 +14,8 @@
 #include "base/log_limit.h"
 #include "command.pb-c.h"
 #include "kv/kv.h"
-#include "node/auth/guests.h"
 #include "node/auth/rate_limit.h"
+#include "node/auth/user_streams.h"
 #include "node/config/config.h"
 #include "node/http/flow.h"
 #include "node/propose/proposals.h"
@@ -72,10 +72,10 @@ struct call {
     uint64_t auth_revision; /* that the user's token names; 0: any */
     uint64_t n_voided;      /* see authn_n_voided, when the user was known */
     uint64_t keys_progress; /* see issuers_reload_progress, when it began to wait */
-    struct guest guest;     /* of one that stays open: whose rights it ends with */
-    bool has_leader;        /* the client wants an error when there is no leader */
-    bool is_stream; /* may stay open for ever: ended first when the member stops */
-    bool canceled;  /* for ended: the client took the call back, or its deadline passed */
+    struct user_stream user_stream; /* registered if the call stays open */
+    bool has_leader; /* the client wants an error when there is no leader */
+    bool is_stream;  /* may stay open for ever: ended first when the member stops */
+    bool canceled; /* for ended: the client took the call back, or its deadline passed */
     bool disconnected;                /* for ended: the connection was lost */
     const struct call_events *events; /* the handler's, or NULL */
     void *owner;                      /* the handler's */

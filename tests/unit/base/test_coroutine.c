@@ -14,10 +14,10 @@ static int count(struct counter *counter, int depth)
     volatile char room[1000] = {0};
     int below;
 
-    coroutine_stop(counter->coroutine);
+    coroutine_yield(counter->coroutine);
     counter->depth = depth;
     below = depth > 0 ? count(counter, depth - 1) : 0;
-    coroutine_stop(counter->coroutine);
+    coroutine_yield(counter->coroutine);
     counter->depth = depth;
     return below + depth + room[depth];
 }
@@ -29,7 +29,7 @@ static void run(void *owner)
     counter->sum = count(counter, 100);
 }
 
-Test(coroutine, goes_on_where_it_stopped)
+Test(coroutine, resumes_where_it_yielded)
 {
     struct counter one = {.coroutine = coroutine_open()};
     struct counter other = {.coroutine = coroutine_open()};
@@ -62,7 +62,7 @@ static void nothing(void *owner)
     (*(int *)owner)++;
 }
 
-Test(coroutine, need_not_stop)
+Test(coroutine, may_return_without_yielding)
 {
     struct coroutine *coroutine = coroutine_open();
     int n = 0;

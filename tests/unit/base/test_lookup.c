@@ -27,9 +27,9 @@ static void wait_over(struct lookup *lookup)
 {
     struct pollfd p = {.fd = lookup_fd(lookup), .events = POLLIN};
 
-    if (!lookup_is_over(lookup)) {
+    if (!lookup_is_finished(lookup)) {
         cr_assert_eq(poll(&p, 1, PATIENCE_MS), 1, "nobody answered");
-        cr_assert(lookup_is_over(lookup));
+        cr_assert(lookup_is_finished(lookup));
     }
 }
 
@@ -57,14 +57,14 @@ static struct sockaddr_storage address_of(const char *text)
     return address;
 }
 
-Test(lookup, one_lookup_serves_all_who_ask)
+Test(lookup, one_lookup_serves_all_callers)
 {
     struct lookup *asked[5];
 
     service_set("10.1.1.1", true);
     for (int i = 0; i < 5; i++) {
         asked[i] = ask(i % 2 == 0 ? "slow.test" : "SLOW.test");
-        cr_assert(!lookup_is_over(asked[i]));
+        cr_assert(!lookup_is_finished(asked[i]));
     }
     service_set("10.1.1.1", false);
     for (int i = 0; i < 5; i++) {
@@ -74,7 +74,7 @@ Test(lookup, one_lookup_serves_all_who_ask)
     cr_assert_eq(service.n_asked, 1);
 }
 
-Test(lookup, a_slow_name_holds_up_no_other)
+Test(lookup, a_slow_name_delays_no_other)
 {
     struct lookup *slow;
     struct lookup *quick;
@@ -84,12 +84,12 @@ Test(lookup, a_slow_name_holds_up_no_other)
     quick = ask("quick.test");
 
     cr_assert_str_eq(first_of(quick), "10.1.1.2");
-    cr_assert(!lookup_is_over(slow));
+    cr_assert(!lookup_is_finished(slow));
     lookup_end(quick);
     lookup_end(slow); /* and nobody waits for it at the end of the process */
 }
 
-Test(lookup, an_answer_serves_those_who_come_when_the_first_has_given_up)
+Test(lookup, a_result_is_reused_after_the_first_caller_gives_up)
 {
     struct lookup *again;
 
@@ -101,13 +101,13 @@ Test(lookup, an_answer_serves_those_who_come_when_the_first_has_given_up)
     cr_assert_str_eq(first_of(again), "10.1.1.3");
     lookup_end(again);
     again = ask("slow.test");
-    cr_assert(lookup_is_over(again));
+    cr_assert(lookup_is_finished(again));
     cr_assert_str_eq(first_of(again), "10.1.1.3");
     lookup_end(again);
     cr_assert_eq(service.n_asked, 1);
 }
 
-Test(lookup, threads_are_bounded_and_all_names_get_their_turn)
+Test(lookup, threads_are_bounded_and_all_names_resolve)
 {
     struct lookup *asked[3 * LOOKUP_THREADS];
     char name[32];
@@ -127,7 +127,7 @@ Test(lookup, threads_are_bounded_and_all_names_get_their_turn)
     cr_assert_leq(service.n_asking_max, LOOKUP_THREADS);
 }
 
-Test(lookup, a_name_without_addresses_says_why)
+Test(lookup, a_name_without_addresses_reports_the_reason)
 {
     struct lookup *lookup = ask("nobody.test");
 
@@ -135,7 +135,7 @@ Test(lookup, a_name_without_addresses_says_why)
     lookup_end(lookup);
 }
 
-Test(lookup, the_address_that_worked_is_known_until_the_host_has_moved)
+Test(lookup, the_working_address_is_kept_until_the_host_moves)
 {
     struct sockaddr_storage address = address_of("10.1.1.5");
     struct lookup *lookup;
@@ -155,7 +155,7 @@ Test(lookup, the_address_that_worked_is_known_until_the_host_has_moved)
     cr_assert_eq(worked.ss_family, AF_UNSPEC);
 }
 
-Test(lookup, a_child_asks_anew)
+Test(lookup, a_forked_child_resolves_again)
 {
     struct lookup *parents;
     int status;

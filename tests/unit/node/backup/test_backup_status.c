@@ -24,12 +24,12 @@ static const struct backup_record record = {
     .keys = 7,
     .bytes = 8,
     .took_ms = 9,
-    .proof = BACKUP_PROOF_WHOLE,
+    .proof = BACKUP_PROOF_READ_BACK,
     .proven_ms = NOON - 35160000,
     .proof_took_ms = 3100,
 };
 
-static void says(const struct backup_news *news, const char *expected)
+static void says(const struct backup_summary *news, const char *expected)
 {
     char text[BACKUP_STATUS_MAX];
 
@@ -37,9 +37,9 @@ static void says(const struct backup_news *news, const char *expected)
     cr_expect_str_eq(text, expected);
 }
 
-Test(backup_status, is_told_in_a_sentence)
+Test(backup_status, is_formatted_as_one_line)
 {
-    struct backup_news news = {.on = true, .newest = record};
+    struct backup_summary news = {.on = true, .newest = record};
 
     says(&news, "completed 02:14 today, 3.1 s, verified at revision 88120");
     news.newest.proven_ms -= 24 * 3600000;
@@ -49,20 +49,20 @@ Test(backup_status, is_told_in_a_sentence)
     snprintf(news.trouble, sizeof(news.trouble), "the disk is full");
     says(&news, "completed 02:14 on 2026-12-21, 3.1 s, verified at revision 88120; "
                 "overdue; since then: the disk is full");
-    says(&(struct backup_news){.on = true}, "no backup yet");
-    says(&(struct backup_news){0}, "off: no --backup-dir");
+    says(&(struct backup_summary){.on = true}, "no backup yet");
+    says(&(struct backup_summary){0}, "off: no --backup-dir");
 }
 
-Test(backup_status, does_not_say_more_than_was_seen)
+Test(backup_status, claims_only_what_was_verified)
 {
-    struct backup_news news = {.on = true, .newest = record};
+    struct backup_summary news = {.on = true, .newest = record};
 
-    news.newest.proof = BACKUP_PROOF_BEFORE;
+    news.newest.proof = BACKUP_PROOF_UNFILTERED;
     says(&news, "completed (before --backup-pipe) 02:14 today, 3.1 s, verified at "
                 "revision 88120");
 }
 
-Test(backup_status, is_kept_beside_the_backup)
+Test(backup_status, the_record_is_stored_beside_the_backup)
 {
     struct backup_record read;
 

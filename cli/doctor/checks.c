@@ -1,0 +1,663 @@
+/* Evaluates the members' responses, with one function per kind of problem. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "api/cluster_version.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "cli/doctor/checkup.h"
+#include "cli/doctor/event_history.h"
+#include "cli/lib/refusal.h"
+#include "cli/print/quote.h"
+
+#define CLOCK_MS       1000 /* exceeds the error from a slow response */
+#define SLOW_WRITE_MS  256  /* upper bound of the p99 bucket, which begins at half */
+#define WRITES_MIN     200  /* minimum sample size */
+#define SLOW_SECONDS   5    /* with slow writes: one election causes fewer */
+#define QUOTA_PERCENT  80
+#define FILES_LEFT_MIN 500
+#define DISK_FREE_MIN  (256 * MIB)
+#define BACKUP_DAYS    2
+#define CERT_DAYS      30
+#define DAY_MS         INT64_C(86400000)
+#define MINUTE_MS      60000
+
+struct checks {
+    const struct sources *sources;
+    int64_t now_ms;
+    struct findings *out;
+};
+
+static const struct checkup *checkup_of(const struct source *source)
+{
+    static const struct checkup none;
+
+    return source->answer != NULL ? source->answer : &none;
+}
+
+/* ---- reachability ---- */
+
+static bool wants_tls(const struct source *source)
+{
+    return source->urls[0].scheme == ENDPOINT_HTTPS;
+}
+
+/* Describes a port that does not serve gRPC, from the probe's result; or returns NULL. */
+static const char *port_text(const struct source *source, char text[2 * PORT_SERVER_MAX])
+{
+    const struct checkup *checkup = checkup_of(source);
+
+    switch (checkup->port_kind) {
+    case PORT_TLS:
+        return wants_tls(source) ? NULL
+                                 : "the port uses TLS: use https:// in the endpoint";
+    case PORT_PLAIN:
+        return wants_tls(source)
+                   ? "the port does not use TLS: use http:// in the endpoint"
+                   : "this is a peer port, not a client port";
+    case PORT_PEER:
+        return "this is a peer port (--listen-peer-urls), not a client port";
+    case PORT_OTHER_PROGRAM:
+        snprintf(text, (size_t)2 * PORT_SERVER_MAX,
+                 "another program is listening on this port: %s", checkup->server_name);
+        return text;
+    case PORT_SILENT:
+        break;
+    }
+    return NULL;
+}
+
+/* Recognizes a peer port by the member list. With TLS it does not respond to the
+ * probe. */
+static bool is_peer_url(const struct checks *checks, const struct source *source)
+{
+    const Etcdserverpb__MemberListResponse *list = checks->sources->members;
+
+    for (size_t i = 0; list != NULL && i < list->n_members; i++) {
+        for (size_t k = 0; k < list->members[i]->n_peerurls; k++) {
+            struct endpoint peer;
+
+            if (endpoint_parse(list->members[i]->peerurls[k], &peer, NULL) == 0 &&
+                strcmp(peer.authority, source->urls[0].authority) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Returns whether this endpoint of the command line is also a listed member's URL that
+ * failed in the same way, so that it is reported once. */
+static bool is_duplicate(const struct checks *checks, const struct source *source)
+{
+    for (size_t i = 0; source->given && i < checks->sources->n; i++) {
+        const struct source *member = &checks->sources->items[i];
+
+        for (size_t k = 0; k < member->n_urls && !member->given; k++) {
+            if (member->rc == source->rc &&
+                strcmp(member->urls[k].authority, source->urls[0].authority) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Returns whether the error says that the member cannot serve. It comes from the member's
+ * status or, with authentication, from the login that precedes every request. */
+static bool check_unavailable(const struct checks *checks, const struct source *source,
+                              enum refusal refusal)
+{
+    if (refusal == REFUSAL_DISK_FULL) {
+        findings_add(
+            checks->out, FINDING_DISK_FULL,
+            mem_printf("the disk of %s is full: it accepts no writes", source->name));
+    } else if (refusal == REFUSAL_LAGGING) {
+        findings_add(
+            checks->out, FINDING_LAGGING,
+            mem_printf("%s cannot serve: it has stopped applying changes", source->name));
+    } else if (refusal == REFUSAL_NO_LEADER) {
+        findings_add(
+            checks->out, FINDING_NO_LEADER,
+            mem_printf("%s has no leader: writes are unavailable", source->name));
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static void check_response(const struct checks *checks, const struct source *source)
+{
+    char text[2 * PORT_SERVER_MAX];
+    const char *port = port_text(source, text);
+
+    if (source->rc == 0 || is_duplicate(checks, source) ||
+        check_unavailable(checks, source, refusal_in(source->err.text))) {
+        return;
+    }
+    if (source->rc == ERR_REFUSED) {
+        findings_add(checks->out, FINDING_LOGIN,
+                     mem_printf("the cluster denied access: %s", source->err.text));
+        return;
+    }
+    if (port == NULL && is_peer_url(checks, source)) {
+        port = "this is a peer port (--listen-peer-urls), not a client port";
+    }
+    if (port == NULL &&
+        strstr(source->err.text, "handshake: no answer in time") != NULL) {
+        port = "the server accepts connections but does not respond: it is suspended, "
+               "overloaded or waiting to join a cluster";
+    }
+    if (port == NULL && strstr(source->err.text, "TLS handshake") != NULL) {
+        findings_add(checks->out, FINDING_TLS, mem_printf("%s", source->err.text));
+    } else if (source->given) {
+        findings_add(checks->out, FINDING_ENDPOINT,
+                     mem_printf("%s%s%s", port != NULL ? source->urls[0].text : "",
+                                port != NULL ? ": " : "",
+                                port != NULL ? port : source->err.text));
+    } else {
+        findings_add(checks->out, FINDING_MEMBER,
+                     mem_printf("%s cannot be reached: %s%s%s", source->name,
+                                port != NULL ? source->urls[0].text : "",
+                                port != NULL ? ": " : "",
+                                port != NULL ? port : source->err.text));
+    }
+}
+
+static void check_identity(const struct checks *checks, const struct source *source)
+{
+    const Etcdserverpb__MemberListResponse *first = checks->sources->members;
+    char expected[17];
+    char id[17];
+
+    if (source->members == NULL || source->members->header == NULL) {
+        return;
+    }
+    if (sources_is_foreign(checks->sources, source)) {
+        findings_add(
+            checks->out, FINDING_OTHER_CLUSTER,
+            mem_printf(
+                "%s belongs to another cluster: it is member %s of cluster %016" PRIx64
+                ", not a member of cluster %016" PRIx64,
+                source->urls[0].text, source->name, source->members->header->cluster_id,
+                first->header->cluster_id));
+    } else if (source->expected != 0 && source->id != source->expected) {
+        findings_add(checks->out, FINDING_WRONG_URL,
+                     mem_printf("%s advertises %s, but %s responds at that URL",
+                                sources_name(checks->sources, source->expected, expected),
+                                source->urls[0].text,
+                                sources_name(checks->sources, source->id, id)));
+    }
+}
+
+/* ---- member status ---- */
+
+static void check_status(const struct checks *checks, const struct source *source)
+{
+    const Etcdserverpb__StatusResponse *status = checkup_of(source)->status;
+
+    if (status == NULL) {
+        return;
+    }
+    if (status->leader == 0) {
+        check_unavailable(checks, source, REFUSAL_NO_LEADER);
+    }
+    for (size_t i = 0; i < status->n_errors; i++) {
+        const char *error = status->errors[i];
+        const char *id = strstr(error, "memberID:");
+        char text[17];
+        const char *name =
+            id != NULL ? sources_name(checks->sources, strtoull(id + 9, NULL, 10), text)
+                       : source->name;
+
+        if (check_unavailable(checks, source, refusal_of(error))) {
+            continue;
+        }
+        /* 0.3.0 reports the read-only state as an alarm. */
+        if (refusal_of(error) == REFUSAL_READ_ONLY ||
+            (id != NULL && strtoull(id + 9, NULL, 10) == ALARM_MEMBER_READ_ONLY)) {
+            findings_add(checks->out, FINDING_READ_ONLY,
+                         mem_strdup("the cluster is read-only after a cutover"));
+        } else if (id != NULL && strstr(id, "alarm:NOSPACE") != NULL) {
+            findings_add(
+                checks->out, FINDING_NOSPACE,
+                mem_printf("%s has raised the NOSPACE alarm: puts are refused", name));
+        } else if (id != NULL && strstr(id, "alarm:CORRUPT") != NULL) {
+            findings_add(
+                checks->out, FINDING_CORRUPT,
+                mem_printf("%s has raised the CORRUPT alarm: its data differs from that "
+                           "of the other members",
+                           name));
+        } else if (strncmp(error, "kvd: ", 5) == 0) {
+            findings_add(checks->out, FINDING_NOT_READY,
+                         mem_printf("%s is not ready: %s", source->name, error + 5));
+        }
+    }
+}
+
+static void check_quota(const struct checks *checks, const struct source *source)
+{
+    const struct checkup *checkup = checkup_of(source);
+    int64_t quota = checkup->report != NULL   ? checkup->report->quota_bytes
+                    : checkup->status != NULL ? checkup->status->dbsizequota
+                                              : 0;
+    int64_t used = checkup->status != NULL ? checkup->status->dbsizeinuse : 0;
+
+    if (quota > 0 && used / (quota / 100 + 1) >= QUOTA_PERCENT) {
+        findings_add(checks->out, FINDING_QUOTA,
+                     mem_printf("the database of %s uses %" PRId64 "%% of its quota "
+                                "(--quota-backend-bytes)",
+                                source->name, used * 100 / quota));
+    }
+}
+
+static void check_prefixes(const struct checks *checks, const struct source *source)
+{
+    const Kvd__V1__ListQuotasResponse *list = checkup_of(source)->quotas;
+
+    for (size_t i = 0; list != NULL && i < list->n_quotas; i++) {
+        const Kvd__V1__Quota *quota = list->quotas[i];
+
+        if (quota->throttled) {
+            char *prefix =
+                quote_unless_plain(slice_of(quota->prefix.data, quota->prefix.len));
+
+            findings_add(checks->out, FINDING_THROTTLED,
+                         mem_printf("the prefix %s is throttled: puts are refused "
+                                    "because its old versions take too much space",
+                                    prefix));
+            free(prefix);
+        }
+    }
+}
+
+static void check_disk(const struct checks *checks, const struct source *source)
+{
+    const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
+    char span[HISTORY_SPAN_MAX];
+
+    if (report->disk_free_bytes < (int64_t)DISK_FREE_MIN) {
+        findings_add(checks->out, FINDING_DISK_FULL,
+                     mem_printf("the disk of %s has only %" PRId64 " MiB left",
+                                source->name, report->disk_free_bytes / (int64_t)MIB));
+    }
+    if (report->writes >= WRITES_MIN && report->write_p99_ms >= SLOW_WRITE_MS) {
+        findings_add(
+            checks->out, FINDING_DISK_SLOW,
+            mem_printf("the disk of %s is slow: 1 in 100 Raft log writes took more than "
+                       "%" PRId64 " ms in the last %s",
+                       source->name, report->write_p99_ms / 2,
+                       history_span_text(report->writes_span_ms, span)));
+    }
+}
+
+static void check_write_latency(const struct checks *checks,
+                                const struct source *source)
+{
+    const Kvd__V1__WriteLatency *latency = checkup_of(source)->report->write_latency;
+
+    if (latency != NULL && latency->slow_seconds >= SLOW_SECONDS &&
+        latency->slow_writes >= latency->writes / 100) {
+        findings_add(
+            checks->out, FINDING_WRITES_SLOW,
+            mem_printf("%" PRIu64 " of %" PRIu64 " recent writes through %s were slow: "
+                       "on average %" PRIu64 " ms, of which %" PRIu64
+                       " ms in the stage %s%s%s",
+                       latency->slow_writes, latency->writes, source->name,
+                       latency->slow_mean_ms, latency->stage_mean_ms, latency->stage,
+                       latency->peer[0] != '\0' ? ", waiting for " : "", latency->peer));
+    }
+}
+
+static void check_limits(const struct checks *checks, const struct source *source)
+{
+    const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
+    int64_t left_ms = report->cert_expires_ms - checks->now_ms;
+
+    if (report->open_files_max > 0 &&
+        report->open_files + FILES_LEFT_MIN > report->open_files_max) {
+        findings_add(checks->out, FINDING_FILES,
+                     mem_printf("%s uses %" PRIu64 " of %" PRIu64 " file descriptors",
+                                source->name, report->open_files,
+                                report->open_files_max));
+    }
+    if (report->cert_expires_ms != 0 && left_ms < CERT_DAYS * DAY_MS) {
+        findings_add(checks->out, FINDING_CERTIFICATE,
+                     mem_printf("%s of %s %s %" PRId64 " days%s", report->cert_option,
+                                source->name, left_ms < 0 ? "expired" : "expires in",
+                                (left_ms < 0 ? -left_ms : left_ms) / DAY_MS,
+                                left_ms < 0 ? " ago" : ""));
+    }
+    for (size_t i = 0; i < report->n_issuer_failures; i++) {
+        findings_add(
+            checks->out, FINDING_ISSUER,
+            mem_printf("%s cannot load %s", source->name, report->issuer_failures[i]));
+    }
+    for (size_t i = 0; i < report->n_reload_failures; i++) {
+        findings_add(
+            checks->out, FINDING_RELOAD,
+            mem_printf("%s cannot reload %s", source->name, report->reload_failures[i]));
+    }
+    if (report->listens_beyond && !report->auth_enabled && !report->demands_certs) {
+        findings_add(
+            checks->out, FINDING_OPEN,
+            mem_printf("%s gives every client full access: it listens on a non-loopback "
+                       "address without authentication",
+                       source->name));
+    }
+}
+
+/* ---- between members ---- */
+
+static bool responds(const struct sources *sources, uint64_t id)
+{
+    for (size_t i = 0; i < sources->n; i++) {
+        if (sources->items[i].id == id && sources->items[i].rc == 0 &&
+            !sources_is_foreign(sources, &sources->items[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Skips peers that kvctl cannot reach either. */
+static void check_peers(const struct checks *checks, const struct source *source)
+{
+    const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
+    char span[HISTORY_SPAN_MAX];
+
+    for (size_t i = 0; i < report->n_peers; i++) {
+        const Kvd__V1__PeerReport *peer = report->peers[i];
+
+        if (!peer->reachable && responds(checks->sources, peer->id)) {
+            findings_add(checks->out, FINDING_APART,
+                         mem_printf("%s cannot reach %s%s%s", source->name, peer->name,
+                                    peer->since_ms > 0 ? " for " : "",
+                                    peer->since_ms > 0
+                                        ? history_span_text(peer->since_ms, span)
+                                        : ""));
+        }
+    }
+}
+
+/* Such a member advertises no client URL, so it is not among the sources. */
+static void check_unstarted(const struct checks *checks)
+{
+    const Etcdserverpb__MemberListResponse *list = checks->sources->members;
+
+    for (size_t i = 0; list != NULL && i < list->n_members; i++) {
+        const Etcdserverpb__Member *member = list->members[i];
+
+        if (member->name[0] == '\0' && !responds(checks->sources, member->id)) {
+            findings_add(
+                checks->out, FINDING_UNSTARTED,
+                mem_printf("member %" PRIx64 " (%s) has never joined the cluster",
+                           member->id,
+                           member->n_peerurls > 0 ? member->peerurls[0] : "no peer URL"));
+        }
+    }
+}
+
+static int compare_clocks(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a;
+    int64_t y = *(const int64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+/* Compares with the median. The local clock takes part, as a tie-breaker between two
+ * members. */
+static void check_clocks(const struct checks *checks)
+{
+    const struct sources *sources = checks->sources;
+    int64_t *clocks = mem_alloc((sources->n + 1) * sizeof(*clocks));
+    char span[HISTORY_SPAN_MAX];
+    int64_t middle;
+    size_t n = 0;
+
+    clocks[n++] = 0;
+    for (size_t i = 0; i < sources->n; i++) {
+        if (checkup_of(&sources->items[i])->report != NULL) {
+            clocks[n++] = checkup_of(&sources->items[i])->ahead_ms;
+        }
+    }
+    qsort(clocks, n, sizeof(*clocks), compare_clocks);
+    middle = clocks[(n - 1) / 2];
+    free(clocks);
+    for (size_t i = 0; i < sources->n; i++) {
+        const struct checkup *checkup = checkup_of(&sources->items[i]);
+        int64_t off_ms = checkup->ahead_ms - middle;
+
+        if (checkup->report != NULL && llabs(off_ms) >= CLOCK_MS) {
+            findings_add(checks->out, FINDING_CLOCK,
+                         mem_printf("the clock of %s is %s %s the others",
+                                    sources->items[i].name,
+                                    history_span_text(llabs(off_ms), span),
+                                    off_ms > 0 ? "ahead of" : "behind"));
+        }
+    }
+    if (llabs(middle) >= CLOCK_MS) {
+        findings_add(checks->out, FINDING_OWN_CLOCK,
+                     mem_printf("the clock of this machine is %s %s the members",
+                                history_span_text(llabs(middle), span),
+                                middle < 0 ? "ahead of" : "behind"));
+    }
+}
+
+/* ---- recent events ---- */
+
+struct stalls {
+    const char *what;
+    Kvd__V1__NoteKind kind;
+};
+
+static bool is_recent(const Kvd__V1__NotesResponse *notes, const Kvd__V1__Note *note)
+{
+    return notes->wall_ms - note->at_ms < DAY_MS;
+}
+
+/* "once", "3 times" */
+#define TIMES_TEXT 32
+static const char *times(size_t n, char out[TIMES_TEXT])
+{
+    snprintf(out, TIMES_TEXT, "%zu times", n);
+    return n == 1 ? "once" : out;
+}
+
+/* A stall is recorded at its end, with its duration. */
+static void check_stalls(const struct checks *checks, const struct source *source,
+                         const struct stalls *stalls)
+{
+    const Kvd__V1__NotesResponse *notes = checkup_of(source)->notes;
+    const Kvd__V1__Note *last = NULL;
+    char many[TIMES_TEXT];
+    char span[HISTORY_SPAN_MAX];
+    char ago[HISTORY_SPAN_MAX];
+    size_t n = 0;
+
+    for (size_t i = 0; i < notes->n_notes; i++) {
+        if (notes->notes[i]->kind == stalls->kind && notes->notes[i]->lasted_ms > 0 &&
+            is_recent(notes, notes->notes[i])) {
+            last = notes->notes[i];
+            n++;
+        }
+    }
+    if (n > 0) {
+        findings_add(checks->out, FINDING_STALLS,
+                     mem_printf("%s%s %s in the last day, most recently %s ago for %s",
+                                source->name, stalls->what, times(n, many),
+                                history_span_text(notes->wall_ms - last->at_ms, ago),
+                                history_span_text(last->lasted_ms, span)));
+    }
+}
+
+/* A start without a preceding clean stop means that the member was killed. */
+static void check_kills(const struct checks *checks, const struct source *source)
+{
+    const Kvd__V1__NotesResponse *notes = checkup_of(source)->notes;
+    const Kvd__V1__Note *last = NULL;
+    char many[TIMES_TEXT];
+    char ago[HISTORY_SPAN_MAX];
+    size_t n = 0;
+
+    for (size_t i = 1; i < notes->n_notes; i++) {
+        if (notes->notes[i]->kind == KVD__V1__NOTE_KIND__NOTE_STARTED &&
+            notes->notes[i - 1]->kind != KVD__V1__NOTE_KIND__NOTE_STOPPED &&
+            is_recent(notes, notes->notes[i])) {
+            last = notes->notes[i];
+            n++;
+        }
+    }
+    if (n > 0) {
+        findings_add(
+            checks->out, FINDING_KILLED,
+            mem_printf("%s was killed, or its host failed, %s in the last day; it "
+                       "last restarted %s ago",
+                       source->name, times(n, many),
+                       history_span_text(notes->wall_ms - last->at_ms, ago)));
+    }
+}
+
+/* ---- backups ---- */
+
+/* Checks a member's automatic backups. Returns true if they are enabled and succeed. */
+static bool check_automatic_backups(const struct checks *checks,
+                                    const struct source *source)
+{
+    const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
+
+    if (report == NULL || report->backup[0] == '\0') {
+        return false;
+    }
+    if (report->backup_gap[0] != '\0') {
+        findings_add(checks->out, FINDING_BACKUP_GAP,
+                     mem_printf("the log archive of %s has a gap: its backups cannot "
+                                "restore revisions %s",
+                                source->name, report->backup_gap));
+    }
+    if (report->backup_fails) {
+        findings_add(checks->out, FINDING_BACKUP_FAILS,
+                     mem_printf("backups on %s: %s", source->name, report->backup));
+    }
+    return !report->backup_fails;
+}
+
+/* A backup by any member suffices. Its age is capped at the period that the journals
+ * cover. */
+static void check_backups(const struct checks *checks)
+{
+    int64_t known_ms = 0; /* period covered by the journals */
+    int64_t age_ms = INT64_MAX;
+    char span[HISTORY_SPAN_MAX];
+    bool automatic = false;
+
+    for (size_t i = 0; i < checks->sources->n; i++) {
+        const Kvd__V1__NotesResponse *notes =
+            checkup_of(&checks->sources->items[i])->notes;
+
+        automatic |= check_automatic_backups(checks, &checks->sources->items[i]);
+        if (notes == NULL || notes->reach_ms == 0) {
+            continue;
+        }
+        known_ms = i64_max(known_ms, notes->wall_ms - notes->reach_ms);
+        for (size_t k = 0; k < notes->n_notes; k++) {
+            if (notes->notes[k]->kind == KVD__V1__NOTE_KIND__NOTE_BACKUP) {
+                age_ms = i64_min(age_ms, notes->wall_ms - notes->notes[k]->at_ms);
+            }
+        }
+    }
+    age_ms = i64_min(age_ms, known_ms);
+    if (!automatic && age_ms >= BACKUP_DAYS * DAY_MS) {
+        findings_add(checks->out, FINDING_BACKUP,
+                     mem_printf("no backup has been created for %s",
+                                history_span_text(age_ms, span)));
+    }
+}
+
+/* ---- versions ---- */
+
+static void check_versions(const struct checks *checks)
+{
+    const struct source *first = NULL;
+
+    for (size_t i = 0; i < checks->sources->n; i++) {
+        const struct source *source = &checks->sources->items[i];
+        const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
+
+        if (report == NULL) {
+            continue;
+        }
+        first = first == NULL ? source : first;
+        if (strcmp(report->version, checkup_of(first)->report->version) != 0) {
+            findings_add(checks->out, FINDING_VERSIONS,
+                         mem_printf("%s runs kvd %s, %s runs kvd %s", first->name,
+                                    checkup_of(first)->report->version, source->name,
+                                    report->version));
+        }
+    }
+}
+
+static void check_upgrade(const struct checks *checks, const struct source *source)
+{
+    const Kvd__V1__UpgradeStatusResponse *upgrade = checkup_of(source)->upgrade;
+    char span[HISTORY_SPAN_MAX];
+
+    if (upgrade != NULL && upgrade->next > upgrade->version) {
+        findings_add(
+            checks->out, FINDING_UPGRADE,
+            mem_printf(
+                "the cluster version is %u and all members support %u; the upgrade "
+                "finishes automatically in %s",
+                upgrade->version, upgrade->next,
+                history_span_text(upgrade->hold_ms / MINUTE_MS * MINUTE_MS, span)));
+    }
+}
+
+/* ---- entry point ---- */
+
+static void check_source(const struct checks *checks, const struct source *source)
+{
+    static const struct stalls stalls[] = {
+        {"'s disk stalled", KVD__V1__NOTE_KIND__NOTE_DISK_STALLED},
+        {" was overloaded", KVD__V1__NOTE_KIND__NOTE_LOOP_STALLED},
+        {" or its host was paused", KVD__V1__NOTE_KIND__NOTE_SLEPT},
+    };
+    const struct checkup *checkup = checkup_of(source);
+
+    check_response(checks, source);
+    check_identity(checks, source);
+    check_status(checks, source);
+    check_quota(checks, source);
+    check_prefixes(checks, source);
+    if (checkup->report != NULL) {
+        check_disk(checks, source);
+        check_write_latency(checks, source);
+        check_limits(checks, source);
+        check_peers(checks, source);
+    }
+    for (size_t i = 0; checkup->notes != NULL && i < ARRAY_LEN(stalls); i++) {
+        check_stalls(checks, source, &stalls[i]);
+    }
+    if (checkup->notes != NULL) {
+        check_kills(checks, source);
+    }
+    check_upgrade(checks, source);
+}
+
+void checkup_evaluate(const struct sources *sources, int64_t now_ms, struct findings *out)
+{
+    const struct checks checks = {.sources = sources, .now_ms = now_ms, .out = out};
+
+    for (size_t i = 0; i < sources->n; i++) {
+        check_source(&checks, &sources->items[i]);
+    }
+    check_unstarted(&checks);
+    check_clocks(&checks);
+    check_backups(&checks);
+    check_versions(&checks);
+    findings_sort(out);
+}

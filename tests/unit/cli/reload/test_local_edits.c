@@ -1,0 +1,71 @@
+/* Folders that somebody edits. */
+#include "cli/reload/local_edits.h"
+
+#include <poll.h>
+#include <stdlib.h>
+
+#include "tests/unit/cli/folder_rig.h"
+
+static struct local_edits *edited;
+
+static void start(void)
+{
+    rig_start();
+    rig_write("a", "1", 1);
+    rig_write("b", "1", 1);
+    edited = local_edits_open(rig_folder, 20);
+    cr_assert_not_null(edited);
+    local_edits_reset(edited);
+    usleep(100000);
+}
+
+static void stop(void)
+{
+    local_edits_close(edited);
+    rig_stop();
+}
+
+TestSuite(local_edits, .init = start, .fini = stop);
+
+/* NULL: nothing was told for a while. */
+static char *told(int wait_ms)
+{
+    struct pollfd fd = {.fd = local_edits_fd(edited), .events = POLLIN};
+
+    return poll(&fd, 1, wait_ms) == 1 ? local_edits_take(edited) : NULL;
+}
+
+static void expect(const char *path)
+{
+    char *found = told(5000);
+
+    cr_assert_not_null(found);
+    cr_assert_str_eq(found, path);
+    free(found);
+}
+
+Test(local_edits, an_edit_is_reported_once)
+{
+    cr_assert_null(told(100));
+    rig_write("b", "2", 1);
+    expect("b");
+    rig_write("a", "2", 1);
+    cr_assert_null(told(100));
+}
+
+Test(local_edits, added_and_deleted_files_are_edits)
+{
+    rig_write("aa", "", 0);
+    expect("aa");
+    local_edits_reset(edited);
+    usleep(100000);
+    unlink(rig_path("a"));
+    expect("a");
+}
+
+Test(local_edits, a_replaced_directory_is_not_an_edit)
+{
+    rig_write("a", "2", 1);
+    local_edits_reset(edited);
+    cr_assert_null(told(200));
+}
