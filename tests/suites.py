@@ -74,7 +74,7 @@ PLANT_SEEDS = "2000"
 # A little before the seed that finds it, where that takes seconds. It may move, and then takes
 # them again.
 PLANT_FROM = {"old-copy": "182", "ttl-restarts": "185", "sees-parts": "55", "watch-loses": "34",
-              "stale-members": "130", "late-hello": "224", "late-refusal": "170",
+              "stale-members": "130", "late-hello": "274", "late-refusal": "225",
               "vote-before-fsync": "130",
               "apply-beyond-stored": "220"}
 
@@ -109,7 +109,7 @@ SECOND_STAGE = (
     "cluster/large_replies", "cluster/large_requests", "cluster/other_files",
     "cluster/runbooks", "cluster/sharing", "cluster/space", "cluster/watch_streams",
     "cluster/proxies", "interop/etcd_snapshot", "interop/json_mapping",
-    "cluster/io_threads",
+    "cluster/io_threads", "cli/feed", "cli/feed_kills",
     "cluster/listeners", "cluster/tls_options", "cluster/store_life", "cluster/storage_io",
     "cluster/client_failover", "cluster/endpoint_errors", "cli/waits", "cli/release_writes",
     "interop/mirror", "lib/go", "lib/python", "lint",
