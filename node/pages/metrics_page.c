@@ -751,13 +751,10 @@ static void add_threads(struct buf *out, const struct metrics *m)
     add_head(out, "kvd_io_threads", "gauge", "I/O threads (--io-threads).");
     buf_printf(out, "kvd_io_threads %zu\n", threads.n_io);
     add_head(out, "kvd_io_threads_active", "gauge",
-             "I/O threads that serve their connections; under light load the main thread "
-             "does.");
+             "I/O threads in use; under light load the main thread does their work.");
     buf_printf(out, "kvd_io_threads_active %zu\n", threads.n_active);
-    add_head(
-        out, busy, "counter",
-        "Time that a thread has not spent idle (label thread: main, io-0 and so on). "
-        "At a rate near 1, the thread is saturated.");
+    add_head(out, busy, "counter",
+             "Busy time (label thread: main, io-0...); a rate near 1 is saturation.");
     buf_printf(out, "%s{thread=\"main\"} %.6f\n", busy,
                (double)threads.loop_busy_ns / NS_PER_SECOND);
     for (size_t i = 0; i < threads.n_io; i++) {
