@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Many clients that all reconnect at once with mutual TLS: reconnect.py PORT PKI CLIENTS.
+"""Many clients that reconnect together with mutual TLS: reconnect.py PORT PKI CLIENTS.
 
 Prints "ready", then repeats waves until standard input ends. In a wave every client drops its
 connection, makes a full handshake and reads a key. A client that fails, usually at the member's
@@ -29,6 +29,9 @@ KEY = b"reconnect"  # its value is its name
 READ = hostile.opening() + hostile.request(b"/etcdserverpb.KV/Range", message((1, KEY)), 1)
 SILENCE_SECONDS = 30
 RETRIES = 2
+# This process needs as much CPU for a handshake as the member. With all of them in flight, it
+# would itself delay each beyond the member's time limit.
+IN_FLIGHT = 400
 
 
 def converse(stream: ssl.SSLSocket) -> Iterator[None]:
@@ -52,27 +55,32 @@ def converse(stream: ssl.SSLSocket) -> Iterator[None]:
         received += part
 
 
+def connect(port: int, context: ssl.SSLContext) -> ssl.SSLSocket:
+    plain = socket.create_connection(("127.0.0.1", port), SILENCE_SECONDS)
+    plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    plain.setblocking(False)
+    return context.wrap_socket(plain, server_hostname="localhost", do_handshake_on_connect=False)
+
+
 def connect_all(port: int, context: ssl.SSLContext, clients: int) -> int:
-    """Returns the number of clients that got their reply."""
+    """Returns the number of clients that got their reply. All stay connected until the end."""
     served = 0
     with contextlib.ExitStack() as stack, selectors.DefaultSelector() as selector:
-        for _ in range(clients):
-            plain = socket.create_connection(("127.0.0.1", port), SILENCE_SECONDS)
-            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            plain.setblocking(False)
-            stream = stack.enter_context(context.wrap_socket(
-                plain, server_hostname="localhost", do_handshake_on_connect=False))
-            selector.register(stream, selectors.EVENT_READ, converse(stream))
-        ready = list(selector.get_map().values())
-        while ready:
+        while clients or selector.get_map():
+            ready = []
+            while clients and len(selector.get_map()) < IN_FLIGHT:
+                stream = stack.enter_context(connect(port, context))
+                ready.append(selector.register(stream, selectors.EVENT_READ, converse(stream)))
+                clients -= 1
+            ready = ready or [client for client, _ in selector.select(SILENCE_SECONDS)]
+            if not ready:
+                break
             for client in ready:
                 try:
                     next(client.data)
                 except (StopIteration, OSError) as end:
                     served += isinstance(end, StopIteration)
                     selector.unregister(client.fileobj)
-            ready = [client for client, _ in selector.select(
-                SILENCE_SECONDS if selector.get_map() else 0)]
     return served
 
 
