@@ -16,11 +16,16 @@ void call_trace_enable(struct node *node, struct trace_queue *queue)
     node->calls.traces = queue;
 }
 
-/* Audited requests name users, roles and fencing tokens, which no span may carry. */
+/* Other requests name users, roles and fencing tokens, which no span may carry. */
+static bool names_only_keys(enum rpc_id method)
+{
+    return (rpc_get(method)->flags & RPC_DATA) != 0 && !rpc_is_audited(method);
+}
+
 static void describe_keys(const struct call *call, char keys[TRACE_KEYS_MAX])
 {
     keys[0] = '\0';
-    if (call->node->config->tracing.keys && !rpc_is_audited(call->method)) {
+    if (call->node->config->tracing.keys && names_only_keys(call->method)) {
         slow_call_describe(call, keys);
     }
     /* A collector may reject the whole batch for a character that was cut in two. */

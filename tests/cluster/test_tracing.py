@@ -80,6 +80,9 @@ class Tracing(unittest.TestCase):
         client.raw("Auth/AuthEnable", b"")
         refused, _ = await_trace(self.collector, self.put())
         client.sign_in("root", "the-word")
+        for method in ("Auth/UserGet", "Auth/RoleGet"):
+            await_trace(self.collector,
+                        traced(member, lambda: client.raw(method, wire.message((1, "root")))))
         odd = traced(member, lambda: client.put("é".encode() * 400 + b"\xff", b"the-value"))
         request, _ = await_trace(self.collector, self.put())
 
