@@ -279,8 +279,12 @@ static void join(struct watch_news *news, Etcdserverpb__WatchResponse *res)
         return;
     }
     n = all->n_events + res->n_events;
-    events = arena_alloc(&news->arena, n * sizeof(*events));
-    memcpy(events, all->events, all->n_events * sizeof(*events));
+    events = all->events;
+    if (n > news->capacity) { /* doubles, because the arena keeps each outgrown array */
+        news->capacity = 2 * n;
+        events = arena_alloc(&news->arena, news->capacity * sizeof(*events));
+        memcpy(events, all->events, all->n_events * sizeof(*events));
+    }
     memcpy(events + all->n_events, res->events, res->n_events * sizeof(*events));
     *res = (Etcdserverpb__WatchResponse){.base = res->base,
                                          .header = res->header,

@@ -28,6 +28,7 @@ struct watch_news {
     struct arena arena;
     struct list link; /* private, as what follows */
     size_t bytes;
+    size_t capacity; /* of response->events, once fragments were joined */
 };
 
 /* On the I/O thread: there is news, or the end. */
