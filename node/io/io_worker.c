@@ -3,8 +3,11 @@
  * STREAM_LOW bytes is neither read nor given more.
  *
  * Only urgent events wake the loop at once. The others, such as the end of a call that
- * has been answered, go with the next urgent one or after LAZY_MS. A worker whose events
- * have waited for STUCK_MS stops, so that a member whose loop hangs answers no pings. */
+ * has been answered, go with the next urgent one or after LAZY_MS.
+ *
+ * A worker whose events have waited for STUCK_MS stops writing, so that a member whose
+ * loop hangs answers no pings. It keeps reading, so that the loop's next turn knows which
+ * calls were canceled meanwhile. */
 #include "node/io/io_worker.h"
 
 #include <stdlib.h>
@@ -19,6 +22,7 @@
 
 #define LAZY_MS      2
 #define STUCK_MS     100
+#define RECHECK_MS   10         /* whether the loop is still stuck */
 #define VISIT_MS     250        /* between looks at recently active connections */
 #define IDLE_VISITS  4          /* then a connection's spare memory is freed */
 #define URGENT_BYTES (16 * KIB) /* written: the loop may be waiting to write more */
@@ -55,6 +59,7 @@ struct io_worker {
     uint64_t published_ms; /* of the oldest event that the loop may not have taken */
     uint64_t wake_ms;      /* for events that are not urgent */
     uint64_t visit_ms;
+    uint64_t flush_ms; /* 0, or the next attempt while the loop is stuck */
 };
 
 static const struct net_ops *net_of(const struct io_conn *conn)
@@ -83,8 +88,7 @@ static void publish(struct io_worker *worker)
         worker->urgent = false;
     }
     waiting = io_queue_waiting(events);
-    if (waiting >= IO_QUEUE_BYTES ||
-        (waiting > 0 && now_ms - worker->published_ms >= STUCK_MS)) {
+    if (waiting >= IO_QUEUE_BYTES) {
         worker->wake_ms = UINT64_MAX;
         worker->hooks->await_loop(worker->owner);
     } else if (waiting == 0) {
@@ -245,10 +249,16 @@ static void flush_conn(struct io_conn *conn)
     }
 }
 
-static void flush_marked(struct io_worker *worker)
+static void flush_marked(struct io_worker *worker, uint64_t now_ms)
 {
+    bool is_stuck = io_queue_waiting(&worker->channel->events) > 0 &&
+                    now_ms >= worker->published_ms + STUCK_MS;
     struct list batch;
 
+    worker->flush_ms = is_stuck ? now_ms + RECHECK_MS : 0;
+    if (is_stuck) {
+        return;
+    }
     list_init(&batch);
     list_splice_tail(&batch, &worker->marked);
     while (!list_empty(&batch)) {
@@ -402,7 +412,7 @@ void io_worker_turn(struct io_worker *worker)
     publish(worker); /* the loop starts on the input while the output is written */
     io_queue_take(&worker->channel->commands, on_command, worker);
     CHECK(buf_len(&worker->sink.records) == 0);
-    flush_marked(worker);
+    flush_marked(worker, now_ms);
     if (now_ms >= worker->visit_ms) {
         worker->visit_ms = now_ms + VISIT_MS;
         visit_active(worker);
@@ -412,12 +422,13 @@ void io_worker_turn(struct io_worker *worker)
 
 uint64_t io_worker_deadline_ms(const struct io_worker *worker)
 {
-    if (!list_empty(&worker->marked) || io_queue_drafted(&worker->channel->events) > 0) {
-        return 0;
-    }
-    return u64_min(io_queue_waiting(&worker->channel->events) > 0 ? worker->wake_ms
-                                                                  : UINT64_MAX,
-                   list_empty(&worker->active) ? UINT64_MAX : worker->visit_ms);
+    const struct io_queue *events = &worker->channel->events;
+    uint64_t flush_ms = list_empty(&worker->marked) ? UINT64_MAX : worker->flush_ms;
+    uint64_t visit_ms = list_empty(&worker->active) ? UINT64_MAX : worker->visit_ms;
+    uint64_t wake_ms = io_queue_waiting(events) > 0 ? worker->wake_ms : UINT64_MAX;
+
+    return io_queue_drafted(events) > 0 ? 0
+                                        : u64_min(flush_ms, u64_min(visit_ms, wake_ms));
 }
 
 void io_worker_close(struct io_worker *worker)

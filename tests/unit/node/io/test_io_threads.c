@@ -86,13 +86,10 @@ static bool is_readable(int fd, int within_ms)
     return poll(&readable, 1, within_ms) == 1;
 }
 
-static void ping_a_hanging_loop(void)
+static void ping_until_unanswered(struct client *client)
 {
-    struct client *client = client_open();
     int n_answered = 0;
 
-    client_echo(client, "alive");
-    hang_loop();
     do {
         cr_assert_lt(n_answered++, 50, "the pings are still answered");
         usleep(50000);
@@ -102,6 +99,15 @@ static void ping_a_hanging_loop(void)
         wire_ping(client->wire);
         client_flush(client);
     } while (is_readable(client->fd, 500));
+}
+
+static void ping_a_hanging_loop(void)
+{
+    struct client *client = client_open();
+
+    client_echo(client, "alive");
+    hang_loop();
+    ping_until_unanswered(client);
 
     loop_hangs = false;
     client_echo(client, "alive again");
@@ -111,6 +117,34 @@ static void ping_a_hanging_loop(void)
 Test(io_threads, pings_go_unanswered_while_the_loop_hangs)
 {
     serve(ping_a_hanging_loop);
+}
+
+static void leave_a_hanging_loop(void)
+{
+    struct client *client = client_open();
+    const struct io_queue *events = &io_hub_channel(env->io, 0)->events;
+    size_t before;
+
+    client_echo(client, "alive");
+    hang_loop();
+    ping_until_unanswered(client);
+    before = io_queue_waiting(events);
+
+    cr_assert_eq(shutdown(client->fd, SHUT_WR), 0);
+
+    for (int i = 0; i < 4000 && io_queue_waiting(events) == before; i++) {
+        usleep(5000);
+    }
+    cr_expect_gt(io_queue_waiting(events), before);
+    loop_hangs = false;
+    wait_until_open(0);
+    client_close(client);
+}
+
+/* Otherwise the next turn could grant a lock to a client that has long left. */
+Test(io_threads, the_end_of_a_connection_is_queued_while_the_loop_hangs)
+{
+    serve(leave_a_hanging_loop);
 }
 
 /* Never blocks, since the server may not be reading. False: nothing was sent. */
