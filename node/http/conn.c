@@ -372,6 +372,9 @@ static void on_ended(void *owner, bool reset)
         return;
     }
     conn->ended = true;
+    if (!reset) {
+        feed_deferred(conn); /* the end may have been read before the pause took effect */
+    }
     if (reset) {
         conn_move(conn, CONN_GONE);
     } else if (conn->state == CONN_HTTP1) {

@@ -1,6 +1,7 @@
 /* Real threads and sockets, with calls that echo. */
 #include <poll.h>
 
+#include "node/http/conn_private.h"
 #include "node/io/io_hub.h"
 #include "tests/unit/node/conn_rig.h"
 
@@ -145,6 +146,32 @@ static void leave_a_hanging_loop(void)
 Test(io_threads, the_end_of_a_connection_is_queued_while_the_loop_hangs)
 {
     serve(leave_a_hanging_loop);
+}
+
+static void call_and_leave_during_a_burst(void)
+{
+    struct client *client = client_open();
+    char *text = memset(mem_zero(4001), 'x', 4000);
+
+    client_echo(client, "alive");
+    hang_loop();
+    node.conns->n_begun = SIZE_MAX / 2; /* the next turn defers long input */
+    wire_half_close(client_call(client, text));
+    client_flush(client);
+    cr_assert_eq(shutdown(client->fd, SHUT_WR), 0);
+    usleep(50000); /* usually the call and the end now arrive in one batch */
+
+    loop_hangs = false;
+    wait_until_open(0);
+    free(text);
+    client_close(client);
+}
+
+Test(io_threads, the_end_of_a_connection_does_not_overtake_deferred_input)
+{
+    serve(call_and_leave_during_a_burst);
+
+    cr_assert_eq(node.began, 2);
 }
 
 /* Never blocks, since the server may not be reading. False: nothing was sent. */
