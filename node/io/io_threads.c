@@ -196,7 +196,8 @@ static void run_inline(struct io_thread *t, bool reads)
 }
 
 /* After a pause, the member must decide nothing before it has read what arrived
- * meanwhile, such as the end of a lock waiter's connection. */
+ * meanwhile, such as the end of a lock waiter's connection. libuv stops at a short read,
+ * so an end that follows other input takes a second pass. */
 static void catch_up(struct io_threads *threads, uint64_t now_ms)
 {
     for (size_t i = 0; i < threads->n; i++) {
@@ -206,7 +207,7 @@ static void catch_up(struct io_threads *threads, uint64_t now_ms)
             io_hub_receive(threads->hub, i);
             usleep(CATCH_UP_STEP);
         }
-        if (t->is_held) {
+        for (int pass = 0; t->is_held && pass < 2; pass++) {
             run_inline(t, true);
         }
     }

@@ -28,7 +28,7 @@ Test(io_threads, the_default_is_half_of_the_cores_within_limits)
     cr_assert_eq(io_threads_count(&config, 1, 200), 7);
 }
 
-/* A jump of the clock makes the loop take the workers over for one pass. */
+/* A jump of the clock makes the loop take the workers over for a moment. */
 static void echo_during_handovers(void)
 {
     struct client *clients[CLIENTS];
