@@ -178,6 +178,7 @@ static void work_start(struct work *work, const char *password,
         known_before(call);
         break;
     case PASSWORDS_WAIT:
+        call_stages_enter(call, STAGE_ADMISSION);
         call_hold(call);
         break;
     case PASSWORDS_GUESSED:

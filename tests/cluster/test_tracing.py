@@ -93,6 +93,18 @@ class Tracing(unittest.TestCase):
         for secret in ("the-value", "the-word", "root", client.metadata[0][1]):
             self.assertNotIn(secret.encode(), self.collector.received)
 
+    def test_a_password_hash_counts_as_admission(self) -> None:
+        member = self.start({"--bcrypt-cost": "12"})
+        client = member.client
+        client.call("Auth/UserAdd", etcdrpc.AuthUserAddRequest(name="root", password="the-word"))
+        client.raw("Auth/UserGrantRole", wire.message((1, "root"), (2, "root")))
+        client.raw("Auth/AuthEnable", b"")
+        client.sign_in("root", "the-word")
+        add = etcdrpc.AuthUserAddRequest(name="other", password="another-word")
+        _, stages = await_trace(self.collector,
+                                traced(member, lambda: client.call("Auth/UserAdd", add)))
+        self.assertGreater(stages["admission"].ms, 20)
+
     def test_the_wait_for_a_lock_is_a_stage(self) -> None:
         member = self.start()
         lock = member.client.channel.unary_unary("/v3lockpb.Lock/Lock")
