@@ -742,7 +742,7 @@ static void add_expiries(struct buf *out, const struct metrics *m)
 
 static void add_threads(struct buf *out, const struct metrics *m)
 {
-    static const char busy[] = "kvd_thread_busy_seconds_total";
+    static const char name[] = "kvd_thread_busy_seconds_total";
     struct metric_threads threads = {0};
 
     if (m->read_threads != NULL) {
@@ -753,12 +753,12 @@ static void add_threads(struct buf *out, const struct metrics *m)
     add_head(out, "kvd_io_threads_active", "gauge",
              "I/O threads in use; under light load the main thread does their work.");
     buf_printf(out, "kvd_io_threads_active %zu\n", threads.n_active);
-    add_head(out, busy, "counter",
+    add_head(out, name, "counter",
              "Busy time (label thread: main, io-0...); a rate near 1 is saturation.");
-    buf_printf(out, "%s{thread=\"main\"} %.6f\n", busy,
+    buf_printf(out, "%s{thread=\"main\"} %.6f\n", name,
                (double)threads.loop_busy_ns / NS_PER_SECOND);
     for (size_t i = 0; i < threads.n_io; i++) {
-        buf_printf(out, "%s{thread=\"io-%zu\"} %.6f\n", busy, i,
+        buf_printf(out, "%s{thread=\"io-%zu\"} %.6f\n", name, i,
                    (double)threads.io_busy_ns[i] / NS_PER_SECOND);
     }
 }
