@@ -125,9 +125,9 @@ static bool choose_step(struct node *node, struct step *step, bool *settled)
 static void apply_step(struct node *node, const struct step *step)
 {
     static const char *const messages[] = {
-        [RAFTLOG_ADD_LEARNER] = "added a new member as a learner",
-        [RAFTLOG_PROMOTE] = "promoted a member that has caught up to voter",
-        [RAFTLOG_REMOVE] = "removed a member from the Raft configuration",
+        [RAFTLOG_ADD_LEARNER] = "a new member takes part as a learner",
+        [RAFTLOG_PROMOTE] = "a member has caught up and gets its vote",
+        [RAFTLOG_REMOVE] = "a member takes part no more",
     };
     const struct kv_member *listed = kv_member(node->kv, step->member);
 
