@@ -294,7 +294,7 @@ static void flood(void)
 static void read_flood(void)
 {
     struct timeval limit = {.tv_usec = 500000};
-    size_t size = 80 * MIB;
+    size_t size = 320 * KIB * FLOOD; /* more than the metrics page, for each request */
     char *answers = mem_zero(size);
 
     setsockopt(flood_fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit));
