@@ -258,7 +258,7 @@ void output_begin(struct wire_call *call, const nghttp2_nv *nv, size_t n)
 static void wake(struct wire_call *call)
 {
     if (call->wire->ng == NULL) {
-        if (call->wire->relay != NULL) { /* else who made the call looks by itself */
+        if (call->wire->relay != NULL) { /* otherwise the caller polls for output */
             relay_mark(call);
         }
         return;

@@ -27,7 +27,7 @@ static void add(const char *name, int64_t created, int64_t target_created)
                                                  .same = true});
 }
 
-/* The names that must be written, in their order; those made anew in brackets. */
+/* The names that must be written, in their order; recreated keys are in brackets. */
 static const char *plan(void)
 {
     static char text[100];

@@ -60,7 +60,7 @@ Test(slots, who_was_idle_longest_gives_way)
         conn_slots_add(&slots, &few[i], i == 1 ? "[::1]:7" : "10.0.0.9:5");
     }
     conn_slot_busy(&slots, &few[0]);
-    conn_slot_idle(&slots, &few[1]); /* like a page that was asked for: anew */
+    conn_slot_idle(&slots, &few[1]); /* a page request restarts its idle time */
     conn_slots_tick(&slots, 1019 + LIMIT_IDLE_MS);
     cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.9:1"));
 
