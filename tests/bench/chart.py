@@ -25,7 +25,7 @@ BARS = {
     "target: stream 20,000 x 4 KiB" + UNCACHED: "Streamed lists of 80 MB, uncached",
     "target: put 100 KiB, 16": "Puts of 100 KiB",
 }
-WIDTH, LEFT, RIGHT, TOP, ROW = 720, 250, 60, 60, 28
+WIDTH, LEFT, RIGHT, TOP, ROW = 740, 270, 60, 60, 28
 
 
 def rate(rounds: Rounds, system: str, workload: str) -> float:
