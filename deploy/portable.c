@@ -1,5 +1,5 @@
-/* Linked into the programs of make tarball with libcrypt.a, which wants a function that glibc has
- * had since 2.36: so an older one will do. */
+/* Linked into the make tarball programs. libcrypt.a needs a function that glibc added in
+ * 2.36; defining it here lets them run on older versions. */
 #include <stddef.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -11,7 +11,7 @@ void arc4random_buf(void *bytes, size_t len)
     unsigned char *at = bytes;
 
     while (len > 0) {
-        size_t part = len < 256 ? len : 256; /* what getentropy gives at once */
+        size_t part = len < 256 ? len : 256; /* getentropy's limit per call */
 
         if (getentropy(at, part) != 0) {
             abort();

@@ -19,9 +19,9 @@
 #include "kv/rewrite.h"
 #include "node/node_parts.h"
 
-/* ---- who may get this member's state ---- */
+/* ---- sending snapshots ---- */
 
-static int judge(void *owner, struct err *err)
+static int check_can_send(void *owner, struct err *err)
 {
     const struct node *node = owner;
 
@@ -60,7 +60,7 @@ void snapshot_install_init(struct snapshot_install *snapshot_install, struct nod
         .copy = &snapshot_install->copy,
         .metrics = &node->metrics,
         .rate = node->config->state_rate,
-        .judge = judge,
+        .check_can_send = check_can_send,
         .owner = node,
     };
     const struct snapshot_receive_options fetch = {
@@ -95,15 +95,15 @@ void snapshot_install_accept(struct snapshot_install *snapshot_install, uint64_t
     snapshot_send_accept(&snapshot_install->server, member, stream, more);
 }
 
-/* ---- whether this member lacks one ---- */
+/* ---- requesting snapshots ---- */
 
 bool snapshot_install_repairs(const struct node *node)
 {
-    return (state_check_is_rotten(&node->state_check) && node->members.n > 1) ||
+    return (state_check_is_corrupt(&node->state_check) && node->members.n > 1) ||
            reseed_wants_state(&node->reseed);
 }
 
-/* As of which index or later; 0: it lacks none. */
+/* Returns the minimum index of the snapshot that this member needs, or 0 if none. */
 static uint64_t need_of(const struct node *node)
 {
     uint64_t need = node->status.needs_state;
@@ -119,9 +119,9 @@ bool snapshot_install_needed(const struct node *node)
     return need_of(node) != 0;
 }
 
-/* Making a copy and sending it keeps a disk busy: better that of a healthy follower than
- * the leader's, on which all writes depend. */
-static uint64_t who_is_asked_first(const struct node *node)
+/* Creating and sending a snapshot loads the disk, so prefer a healthy follower to the
+ * leader, on which all writes depend. */
+static uint64_t preferred_source(const struct node *node)
 {
     uint64_t leader = node->status.leader;
 
@@ -144,7 +144,7 @@ void snapshot_install_continue(struct node *node, uint64_t now_ms)
     const struct fetch_need need = {
         .index = index,
         .term = raftlog_committed_term(node->log, index),
-        .first = who_is_asked_first(node),
+        .first = preferred_source(node),
         .urgent = !node->readiness.state,
     };
 
@@ -162,10 +162,10 @@ bool snapshot_install_describe(const struct node *node, char *text, size_t text_
     return true;
 }
 
-/* ---- the change ---- */
+/* ---- replacing the state ---- */
 
-/* The copy for others is of the old state, whose log goes. */
-static bool copy_let_go(struct snapshot_source *copy)
+/* The outgoing snapshot is of the old state, whose Raft log is being discarded. */
+static bool release_copy(struct snapshot_source *copy)
 {
     if (copy->state == COPY_FILLING) {
         return false; /* soon */
@@ -178,11 +178,11 @@ static bool may_replace(struct node *node)
 {
     kv_hold_readers(node->kv);
     return upkeep_idle(&node->upkeep) && kv_idle(node->kv) &&
-           !kv_rewrite_in_progress(node->kv) && copy_let_go(&node->snapshot_install.copy);
+           !kv_rewrite_in_progress(node->kv) && release_copy(&node->snapshot_install.copy);
 }
 
-/* Everything that remembers something of the old state. */
-static void look_anew(struct node *node)
+/* Resets everything that is derived from the old state. */
+static void reset_derived_state(struct node *node)
 {
     proposals_replaced(node->proposals);
     state_check_restart(&node->state_check, kv_applied_index(node->kv),
@@ -238,7 +238,7 @@ static void replace(struct node *node, const struct fetch_begin *of)
     kv_configuration(node->kv, &snapshot.configuration, &snapshot.configuration_index);
     raftlog_install(node->log, &snapshot);
     raftlog_get_status(node->log, &node->status);
-    look_anew(node);
+    reset_derived_state(node);
     metrics_add(&node->metrics, METRIC_STATES_TAKEN, 1);
     log_info("snapshot-installed", "installed a snapshot from another member",
              LOG_UINT("index", of->index), LOG_INT("revision", kv_revision(node->kv)),
@@ -251,7 +251,7 @@ static void replace(struct node *node, const struct fetch_begin *of)
     free(old_path);
 }
 
-/* Frames that came in this turn may have changed what is needed. */
+/* Frames received in this iteration may have changed what is needed. */
 static bool fits(const struct node *node, const struct fetch_begin *of)
 {
     struct raftlog_status log;
@@ -261,8 +261,7 @@ static bool fits(const struct node *node, const struct fetch_begin *of)
            of->index >= log.needs_state && of->index >= kv_applied_index(node->kv);
 }
 
-/* The state that was fetched takes the place of the one that is there, unless that got
- * ahead by itself meanwhile. */
+/* Replaces the local state with the snapshot, unless the local state has passed it. */
 static void try_replace(struct node *node)
 {
     struct fetch_begin of;
@@ -290,12 +289,12 @@ void snapshot_install_settled(struct node *node)
         discard(discards, NULL, path);
         free(path);
     }
-    if (node->members.n > 1) { /* what is here came from them, or is also there */
+    if (node->members.n > 1) { /* the other members have it too */
         discard_replaced(discards, node->dir.path);
     }
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 uint64_t snapshot_install_deadline_ms(const struct snapshot_install *snapshot_install)
 {

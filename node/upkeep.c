@@ -142,7 +142,7 @@ static void each_second(struct node *node, uint64_t now_ms)
     upkeep_connections(node, now_ms);
     note_round_trips(node);
     if (applied == upkeep->rescan_index && !kv_rescan_step(node->kv)) {
-        state_check_rotten(&node->state_check);
+        state_check_set_corrupt(&node->state_check);
     }
     upkeep->rescan_index = applied;
 }

@@ -111,7 +111,7 @@ static enum authn_verdict find_simple(struct authn *authn, const char *text,
     return AUTHN_KNOWN;
 }
 
-/* To check a signature takes a tenth of a millisecond: done once for each token. */
+/* Verifying a signature takes 0.1 ms, so each token is verified only once. */
 static const struct token *check_signed(struct authn *authn, const struct token_key *key,
                                         const char *text)
 {
@@ -127,8 +127,8 @@ static const struct token *check_signed(struct authn *authn, const struct token_
     return tokens_use(&authn->checked, key, (uint64_t)now_ms, 0);
 }
 
-/* Another password, another user of that name, or auth was off meanwhile. */
-static bool is_void(const struct authn *authn, const struct token *token)
+/* The password changed, the user was recreated, or authentication was disabled since. */
+static bool is_invalidated(const struct authn *authn, const struct token *token)
 {
     struct kv_auth_user user;
 
@@ -146,14 +146,14 @@ static enum authn_verdict find_signed(struct authn *authn, const char *text,
     if (token == NULL) {
         token = check_signed(authn, &key, text);
     }
-    if (token == NULL || is_void(authn, token)) {
+    if (token == NULL || is_invalidated(authn, token)) {
         return AUTHN_INVALID;
     }
     *out = (struct who){.user = token->user, .revision = token->revision};
     return token->revision > kv_auth_revision(authn->kv) ? AUTHN_AHEAD : AUTHN_KNOWN;
 }
 
-/* AUTHN_NOBODY: it is none of theirs. */
+/* Returns AUTHN_NOBODY if no configured issuer issued the token. */
 static enum authn_verdict find_foreign(struct authn *authn, const char *text,
                                        struct who *out)
 {

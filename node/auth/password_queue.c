@@ -10,13 +10,13 @@
 #include "base/check.h"
 #include "base/limits.h"
 
-#define TOOK_MS  50 /* until the first one was seen */
-#define GUESS_MS 60 /* in each of which a millisecond passes for guesses */
+#define TOOK_MS  50 /* estimate until the first hash is timed */
+#define GUESS_MS 60 /* the guess limiter's clock runs this many times slower */
 
 void passwords_init(struct passwords *passwords, struct env *env, unsigned cost)
 {
     *passwords = (struct passwords){.env = env, .cost = cost, .took_ms = TOOK_MS};
-    list_init(&passwords->line);
+    list_init(&passwords->queue);
     tokens_init(&passwords->right, LIMIT_KNOWN_PASSWORDS);
     tokens_init(&passwords->wrong, LIMIT_KNOWN_PASSWORDS);
     rate_init(&passwords->guesses, LIMIT_GUESSES);
@@ -31,9 +31,9 @@ void passwords_close(struct passwords *passwords)
     OPENSSL_cleanse(passwords->secret, sizeof(passwords->secret));
 }
 
-/* ---- what is known ---- */
+/* ---- cached results ---- */
 
-/* HMAC-SHA-256. What was typed in the wrong place may be a password, so no text stays. */
+/* HMAC-SHA-256. Erases the text, since a password may have been typed into any field. */
 static size_t digest(const struct passwords *passwords, void *text, size_t len, char *out)
 {
     unsigned size = 0;
@@ -44,8 +44,8 @@ static size_t digest(const struct passwords *passwords, void *text, size_t len, 
     return size;
 }
 
-/* Of hash, user and password. The user counts for those who are none: how
- * soon the second answer comes must not tell who is one. */
+/* The cache key covers hash, user and password. Unknown users share an empty hash, so
+ * without the name the timing of a second attempt would reveal which users exist. */
 static struct token_key key_of(const struct passwords *passwords,
                                const struct password_job *job)
 {
@@ -63,7 +63,7 @@ static struct token_key key_of(const struct passwords *passwords,
     return key;
 }
 
-static bool is_in(struct tokens *known, const struct password_job *job)
+static bool is_cached(struct tokens *known, const struct password_job *job)
 {
     uint64_t now_ms = env_mono_ms(job->passwords->env);
 
@@ -81,7 +81,7 @@ static void remember(const struct password_job *job)
 
 /* ---- guesses ---- */
 
-/* Whose guesses at whose password. */
+/* Identifies a pair of client address and user. */
 struct guesser {
     char bytes[EVP_MAX_MD_SIZE];
 };
@@ -95,7 +95,7 @@ static struct slice guesser_of(const struct password_job *job, struct guesser *o
     return slice_of(out->bytes, digest(job->passwords, text, sizeof(text), out->bytes));
 }
 
-/* False: not now. */
+/* Returns false if the client is rate limited. */
 static bool may_guess(struct password_job *job)
 {
     struct passwords *passwords = job->passwords;
@@ -106,26 +106,26 @@ static bool may_guess(struct password_job *job)
     return job->wait_ms == 0;
 }
 
-/* It was none. */
-static void knew_it(const struct password_job *job)
+/* A correct password does not count as a guess. */
+static void refund_guess(const struct password_job *job)
 {
     struct guesser guesser;
 
     rate_give_back(&job->passwords->guesses, guesser_of(job, &guesser));
 }
 
-/* ---- on the lane's thread ---- */
+/* ---- on the worker thread ---- */
 
-/* The work is the same for users that are not there, and for what cannot be a password:
- * how long it takes tells nobody who is one. */
+/* Does the same work for unknown users and invalid passwords, so that timing does not
+ * reveal which users exist. */
 static bool compare(const struct password_job *job)
 {
-    char thrown_away[PASSWORD_HASH_LEN + 1];
+    char discarded[PASSWORD_HASH_LEN + 1];
 
     if (job->kept[0] != '\0' && strlen(job->password) <= PASSWORD_MAX) {
         return password_matches(job->password, slice_str(job->kept));
     }
-    CHECK(password_hash("", job->cost, job->salt, thrown_away, NULL) == 0);
+    CHECK(password_hash("", job->cost, job->salt, discarded, NULL) == 0);
     return false;
 }
 
@@ -143,40 +143,40 @@ static void run(struct env_job *inner)
     }
 }
 
-/* ---- the line ---- */
+/* ---- the queue ---- */
 
 static struct password_job *job_at(struct list *place)
 {
     return container_of(place, struct password_job, place);
 }
 
-static bool is_at_work(const struct password_job *job)
+static bool is_running(const struct password_job *job)
 {
-    return job->passwords->busy && job->passwords->line.next == &job->place;
+    return job->passwords->busy && job->passwords->queue.next == &job->place;
 }
 
-/* Behind those whose turn comes earlier, or at the same time. */
-static void line_up(struct password_job *job)
+/* Inserts the job after those with an earlier or equal turn. */
+static void enqueue(struct password_job *job)
 {
-    struct list *before = job->passwords->line.prev;
+    struct list *before = job->passwords->queue.prev;
 
-    while (before != &job->passwords->line && job_at(before)->turn > job->turn) {
+    while (before != &job->passwords->queue && job_at(before)->turn > job->turn) {
         before = before->prev;
     }
     list_add_head(before, &job->place);
 }
 
-/* Where one more would stand. */
+/* What the queue already holds for a new job. */
 struct spot {
-    struct password_job *equal; /* that is there already, or NULL */
-    size_t n_own;               /* in the line, of the same client */
+    struct password_job *equal; /* an identical queued job, or NULL */
+    size_t n_own;               /* queued jobs of the same client */
 };
 
 static struct spot find_spot(const struct password_job *job)
 {
     struct spot spot = {0};
 
-    LIST_FOREACH (place, &job->passwords->line) {
+    LIST_FOREACH (place, &job->passwords->queue) {
         struct password_job *other = job_at(place);
 
         spot.n_own += slice_eq(other->client, job->client);
@@ -195,31 +195,31 @@ static void enter(struct password_job *job, const struct spot *spot)
     job->turn = job->passwords->turn + 1 + spot->n_own;
     job->follows = equal != NULL;
     if (equal == NULL) {
-        job->passwords->n_line++;
-        line_up(job);
+        job->passwords->n_queued++;
+        enqueue(job);
         return;
     }
     list_add_tail(&equal->same, &job->place);
     if (job->turn < equal->turn) {
         equal->turn = job->turn;
         list_del(&equal->place);
-        line_up(equal);
+        enqueue(equal);
     }
 }
 
-/* The last that is done with a job. */
-static void tell(struct password_job *job, const char *token)
+/* The last use of a job. */
+static void finish(struct password_job *job, const char *token)
 {
     job->passwords->n--;
     job->passwords = NULL;
     job->token = token;
     OPENSSL_cleanse(job->password, sizeof(job->password));
-    job->done(job); /* job may be gone now */
+    job->done(job); /* may free the job */
 }
 
-/* What was found counts for those who waited for the same. A token does when it says what
- * theirs would; else they need another one. */
-static void tell_all(struct password_job *job)
+/* Shares the result with identical jobs. They share the token only if their claims match;
+ * otherwise they are queued again for signing. */
+static void finish_all(struct password_job *job)
 {
     const char *token = job->passwords->token;
 
@@ -235,10 +235,10 @@ static void tell_all(struct password_job *job)
             other->known = true;
             enter(other, &spot);
         } else {
-            tell(other, token);
+            finish(other, token);
         }
     }
-    tell(job, token);
+    finish(job, token);
 }
 
 static void start_next(struct passwords *passwords);
@@ -254,13 +254,13 @@ static void on_done(struct env_job *inner)
     if (job->compare && !job->known) {
         remember(job);
         if (job->matches) {
-            knew_it(job);
+            refund_guess(job);
         }
     }
     passwords->busy = false;
-    passwords->n_line--;
+    passwords->n_queued--;
     list_del(&job->place);
-    tell_all(job);
+    finish_all(job);
     OPENSSL_cleanse(passwords->token, sizeof(passwords->token));
     start_next(passwords);
 }
@@ -269,10 +269,10 @@ static void start_next(struct passwords *passwords)
 {
     struct password_job *job;
 
-    if (passwords->busy || list_empty(&passwords->line)) {
+    if (passwords->busy || list_empty(&passwords->queue)) {
         return;
     }
-    job = job_at(passwords->line.next);
+    job = job_at(passwords->queue.next);
     passwords->busy = true;
     passwords->turn = job->turn;
     passwords->began_ms = env_mono_ms(passwords->env);
@@ -282,7 +282,7 @@ static void start_next(struct passwords *passwords)
 
 /* ---- public ---- */
 
-static void take(struct passwords *passwords, struct password_job *job,
+static void prepare(struct passwords *passwords, struct password_job *job,
                  const char *password)
 {
     size_t len = strnlen(password, PASSWORD_MAX + 1);
@@ -290,9 +290,9 @@ static void take(struct passwords *passwords, struct password_job *job,
     CHECK(job->compare || len <= PASSWORD_MAX);
     job->passwords = passwords;
     list_init(&job->same);
-    memcpy(job->password, password, len); /* one that is too long stays so */
+    memcpy(job->password, password, len); /* an overlong password stays overlong */
     job->password[len] = '\0';
-    if (job->hash.len == PASSWORD_HASH_LEN) { /* another one cannot match */
+    if (job->hash.len == PASSWORD_HASH_LEN) { /* no other length can match */
         memcpy(job->kept, job->hash.ptr, PASSWORD_HASH_LEN);
     }
     if (job->compare) {
@@ -305,7 +305,7 @@ static void take(struct passwords *passwords, struct password_job *job,
 static bool is_full(const struct passwords *passwords, const struct spot *spot)
 {
     return passwords->n >= LIMIT_PASSWORD_CALLS ||
-           (spot->equal == NULL && spot->n_own >= LIMIT_PASSWORDS - passwords->n_line);
+           (spot->equal == NULL && spot->n_own >= LIMIT_PASSWORDS - passwords->n_queued);
 }
 
 enum passwords_answer passwords_submit(struct passwords *passwords,
@@ -314,11 +314,11 @@ enum passwords_answer passwords_submit(struct passwords *passwords,
     enum passwords_answer answer = PASSWORDS_WAIT;
     struct spot spot;
 
-    take(passwords, job, password);
+    prepare(passwords, job, password);
     spot = find_spot(job);
-    job->known = job->compare && is_in(&passwords->right, job);
+    job->known = job->compare && is_cached(&passwords->right, job);
     if ((job->known && job->signer == NULL) ||
-        (job->compare && !job->known && is_in(&passwords->wrong, job))) {
+        (job->compare && !job->known && is_cached(&passwords->wrong, job))) {
         answer = PASSWORDS_KNOWN;
         job->matches = job->known;
     } else if (is_full(passwords, &spot)) {
@@ -339,27 +339,27 @@ enum passwords_answer passwords_submit(struct passwords *passwords,
 
 void passwords_leave(struct password_job *job)
 {
-    if (job->passwords == NULL || is_at_work(job)) {
+    if (job->passwords == NULL || is_running(job)) {
         return;
     }
-    if (!job->follows && !list_empty(&job->same)) { /* another takes its place */
-        struct password_job *heir = job_at(job->same.next);
+    if (!job->follows && !list_empty(&job->same)) { /* a follower replaces it */
+        struct password_job *successor = job_at(job->same.next);
 
-        list_del(&heir->place);
-        list_splice_tail(&heir->same, &job->same);
-        heir->turn = job->turn;
-        heir->follows = false;
-        list_add_tail(&job->place, &heir->place);
+        list_del(&successor->place);
+        list_splice_tail(&successor->same, &job->same);
+        successor->turn = job->turn;
+        successor->follows = false;
+        list_add_tail(&job->place, &successor->place);
     } else if (!job->follows) {
-        job->passwords->n_line--;
+        job->passwords->n_queued--;
     }
     list_del(&job->place);
-    tell(job, "");
+    finish(job, "");
 }
 
 uint64_t passwords_wait_ms(const struct passwords *passwords)
 {
-    return (passwords->n_line + 1) * (passwords->took_ms + 1);
+    return (passwords->n_queued + 1) * (passwords->took_ms + 1);
 }
 
 bool passwords_idle(const struct passwords *passwords)

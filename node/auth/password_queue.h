@@ -59,8 +59,8 @@ struct password_job {
 struct passwords {
     struct env *env; /* private from here on */
     unsigned cost;
-    struct list line; /* round-robin order; the head runs while busy */
-    size_t n_line;
+    struct list queue; /* round-robin order; the head runs while busy */
+    size_t n_queued;
     size_t n; /* jobs, including followers */
     bool busy;
     uint64_t turn;      /* the current round */

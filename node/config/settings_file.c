@@ -1,12 +1,11 @@
-/* The configuration file: YAML, as etcd's files are.
+/* Reads the YAML configuration file, in etcd's format: a mapping from options to values.
  *
- * Happy path: a mapping from options to values. A list becomes words between commas; the
- * options of TLS may stand in sections, without what their names have in common. An empty
- * value sets nothing. What can fail: reading the file, a text that is no YAML, an unknown
- * or repeated option; each is told with the number of its line, and all of them together.
+ * A list becomes a comma-separated value. TLS options may be grouped in sections, without
+ * their common prefix. An empty value sets nothing. All syntax errors and unknown or
+ * repeated options are reported together, with line numbers.
  *
- * Versions before this one read lines of the form `option: value` by themselves, and took
- * some that are no YAML: those are put into quotes, and read once more. */
+ * Earlier versions parsed `option: value` lines themselves and accepted some that are not
+ * valid YAML. Such a file is parsed again with its values quoted. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +24,7 @@ struct yaml_file {
     bool seen[OPTIONS_MAX]; /* by option */
     size_t n_merges;        /* so far; aliases can form a cycle */
     bool merging;           /* a key that was seen already is overridden, not repeated */
-    bool is_yaml;           /* some of it was read */
+    bool is_yaml;           /* part of it parsed */
 };
 
 /* ---- sections ---- */
@@ -35,7 +34,7 @@ struct yaml_file {
 
 static const struct section {
     const char *name;
-    const char *prefixes[PREFIXES]; /* of the options that are meant */
+    const char *prefixes[PREFIXES]; /* of the section's options */
 } sections[] = {
     {"client-transport-security", {"", "client-cert-"}},
     {"peer-transport-security", {"peer-", "peer-cert-"}},
@@ -86,7 +85,7 @@ static bool is_plain(const yaml_node_t *node)
            node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
 }
 
-/* Without quotes these say that there is none. */
+/* Unquoted, these mean null. */
 static bool is_null(const yaml_node_t *node)
 {
     const char *text = (const char *)node->data.scalar.value;
@@ -105,7 +104,7 @@ static bool is_unset(size_t option, const yaml_node_t *node)
            (strcmp(text, "Null") == 0 || strcmp(text, "NULL") == 0);
 }
 
-/* A text, or a list of them with commas between; false: it is something else. */
+/* Reads a scalar, or a list of scalars joined by commas. False for any other node. */
 static bool value_of(struct yaml_file *file, const yaml_node_t *node, struct buf *out)
 {
     if (node->type == YAML_SCALAR_NODE) {
@@ -134,7 +133,7 @@ static bool value_of(struct yaml_file *file, const yaml_node_t *node, struct buf
     return true;
 }
 
-/* A section that kvd does not have is refused, whatever is in it. */
+/* An unsupported section is rejected regardless of its content. */
 static bool text_of(struct yaml_file *file, size_t option, const yaml_node_t *node,
                     struct buf *out)
 {
@@ -239,7 +238,7 @@ static void read_pair(struct yaml_file *file, const struct section *section,
     }
     option = find_option(section, (const char *)key->data.scalar.value);
     if (inner != NULL && value->type == YAML_SCALAR_NODE && is_null(value)) {
-        return; /* a section with nothing in it */
+        return; /* an empty section */
     }
     if (option == options_count() || options_at(option)->kind == OPTION_META) {
         unknown(file, section, key);
@@ -299,7 +298,7 @@ static void read_mapping(struct yaml_file *file, const struct section *section,
 
 /* ---- text ---- */
 
-/* A key without a colon, or a quote without its end, is noticed later than it stands. */
+/* The parser reports a missing colon or closing quote at a later position. */
 static void explain(const struct yaml_file *file, const yaml_parser_t *parser,
                     struct slice text, struct err *err)
 {
@@ -315,9 +314,7 @@ static void explain(const struct yaml_file *file, const yaml_parser_t *parser,
                      "quote values that contain \": \" or YAML special characters");
 }
 
-/* Each document of the text; false: it is no YAML, or none with options, and err says
- * why.
- */
+/* Reads every document. Returns false and sets err if the text is not a YAML mapping. */
 static bool read_text(struct yaml_file *file, struct slice text, struct err *err)
 {
     const yaml_node_t *root = NULL;
@@ -347,7 +344,7 @@ static bool read_text(struct yaml_file *file, struct slice text, struct err *err
     return good;
 }
 
-/* A line `option: value` with the value in quotes; any other as it is. */
+/* Quotes the value of an `option: value` line; copies other lines unchanged. */
 static void quote_line(const char *line, size_t len, struct buf *out)
 {
     size_t name = strspn(line, "abcdefghijklmnopqrstuvwxyz0123456789-");

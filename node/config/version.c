@@ -1,4 +1,5 @@
-/* Versions: of kvd, of etcd's API, and of each library that reads what strangers send. */
+/* The versions of kvd, of the etcd API, and of each library that parses untrusted
+ * input. */
 #include "node/config/version.h"
 
 #include <crypt.h>

@@ -47,7 +47,7 @@ void alarms_turn(struct node *node, uint64_t now_ms)
     Kvd__Peer__Alarms frame = KVD__PEER__ALARMS__INIT;
     unsigned before = alarms->own;
 
-    quota_look(&node->quota, &node->upkeep.stats);
+    quota_update(&node->quota, &node->upkeep.stats);
     alarms->own = own_alarms(node);
     if ((alarms->own ^ before) & 1u << NO_SPACE) {
         log_no_space(node, alarms->own & 1u << NO_SPACE);

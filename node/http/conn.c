@@ -226,10 +226,10 @@ static bool on_asked(void *owner, struct wire_call *call, struct slice head,
 {
     struct conn *conn = owner;
 
-    if (!webs_have_room(&conn->webs)) {
+    if (!webs_can_accept(&conn->webs)) {
         return false;
     }
-    webs_ask(&conn->webs, open_http1(conn), call, head, body_len);
+    webs_begin(&conn->webs, open_http1(conn), call, head, body_len);
     if (conn->n_calls == 0) {
         conn_slot_idle(&conn->conns->slots, &conn->slot);
     }

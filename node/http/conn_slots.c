@@ -10,9 +10,9 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-#define SAY_AGAIN_MS 60000
+#define LOG_INTERVAL_MS 60000
 
-/* ---- how many ---- */
+/* ---- slot count ---- */
 
 static size_t count_of(const struct net *net)
 {
@@ -24,7 +24,7 @@ static size_t count_of(const struct net *net)
     return n < 2 * LIMIT_PEER_STREAMS ? n / 2 : n - LIMIT_PEER_STREAMS;
 }
 
-/* An address that clients come from, while one of them is here. */
+/* A client IP address, while it has a connection. */
 struct slot_host {
     struct map_link by_name;
     struct list crowd; /* in slots->crowds, while one of it is idle */
@@ -39,9 +39,9 @@ void conn_slots_init(struct conn_slots *slots, const struct net *net, uint64_t n
     *slots = (struct conn_slots){.n_max = count_of(net), .now_ms = now_ms};
     list_init(&slots->all);
     list_init(&slots->idle);
-    slots->crowds = mem_alloc((slots->n_max + 1) * sizeof(slots->crowds[0]));
+    slots->by_count = mem_alloc((slots->n_max + 1) * sizeof(slots->by_count[0]));
     for (size_t i = 0; i <= slots->n_max; i++) {
-        list_init(&slots->crowds[i]);
+        list_init(&slots->by_count[i]);
     }
     if (slots->n_max < LIMIT_CONNECTIONS_LOW) {
         log_warn("few-connections-possible",
@@ -55,8 +55,8 @@ void conn_slots_close(struct conn_slots *slots)
 {
     CHECK(slots->n == 0);
     map_close(&slots->hosts);
-    free(slots->crowds);
-    slots->crowds = NULL;
+    free(slots->by_count);
+    slots->by_count = NULL;
 }
 
 void conn_slots_tick(struct conn_slots *slots, uint64_t now_ms)
@@ -92,28 +92,28 @@ static struct slot_host *add_host(struct conn_slots *slots, struct slice name)
     return host;
 }
 
-/* After a change of its slots. */
+/* Call after the host's slots changed. */
 static void rank(struct conn_slots *slots, struct slot_host *host)
 {
     list_del(&host->crowd);
     if (!list_empty(&host->idle)) {
-        list_add_tail(&slots->crowds[host->n], &host->crowd);
+        list_add_tail(&slots->by_count[host->n], &host->crowd);
         slots->largest = host->n > slots->largest ? host->n : slots->largest;
     }
 }
 
-/* Of those that have an idle one, one that has most; NULL: there is none. */
+/* Returns the host with the most slots among those with an idle one, or NULL. */
 static const struct slot_host *find_largest(struct conn_slots *slots)
 {
-    while (slots->largest > 0 && list_empty(&slots->crowds[slots->largest])) {
+    while (slots->largest > 0 && list_empty(&slots->by_count[slots->largest])) {
         slots->largest--;
     }
     return slots->largest > 0
-               ? container_of(slots->crowds[slots->largest].next, struct slot_host, crowd)
+               ? container_of(slots->by_count[slots->largest].next, struct slot_host, crowd)
                : NULL;
 }
 
-/* ---- who has one ---- */
+/* ---- occupied slots ---- */
 
 void conn_slots_add(struct conn_slots *slots, struct conn_slot *slot, const char *address)
 {
@@ -167,14 +167,14 @@ void conn_slot_idle(struct conn_slots *slots, struct conn_slot *slot)
     rank(slots, slot->host);
 }
 
-/* ---- when all are taken ---- */
+/* ---- eviction ---- */
 
 static const struct conn_slot *slot_at(const struct list *link)
 {
     return container_of(link, struct conn_slot, link);
 }
 
-static void say_taken(struct conn_slots *slots)
+static void log_exhausted(struct conn_slots *slots)
 {
     const struct slot_host *crowd = slot_at(slots->all.next)->host;
     char name[ADDRESS_TEXT_MAX];
@@ -198,15 +198,15 @@ struct conn_slot *conn_slots_find_idle(struct conn_slots *slots, const char *add
         find_host(slots, slice_before_last(slice_str(address), ':'));
     struct conn_slot *longest;
 
-    if (!slots->said || slots->now_ms - slots->said_ms >= SAY_AGAIN_MS) {
-        slots->said = true;
-        slots->said_ms = slots->now_ms;
-        say_taken(slots);
+    if (!slots->logged || slots->now_ms - slots->logged_ms >= LOG_INTERVAL_MS) {
+        slots->logged = true;
+        slots->logged_ms = slots->now_ms;
+        log_exhausted(slots);
     }
     if (crowd == NULL) {
         return NULL;
     }
-    if (crowd->n > (own != NULL ? own->n : 0) + 1) { /* and still has no fewer then */
+    if (crowd->n > (own != NULL ? own->n : 0) + 1) { /* it still has as many after */
         return container_of(crowd->idle.next, struct conn_slot, own);
     }
     longest = container_of(slots->idle.next, struct conn_slot, idle);

@@ -34,11 +34,11 @@ struct conn_slots {
     size_t n_max;
     struct list idle;    /* private from here on; longest idle first */
     struct map hosts;    /* by address */
-    struct list *crowds; /* hosts with idle connections, by connection count */
-    size_t largest;      /* no host in crowds has more */
+    struct list *by_count; /* hosts with idle connections, by connection count */
+    size_t largest;      /* no host in by_count has more */
     uint64_t now_ms;     /* at the last tick: exact enough */
-    uint64_t said_ms;    /* when exhaustion was last logged */
-    bool said;
+    uint64_t logged_ms;    /* when exhaustion was last logged */
+    bool logged;
 };
 
 /* Logs a warning if there are few slots. */

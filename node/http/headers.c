@@ -48,7 +48,7 @@ void headers_add_name(struct headers *headers, struct slice piece)
         headers->name_len = 0;
         room = sizeof(headers->name) - 1;
     }
-    /* One that is cut is none of those known. */
+    /* A truncated name matches no known header. */
     piece.len = piece.len < room ? piece.len : room;
     for (size_t i = 0; i < piece.len; i++) {
         headers->name[headers->name_len++] = (char)tolower(piece.ptr[i]);
@@ -93,7 +93,7 @@ void headers_add_value(struct headers *headers, struct slice piece)
         }
     }
     if (headers->current != NHEADERS) {
-        /* All headers together have a limit, which is less. */
+        /* Cannot fail: the limit on all headers together is lower. */
         CHECK(buf_append(&headers->values[headers->current], piece.ptr, piece.len) == 0);
     } else if (headers->in_metadata) {
         CHECK(buf_append(&headers->metadata, piece.ptr, piece.len) == 0);
@@ -132,7 +132,7 @@ const char *const *headers_metadata(struct headers *headers)
     CHECK(buf_append(&headers->metadata, "", 1) == 0);
     text = (char *)buf_slice(&headers->metadata).ptr;
     headers->list = mem_alloc((2 * headers->n_metadata + 3) * sizeof(*headers->list));
-    /* So that a proxy's certificate does not speak for those behind it. */
+    /* Keeps a proxy's certificate from authenticating the clients behind it. */
     headers->list[n++] = "grpcgateway-accept";
     headers->list[n++] = "*/*";
     for (size_t i = 0; i < 2 * headers->n_metadata; i++) {

@@ -49,7 +49,7 @@ bool headers_equal(const struct headers *headers, enum header which, const char 
 
 /* For wire_accept, once per request: every header that gRPC would take as metadata, named
  * with or without grpc-gateway's prefix "Grpc-Metadata-". Empty and repeated headers are
- * included, so that the call judges them as it does in gRPC. Valid until they change. */
+ * included, so that the call checks them as it does in gRPC. Valid until they change. */
 const char *const *headers_metadata(struct headers *headers);
 
 #endif

@@ -8,8 +8,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-#define WEBS_MAX    100        /* of a connection, as browsers expect it */
-#define PIECE_BYTES (64 * KIB) /* and what a client may leave unread */
+#define WEBS_MAX    100        /* per connection, as browsers expect */
+#define PIECE_BYTES (64 * KIB) /* also the limit on unread output */
 #define LINE_MAX    64
 
 struct web {
@@ -17,8 +17,8 @@ struct web {
     struct list link; /* in webs->all */
     struct http1 *http1;
     struct wire_call *call;
-    bool chunked;  /* the length of its body is not known */
-    bool answered; /* the head is out */
+    bool chunked;  /* the body length is unknown */
+    bool answered; /* the response head was sent */
     bool ended;
 };
 
@@ -30,7 +30,7 @@ void webs_init(struct webs *webs, struct env *env)
     list_init(&webs->all);
 }
 
-bool webs_have_room(const struct webs *webs)
+bool webs_can_accept(const struct webs *webs)
 {
     return webs->n < WEBS_MAX;
 }
@@ -40,7 +40,7 @@ static void feed(struct web *web, struct slice bytes)
     http1_feed(web->http1, bytes, env_mono_ms(web->webs->env));
 }
 
-void webs_ask(struct webs *webs, struct http1 *http1, struct wire_call *call,
+void webs_begin(struct webs *webs, struct http1 *http1, struct wire_call *call,
               struct slice head, int64_t body_len)
 {
     struct web *web = mem_zero(sizeof(*web));
@@ -95,10 +95,10 @@ void webs_on_closed(void *owner, struct wire_call *call)
     free(web);
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
-/* The head comes whole, since it is far smaller than a piece. Returns what is behind it.
- */
+/* The head arrives complete, since it is far smaller than a piece. Returns the bytes
+ * after it. */
 static struct slice send_head(struct web *web, struct slice piece)
 {
     static const char end[] = "\r\n\r\n";
@@ -142,14 +142,14 @@ static bool is_due(const struct web *web, bool calls)
            (calls || !http1_is_call(web->http1));
 }
 
-/* True when something was handed on. */
+/* Returns true if it passed on any output. */
 static bool collect_next(struct webs *webs, bool calls)
 {
     LIST_FOREACH_SAFE (at, &webs->all) {
         struct web *web = container_of(at, struct web, link);
 
         if (is_due(web, calls) && collect(web)) {
-            list_del(&web->link); /* others first, the next time */
+            list_del(&web->link); /* round robin */
             list_add_tail(&webs->all, &web->link);
             return true;
         }
@@ -157,7 +157,7 @@ static bool collect_next(struct webs *webs, bool calls)
     return false;
 }
 
-/* The wire first: what it gives away makes room. */
+/* Drains the wire first, which frees space for more output. */
 bool webs_collect(struct webs *webs, struct wire *wire, bool calls, struct buf *out,
                   struct splices *splices)
 {

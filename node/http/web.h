@@ -2,7 +2,7 @@
  * sees it as a connection with a single HTTP/1.0 request whose response ends when the
  * connection closes.
  *
- * webs_ask starts a request, whose body arrives through events. webs_collect passes
+ * webs_begin starts a request, whose body arrives through events. webs_collect passes
  * responses to the wire, one per connection and loop iteration. A request beyond the
  * concurrency limit is refused and may be retried; http1 answers all other errors. */
 #ifndef KVD_NODE_HTTP_WEB_H
@@ -23,11 +23,11 @@ struct webs {
 void webs_init(struct webs *webs, struct env *env);
 
 /* Whether another stream can be accepted. */
-bool webs_have_room(const struct webs *webs);
+bool webs_can_accept(const struct webs *webs);
 
 /* head and body_len come from the asked event (wire.h). The stream takes ownership of
  * http1. */
-void webs_ask(struct webs *webs, struct http1 *http1, struct wire_call *call,
+void webs_begin(struct webs *webs, struct http1 *http1, struct wire_call *call,
               struct slice head, int64_t body_len);
 
 /* The other events of struct wire_web. */

@@ -173,7 +173,7 @@ static void on_done(void *owner, const struct err *result)
         RARE_PATH("a rewrite is abandoned");
         note_failure(node, result);
         if (result->code == ERR_CORRUPT) {
-            state_check_rotten(&node->state_check);
+            state_check_set_corrupt(&node->state_check);
         }
         return;
     }

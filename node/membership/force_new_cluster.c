@@ -171,7 +171,7 @@ int force_new_cluster_command(const struct node *node, struct buf *out, struct e
     };
     int rc;
 
-    /* The state of an earlier cluster version has no list of members yet. */
+    /* The state of an earlier cluster version has no member list yet. */
     upgrade_fill(node, CLUSTER_VERSION_MAX, &arena, &raise);
     append(out, &raise.base);
     arena_close(&arena);

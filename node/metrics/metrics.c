@@ -7,7 +7,8 @@
 #include "base/check.h"
 #include "base/minmax.h"
 
-/* A look costs more than a short turn may: one each millisecond, for so many turns. */
+/* Sampling the CPU wait costs too much for every short iteration, so it is only done for
+ * this many iterations after a long one. */
 #define DELAYS 1000
 
 static void add_times(struct metric_histogram *histogram, uint64_t n, uint64_t ns)
@@ -30,8 +31,7 @@ void metrics_time(struct metrics *m, enum metric_time which, uint64_t n, uint64_
     add_times(&m->times[which], n, ns);
 }
 
-/* How long this thread has waited for a processor in its life; 0: the system does not
- * say. */
+/* Returns the total time that this thread has waited for a CPU, or 0 if unavailable. */
 static uint64_t delay_ns(void)
 {
     static _Thread_local int file = -1;
@@ -44,7 +44,7 @@ static uint64_t delay_ns(void)
     }
     len = pread(file, text, sizeof(text) - 1, 0);
     text[len > 0 ? len : 0] = '\0';
-    strtoull(text, &rest, 10); /* on a processor */
+    strtoull(text, &rest, 10); /* skip the running time */
     return strtoull(rest, NULL, 10);
 }
 
@@ -64,15 +64,15 @@ static uint64_t cpu_ns(const struct rusage *usage)
            UINT64_C(1000) * (uint64_t)(usage->ru_utime.tv_usec + usage->ru_stime.tv_usec);
 }
 
-/* A turn that never waited of its own accord, for a disk or a lock, had work all the
- * time. What it did not spend on a processor, the machine gave to others. Of one that did
- * wait, that is known where it follows another long one. */
+/* An iteration that never blocked, on the disk or a lock, was always runnable: any time
+ * off the CPU went to other processes. For one that did block, the CPU wait is known only
+ * if it follows another long iteration. */
 static uint64_t own_ns(struct metrics *m, uint64_t ns)
 {
-    bool knows = m->delays_left > 0;
+    bool has_sample = m->delays_left > 0;
     struct rusage now;
 
-    m->delays_left -= knows;
+    m->delays_left -= has_sample;
     if (ns < metrics_bucket_ns(0)) {
         return ns;
     }
@@ -81,7 +81,7 @@ static uint64_t own_ns(struct metrics *m, uint64_t ns)
     if (now.ru_nvcsw == m->turn_began.ru_nvcsw) {
         return u64_min(ns, cpu_ns(&now) - cpu_ns(&m->turn_began));
     }
-    return knows ? ns - u64_min(ns, delay_ns() - m->delay_began_ns) : ns;
+    return has_sample ? ns - u64_min(ns, delay_ns() - m->delay_began_ns) : ns;
 }
 
 void metrics_turn(struct metrics *m, uint64_t ns)

@@ -17,8 +17,8 @@
 #include "node/os/net_uv.h"
 #include "node/os/stream_uv.h"
 
-/* A member that restarts refuses for a moment, which is to be known at once, however slow
- * the name service is. */
+/* A restarting member refuses connections only briefly. That must be detected promptly,
+ * even if DNS is slow. */
 #define LOOKUP_MS 250
 
 struct dial {
@@ -34,7 +34,7 @@ static void on_closed(uv_handle_t *poll)
     free(container_of((uv_poll_t *)poll, struct dial, poll));
 }
 
-void dial_uv_end(struct stream *s)
+void dial_uv_cancel(struct stream *s)
 {
     struct dial *dial = s->dial;
 
@@ -46,7 +46,7 @@ void dial_uv_end(struct stream *s)
     }
 }
 
-static void go_on(struct dial *dial, uint64_t now_ms)
+static void step(struct dial *dial, uint64_t now_ms)
 {
     struct stream *s = dial->stream;
     const char *why;
@@ -62,7 +62,7 @@ static void go_on(struct dial *dial, uint64_t now_ms)
     if (rc != 0 && why != NULL) {
         s->why = mem_printf("cannot resolve %s: %s", dial->host, why);
     }
-    dial_uv_end(s);
+    dial_uv_cancel(s);
     if (rc == 0) {
         stream_uv_connected(s, fd);
     } else {
@@ -74,7 +74,7 @@ static void on_ready(uv_poll_t *poll, int rc, int events)
 {
     (void)rc;
     (void)events;
-    go_on(container_of(poll, struct dial, poll), uv_hrtime() / 1000000);
+    step(container_of(poll, struct dial, poll), uv_hrtime() / 1000000);
 }
 
 struct stream *dial_uv_connect(struct net *net, const char *address,
@@ -110,13 +110,13 @@ struct stream *dial_uv_connect(struct net *net, const char *address,
     return s;
 }
 
-void dial_uv_go_on(struct net_uv *net, uint64_t now_ms)
+void dial_uv_step(struct net_uv *net, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE (at, &net->dials) {
         struct dial *dial = container_of(at, struct dial, link);
 
         if (connector_due_ms(dial->connector) <= (int64_t)now_ms) {
-            go_on(dial, now_ms);
+            step(dial, now_ms);
         }
     }
 }

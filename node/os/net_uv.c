@@ -72,7 +72,7 @@ void net_uv_tick(struct net_uv *net, uint64_t now_ms)
 {
     struct list telling;
 
-    dial_uv_go_on(net, now_ms);
+    dial_uv_step(net, now_ms);
     list_init(&telling);
     list_splice_tail(&telling, &net->telling);
     while (!list_empty(&telling)) {

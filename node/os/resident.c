@@ -6,16 +6,16 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* Writable parts are memory of their own after the first write. */
-static int keep(struct dl_phdr_info *object, size_t size, void *owner)
+/* Skips writable segments, which become private memory on the first write. */
+static int lock_segments(struct dl_phdr_info *object, size_t size, void *owner)
 {
     (void)size;
     (void)owner;
     for (size_t i = 0; i < object->dlpi_phnum; i++) {
-        const ElfW(Phdr) *part = &object->dlpi_phdr[i];
+        const ElfW(Phdr) *segment = &object->dlpi_phdr[i];
 
-        if (part->p_type == PT_LOAD && (part->p_flags & PF_W) == 0) {
-            syscall(SYS_mlock, object->dlpi_addr + part->p_vaddr, part->p_memsz);
+        if (segment->p_type == PT_LOAD && (segment->p_flags & PF_W) == 0) {
+            syscall(SYS_mlock, object->dlpi_addr + segment->p_vaddr, segment->p_memsz);
         }
     }
     return 0;
@@ -29,5 +29,5 @@ void resident_keep_code(void)
         locked.rlim_cur = locked.rlim_max;
         setrlimit(RLIMIT_MEMLOCK, &locked);
     }
-    dl_iterate_phdr(keep, NULL);
+    dl_iterate_phdr(lock_segments, NULL);
 }

@@ -81,7 +81,7 @@ static void stream_end(struct stream *s, bool reset)
     s->net->first->n_streams--;
     list_del(&s->telling);
     list_del(&s->lingering);
-    dial_uv_end(s);
+    dial_uv_cancel(s);
     if (!reset || !was_open || uv_tcp_close_reset(&s->tcp, on_closed) != 0) {
         uv_close((uv_handle_t *)&s->tcp, on_closed);
     }

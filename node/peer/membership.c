@@ -154,7 +154,7 @@ size_t membership_note_url(struct membership *m, uint64_t id, const char *url)
     }
     number = number_of(others, url);
     if (number == others->n && config_urls_add(&one, url, NULL) == 0) {
-        if (others->n == CONFIG_URLS_MAX) { /* the last word counts */
+        if (others->n == CONFIG_URLS_MAX) { /* the latest URL wins */
             number = --others->n;
             free(others->items[number].text);
             free(others->items[number].address);

@@ -39,8 +39,8 @@ static bool has_voted(const struct state_check *d, unsigned place,
     return false;
 }
 
-/* A member has another hash than this one: is it that of a majority? Learners do not
- * vote: what they have came from the others. */
+/* Checks whether a majority shares a member's hash that differs from the local one.
+ * Learners do not vote, since their state came from the voters. */
 static void count_votes(struct state_check *d, const struct member *member,
                         struct state_check_point theirs)
 {
@@ -78,8 +78,8 @@ struct state_check_point state_check_vote(const struct state_check *d)
 
 /* ---- comparison ---- */
 
-/* What agreed before somebody differed, and is not heard of any more, may differ, too. */
-static void doubt_silent(struct state_check *d)
+/* A member that agreed before a mismatch and has been silent since may differ too. */
+static void expire_silent_members(struct state_check *d)
 {
     for (unsigned place = 0; place < LIMIT_MEMBERS; place++) {
         if (++d->overdue[place] > STATE_CHECK_OVERDUE &&
@@ -94,7 +94,7 @@ static const char remedy[] =
     "otherwise determine which members are correct, and on each of the others: stop kvd, "
     "remove state-*.db from the data directory and restart it";
 
-static void judge(struct state_check *d, const struct member *member,
+static void compare_point(struct state_check *d, const struct member *member,
                   struct state_check_point theirs)
 {
     const struct state_check_point *own = &d->ring[theirs.index % DIVERGE_RING];
@@ -102,7 +102,7 @@ static void judge(struct state_check *d, const struct member *member,
     enum state_check_verdict before = *verdict;
 
     if (own->index != theirs.index) {
-        return; /* too old to be known here */
+        return; /* no longer in the ring */
     }
     *verdict = own->hash == theirs.hash ? DIVERGE_AGREES : DIVERGE_DIFFERS;
     if (*verdict == DIVERGE_DIFFERS && before != DIVERGE_DIFFERS) {
@@ -115,7 +115,7 @@ static void judge(struct state_check *d, const struct member *member,
     }
     if (*verdict == DIVERGE_DIFFERS) {
         count_votes(d, member, theirs);
-        doubt_silent(d);
+        expire_silent_members(d);
     } else {
         d->overdue[member->place] = 0;
     }
@@ -133,7 +133,7 @@ void state_check_record(struct state_check *d, uint64_t index, uint64_t hash)
 
         if (theirs.index == index) {
             d->ahead[member->place] = (struct state_check_point){0};
-            judge(d, member, theirs);
+            compare_point(d, member, theirs);
         }
     }
 }
@@ -149,9 +149,9 @@ void state_check_receive(struct state_check *d, uint64_t from, uint64_t index,
     }
     d->votes[member->place][d->n_votes[member->place]++ % STATE_CHECK_VOTES] = theirs;
     if (index <= d->applied) {
-        judge(d, member, theirs);
+        compare_point(d, member, theirs);
     } else if (d->ahead[member->place].index == 0) {
-        /* An earlier one stays, else a member that lags would never compare. */
+        /* Keep an earlier point, or a lagging member would never compare. */
         d->ahead[member->place] = theirs;
     }
 }
@@ -165,16 +165,16 @@ void state_check_emptied(struct state_check *d, uint64_t from)
     }
 }
 
-uint64_t state_check_heard(const struct state_check *d, const struct member *member)
+uint64_t state_check_reported_index(const struct state_check *d, const struct member *member)
 {
     unsigned n = d->n_votes[member->place];
 
     return n > 0 ? d->votes[member->place][(n - 1) % STATE_CHECK_VOTES].index : 0;
 }
 
-void state_check_rotten(struct state_check *d)
+void state_check_set_corrupt(struct state_check *d)
 {
-    if (!d->rotten) {
+    if (!d->corrupt) {
         log_error("state-hash-wrong",
                   "the rows on disk do not match the state hash: the database is damaged",
                   LOG_UINT("index", d->applied),
@@ -183,12 +183,12 @@ void state_check_rotten(struct state_check *d)
                                ? "this member will receive a snapshot from another member"
                                : "restore the data directory from a copy"));
     }
-    d->rotten = true;
+    d->corrupt = true;
 }
 
-bool state_check_is_rotten(const struct state_check *d)
+bool state_check_is_corrupt(const struct state_check *d)
 {
-    return d->rotten;
+    return d->corrupt;
 }
 
 void state_check_restart(struct state_check *d, uint64_t index, uint64_t hash)
@@ -197,7 +197,7 @@ void state_check_restart(struct state_check *d, uint64_t index, uint64_t hash)
     state_check_record(d, index, hash);
 }
 
-/* Learners are not asked: what they have came from the others. */
+/* Learners do not count, since their state came from the voters. */
 bool state_check_stops(const struct state_check *d)
 {
     size_t agree = 0;
@@ -212,5 +212,5 @@ bool state_check_stops(const struct state_check *d)
             differ += verdict == DIVERGE_DIFFERS;
         }
     }
-    return d->rotten || (differ > 0 && agree < membership_quorum(d->members));
+    return d->corrupt || (differ > 0 && agree < membership_quorum(d->members));
 }

@@ -41,9 +41,9 @@ struct state_check {
     unsigned overdue[LIMIT_MEMBERS]; /* private: since it last agreed */
     struct state_check_point votes[LIMIT_MEMBERS][STATE_CHECK_VOTES]; /* private */
     unsigned n_votes[LIMIT_MEMBERS]; /* private: total received */
-    uint64_t outvoted;               /* private: at that index; 0: not */
+    uint64_t outvoted;               /* private: at this index, or 0 */
     unsigned outvoters;              /* private: bit mask of their slots */
-    bool rotten;                     /* private: a rescan of local rows failed */
+    bool corrupt;                     /* private: a rescan of local rows failed */
 };
 
 void state_check_init(struct state_check *d, const struct membership *members);
@@ -64,14 +64,14 @@ void state_check_receive(struct state_check *d, uint64_t from, uint64_t index,
 void state_check_emptied(struct state_check *d, uint64_t from);
 
 /* The applied index that the member last reported, or 0 if unknown. */
-uint64_t state_check_heard(const struct state_check *d, const struct member *member);
+uint64_t state_check_reported_index(const struct state_check *d, const struct member *member);
 
 /* Records that the local rows do not match the local state hash. */
-void state_check_rotten(struct state_check *d);
+void state_check_set_corrupt(struct state_check *d);
 
 /* Whether the local rows are known to be corrupt, regardless of other members'
  * reports. */
-bool state_check_is_rotten(const struct state_check *d);
+bool state_check_is_corrupt(const struct state_check *d);
 
 /* Returns the index at which a majority agrees on a different state than this member's,
  * or 0. Sets *places to the bit mask of that majority's slots. */

@@ -19,7 +19,7 @@
 #include "base/rare_path.h"
 #include "node/propose/proposals_private.h"
 
-#define HOLD_MS 50 /* after "not the leader", unless the leader changes */
+#define HOLD_MS 50 /* delay after "not the leader", unless the leader changes */
 
 /* Queues the command ahead of those with a later sequence. The search starts at `from`;
  * the result is where the next search can start. */

@@ -83,7 +83,7 @@ void call_read_whole(struct call *call, void (*opened)(struct call *call))
     call_read_index(call, opened);
 }
 
-static void build_if_taken(struct call *call)
+static void build_if_writable(struct call *call)
 {
     if (can_build(call)) {
         call_place(call, &call->node->calls.all);
@@ -103,11 +103,11 @@ void call_when_writable(struct call *call, void (*build)(struct call *call))
     } else {
         call_stages_enter(call,
                           flow_takes_more(call->flow) ? STAGE_STORAGE_READ : STAGE_SEND);
-        call_wait(call, build_if_taken);
+        call_wait(call, build_if_writable);
     }
 }
 
-static void go_on_if_taken(struct call *call)
+static void resume_if_writable(struct call *call)
 {
     if (call_takes_more(call)) {
         call_place(call, &call->node->calls.all);
@@ -120,7 +120,7 @@ void call_resume_when_writable(struct call *call, void (*go_on)(struct call *cal
 {
     call_stages_enter(call, STAGE_SEND);
     call->build = go_on;
-    call_wait(call, go_on_if_taken);
+    call_wait(call, resume_if_writable);
 }
 
 /* ---- the queue of long reads ---- */

@@ -4,15 +4,15 @@
 #include "base/limits.h"
 #include "base/minmax.h"
 
-#define PUT_OVERHEAD   256 /* beside key and value, as etcd counts */
+#define PUT_OVERHEAD   256 /* in addition to key and value, as in etcd */
 #define LEASE_OVERHEAD 64
 
-/* The alarm ends when this part of the limit is free, and room for what was refused: a
- * store that is just full shall not raise it with each put. */
-#define ROOM_SHARE 32
+/* The alarm clears when this fraction of the quota is free, plus the size of the rejected
+ * request. Otherwise a nearly full store would raise it on every put. */
+#define FREE_SHARE 32
 
-/* What was refused counts as this part of the limit at most: a request that never fits
- * shall not keep the alarm for ever. */
+/* A rejected request counts as at most this fraction of the quota, so that one that can
+ * never fit does not keep the alarm raised forever. */
 #define WANTED_SHARE 2
 
 /* A prefix with a quota may keep this part of the free space as history. One prefix thus
@@ -27,9 +27,9 @@
  * memory. */
 #define OWNED_LEASE_BYTES 256
 
-/* ---- what requests need ---- */
+/* ---- request sizes ---- */
 
-static struct quota_need judge(size_t bytes, bool leased)
+static struct quota_need need_of(size_t bytes, bool leased)
 {
     return (struct quota_need){bytes, leased && bytes <= LIMIT_QUOTA_SMALL};
 }
@@ -43,15 +43,15 @@ static size_t cost_put(const struct kv *kv, const Etcdserverpb__PutRequest *req)
 
 struct quota_need quota_need_put(const struct kv *kv, const Etcdserverpb__PutRequest *req)
 {
-    return judge(cost_put(kv, req), req->lease != 0);
+    return need_of(cost_put(kv, req), req->lease != 0);
 }
 
 struct quota_need quota_need_lease(size_t bytes)
 {
-    return judge(LEASE_OVERHEAD + bytes, true);
+    return need_of(LEASE_OVERHEAD + bytes, true);
 }
 
-/* Nested as deep as LIMIT_MESSAGE_DEPTH lets a message be. */
+/* Recursion is bounded by LIMIT_MESSAGE_DEPTH. */
 static size_t cost_txn(const struct kv *kv, const Etcdserverpb__TxnRequest *req,
                        bool *leased);
 
@@ -72,7 +72,7 @@ static size_t cost_ops(const struct kv *kv, Etcdserverpb__RequestOp *const *ops,
     return cost;
 }
 
-/* That of the dearer branch. */
+/* Returns the cost of the more expensive branch. */
 static size_t cost_txn(const struct kv *kv, const Etcdserverpb__TxnRequest *req,
                        bool *leased)
 {
@@ -87,10 +87,10 @@ struct quota_need quota_need_txn(const struct kv *kv, const Etcdserverpb__TxnReq
     bool leased = true;
     size_t cost = cost_txn(kv, req, &leased);
 
-    return judge(cost, leased);
+    return need_of(cost, leased);
 }
 
-/* ---- the limit and its alarm ---- */
+/* ---- the quota and its alarm ---- */
 
 void quota_init(struct quota *quota, const struct config *config)
 {
@@ -144,14 +144,14 @@ size_t quota_leases_max(const struct quota *quota, const struct kv_stats *stats)
     return max == 0 ? SIZE_MAX : (size_t)i64_max(bytes / OWNED_LEASE_BYTES, 1);
 }
 
-void quota_look(struct quota *quota, const struct kv_stats *stats)
+void quota_update(struct quota *quota, const struct kv_stats *stats)
 {
     int64_t max = quota->config->quota_bytes;
     int64_t used = stats->db_bytes_in_use;
 
     if (max != 0 && used >= max) {
         quota->exceeded = true;
-    } else if (max == 0 || used + (int64_t)quota->wanted + max / ROOM_SHARE < max) {
+    } else if (max == 0 || used + (int64_t)quota->wanted + max / FREE_SHARE < max) {
         quota_disarm(quota);
     }
 }

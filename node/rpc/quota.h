@@ -52,7 +52,7 @@ Kvd__Command__QuotaSpace *quota_space(const struct quota *quota, const struct kv
 size_t quota_leases_max(const struct quota *quota, const struct kv_stats *stats);
 
 /* Raises or clears the alarm. Call once per loop iteration. */
-void quota_look(struct quota *quota, const struct kv_stats *stats);
+void quota_update(struct quota *quota, const struct kv_stats *stats);
 bool quota_is_exceeded(const struct quota *quota);
 
 /* Clears the alarm until another write does not fit. */

@@ -18,9 +18,9 @@
 #include "node/rpc/member_check.h"
 #include "node/rpc/member_wait.h"
 
-/* ---- members as etcd shows them ---- */
+/* ---- members in etcd's format ---- */
 
-/* One that has not started is nameless. */
+/* A member that has not started yet has no name. */
 static void fill_member(const struct kv_member *member, Etcdserverpb__Member *out)
 {
     etcdserverpb__member__init(out);
@@ -33,7 +33,7 @@ static void fill_member(const struct kv_member *member, Etcdserverpb__Member *ou
     out->islearner = member->learner;
 }
 
-/* Those of --initial-cluster, with what they published. */
+/* The members from --initial-cluster, with their published attributes. */
 static size_t configured(struct call *call, const struct kv_member **out)
 {
     const struct membership *members = &call->node->members;
@@ -97,7 +97,7 @@ void rpc_member_list(struct call *call)
 
 /* ---- changes ---- */
 
-/* False: the call has ended. An earlier kvd would stop at such a command. */
+/* Returns false after ending the call. An older kvd would exit on such a command. */
 static bool may_change(struct call *call, enum api_status status)
 {
     if (kv_cluster_version(call->node->kv) < CLUSTER_VERSION_5) {
@@ -172,7 +172,7 @@ void rpc_member_add(struct call *call)
     config_urls_close(&urls);
 }
 
-/* The replies of the other three have the same fields. */
+/* The other three replies have the same fields. */
 static void reply_changed(struct call *call)
 {
     Etcdserverpb__MemberRemoveResponse reply;
@@ -231,7 +231,7 @@ void rpc_member_update(struct call *call)
     }
 }
 
-/* Whether it has caught up the leader judges, as it takes the command. */
+/* The leader checks that the learner has caught up when it accepts the command. */
 void rpc_member_promote(struct call *call)
 {
     const Etcdserverpb__MemberPromoteRequest *req =

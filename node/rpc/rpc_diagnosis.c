@@ -210,7 +210,7 @@ static void fill_peers(struct call *call, Kvd__V1__ReportResponse *reply)
         peer->since_ms =
             (int64_t)(up_ms != 0 ? now_ms - up_ms
                                  : self_notes_peer_down_ms(node, member, now_ms));
-        peer->applied_index = state_check_heard(&node->state_check, member);
+        peer->applied_index = state_check_reported_index(&node->state_check, member);
         peer->disk_full = (lacks & DISK_FULL) != 0;
         peer->disk_stalled = (lacks & DISK_STALLED) != 0;
         peer->needs_state = (lacks & DISK_STATELESS) != 0;

@@ -10,7 +10,7 @@
 #include "node/rpc/audit_call.h"
 #include "node/rpc/calls.h"
 
-#define WRITE_MS    10 /* a write of the log that is worth remembering */
+#define WRITE_MS    10 /* shorter Raft log writes are not recorded */
 #define METHOD_TEXT 64
 #define STAGES_TEXT (STAGE_NSTAGES * 32)
 #define MINUTE_MS   60000
@@ -56,9 +56,9 @@ uint64_t slow_writes_between(const struct slow_writes *writes, uint64_t from_ms,
     return u64_min(sum, to_ms - from_ms);
 }
 
-/* ---- the line ---- */
+/* ---- the log message ---- */
 
-/* The first key stands for a transaction. */
+/* A transaction is described by its first key. */
 void slow_call_describe(const struct call *call, char out[AUDIT_ABOUT_MAX])
 {
     const Etcdserverpb__TxnRequest *txn = (const Etcdserverpb__TxnRequest *)call->request;
@@ -85,7 +85,7 @@ void slow_call_describe(const struct call *call, char out[AUDIT_ABOUT_MAX])
     }
 }
 
-/* From one moment to the next; 0 where one of them was not reached. */
+/* The time between two stages; 0 if either was not reached. */
 static uint64_t span(uint64_t from_ms, uint64_t to_ms)
 {
     return from_ms != 0 && to_ms > from_ms ? to_ms - from_ms : 0;
@@ -112,7 +112,7 @@ static void list_stages(const struct stage_times *times, char out[STAGES_TEXT])
     }
 }
 
-static void tell(struct call *call, uint64_t now_ms, const char *trace_id)
+static void log_slow_call(struct call *call, uint64_t now_ms, const char *trace_id)
 {
     enum stage stage = stage_longest(call->stages.times.spent_ns);
     uint64_t peer = stage_peer(&call->stages.times, stage);
@@ -205,7 +205,7 @@ void slow_call_note(struct call *call, uint64_t now_ms, const char *trace_id)
     }
     metrics_add(&node->metrics, METRIC_SLOW_REQUESTS, 1);
     if (log_limit_allows(&node->calls.slow_writes.quiet, "slow requests", now_ms)) {
-        tell(call, now_ms, trace_id);
+        log_slow_call(call, now_ms, trace_id);
     }
 }
 

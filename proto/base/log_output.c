@@ -24,13 +24,13 @@ struct lines {
     char bytes[LIMIT_STDERR_BYTES];
 };
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of all below */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards the rest */
 static pthread_cond_t changed;
 static struct lines buffers[2];
-static struct lines *gathering = &buffers[0];
+static struct lines *filling = &buffers[0];
 static bool started;
-static bool writing; /* the other one */
-static uint64_t untold;
+static bool writing; /* the other buffer is being written */
+static uint64_t unreported;
 static atomic_uint_fast64_t lost;
 
 /* Lines that a full disk rejects are only counted: a warning could not be written. */
@@ -62,23 +62,23 @@ static void write_lines(const struct lines *lines)
     }
 }
 
-static void gather(struct slice line)
+static void append_line(struct slice line)
 {
-    if (gathering->len + line.len > sizeof(gathering->bytes)) {
-        untold++;
+    if (filling->len + line.len > sizeof(filling->bytes)) {
+        unreported++;
         atomic_fetch_add(&lost, 1);
         return;
     }
-    memcpy(gathering->bytes + gathering->len, line.ptr, line.len);
-    gathering->len += line.len;
+    memcpy(filling->bytes + filling->len, line.ptr, line.len);
+    filling->len += line.len;
 }
 
-/* The lock is held. */
-static void write_gathered(void)
+/* The caller holds the lock. */
+static void write_buffer(void)
 {
-    struct lines *lines = gathering;
+    struct lines *lines = filling;
 
-    gathering = lines == &buffers[0] ? &buffers[1] : &buffers[0];
+    filling = lines == &buffers[0] ? &buffers[1] : &buffers[0];
     writing = true;
     pthread_mutex_unlock(&lock);
     write_lines(lines);
@@ -92,12 +92,12 @@ static void *run(void *arg)
 {
     pthread_mutex_lock(&lock);
     for (;;) {
-        uint64_t n = untold;
+        uint64_t n = unreported;
 
-        if (gathering->len > 0) {
-            write_gathered();
+        if (filling->len > 0) {
+            write_buffer();
         } else if (n > 0) {
-            untold = 0;
+            unreported = 0;
             pthread_mutex_unlock(&lock);
             log_warn("log-lines-lost",
                      "dropped log lines because the log output was blocked",
@@ -132,7 +132,7 @@ void log_output(struct slice line)
         return;
     }
     pthread_mutex_lock(&lock);
-    gather(line);
+    append_line(line);
     pthread_cond_broadcast(&changed);
     pthread_mutex_unlock(&lock);
 }
@@ -147,7 +147,7 @@ void log_output_flush(void)
     clock_gettime(CLOCK_MONOTONIC, &until);
     until.tv_sec += FLUSH_SECONDS;
     pthread_mutex_lock(&lock);
-    while ((gathering->len > 0 || writing) &&
+    while ((filling->len > 0 || writing) &&
            pthread_cond_timedwait(&changed, &lock, &until) != ETIMEDOUT) {
     }
     pthread_mutex_unlock(&lock);

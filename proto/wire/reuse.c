@@ -9,13 +9,13 @@
 
 #include "base/sanitizer.h"
 
-#define STEP     64 /* bytes from one size to the next */
-#define KEPT_MAX 16 /* one call takes seven */
+#define STEP     64 /* bytes between size classes */
+#define KEPT_MAX 16 /* one call uses seven */
 
 struct reuse_block {
     union {
-        size_t size;              /* in steps, while it is in use; 0: larger */
-        struct reuse_block *next; /* while it is kept */
+        size_t size;              /* size class while in use; 0: larger */
+        struct reuse_block *next; /* while cached */
     };
     _Alignas(16) uint8_t bytes[];
 };
@@ -25,7 +25,7 @@ static struct reuse_block *block_of(void *bytes)
     return (struct reuse_block *)((uint8_t *)bytes - sizeof(struct reuse_block));
 }
 
-static void *take(size_t size, void *owner)
+static void *reuse_malloc(size_t size, void *owner)
 {
     struct reuse *reuse = owner;
     size_t steps = size <= (REUSE_SIZES - 1) * STEP ? (size + STEP - 1) / STEP : 0;
@@ -48,7 +48,7 @@ static void *take(size_t size, void *owner)
     return block->bytes;
 }
 
-static void give(void *bytes, void *owner)
+static void reuse_free(void *bytes, void *owner)
 {
     struct reuse *reuse = owner;
     struct reuse_block *block = bytes != NULL ? block_of(bytes) : NULL;
@@ -65,14 +65,14 @@ static void give(void *bytes, void *owner)
     ASAN_POISON_MEMORY_REGION(block->bytes, steps * STEP);
 }
 
-static void *take_zeros(size_t n, size_t size, void *owner)
+static void *reuse_calloc(size_t n, size_t size, void *owner)
 {
-    void *bytes = size == 0 || n <= SIZE_MAX / size ? take(n * size, owner) : NULL;
+    void *bytes = size == 0 || n <= SIZE_MAX / size ? reuse_malloc(n * size, owner) : NULL;
 
     return bytes != NULL ? memset(bytes, 0, n * size) : NULL;
 }
 
-static void *resize(void *bytes, size_t size, void *owner)
+static void *reuse_realloc(void *bytes, size_t size, void *owner)
 {
     struct reuse_block *block = bytes != NULL ? block_of(bytes) : NULL;
     size_t held = block != NULL ? block->size * STEP : 0;
@@ -85,17 +85,17 @@ static void *resize(void *bytes, size_t size, void *owner)
         block = realloc(block, sizeof(*block) + size);
         return block != NULL ? block->bytes : NULL;
     }
-    moved = take(size, owner);
+    moved = reuse_malloc(size, owner);
     if (moved != NULL && held > 0) {
         memcpy(moved, bytes, held);
-        give(bytes, owner);
+        reuse_free(bytes, owner);
     }
     return moved;
 }
 
 nghttp2_mem reuse_memory(struct reuse *reuse)
 {
-    return (nghttp2_mem){reuse, take, give, take_zeros, resize};
+    return (nghttp2_mem){reuse, reuse_malloc, reuse_free, reuse_calloc, reuse_realloc};
 }
 
 void reuse_close(struct reuse *reuse)

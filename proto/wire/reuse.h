@@ -5,7 +5,7 @@
 
 #include <nghttp2/nghttp2.h>
 
-#define REUSE_SIZES 9 /* of blocks: 64, 128 ... 512 bytes; [0]: larger ones, not kept */
+#define REUSE_SIZES 9 /* classes of 64, 128 ... 512 bytes; [0]: larger, not cached */
 
 struct reuse {
     struct reuse_block *kept[REUSE_SIZES]; /* private */

@@ -13,9 +13,9 @@
 #include "base/check.h"
 #include "wire/session.h"
 
-#define KEEP         512 /* bytes of memory for the next request */
+#define KEEP         512 /* bytes kept for the next request */
 #define LENGTH_MAX   18  /* digits */
-#define FIELDS_MAX   24  /* of an answer */
+#define FIELDS_MAX   24  /* per response */
 #define NEARLY_BYTES (16 * MIB)
 
 /* ---- the request ---- */
@@ -26,7 +26,7 @@ void web_clear(struct web_request *web, size_t size_max)
     web->target.max = size_max;
     buf_clear(&web->target);
     buf_trim(&web->target, KEEP);
-    web->fields.max = 2 * size_max; /* each has more around it than HTTP/2 counts */
+    web->fields.max = 2 * size_max; /* text has more overhead than HTTP/2 counts */
     buf_clear(&web->fields);
     buf_trim(&web->fields, KEEP);
     web->length = -1;
@@ -46,12 +46,12 @@ bool web_is_target(struct slice path)
     return end == NULL || memchr(path.ptr, '.', (size_t)(end - path.ptr)) == NULL;
 }
 
-/* Nothing that would end a word, a line or a name. */
-static bool is_word(struct slice text, const char *also_not)
+/* Contains no byte that would end a token, a line or a field name. */
+static bool is_word(struct slice text, const char *forbidden)
 {
     for (size_t i = 0; i < text.len; i++) {
         if (text.ptr[i] <= ' ' || text.ptr[i] >= 0x7f ||
-            strchr(also_not, text.ptr[i]) != NULL) {
+            strchr(forbidden, text.ptr[i]) != NULL) {
             return false;
         }
     }
@@ -94,8 +94,8 @@ static void take_length(struct web_request *web, struct slice value)
     web->length = length;
 }
 
-/* Of one connection, or about how a body is sent: HTTP/2 has its own ways. */
-static bool is_about_transfer(struct slice name)
+/* Hop-by-hop and transfer fields, which do not apply to HTTP/2. */
+static bool is_hop_by_hop(struct slice name)
 {
     static const char *const names[] = {
         "connection",        "expect",  "keep-alive", "te",
@@ -129,7 +129,7 @@ void web_take_field(struct web_request *web, struct slice name, struct slice val
         take_length(web, value);
         return;
     }
-    if (is_about_transfer(name) || repeats_authority(web, name, value)) {
+    if (is_hop_by_hop(name) || repeats_authority(web, name, value)) {
         return;
     }
     for (size_t i = 0; i < value.len; i++) {
@@ -142,7 +142,7 @@ void web_take_field(struct web_request *web, struct slice name, struct slice val
     add(web, &web->fields, slice_str("\r\n"));
 }
 
-/* ---- handing it over ---- */
+/* ---- delivery to the owner ---- */
 
 void web_begin(struct wire_call *call, bool whole)
 {
@@ -208,9 +208,9 @@ bool web_is_nearly_read(const struct wire_call *call)
     return call->web && call->body_left >= 0 && call->body_left <= NEARLY_BYTES;
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
-/* Cuts off the next line, without its end. */
+/* Removes and returns the next line, without its CRLF. */
 static struct slice next_line(struct slice *text)
 {
     const uint8_t *end = memmem(text->ptr, text->len, "\r\n", 2);
@@ -260,7 +260,7 @@ void wire_web_answer(struct wire_call *call, struct slice head)
     for (line = next_line(&text); line.len > 0; line = next_line(&text)) {
         CHECK(n < FIELDS_MAX);
         nv[n] = field_of(line);
-        n += !is_about_transfer(slice_of(nv[n].name, nv[n].namelen));
+        n += !is_hop_by_hop(slice_of(nv[n].name, nv[n].namelen));
     }
     output_begin(call, nv, n);
     buf_close(&copy);
@@ -274,13 +274,13 @@ int wire_web_send(struct wire_call *call, struct slice bytes)
 void wire_web_end(struct wire_call *call)
 {
     if (call->output == OUTPUT_NONE) {
-        call_reset(call, NGHTTP2_CANCEL); /* there is no answer */
+        call_reset(call, NGHTTP2_CANCEL); /* no response was started */
     } else {
         output_close(call);
     }
 }
 
-/* ---- before anything is answered ---- */
+/* ---- protocol detection ---- */
 
 static bool is_web(const uint8_t *block, size_t len)
 {

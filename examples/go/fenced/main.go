@@ -1,5 +1,5 @@
-// Fenced writes a key only while it holds a lock: if another one has the lock by now, since this
-// program was paused for too long, it changes nothing.
+// Fenced writes a key only while it holds a lock: if the program was paused for so long that
+// another client now holds the lock, it changes nothing.
 //
 //	echo VALUE | go run ./fenced http://127.0.0.1:2379 LOCK KEY
 package main
@@ -44,7 +44,7 @@ func write(ctx context.Context, client *clientv3.Client, name, key string) error
 	}
 	defer lock.Unlock(ctx)
 
-	// The token: later holders have larger ones. Give it to what is outside the store, too.
+	// The fencing token: later holders have larger ones. Pass it to external systems too.
 	held, err := client.Get(ctx, lock.Key())
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func write(ctx context.Context, client *clientv3.Client, name, key string) error
 	token := held.Kvs[0].CreateRevision
 	fmt.Println("token", token)
 
-	value, err := bufio.NewReader(os.Stdin).ReadString('\n') // the work, which may take long
+	value, err := bufio.NewReader(os.Stdin).ReadString('\n') // the work, which may be slow
 	if err != nil {
 		return err
 	}

@@ -249,7 +249,7 @@ Test(snapshot_install, a_member_whose_rows_rot_fetches_the_state_by_itself)
     uint32_t number = follower();
 
     put_some(leader_number(), 0);
-    state_check_rotten(&members[number].node->state_check);
+    state_check_set_corrupt(&members[number].node->state_check);
     cr_assert(state_check_stops(&members[number].node->state_check));
     run_ms(3000);
 
@@ -263,7 +263,7 @@ Test(snapshot_install, a_leader_whose_rows_rot_hands_over_before_it_fetches)
     uint32_t number = leader_number();
 
     put_some(number, 0);
-    state_check_rotten(&members[number].node->state_check);
+    state_check_set_corrupt(&members[number].node->state_check);
     run_ms(4000);
 
     cr_assert_neq(leader_number(), number);

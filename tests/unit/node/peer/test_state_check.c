@@ -116,7 +116,7 @@ Test(state_check, own_damaged_rows_stop_the_member)
     state_check_receive(&d, 2, 3, 3000);
     state_check_receive(&d, 3, 3, 3000);
 
-    state_check_rotten(&d);
+    state_check_set_corrupt(&d);
 
     cr_assert(state_check_stops(&d));
 }

@@ -25,7 +25,7 @@ static enum api_status ask(size_t bytes, bool passing)
 static void use(int64_t bytes)
 {
     stats.db_bytes_in_use = bytes;
-    quota_look(&quota, &stats);
+    quota_update(&quota, &stats);
 }
 
 /* ---- the limit ---- */
@@ -59,10 +59,10 @@ Test(quota, what_passes_may_use_the_reserve_and_no_more)
 
 Test(quota, the_alarm_is_raised_by_what_does_not_fit)
 {
-    quota_look(&quota, &stats);
+    quota_update(&quota, &stats);
     cr_assert_not(quota_is_exceeded(&quota));
     ask(1000000, false);
-    quota_look(&quota, &stats);
+    quota_update(&quota, &stats);
     cr_assert(quota_is_exceeded(&quota));
 }
 
@@ -94,7 +94,7 @@ Test(quota, a_limit_that_was_taken_away_ends_the_alarm)
 {
     ask(1000000, false);
     config.quota_bytes = 0;
-    quota_look(&quota, &stats);
+    quota_update(&quota, &stats);
     cr_assert_not(quota_is_exceeded(&quota));
 }
 
@@ -102,7 +102,7 @@ Test(quota, an_alarm_that_was_disarmed_comes_back_with_its_cause)
 {
     ask(1000000, false);
     quota_disarm(&quota);
-    quota_look(&quota, &stats);
+    quota_update(&quota, &stats);
     cr_assert_not(quota_is_exceeded(&quota));
     ask(1000000, false);
     cr_assert(quota_is_exceeded(&quota));

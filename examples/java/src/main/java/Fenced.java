@@ -12,8 +12,8 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 
 /**
- * Writes a key only while it holds a lock: if another one has the lock by now, since this program was
- * paused for too long, it changes nothing.
+ * Writes a key only while it holds a lock: if the program was paused for so long that another client
+ * now holds the lock, it changes nothing.
  *
  * <pre>echo VALUE | java -cp 'target/classes:target/lib/*' Fenced http://127.0.0.1:2379 LOCK KEY</pre>
  */
@@ -41,7 +41,7 @@ public final class Fenced {
             throws Exception {
         ByteSequence lock = client.getLockClient().lock(name, lease).get().getKey();
 
-        // The token: later holders have larger ones. Give it to what is outside the store, too.
+        // The fencing token: later holders have larger ones. Pass it to external systems too.
         long token = client.getKVClient().get(lock).get().getKvs().get(0).getCreateRevision();
         System.out.println("token " + token);
 
