@@ -6,7 +6,6 @@
  * readiness.h. */
 #include "node/node.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "api/cluster_version.h"
@@ -620,106 +619,14 @@ int node_open(struct node **out, const struct config *config, struct env *env,
 
 /* ---- what others ask ---- */
 
-/* The state is being read. */
-static bool is_loading(const struct node *node)
-{
-    return node->proposals == NULL;
-}
-
-static void describe_loading(const struct node *node, char *text, size_t size)
-{
-    unsigned percent = node->read_percent;
-
-    if (node->joins) {
-        snprintf(text, size, "waiting to join the cluster: see the server log");
-    } else if (percent == 0) {
-        snprintf(text, size, "loading the database");
-    } else {
-        snprintf(text, size, "loading the database, %u %%", percent);
-    }
-}
-
 bool node_ready(const struct node *node)
 {
     return node->readiness.settled;
 }
 
-bool node_started(const struct node *node)
-{
-    return !is_loading(node) && readiness_started(node);
-}
-
-void node_describe(const struct node *node, char text[NODE_TEXT_MAX])
-{
-    if (is_loading(node)) {
-        describe_loading(node, text, NODE_TEXT_MAX);
-    } else if (!readiness_describe(node, text, NODE_TEXT_MAX)) {
-        snprintf(text, NODE_TEXT_MAX, "serving clients%s",
-                 node->disk_health.lacks & DISK_FULL ? ", but the disk is full"
-                 : quota_is_exceeded(&node->quota)   ? ", alarm NOSPACE"
-                                                     : "");
-    }
-}
-
 struct metrics *node_metrics(struct node *node)
 {
     return &node->metrics;
-}
-
-void node_get_health(struct node *node, struct health *out)
-{
-    if (is_loading(node)) {
-        *out = (struct health){
-            .no_state = true,
-            .quota_bytes = node->config->quota_bytes,
-            .n_connections = conns_count(node->conns),
-            .n_connections_max = conns_count_max(node->conns),
-            .cluster_id = node->members.cluster_id,
-            .member_id = node->members.self,
-            .name = node->config->name,
-        };
-        describe_loading(node, out->waits_for, sizeof(out->waits_for));
-        return;
-    }
-    *out = (struct health){
-        .log = node->status,
-        .kv = node->upkeep.stats,
-        .revision = kv_revision(node->kv),
-        .compact_revision = kv_compact_revision(node->kv),
-        .applied_index = kv_applied_index(node->kv),
-        .has_leader = node->status.leader != 0,
-        .diverged = state_check_stops(&node->state_check),
-        .no_state = !node->readiness.state,
-        .lagging = node->availability.status != API_OK && node->status.leader != 0,
-        .stopping = node->state >= NODE_STOPPING,
-        .quota_bytes = node->config->quota_bytes,
-        .read_only = kv_is_read_only(node->kv),
-        .quota_exceeded = quota_is_exceeded(&node->quota),
-        .disk_full = node->disk_health.lacks & DISK_FULL,
-        .disk_stalled = node->disk_health.lacks & DISK_STALLED,
-        .learner = node_is_learner(node),
-        .rewrites = node->defrag.phase == DEFRAG_RUNNING,
-        .disk_space = node->disk_health.space,
-        .pending_calls = proposals_pending(node->proposals),
-        .n_connections = conns_count(node->conns),
-        .n_connections_max = conns_count_max(node->conns),
-        .memory = node->calls.memory,
-        .n_calls = node->calls.n,
-        .oversized_bytes = node->calls.accounts.oversized,
-        .n_watch_streams = node->watching.n_streams,
-        .cluster_id = node->members.cluster_id,
-        .cluster_version = kv_cluster_version(node->kv),
-        .member_id = node->members.self,
-        .name = node->config->name,
-        .n_issuers_failing = node->authn.issuers.n_failing,
-        .n_key_commands = node->authn.issuers.n_runs,
-        .backups = node->backups.news,
-        .wall_ms = env_wall_ms(node->env),
-    };
-    out->n_quotas = kv_quotas(node->kv, &out->quotas);
-    out->needs_state = snapshot_install_needed(node);
-    readiness_describe(node, out->waits_for, sizeof(out->waits_for));
-    watch_get_stats(node->kv, &out->watches);
 }
 
 void node_reopen_files(struct node *node)

@@ -10,6 +10,8 @@
 #include "health.pb-c.h"
 #include "node/config/version.h"
 #include "node/metrics/process.h"
+#include "node/pages/metrics_head.h"
+#include "node/pages/metrics_limits.h"
 #include "node/rpc/rpc.h"
 #include "reflection_alpha.pb-c.h"
 #include "rpc.pb-c.h"
@@ -358,12 +360,6 @@ static const struct row rows[] = {
      ROW_PROCESS_U64, PROCESS(log_lines_lost)},
 };
 
-static void add_head(struct buf *out, const char *name, const char *type,
-                     const char *help)
-{
-    buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
-}
-
 static void add_u64(struct buf *out, const char *name, uint64_t value)
 {
     buf_printf(out, "%s %" PRIu64 "\n", name, value);
@@ -639,87 +635,6 @@ static void add_stages(struct buf *out, const struct metrics *m)
     }
 }
 
-/* ---- limits ---- */
-
-static uint64_t refused(const struct facts *facts, enum limit_kind kind)
-{
-    const struct wire_memory *wire = &facts->health->memory;
-    uint64_t n = facts->metrics->limits.refused[kind];
-
-    switch (kind) {
-    case LIMIT_KIND_MEMORY:
-        return n + wire->refused;
-    case LIMIT_KIND_STREAMS:
-        return n + wire->many_streams;
-    case LIMIT_KIND_REQUEST_BYTES:
-        return n + wire->large_messages;
-    case LIMIT_KIND_HEADER_BYTES:
-        return n + wire->large_headers;
-    default:
-        return n;
-    }
-}
-
-static void add_limits(struct buf *out, const struct facts *facts)
-{
-    add_head(out, "kvd_refused_total", "counter",
-             "Client requests and connections rejected, by limit (label reason).");
-    for (int kind = 0; kind < LIMIT_NKINDS; kind++) {
-        buf_printf(out, "kvd_refused_total{reason=\"%s\"} %" PRIu64 "\n",
-                   limit_name((enum limit_kind)kind),
-                   refused(facts, (enum limit_kind)kind));
-    }
-    add_head(out, "kvd_refused_limit", "gauge",
-             "Value of each limit in kvd_refused_total (label reason); 0 if unlimited.");
-    for (int kind = 0; kind < LIMIT_NKINDS; kind++) {
-        buf_printf(out, "kvd_refused_limit{reason=\"%s\"} %" PRIu64 "\n",
-                   limit_name((enum limit_kind)kind),
-                   facts->metrics->limits.highest[kind]);
-    }
-}
-
-/* ---- prefix quotas ---- */
-
-#define QUOTA(field) ROW_U64, offsetof(struct kv_quota, field)
-
-static const struct row quota_rows[] = {
-    {"kvd_prefix_quota_used_bytes", "gauge",
-     "Size of the live keys and values under a quota (label prefix).", QUOTA(bytes)},
-    {"kvd_prefix_quota_limit_bytes", "gauge",
-     "Byte limit of a quota (label prefix); 0 if unlimited.", QUOTA(max_bytes)},
-    {"kvd_prefix_quota_used_keys", "gauge", "Live keys under a quota (label prefix).",
-     QUOTA(keys)},
-    {"kvd_prefix_quota_limit_keys", "gauge",
-     "Key limit of a quota (label prefix); 0 if unlimited.", QUOTA(max_keys)},
-    {"kvd_prefix_quota_history_bytes", "gauge",
-     "Estimated size of the old versions charged to a quota (label prefix).",
-     QUOTA(history_bytes)},
-    {"kvd_prefix_quota_rejected_total", "counter",
-     "Writes that exceeded a quota (label prefix), whichever member received them.",
-     QUOTA(n_rejected)},
-    {"kvd_prefix_quota_throttled_total", "counter",
-     "Writes rejected to protect the free space (label prefix), whichever member "
-     "received them.",
-     QUOTA(n_throttled)},
-};
-
-static void add_quotas(struct buf *out, const struct health *health)
-{
-    for (size_t i = 0; i < ARRAY_LEN(quota_rows); i++) {
-        const struct row *row = &quota_rows[i];
-
-        add_head(out, row->name, row->type, row->help);
-        for (size_t k = 0; k < health->n_quotas; k++) {
-            const void *value = (const char *)health->quotas[k] + row->place;
-            char prefix[KV_QUOTA_TEXT_MAX];
-
-            kv_quota_text(health->quotas[k], prefix);
-            buf_printf(out, "%s{prefix=\"%s\"} %" PRIu64 "\n", row->name, prefix,
-                       *(const uint64_t *)value);
-        }
-    }
-}
-
 /* ---- what runs out ---- */
 
 static void add_expiries(struct buf *out, const struct metrics *m)
@@ -788,8 +703,7 @@ void metrics_page_render(const struct metrics *m, const struct health *health,
         add_histogram(out, (enum metric_time)i, &m->times[i]);
     }
     add_threads(out, m);
-    add_limits(out, &facts);
-    add_quotas(out, health);
+    metrics_limits_render(m, health, out);
     add_started(out, m);
     add_calls(out, m);
     add_handling(out, m);
