@@ -12,14 +12,14 @@
 
 /* ---- peers ---- */
 
-static struct peer *take_guest(struct raftlog *log, uint64_t id)
+static struct peer *take_nonmember(struct raftlog *log, uint64_t id)
 {
-    LIST_FOREACH (pos, &log->guests) {
-        struct peer *peer = container_of(pos, struct peer, guest);
+    LIST_FOREACH (pos, &log->nonmembers) {
+        struct peer *peer = container_of(pos, struct peer, nonmember);
 
         if (peer->id == id) {
-            list_del(&peer->guest);
-            log->n_guests--;
+            list_del(&peer->nonmember);
+            log->n_nonmembers--;
             return peer;
         }
     }
@@ -36,11 +36,11 @@ static struct peer *peer_new(uint64_t id)
 }
 
 /* The peer is not freed, because callers may use it until the loop iteration ends. */
-static void make_guest(struct raftlog *log, struct peer *peer)
+static void make_nonmember(struct raftlog *log, struct peer *peer)
 {
     peer->votes = false;
-    list_add_tail(&log->guests, &peer->guest);
-    log->n_guests++;
+    list_add_tail(&log->nonmembers, &peer->nonmember);
+    log->n_nonmembers++;
 }
 
 struct peer *core_meet_peer(struct raftlog *log, uint64_t id)
@@ -49,27 +49,27 @@ struct peer *core_meet_peer(struct raftlog *log, uint64_t id)
 
     if (peer == NULL && id != log->id) {
         peer = peer_new(id);
-        make_guest(log, peer);
+        make_nonmember(log, peer);
     }
     return peer;
 }
 
-/* Drops the oldest guests first. */
-static void drop_guests(struct raftlog *log, size_t keep)
+/* Drops the oldest nonmembers first. */
+static void drop_nonmembers(struct raftlog *log, size_t keep)
 {
-    LIST_FOREACH_SAFE (pos, &log->guests) {
-        if (log->n_guests <= keep) {
+    LIST_FOREACH_SAFE (pos, &log->nonmembers) {
+        if (log->n_nonmembers <= keep) {
             return;
         }
         list_del(pos);
-        log->n_guests--;
-        free(container_of(pos, struct peer, guest));
+        log->n_nonmembers--;
+        free(container_of(pos, struct peer, nonmember));
     }
 }
 
-void core_forget_guests(struct raftlog *log)
+void core_forget_nonmembers(struct raftlog *log)
 {
-    drop_guests(log, LIMIT_MEMBERS);
+    drop_nonmembers(log, LIMIT_MEMBERS);
 }
 
 /* ---- the latest configuration ---- */
@@ -91,7 +91,7 @@ struct raftlog_configuration configuration_view(const struct configuration *conf
     return view;
 }
 
-/* Makes the latest configuration's members the peers, in order. Others become guests. */
+/* Makes the latest configuration's members the peers, in order. Others become nonmembers. */
 static void update_peers(struct raftlog *log)
 {
     struct configurations *all = &log->configurations;
@@ -101,7 +101,7 @@ static void update_peers(struct raftlog *log)
     all->n_voters = 0;
     all->votes = false;
     for (size_t i = 0; i < log->n_peers; i++) {
-        make_guest(log, log->peers[i]);
+        make_nonmember(log, log->peers[i]);
     }
     log->n_peers = 0;
     for (size_t i = 0; i < all->latest.n; i++) {
@@ -114,7 +114,7 @@ static void update_peers(struct raftlog *log)
             all->votes = votes;
             continue;
         }
-        peer = take_guest(log, member->id);
+        peer = take_nonmember(log, member->id);
         if (peer == NULL) {
             peer = peer_new(member->id);
             replicate_meet(log, peer);
@@ -262,7 +262,7 @@ void configuration_close(struct raftlog *log)
         free(log->peers[i]);
     }
     log->n_peers = 0;
-    drop_guests(log, 0);
+    drop_nonmembers(log, 0);
 }
 
 /* ---- changes ---- */

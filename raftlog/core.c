@@ -616,8 +616,8 @@ struct peer *core_find_peer(struct raftlog *log, uint64_t id)
             return log->peers[i];
         }
     }
-    LIST_FOREACH (pos, &log->guests) {
-        struct peer *peer = container_of(pos, struct peer, guest);
+    LIST_FOREACH (pos, &log->nonmembers) {
+        struct peer *peer = container_of(pos, struct peer, nonmember);
 
         if (peer->id == id) {
             return peer;

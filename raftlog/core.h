@@ -37,7 +37,7 @@ struct peer {
     uint64_t id;
     char address[MEMBER_ADDRESS_SIZE];
     bool votes;
-    struct list guest;    /* configuration.c's: where it is not in the latest one */
+    struct list nonmember;    /* configuration.c's: where it is not in the latest one */
     struct cursor cursor; /* replicate.c's, while this member leads */
     bool forgetful;       /* see raftlog_set_forgetful */
     uint64_t
@@ -68,8 +68,8 @@ struct raftlog {
     struct outbox outbox;
     struct peer *peers[LIMIT_MEMBERS]; /* of the latest configuration */
     size_t n_peers;
-    struct list guests; /* others that were heard */
-    size_t n_guests;
+    struct list nonmembers; /* others that were heard */
+    size_t n_nonmembers;
     struct configurations configurations;
 
     enum raftlog_role role;
@@ -162,10 +162,10 @@ uint64_t core_leader(const struct raftlog *log);
 struct peer *core_find_peer(struct raftlog *log, uint64_t id);
 
 /* The same, but a stranger, who must be a member by a later configuration than is known
- * here, becomes a guest. */
+ * here, becomes a nonmember. */
 struct peer *core_meet_peer(struct raftlog *log, uint64_t id);
 
-/* Once a turn, when nobody holds on to a peer: of the guests the latest stay. */
-void core_forget_guests(struct raftlog *log);
+/* Once a turn, when nobody holds on to a peer: of the nonmembers the latest stay. */
+void core_forget_nonmembers(struct raftlog *log);
 
 #endif

@@ -146,7 +146,7 @@ int raftlog_open(struct raftlog **out, const struct raftlog_options *options,
         return rc;
     }
     log = mem_zero(sizeof(*log));
-    list_init(&log->guests);
+    list_init(&log->nonmembers);
     log->env = options->env;
     log->events = options->events;
     log->owner = options->owner;
@@ -253,7 +253,7 @@ void raftlog_turn(struct raftlog *log)
         propose_turn(log);
     }
     store_release(log->store);
-    core_forget_guests(log);
+    core_forget_nonmembers(log);
     core_persisted(log);
     install_turn(log);
     failover_turn(log);
