@@ -16,7 +16,7 @@ mirror() {
             print $5; exit }'
 }
 
-# A packed minimal system of release $1, made once.
+# Builds and caches the archive of a minimal system of release $1.
 minimal() {
     [ "$(id -u)" = 0 ] || fail "needs root, for debootstrap and chroot"
     command -v debootstrap >/dev/null || fail "needs the package debootstrap"
@@ -34,7 +34,7 @@ minimal() {
     rm -rf "$bare/$1.new"
 }
 
-# The packed system $1 as the folder $2, in place of what was there.
+# Unpacks system $1 into directory $2, replacing its content.
 unpack() {
     rm -rf "$2"
     mkdir -p "$2"
@@ -43,8 +43,8 @@ unpack() {
     echo "127.0.0.1 localhost" >"$2/etc/hosts"
 }
 
-# inside FOLDER SECONDS COMMAND: a command of the shell in that system, in its folder /kvd if there
-# is one. Its processes and mounts end with it.
+# inside DIRECTORY SECONDS COMMAND: runs a shell command in that system, in /kvd if it exists. Its
+# processes and mounts end with it.
 inside() {
     # shellcheck disable=SC2016 # the shell inside expands them
     timeout -k 10 "$2" unshare --mount --pid --fork --kill-child sh -euc '
@@ -56,7 +56,7 @@ inside() {
         sh "$1" "$3"
 }
 
-# boot FOLDER SECONDS OPTION...: runs the systemd of that system in a container, until it ends.
+# boot DIRECTORY SECONDS OPTION...: runs that system's systemd in a container until it exits.
 boot() {
     room=$1 seconds=$2
     shift 2
@@ -76,7 +76,7 @@ boot() {
         -E SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 -b </dev/null
 }
 
-# What booted systems leave of cgroups; those in use stay.
+# Removes the unused cgroups that booted systems left behind.
 forget_cgroups() {
     find /sys/fs/cgroup -depth -type d -path '*/kvd-test-*' -exec rmdir {} \; 2>/dev/null || true
 }

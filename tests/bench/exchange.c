@@ -1,6 +1,6 @@
-/* Happy path: three processes answer whatever they read with as many bytes as a read of
- * one key brings; this one has 64 connections to them, and on each the next request goes
- * out when the answer is there. What can fail: a socket; then it ends with a line. */
+/* Three processes answer each request with as many bytes as a single-key read returns.
+ * This process keeps 64 connections to them, each with one request in flight. A socket
+ * error ends the program with a message. */
 #include "tests/bench/exchange.h"
 
 #include <arpa/inet.h>
@@ -39,7 +39,7 @@ static void watch(int epoll, int fd)
     must(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event) == 0, "epoll_ctl");
 }
 
-/* Reads what came on each socket and sends len bytes; returns how many did. */
+/* Reads each ready socket and sends len bytes on it. Returns how many were ready. */
 static unsigned answer_all(int epoll, int listener, size_t len)
 {
     struct epoll_event events[CONNECTIONS];
@@ -78,7 +78,7 @@ static pid_t start_server(struct sockaddr_in *address)
     }
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) {
-        _exit(0); /* it ended before that */
+        _exit(0); /* the parent has already exited */
     }
     epoll = epoll_create1(0);
     watch(epoll, listener);

@@ -1,8 +1,8 @@
-/* The floor for reads: bytes to and fro over TCP, and nothing else. */
+/* The baseline for reads: a bare exchange of bytes over TCP. */
 #ifndef KVD_TESTS_BENCH_EXCHANGE_H
 #define KVD_TESTS_BENCH_EXCHANGE_H
 
-/* The exit code of the program; prints how many there were in a second. */
+/* Prints the exchanges per second and returns the exit code. */
 int exchange_run(void);
 
 #endif

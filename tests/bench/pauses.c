@@ -1,5 +1,5 @@
-/* A thread for each processor, which nothing else on it can keep from running, sleeps for
- * a millisecond again and again. Only the host can make that longer. */
+/* One real-time thread per CPU repeatedly sleeps for a millisecond. Only the hypervisor
+ * can make such a sleep longer. */
 #include "tests/bench/pauses.h"
 
 #include <pthread.h>

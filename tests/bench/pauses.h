@@ -1,10 +1,10 @@
-/* How long this machine gave nobody a processor: a virtual one may be held up by its
- * host, for a quota that is used up, and all of its members look slow then. */
+/* Measures how long the whole machine was paused. A hypervisor may throttle a virtual
+ * machine that has used up its quota, which makes all members look slow. */
 #ifndef KVD_TESTS_BENCH_PAUSES_H
 #define KVD_TESTS_BENCH_PAUSES_H
 
-/* Watches until standard input ends, then prints the longest pause, in milliseconds. The
- * exit code: 1 without the right to go before all others (CAP_SYS_NICE). */
+/* Measures until standard input closes, then prints the longest pause in milliseconds.
+ * Returns the exit code: 1 without CAP_SYS_NICE. */
 int pauses_run(void);
 
 #endif

@@ -1,14 +1,11 @@
-/* A volume as clouds rent it out, loaded into a daemon before libc: 3,000 I/Os a second,
- * 125 MB/s, half a millisecond until any of them is done. All files share it, and who
- * syncs much at once has others wait. Nothing is synced for real, so that the machine's
- * own disk does not count.
+/* Simulates a cloud volume, preloaded into the server: 3,000 IOPS, 125 MB/s and 0.5 ms of
+ * latency. All files share it, so a large sync delays other I/O. Nothing is really
+ * synced, so the machine's own disk has no influence.
  *
- * Pages of databases are in memory while there is room for them: SLOW_DISK_CACHE_MIB,
- * 1024 if it is not set. Other files are always there. The kernel writes nothing out by
- * itself.
- *
- * SLOW_DISK_TOLD names a file to which each long wait of the main thread is added: the
- * milliseconds, the call, the file. What can fail: memory, which ends the daemon. */
+ * Database pages are cached up to SLOW_DISK_CACHE_MIB (default 1024); other files are
+ * always cached. There is no background writeback. Each long wait of the main thread is
+ * appended to the file SLOW_DISK_TOLD: milliseconds, call and file. An allocation failure
+ * ends the server. */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -28,19 +25,19 @@
 #define BYTES_A_US  125
 #define LATENCY_NS  500000
 #define IO_BYTES    (256 * 1024)
-#define QUEUED      64 /* I/Os of one sync that the volume knows of at a time */
+#define QUEUED      64 /* queue depth of one sync */
 #define PAGE        4096ull
-#define AHEAD_PAGES 32 /* that a reader in a row gets with one I/O */
+#define AHEAD_PAGES 32 /* readahead of a sequential reader */
 #define N_FILES     4096
 #define TOLD_NS     2000000
 
-/* What there is to a page of a file. */
+/* The state of one page of a file. */
 struct page {
-    uint64_t written_ns; /* its last write is over then ... */
-    uint64_t read_ns;    /* ... and its last read */
+    uint64_t written_ns; /* when its last write completes */
+    uint64_t read_ns;    /* when its last read completes */
     bool dirty;
     bool cached;
-    bool used; /* since somebody looked for pages to let go */
+    bool used; /* since the last eviction scan */
 };
 
 struct file {
@@ -48,8 +45,8 @@ struct file {
     bool database;
     struct page *pages;
     uint64_t n;
-    uint64_t first; /* dirty pages are from here ... */
-    uint64_t end;   /* ... to here */
+    uint64_t first; /* start of the dirty range */
+    uint64_t end;   /* end of the dirty range */
     uint64_t last_read;
 };
 
@@ -60,8 +57,8 @@ struct place {
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct file files[N_FILES];
-static uint64_t free_ns;    /* the volume has done what it was asked for */
-static struct place *cache; /* pages of databases, the oldest first */
+static uint64_t free_ns;    /* when the volume becomes idle */
+static struct place *cache; /* database pages, oldest first */
 static size_t cache_room;
 static size_t cache_first;
 static size_t cache_n;
@@ -84,7 +81,7 @@ static void *must(void *memory)
 
 /* ---- the volume; the mutex is held ---- */
 
-/* Queues one I/O: when it will be over. */
+/* Queues one I/O and returns its completion time. */
 static uint64_t queue_io(uint64_t bytes)
 {
     uint64_t ns = bytes * 1000 / BYTES_A_US;
@@ -94,7 +91,7 @@ static uint64_t queue_io(uint64_t bytes)
     return free_ns + LATENCY_NS;
 }
 
-/* NULL: not a file, or one too many. */
+/* Returns NULL for anything but a regular file, or if too many are tracked. */
 static struct file *find_file(int fd)
 {
     char link[64];
@@ -142,7 +139,7 @@ static void open_cache(void)
     cache = must(calloc(cache_room, sizeof(cache[0])));
 }
 
-/* The oldest page makes room, unless it was used again or is not on the disk yet. */
+/* Evicts the oldest page, unless it was used again or is not on disk yet. */
 static void keep(struct file *file, uint64_t number)
 {
     struct page *page = page_of(file, number);
@@ -195,7 +192,7 @@ static void tell(uint64_t ns, const char *call, int fd)
     }
 }
 
-/* Returns what it took. */
+/* Returns the time spent. */
 static uint64_t wait_until(uint64_t ns)
 {
     struct timespec until = {.tv_sec = (time_t)(ns / SECOND_NS),
@@ -232,8 +229,8 @@ static void note_written(int fd, uint64_t offset, size_t len)
     pthread_mutex_unlock(&mutex);
 }
 
-/* Queues dirty pages of a range, a run of them an I/O: at most so many. Where it stopped;
- * *until: when these, and all that were queued before, are over. */
+/* Queues the dirty pages of a range, one I/O per run, up to the given count. Returns
+ * where it stopped. *until is when these and all earlier I/Os complete. */
 static uint64_t write_pages(struct file *file, uint64_t from, uint64_t end, int most,
                             uint64_t *until)
 {
@@ -344,8 +341,8 @@ ssize_t pwrite64(int fd, const void *bytes, size_t len, off64_t offset)
 
 /* ---- reading ---- */
 
-/* Reads pages that are not there, and some more for who reads in a row: when the last one
- * is. */
+/* Reads uncached pages, with readahead for a sequential reader. Returns when the last one
+ * is available. */
 static uint64_t fetch(struct file *file, uint64_t first, uint64_t end)
 {
     uint64_t until = 0;
@@ -374,7 +371,7 @@ static uint64_t fetch(struct file *file, uint64_t first, uint64_t end)
     return until;
 }
 
-/* Only what is in the file is waited for, and only of databases. */
+/* Only reads within a database file wait. */
 static uint64_t read_pages(int fd, uint64_t offset, size_t len, bool waits)
 {
     uint64_t until = 0;
@@ -415,7 +412,7 @@ ssize_t pread64(int fd, void *bytes, size_t len, off64_t offset)
     return pread(fd, bytes, len, offset);
 }
 
-/* With RWF_NOWAIT: what is in memory, or EAGAIN. */
+/* With RWF_NOWAIT, returns cached data or EAGAIN. */
 ssize_t preadv2(int fd, const struct iovec *parts, int n_parts, off_t offset, int flags)
 {
     if (n_parts == 1 &&

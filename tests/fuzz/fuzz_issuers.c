@@ -1,6 +1,6 @@
-/* What identity providers and strangers may send to --token-issuers: tokens of any bytes;
- * any claims with a good signature, which must make a user or none; files of keys. The
- * first byte chooses. */
+/* Fuzzes the untrusted input of --token-issuers: arbitrary tokens, arbitrary claims with
+ * a valid signature (which must yield a user or a rejection), and key files. The first
+ * byte selects the kind. */
 #include <openssl/pem.h>
 #include <stdio.h>
 #include <string.h>

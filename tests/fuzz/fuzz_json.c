@@ -1,6 +1,6 @@
-/* Any text as a request in JSON: refused, or a message that is the same after another way
- * to JSON and back. What jansson takes for JSON is never refused as none. The first byte
- * chooses the method. */
+/* Fuzzes JSON requests. Input is either rejected or yields a message that survives a
+ * round trip through JSON. Text that jansson accepts is never rejected as invalid JSON.
+ * The first byte selects the method. */
 #include <jansson.h>
 
 #include "base/limits.h"
@@ -20,7 +20,7 @@ static const ProtobufCMessageDescriptor *choose(uint8_t number)
     return gateway_method(gateway_path_at(number % n))->input;
 }
 
-/* An object, whatever follows it. jansson passes over NUL bytes. */
+/* Whether the text starts with an object. jansson skips NUL bytes. */
 static bool is_json(struct slice text)
 {
     json_t *value =

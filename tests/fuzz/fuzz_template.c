@@ -1,9 +1,9 @@
-/* Any text as a template: filled in, or refused with the line. */
+/* Fuzzes templates: input is either rendered or rejected with a line number. */
 #include "base/limits.h"
 #include "cli/filter/template.h"
 #include "tests/fuzz/fuzz.h"
 
-/* A key is there when its length is even; below a prefix there are two. */
+/* A key exists if its length is even; every prefix has two keys. */
 static int look_up(void *owner, struct values_read *read, struct arena *arena,
                    struct err *err)
 {

@@ -1,8 +1,8 @@
-/* Runs a fuzz target without libFuzzer: on each kept input, then on changed ones for some
- * time. The same seed makes the same inputs. For the time of make check, since all is
- * compiled for the unit tests already; make fuzz looks further.
+/* Runs a fuzz target without libFuzzer: on each corpus input, then on mutations for a
+ * given time. A seed determines the inputs. make check uses it because it shares the unit
+ * tests' objects; make fuzz searches deeper. To reproduce a finding, pass its file.
  *
- * fuzz_NAME FOLDER MILLISECONDS, or fuzz_NAME FILE to repeat what was found */
+ *     fuzz_NAME DIRECTORY MILLISECONDS | fuzz_NAME FILE */
 #include <dirent.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -35,7 +35,7 @@ static size_t draw(size_t n)
     return (size_t)(state >> 33) % n;
 }
 
-/* Signal handler: the sanitizers, and our own checks, end by abort. */
+/* Signal handler: sanitizers and CHECK both abort. */
 static void keep_input(int number)
 {
     static const char text[] = "repeat with this program and build/fuzz-found\n";
@@ -50,7 +50,7 @@ static void keep_input(int number)
 
 static void run(void)
 {
-    /* A copy of its exact length, so that a byte too far is noticed. */
+    /* Uses a copy of the exact length, so that an overrun is detected. */
     uint8_t *bytes = malloc(now.len + (now.len == 0));
 
     CHECK(bytes != NULL);
@@ -95,7 +95,7 @@ static void read_folder(const char *folder)
     free(names);
 }
 
-/* Some bytes become others, some go, or the end is that of another input. */
+/* Changes or deletes some bytes, or splices in the end of another input. */
 static void change(void)
 {
     const struct input *other = inputs[draw(n_inputs)];

@@ -1,6 +1,5 @@
-/* What programs rely on that were linked with libkvd.so.0 once: functions that are there,
- * and structs that have the size they were compiled with. New functions are welcome; what
- * an options struct lacks needs a new one, or a new soname. */
+/* Checks the ABI of libkvd.so.0: its functions exist and its structs keep their sizes.
+ * Functions may be added. Extending an options struct needs a new struct or soname. */
 #include <kvd.h>
 #include <stdio.h>
 

@@ -1,9 +1,9 @@
-/* A program as users write them, against the installed library: threads that wait for all
- * that one can wait for, and are ended at any moment; then everything is closed in any
- * order. It says what was wrong: an answer that is neither a result nor a cancellation,
- * an end that took long. What hangs or crashes is seen by who started it.
+/* Tests cancellation against the installed library. Threads block in every kind of call
+ * and are canceled at a random moment; then everything is closed in random order. Reports
+ * slow cancellations, and outcomes that are neither a result nor a cancellation. The
+ * caller detects hangs and crashes.
  *
- *   ending ENDPOINTS ROUNDS */
+ *     ending ENDPOINTS ROUNDS */
 #include <kvd.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #define THREADS    16
-#define ROUND_US   30000 /* at most, until the end */
+#define ROUND_US   30000 /* maximum time until cancellation */
 #define END_MS     2000
 #define FAR_FUTURE (1LL << 40)
 #define N(array)   (sizeof(array) / sizeof((array)[0]))
@@ -24,7 +24,7 @@ static struct kvd_cache *cache;
 static atomic_int n_wrong;
 static atomic_int n_done;
 
-/* ---- what the threads do, again and again ---- */
+/* ---- thread loops ---- */
 
 static int read_on(struct kvd_client *scope, struct kvd_error *err)
 {
@@ -87,7 +87,7 @@ static void *run_work(void *arg)
     struct kvd_error err;
 
     if (kvd_scope(client, &scope, &err) != 0) {
-        return NULL; /* the end was quicker */
+        return NULL; /* already canceled */
     }
     while (work[i % N(work)](scope, &err) == 0) {
         atomic_fetch_add(&n_done, 1);
@@ -190,7 +190,7 @@ static int run_round(const char *endpoints, int round)
     return 0;
 }
 
-/* What DNS says is for tests with a name server of their own: tests/cluster. */
+/* DNS discovery is tested in tests/cluster, which has its own name server. */
 static int finds_endpoints_of_no_domain(void)
 {
     struct kvd_error err;
@@ -199,7 +199,7 @@ static int finds_endpoints_of_no_domain(void)
     return kvd_discover("no..name", NULL, true, &found, &err) != KVD_INVALID;
 }
 
-/* What they are for is in tests/cluster/test_rights.py and test_issuers.py. */
+/* Their effects are tested in tests/cluster/test_rights.py and test_issuers.py. */
 static int takes_no_file_that_does_not_fit(void)
 {
     struct kvd_options options = {.user = "app"};

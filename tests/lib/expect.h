@@ -1,5 +1,5 @@
-/* For programs that call libkvd as users do, and end at the first answer that is not what
- * kvd.h promises. */
+/* Helpers for libkvd test programs, which exit at the first result that contradicts
+ * kvd.h. */
 #ifndef KVD_TESTS_LIB_EXPECT_H
 #define KVD_TESTS_LIB_EXPECT_H
 
@@ -12,7 +12,7 @@ static struct kvd_error err; /* of the last call that failed */
 
 #define EXPECT(condition) expect((condition), __FILE__, __LINE__, #condition)
 
-/* A call that fails with this code, and says why. */
+/* Expects a call to fail with this code and a message. */
 #define EXPECT_FAILURE(wanted, call)                                                     \
     do {                                                                                 \
         err = (struct kvd_error){0};                                                     \

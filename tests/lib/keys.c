@@ -1,6 +1,4 @@
-/* Keys, transactions and caches, to the edges of what they take.
- *
- *   keys ENDPOINTS */
+/* Tests keys, transactions and caches up to their limits. Usage: keys ENDPOINTS */
 #include "expect.h"
 
 #include <stdatomic.h>
@@ -94,7 +92,7 @@ static void a_deletion_takes_what_it_names_and_no_more(void)
     put("keys/c", "");
     put("keys/d", "");
     EXPECT(delete (kvd_key("keys/none")) == 0);
-    /* Nothing is before these ends. */
+    /* No key sorts before these range ends. */
     EXPECT(count(until) == 0 && delete (until) == 0);
     until.end = kvd_bytes_of("\0", 1);
     EXPECT(count(until) == 0 && delete (until) == 0);
@@ -144,7 +142,7 @@ static void a_transaction_does_one_branch(void)
     EXPECT(done->results[2].kvs[0].mod_revision == done->revision);
     kvd_txn_result_free(done);
 
-    EXPECT(!commit(txn, &done) && done->n_results == 1); /* the value is another now */
+    EXPECT(!commit(txn, &done) && done->n_results == 1); /* the value has changed */
     EXPECT(done->results[0].count == 1 && done->results[0].n_kvs == 0);
     kvd_txn_result_free(done);
     kvd_txn_free(txn);
@@ -183,7 +181,7 @@ static void mistakes_in_building_are_told_at_the_end(void)
     kvd_txn_get(txn, KVD_THEN, large, NULL);
     fails(txn, KVD_TOO_BIG);
 
-    txn = kvd_txn_new(); /* each of these may be sent, all of them may not */
+    txn = kvd_txn_new(); /* each fits into a request, but not all together */
     large.key.len = 25 * MIB;
     kvd_txn_if(txn, large, KVD_IF_VERSION, KVD_EQUAL, 0);
     kvd_txn_delete(txn, KVD_THEN, large, NULL);
@@ -197,7 +195,7 @@ static void mistakes_in_building_are_told_at_the_end(void)
     }
     fails(txn, KVD_TOO_BIG);
 
-    txn = kvd_txn_new(); /* the rest is for the server to say */
+    txn = kvd_txn_new(); /* the server checks the rest */
     kvd_txn_put(txn, KVD_THEN, kvd_str("txn/a"), kvd_str("1"), NULL);
     kvd_txn_put(txn, KVD_THEN, kvd_str("txn/a"), kvd_str("2"), NULL);
     fails(txn, KVD_INVALID);
@@ -224,7 +222,7 @@ static void a_cache_tells_how_far_it_is(void)
     EXPECT(found->n_kvs == 1 && same(found->kvs[0].value, "2"));
     EXPECT(found->revision >= revision && kvd_cache_revision(cache) >= found->revision);
     kvd_result_free(found);
-    revision = put("elsewhere", "1"); /* of which the watch does not hear */
+    revision = put("elsewhere", "1"); /* outside the watched range */
     EXPECT(kvd_cache_wait(cache, revision, INT64_MAX, &err) == 0);
     EXPECT(kvd_cache_revision(cache) >= revision);
     EXPECT_FAILURE(KVD_TIMEOUT, kvd_cache_wait(cache, INT64_MAX, 20, &err));
@@ -238,7 +236,7 @@ static void count_reads(void *owner, const char *line)
     }
 }
 
-/* Members refuse to watch a range that can have no keys. */
+/* The server rejects a watch of an empty range. */
 static void a_cache_whose_watch_is_refused_has_patience(const char *endpoints)
 {
     struct kvd_keys none = {KVD_UNTIL, kvd_str("b"), kvd_str("a")};

@@ -1,12 +1,10 @@
-/* Leases that are one's own and somebody else's, until they have ended.
- *
- *   leases ENDPOINTS */
+/* Tests own and foreign leases until they end. Usage: leases ENDPOINTS */
 #include "expect.h"
 
 #include <stdatomic.h>
 #include <unistd.h>
 
-#define TTL_S     2 /* the least that the members grant */
+#define TTL_S     2 /* the minimum that the server grants */
 #define TTL_MAX_S 9000000000
 #define PAUSE_US  20000
 #define WAIT_MS   20000

@@ -1,6 +1,5 @@
-/* Locks and elections, their holders, those who wait, and an operator among them.
- *
- *   locks ENDPOINTS */
+/* Tests locks and elections with holders, waiters and an operator. Usage: locks
+ * ENDPOINTS */
 #include "expect.h"
 
 #include <pthread.h>
@@ -131,8 +130,7 @@ static void a_fenced_transaction_needs_the_lock(void)
 
 /* ---- lists ---- */
 
-/* As etcd's recipe makes them: a key below the lock's name, that is named by its lease.
- */
+/* Uses etcd's recipe: a key under the lock's name, named after its lease. */
 static void lock_many(int64_t lease, int n)
 {
     struct kvd_put_options leased = {.lease = lease};

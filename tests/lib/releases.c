@@ -1,6 +1,5 @@
-/* Configuration in releases: what counts, what is refused, and who learns of it.
- *
- *   releases ENDPOINTS */
+/* Tests how configuration releases are accepted, rejected and reported. Usage: releases
+ * ENDPOINTS */
 #include "expect.h"
 
 #include <netinet/in.h>
@@ -17,7 +16,7 @@ static void put(const char *key, const char *value)
     EXPECT(kvd_put(client, kvd_str(key), kvd_str(value), NULL, NULL, &err) == 0);
 }
 
-/* Until the report of this host holds the text. */
+/* Waits until this host's report contains the text. */
 static void await_report(const char *key, const char *text)
 {
     for (int i = 0; i < 1000; i++) {
@@ -39,7 +38,7 @@ static void await_report(const char *key, const char *text)
     exit(1);
 }
 
-/* Refuses what has a file called bad. */
+/* Rejects a release that has a file named bad. */
 static int accept_good(void *owner, const struct kvd_files *files, struct kvd_error *why)
 {
     atomic_fetch_add((atomic_int *)owner, 1);
@@ -125,7 +124,7 @@ static void what_cannot_count_is_told(void)
     EXPECT(config == NULL);
 }
 
-/* What a thread of its own tries. */
+/* A call made on a separate thread. */
 struct attempt {
     struct kvd_client *client;
     int rc;
@@ -143,7 +142,7 @@ static void *open_in_vain(void *owner)
     return NULL;
 }
 
-/* Who waits for a server that never says a word is let go. */
+/* A call that waits for a silent server can be canceled. */
 static void opening_can_be_canceled(void)
 {
     struct sockaddr_in address = {.sin_family = AF_INET,

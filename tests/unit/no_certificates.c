@@ -1,6 +1,6 @@
-/* Criterion shows differences with libgit2, which reads all certificates of the system as
- * soon as it is loaded: in each test's process, for a third of the time that a short test
- * takes. These stand in front of what it reads them with. */
+/* Criterion links libgit2 for its diffs, which loads all system certificates at startup.
+ * That takes a third of a short test's time, in every test process. These stubs override
+ * the functions that it uses. */
 int mbedtls_x509_crt_parse_file(void *chain, const char *path);
 int mbedtls_x509_crt_parse_path(void *chain, const char *path);
 

@@ -1,10 +1,8 @@
-/* Many hosts in one process: each has a connection of its own and follows the same
- * releases. For each release that one takes it prints "ID MICROSECONDS", by the monotonic
- * clock.
+/* Simulates many hosts in one process. Each has its own connection and follows the same
+ * releases. For each release that a host accepts, prints "ID MICROSECONDS" by the
+ * monotonic clock. Exits when standard input closes.
  *
- *   hosts ENDPOINT,ENDPOINT... PREFIX NUMBER
- *
- * It ends when its standard input does. */
+ *     hosts ENDPOINT,ENDPOINT... PREFIX NUMBER */
 #include <kvd.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -47,7 +45,7 @@ static void open_host(int number)
     struct kvd_error err;
     char name[32], list[1000] = "";
 
-    for (size_t i = 0; i < n_endpoints; i++) { /* each begins with another one */
+    for (size_t i = 0; i < n_endpoints; i++) { /* each host starts with a different one */
         size_t len = strlen(list);
 
         snprintf(list + len, sizeof(list) - len, "%s%s", len > 0 ? "," : "",

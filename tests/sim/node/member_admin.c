@@ -16,9 +16,9 @@
 
 #define HOST        39
 #define REQUEST_MS  3000
-#define LOOK_MS     200  /* between two lists, when there are no changes any more */
-#define NOTICE_MS   1000 /* until a member that is gone is missed */
-#define LATE        (10 * SIM_S) /* a request may take effect so long after it was sent */
+#define LOOK_MS     200  /* between member lists, after the last change */
+#define NOTICE_MS   1000 /* until a stopped member is noticed */
+#define LATE        (10 * SIM_S) /* a request may take effect this late */
 #define CHANGES_PPM 250000
 
 static const char *const names[] = {
@@ -109,9 +109,9 @@ static void check_promises(struct member_admin *admin)
     }
 }
 
-/* ---- what a person does on the machines ---- */
+/* ---- operator actions on the machines ---- */
 
-/* Where the others were told that it would be. */
+/* The address that the other members have for it. */
 static void go_where_expected(const struct member_admin *admin,
                               struct node_member *machine)
 {
@@ -166,8 +166,7 @@ static void on_withdraw(void *owner, uint64_t number)
     }
 }
 
-/* It looks for those who were there when it was started: they may have left, or moved; or
- * it was said to be elsewhere itself. */
+/* Its initial peers may have left or moved, or its own registered address changed. */
 static void on_remind(void *owner, uint64_t number)
 {
     struct member_admin *admin = owner;
@@ -195,8 +194,8 @@ static void on_move(void *owner, uint64_t number)
     }
 }
 
-/* Only where the others have everything, and a majority without it; also when who is
- * about to leave has left. */
+/* Only if the others have all data and form a majority without it, even after pending
+ * removals. */
 static void on_lose(void *owner, uint64_t number)
 {
     struct member_admin *admin = owner;
@@ -215,8 +214,8 @@ static void on_lose(void *owner, uint64_t number)
     }
 }
 
-/* It asks in vain; or everybody whom it knows has left, so that nobody can tell it that
- * it was removed. A vote that is still needed would hear a leader. */
+/* It cannot join, or all its known peers have left and none can report its removal. A
+ * voter that is still needed would hear from a leader. */
 static bool is_forgotten(const struct member_admin *admin,
                          const struct node_member *machine)
 {
@@ -232,7 +231,7 @@ static bool is_forgotten(const struct member_admin *admin,
     return true;
 }
 
-/* Who was added is started, who asks in vain or was forgotten is stopped. */
+/* Starts added members, and stops those that cannot join or were removed unawares. */
 static void tend(struct member_admin *admin)
 {
     for (uint32_t i = 1; i <= admin->cluster->n_members; i++) {
@@ -301,7 +300,7 @@ static bool ask_remove(struct member_admin *admin)
     return true;
 }
 
-/* The others are told first where it will be. */
+/* Registers the new address with the cluster first. */
 static bool ask_update(struct member_admin *admin)
 {
     Etcdserverpb__MemberUpdateRequest request = ETCDSERVERPB__MEMBER_UPDATE_REQUEST__INIT;
@@ -326,7 +325,7 @@ static bool leads(const struct member_admin *admin, uint32_t machine)
     return node_member_is_up(member) && member->node->status.role == RAFTLOG_LEADER;
 }
 
-/* One of those listed, the leader more often. */
+/* Picks a listed member, biased toward the leader. */
 static const struct listed_member *some_member(struct member_admin *admin)
 {
     bool leader = sim_rng_chance(&admin->rng, 300000);
@@ -385,7 +384,7 @@ static enum member_change pick(struct member_admin *admin)
     return (enum member_change)i;
 }
 
-/* False: that cannot be done now. */
+/* Returns false if the change is not possible now. */
 static bool try_change(struct member_admin *admin)
 {
     admin->asked = pick(admin);
@@ -603,7 +602,7 @@ const char *member_admin_lacks(const struct member_admin *admin)
 
 /* ---- public ---- */
 
-/* Draws of its own: those of the other parts stay what they are. */
+/* A separate random stream leaves those of the other parts unchanged. */
 void member_admin_draw(struct member_admin *admin, struct node_cluster *cluster,
                        uint64_t seed, bool always)
 {

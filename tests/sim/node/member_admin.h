@@ -1,11 +1,10 @@
-/* Whoever changes the cluster while it runs: adds members, with a vote or without, gives
- * votes, removes members, moves them to other addresses, and puts new disks in the place
- * of lost ones. In a part of the seeds, by draws of its own: the others stay what they
- * are.
+/* A simulated operator who changes the membership of a running cluster: adds voters and
+ * learners, promotes, removes and moves members, and replaces lost disks. It is active in
+ * some seeds, with its own random stream.
  *
- * Happy path: the members are listed; one change is asked for; they are listed again, and
- * what a person would do on the machines is done: who was added is started, who asks in
- * vain is stopped. Whoever was removed has to end by itself. */
+ * Each round lists the members, requests one change and lists them again. It then starts
+ * added members and stops those that cannot join. A removed member must exit without
+ * help. */
 #ifndef KVD_SIM_NODE_MEMBER_ADMIN_H
 #define KVD_SIM_NODE_MEMBER_ADMIN_H
 
@@ -16,13 +15,13 @@
 #include "tests/sim/node/node_observer.h"
 #include "tests/sim/world/sim_caller.h"
 
-/* What was answered with success, or done to a machine. */
+/* Changes that succeeded or were made on a machine. */
 enum member_change {
     MEMBER_ADD,
     MEMBER_PROMOTE,
     MEMBER_REMOVE,
     MEMBER_UPDATE,
-    MEMBER_MOVE,   /* without a word to the others */
+    MEMBER_MOVE,   /* without notifying the cluster */
     MEMBER_REJOIN, /* its disk was lost */
     MEMBER_NCHANGES,
 };
@@ -37,7 +36,7 @@ struct listed_member {
 /* What must be true of a member in every later list. */
 struct promised_member {
     uint64_t id;
-    bool gone; /* else it must be there, unless that is open */
+    bool gone; /* otherwise present, unless undecided */
     bool open;
 };
 #define MEMBER_PROMISES_MAX 256
@@ -45,7 +44,7 @@ struct promised_member {
 struct member_admin {
     struct node_cluster *cluster;
     uint64_t counts[MEMBER_NCHANGES];
-    struct sim_rng rng; /* private, as all below */
+    struct sim_rng rng; /* private from here on */
     uint32_t weights[MEMBER_NCHANGES];
     uint64_t act_ms_max;
     const struct node_observer *observer;
@@ -55,31 +54,31 @@ struct member_admin {
     size_t n_listed;
     bool listed; /* since the last change */
     enum member_change asked;
-    struct listed_member on; /* who is to change */
+    struct listed_member on; /* the member to change */
     bool is_listing;
-    bool busy[CLUSTER_MEMBERS_MAX]; /* somebody is about to do something there */
+    bool busy[CLUSTER_MEMBERS_MAX]; /* an action is pending there */
     struct promised_member promises[MEMBER_PROMISES_MAX];
     size_t n_promises;
     uint64_t due_ms;
-    uint64_t open_until; /* somebody may be removed by a request that was not answered */
+    uint64_t open_until; /* an unanswered removal may apply until then */
     bool over;
     char complaint[256];
 };
 
-/* Before the members are started: draws whether members come and go in this seed, which
- * cluster->changes says then. always: they do. */
+/* Call before the members start. Decides whether the membership changes in this seed and
+ * sets cluster->changes. always forces it. */
 void member_admin_draw(struct member_admin *admin, struct node_cluster *cluster,
                        uint64_t seed, bool always);
 
-/* From a moment after they were started on. */
+/* Starts making changes shortly after the members have started. */
 void member_admin_start(struct member_admin *admin, const char *const *addresses,
                         const struct node_observer *observer);
 
-/* No more changes; but all who shall be members are started. */
+/* Stops making changes, but still starts all added members. */
 void member_admin_stop(struct member_admin *admin);
 
-/* What is not yet as it shall be, or NULL: the members are those listed last, each with
- * its role, and hold equal states. */
+/* Returns what has not converged yet, or NULL if the members and roles match the last
+ * list and all states are equal. */
 const char *member_admin_lacks(const struct member_admin *admin);
 
 const char *member_admin_complaint(const struct member_admin *admin);

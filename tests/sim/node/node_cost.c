@@ -43,10 +43,10 @@ struct client {
     const char *address;
     struct sim_rng rng;
     void (*ask)(struct client *client);
-    uint32_t left; /* operations, with the one under way */
+    uint32_t left; /* operations, including the current one */
     bool busy;
     int64_t lease;      /* its newest one */
-    uint64_t n_written; /* of the keys that it writes first */
+    uint64_t n_written; /* keys of the initial load */
     uint64_t number;
     char key[32];
     char end[32];
@@ -106,7 +106,7 @@ static void ask_put_with_id(struct client *client)
     ask_put(client);
 }
 
-/* Each client has some of its own. */
+/* Each client has its own. */
 static void ask_next_key(struct client *client)
 {
     Etcdserverpb__PutRequest put = some_put(client, VALUE_BYTES);
@@ -133,7 +133,7 @@ static void ask_delete(struct client *client)
     call(client, "/etcdserverpb.KV/DeleteRange", &gone.base);
 }
 
-/* If the key is there, it gets another value; and is read. */
+/* Updates the key if it exists, and reads it. */
 static void ask_txn(struct client *client)
 {
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
@@ -177,7 +177,7 @@ static void ask_revoke(struct client *client)
     call(client, "/etcdserverpb.Lease/LeaseRevoke", &revoke.base);
 }
 
-/* One that is held by another is not waited for. */
+/* Does not wait for a lock that another client holds. */
 static void ask_lock(struct client *client)
 {
     Kvd__V1__AcquireRequest acquire = KVD__V1__ACQUIRE_REQUEST__INIT;
@@ -188,7 +188,7 @@ static void ask_lock(struct client *client)
     call(client, "/kvd.v1.Lock/Acquire", &acquire.base);
 }
 
-/* What clients do in a calm hour. */
+/* A typical mix of operations under light load. */
 static void ask_anything(struct client *client)
 {
     static void (*const without_lease[])(struct client * client) = {
@@ -250,7 +250,7 @@ static void on_answered(void *owner, int code, const char *text, struct slice re
     client->left--;
 }
 
-/* At the end, by those who watch. */
+/* Checked at the end by the watching clients. */
 static void on_lost(void *owner)
 {
     CHECK(((struct client *)owner)->ask == watch);
@@ -324,7 +324,7 @@ static void open_client(struct run *run, size_t i)
     sim_host_run(client->host, &client_program, client);
 }
 
-/* With every key written, and a leader that knows it. */
+/* Every key is written, and a leader has applied them. */
 static void open_run(struct run *run, uint64_t seed)
 {
     run->world = sim_world_new(seed);
@@ -400,7 +400,7 @@ static void close_run(struct run *run)
 static const struct {
     const char *name;
     void (*ask)(struct client *client);
-    uint32_t n_each;                  /* operations of a client */
+    uint32_t n_each;                  /* operations per client */
     void (*prepare)(struct run *run); /* or NULL */
 } stories[] = {
     {"put", ask_put, 16, NULL},
@@ -410,8 +410,8 @@ static const struct {
     {"traced", ask_put, 16, sample_one_percent}, /* with the watches of mixed */
 };
 
-/* Callgrind knows these two by their names: it counts within the one, and writes down
- * what it has counted behind the other. */
+/* Callgrind finds these two functions by name: it counts inside the one, and dumps its
+ * counts after the other. */
 __attribute__((noinline)) static void node_cost_count(struct run *run, size_t story)
 {
     work(run, stories[story].ask, stories[story].n_each);

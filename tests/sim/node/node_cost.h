@@ -1,9 +1,7 @@
-/* What operations cost: `sim cost [SEED]`.
- *
- * Three healthy members, and clients that do a fixed number of operations, one kind
- * after the other; the seed decides which. How many instructions each kind takes is for
- * callgrind to count, from its first operation to its last answer, which is
- * node_cost_count(). See tests/cost. */
+/* Measures the cost of operations: `sim cost [SEED]`. Clients run a fixed number of
+ * operations of each kind in turn, chosen by the seed, on three healthy members.
+ * Callgrind counts each kind's instructions in node_cost_count(), from its first request
+ * to its last response. See tests/cost. */
 #ifndef KVD_SIM_NODE_NODE_COST_H
 #define KVD_SIM_NODE_NODE_COST_H
 

@@ -6,9 +6,9 @@
 #include "base/check.h"
 #include "node/node_parts.h"
 
-/* ---- what may be lost ---- */
+/* ---- tolerable losses ---- */
 
-/* That of the latest term. */
+/* The leader with the highest term. */
 static const struct node *find_leader(const struct node_cluster *cluster)
 {
     const struct node *leader = NULL;
@@ -77,7 +77,7 @@ bool node_member_is_one_of(const struct node_member *member, size_t n_voters)
     return found && n >= n_voters && now->index <= leader->status.commit_index;
 }
 
-/* ---- a person at the machine ---- */
+/* ---- operator actions ---- */
 
 static void empty_disk(struct node_member *member)
 {
@@ -137,7 +137,7 @@ void node_member_move(struct node_member *member, uint32_t port)
     member->port = port;
 }
 
-/* ---- for whoever looks into a failure ---- */
+/* ---- failure diagnostics ---- */
 
 static void print_log(const struct node *node)
 {

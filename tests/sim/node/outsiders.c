@@ -1,6 +1,6 @@
 #include "tests/sim/node/outsiders.h"
 
-/* Draws of its own: those of the other parts stay what they are. */
+/* A separate random stream leaves those of the other parts unchanged. */
 void outsiders_draw(struct outsiders *outsiders, struct node_cluster *cluster,
                     uint64_t seed)
 {

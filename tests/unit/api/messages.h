@@ -1,4 +1,4 @@
-/* Random messages of any type, and whether two are the same. */
+/* Generates and compares random messages of any type. */
 #ifndef KVD_TESTS_UNIT_API_MESSAGES_H
 #define KVD_TESTS_UNIT_API_MESSAGES_H
 
@@ -41,7 +41,7 @@ static inline void make_value(struct maker *m, const ProtobufCFieldDescriptor *f
     case PROTOBUF_C_TYPE_BOOL:
         *(protobuf_c_boolean *)out = number % 2;
         break;
-    case PROTOBUF_C_TYPE_ENUM: /* also numbers without a name */
+    case PROTOBUF_C_TYPE_ENUM: /* including unnamed values */
         *(int *)out =
             number % 8 == 0 ? 77 : names->values[number % names->n_values].value;
         break;

@@ -1,5 +1,5 @@
-/* A name service of a test's own, in place of the system's: names, their addresses, and
- * names whose answer waits until the test lets it go. */
+/* A fake resolver with configurable addresses, and names whose lookup blocks until the
+ * test releases it. */
 #ifndef KVD_TESTS_UNIT_BASE_NAME_SERVICE_H
 #define KVD_TESTS_UNIT_BASE_NAME_SERVICE_H
 
@@ -12,12 +12,11 @@
 static struct {
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    char answer[256]; /* addresses of every name, with spaces between; "": there are none
-                       */
+    char answer[256]; /* space-separated addresses of every name; "": none */
     int n_asked;
     int n_asking;
     int n_asking_max;
-    int hang; /* names that begin with "slow" have no answer yet */
+    int hang; /* lookups of names that start with "slow" block */
 } service = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER};
 
 static void service_set(const char *answer, int hang)
@@ -46,7 +45,7 @@ static void service_wait(const char *name, char answer[256])
     pthread_mutex_unlock(&service.lock);
 }
 
-/* Until a name is asked for that has no answer yet. */
+/* Waits until a lookup blocks. */
 static inline void service_wait_asked(void)
 {
     pthread_mutex_lock(&service.lock);
@@ -56,7 +55,7 @@ static inline void service_wait_asked(void)
     pthread_mutex_unlock(&service.lock);
 }
 
-/* Stands before the system's. */
+/* Overrides libc's function. */
 int getaddrinfo(const char *name, const char *port, const struct addrinfo *hints,
                 struct addrinfo **found)
 {

@@ -25,7 +25,7 @@ static int64_t now_ms(void)
 
 static char port[8] = "0"; /* the same for all of a test */
 
-/* Takes connections, but silent ones not more than the first. */
+/* Accepts connections; a silent server takes only the first. */
 static int serve(const char *host, bool silent)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
@@ -39,7 +39,7 @@ static int serve(const char *host, bool silent)
     cr_assert_eq(bind(fd, at->ai_addr, at->ai_addrlen), 0);
     cr_assert_eq(listen(fd, silent ? 0 : 16), 0);
     cr_assert_eq(getsockname(fd, (struct sockaddr *)&bound, &len), 0);
-    snprintf(port, sizeof(port), "%u", ntohs(bound.sin6_port)); /* at one place in both */
+    snprintf(port, sizeof(port), "%u", ntohs(bound.sin6_port)); /* same offset in both */
     if (silent) {
         int first = socket(at->ai_family, SOCK_STREAM, 0);
 
@@ -122,7 +122,7 @@ Test(connector, an_unresponsive_address_delays_by_250_ms)
     cr_assert_geq(out.took_ms, CONNECTOR_DELAY_MS);
     cr_assert_lt(out.took_ms, 3 * CONNECTOR_DELAY_MS);
 
-    out = dial("host.test", FAR_MS, FAR_MS); /* that one is the first now */
+    out = dial("host.test", FAR_MS, FAR_MS); /* that address is now first */
     cr_assert_str_eq(out.host, "127.0.0.3");
     cr_assert_lt(out.took_ms, CONNECTOR_DELAY_MS);
 }
@@ -174,14 +174,14 @@ Test(connector, the_last_working_address_is_tried_during_the_lookup)
 
     service_set("127.0.0.2", false);
     cr_assert_eq(dial("slow.test", FAR_MS, FAR_MS).rc, 0);
-    usleep(2600000); /* the answer is old by now */
+    usleep(2600000); /* the cached answer is stale */
     service_set("127.0.0.2", true);
     out = dial("slow.test", FAR_MS, 100);
     cr_assert_eq(out.rc, 0, "%s", out.err.text);
     cr_assert_lt(out.took_ms, 100);
 
     close(
-        fd); /* that it does not work any more is known before the name service answers */
+        fd); /* the failure is reported before the lookup completes */
     out = dial("slow.test", FAR_MS, 100);
     cr_assert_eq(out.rc, ERR_NETWORK);
     cr_assert(out.refused);

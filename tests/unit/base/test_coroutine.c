@@ -8,7 +8,7 @@ struct counter {
     int sum;
 };
 
-/* Stops on each level, on the way down and up. */
+/* Yields at each level, on the way down and up. */
 static int count(struct counter *counter, int depth)
 {
     volatile char room[1000] = {0};

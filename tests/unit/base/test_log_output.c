@@ -1,4 +1,4 @@
-/* stderr is a pipe here, which nobody reads for a while. */
+/* stderr is a pipe that is left unread for a while. */
 #include "base/log_output.h"
 
 #include <criterion/criterion.h>
@@ -12,7 +12,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 
-#define LINES 4000 /* of 200 bytes: more than a pipe and memory take */
+#define LINES 4000 /* of 200 bytes: more than pipe and buffers hold */
 
 static int reader;
 
@@ -45,7 +45,7 @@ static void say(int number)
     log_output(slice_of(line, 200));
 }
 
-/* What has come until a moment of silence. */
+/* Reads until the pipe is briefly idle. */
 static size_t read_all(char *bytes, size_t room)
 {
     struct pollfd file = {.fd = reader, .events = POLLIN};

@@ -1,4 +1,4 @@
-/* Names on their way to addresses: who waits for whom. */
+/* Concurrent name lookups, and which of them block each other. */
 #include "base/lookup.h"
 
 #include <arpa/inet.h>
@@ -86,7 +86,7 @@ Test(lookup, a_slow_name_delays_no_other)
     cr_assert_str_eq(first_of(quick), "10.1.1.2");
     cr_assert(!lookup_is_finished(slow));
     lookup_end(quick);
-    lookup_end(slow); /* and nobody waits for it at the end of the process */
+    lookup_end(slow); /* process exit does not wait for it */
 }
 
 Test(lookup, a_result_is_reused_after_the_first_caller_gives_up)
@@ -149,7 +149,7 @@ Test(lookup, the_working_address_is_kept_until_the_host_moves)
     lookup_end(ask("host.test"));
     cr_assert(lookup_same_host((struct sockaddr *)&worked, (struct sockaddr *)&address));
 
-    address = address_of("10.1.1.6"); /* as if it were another's by now */
+    address = address_of("10.1.1.6"); /* as if it had been reassigned */
     lookup_worked("host.test", &address);
     lookup_end(ask("host.test"));
     cr_assert_eq(worked.ss_family, AF_UNSPEC);

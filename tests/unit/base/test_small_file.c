@@ -1,4 +1,4 @@
-/* Files that people write, as a program reads them. */
+/* Reading small, manually edited files. */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -12,14 +12,14 @@
 
 #define MASK 0x55
 
-/* The secret, masked: nothing but the file and who reads it has it in clear. */
+/* The secret is masked, so that only the file and its reader hold the plain text. */
 static const char masked[] = {'s' ^ MASK, '3' ^ MASK, 'c' ^ MASK, 'r' ^ MASK, '3' ^ MASK,
                               't' ^ MASK, '-' ^ MASK, 'o' ^ MASK, 'f' ^ MASK, '-' ^ MASK,
                               'm' ^ MASK, 'i' ^ MASK, 'n' ^ MASK, 'e' ^ MASK};
 
 static char path[] = "/tmp/kvd-small-file-XXXXXX";
 
-/* A file that has it n times. */
+/* Writes a file that contains the secret n times. */
 static void write_secrets(int n)
 {
     int fd = mkstemp(path);
@@ -52,8 +52,7 @@ static size_t count_in(const char *bytes, size_t len)
     return found;
 }
 
-/* How often the secret is in this process's heap, as a debugger would see it: what was
- * given back, too. */
+/* Counts the copies of the secret in this process's heap, including freed blocks. */
 static size_t count_in_memory(const char *around)
 {
     static char piece[64 * KIB];
@@ -78,7 +77,7 @@ Test(small_file, a_secret_is_erased_when_its_buffer_is_closed)
     struct err err;
     const char *at;
 
-    write_secrets(1000); /* more than the buffer begins with: it grows */
+    write_secrets(1000); /* forces the buffer to grow */
     cr_assert_eq(small_file_read(path, &bytes, &err), 0);
     unlink(path);
     cr_assert_eq(buf_len(&bytes), 1000 * sizeof(masked));

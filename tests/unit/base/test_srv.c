@@ -1,4 +1,4 @@
-/* What name servers answer. */
+/* Parsing of DNS SRV responses. */
 #include "base/srv.h"
 
 #include <criterion/criterion.h>
@@ -58,7 +58,7 @@ Test(srv, a_truncated_response_is_rejected)
 
     cr_assert_eq(read_answer(whole, sizeof(whole) - 1), 1);
     for (size_t len = 0; len < sizeof(whole) - 1; len++) {
-        char *cut = mem_dup(whole, len + 1); /* exactly as long, for the sanitizer */
+        char *cut = mem_dup(whole, len + 1); /* exact size, for the sanitizer */
 
         cut = mem_grow(cut, len > 0 ? len : 1);
         cr_assert_eq(read_answer(cut, len), ERR_CORRUPT, "%zu bytes", len);

@@ -1,4 +1,4 @@
-/* Ids of leases as people and programs write them. */
+/* Parsing of lease IDs in their various notations. */
 #include <criterion/criterion.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* Pages of a server that has KEYS keys and gives at most some of them at a time. */
+/* Pagination against a server that has KEYS keys and limits the keys per reply. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -9,11 +9,11 @@
 
 static struct script_server server;
 static struct client *client;
-static int64_t most; /* keys of a reply */
+static int64_t most; /* keys per reply */
 static int64_t n_refused;
 
-/* Keys are numbers of four digits; the request's may have a zero byte more. What comes
- * off the wire has no end of its own. */
+/* Keys are four-digit numbers, and a request's key may have a trailing zero byte.
+ * Received bytes are not NUL-terminated. */
 static int number_of(ProtobufCBinaryData key)
 {
     char digits[5] = "";
@@ -82,7 +82,7 @@ static void stop(void)
 
 TestSuite(pages, .init = start, .fini = stop);
 
-/* Reads all; returns how many keys came, each once and in order. */
+/* Reads all pages. Returns the number of keys, which must be unique and ordered. */
 static int read_all(int *rc)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;

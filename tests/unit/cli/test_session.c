@@ -1,4 +1,4 @@
-/* Who calls: what the command line, the environment and both together make of it. */
+/* Credentials from the command line, the environment, or both. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -84,10 +84,10 @@ Test(session, command_line_credentials_override_the_environment)
          NULL,
          NULL,
          "/t"},
-        /* Nothing in the way: both count. */
+        /* Without a conflict, both apply. */
         {{"KVCTL_PASSWORD", "env"}, {"--user", "al"}, "al", "env", NULL, NULL},
         {{"KVCTL_USER", "al:env"}, {NULL}, "al", "env", NULL, NULL},
-        /* A name may have a colon where the password comes by itself. */
+        /* A name may contain a colon if the password is given separately. */
         {{NULL}, {"--user", "a:b", "--password", "typed"}, "a:b", "typed", NULL, NULL},
     };
 

@@ -1,4 +1,4 @@
-/* How old revisions are: what is remembered, for how long, and how exactly. */
+/* Revision ages: which samples are kept, for how long, and how precisely. */
 #include "api/cluster_version.h"
 #include "tests/unit/kv/fixture.h"
 
@@ -84,7 +84,7 @@ Test(ages, samples_are_part_of_the_state)
     }
 }
 
-/* A pair each second for as long as it takes: the array has a limit. */
+/* One sample per second for a long time: the array is bounded. */
 Test(ages, a_few_hundred_samples_cover_any_age)
 {
     for (uint64_t ms = 1000; ms < UINT64_MAX / 64; ms += ms / 16) {

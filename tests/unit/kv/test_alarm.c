@@ -1,5 +1,4 @@
-/* Alarms that somebody raised by hand: what they forbid, and that they are in the state.
- */
+/* Manually raised alarms: what they forbid, and that they are part of the state. */
 #include "api/cluster_version.h"
 #include "tests/unit/kv/locks.h"
 

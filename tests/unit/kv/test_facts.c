@@ -1,4 +1,4 @@
-/* Why a lock or a lease ended, as the state machine tells while it applies the entry. */
+/* The reasons for the end of a lock or lease that the state machine reports. */
 #include "kv/facts.h"
 
 #include "tests/unit/kv/locks.h"
@@ -10,7 +10,8 @@ static char told[FACTS_MAX][200];
 static int64_t rows[FACTS_MAX];
 static size_t n_told;
 
-/* "lost a expired idle 10000 of 10 by -": texts of a fact are gone after the call. */
+/* Formats a fact, as in "lost a expired idle 10000 of 10 by -". Its strings are only
+ * valid during the call. */
 static void hear(void *owner, const struct kv_fact *fact)
 {
     static const char *const kinds[] = {"got", "lost", "ended"};

@@ -1,10 +1,10 @@
-/* Which revision was the last one at a time. */
+/* Finding the revision that was current at a given time. */
 #include "api/cluster_version.h"
 #include "tests/unit/kv/fixture.h"
 
 #define HOUR_MS  3600000
 #define BEGAN_MS 1700000000000
-#define MANY     5000 /* more than a turn looks at */
+#define MANY     5000 /* more than one iteration scans */
 
 static struct fixture fx;
 
@@ -28,7 +28,7 @@ static void hours_pass(int n)
     fx.passed_ms += (uint64_t)n * HOUR_MS;
 }
 
-/* 0: it is compacted. */
+/* Returns 0 if it is compacted. */
 static int64_t revision_at(int64_t at_ms)
 {
     Kvd__V1__RevisionAtRequest *req =
@@ -70,7 +70,7 @@ Test(moment, reaches_back_to_the_last_compaction)
     cr_expect_eq(revision_at(BEGAN_MS), 0);
 }
 
-/* The row of the revision that was compacted last is gone: it was a delete. */
+/* The last compacted revision was a delete, so its row is gone. */
 Test(moment, is_known_while_the_store_is_idle)
 {
     int64_t deleted_ms;
@@ -92,7 +92,7 @@ Test(moment, is_known_while_the_store_is_idle)
     cr_expect_eq(revision_at(deleted_ms - HOUR_MS / 2), 0);
 }
 
-/* As by a leader whose clock is behind that of the one before. */
+/* As if the new leader's clock were behind the previous leader's. */
 Test(moment, a_clock_that_went_back_is_treated_as_stopped)
 {
     for (int i = 0; i < 1000; i++) { /* one a second, and five seconds twice */
@@ -110,7 +110,7 @@ Test(moment, a_clock_that_went_back_is_treated_as_stopped)
     }
 }
 
-/* Then much has to be looked at, in slices. */
+/* This needs a long scan, in slices. */
 Test(moment, is_found_after_a_clock_was_far_ahead)
 {
     Kvd__V1__RevisionAtRequest *req =

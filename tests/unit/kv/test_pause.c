@@ -1,6 +1,6 @@
-/* Entries that are applied in parts, with reads, kills and restarts between them, come to
- * the same as those that are applied at once: state hashes, replies and events. Between
- * the parts nothing is seen of a command but before and after. */
+/* Entries applied in parts, with reads, kills and restarts in between, yield the same
+ * state hashes, replies and events as entries applied at once. No read sees a partly
+ * applied command. */
 #include "base/buf.h"
 #include "kv/watch/watch.h"
 #include "tests/unit/kv/model.h"
@@ -8,7 +8,7 @@
 
 enum { ENTRIES = 1200, BEHIND = 8 };
 
-/* A store, what it answered, and a watch of all its keys. */
+/* A store, its replies, and a watch of all its keys. */
 struct side {
     struct fixture fx;
     struct buf replies;
@@ -104,7 +104,7 @@ static bool apply(struct side *side, uint64_t index, struct slice payload, bool 
     return kv_apply(side->fx.kv, &entry, &waiters);
 }
 
-/* All events that there are, unless a command is under way. */
+/* Collects all pending events, unless a command is in progress. */
 static void pull(struct side *side)
 {
     struct watch_batch batch;
@@ -134,7 +134,7 @@ static void pull(struct side *side)
     }
 }
 
-/* ---- what is seen between two parts ---- */
+/* ---- reads between parts ---- */
 
 static Etcdserverpb__RangeResponse *all_at(struct side *side, int64_t revision)
 {
@@ -146,7 +146,7 @@ static Etcdserverpb__RangeResponse *all_at(struct side *side, int64_t revision)
     return res;
 }
 
-/* That this pair stands there as it is. */
+/* Checks that the store has exactly this pair. */
 static void expect_compared(const Mvccpb__KeyValue *pair)
 {
     struct fixture *fx = &parted.fx;
@@ -174,7 +174,7 @@ static void expect_compared(const Mvccpb__KeyValue *pair)
     cr_assert(res->succeeded, "%s at %" PRId64, key, pair->mod_revision);
 }
 
-/* The other store is ahead, and knows how it was. */
+/* Compares with the other store, which is ahead and has the history. */
 static void look_around(uint64_t index, uint64_t hash)
 {
     struct kv *kv = parted.fx.kv;
@@ -210,7 +210,7 @@ static void look_around(uint64_t index, uint64_t hash)
 
 static struct slice entries[ENTRIES + 1];
 static uint64_t hashes[ENTRIES + 1];
-static size_t n_replies[ENTRIES + 1]; /* bytes of them by then */
+static size_t n_replies[ENTRIES + 1]; /* their total size so far */
 
 static struct slice draw_entry(uint64_t index)
 {
@@ -220,7 +220,7 @@ static struct slice draw_entry(uint64_t index)
     model_time(&m, index * 7);
     while (n < 3 && draw(4) > 0) {
         commands[n] = draw_command(&whole.fx, &m);
-        /* Revisions are asked for that a compaction may take. */
+        /* Requests may name revisions that a compaction removes. */
         if (commands[n]->request_case != KVD__COMMAND__COMMAND__REQUEST_COMPACT) {
             free(model_apply(&m, commands[n++]));
         }
@@ -228,7 +228,7 @@ static struct slice draw_entry(uint64_t index)
     return batch_of(&whole.fx, commands, n);
 }
 
-/* A kill: the entries since the last commit come again. */
+/* Simulates a kill: the entries since the last commit are applied again. */
 static uint64_t restart(void)
 {
     uint64_t index;
@@ -248,7 +248,7 @@ static void expect_same(const struct buf *one, const struct buf *other, const ch
     cr_assert(slice_eq(buf_slice(one), buf_slice(other)), "%s", what);
 }
 
-/* False: it was killed in the middle. */
+/* Returns false if the store was killed midway. */
 static bool apply_in_parts(uint64_t index)
 {
     bool finished = apply(&parted, index, entries[index], true);

@@ -1,4 +1,4 @@
-/* The state of a backup in a new cluster. */
+/* Restoring a backup's state into a new cluster. */
 #include "api/cluster_version.h"
 #include "tests/unit/kv/leases.h"
 
@@ -49,7 +49,7 @@ Test(restore, the_revision_jumps_and_the_history_is_compacted)
     cr_assert_eq(restore(&fx, BUMP), 0, "%s", fx.err.text);
     cr_expect_eq(kv_revision(fx.kv), before + BUMP);
     cr_expect_eq(kv_compact_revision(fx.kv), before + BUMP);
-    fixture_reopen(&fx); /* which compares all with the state hash */
+    fixture_reopen(&fx); /* verifies all rows against the state hash */
     cr_expect_eq(kv_revision(fx.kv), before + BUMP);
     cr_assert_eq(run_put(&fx, put_new(&fx, "k", "v")), API_OK);
     cr_expect_eq(kv_revision(fx.kv), before + BUMP + 1);
@@ -68,7 +68,7 @@ Test(restore, leases_restart_with_their_full_ttl)
     cr_expect_geq(kv_lease_deadline_ms(fx.kv), kv_cluster_ms(fx.kv) + 60000);
 }
 
-Test(restore, the_members_are_those_of_the_new_cluster)
+Test(restore, T the_members_are_those_of_the_new_cluster)
 {
     const struct kv_member *members;
     struct slice configuration;

@@ -1,4 +1,5 @@
-/* HashKV: what counts, and that no member's way there does. */
+/* HashKV: what it covers, and that it is independent of how a member reached its
+ * state. */
 #include "api/cluster_version.h"
 #include "tests/unit/kv/fixture.h"
 
@@ -31,7 +32,7 @@ static const Etcdserverpb__HashKVResponse *hash(struct fixture *of, int64_t revi
     return (const Etcdserverpb__HashKVResponse *)out;
 }
 
-/* The same work on both: keys that are changed, deleted and made anew. */
+/* Runs the same updates, deletes and recreations on both stores. */
 static void write_both(int rounds)
 {
     static struct fixture *const both[] = {&fx, &other};

@@ -1,4 +1,4 @@
-/* Which prefixes are the largest: an estimate that has to name the right ones. */
+/* The estimate of the largest prefixes must name the right ones. */
 #include "tests/unit/kv/fixture.h"
 
 static struct fixture fx;
@@ -66,7 +66,7 @@ Test(usage, names_the_largest_prefixes_by_bytes)
     expect_about(1, "app:", 8);
 }
 
-/* What fills a store is often one key. */
+/* A single key often fills a store. */
 Test(usage, old_versions_count)
 {
     put_many("k/%d", 5000, 100);

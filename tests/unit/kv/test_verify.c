@@ -1,5 +1,4 @@
-/* What is read of the files alone is what the store knows, wherever its last pages lie.
- */
+/* Offline verification matches the open store, wherever its last pages are stored. */
 #include "api/cluster_version.h"
 #include "tests/unit/kv/copying.h"
 #include "tests/unit/kv/leases.h"

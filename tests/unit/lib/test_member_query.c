@@ -1,5 +1,4 @@
-/* What a client does with the members that it learned of, once the server that it was
- * given is gone. */
+/* How a client uses discovered members once its configured server is gone. */
 #include <criterion/criterion.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -10,7 +9,7 @@
 #include "rpc.pb-c.h"
 #include "script_server.h"
 
-#define LEARNED_MS 2500 /* by then a client has asked */
+#define LEARNED_MS 2500 /* discovery has run by then */
 
 static struct script_server a, b;
 static uint64_t cluster_of_b;
@@ -18,7 +17,7 @@ static atomic_bool a_is_over;
 static atomic_int n_lists;
 static atomic_int n_reads_of_b;
 
-/* Both say that the other one is a member. */
+/* Each server lists the other as a member. */
 static void answer(struct script_server *s, struct wire_call *call, const char *path,
                    struct slice message)
 {
@@ -64,7 +63,7 @@ static int get(struct client *client, struct err *err)
     return rc;
 }
 
-/* A client that was given a server only: reads, and reads again when that one is gone. */
+/* A client with one configured server reads, then reads again after that server stops. */
 static int read_when_it_is_gone(bool fixed, struct err *err)
 {
     struct client_options options = {.n_endpoints = 1,

@@ -1,5 +1,5 @@
-/* How things end: whoever waits is woken, in whatever order and by whichever thread
- * things are closed. Memory that is left or used too late is found by the sanitizers. */
+/* Shutdown wakes every blocked call, whichever thread closes the objects and in any
+ * order. The sanitizers detect leaks and use after free. */
 #include <criterion/criterion.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -18,8 +18,8 @@
 
 static struct script_server server;
 static struct kvd_client *client;
-static const char *unanswered; /* calls of such a path wait for ever */
-static atomic_int n_waiting;   /* how many there were */
+static const char *unanswered; /* calls to this path never return */
+static atomic_int n_waiting;   /* number of such calls */
 static bool quiet;             /* no events */
 
 /* ---- the server's side ---- */
@@ -148,7 +148,7 @@ static int64_t now_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* ---- what waits ---- */
+/* ---- blocking calls ---- */
 
 static struct kvd_watch *watch;
 static struct kvd_cache *cache;
@@ -221,7 +221,7 @@ static int wait_news(struct kvd_error *err)
 struct waiting {
     const char *unanswered;
     int (*wait)(struct kvd_error *err);
-    int rc; /* that it shall have */
+    int rc; /* expected result */
     int got;
     pthread_t thread;
     struct kvd_error err;
@@ -253,7 +253,7 @@ static void expect_end(struct waiting *w, int64_t since_ms)
     cr_assert_lt(now_ms() - since_ms, SOON_MS, "%s", w->unanswered);
 }
 
-/* ---- one who waits, ended by another thread ---- */
+/* ---- cancellation from another thread ---- */
 
 static const struct waiting calls[] = {
     {"KV/Range", wait_get, KVD_CANCELED},     {"KV/Put", wait_put, KVD_UNKNOWN},
@@ -453,7 +453,7 @@ Test(refcount, a_callback_may_close_the_client_and_itself)
     while (!atomic_load(&told)) {
         usleep(1000);
     }
-    end(); /* the connection is closed, by a thread of the library */
+    end(); /* a library thread closes the connection */
     usleep(50000);
 }
 
@@ -558,7 +558,7 @@ static int open_scope(struct kvd_error *err)
     return kvd_scope(client, &scope, err);
 }
 
-/* The number of what is not as it should be; 0: all is. */
+/* Returns the number of the failed check, or 0. */
 static int use_all_in_child(void)
 {
     int (*const all[])(struct kvd_error *) = {
@@ -589,7 +589,7 @@ static int use_all_in_child(void)
     kvd_cancel(client);
     kvd_close(client);
     if (kvd_open(&options, &client, &err) != 0 || wait_get(&err) != KVD_NETWORK) {
-        return 51; /* its own works; only nobody listens there */
+        return 51; /* a new client works, but no server listens */
     }
     kvd_close(client);
     return 0;
@@ -611,7 +611,7 @@ Test(refcount, a_fork_fails_calls_in_the_child_only)
 
     child = fork();
     if (child == 0) {
-        alarm(CHILD_SECONDS); /* for what hangs */
+        alarm(CHILD_SECONDS); /* in case it hangs */
         _exit(use_all_in_child());
     }
     cr_assert_eq(waitpid(child, &status, 0), child);

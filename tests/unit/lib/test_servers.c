@@ -1,4 +1,4 @@
-/* Which servers a client may dial, and in which order. */
+/* Which servers a client may connect to, and in which order. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
@@ -24,7 +24,7 @@ static void open_with(const char *list, bool tls)
     servers_open(&servers, given, (size_t)n, tls);
 }
 
-/* A server says that there is one more member, with these URLs. */
+/* A server reports one more member with these URLs. */
 static void learn(const char *from, const char **urls, size_t n, bool learner)
 {
     Etcdserverpb__Member added = ETCDSERVERPB__MEMBER__INIT;

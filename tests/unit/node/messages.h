@@ -1,5 +1,4 @@
-/* Messages of any type by their descriptors: with something in every field, and as text.
- */
+/* Fills every field of a message of any type, and prints messages as text. */
 #ifndef KVD_TESTS_UNIT_NODE_MESSAGES_H
 #define KVD_TESTS_UNIT_NODE_MESSAGES_H
 
@@ -8,7 +7,7 @@
 #include "tests/unit/kv/fixture.h"
 
 #define MESSAGES_DEPTH_MAX 4
-#define MESSAGES_REPEATED  5 /* no message that is repeated has more alternatives */
+#define MESSAGES_REPEATED  5 /* at least the alternatives of any repeated message */
 
 static inline size_t field_size(const ProtobufCFieldDescriptor *field)
 {
@@ -33,7 +32,7 @@ static inline bool is_alternative(const ProtobufCFieldDescriptor *field)
     return (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
 }
 
-/* ---- with something in every field ---- */
+/* ---- filling ---- */
 
 static inline ProtobufCMessage *message_filled(struct fixture *fx,
                                                const ProtobufCMessageDescriptor *type,
@@ -64,7 +63,7 @@ static inline void field_fill(struct fixture *fx, const ProtobufCFieldDescriptor
     }
 }
 
-/* Whether the choice falls on this one of several alternatives, which take turns. */
+/* Whether the choice selects this alternative of a oneof, in rotation. */
 static inline bool is_chosen(const ProtobufCMessageDescriptor *type,
                              const ProtobufCFieldDescriptor *field, unsigned choice)
 {
@@ -81,7 +80,7 @@ static inline bool is_chosen(const ProtobufCMessageDescriptor *type,
     return choice % n == before;
 }
 
-/* choice: a number that decides which alternatives are there. */
+/* choice selects the alternatives of each oneof. */
 static inline ProtobufCMessage *message_filled(struct fixture *fx,
                                                const ProtobufCMessageDescriptor *type,
                                                unsigned choice, int depth)
@@ -119,7 +118,7 @@ static inline ProtobufCMessage *message_filled(struct fixture *fx,
 
 static inline void show_message(struct text *out, const ProtobufCMessage *message);
 
-/* Numbers without their signs: only whether they are the same matters. */
+/* Prints numbers as unsigned, since only equality matters. */
 static inline void show_field(struct text *out, const ProtobufCFieldDescriptor *field,
                               const void *at)
 {
@@ -164,8 +163,8 @@ static inline bool is_set(const ProtobufCFieldDescriptor *field, const uint8_t *
     }
 }
 
-/* The fields that are set, those of messages in braces: what a later version added is not
- * there. */
+/* Prints the fields that are set, with nested messages in braces. Fields added by a later
+ * version therefore do not appear. */
 static inline void show_message(struct text *out, const ProtobufCMessage *message)
 {
     const uint8_t *base = (const uint8_t *)message;

@@ -1,8 +1,6 @@
-/* What released versions said and left behind is still understood: frames of every type,
- * commands of every kind, logs and databases, as tests/compat/make-samples kept them.
- *
- * The same file, compiled with the released version, makes what it compares with: it does
- * so when MAKE_SAMPLES names the directory. */
+/* The frames, commands, Raft logs and databases of released versions, saved by
+ * tests/compat/make-samples, are still understood. Compiled with a released version and
+ * with MAKE_SAMPLES set to a directory, this file writes the samples. */
 #include <glob.h>
 
 #include "api/decode.h"
@@ -42,7 +40,7 @@ static const char *made(void)
     return getenv("MAKE_SAMPLES");
 }
 
-/* Those of each version, or of the one that they are being made of. */
+/* Checks the samples of each version, or of the version being sampled. */
 static void for_each_version(void (*check)(const char *dir))
 {
     glob_t found;
@@ -87,7 +85,7 @@ static struct slice read_file(const char *dir, const char *name)
     return slice_of(bytes, len);
 }
 
-/* What was told is, line by line, what the file says. */
+/* Compares the output with the file, line by line. */
 static void expect_file(const char *dir, const char *name)
 {
     const char *got = told.bytes;
@@ -113,7 +111,7 @@ static void expect_file(const char *dir, const char *name)
 
 /* ---- frames ---- */
 
-/* One of every type, and a Forward with a command of every kind. */
+/* Writes a frame of every type, and a Forward with every kind of command. */
 static void make_frames(const char *dir)
 {
     const ProtobufCMessageDescriptor *command = &kvd__command__command__descriptor;
@@ -197,7 +195,7 @@ static void unpack(const char *dir, const char *name)
     cr_assert_eq(system(command), 0);
 }
 
-/* Which kinds of commands are in the entry. */
+/* Prints the kinds of the entry's commands. */
 static void tell_kinds(struct slice payload)
 {
     const ProtobufCMessageDescriptor *type = &kvd__command__command__descriptor;
@@ -213,7 +211,7 @@ static void tell_kinds(struct slice payload)
     }
 }
 
-/* Applies what the state lacks of the log; tells the state hash behind each entry. */
+/* Applies the rest of the Raft log, and prints the state hash after each entry. */
 static void replay(void)
 {
     struct rig rig = {0};

@@ -17,7 +17,7 @@ static void keep_line(void *owner, const char *line)
     }
 }
 
-/* Three members whose logs hold next to nothing of what was applied. */
+/* Three members whose Raft logs keep almost no applied entries. */
 static void set_up(void)
 {
     said[0] = '\0';
@@ -56,7 +56,7 @@ static void put_some(uint32_t through, int from)
         snprintf(key, sizeof(key), "key%04d", i);
         cr_assert_eq(put(key, "value"), GRPC_OK, "%s", answer_text);
     }
-    run_ms(1500); /* durable, told, truncated */
+    run_ms(1500); /* durable, announced, truncated */
 }
 
 static void assert_has(uint32_t number, int i)
@@ -73,7 +73,7 @@ static void assert_equal(void)
 {
     uint64_t hash = 0;
 
-    run_ms(2500); /* hashes are told */
+    run_ms(2500); /* hashes are exchanged */
     for (uint32_t i = 1; i <= 3; i++) {
         struct node *node = members[i].node;
 
@@ -109,7 +109,7 @@ static void path_of_database(uint32_t number, char path[160])
     globfree(&found);
 }
 
-Test(snapshot_install, a_lost_database_comes_from_another_member)
+Test(snapshot_install, T a_lost_database_is_restored_from_another_member)
 {
     uint32_t number = follower();
 
@@ -127,7 +127,7 @@ Test(snapshot_install, a_lost_database_comes_from_another_member)
     assert_equal();
 }
 
-Test(snapshot_install, a_damaged_database_is_named_and_replaced)
+Test(snapshot_install, T a_damaged_database_is_reported_and_replaced)
 {
     uint32_t number = follower();
     char path[160];
@@ -147,7 +147,7 @@ Test(snapshot_install, a_damaged_database_is_named_and_replaced)
     assert_equal();
 }
 
-Test(snapshot_install, a_member_that_was_away_gets_what_the_log_lacks)
+Test(snapshot_install, T a_returning_member_gets_a_snapshot_for_truncated_entries)
 {
     uint32_t number = follower();
 
@@ -164,13 +164,13 @@ Test(snapshot_install, a_member_that_was_away_gets_what_the_log_lacks)
 }
 
 Test(snapshot_install,
-     a_member_that_lags_serves_from_its_old_state_until_the_new_one_is_there)
+     T a_lagging_member_serves_its_old_state_until_the_snapshot_arrives)
 {
     uint32_t number = follower();
 
     put_some(leader_number(), 0);
     sim_host_freeze(members[number].host, sim_world_now(world) + 10 * SIM_S);
-    run_ms(5000); /* the others give its links up: nothing waits for it there */
+    run_ms(5000); /* the others drop its links and queued frames */
     put_some(leader_number(), PAIRS);
     put_some(leader_number(), 2 * PAIRS);
     cr_assert_eq(kv_applied_index(members[number].node->kv) + 2 * PAIRS,
@@ -186,7 +186,7 @@ Test(snapshot_install,
     assert_equal();
 }
 
-Test(snapshot_install, a_member_without_a_state_says_why_it_does_not_answer)
+Test(snapshot_install, T a_member_without_a_state_reports_why_it_does_not_serve)
 {
     uint32_t number = follower();
     struct health health;
@@ -194,7 +194,7 @@ Test(snapshot_install, a_member_without_a_state_says_why_it_does_not_answer)
     put_some(leader_number(), 0);
     for (uint32_t i = 1; i <= 3; i++) {
         if (i != number) {
-            /* Nobody has room for a copy: none is to be had. */
+            /* No member has disk space for a snapshot. */
             members[i].node->snapshot_install.copy.failed_ms = UINT64_MAX / 2;
             snprintf(members[i].node->snapshot_install.copy.err.text, ERR_TEXT_MAX,
                      "no room");
@@ -215,9 +215,9 @@ Test(snapshot_install, a_member_without_a_state_says_why_it_does_not_answer)
     cr_assert_not(node_ready(members[number].node));
 }
 
-/* One was away when the others truncated; of these, one lost its database, one is down.
- */
-Test(snapshot_install, a_state_that_is_too_old_is_not_copied_for_nothing)
+/* One member missed a log truncation. Of the others, one lost its database and one is
+ * down. */
+Test(snapshot_install, T a_snapshot_that_would_be_too_old_is_not_created)
 {
     uint32_t lost = leader_number();
     uint32_t away = lost % 3 + 1;
@@ -244,7 +244,7 @@ Test(snapshot_install, a_state_that_is_too_old_is_not_copied_for_nothing)
     assert_equal();
 }
 
-Test(snapshot_install, a_member_whose_rows_rot_fetches_the_state_by_itself)
+Test(snapshot_install, T a_member_with_corrupt_rows_requests_a_snapshot)
 {
     uint32_t number = follower();
 
@@ -258,7 +258,7 @@ Test(snapshot_install, a_member_whose_rows_rot_fetches_the_state_by_itself)
     assert_has(number, 0);
 }
 
-Test(snapshot_install, a_leader_whose_rows_rot_hands_over_before_it_fetches)
+Test(snapshot_install, T a_leader_with_corrupt_rows_transfers_leadership_first)
 {
     uint32_t number = leader_number();
 
@@ -273,7 +273,7 @@ Test(snapshot_install, a_leader_whose_rows_rot_hands_over_before_it_fetches)
     assert_has(number, PAIRS);
 }
 
-Test(snapshot_install, two_members_fetch_at_once)
+Test(snapshot_install, T two_members_receive_snapshots_concurrently)
 {
     uint32_t leader = leader_number();
 
@@ -299,7 +299,7 @@ Test(snapshot_install, two_members_fetch_at_once)
     assert_equal();
 }
 
-Test(snapshot_install, a_fetched_state_is_found_at_the_next_start)
+Test(snapshot_install, T an_installed_snapshot_survives_a_restart)
 {
     uint32_t number = follower();
 
@@ -317,8 +317,8 @@ Test(snapshot_install, a_fetched_state_is_found_at_the_next_start)
     assert_equal();
 }
 
-/* Wherever a kill meets it, the next start goes on, and ends with the same state. */
-Test(snapshot_install, a_kill_at_any_moment_of_it_is_harmless, .timeout = 120)
+/* After a kill at any point, the next start resumes and reaches the same state. */
+Test(snapshot_install, T a_kill_at_any_point_of_an_installation_is_safe, .timeout = 120)
 {
     uint32_t number = follower();
 

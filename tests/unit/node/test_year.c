@@ -1,8 +1,6 @@
-/* A year of puts with the settings that a new cluster has: nobody compacts, and the store
- * is never out of space.
- *
- * Time is simulated. The member is let to turn every 40 seconds only, which is how a
- * year fits into a test; what it writes in that year is many times its quota. */
+/* A year of puts with default settings and no manual compaction never exhausts the quota,
+ * although it writes many times as much. Time is simulated, with one event-loop iteration
+ * every 40 seconds. */
 #include <inttypes.h>
 
 #include "base/minmax.h"
@@ -33,13 +31,13 @@ static uint64_t rested_deadline(void *owner)
 static const struct sim_program rested_program = {member_turn, rested_deadline,
                                                   member_fatal};
 
-/* Nothing is cut off here, and each turn looks like a long sleep, which is noted. */
+/* This test has no crashes, and each iteration is journaled as a long suspension. */
 static int sync_nothing(struct disk_file *file)
 {
     return 0;
 }
 
-/* An election timeout of the longest kind: cluster time counts no longer pauses. */
+/* Uses the longest election timeout, since cluster time ignores longer pauses. */
 static void one(void)
 {
     open_world(1);

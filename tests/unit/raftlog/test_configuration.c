@@ -1,4 +1,4 @@
-/* Members that come and go, one at a time. */
+/* Members that join and leave, one at a time. */
 #include "tests/unit/raftlog/log_rig.h"
 
 static struct log_rig rig;
@@ -116,8 +116,8 @@ Test(configuration, a_learner_does_not_count)
     cr_assert_eq(raftlog_transfer(rig.members[1].log, 2), ERR_UNSUPPORTED);
 }
 
-/* The only voter promotes another one and dies before that one hears of it: from then on
- * it needs a vote of a member that does not know that it has one. */
+/* The only voter promotes a learner and dies before the learner receives that entry. It
+ * then needs the vote of a member that does not know that it is a voter. */
 Test(configuration, a_member_votes_before_it_learns_of_its_promotion)
 {
     open_with_first("r7", 1);
@@ -180,7 +180,8 @@ Test(configuration, a_restart_recovers_the_configuration)
     expect_members(2, "123?");
 }
 
-/* What only the survivor has counts as committed: others may have acknowledged it. */
+/* Entries that only the survivor has count as committed: they may have been
+ * acknowledged. */
 Test(configuration, a_forced_single_member_keeps_its_whole_log)
 {
     uint64_t leader;

@@ -1,4 +1,4 @@
-/* Hand-overs of leadership. */
+/* Leadership transfers. */
 #include "tests/unit/raftlog/log_rig.h"
 
 static struct log_rig rig;
@@ -81,7 +81,7 @@ Test(transfer, entries_in_flight_do_not_delay_it)
     cr_assert_eq(rig.members[leader].applied, rig.members[other].applied);
 }
 
-/* The leader's first word to take over is lost. */
+/* Drops the leader's first TimeoutNow message. */
 static bool loses_the_first(struct log_rig *r, uint64_t from, uint64_t to,
                             const struct link_frame *frame)
 {

@@ -1,7 +1,7 @@
-/* Requests over HTTP/2 that are no calls of gRPC, as text of HTTP/1. */
+/* Non-gRPC requests over HTTP/2, translated to HTTP/1 text. */
 #include "tests/unit/wire/raw.h"
 
-/* What a browser sends. */
+/* A header block as a browser sends it. */
 static struct buf block_of(const char *method, const char *path)
 {
     struct buf block = BUF_INIT(1 * MIB);
@@ -21,7 +21,7 @@ static void ask(struct raw *raw, struct buf *block, int flags)
     raw_collect(raw);
 }
 
-Test(web, a_page_is_asked_for_and_answered)
+Test(web, T a_request_is_delivered_and_answered)
 {
     struct raw *raw = raw_open();
     struct buf block = block_of("GET", "/health?serializable=true");
@@ -57,7 +57,7 @@ Test(web, a_host_field_is_dropped_only_if_it_repeats_the_authority)
     raw_close(raw);
 }
 
-Test(web, a_body_has_the_length_that_was_said)
+Test(web, T a_body_must_have_its_declared_length)
 {
     static const struct {
         const char *length;
@@ -92,7 +92,7 @@ Test(web, a_body_has_the_length_that_was_said)
     }
 }
 
-/* What would be another request, or another field, once it is text. */
+/* Bytes that would start another request or field in the text form. */
 Test(web, bytes_that_would_split_the_text_reset_the_stream)
 {
     static const char *const rows[][2] = {
@@ -123,7 +123,7 @@ Test(web, bytes_that_would_split_the_text_reset_the_stream)
     }
 }
 
-Test(web, how_a_body_is_sent_is_not_handed_on)
+Test(web, T transfer_fields_are_not_forwarded)
 {
     struct raw *raw = raw_open();
     struct buf block = block_of("GET", "/version");
@@ -137,7 +137,7 @@ Test(web, how_a_body_is_sent_is_not_handed_on)
     raw_close(raw);
 }
 
-Test(web, who_asks_for_a_page_is_known_before_it_is_answered)
+Test(web, T a_web_request_is_detected_from_its_first_frames)
 {
     struct raw *raw = raw_open();
     struct buf block = block_of("GET", "/readyz");

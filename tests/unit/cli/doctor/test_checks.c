@@ -1,6 +1,4 @@
-/* What follows from the answers of members, for what a test cannot easily do to real
- * ones.
- */
+/* Findings from member reports, for conditions that are hard to cause on real members. */
 #include "cli/doctor/checkup.h"
 
 #include <criterion/criterion.h>
@@ -23,7 +21,7 @@ static Etcdserverpb__MemberListResponse members =
 static struct sources sources = {.items = items, .n = 3, .members = &members};
 static struct findings findings;
 
-/* Three members that are well. */
+/* Three healthy members. */
 static void setup(void)
 {
     static const char *const names[] = {"m1", "m2", "m3"};

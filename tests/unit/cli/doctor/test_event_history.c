@@ -1,4 +1,4 @@
-/* The notes of members with different clocks become one story. */
+/* Merging the journals of members with different clocks into one history. */
 #include "cli/doctor/event_history.h"
 
 #include <criterion/criterion.h>

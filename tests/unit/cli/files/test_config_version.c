@@ -1,4 +1,4 @@
-/* Names and notes of what a host has. */
+/* Names and notes of a host's configuration version. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 

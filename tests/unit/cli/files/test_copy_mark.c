@@ -1,4 +1,4 @@
-/* What a folder is a copy of. */
+/* The mark that records the source of a directory. */
 #include <criterion/criterion.h>
 
 #include "base/limits.h"

@@ -1,4 +1,4 @@
-/* Folders are told apart by what is in them. */
+/* Directory digests depend on the content. */
 #include <criterion/criterion.h>
 
 #include "cli/files/file_digest.h"

@@ -1,4 +1,4 @@
-/* Modes of files from the note of a release. */
+/* File modes from a release's note. */
 #include <criterion/criterion.h>
 
 #include "cli/files/file_modes.h"

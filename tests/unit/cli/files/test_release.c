@@ -1,4 +1,4 @@
-/* When a release is whole. */
+/* When a release is complete. */
 #include <criterion/criterion.h>
 
 #include "base/limits.h"

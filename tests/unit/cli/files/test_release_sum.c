@@ -1,4 +1,4 @@
-/* The sum of a release is the one that sha256sum gives. */
+/* A release's checksum matches that of sha256sum. */
 #include <criterion/criterion.h>
 
 #include "cli/files/release_sum.h"

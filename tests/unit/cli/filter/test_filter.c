@@ -1,4 +1,4 @@
-/* Which files are filtered, and what they are called then. */
+/* Which files are filtered, and their output names. */
 #include <criterion/criterion.h>
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* Commands that make one file of another. */
+/* Commands that transform a file. */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <stdio.h>

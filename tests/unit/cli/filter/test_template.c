@@ -1,4 +1,4 @@
-/* Templates, with values out of a table. */
+/* Templates rendered with values from a table. */
 #include <criterion/criterion.h>
 
 #include "base/limits.h"

@@ -66,7 +66,7 @@ Test(mirror_lock_queues, an_ordered_queue_is_unchanged)
 Test(mirror_lock_queues, keys_from_a_wrong_position_on_are_recreated)
 {
     add("a/1", 10, 7);
-    add("a/2", 20, 5); /* it left and came back */
+    add("a/2", 20, 5); /* it left and rejoined the queue */
     add("a/3", 30, 9);
     add("b/1", 20, 1);
     cr_assert_str_eq(plan(), "(a/2)(a/3)");

@@ -1,4 +1,4 @@
-/* Text that people wrote in lines of any length fits the terminal. */
+/* Text is rewrapped to the terminal's width. */
 #include "cli/print/fill.h"
 
 #include <criterion/criterion.h>

@@ -1,4 +1,4 @@
-/* How releases are named, and which of them were taken back. */
+/* How releases are named, and which were rolled back. */
 #include <criterion/criterion.h>
 
 #include "base/limits.h"

@@ -1,4 +1,4 @@
-/* Differences as people and programs read them. */
+/* Human-readable and machine-readable diffs. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -78,7 +78,7 @@ Test(diff, without_diff_only_names_are_printed)
     cr_assert(diff.no_program);
 }
 
-/* More than one process compares at once. */
+/* More files than one process compares at a time. */
 Test(diff, many_files_are_printed_in_order)
 {
     char path[16], left[32], right[32], expected[160];

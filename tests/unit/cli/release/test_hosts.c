@@ -1,4 +1,4 @@
-/* What is made of the reports of hosts. */
+/* Interpretation of host reports. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 

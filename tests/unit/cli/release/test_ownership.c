@@ -1,4 +1,4 @@
-/* Which keys under a prefix are an import's own. */
+/* Which keys under a prefix belong to an import. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
@@ -23,7 +23,7 @@ static void stop(void)
 
 TestSuite(owned, .init = start, .fini = stop);
 
-/* The ranges that are ours after these keys were seen, as text; "+" is a zero byte. */
+/* Returns the owned ranges after seeing these keys, as text; "+" is a zero byte. */
 static const char *ranges_after(const char *const *keys)
 {
     static char text[500];

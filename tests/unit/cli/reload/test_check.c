@@ -1,4 +1,4 @@
-/* Commands that judge a configuration. */
+/* Commands that validate a configuration. */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <signal.h>

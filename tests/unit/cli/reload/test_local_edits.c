@@ -1,4 +1,4 @@
-/* Folders that somebody edits. */
+/* Detection of local edits to a directory. */
 #include "cli/reload/local_edits.h"
 
 #include <poll.h>
@@ -27,7 +27,7 @@ static void stop(void)
 
 TestSuite(local_edits, .init = start, .fini = stop);
 
-/* NULL: nothing was told for a while. */
+/* Returns NULL if nothing is reported in time. */
 static char *told(int wait_ms)
 {
     struct pollfd fd = {.fd = local_edits_fd(edited), .events = POLLIN};

@@ -1,4 +1,4 @@
-/* Values of templates, in a file. */
+/* Template values saved in a file. */
 #include "cli/reload/saved_values.h"
 
 #include "base/limits.h"

@@ -1,4 +1,4 @@
-/* Variables of a program out of files. */
+/* Environment variables read from files. */
 #include <criterion/criterion.h>
 #include <sys/stat.h>
 

@@ -1,4 +1,4 @@
-/* The variable that tells a command under which locks it runs. */
+/* The environment variable that lists the locks held around a command. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Long answers come in pages, between which the store goes on. */
+/* Long replies are built in pages, between which the store applies commands. */
 #include "tests/unit/kv/leases.h"
 
 enum { KEYS = 20000, LEASES = LIMIT_LEASES_SORTED + 1000 };
@@ -69,7 +69,7 @@ Test(lease_read, each_of_many_keys_is_listed_once)
     cr_assert_eq(status, API_OK);
     cr_assert_not_null(scan);
     while (kv_scan_step(scan, &status, (ProtobufCMessage **)&res) == 0) {
-        /* Some go, and some come, which are behind and may be told. */
+        /* Deletes some keys and adds others after the cursor, which may be returned. */
         commands[0] = put_of(pages, 0);
         for (int i = 1; i < 10; i++) {
             commands[i] = put_of(KEYS + 10 * pages + i, 7);

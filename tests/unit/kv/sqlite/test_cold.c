@@ -167,7 +167,7 @@ Test(cold, revision_at_reads_in_the_background)
     Kvd__V1__RevisionAtResponse *response = NULL;
     struct kv_scan *scan = NULL;
 
-    req->at_ms = -1; /* before all rows, whose time is not known: 0 */
+    req->at_ms = -1; /* before all rows; their time is unknown: 0 */
     cr_assert_eq(kv_moment(fx.kv, req, &fx.arena, &response, &scan), API_OK);
     cr_expect_gt(finish(scan, (ProtobufCMessage **)&response), 0);
     cr_expect_eq(response->revision, 1);

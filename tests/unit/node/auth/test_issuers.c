@@ -1,5 +1,5 @@
-/* Which user the claims of a good token make, and when it is none. How keys are read and
- * exchanged, and what clients are told: tests/cluster/test_issuers.py. */
+/* Mapping a valid token's claims to a user. tests/cluster/test_issuers.py covers loading
+ * and rotating keys, and the errors that clients see. */
 #include "node/auth/issuers.h"
 
 #include <criterion/criterion.h>
@@ -61,7 +61,7 @@ static void read_with(const char *rules)
     cr_assert_eq(issuers_read(&issuers, file_path, &err), 0, "%s", err.text);
 }
 
-/* The claims are behind those that each token has. */
+/* The claims are appended to the standard ones. */
 static enum api_status check(const char *claims, struct issuers_claims *out)
 {
     struct buf token = BUF_INIT(4096);

@@ -1,4 +1,4 @@
-/* The line of passwords: its order, its end, and what is known without work. */
+/* The password queue: order, cancellation and cached results. */
 #include "node/auth/password_queue.h"
 
 #include <criterion/criterion.h>
@@ -33,7 +33,7 @@ static void on_done(struct password_job *job)
     done[n_done++] = job;
 }
 
-/* As many bcrypts as it takes; those that wait for one have no job of their own. */
+/* Runs all bcrypt jobs. Followers have no job of their own. */
 static size_t run_all(void)
 {
     size_t n = 0;
@@ -70,7 +70,7 @@ static enum passwords_answer submit(struct password_job *job, const char *client
     return passwords_submit(&passwords, job, password);
 }
 
-/* How many bcrypts that took: whether it is known. */
+/* Returns the number of bcrypt runs, which is 0 for a cached result. */
 static size_t compare(const char *password, const char *hash, bool *matches)
 {
     struct password_job job;
@@ -92,7 +92,7 @@ static bool matches(const char *password, const char *hash)
 
 /* ---- right and wrong ---- */
 
-Test(passwords, what_was_hashed_matches_later)
+Test(passwords, T a_hashed_password_matches)
 {
     char hash[PASSWORD_HASH_LEN + 1];
 
@@ -104,7 +104,7 @@ Test(passwords, what_was_hashed_matches_later)
     cr_assert_not(matches("secret", "plain"));
 }
 
-Test(passwords, one_that_is_too_long_matches_nothing)
+Test(passwords, T an_overlong_password_matches_nothing)
 {
     char longest[PASSWORD_MAX + 20];
     char hash[PASSWORD_HASH_LEN + 1];
@@ -118,7 +118,7 @@ Test(passwords, one_that_is_too_long_matches_nothing)
     cr_assert_not(matches(longest, hash));
 }
 
-Test(passwords, what_was_found_is_known_until_nobody_asked_for_long)
+Test(passwords, T results_are_cached_until_long_unused)
 {
     static const char *const tried[] = {"secret", "wrong"};
     char hash[PASSWORD_HASH_LEN + 1];
@@ -141,7 +141,7 @@ Test(passwords, what_was_found_is_known_until_nobody_asked_for_long)
     }
 }
 
-Test(passwords, users_that_are_none_are_remembered_as_others_are)
+Test(passwords, T unknown_users_are_cached_like_others)
 {
     struct password_job job;
 
@@ -153,11 +153,11 @@ Test(passwords, users_that_are_none_are_remembered_as_others_are)
     cr_assert_eq(run_all(), 1);
 }
 
-/* ---- the line ---- */
+/* ---- the queue ---- */
 
 #define MANY 1000
 
-Test(passwords, equal_ones_are_compared_once)
+Test(passwords, T identical_jobs_are_compared_once)
 {
     static struct password_job jobs[MANY];
     char hash[PASSWORD_HASH_LEN + 1];
@@ -200,7 +200,7 @@ Test(passwords, addresses_take_turns_and_leave_room_for_others)
     cr_assert_eq(done[4], &many[1]);
 }
 
-Test(passwords, who_guesses_is_slowed_down_and_nobody_else)
+Test(passwords, T only_the_guessing_client_is_rate_limited)
 {
     char hash[PASSWORD_HASH_LEN + 1];
     struct password_job job;
@@ -228,7 +228,7 @@ Test(passwords, who_guesses_is_slowed_down_and_nobody_else)
     run_all();
 }
 
-Test(passwords, right_ones_are_no_guesses)
+Test(passwords, T correct_passwords_do_not_count_as_guesses)
 {
     char hash[PASSWORD_HASH_LEN + 1];
     bool yes;
@@ -241,17 +241,17 @@ Test(passwords, right_ones_are_no_guesses)
     }
 }
 
-Test(passwords, who_leaves_costs_nothing)
+Test(passwords, T a_canceled_job_costs_nothing)
 {
     struct password_job jobs[6];
 
     for (size_t i = 0; i < 6; i++) {
         submit(&jobs[i], "10.0.0.1", "app", i < 3 ? "x" : i < 5 ? "y" : "z", "");
     }
-    passwords_leave(&jobs[0]); /* at work: its memory is needed */
+    passwords_leave(&jobs[0]); /* running: its memory is in use */
     cr_assert_eq(n_done, 0);
     passwords_leave(&jobs[1]);
-    passwords_leave(&jobs[3]); /* its place is the next one's */
+    passwords_leave(&jobs[3]); /* its follower replaces it */
     passwords_leave(&jobs[5]);
     cr_assert_eq(n_done, 3);
     cr_assert_eq(run_all(), 2);

@@ -1,5 +1,5 @@
-/* Files of keys as providers publish them: what is taken, left out, and refused. Tokens
- * that are signed with such keys: tests/cluster/test_issuers.py. */
+/* Key files as providers publish them: which keys are accepted, skipped and rejected.
+ * tests/cluster/test_issuers.py covers tokens signed with them. */
 #include "node/auth/trusted_keys.h"
 
 #include <criterion/criterion.h>

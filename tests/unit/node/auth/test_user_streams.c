@@ -1,4 +1,5 @@
-/* Whose calls end when a password changes, a user goes, or another state comes. */
+/* Which calls end when a password changes, a user is deleted, or a snapshot is
+ * installed. */
 #include "node/auth/user_streams.h"
 
 #include "api/cluster_version.h"

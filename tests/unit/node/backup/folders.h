@@ -1,4 +1,4 @@
-/* A folder under build/ for tests of backups, removed at their end. */
+/* A temporary directory under build/ for backup tests. */
 #ifndef KVD_TESTS_UNIT_NODE_BACKUP_FOLDERS_H
 #define KVD_TESTS_UNIT_NODE_BACKUP_FOLDERS_H
 
@@ -19,7 +19,7 @@ static struct err err;
 
 static inline void folder_make(void)
 {
-    signal(SIGPIPE, SIG_IGN); /* as in all that writes backups */
+    signal(SIGPIPE, SIG_IGN); /* as in every backup writer */
     mkdir("build", 0777);
     mkdir("build/backup-tests", 0777);
     snprintf(folder, sizeof(folder), "build/backup-tests/XXXXXX");
@@ -34,7 +34,7 @@ static inline void folder_remove(void)
     cr_assert_eq(system(command), 0);
 }
 
-/* A path in it, until the next call but three. */
+/* Returns a path in it, valid during the next three calls. */
 static inline const char *in_folder(const char *name)
 {
     static char paths[4][256];

@@ -1,4 +1,4 @@
-/* A store, a copy of it as a member makes it, and what a backup says of that. */
+/* A store, its snapshot as a member creates it, and the backup's metadata. */
 #ifndef KVD_TESTS_UNIT_NODE_BACKUP_STORES_H
 #define KVD_TESTS_UNIT_NODE_BACKUP_STORES_H
 

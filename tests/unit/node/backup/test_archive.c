@@ -52,7 +52,8 @@ static void tear_down(void)
 
 TestSuite(archive, .init = set_up, .fini = tear_down);
 
-/* Reads so many bytes of it; how many entries came, rc gets what ended it. */
+/* Reads the first len bytes. Returns the number of entries, and the final result in
+ * *rc. */
 static uint64_t read_all(size_t len, int *rc)
 {
     int fd = open(in_folder("a"), O_RDWR | O_CREAT | O_TRUNC, 0600);
@@ -110,7 +111,7 @@ Test(archive, damage_is_reported_with_its_offset)
 
     at[ARCHIVE_ABOUT_SIZE + 60] ^= 1;
     refused(buf_len(&bytes), "a.log is damaged at offset 512, in entry 10");
-    at[ARCHIVE_ABOUT_SIZE + 4] ^= 0x80; /* a length that no entry has */
+    at[ARCHIVE_ABOUT_SIZE + 4] ^= 0x80; /* an impossible length */
     at[ARCHIVE_ABOUT_SIZE + 7] ^= 0x80;
     refused(buf_len(&bytes), "damaged at offset 512");
     at[40] ^= 1;

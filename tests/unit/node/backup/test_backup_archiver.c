@@ -65,7 +65,7 @@ static size_t n_archives(void)
     return n;
 }
 
-/* All entries up to last are there, each once or more, and whole. */
+/* Checks that every entry up to last is archived intact, at least once. */
 static void check(uint64_t last)
 {
     struct backup_folder found;
@@ -128,7 +128,7 @@ Test(backup_archiver, entries_missing_from_the_log_are_a_gap)
     const struct store_anchor anchor = {.index = 50, .term = 1};
 
     rig_append_stored(&rig, 1, 20, 1);
-    store_truncate_prefix(rig.store, &anchor); /* a state came from elsewhere */
+    store_truncate_prefix(rig.store, &anchor); /* a snapshot was installed */
     rig_append_stored(&rig, 51, 60, 1);
     cr_assert_eq(take(60), ERR_NOT_FOUND);
     cr_assert_eq(n_archives(), 0);

@@ -16,7 +16,7 @@
 static uint8_t *file;
 static struct err err;
 
-/* A backup of a database whose pages say nothing. */
+/* A backup of a database with meaningless pages. */
 static void set_up(void)
 {
     struct backup_about about = {.revision = 12, .keys = 3, .size = SIZE};

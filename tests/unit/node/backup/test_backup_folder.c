@@ -24,7 +24,7 @@ Test(backup_folder, archives_extend_a_snapshot_up_to_the_first_gap)
     file_make("20261223T100000.000Z-r10-i20.db", "");
     file_make("20261223T100000.500Z-r11-i15-22.log", "");
     file_make("20261223T100001.000Z-r12-i23-23.log", "");
-    file_make("20261223T100002.000Z-r14-i23-30.log", ""); /* took in the one before */
+    file_make("20261223T100002.000Z-r14-i23-30.log", ""); /* includes the previous one */
     file_make("20261223T100003.000Z-r17-i32-40.log", ""); /* 31 is missing */
     file_make("20261223T110000.000Z-r16-i35.db", "");
     file_make("LOCK", "");

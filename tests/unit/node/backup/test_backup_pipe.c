@@ -23,7 +23,7 @@ Test(backup_pipe, filters_a_file)
     close(fd);
     close(file);
     cr_assert_eq(backup_pipe_close(&pipe_, &err), 0);
-    cr_assert_eq(backup_pipe_close(&pipe_, &err), 0); /* again is fine */
+    cr_assert_eq(backup_pipe_close(&pipe_, &err), 0); /* closing twice is safe */
 }
 
 Test(backup_pipe, a_failure_is_reported)

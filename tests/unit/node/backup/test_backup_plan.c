@@ -8,7 +8,7 @@
 
 #define HOUR 3600000
 
-/* Two states, and what leads from each to the other and beyond. */
+/* Two backups, with archives between and after them. */
 static void set_up(void)
 {
     setenv("TZ", "UTC", 1);
@@ -158,7 +158,7 @@ Test(backup_plan, a_directory_without_backups_is_rejected)
     cr_assert_not_null(strstr(err.text, "contains no kvd backup"), "%s", err.text);
 }
 
-/* ---- what stays, what is due ---- */
+/* ---- retention and schedule ---- */
 
 static struct backup_file states[8];
 static const struct backup_folder of = {.states = states};
@@ -183,7 +183,8 @@ Test(backup_plan, retention_keeps_days_and_never_loses_the_newest)
 {
     keeps(3, (int[]){0, 24, 48, 72, 96}, 5, "--+++");
     keeps(1, (int[]){0, 1}, 2, "-+");
-    /* Those that closed gaps take no day's place, and there are not too many. */
+    /* Backups that closed gaps do not replace a daily one, and their number is
+     * bounded. */
     keeps(2, (int[]){0, 24, 48, 49, 50, 51}, 6, "-+-+++");
     keeps(3, (int[]){0, 24, 25, 48}, 4, "++++");
 }
@@ -202,6 +203,6 @@ Test(backup_plan, a_backup_is_due_once_per_interval_at_the_members_offset)
     for (int64_t at = now; at < now + day; at += HOUR) {
         due += backup_is_due(&some, 7 * HOUR, day, at);
     }
-    cr_assert_eq(due, 7); /* from seven hours before the end of the day on */
+    cr_assert_eq(due, 7); /* from seven hours before midnight */
     cr_assert(backup_is_due(&some, 7 * HOUR, day, now + day));
 }

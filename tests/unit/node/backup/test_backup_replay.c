@@ -8,7 +8,7 @@
 static struct kv *restored;
 static char path[128];
 
-/* What the store does after the copy goes into an archive, too. */
+/* Archives the entries applied after the snapshot. */
 static void archive_rest(uint64_t hash)
 {
     struct buf bytes = BUF_INIT(8 * MIB);

@@ -1,5 +1,5 @@
-/* --backup-sync: the command runs for what is new, once at a time, and again when it
- * failed. */
+/* --backup-sync: the command runs for new files, one at a time, and is retried on
+ * failure. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,7 +25,7 @@ static void remove_folder(void)
 
 TestSuite(backup_sync, .init = make_folder, .fini = remove_folder);
 
-/* Until the command has ended; what that came to. */
+/* Waits for the command to exit and returns its result. */
 static int finish(struct backup_sync *sync, uint64_t change, int64_t now_ms)
 {
     struct err err;

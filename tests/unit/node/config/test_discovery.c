@@ -1,5 +1,4 @@
-/* Members out of SRV records: which one is this member, and what the others are called.
- */
+/* Members from SRV records: identifying this member and naming the others. */
 #include "node/config/discovery.h"
 
 #include <criterion/criterion.h>

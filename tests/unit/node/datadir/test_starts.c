@@ -61,7 +61,7 @@ Test(starts, very_old_starts_are_dropped_and_accepted)
     cr_assert(knows(10, 99));
 }
 
-/* Nobody was shown a start that is not in the list when the next one begins. */
+/* Every start that was sent to a peer is in the list at the next start. */
 Test(starts, a_crash_leaves_the_old_or_the_new_list)
 {
     uint64_t known = 0;

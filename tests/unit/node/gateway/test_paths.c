@@ -1,4 +1,4 @@
-/* The table of paths against the table of methods. */
+/* Checks the table of JSON paths against the table of methods. */
 #include "node/gateway/paths.h"
 
 #include <criterion/criterion.h>
@@ -34,7 +34,7 @@ Test(paths, each_path_maps_to_a_method_of_its_kind)
 
 Test(paths, every_etcd_and_kvd_method_has_a_path)
 {
-    bool has_path[RPC_NMETHODS] = {[RPC_KV_RangeStream] = true}; /* neither has etcd */
+    bool has_path[RPC_NMETHODS] = {[RPC_KV_RangeStream] = true}; /* as in etcd */
 
     for (size_t i = 0; gateway_path_at(i) != NULL; i++) {
         has_path[method_of(gateway_path_at(i))] = true;

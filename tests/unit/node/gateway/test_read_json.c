@@ -1,4 +1,4 @@
-/* JSON as clients write it, and back: every message survives the way to JSON and back. */
+/* Parsing of clients' JSON. Every message survives a round trip through JSON. */
 #include "node/gateway/read_json.h"
 
 #include <criterion/criterion.h>
@@ -10,7 +10,7 @@
 #include "tests/unit/api/messages.h"
 #include "tests/unit/node/gateway/to_json.h"
 
-#define ROUNDS 40 /* of each message of etcd's API */
+#define ROUNDS 40 /* per message of etcd's API */
 
 static struct arena arena = {.max = 64 * MIB};
 static struct err err;
@@ -22,7 +22,7 @@ static void close_all(void)
 
 TestSuite(read_json, .fini = close_all);
 
-/* ---- the way there and back ---- */
+/* ---- round trips ---- */
 
 static void goes_and_comes_back(const ProtobufCMessageDescriptor *type, unsigned seed)
 {
@@ -60,7 +60,7 @@ Test(read_json, every_message_round_trips_through_json)
     }
 }
 
-/* ---- what clients write ---- */
+/* ---- client input ---- */
 
 static const ProtobufCMessage *read(const ProtobufCMessageDescriptor *type,
                                     const char *json)

@@ -1,4 +1,5 @@
-/* A store at its quota: what still works, who hears of it, and how it ends. */
+/* A store at its quota: what still works, where the alarm is reported, and how it
+ * clears. */
 #include "node/health/alarms.h"
 
 #include <inttypes.h>
@@ -15,7 +16,7 @@ static void three(void)
 
 TestSuite(alarms, .init = three, .fini = close_lockers, .timeout = 60);
 
-/* Of all members: each judges by its own. */
+/* Sets it on all members, since each checks its own. */
 static void set_quota(int64_t bytes)
 {
     for (uint32_t i = 1; i <= n_members; i++) {

@@ -1,4 +1,4 @@
-/* The notice before the quota is used up. */
+/* The warning before the quota is exhausted. */
 #include "tests/unit/node/members.h"
 
 static char said[4096];

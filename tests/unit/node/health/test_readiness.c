@@ -1,4 +1,4 @@
-/* Whom a member lets in that has not caught up, or nobody to catch up with. */
+/* Which clients a member admits while it is catching up or has no quorum. */
 #include "node/health/readiness.h"
 
 #include <errno.h>
@@ -43,7 +43,7 @@ static void remove_files(const char *which)
     cr_assert_eq(system(command), 0);
 }
 
-/* A cluster with the key k, of which only the first member is there. */
+/* A cluster with the key k, in which only the first member runs. */
 static void leave_one(void)
 {
     cr_assert_eq(put("k", "v"), GRPC_OK);
@@ -117,7 +117,7 @@ Test(readiness, a_waiting_write_completes_once_there_is_a_leader)
     cr_assert_eq(wait_answer(), GRPC_OK, "%s", answer_text);
 }
 
-/* Whoever reads from it would take what is not there for the truth. */
+/* A client would mistake its missing keys for deleted ones. */
 static void assert_serves_nobody(void)
 {
     connect_to(1);
@@ -163,7 +163,7 @@ Test(readiness, a_state_that_is_being_rebuilt_is_not_served)
     cr_assert_eq(get("k", true), GRPC_OK, "%s", answer_text);
 }
 
-/* Where a leader is, another member serves sooner than this one. */
+/* If there is a leader, another member can serve sooner than this one. */
 Test(readiness, grpc_clients_wait_while_a_member_catches_up)
 {
     uint32_t late;
@@ -198,7 +198,7 @@ Test(readiness, health_changes_reach_clients)
     cr_assert_not(answered);
 }
 
-/* ---- a member that slept ---- */
+/* ---- a paused member ---- */
 
 static uint32_t watched_follower(void)
 {
@@ -258,7 +258,7 @@ static void begin_put(void)
     begin("/etcdserverpb.KV/Put", &req, NULL, 30000);
 }
 
-/* Its first news may be the write, and then that the way to the leader is gone. */
+/* It may see the write first, and the loss of its leader connection after that. */
 Test(readiness, a_write_sent_during_a_pause_completes_afterward)
 {
     for (int i = 0; i < 100; i++) {
@@ -291,7 +291,7 @@ Test(readiness, a_member_paused_during_a_write_waits_for_its_result)
     cr_assert_eq(answer_code, GRPC_OK, "%s", answer_text);
 }
 
-/* At any moment on the way of the question. */
+/* The pause may come at any point of the read. */
 Test(readiness, a_member_paused_during_a_read_waits_for_its_read_index)
 {
     Etcdserverpb__RangeRequest req = ETCDSERVERPB__RANGE_REQUEST__INIT;

@@ -36,7 +36,7 @@ static size_t slots_with(size_t n)
     return slots.n_max;
 }
 
-Test(slots, members_have_theirs_at_any_limit)
+Test(slots, T peers_have_reserved_slots_at_any_limit)
 {
     cr_assert_eq(slots_with(0), LIMIT_CONNECTIONS);
     cr_assert_eq(slots_with(1 << 20), LIMIT_CONNECTIONS);
@@ -50,7 +50,7 @@ Test(slots, members_have_theirs_at_any_limit)
     close_places();
 }
 
-Test(slots, who_was_idle_longest_gives_way)
+Test(slots, T the_longest_idle_connection_is_evicted)
 {
     struct conn_slot few[4];
 
@@ -80,7 +80,7 @@ Test(slots, who_was_idle_longest_gives_way)
     close_places();
 }
 
-Test(slots, of_the_address_that_has_most_one_gives_way_at_once)
+Test(slots, T the_address_with_most_connections_loses_one_immediately)
 {
     struct conn_slot crowd[4];
     struct conn_slot pair[2];
@@ -109,7 +109,7 @@ Test(slots, of_the_address_that_has_most_one_gives_way_at_once)
     close_places();
 }
 
-Test(slots, the_log_names_the_crowd_once_a_minute)
+Test(slots, T the_log_names_the_largest_address_once_a_minute)
 {
     struct conn_slot many[9];
 
@@ -173,7 +173,7 @@ static void come_too_many(void)
     }
 }
 
-Test(conn_places, who_comes_while_none_has_been_idle_for_long_is_reset)
+Test(conn_places, T a_new_connection_is_reset_if_none_has_been_idle_long)
 {
     serve(come_too_many);
     cr_assert_eq(node.metrics.counters[METRIC_CLIENT_CONNECTIONS], FEW);
@@ -210,7 +210,7 @@ static void take_places_of_idle_ones(void)
     }
 }
 
-Test(conn_places, idle_ones_give_way)
+Test(conn_places, T idle_connections_are_evicted)
 {
     serve(take_places_of_idle_ones);
     cr_assert_eq(node.metrics.counters[METRIC_CLIENT_CONNECTIONS], 2 * FEW - 1);
@@ -233,7 +233,7 @@ static void find_patience(void)
     client_close(client);
 }
 
-Test(conn_places, a_host_that_is_gone_holds_one_for_two_minutes)
+Test(conn_places, T a_vanished_host_holds_its_slot_for_two_minutes)
 {
     serve(find_patience);
 }

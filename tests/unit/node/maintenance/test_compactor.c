@@ -1,4 +1,4 @@
-/* Compaction by itself: how far, by whom, and for which clusters. */
+/* Automatic compaction: how far, by which member, and for which clusters. */
 #include "api/cluster_version.h"
 #include "tests/unit/node/members.h"
 
@@ -95,7 +95,7 @@ Test(compactor, zero_keeps_everything)
     cr_expect_eq(compacted(), -1);
 }
 
-/* ---- nobody said anything ---- */
+/* ---- default settings ---- */
 
 static void put_large(int n)
 {
@@ -126,7 +126,7 @@ Test(compactor, a_new_cluster_compacts_before_it_rejects_writes)
     cr_expect_lt(compacted(), newest() - 10, "no more than needed");
 }
 
-/* Compaction would bring nothing, and take the history from those who read it. */
+/* Compaction would free nothing, and would remove history that clients read. */
 Test(compactor, keeps_history_when_live_keys_fill_the_quota)
 {
     char key[16];

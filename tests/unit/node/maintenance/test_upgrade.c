@@ -19,7 +19,7 @@ static void restart_knowing(uint32_t number, uint32_t version)
     run_until_ready();
 }
 
-/* Members as of the first version, with data. */
+/* Members at the first cluster version, with data. */
 static void begin_old(void)
 {
     for (uint32_t i = 1; i <= n_members; i++) {
@@ -91,7 +91,7 @@ Test(upgrade, a_member_that_never_connected_blocks_the_raise)
     expect_version(CLUSTER_VERSION_MAX);
 }
 
-/* Nobody can take its place before the cluster is raised: what it knows counts. */
+/* It cannot be replaced before the upgrade, so its last known version counts. */
 Test(upgrade, a_disk_lost_during_the_upgrade_does_not_block_it)
 {
     begin_old();

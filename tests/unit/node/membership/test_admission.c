@@ -1,5 +1,4 @@
-/* Members that come to a cluster that runs, that come back without their data, and that
- * are sent away. */
+/* Members that join a running cluster, rejoin without their data, or are rejected. */
 #include "node/membership/admission.h"
 
 #include "tests/unit/node/members.h"
@@ -144,7 +143,7 @@ Test(admission, members_that_all_moved_find_each_other_by_initial_cluster)
     run_until_ready();
 }
 
-/* Its state may be old: the member that it takes for a new one may have voted since. */
+/* Its state may be stale: a member that it considers new may have voted since. */
 Test(admission, a_member_without_a_quorum_assigns_no_id)
 {
     run_ms(CONNECTED_MS);
@@ -163,7 +162,7 @@ Test(admission, a_member_without_a_quorum_assigns_no_id)
     cr_expect(node_ready(members[3].node));
 }
 
-/* Leaves, and comes anew under another id. */
+/* Removes a member and adds it again under a new ID. */
 static void renew(uint32_t number, uint32_t other, bool learner)
 {
     connect_to(other);

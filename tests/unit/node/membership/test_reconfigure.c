@@ -1,4 +1,4 @@
-/* When members get their vote. */
+/* When members become voters. */
 #include "node/membership/reconfigure.h"
 
 #include "tests/unit/node/members.h"
@@ -50,7 +50,7 @@ static void put_much(void)
     free(value);
 }
 
-/* A member alone needs the second one for each write from the moment of its vote. */
+/* Once the second member is a voter, every write needs it. */
 Test(reconfigure, writes_do_not_wait_for_a_new_member_to_catch_up)
 {
     uint64_t end;

@@ -19,7 +19,7 @@ static uint64_t own_max(void)
 Test(metrics, preempted_time_is_not_charged_to_the_iteration)
 {
     metrics_turn_begins(&metrics, 0);
-    metrics_turn(&metrics, LONG_NS); /* it did next to nothing, and never waited */
+    metrics_turn(&metrics, LONG_NS); /* almost no work, and no blocking */
     cr_expect_eq(metrics.times[METRIC_TIME_TURN].max_ns, LONG_NS);
     cr_expect_lt(own_max(), LONG_NS / 2);
 }
@@ -32,7 +32,7 @@ Test(metrics, blocked_time_is_charged_to_the_iteration)
     cr_expect_eq(own_max(), LONG_NS);
 }
 
-/* Others want the one processor that this thread may use. */
+/* Other threads compete for this thread's only CPU. */
 Test(metrics, a_blocked_and_preempted_iteration_is_charged_the_rest, .timeout = 20)
 {
     struct timespec began;
@@ -53,7 +53,7 @@ Test(metrics, a_blocked_and_preempted_iteration_is_charged_the_rest, .timeout = 
         }
     }
     metrics_turn_begins(&metrics, 0);
-    metrics_turn(&metrics, 2000000); /* a long one, so that the next is looked at */
+    metrics_turn(&metrics, 2000000); /* long, so that the next is sampled */
     metrics = (struct metrics){.delays_left = metrics.delays_left};
 
     metrics_turn_begins(&metrics, 1);

@@ -1,5 +1,4 @@
-/* What a member notes survives restarts, stays within its limits, and is given to those
- * who may know. */
+/* The journal survives restarts, stays within its limits, and respects permissions. */
 #include "node/notes/notes.h"
 
 #include <criterion/criterion.h>

@@ -1,4 +1,5 @@
-/* Hosts with several addresses to listen on. What listeners do else: test_env_uv.c. */
+/* Listening on hosts with several addresses. See test_env_uv.c for other listener
+ * tests. */
 #include "node/os/listen_uv.h"
 
 #include <criterion/criterion.h>
@@ -29,7 +30,7 @@ static int listen_on(const char *address)
     return net->ops->listen(net, address, NET_PLAIN, on_accept, NULL, &listener, &err);
 }
 
-/* ---- the loop, until both have come ---- */
+/* ---- the loop, until both have connected ---- */
 
 static void turn(void *owner)
 {
@@ -48,7 +49,7 @@ static bool stopped(void *owner)
     return n_accepted == 2;
 }
 
-/* ---- others on this machine ---- */
+/* ---- other local processes ---- */
 
 static int any_port(struct sockaddr_in6 *at)
 {
@@ -68,7 +69,7 @@ static void knock(const struct sockaddr *at, socklen_t len)
     cr_assert_eq(connect(fd, at, len), 0, "family %d", at->sa_family);
 }
 
-Test(listen_uv, every_address_of_a_name_takes_connections)
+Test(listen_uv, T every_address_of_a_name_accepts_connections)
 {
     static const struct env_uv_hooks hooks = {
         .turn = turn, .deadline_ms = deadline_ms, .stopped = stopped};
@@ -87,7 +88,7 @@ Test(listen_uv, every_address_of_a_name_takes_connections)
         close(fd);
     }
     snprintf(name, sizeof(name), "localhost:%u", ntohs(six.sin6_port));
-    service_set("127.0.0.1 ::1 127.0.0.1", false); /* twice, as some machines have it */
+    service_set("127.0.0.1 ::1 127.0.0.1", false); /* duplicated, as on some hosts */
     cr_assert_eq(listen_on(name), 0, "%s", err.text);
 
     knock((struct sockaddr *)&six, sizeof(six));
@@ -96,7 +97,7 @@ Test(listen_uv, every_address_of_a_name_takes_connections)
     env_uv_close(uv);
 }
 
-Test(listen_uv, the_one_address_that_is_taken_is_named)
+Test(listen_uv, T the_error_names_the_address_in_use)
 {
     struct sockaddr_in6 six;
     char name[32];

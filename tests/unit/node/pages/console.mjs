@@ -1,5 +1,4 @@
-// What the console computes: node/pages/ui without a browser. Ends with a line "N passed, N
-// failed".
+// Tests the console's logic (node/pages/ui) without a browser. Ends with "N passed, N failed".
 
 import assert from "node:assert/strict";
 import {readFileSync} from "node:fs";
@@ -18,7 +17,7 @@ const {readAll} = await from("scan");
 
 const all = () => [["", null]];
 
-// A store of these keys, as calls show it; counts how often it is asked.
+// A fake store with these keys, which counts its calls.
 function store(keys) {
     const read = async ([low, high], limit) => {
         read.asked++;
@@ -403,7 +402,7 @@ const tests = {
     },
 };
 
-// Of two colours, as WCAG 2 defines it.
+// The contrast ratio of two colors, as WCAG 2 defines it.
 function contrast(one, other) {
     const light = (colour) =>
         [1, 3, 5]

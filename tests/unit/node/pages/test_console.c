@@ -1,4 +1,4 @@
-/* The files of the console, as they are found and told apart. */
+/* Lookup and identification of the console's files. */
 #include "node/pages/console.h"
 
 #include <criterion/criterion.h>

@@ -1,4 +1,4 @@
-/* Which calls of web pages are taken. */
+/* Which calls from web pages are accepted. */
 #include "node/pages/web_calls.h"
 
 #include <criterion/criterion.h>

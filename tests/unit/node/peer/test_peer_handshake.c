@@ -12,7 +12,7 @@ static const struct membership members = {
 static const struct membership others = {
     .n = 2, .cluster_id = 0xc, .self = 2, .items = {{.id = 1}, {.id = 2}}};
 
-/* What member 1 makes of a hello of member 2. */
+/* Returns member 1's verdict on a hello from member 2. */
 static int judge(struct hello_versions own, uint32_t min, uint32_t max, struct err *err)
 {
     const struct hello_self self = {.members = &members, .versions = &own};
@@ -58,7 +58,7 @@ Test(hello, an_earlier_kvd_is_told_to_upgrade_after_a_raise)
     cr_expect_eq(judge(raised, 2, 5, &err), 0, "it has not applied that yet");
 }
 
-/* The longest there is fits. */
+/* The longest possible refusal fits. */
 Test(hello, a_refusal_reports_whether_the_copy_is_old)
 {
     const struct hello_versions versions = {CLUSTER_VERSION_4, CLUSTER_VERSION_MAX};

@@ -23,7 +23,7 @@ static void keep_line(void *owner, const char *line)
     }
 }
 
-/* This member starts anew, or is started for the first time. */
+/* Starts or restarts this member. */
 static void open_again(void)
 {
     cr_assert_eq(
@@ -82,7 +82,7 @@ static int meet(struct copy *copy)
     return meet_on(copy, HELLO_LINK, NULL);
 }
 
-/* The member says something, and what is to be written is written. */
+/* The member sends a message, and pending writes complete. */
 static void write_down(void)
 {
     const struct raftlog_status status = {.role = RAFTLOG_FOLLOWER};
@@ -120,7 +120,7 @@ Test(rollback_check, a_start_is_trusted_once_it_is_durable)
     cr_assert(rollback_check_trusts(&rollback_check, OTHER));
 }
 
-/* Somebody else has told the old copy, and its own directory is put back. */
+/* Another member has warned the old copy, and the real directory is restored. */
 Test(rollback_check, a_start_without_messages_is_not_recorded)
 {
     struct copy other = {0};
@@ -159,7 +159,7 @@ Test(rollback_check, an_old_copy_is_rejected_however_often_it_started_alone)
     cr_assert_eq(meet(&other), 0, "the member itself may still come back");
 }
 
-/* Its starts are all there: the copy was made while it ran. */
+/* The copy was made while the member ran, so it has all starts. */
 Test(rollback_check, acknowledged_entries_must_be_present)
 {
     struct copy other = {.term = 3, .last_index = 50};
@@ -254,7 +254,7 @@ Test(rollback_check, a_failed_write_is_logged_and_retried)
     cr_assert(rollback_check_trusts(&rollback_check, OTHER));
 }
 
-Test(rollback_check, many_members_come_and_go)
+Test(rollback_check, T many_members_join_and_leave)
 {
     struct copy other = {0};
 

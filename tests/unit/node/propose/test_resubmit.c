@@ -1,4 +1,4 @@
-/* Writes whose leader goes: made once, by the next one. */
+/* A write whose leader fails is applied exactly once, by the next leader. */
 #include "tests/sim/world/sim_net.h"
 #include "tests/unit/node/members.h"
 
@@ -35,7 +35,7 @@ static void cut_off(uint32_t member, bool cut)
     }
 }
 
-/* The leader dies at any moment of a write that came to a follower. */
+/* The leader dies at any point of a write that was sent to a follower. */
 Test(resubmit, a_write_through_a_follower_outlives_the_leader)
 {
     for (uint64_t i = 0; i < 40; i++) {
@@ -119,7 +119,7 @@ Test(resubmit, a_write_during_a_transfer_over_slow_links_is_applied_once)
     }
 }
 
-/* Its entry has another one in its place when the member is back. */
+/* Its entry has been overwritten by the time the member returns. */
 Test(resubmit, a_deposed_leaders_write_is_applied_by_the_next_leader)
 {
     uint32_t old = leader_number();
@@ -136,7 +136,7 @@ Test(resubmit, a_deposed_leaders_write_is_applied_by_the_next_leader)
     cr_assert_eq(version(), 1);
 }
 
-/* What the leader was told before its links stalled arrives when it leads again. */
+/* Commands forwarded before the leader's links stalled arrive in its next term. */
 Test(resubmit, a_leader_rejects_commands_of_an_earlier_term)
 {
     struct node *node = members[leader_number()].node;

@@ -1,4 +1,4 @@
-/* A large reply is packed as any other, and its values go meanwhile. */
+/* A large reply is encoded like any other, and its values are freed along the way. */
 #include "node/rpc/large_reply.h"
 
 #include <criterion/criterion.h>

@@ -1,4 +1,4 @@
-/* The Cluster service with whole members: what clients see of changes. */
+/* The Cluster service on complete members: membership changes as clients see them. */
 #include <stdarg.h>
 
 #include "api/cluster_version.h"
@@ -28,7 +28,7 @@ static void three(void)
 TestSuite(rpc_cluster_one, .init = one, .fini = close_world);
 TestSuite(rpc_cluster, .init = three, .fini = close_world);
 
-/* ---- calls: "" or the text of the refusal ---- */
+/* ---- calls, returning "" or the error text ---- */
 
 static const char *outcome(int code)
 {
@@ -110,7 +110,7 @@ static uint64_t id_of(uint32_t number)
     return members[number].node->members.self;
 }
 
-/* As if it had been added so, on all members alike. */
+/* Marks it as a learner on all members, as if it had been added as one. */
 static void make_learner(uint32_t number)
 {
     uint64_t id = id_of(number);
@@ -146,7 +146,7 @@ Test(rpc_cluster_one, the_last_member_cannot_be_removed)
     cr_expect_str_eq(remove_member(id_of(1)), api_status_text(API_LAST_VOTER));
 }
 
-Test(rpc_cluster_one, a_learner_serves_what_etcds_learners_serve)
+Test(rpc_cluster_one, T a_learner_serves_the_same_rpcs_as_in_etcd)
 {
     Etcdserverpb__StatusRequest req = ETCDSERVERPB__STATUS_REQUEST__INIT;
 
@@ -209,7 +209,7 @@ Test(rpc_cluster, an_existing_member_is_not_added_again)
                      api_status_text(API_PEER_URL_EXIST));
 }
 
-Test(rpc_cluster, an_id_is_never_used_again)
+Test(rpc_cluster, T an_id_is_never_reused)
 {
     uint64_t id;
 
@@ -304,7 +304,7 @@ static void three_old(void)
 
 TestSuite(rpc_cluster_old, .init = three_old, .fini = close_world);
 
-Test(rpc_cluster_old, members_stay_as_they_are)
+Test(rpc_cluster_old, T membership_cannot_change)
 {
     const char *why = api_status_text(API_MEMBERS_FIXED);
 

@@ -1,4 +1,4 @@
-/* The Diagnosis service of a whole member. */
+/* The Diagnosis service of a complete member. */
 #include "diagnosis.pb-c.h"
 #include "tests/unit/node/members.h"
 
@@ -27,7 +27,7 @@ Test(rpc_diagnosis, a_member_reports_its_start)
     cr_expect_eq(notes->reach_ms, notes->notes[0]->at_ms);
 }
 
-/* The notes are being written when the question comes, and it waits. */
+/* The query arrives during a journal write, and waits. */
 Test(rpc_diagnosis, stopping_during_a_query_leaks_nothing)
 {
     const Kvd__V1__NotesRequest request = KVD__V1__NOTES_REQUEST__INIT;
