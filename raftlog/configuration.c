@@ -91,7 +91,7 @@ struct raftlog_configuration configuration_view(const struct configuration *conf
     return view;
 }
 
-/* Makes the latest configuration's members the peers, in order. Others become nonmembers. */
+/* The latest configuration's members become the peers, in order; others, nonmembers. */
 static void update_peers(struct raftlog *log)
 {
     struct configurations *all = &log->configurations;

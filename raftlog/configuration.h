@@ -7,9 +7,9 @@
  * section 4.1), so any old and new quorums overlap.
  *
  * Peers are the members of the latest configuration, which count for votes, rounds and
- * replication, and nonmembers. A nonmember is a member outside that configuration whose messages
- * are still accepted, because a lagging or new member cannot know the leader of a later
- * configuration. */
+ * replication, and nonmembers. A nonmember is outside that configuration, but its
+ * messages are still accepted, because a lagging or new member cannot know the leader of
+ * a later configuration. */
 #ifndef KVD_RAFTLOG_CONFIGURATION_H
 #define KVD_RAFTLOG_CONFIGURATION_H
 

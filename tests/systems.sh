@@ -1,7 +1,7 @@
 # shellcheck shell=sh
-# Bare systems of Debian in folders, for tests that begin where a user does: sourced by scripts in
-# tests/ that have changed to the root of the tree. Needs root, debootstrap and the machine's own
-# Debian mirror. Minimal systems are kept packed under build/bare.
+# Minimal Debian systems in directories, for tests that start from a fresh installation. Scripts in
+# tests/ source this file from the repository's root. Needs root, debootstrap and the machine's
+# Debian mirror. The systems are cached as archives under build/bare.
 bare=$PWD/build/bare
 
 fail() {

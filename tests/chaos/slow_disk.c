@@ -29,7 +29,7 @@
 #define PAGE        4096ull
 #define AHEAD_PAGES 32 /* readahead of a sequential reader */
 #define N_FILES     4096
-#define TOLD_NS     2000000
+#define LONG_WAIT_NS     2000000
 
 /* The state of one page of a file. */
 struct page {
@@ -172,7 +172,7 @@ static void keep(struct file *file, uint64_t number)
 
 /* ---- waiting ---- */
 
-static void tell(uint64_t ns, const char *call, int fd)
+static void log_wait(uint64_t ns, const char *call, int fd)
 {
     static const char *told;
     char link[64];
@@ -182,7 +182,7 @@ static void tell(uint64_t ns, const char *call, int fd)
 
     told = told != NULL ? told : getenv("SLOW_DISK_TOLD");
     out =
-        told != NULL && ns >= TOLD_NS && getpid() == gettid() ? fopen(told, "ae") : NULL;
+        told != NULL && ns >= LONG_WAIT_NS && getpid() == gettid() ? fopen(told, "ae") : NULL;
     if (out != NULL) {
         (void)snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
         len = readlink(link, path, sizeof(path) - 1);
@@ -288,7 +288,7 @@ static int sync_all(int fd, const char *call)
         pthread_mutex_unlock(&mutex);
         waited += wait_until(until);
     }
-    tell(waited, call, fd);
+    log_wait(waited, call, fd);
     return 0;
 }
 
@@ -319,7 +319,7 @@ int sync_file_range(int fd, off64_t offset, off64_t len, unsigned how)
     }
     pthread_mutex_unlock(&mutex);
     if (how & (SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WAIT_AFTER)) {
-        tell(wait_until(until), "sync_file_range", fd);
+        log_wait(wait_until(until), "sync_file_range", fd);
     }
     return 0;
 }
@@ -402,7 +402,7 @@ ssize_t pread(int fd, void *bytes, size_t len, off_t offset)
     ssize_t n = syscall(SYS_pread64, fd, bytes, len, offset);
 
     if (n > 0) {
-        tell(wait_until(read_pages(fd, (uint64_t)offset, (size_t)n, true)), "pread", fd);
+        log_wait(wait_until(read_pages(fd, (uint64_t)offset, (size_t)n, true)), "pread", fd);
     }
     return n;
 }

@@ -100,7 +100,7 @@ static void *run_work(void *arg)
     return NULL;
 }
 
-static void *read_news(void *arg)
+static void *read_events(void *arg)
 {
     const struct kvd_news *news;
     struct kvd_error err;
@@ -173,7 +173,7 @@ static int run_round(const char *endpoints, int round)
     }
     for (size_t i = 0; i < THREADS; i++) {
         numbers[i] = i;
-        pthread_create(&threads[i], NULL, i == 0 ? read_news : run_work, &numbers[i]);
+        pthread_create(&threads[i], NULL, i == 0 ? read_events : run_work, &numbers[i]);
     }
     usleep((useconds_t)(rand() % ROUND_US));
     began_ms = now_ms();

@@ -168,7 +168,7 @@ static void fails(struct kvd_txn *txn, int code)
     kvd_txn_free(txn);
 }
 
-static void mistakes_in_building_are_told_at_the_end(void)
+static void builder_errors_are_reported_at_commit(void)
 {
     struct kvd_put_options leased = {.lease = 12345};
     struct kvd_keys large = {.span = KVD_PREFIX};
@@ -208,7 +208,7 @@ static void mistakes_in_building_are_told_at_the_end(void)
 
 /* ---- caches and watches ---- */
 
-static void a_cache_tells_how_far_it_is(void)
+static void a_cache_reports_its_revision(void)
 {
     int64_t revision = put("cache/a", "1");
     struct kvd_cache *cache;
@@ -237,7 +237,7 @@ static void count_reads(void *owner, const char *line)
 }
 
 /* The server rejects a watch of an empty range. */
-static void a_cache_whose_watch_is_refused_has_patience(const char *endpoints)
+static void a_cache_retries_a_refused_watch(const char *endpoints)
 {
     struct kvd_keys none = {KVD_UNTIL, kvd_str("b"), kvd_str("a")};
     atomic_int n_reads = 0;
@@ -259,7 +259,7 @@ static void a_cache_whose_watch_is_refused_has_patience(const char *endpoints)
     kvd_close(traced);
 }
 
-static void a_watch_tells_what_was_asked_for(void)
+static void a_watch_delivers_the_requested_events(void)
 {
     int64_t revision = put("watch/a", "1");
     struct kvd_watch_options options = {
@@ -311,10 +311,10 @@ int main(int argc, char **argv)
     a_deletion_takes_what_it_names_and_no_more();
     a_transaction_does_one_branch();
     an_empty_transaction_succeeds();
-    mistakes_in_building_are_told_at_the_end();
-    a_cache_tells_how_far_it_is();
-    a_cache_whose_watch_is_refused_has_patience(argv[1]);
-    a_watch_tells_what_was_asked_for();
+    builder_errors_are_reported_at_commit();
+    a_cache_reports_its_revision();
+    a_cache_retries_a_refused_watch(argv[1]);
+    a_watch_delivers_the_requested_events();
     more_watches_than_a_connection_takes();
     kvd_close(client);
     puts(kvd_version());

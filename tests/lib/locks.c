@@ -52,7 +52,7 @@ static void *wait_for_lock(void *arg)
     return NULL;
 }
 
-static void look_at_line(const struct kvd_lock *lock)
+static void check_queue(const struct kvd_lock *lock)
 {
     struct kvd_lock_line *line;
 
@@ -68,7 +68,7 @@ static void look_at_line(const struct kvd_lock *lock)
     kvd_lock_line_free(line);
 }
 
-static void look_at_forced_release(int64_t token)
+static void check_forced_release(int64_t token)
 {
     struct kvd_lock_line *line;
 
@@ -98,13 +98,13 @@ static void a_forced_release_lets_the_next_one_in(void)
     EXPECT(kvd_lock_left_ms(lock) > 0 && put_fenced(kvd_lock_fence(lock)) == 0);
     pthread_create(&waiter, NULL, wait_for_lock, &next);
     UNTIL(length_of(kvd_str("lock")) == 2);
-    look_at_line(lock);
+    check_queue(lock);
 
     EXPECT_FAILURE(KVD_INVALID, force(token, NULL));
     EXPECT_FAILURE(KVD_NOT_FOUND, force(token + 1000000, "nobody's"));
     EXPECT(force(token, "it hangs") == 0);
     pthread_join(waiter, NULL);
-    look_at_forced_release(token);
+    check_forced_release(token);
     UNTIL(atomic_load(&lost_code) != 0);
     EXPECT(atomic_load(&lost_code) == KVD_LOST && kvd_lock_left_ms(lock) == 0);
     EXPECT_FAILURE(KVD_FENCED, put_fenced(kvd_lock_fence(lock)));
@@ -236,7 +236,7 @@ static void a_leader_leads_until_it_resigns(struct kvd_bytes name)
     EXPECT_FAILURE(KVD_NOT_FOUND, kvd_leader(client, name, &nobody, &err));
 }
 
-static void who_is_not_elected_leaves_only_that_line(struct kvd_bytes name)
+static void a_losing_candidate_leaves_only_that_election(struct kvd_bytes name)
 {
     struct kvd_campaign_options options = {.wait_ms = 50};
     struct kvd_candidate *leader, *elsewhere, *other = NULL;
@@ -277,8 +277,8 @@ int main(int argc, char **argv)
     locks_are_listed_to_the_last();
     a_leader_leads_until_it_resigns(kvd_str("lead"));
     a_leader_leads_until_it_resigns(kvd_bytes_of("a\0b", 3));
-    who_is_not_elected_leaves_only_that_line(kvd_str("lead"));
-    who_is_not_elected_leaves_only_that_line(kvd_bytes_of("a\0b", 3));
+    a_losing_candidate_leaves_only_that_election(kvd_str("lead"));
+    a_losing_candidate_leaves_only_that_election(kvd_bytes_of("a\0b", 3));
     a_leader_without_its_lease_is_none();
     kvd_close(client);
     return 0;

@@ -102,7 +102,7 @@ static void layers_are_one_configuration(void)
     kvd_files_free(new);
 }
 
-static void what_cannot_count_is_told(void)
+static void unusable_releases_are_reported(void)
 {
     static const char *const nothing[] = {"/r/nothing"}, *const bad[] = {"/r/bad"};
     static const char *const wrong[] = {"a/b"};
@@ -198,7 +198,7 @@ int main(int argc, char **argv)
 {
     open_client(argc, argv);
     layers_are_one_configuration();
-    what_cannot_count_is_told();
+    unusable_releases_are_reported();
     opening_can_be_canceled();
     a_client_and_its_configuration_close_in_any_order();
     kvd_close(client);

@@ -490,7 +490,7 @@ static void take_answer(struct member_admin *admin, struct slice reply)
     }
 }
 
-static bool may_be_told(int code)
+static bool is_expected_error(int code)
 {
     return code == SIM_CALLER_LOST || code == GRPC_UNAVAILABLE ||
            code == GRPC_CANCELLED || code == GRPC_DEADLINE_EXCEEDED ||
@@ -516,7 +516,7 @@ static void on_answered(void *owner, int code, const char *text, struct slice re
         take_list(admin, reply);
     } else if (code == GRPC_OK) {
         take_answer(admin, reply);
-    } else if (!may_be_told(code)) {
+    } else if (!is_expected_error(code)) {
         snprintf(admin->complaint, sizeof(admin->complaint),
                  "who changes members was told: %d %.200s", code, text);
     }

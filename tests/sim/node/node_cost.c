@@ -262,14 +262,14 @@ static void on_changed(void *owner, bool up)
     CHECK(up);
 }
 
-static void on_heard(void *owner, struct slice message)
+static void on_response(void *owner, struct slice message)
 {
     (void)owner;
     (void)message;
 }
 
 static const struct sim_program client_program = {client_turn, never, NULL};
-static const struct sim_rpc_events client_events = {on_heard, on_answered, on_lost,
+static const struct sim_rpc_events client_events = {on_response, on_answered, on_lost,
                                                     on_changed};
 
 /* ---- the run ---- */

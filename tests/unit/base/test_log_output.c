@@ -37,7 +37,7 @@ static double seconds(void)
 
 TestSuite(log_output, .init = start, .timeout = 20);
 
-static void say(int number)
+static void write_line(int number)
 {
     char line[201];
 
@@ -66,7 +66,7 @@ Test(log_output, lines_are_written_in_order)
     static char bytes[100000];
 
     for (int i = 0; i < 100; i++) {
-        say(i);
+        write_line(i);
     }
     log_output_flush();
     cr_assert_eq(read_all(bytes, sizeof(bytes)), 100 * 200);
@@ -85,7 +85,7 @@ Test(log_output, a_blocked_reader_does_not_block_logging)
     size_t n_lines = 0;
 
     for (int i = 0; i < LINES; i++) {
-        say(i);
+        write_line(i);
     }
     log_output_flush();
     cr_expect_lt(seconds() - began, 5, "it gives up after a second");

@@ -23,7 +23,7 @@ static struct lookup *ask(const char *name)
     return lookup;
 }
 
-static void wait_over(struct lookup *lookup)
+static void wait_done(struct lookup *lookup)
 {
     struct pollfd p = {.fd = lookup_fd(lookup), .events = POLLIN};
 
@@ -39,7 +39,7 @@ static const char *first_of(struct lookup *lookup)
     const char *why;
     const struct addrinfo *found;
 
-    wait_over(lookup);
+    wait_done(lookup);
     found = lookup_found(lookup, &why);
     if (found == NULL) {
         return why;
@@ -143,7 +143,7 @@ Test(lookup, the_working_address_is_kept_until_the_host_moves)
     service_set("10.1.1.4 10.1.1.5", false);
     lookup = ask("host.test");
     cr_assert_eq(worked.ss_family, AF_UNSPEC);
-    wait_over(lookup);
+    wait_done(lookup);
     lookup_end(lookup);
     lookup_worked("host.test", &address);
     lookup_end(ask("host.test"));

@@ -175,7 +175,7 @@ static void expect_compared(const Mvccpb__KeyValue *pair)
 }
 
 /* Compares with the other store, which is ahead and has the history. */
-static void look_around(uint64_t index, uint64_t hash)
+static void check_reads(uint64_t index, uint64_t hash)
 {
     struct kv *kv = parted.fx.kv;
     Etcdserverpb__RangeResponse *seen = all_at(&parted, 0);
@@ -254,7 +254,7 @@ static bool apply_in_parts(uint64_t index)
     bool finished = apply(&parted, index, entries[index], true);
 
     while (!finished) {
-        look_around(index, hashes[index - 1]);
+        check_reads(index, hashes[index - 1]);
         if (draw(200) == 0) {
             return false;
         }

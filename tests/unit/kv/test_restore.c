@@ -68,7 +68,7 @@ Test(restore, leases_restart_with_their_full_ttl)
     cr_expect_geq(kv_lease_deadline_ms(fx.kv), kv_cluster_ms(fx.kv) + 60000);
 }
 
-Test(restore, T the_members_are_those_of_the_new_cluster)
+Test(restore, the_members_are_those_of_the_new_cluster)
 {
     const struct kv_member *members;
     struct slice configuration;

@@ -206,7 +206,7 @@ static int wait_cache(struct kvd_error *err)
     return kvd_cache_wait(cache, 1000, 30000, err);
 }
 
-static int wait_news(struct kvd_error *err)
+static int wait_events(struct kvd_error *err)
 {
     const struct kvd_news *news;
     int rc;
@@ -335,10 +335,10 @@ Test(refcount, ending_an_object_wakes_its_waiters)
         struct waiting w;
         void (*ender)(void);
     } cases[] = {
-        {{"-", wait_news, KVD_CANCELED}, close_watch},
-        {{"-", wait_news, KVD_CANCELED}, cancel_watch},
-        {{"-", wait_news, KVD_CANCELED}, cancel_client},
-        {{"-", wait_news, KVD_CANCELED}, close_client},
+        {{"-", wait_events, KVD_CANCELED}, close_watch},
+        {{"-", wait_events, KVD_CANCELED}, cancel_watch},
+        {{"-", wait_events, KVD_CANCELED}, cancel_client},
+        {{"-", wait_events, KVD_CANCELED}, close_client},
         {{"-", wait_cache, KVD_CANCELED}, close_cache},
         {{"-", wait_cache, KVD_CANCELED}, cancel_client},
         {{"-", wait_cache, KVD_CANCELED}, close_client},
@@ -394,7 +394,7 @@ Test(refcount, objects_can_be_closed_after_their_client)
 
     kvd_close(client);
 
-    cr_assert_eq(wait_news(&err), KVD_CANCELED);
+    cr_assert_eq(wait_events(&err), KVD_CANCELED);
     kvd_result_free(kvd_cache_get(cache, kvd_key("k")));
     cr_assert_eq(kvd_lock_release(lock, &err), 0, "%s", err.text);
     cr_assert_eq(kvd_lease_close(lease, &err), 0, "%s", err.text);
@@ -563,7 +563,7 @@ static int use_all_in_child(void)
 {
     int (*const all[])(struct kvd_error *) = {
         wait_get,   wait_put,    wait_lease,   wait_lock,        wait_election,
-        wait_watch, wait_load,   wait_news,    wait_cache,       wait_proclaim,
+        wait_watch, wait_load,   wait_events,    wait_cache,       wait_proclaim,
         open_scope, close_lease, release_lock, resign_candidate,
     };
     struct kvd_options options = {.endpoints = "127.0.0.1:1"};

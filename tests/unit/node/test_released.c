@@ -140,7 +140,7 @@ static void make_frames(const char *dir)
     buf_close(&out);
 }
 
-static void tell_frame(const struct link_frame *frame)
+static void print_frame(const struct link_frame *frame)
 {
     const Kvd__Peer__Forward *forward = (const Kvd__Peer__Forward *)frame->message;
 
@@ -172,7 +172,7 @@ static void check_frames(const char *dir)
     bytes = read_file(dir, "frames");
     cr_assert_eq(buf_append(&in, bytes.ptr, bytes.len), 0);
     while (link_next(&in, &fx.arena, &frame, NULL) == 1) {
-        tell_frame(&frame);
+        print_frame(&frame);
     }
     cr_assert_eq(buf_len(&in), 0);
     buf_close(&in);
@@ -196,7 +196,7 @@ static void unpack(const char *dir, const char *name)
 }
 
 /* Prints the kinds of the entry's commands. */
-static void tell_kinds(struct slice payload)
+static void print_kinds(struct slice payload)
 {
     const ProtobufCMessageDescriptor *type = &kvd__command__command__descriptor;
     const Kvd__Command__Batch *batch = (const Kvd__Command__Batch *)api_decode_own(
@@ -234,7 +234,7 @@ static void replay(void)
         kv_apply(fx.kv, &applied, NULL);
         kv_commit(fx.kv);
         show(&told, "%" PRIu64 " %016" PRIx64, entry.index, kv_state_hash(fx.kv));
-        tell_kinds(applied.payload);
+        print_kinds(applied.payload);
         show(&told, "\n");
         store_release(rig.store);
     }

@@ -109,7 +109,7 @@ static void path_of_database(uint32_t number, char path[160])
     globfree(&found);
 }
 
-Test(snapshot_install, T a_lost_database_is_restored_from_another_member)
+Test(snapshot_install, a_lost_database_is_restored_from_another_member)
 {
     uint32_t number = follower();
 
@@ -127,7 +127,7 @@ Test(snapshot_install, T a_lost_database_is_restored_from_another_member)
     assert_equal();
 }
 
-Test(snapshot_install, T a_damaged_database_is_reported_and_replaced)
+Test(snapshot_install, a_damaged_database_is_reported_and_replaced)
 {
     uint32_t number = follower();
     char path[160];
@@ -147,7 +147,7 @@ Test(snapshot_install, T a_damaged_database_is_reported_and_replaced)
     assert_equal();
 }
 
-Test(snapshot_install, T a_returning_member_gets_a_snapshot_for_truncated_entries)
+Test(snapshot_install, a_returning_member_gets_a_snapshot_for_truncated_entries)
 {
     uint32_t number = follower();
 
@@ -164,7 +164,7 @@ Test(snapshot_install, T a_returning_member_gets_a_snapshot_for_truncated_entrie
 }
 
 Test(snapshot_install,
-     T a_lagging_member_serves_its_old_state_until_the_snapshot_arrives)
+     a_lagging_member_serves_its_old_state_until_the_snapshot_arrives)
 {
     uint32_t number = follower();
 
@@ -186,7 +186,7 @@ Test(snapshot_install,
     assert_equal();
 }
 
-Test(snapshot_install, T a_member_without_a_state_reports_why_it_does_not_serve)
+Test(snapshot_install, a_member_without_a_state_reports_why_it_does_not_serve)
 {
     uint32_t number = follower();
     struct health health;
@@ -217,7 +217,7 @@ Test(snapshot_install, T a_member_without_a_state_reports_why_it_does_not_serve)
 
 /* One member missed a log truncation. Of the others, one lost its database and one is
  * down. */
-Test(snapshot_install, T a_snapshot_that_would_be_too_old_is_not_created)
+Test(snapshot_install, a_snapshot_that_would_be_too_old_is_not_created)
 {
     uint32_t lost = leader_number();
     uint32_t away = lost % 3 + 1;
@@ -244,7 +244,7 @@ Test(snapshot_install, T a_snapshot_that_would_be_too_old_is_not_created)
     assert_equal();
 }
 
-Test(snapshot_install, T a_member_with_corrupt_rows_requests_a_snapshot)
+Test(snapshot_install, a_member_whose_rows_rot_fetches_the_state_by_itself)
 {
     uint32_t number = follower();
 
@@ -258,7 +258,7 @@ Test(snapshot_install, T a_member_with_corrupt_rows_requests_a_snapshot)
     assert_has(number, 0);
 }
 
-Test(snapshot_install, T a_leader_with_corrupt_rows_transfers_leadership_first)
+Test(snapshot_install, a_leader_with_corrupt_rows_transfers_leadership_first)
 {
     uint32_t number = leader_number();
 
@@ -273,7 +273,7 @@ Test(snapshot_install, T a_leader_with_corrupt_rows_transfers_leadership_first)
     assert_has(number, PAIRS);
 }
 
-Test(snapshot_install, T two_members_receive_snapshots_concurrently)
+Test(snapshot_install, two_members_fetch_at_once)
 {
     uint32_t leader = leader_number();
 
@@ -299,7 +299,7 @@ Test(snapshot_install, T two_members_receive_snapshots_concurrently)
     assert_equal();
 }
 
-Test(snapshot_install, T an_installed_snapshot_survives_a_restart)
+Test(snapshot_install, an_installed_snapshot_survives_a_restart)
 {
     uint32_t number = follower();
 
@@ -318,7 +318,7 @@ Test(snapshot_install, T an_installed_snapshot_survives_a_restart)
 }
 
 /* After a kill at any point, the next start resumes and reaches the same state. */
-Test(snapshot_install, T a_kill_at_any_point_of_an_installation_is_safe, .timeout = 120)
+Test(snapshot_install, a_kill_at_any_moment_of_it_is_harmless, .timeout = 120)
 {
     uint32_t number = follower();
 

@@ -32,7 +32,7 @@ static void fill(struct held *held, size_t len)
     memset(held->bytes, held->value, len);
 }
 
-Test(reuse, T blocks_do_not_overlap)
+Test(reuse, blocks_do_not_overlap)
 {
     nghttp2_mem mem = reuse_memory(&reuse);
     struct held all[BLOCKS] = {0};
@@ -71,7 +71,7 @@ Test(reuse, T blocks_do_not_overlap)
     reuse_close(&reuse);
 }
 
-Test(reuse, T the_next_call_reuses_the_blocks)
+Test(reuse, the_next_call_reuses_the_blocks)
 {
     nghttp2_mem mem = reuse_memory(&reuse);
     void *first = mem.malloc(200, mem.mem_user_data);

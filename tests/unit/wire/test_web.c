@@ -21,7 +21,7 @@ static void ask(struct raw *raw, struct buf *block, int flags)
     raw_collect(raw);
 }
 
-Test(web, T a_request_is_delivered_and_answered)
+Test(web, a_request_is_delivered_and_answered)
 {
     struct raw *raw = raw_open();
     struct buf block = block_of("GET", "/health?serializable=true");
@@ -57,7 +57,7 @@ Test(web, a_host_field_is_dropped_only_if_it_repeats_the_authority)
     raw_close(raw);
 }
 
-Test(web, T a_body_must_have_its_declared_length)
+Test(web, a_body_must_have_its_declared_length)
 {
     static const struct {
         const char *length;
@@ -123,7 +123,7 @@ Test(web, bytes_that_would_split_the_text_reset_the_stream)
     }
 }
 
-Test(web, T transfer_fields_are_not_forwarded)
+Test(web, transfer_fields_are_not_forwarded)
 {
     struct raw *raw = raw_open();
     struct buf block = block_of("GET", "/version");
@@ -137,7 +137,7 @@ Test(web, T transfer_fields_are_not_forwarded)
     raw_close(raw);
 }
 
-Test(web, T a_web_request_is_detected_from_its_first_frames)
+Test(web, a_web_request_is_detected_from_its_first_frames)
 {
     struct raw *raw = raw_open();
     struct buf block = block_of("GET", "/readyz");

@@ -57,7 +57,7 @@ static void keep(void *owner, int64_t at_ms, uint64_t member, const char *text)
     snprintf(lines + len, sizeof(lines) - len, "%lld %s\n", (long long)at_ms, text);
 }
 
-static void tell(int64_t from_ms, int64_t to_ms)
+static void build_history(int64_t from_ms, int64_t to_ms)
 {
     event_history_open(&history, sources, 3);
     event_history_report(&history, from_ms, to_ms, name_of, keep, NULL);
@@ -68,7 +68,7 @@ Test(history, clock_skew_does_not_change_the_order)
     sources[1].ahead_ms = 5 * MINUTE;
     add(1, KVD__V1__NOTE_KIND__NOTE_DISK_STALLED, 3000)->lasted_ms = 1800;
     add(2, KVD__V1__NOTE_KIND__NOTE_SLEPT, 5 * MINUTE + 2000)->lasted_ms = 1000;
-    tell(0, MINUTE);
+    build_history(0, MINUTE);
     cr_expect_str_eq(lines, "1000 m2 or its host was paused for 1 s\n"
                             "1200 m1's disk stalled for 1.8 s\n");
 }
@@ -77,7 +77,7 @@ Test(history, a_clock_change_shifts_earlier_events)
 {
     add(1, KVD__V1__NOTE_KIND__NOTE_STOPPED, 1000);
     add(1, KVD__V1__NOTE_KIND__NOTE_CLOCK_SET, 10 * MINUTE)->lasted_ms = 9 * MINUTE;
-    tell(9 * MINUTE, 10 * MINUTE);
+    build_history(9 * MINUTE, 10 * MINUTE);
     cr_expect_str_eq(lines, "541000 m1 was stopped\n"
                             "600000 m1's clock was set forward by 9 min\n");
 }
@@ -95,7 +95,7 @@ Test(history, a_cluster_wide_event_appears_once)
     add(1, KVD__V1__NOTE_KIND__NOTE_LEADER, 700)->member = 0;
     add(1, KVD__V1__NOTE_KIND__NOTE_LEADER, 950)->member = 2;
     add(3, KVD__V1__NOTE_KIND__NOTE_LEADER, 951)->member = 2;
-    tell(0, MINUTE);
+    build_history(0, MINUTE);
     cr_expect_eq(history.n, 5);
     cr_expect_eq(event_history_loss(&history)->from, 2, "whose clock is known");
     cr_expect_str_eq(
@@ -113,7 +113,7 @@ Test(history, a_voluntary_release_is_not_a_loss)
     lost = add(1, KVD__V1__NOTE_KIND__NOTE_LOCK_LOST, 1000);
     lost->holder = &holder;
     lost->by = &holder;
-    tell(0, MINUTE);
+    build_history(0, MINUTE);
     cr_expect_null(event_history_loss(&history));
     cr_expect_not_null(event_history_release(&history));
     lost->by = &other;

@@ -25,7 +25,7 @@ static void stop(void)
 
 TestSuite(mirror_report, .init = start, .fini = stop);
 
-static bool file_says(const char *line)
+static bool file_contains(const char *line)
 {
     char text[8000] = "";
     FILE *file = fopen(path, "r");
@@ -46,13 +46,13 @@ Test(mirror_report, metrics_are_in_the_file)
     report.revision = 9000000000;
     report.caught_up_ms = clock_ms() - 90000;
     report_tick(&report);
-    cr_assert(file_says("\nkvd_mirror_up 1\n"));
-    cr_assert(file_says("\nkvd_mirror_revisions_behind 1\n"));
-    cr_assert(file_says("\nkvd_mirror_seconds_behind 90"));
-    cr_assert(file_says("\nkvd_mirror_source_revision 9000000001\n"));
+    cr_assert(file_contains("\nkvd_mirror_up 1\n"));
+    cr_assert(file_contains("\nkvd_mirror_revisions_behind 1\n"));
+    cr_assert(file_contains("\nkvd_mirror_seconds_behind 90"));
+    cr_assert(file_contains("\nkvd_mirror_source_revision 9000000001\n"));
     report.phase = PHASE_COPYING;
     report_close(&report);
-    cr_assert(file_says("\nkvd_mirror_up 0\n"));
+    cr_assert(file_contains("\nkvd_mirror_up 0\n"));
 }
 
 Test(mirror_report, revisions_that_an_advance_skipped_are_not_lag)
@@ -69,8 +69,8 @@ Test(mirror_report, revisions_that_an_advance_skipped_are_not_lag)
     report.source_revision = 9000000005;
     report.revision = 10;
     report_close(&report);
-    cr_assert(file_says("\nkvd_mirror_revisions_behind 21\n"));
+    cr_assert(file_contains("\nkvd_mirror_revisions_behind 21\n"));
     report.revision = 9000000001;
     report_close(&report);
-    cr_assert(file_says("\nkvd_mirror_revisions_behind 4\n"));
+    cr_assert(file_contains("\nkvd_mirror_revisions_behind 4\n"));
 }

@@ -12,7 +12,7 @@ static sigset_t mask;
 static struct check check;
 static struct err err;
 
-static enum check_state judge(const char *command)
+static enum check_state run_check(const char *command)
 {
     static const char *const env[] = {"KVD_RELOAD_DIR=new", NULL};
     enum check_state state;
@@ -27,18 +27,18 @@ static enum check_state judge(const char *command)
 
 Test(check, the_exit_code_is_the_result)
 {
-    cr_assert_eq(judge("test \"$KVD_RELOAD_DIR\" = new; "), CHECK_PASSED);
-    cr_assert_eq(judge("echo fine >&2"), CHECK_PASSED);
-    cr_assert_eq(judge("exit 5"), CHECK_REFUSED);
+    cr_assert_eq(run_check("test \"$KVD_RELOAD_DIR\" = new; "), CHECK_PASSED);
+    cr_assert_eq(run_check("echo fine >&2"), CHECK_PASSED);
+    cr_assert_eq(run_check("exit 5"), CHECK_REFUSED);
     cr_assert_str_eq(err.text, "the check ended with 5");
 }
 
 Test(check, the_reason_is_the_first_line_on_stderr)
 {
-    cr_assert_eq(judge("echo out; printf '\\nbad \"prot\"\\nmore\\n' >&2; false"),
+    cr_assert_eq(run_check("echo out; printf '\\nbad \"prot\"\\nmore\\n' >&2; false"),
                  CHECK_REFUSED);
     cr_assert_str_eq(err.text, "bad \"prot\"");
-    judge("printf 'a\\033[2Jb' >&2; false");
+    run_check("printf 'a\\033[2Jb' >&2; false");
     cr_assert_str_eq(err.text, "a\\x1b[2Jb", "nothing for the terminal");
 }
 
@@ -46,7 +46,7 @@ Test(check, large_output_does_not_block_the_command)
 {
     cr_assert_eq(dup2(open("/dev/null", O_WRONLY), STDERR_FILENO), STDERR_FILENO);
 
-    cr_assert_eq(judge("yes | head -c 300000 >&2; false"), CHECK_REFUSED);
+    cr_assert_eq(run_check("yes | head -c 300000 >&2; false"), CHECK_REFUSED);
 
     cr_assert_str_eq(err.text, "y");
 }
@@ -69,7 +69,7 @@ Test(check, the_command_inherits_no_credentials)
     setenv("ETCDCTL_USER", "root:secret", 1);
     setenv("KVCTL_ENDPOINTS", "here", 1);
 
-    cr_assert_eq(judge("env | grep secret >&2; test -z \"$(env | grep secret)\" && "
+    cr_assert_eq(run_check("env | grep secret >&2; test -z \"$(env | grep secret)\" && "
                        "test \"$KVCTL_ENDPOINTS\" = here"),
                  CHECK_PASSED);
 }

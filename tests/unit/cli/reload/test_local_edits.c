@@ -28,7 +28,7 @@ static void stop(void)
 TestSuite(local_edits, .init = start, .fini = stop);
 
 /* Returns NULL if nothing is reported in time. */
-static char *told(int wait_ms)
+static char *next_report(int wait_ms)
 {
     struct pollfd fd = {.fd = local_edits_fd(edited), .events = POLLIN};
 
@@ -37,7 +37,7 @@ static char *told(int wait_ms)
 
 static void expect(const char *path)
 {
-    char *found = told(5000);
+    char *found = next_report(5000);
 
     cr_assert_not_null(found);
     cr_assert_str_eq(found, path);
@@ -46,11 +46,11 @@ static void expect(const char *path)
 
 Test(local_edits, an_edit_is_reported_once)
 {
-    cr_assert_null(told(100));
+    cr_assert_null(next_report(100));
     rig_write("b", "2", 1);
     expect("b");
     rig_write("a", "2", 1);
-    cr_assert_null(told(100));
+    cr_assert_null(next_report(100));
 }
 
 Test(local_edits, added_and_deleted_files_are_edits)
@@ -67,5 +67,5 @@ Test(local_edits, a_replaced_directory_is_not_an_edit)
 {
     rig_write("a", "2", 1);
     local_edits_reset(edited);
-    cr_assert_null(told(200));
+    cr_assert_null(next_report(200));
 }

@@ -85,7 +85,7 @@ static void is_user(const char *claims, const char *user)
     cr_expect_str_eq(found.user, user, "%s", claims);
 }
 
-static void is_nobody(const char *claims)
+static void is_rejected(const char *claims)
 {
     struct issuers_claims found = {0};
 
@@ -99,15 +99,15 @@ Test(issuers, a_claim_gives_the_user_name)
     is_user("\"a.b\":\"x\"", "us:x");
     is_user("\"a\":{\"b\":\"x\"}", "us:x");
     is_user("\"a.b\":\"root\"", "us:root");
-    is_nobody("\"a\":\"x\"");
-    is_nobody("\"a\":{\"b\":[\"x\"]}");
-    is_nobody("");
+    is_rejected("\"a\":\"x\"");
+    is_rejected("\"a\":{\"b\":[\"x\"]}");
+    is_rejected("");
 }
 
 Test(issuers, a_claimed_name_never_maps_to_root)
 {
     read_with("  user: name\n  users: [{claim: groups, value: admins, user: root}]\n");
-    is_nobody("\"name\":\"root\"");
+    is_rejected("\"name\":\"root\"");
     is_user("\"name\":\"x\",\"groups\":[\"a\",\"admins\"]", "root");
     is_user("\"name\":\"x\",\"groups\":[\"admins2\"]", "x");
 }
@@ -119,7 +119,7 @@ Test(issuers, an_overlong_name_is_rejected)
     memset(claims + strlen(claims), 'x', 300);
     strcat(claims, "\"");
     read_with("  user: name\n");
-    is_nobody(claims);
+    is_rejected(claims);
 }
 
 Test(issuers, an_unverified_address_is_rejected)
@@ -127,17 +127,17 @@ Test(issuers, an_unverified_address_is_rejected)
     read_with("  user: email\n");
     is_user("\"email\":\"x@y\",\"email_verified\":true", "x@y");
     is_user("\"email\":\"x@y\"", "x@y");
-    is_nobody("\"email\":\"x@y\",\"email_verified\":false");
+    is_rejected("\"email\":\"x@y\",\"email_verified\":false");
 }
 
 Test(issuers, only_true_marks_a_claim_as_verified)
 {
     read_with("  user: email\n");
     is_user("\"email\":\"x@y\",\"email_verified\":\"true\"", "x@y");
-    is_nobody("\"email\":\"x@y\",\"email_verified\":\"false\"");
-    is_nobody("\"email\":\"x@y\",\"email_verified\":0");
-    is_nobody("\"email\":\"x@y\",\"email_verified\":null");
-    is_nobody("\"email\":\"x@y\",\"email_verified\":[true]");
+    is_rejected("\"email\":\"x@y\",\"email_verified\":\"false\"");
+    is_rejected("\"email\":\"x@y\",\"email_verified\":0");
+    is_rejected("\"email\":\"x@y\",\"email_verified\":null");
+    is_rejected("\"email\":\"x@y\",\"email_verified\":[true]");
 }
 
 Test(issuers, no_rule_matches_an_unverified_claim)
@@ -149,12 +149,12 @@ Test(issuers, no_rule_matches_an_unverified_claim)
               "    - {claim: sub, value: s, user: other}\n");
     is_user("\"email\":\"x@y\",\"email_verified\":true", "mail");
     is_user("\"email\":\"x@y\"", "mail");
-    is_nobody("\"email\":\"x@y\",\"email_verified\":false");
+    is_rejected("\"email\":\"x@y\",\"email_verified\":false");
     is_user("\"email\":\"x@y\",\"email_verified\":false,\"sub\":\"s\"", "other");
     is_user("\"phone_number\":\"1\",\"phone_number_verified\":true", "phone");
-    is_nobody("\"phone_number\":\"1\",\"phone_number_verified\":false");
+    is_rejected("\"phone_number\":\"1\",\"phone_number_verified\":false");
     is_user("\"profile\":{\"email\":\"x@y\",\"email_verified\":true}", "inner");
-    is_nobody("\"profile\":{\"email\":\"x@y\",\"email_verified\":false}");
+    is_rejected("\"profile\":{\"email\":\"x@y\",\"email_verified\":false}");
 }
 
 Test(issuers, root_requires_an_address_that_is_marked_as_verified)
@@ -163,9 +163,9 @@ Test(issuers, root_requires_an_address_that_is_marked_as_verified)
               "    - {claim: email, value: x@y, user: root}\n"
               "    - {claim: 'https://a.example/email', value: x@y, user: root}\n");
     is_user("\"email\":\"x@y\",\"email_verified\":true", "root");
-    is_nobody("\"email\":\"x@y\",\"email_verified\":false");
-    is_nobody("\"email\":\"x@y\"");
-    is_nobody("\"https://a.example/email\":\"x@y\"");
+    is_rejected("\"email\":\"x@y\",\"email_verified\":false");
+    is_rejected("\"email\":\"x@y\"");
+    is_rejected("\"https://a.example/email\":\"x@y\"");
 }
 
 Test(issuers, the_first_matching_rule_applies)
@@ -177,5 +177,5 @@ Test(issuers, the_first_matching_rule_applies)
     is_user("\"sub\":\"system:a\",\"kubernetes.io\":{\"namespace\":\"shop\"}", "shop");
     is_user("\"sub\":\"system:a\",\"kubernetes.io\":{\"namespace\":\"shops\"}", "pods");
     is_user("\"admin\":true", "root");
-    is_nobody("\"sub\":\"a system:\",\"admin\":1");
+    is_rejected("\"sub\":\"a system:\",\"admin\":1");
 }

@@ -92,7 +92,7 @@ static bool matches(const char *password, const char *hash)
 
 /* ---- right and wrong ---- */
 
-Test(passwords, T a_hashed_password_matches)
+Test(passwords, a_hashed_password_matches)
 {
     char hash[PASSWORD_HASH_LEN + 1];
 
@@ -104,7 +104,7 @@ Test(passwords, T a_hashed_password_matches)
     cr_assert_not(matches("secret", "plain"));
 }
 
-Test(passwords, T an_overlong_password_matches_nothing)
+Test(passwords, an_overlong_password_matches_nothing)
 {
     char longest[PASSWORD_MAX + 20];
     char hash[PASSWORD_HASH_LEN + 1];
@@ -118,7 +118,7 @@ Test(passwords, T an_overlong_password_matches_nothing)
     cr_assert_not(matches(longest, hash));
 }
 
-Test(passwords, T results_are_cached_until_long_unused)
+Test(passwords, results_are_cached_until_long_unused)
 {
     static const char *const tried[] = {"secret", "wrong"};
     char hash[PASSWORD_HASH_LEN + 1];
@@ -141,7 +141,7 @@ Test(passwords, T results_are_cached_until_long_unused)
     }
 }
 
-Test(passwords, T unknown_users_are_cached_like_others)
+Test(passwords, unknown_users_are_cached_like_others)
 {
     struct password_job job;
 
@@ -157,7 +157,7 @@ Test(passwords, T unknown_users_are_cached_like_others)
 
 #define MANY 1000
 
-Test(passwords, T identical_jobs_are_compared_once)
+Test(passwords, identical_jobs_are_compared_once)
 {
     static struct password_job jobs[MANY];
     char hash[PASSWORD_HASH_LEN + 1];
@@ -200,7 +200,7 @@ Test(passwords, addresses_take_turns_and_leave_room_for_others)
     cr_assert_eq(done[4], &many[1]);
 }
 
-Test(passwords, T only_the_guessing_client_is_rate_limited)
+Test(passwords, only_the_guessing_client_is_rate_limited)
 {
     char hash[PASSWORD_HASH_LEN + 1];
     struct password_job job;
@@ -228,7 +228,7 @@ Test(passwords, T only_the_guessing_client_is_rate_limited)
     run_all();
 }
 
-Test(passwords, T correct_passwords_do_not_count_as_guesses)
+Test(passwords, correct_passwords_do_not_count_as_guesses)
 {
     char hash[PASSWORD_HASH_LEN + 1];
     bool yes;
@@ -241,7 +241,7 @@ Test(passwords, T correct_passwords_do_not_count_as_guesses)
     }
 }
 
-Test(passwords, T a_canceled_job_costs_nothing)
+Test(passwords, a_canceled_job_costs_nothing)
 {
     struct password_job jobs[6];
 

@@ -24,7 +24,7 @@ TestSuite(read_json, .fini = close_all);
 
 /* ---- round trips ---- */
 
-static void goes_and_comes_back(const ProtobufCMessageDescriptor *type, unsigned seed)
+static void round_trips(const ProtobufCMessageDescriptor *type, unsigned seed)
 {
     struct maker maker = {.arena = &arena, .seed = seed};
     const ProtobufCMessage *before = make_message(&maker, type);
@@ -52,9 +52,9 @@ Test(read_json, every_message_round_trips_through_json)
         const ProtobufCMethodDescriptor *method = gateway_method(gateway_path_at(i));
 
         for (unsigned seed = 0; seed < ROUNDS; seed++) {
-            goes_and_comes_back(method->input,
+            round_trips(method->input,
                                 given != NULL ? (unsigned)atoi(given) : seed);
-            goes_and_comes_back(method->output,
+            round_trips(method->output,
                                 given != NULL ? (unsigned)atoi(given) : seed);
         }
     }

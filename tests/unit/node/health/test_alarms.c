@@ -49,7 +49,7 @@ static uint64_t id_of(uint32_t number)
     return members[number].node->members.self;
 }
 
-static bool status_says(const char *text)
+static bool status_reports(const char *text)
 {
     Etcdserverpb__StatusRequest req = ETCDSERVERPB__STATUS_REQUEST__INIT;
     const Etcdserverpb__StatusResponse *reply;
@@ -79,12 +79,12 @@ Test(alarms, every_member_reports_a_full_store)
     cr_assert_eq(alarm(0, 0)->alarms[0]->memberid, id_of(1));
     cr_assert_eq(alarm(0, 0)->alarms[0]->alarm, NO_SPACE);
     snprintf(text, sizeof(text), "memberID:%" PRIu64 " alarm:NOSPACE ", id_of(1));
-    cr_assert(status_says(text));
+    cr_assert(status_reports(text));
 
     members[1].config.quota_bytes = 0;
     run_ms(200);
     cr_assert_eq(n_alarms(), 0);
-    cr_assert_not(status_says(text));
+    cr_assert_not(status_reports(text));
 }
 
 Test(alarms, the_alarm_of_a_stopped_member_expires)

@@ -118,7 +118,7 @@ Test(readiness, a_waiting_write_completes_once_there_is_a_leader)
 }
 
 /* A client would mistake its missing keys for deleted ones. */
-static void assert_serves_nobody(void)
+static void assert_rejects_clients(void)
 {
     connect_to(1);
     cr_assert_eq(get("k", true), GRPC_UNAVAILABLE);
@@ -133,7 +133,7 @@ Test(readiness, the_first_member_of_a_new_cluster_has_no_state_to_serve)
     kill_all();
     remove_files("m*");
     start_member(1);
-    assert_serves_nobody();
+    assert_rejects_clients();
 
     start_member(2);
     run_until_ready();
@@ -147,10 +147,10 @@ Test(readiness, a_state_that_is_being_rebuilt_is_not_served)
     kill_member(1);
     remove_files("m1/state-*");
     start_member(1);
-    assert_serves_nobody();
+    assert_rejects_clients();
     kill_member(1);
     start_member(1);
-    assert_serves_nobody();
+    assert_rejects_clients();
 
     start_member(2);
     run_until_ready();

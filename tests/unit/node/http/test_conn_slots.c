@@ -15,7 +15,7 @@ static void keep_line(void *owner, const char *text)
 
 static struct conn_slots slots;
 
-static void close_places(void)
+static void close_slots(void)
 {
     while (slots.n > 0) {
         conn_slots_remove(&slots, container_of(slots.all.next, struct conn_slot, link));
@@ -29,14 +29,14 @@ static size_t slots_with(size_t n)
 {
     const struct net net = {.n_streams_max = n};
 
-    close_places();
+    close_slots();
     line[0] = '\0';
     log_redirect(keep_line, NULL);
     conn_slots_init(&slots, &net, 1000);
     return slots.n_max;
 }
 
-Test(slots, T peers_have_reserved_slots_at_any_limit)
+Test(slots, peers_have_reserved_slots_at_any_limit)
 {
     cr_assert_eq(slots_with(0), LIMIT_CONNECTIONS);
     cr_assert_eq(slots_with(1 << 20), LIMIT_CONNECTIONS);
@@ -47,10 +47,10 @@ Test(slots, T peers_have_reserved_slots_at_any_limit)
     cr_assert_not_null(strstr(line, "raise it (LimitNOFILE, ulimit -n)"), "%s", line);
     cr_assert_not_null(strstr(line, "\"places\":128"), "%s", line);
     cr_assert_eq(slots_with(20), 10);
-    close_places();
+    close_slots();
 }
 
-Test(slots, T the_longest_idle_connection_is_evicted)
+Test(slots, the_longest_idle_connection_is_evicted)
 {
     struct conn_slot few[4];
 
@@ -77,10 +77,10 @@ Test(slots, T the_longest_idle_connection_is_evicted)
     conn_slot_idle(&slots, &few[0]);
     conn_slots_tick(&slots, 1000000 + LIMIT_IDLE_MS);
     cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.9:1"), &few[0]);
-    close_places();
+    close_slots();
 }
 
-Test(slots, T the_address_with_most_connections_loses_one_immediately)
+Test(slots, the_address_with_most_connections_loses_one_immediately)
 {
     struct conn_slot crowd[4];
     struct conn_slot pair[2];
@@ -106,10 +106,10 @@ Test(slots, T the_address_with_most_connections_loses_one_immediately)
     conn_slots_remove(&slots, &crowd[2]);
     conn_slots_remove(&slots, &pair[0]);
     cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.8:1"), "it would have as many");
-    close_places();
+    close_slots();
 }
 
-Test(slots, T the_log_names_the_largest_address_once_a_minute)
+Test(slots, the_log_names_the_largest_address_once_a_minute)
 {
     struct conn_slot many[9];
 
@@ -128,7 +128,7 @@ Test(slots, T the_log_names_the_largest_address_once_a_minute)
     conn_slots_tick(&slots, 61000);
     conn_slots_find_idle(&slots, "10.0.0.9:1");
     cr_assert_eq(n_lines, 2);
-    close_places();
+    close_slots();
 }
 
 /* ---- real connections ---- */
@@ -142,7 +142,7 @@ static void open_few(void)
     open_all();
 }
 
-TestSuite(conn_places, .init = open_few, .fini = close_all, .timeout = 60);
+TestSuite(real_slots, .init = open_few, .fini = close_all, .timeout = 60);
 
 /* Three clients have all slots: one waits for an answer, two are idle. */
 static void fill(struct client *clients[FEW], struct wire_call **call)
@@ -173,14 +173,14 @@ static void come_too_many(void)
     }
 }
 
-Test(conn_places, T a_new_connection_is_reset_if_none_has_been_idle_long)
+Test(real_slots, a_new_connection_is_reset_if_none_has_been_idle_long)
 {
     serve(come_too_many);
     cr_assert_eq(node.metrics.counters[METRIC_CLIENT_CONNECTIONS], FEW);
     cr_assert_eq(node.metrics.counters[METRIC_CLIENT_REFUSED], 1);
 }
 
-static void take_places_of_idle_ones(void)
+static void evict_idle_connections(void)
 {
     struct client *clients[FEW];
     struct client *late[FEW];
@@ -210,13 +210,13 @@ static void take_places_of_idle_ones(void)
     }
 }
 
-Test(conn_places, T idle_connections_are_evicted)
+Test(real_slots, idle_connections_are_evicted)
 {
-    serve(take_places_of_idle_ones);
+    serve(evict_idle_connections);
     cr_assert_eq(node.metrics.counters[METRIC_CLIENT_CONNECTIONS], 2 * FEW - 1);
 }
 
-static void find_patience(void)
+static void find_dead_peer_timeout(void)
 {
     struct client *client = client_open();
     unsigned longest_ms = 0;
@@ -233,7 +233,7 @@ static void find_patience(void)
     client_close(client);
 }
 
-Test(conn_places, T a_vanished_host_holds_its_slot_for_two_minutes)
+Test(real_slots, a_vanished_host_holds_its_slot_for_two_minutes)
 {
-    serve(find_patience);
+    serve(find_dead_peer_timeout);
 }

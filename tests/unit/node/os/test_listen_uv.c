@@ -69,7 +69,7 @@ static void knock(const struct sockaddr *at, socklen_t len)
     cr_assert_eq(connect(fd, at, len), 0, "family %d", at->sa_family);
 }
 
-Test(listen_uv, T every_address_of_a_name_accepts_connections)
+Test(listen_uv, every_address_of_a_name_accepts_connections)
 {
     static const struct env_uv_hooks hooks = {
         .turn = turn, .deadline_ms = deadline_ms, .stopped = stopped};
@@ -97,7 +97,7 @@ Test(listen_uv, T every_address_of_a_name_accepts_connections)
     env_uv_close(uv);
 }
 
-Test(listen_uv, T the_error_names_the_address_in_use)
+Test(listen_uv, the_error_names_the_address_in_use)
 {
     struct sockaddr_in6 six;
     char name[32];

@@ -13,7 +13,7 @@ static const struct membership others = {
     .n = 2, .cluster_id = 0xc, .self = 2, .items = {{.id = 1}, {.id = 2}}};
 
 /* Returns member 1's verdict on a hello from member 2. */
-static int judge(struct hello_versions own, uint32_t min, uint32_t max, struct err *err)
+static int verdict_on(struct hello_versions own, uint32_t min, uint32_t max, struct err *err)
 {
     const struct hello_self self = {.members = &members, .versions = &own};
     Kvd__Peer__Hello hello = KVD__PEER__HELLO__INIT;
@@ -34,9 +34,9 @@ Test(hello, the_first_release_announces_protocol_2)
     const struct hello_versions later = {CLUSTER_VERSION_4, CLUSTER_VERSION_5};
     struct err err;
 
-    cr_expect_eq(judge(first, 2, 2, &err), 0);
-    cr_expect_eq(judge(later, 2, 2, &err), 0);
-    cr_expect_eq(judge(first, 2, 5, &err), 0);
+    cr_expect_eq(verdict_on(first, 2, 2, &err), 0);
+    cr_expect_eq(verdict_on(later, 2, 2, &err), 0);
+    cr_expect_eq(verdict_on(first, 2, 5, &err), 0);
 }
 
 Test(hello, an_earlier_kvd_is_told_to_upgrade_after_a_raise)
@@ -45,17 +45,17 @@ Test(hello, an_earlier_kvd_is_told_to_upgrade_after_a_raise)
     const struct hello_versions first = {CLUSTER_VERSION_4, CLUSTER_VERSION_4};
     struct err err;
 
-    cr_expect_eq(judge(raised, 2, 2, &err), ERR_INVALID);
+    cr_expect_eq(verdict_on(raised, 2, 2, &err), ERR_INVALID);
     cr_expect_str_eq(
         err.text,
         "the cluster version is 5, but member "
         "0000000000000002 supports up to 4; install the newer kvd on that member");
-    cr_expect_eq(judge(first, 5, 6, &err), ERR_INVALID);
+    cr_expect_eq(verdict_on(first, 5, 6, &err), ERR_INVALID);
     cr_expect_str_eq(
         err.text,
         "the cluster version is 5, but member "
         "0000000000000001 supports up to 4; install the newer kvd on that member");
-    cr_expect_eq(judge(raised, 2, 5, &err), 0, "it has not applied that yet");
+    cr_expect_eq(verdict_on(raised, 2, 5, &err), 0, "it has not applied that yet");
 }
 
 /* The longest possible refusal fits. */

@@ -92,7 +92,7 @@ static void write_down(void)
     small_env_run(&small);
 }
 
-static void say(enum link_type type, const ProtobufCMessage *message)
+static void send_frame(enum link_type type, const ProtobufCMessage *message)
 {
     const struct link_frame frame = {.type = type,
                                      .message = (ProtobufCMessage *)message};
@@ -170,7 +170,7 @@ Test(rollback_check, acknowledged_entries_must_be_present)
     cr_assert_eq(meet(&other), 0);
     hash.applied_index = 75;
     hash.stored_index = 70;
-    say(LINK_STATE_HASH, &hash.base);
+    send_frame(LINK_STATE_HASH, &hash.base);
     rollback_check_disconnected(&rollback_check, OTHER);
     write_down();
     open_again();
@@ -194,12 +194,12 @@ Test(rollback_check, a_term_must_not_decrease)
     cr_assert_eq(meet(&other), 0);
     vote.term = 5;
     vote.pre_vote = true;
-    say(LINK_REQUEST_VOTE, &vote.base);
+    send_frame(LINK_REQUEST_VOTE, &vote.base);
     cr_assert_eq(meet(&other), 0, "it only asked whether it would win");
 
     vote.pre_vote = false;
     vote.term = 4;
-    say(LINK_REQUEST_VOTE, &vote.base);
+    send_frame(LINK_REQUEST_VOTE, &vote.base);
     cr_assert_eq(meet(&other), ERR_STALE);
 }
 
@@ -254,7 +254,7 @@ Test(rollback_check, a_failed_write_is_logged_and_retried)
     cr_assert(rollback_check_trusts(&rollback_check, OTHER));
 }
 
-Test(rollback_check, T many_members_join_and_leave)
+Test(rollback_check, many_members_join_and_leave)
 {
     struct copy other = {0};
 
@@ -292,7 +292,7 @@ static void report_stored(uint64_t index)
     Kvd__Peer__StateHash frame = KVD__PEER__STATE_HASH__INIT;
 
     frame.stored_index = index;
-    say(LINK_STATE_HASH, &frame.base);
+    send_frame(LINK_STATE_HASH, &frame.base);
 }
 
 Test(rollback_check, a_delayed_handshake_is_checked_against_its_baseline)

@@ -30,7 +30,7 @@ static void record_to(uint64_t last)
     }
 }
 
-Test(state_check, T members_that_agree_continue)
+Test(state_check, members_that_agree_continue)
 {
     state_check_init(&d, &three);
     record_to(10);
@@ -41,7 +41,7 @@ Test(state_check, T members_that_agree_continue)
     cr_assert_not(state_check_stops(&d));
 }
 
-Test(state_check, T a_minority_of_one_stops)
+Test(state_check, a_minority_of_one_stops)
 {
     state_check_init(&d, &three);
     record_to(10);
@@ -52,7 +52,7 @@ Test(state_check, T a_minority_of_one_stops)
     cr_assert(state_check_stops(&d));
 }
 
-Test(state_check, T a_diverged_member_does_not_stop_the_majority)
+Test(state_check, a_diverged_member_does_not_stop_the_majority)
 {
     state_check_init(&d, &three);
     record_to(10);
@@ -64,7 +64,7 @@ Test(state_check, T a_diverged_member_does_not_stop_the_majority)
     cr_assert_not(state_check_stops(&d));
 }
 
-Test(state_check, T two_members_that_differ_both_stop)
+Test(state_check, two_members_that_differ_both_stop)
 {
     state_check_init(&d, &two);
     record_to(3);
@@ -88,7 +88,7 @@ Test(state_check, a_hash_ahead_is_compared_when_it_is_reached)
     cr_assert(state_check_stops(&d));
 }
 
-Test(state_check, T an_index_older_than_the_ring_is_ignored)
+Test(state_check, an_index_too_old_to_be_known_says_nothing)
 {
     state_check_init(&d, &two);
     record_to(DIVERGE_RING + 10);
@@ -98,7 +98,7 @@ Test(state_check, T an_index_older_than_the_ring_is_ignored)
     cr_assert_not(state_check_stops(&d));
 }
 
-Test(state_check, T unknown_members_and_index_zero_are_ignored)
+Test(state_check, unknown_members_and_index_zero_are_ignored)
 {
     state_check_init(&d, &two);
     record_to(3);
@@ -121,7 +121,7 @@ Test(state_check, own_damaged_rows_stop_the_member)
     cr_assert(state_check_stops(&d));
 }
 
-Test(state_check, T a_reused_slot_does_not_inherit_a_verdict)
+Test(state_check, a_reused_slot_does_not_inherit_a_verdict)
 {
     state_check_init(&d, &two);
     record_to(5);
@@ -132,7 +132,7 @@ Test(state_check, T a_reused_slot_does_not_inherit_a_verdict)
     cr_assert_not(state_check_stops(&d));
 }
 
-Test(state_check, T a_diverged_learner_stops_only_itself)
+Test(state_check, a_diverged_learner_stops_only_itself)
 {
     struct membership voter = two;
     struct membership learner = two;
@@ -150,7 +150,7 @@ Test(state_check, T a_diverged_learner_stops_only_itself)
     cr_expect(state_check_stops(&d));
 }
 
-Test(state_check, T a_silent_members_agreement_expires)
+Test(state_check, a_silent_members_agreement_expires)
 {
     state_check_init(&d, &three);
     record_to(10);
@@ -187,7 +187,7 @@ Test(state_check, a_majority_that_agrees_on_another_state_outvotes_this_one)
     cr_assert_eq(state_check_outvoted(&d, &places), 0);
 }
 
-Test(state_check, T neither_of_two_members_is_outvoted)
+Test(state_check, neither_of_two_members_is_outvoted)
 {
     unsigned places;
 
@@ -211,7 +211,7 @@ Test(state_check, votes_ahead_count_when_they_are_reached)
     cr_assert_eq(state_check_outvoted(&d, &places), 20);
 }
 
-Test(state_check, T all_members_vote_on_the_same_indexes)
+Test(state_check, all_members_vote_on_the_same_indexes)
 {
     state_check_init(&d, &three);
     record_to(STATE_CHECK_STEP - 1);

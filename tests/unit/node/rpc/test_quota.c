@@ -30,7 +30,7 @@ static void use(int64_t bytes)
 
 /* ---- the limit ---- */
 
-Test(quota, T a_request_that_fits_is_accepted)
+Test(quota, a_request_that_fits_is_accepted)
 {
     cr_assert_eq(ask(999999, false), API_OK);
     cr_assert_eq(ask(1000000, false), API_NO_SPACE);
@@ -44,7 +44,7 @@ Test(quota, zero_means_no_limit_and_free_requests_always_pass)
     cr_assert_eq(ask(0, false), API_OK);
 }
 
-Test(quota, T exempt_requests_may_use_the_reserve_and_no_more)
+Test(quota, exempt_requests_may_use_the_reserve_and_no_more)
 {
     use(config.quota_bytes);
     cr_assert_eq(ask(1, false), API_NO_SPACE);
@@ -57,7 +57,7 @@ Test(quota, T exempt_requests_may_use_the_reserve_and_no_more)
 
 /* ---- the alarm ---- */
 
-Test(quota, T a_request_that_does_not_fit_raises_the_alarm)
+Test(quota, a_request_that_does_not_fit_raises_the_alarm)
 {
     quota_update(&quota, &stats);
     cr_assert_not(quota_is_exceeded(&quota));
@@ -66,13 +66,13 @@ Test(quota, T a_request_that_does_not_fit_raises_the_alarm)
     cr_assert(quota_is_exceeded(&quota));
 }
 
-Test(quota, T a_full_store_raises_the_alarm_without_a_request)
+Test(quota, a_full_store_raises_the_alarm_without_a_request)
 {
     use(config.quota_bytes);
     cr_assert(quota_is_exceeded(&quota));
 }
 
-Test(quota, T the_alarm_stays_while_little_space_is_free)
+Test(quota, the_alarm_stays_while_little_space_is_free)
 {
     ask(1000000, false);
     for (int64_t used = 4990000; used > 4820000; used -= 10000) {
@@ -90,7 +90,7 @@ Test(quota, one_huge_request_keeps_the_alarm_no_longer_than_a_large_one)
     cr_assert_not(quota_is_exceeded(&quota));
 }
 
-Test(quota, T removing_the_limit_clears_the_alarm)
+Test(quota, removing_the_limit_clears_the_alarm)
 {
     ask(1000000, false);
     config.quota_bytes = 0;
@@ -98,7 +98,7 @@ Test(quota, T removing_the_limit_clears_the_alarm)
     cr_assert_not(quota_is_exceeded(&quota));
 }
 
-Test(quota, T a_disarmed_alarm_returns_with_its_cause)
+Test(quota, a_disarmed_alarm_returns_with_its_cause)
 {
     ask(1000000, false);
     quota_disarm(&quota);
@@ -126,7 +126,7 @@ static void open_requests(void)
 
 TestSuite(quota_need, .init = open_requests);
 
-Test(quota_need, T a_txn_costs_its_larger_branch_including_nested_puts)
+Test(quota_need, a_txn_costs_its_larger_branch_including_nested_puts)
 {
     Etcdserverpb__TxnRequest inner = ETCDSERVERPB__TXN_REQUEST__INIT;
     Etcdserverpb__RequestOp txn_op = ETCDSERVERPB__REQUEST_OP__INIT;
@@ -157,7 +157,7 @@ Test(quota_need, a_txn_without_puts_needs_nothing)
     cr_assert_eq(quota_need_txn(NULL, &txn).bytes, 0);
 }
 
-Test(quota_need, T only_small_leased_keys_are_exempt)
+Test(quota_need, only_small_leased_keys_are_exempt)
 {
     cr_assert_not(quota_need_put(NULL, &put).passing);
     put.lease = 7;
@@ -167,7 +167,7 @@ Test(quota_need, T only_small_leased_keys_are_exempt)
     cr_assert(quota_need_lease(100).passing);
 }
 
-Test(quota_need, T one_permanent_key_cancels_the_exemption_of_a_txn)
+Test(quota_need, one_permanent_key_cancels_the_exemption_of_a_txn)
 {
     Etcdserverpb__PutRequest stays = put;
     Etcdserverpb__RequestOp stays_op = put_op;

@@ -146,7 +146,7 @@ Test(rpc_cluster_one, the_last_member_cannot_be_removed)
     cr_expect_str_eq(remove_member(id_of(1)), api_status_text(API_LAST_VOTER));
 }
 
-Test(rpc_cluster_one, T a_learner_serves_the_same_rpcs_as_in_etcd)
+Test(rpc_cluster_one, a_learner_serves_the_same_rpcs_as_in_etcd)
 {
     Etcdserverpb__StatusRequest req = ETCDSERVERPB__STATUS_REQUEST__INIT;
 
@@ -209,7 +209,7 @@ Test(rpc_cluster, an_existing_member_is_not_added_again)
                      api_status_text(API_PEER_URL_EXIST));
 }
 
-Test(rpc_cluster, T an_id_is_never_reused)
+Test(rpc_cluster, an_id_is_never_reused)
 {
     uint64_t id;
 
@@ -304,7 +304,7 @@ static void three_old(void)
 
 TestSuite(rpc_cluster_old, .init = three_old, .fini = close_world);
 
-Test(rpc_cluster_old, T membership_cannot_change)
+Test(rpc_cluster_old, membership_cannot_change)
 {
     const char *why = api_status_text(API_MEMBERS_FIXED);
 
