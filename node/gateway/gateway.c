@@ -283,7 +283,7 @@ struct gateway *gateway_open(const struct wire_limits *limits,
     struct gateway *g = mem_zero(sizeof(*g));
 
     g->memory = limits->memory;
-    g->wire = wire_open_inside(limits, events, owner);
+    g->wire = wire_open_in_process(limits, events, owner);
     buf_init(&g->body, limits->message_bytes / 3 * 4 + BODY_OVERHEAD);
     return g;
 }

@@ -251,7 +251,7 @@ static void keep_waiting(struct conn *conn, struct slice bytes)
     if (buf_append(&conn->early, bytes.ptr, bytes.len) != 0) {
         conn_refuse(
             conn, "the client sent too much data before the member was ready to answer");
-    } else if (wire_asks_web(buf_slice(&conn->early))) {
+    } else if (wire_is_web_request(buf_slice(&conn->early))) {
         become_http2(conn, buf_slice(&conn->early));
         buf_close(&conn->early);
     }

@@ -5,7 +5,7 @@
  * input.c    DATA to messages, and the flow control of what comes in
  * output.c   messages to DATA, and the end of a call
  * web.c      requests that are no calls, and their answers
- * inside.c   calls of this process, which need no connection
+ * in_process.c  calls of this process, which need no connection
  * relay.c    a wire whose session is in a framer;  framer.c  that framer
  * request.c  headers of a request;  reply.c  headers and trailers of a reply
  * reuse.c    memory of nghttp2 */

@@ -314,7 +314,7 @@ static bool is_web(const uint8_t *block, size_t len)
 
 #define HEAD_LEN 9 /* of a frame */
 
-bool wire_asks_web(struct slice frames)
+bool wire_is_web_request(struct slice frames)
 {
     while (frames.len >= HEAD_LEN) {
         const uint8_t *at = frames.ptr;

@@ -200,7 +200,7 @@ int wire_web_send(struct wire_call *call, struct slice bytes); /* ERR_FULL */
 void wire_web_end(struct wire_call *call);
 /* Whether a client that was not answered yet asks for that: what it said behind the
  * preface. */
-bool wire_asks_web(struct slice frames);
+bool wire_is_web_request(struct slice frames);
 /* Graceful: GOAWAY(2^31-1) now; the second step, GOAWAY(last id), after a round trip. */
 void wire_go_away(struct wire *wire);
 /* The second step without waiting longer: a client that does nothing may not answer. */
@@ -220,7 +220,7 @@ bool wire_has_records(const struct wire *wire);
 
 /* Only these functions, those of servers for calls, and wire_close may be used with it.
  */
-struct wire *wire_open_inside(const struct wire_limits *limits,
+struct wire *wire_open_in_process(const struct wire_limits *limits,
                               const struct wire_events *events, void *owner);
 
 /* The client holds so many bytes of a request that is not whole. False: that is more than

@@ -146,16 +146,16 @@ Test(web, a_web_request_is_detected_from_its_first_frames)
     raw_request(raw, 1, END_STREAM, &block);
     said = buf_slice(&raw->in);
     said = slice_of(said.ptr + sizeof(PREFACE) - 1, said.len - sizeof(PREFACE) + 1);
-    cr_assert(wire_asks_web(said));
+    cr_assert(wire_is_web_request(said));
     for (size_t len = 0; len < said.len; len++) {
         uint8_t *exact = mem_dup(said.ptr, len);
 
-        cr_assert_not(wire_asks_web(slice_of(exact, len)));
+        cr_assert_not(wire_is_web_request(slice_of(exact, len)));
         free(exact);
     }
     buf_clear(&raw->in);
     raw_good_request(raw, 1, END_STREAM);
-    cr_assert_not(wire_asks_web(buf_slice(&raw->in)));
+    cr_assert_not(wire_is_web_request(buf_slice(&raw->in)));
     buf_clear(&raw->in);
     raw_close(raw);
 }

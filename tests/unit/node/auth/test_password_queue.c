@@ -174,7 +174,7 @@ Test(passwords, identical_jobs_are_compared_once)
     }
 }
 
-Test(passwords, addresses_take_turns_and_leave_room_for_others)
+Test(passwords, addresses_share_the_queue_fairly)
 {
     static struct password_job many[LIMIT_PASSWORDS];
     struct password_job one;

@@ -39,7 +39,7 @@ Test(hello, the_first_release_announces_protocol_2)
     cr_expect_eq(verdict_on(first, 2, 5, &err), 0);
 }
 
-Test(hello, an_earlier_kvd_is_told_to_upgrade_after_a_raise)
+Test(hello, an_earlier_kvd_must_upgrade_after_a_raise)
 {
     const struct hello_versions raised = {CLUSTER_VERSION_5, CLUSTER_VERSION_5};
     const struct hello_versions first = {CLUSTER_VERSION_4, CLUSTER_VERSION_4};

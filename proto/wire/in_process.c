@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "wire/session.h"
 
-struct wire *wire_open_inside(const struct wire_limits *limits,
+struct wire *wire_open_in_process(const struct wire_limits *limits,
                               const struct wire_events *events, void *owner)
 {
     return wire_new(WIRE_SERVER, limits, events, owner);
