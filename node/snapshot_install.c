@@ -60,7 +60,7 @@ void snapshot_install_init(struct snapshot_install *snapshot_install, struct nod
         .copy = &snapshot_install->copy,
         .metrics = &node->metrics,
         .rate = node->config->state_rate,
-        .check_can_send = check_can_send,
+        .judge = check_can_send,
         .owner = node,
     };
     const struct snapshot_receive_options fetch = {
@@ -178,7 +178,8 @@ static bool may_replace(struct node *node)
 {
     kv_hold_readers(node->kv);
     return upkeep_idle(&node->upkeep) && kv_idle(node->kv) &&
-           !kv_rewrite_in_progress(node->kv) && release_copy(&node->snapshot_install.copy);
+           !kv_rewrite_in_progress(node->kv) &&
+           release_copy(&node->snapshot_install.copy);
 }
 
 /* Resets everything that is derived from the old state. */

@@ -37,9 +37,9 @@ struct peer {
     uint64_t id;
     char address[MEMBER_ADDRESS_SIZE];
     bool votes;
-    struct list nonmember;    /* configuration.c's: where it is not in the latest one */
-    struct cursor cursor; /* replicate.c's, while this member leads */
-    bool forgetful;       /* see raftlog_set_forgetful */
+    struct list nonmember; /* configuration.c's: where it is not in the latest one */
+    struct cursor cursor;  /* replicate.c's, while this member leads */
+    bool forgetful;        /* see raftlog_set_forgetful */
     uint64_t
         confirmed_round; /* readindex.c's: the latest round it answered in our term */
 };

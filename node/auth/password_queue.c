@@ -283,7 +283,7 @@ static void start_next(struct passwords *passwords)
 /* ---- public ---- */
 
 static void prepare(struct passwords *passwords, struct password_job *job,
-                 const char *password)
+                    const char *password)
 {
     size_t len = strnlen(password, PASSWORD_MAX + 1);
 

@@ -108,9 +108,9 @@ static const struct slot_host *find_largest(struct conn_slots *slots)
     while (slots->largest > 0 && list_empty(&slots->by_count[slots->largest])) {
         slots->largest--;
     }
-    return slots->largest > 0
-               ? container_of(slots->by_count[slots->largest].next, struct slot_host, crowd)
-               : NULL;
+    return slots->largest > 0 ? container_of(slots->by_count[slots->largest].next,
+                                             struct slot_host, crowd)
+                              : NULL;
 }
 
 /* ---- occupied slots ---- */

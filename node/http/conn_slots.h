@@ -32,11 +32,11 @@ struct conn_slots {
     struct list all;
     size_t n;
     size_t n_max;
-    struct list idle;    /* private from here on; longest idle first */
-    struct map hosts;    /* by address */
+    struct list idle;      /* private from here on; longest idle first */
+    struct map hosts;      /* by address */
     struct list *by_count; /* hosts with idle connections, by connection count */
-    size_t largest;      /* no host in by_count has more */
-    uint64_t now_ms;     /* at the last tick: exact enough */
+    size_t largest;        /* no host in by_count has more */
+    uint64_t now_ms;       /* at the last tick: exact enough */
     uint64_t logged_ms;    /* when exhaustion was last logged */
     bool logged;
 };

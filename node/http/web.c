@@ -41,7 +41,7 @@ static void feed(struct web *web, struct slice bytes)
 }
 
 void webs_begin(struct webs *webs, struct http1 *http1, struct wire_call *call,
-              struct slice head, int64_t body_len)
+                struct slice head, int64_t body_len)
 {
     struct web *web = mem_zero(sizeof(*web));
     char line[LINE_MAX] = "Transfer-Encoding: chunked\r\n\r\n";

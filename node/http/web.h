@@ -28,7 +28,7 @@ bool webs_can_accept(const struct webs *webs);
 /* head and body_len come from the asked event (wire.h). The stream takes ownership of
  * http1. */
 void webs_begin(struct webs *webs, struct http1 *http1, struct wire_call *call,
-              struct slice head, int64_t body_len);
+                struct slice head, int64_t body_len);
 
 /* The other events of struct wire_web. */
 void webs_on_body(void *owner, struct wire_call *call, struct slice bytes);

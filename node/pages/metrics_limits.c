@@ -9,7 +9,8 @@
 
 /* ---- limits ---- */
 
-static uint64_t refused(const struct metrics *m, const struct health *health, enum limit_kind kind)
+static uint64_t refused(const struct metrics *m, const struct health *health,
+                        enum limit_kind kind)
 {
     const struct wire_memory *wire = &health->memory;
     uint64_t n = m->limits.refused[kind];
@@ -28,7 +29,8 @@ static uint64_t refused(const struct metrics *m, const struct health *health, en
     }
 }
 
-static void add_limits(struct buf *out, const struct metrics *m, const struct health *health)
+static void add_limits(struct buf *out, const struct metrics *m,
+                       const struct health *health)
 {
     add_head(out, "kvd_refused_total", "counter",
              "Client requests and connections rejected, by limit (label reason).");
@@ -41,8 +43,7 @@ static void add_limits(struct buf *out, const struct metrics *m, const struct he
              "Value of each limit in kvd_refused_total (label reason); 0 if unlimited.");
     for (int kind = 0; kind < LIMIT_NKINDS; kind++) {
         buf_printf(out, "kvd_refused_limit{reason=\"%s\"} %" PRIu64 "\n",
-                   limit_name((enum limit_kind)kind),
-                   m->limits.highest[kind]);
+                   limit_name((enum limit_kind)kind), m->limits.highest[kind]);
     }
 }
 

@@ -95,7 +95,7 @@ static const char remedy[] =
     "remove state-*.db from the data directory and restart it";
 
 static void compare_point(struct state_check *d, const struct member *member,
-                  struct state_check_point theirs)
+                          struct state_check_point theirs)
 {
     const struct state_check_point *own = &d->ring[theirs.index % DIVERGE_RING];
     enum state_check_verdict *verdict = &d->verdicts[member->place];
@@ -165,7 +165,8 @@ void state_check_emptied(struct state_check *d, uint64_t from)
     }
 }
 
-uint64_t state_check_reported_index(const struct state_check *d, const struct member *member)
+uint64_t state_check_reported_index(const struct state_check *d,
+                                    const struct member *member)
 {
     unsigned n = d->n_votes[member->place];
 

@@ -43,7 +43,7 @@ struct state_check {
     unsigned n_votes[LIMIT_MEMBERS]; /* private: total received */
     uint64_t outvoted;               /* private: at this index, or 0 */
     unsigned outvoters;              /* private: bit mask of their slots */
-    bool corrupt;                     /* private: a rescan of local rows failed */
+    bool corrupt;                    /* private: a rescan of local rows failed */
 };
 
 void state_check_init(struct state_check *d, const struct membership *members);
@@ -64,7 +64,8 @@ void state_check_receive(struct state_check *d, uint64_t from, uint64_t index,
 void state_check_emptied(struct state_check *d, uint64_t from);
 
 /* The applied index that the member last reported, or 0 if unknown. */
-uint64_t state_check_reported_index(const struct state_check *d, const struct member *member);
+uint64_t state_check_reported_index(const struct state_check *d,
+                                    const struct member *member);
 
 /* Records that the local rows do not match the local state hash. */
 void state_check_set_corrupt(struct state_check *d);

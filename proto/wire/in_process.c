@@ -10,7 +10,7 @@
 #include "wire/session.h"
 
 struct wire *wire_open_in_process(const struct wire_limits *limits,
-                              const struct wire_events *events, void *owner)
+                                  const struct wire_events *events, void *owner)
 {
     return wire_new(WIRE_SERVER, limits, events, owner);
 }

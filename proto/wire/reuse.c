@@ -67,7 +67,8 @@ static void reuse_free(void *bytes, void *owner)
 
 static void *reuse_calloc(size_t n, size_t size, void *owner)
 {
-    void *bytes = size == 0 || n <= SIZE_MAX / size ? reuse_malloc(n * size, owner) : NULL;
+    void *bytes =
+        size == 0 || n <= SIZE_MAX / size ? reuse_malloc(n * size, owner) : NULL;
 
     return bytes != NULL ? memset(bytes, 0, n * size) : NULL;
 }

@@ -221,7 +221,7 @@ bool wire_has_records(const struct wire *wire);
 /* Only these functions, those of servers for calls, and wire_close may be used with it.
  */
 struct wire *wire_open_in_process(const struct wire_limits *limits,
-                              const struct wire_events *events, void *owner);
+                                  const struct wire_events *events, void *owner);
 
 /* The client holds so many bytes of a request that is not whole. False: that is more than
  * before and there is no memory for it. */

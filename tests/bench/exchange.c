@@ -66,8 +66,8 @@ static pid_t start_server(struct sockaddr_in *address)
     pid_t child;
     int epoll;
 
-    *address = (struct sockaddr_in){.sin_family = AF_INET,
-                                    .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    *address =
+        (struct sockaddr_in){.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
     must(bind(listener, (struct sockaddr *)address, len) == 0, "bind");
     must(listen(listener, CONNECTIONS) == 0, "listen");
     must(getsockname(listener, (struct sockaddr *)address, &len) == 0, "getsockname");

@@ -20,16 +20,16 @@
 #include <time.h>
 #include <unistd.h>
 
-#define SECOND_NS   1000000000ull
-#define EACH_NS     (SECOND_NS / 3000)
-#define BYTES_A_US  125
-#define LATENCY_NS  500000
-#define IO_BYTES    (256 * 1024)
-#define QUEUED      64 /* queue depth of one sync */
-#define PAGE        4096ull
-#define AHEAD_PAGES 32 /* readahead of a sequential reader */
-#define N_FILES     4096
-#define LONG_WAIT_NS     2000000
+#define SECOND_NS    1000000000ull
+#define EACH_NS      (SECOND_NS / 3000)
+#define BYTES_A_US   125
+#define LATENCY_NS   500000
+#define IO_BYTES     (256 * 1024)
+#define QUEUED       64 /* queue depth of one sync */
+#define PAGE         4096ull
+#define AHEAD_PAGES  32 /* readahead of a sequential reader */
+#define N_FILES      4096
+#define LONG_WAIT_NS 2000000
 
 /* The state of one page of a file. */
 struct page {
@@ -181,8 +181,8 @@ static void log_wait(uint64_t ns, const char *call, int fd)
     FILE *out;
 
     told = told != NULL ? told : getenv("SLOW_DISK_TOLD");
-    out =
-        told != NULL && ns >= LONG_WAIT_NS && getpid() == gettid() ? fopen(told, "ae") : NULL;
+    out = told != NULL && ns >= LONG_WAIT_NS && getpid() == gettid() ? fopen(told, "ae")
+                                                                     : NULL;
     if (out != NULL) {
         (void)snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
         len = readlink(link, path, sizeof(path) - 1);
@@ -402,7 +402,8 @@ ssize_t pread(int fd, void *bytes, size_t len, off_t offset)
     ssize_t n = syscall(SYS_pread64, fd, bytes, len, offset);
 
     if (n > 0) {
-        log_wait(wait_until(read_pages(fd, (uint64_t)offset, (size_t)n, true)), "pread", fd);
+        log_wait(wait_until(read_pages(fd, (uint64_t)offset, (size_t)n, true)), "pread",
+                 fd);
     }
     return n;
 }

@@ -16,8 +16,8 @@
 
 #define HOST        39
 #define REQUEST_MS  3000
-#define LOOK_MS     200  /* between member lists, after the last change */
-#define NOTICE_MS   1000 /* until a stopped member is noticed */
+#define LOOK_MS     200          /* between member lists, after the last change */
+#define NOTICE_MS   1000         /* until a stopped member is noticed */
 #define LATE        (10 * SIM_S) /* a request may take effect this late */
 #define CHANGES_PPM 250000
 

@@ -180,8 +180,7 @@ Test(connector, the_last_working_address_is_tried_during_the_lookup)
     cr_assert_eq(out.rc, 0, "%s", out.err.text);
     cr_assert_lt(out.took_ms, 100);
 
-    close(
-        fd); /* the failure is reported before the lookup completes */
+    close(fd); /* the failure is reported before the lookup completes */
     out = dial("slow.test", FAR_MS, 100);
     cr_assert_eq(out.rc, ERR_NETWORK);
     cr_assert(out.refused);

@@ -563,7 +563,7 @@ static int use_all_in_child(void)
 {
     int (*const all[])(struct kvd_error *) = {
         wait_get,   wait_put,    wait_lease,   wait_lock,        wait_election,
-        wait_watch, wait_load,   wait_events,    wait_cache,       wait_proclaim,
+        wait_watch, wait_load,   wait_events,  wait_cache,       wait_proclaim,
         open_scope, close_lease, release_lock, resign_candidate,
     };
     struct kvd_options options = {.endpoints = "127.0.0.1:1"};

@@ -163,8 +163,7 @@ Test(snapshot_install, a_returning_member_gets_a_snapshot_for_truncated_entries)
     assert_equal();
 }
 
-Test(snapshot_install,
-     a_lagging_member_serves_its_old_state_until_the_snapshot_arrives)
+Test(snapshot_install, a_lagging_member_serves_its_old_state_until_the_snapshot_arrives)
 {
     uint32_t number = follower();
 

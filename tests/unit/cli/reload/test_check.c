@@ -70,6 +70,6 @@ Test(check, the_command_inherits_no_credentials)
     setenv("KVCTL_ENDPOINTS", "here", 1);
 
     cr_assert_eq(run_check("env | grep secret >&2; test -z \"$(env | grep secret)\" && "
-                       "test \"$KVCTL_ENDPOINTS\" = here"),
+                           "test \"$KVCTL_ENDPOINTS\" = here"),
                  CHECK_PASSED);
 }

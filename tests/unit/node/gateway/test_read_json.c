@@ -52,10 +52,8 @@ Test(read_json, every_message_round_trips_through_json)
         const ProtobufCMethodDescriptor *method = gateway_method(gateway_path_at(i));
 
         for (unsigned seed = 0; seed < ROUNDS; seed++) {
-            round_trips(method->input,
-                                given != NULL ? (unsigned)atoi(given) : seed);
-            round_trips(method->output,
-                                given != NULL ? (unsigned)atoi(given) : seed);
+            round_trips(method->input, given != NULL ? (unsigned)atoi(given) : seed);
+            round_trips(method->output, given != NULL ? (unsigned)atoi(given) : seed);
         }
     }
 }

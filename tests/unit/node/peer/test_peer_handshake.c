@@ -13,7 +13,8 @@ static const struct membership others = {
     .n = 2, .cluster_id = 0xc, .self = 2, .items = {{.id = 1}, {.id = 2}}};
 
 /* Returns member 1's verdict on a hello from member 2. */
-static int verdict_on(struct hello_versions own, uint32_t min, uint32_t max, struct err *err)
+static int verdict_on(struct hello_versions own, uint32_t min, uint32_t max,
+                      struct err *err)
 {
     const struct hello_self self = {.members = &members, .versions = &own};
     Kvd__Peer__Hello hello = KVD__PEER__HELLO__INIT;
