@@ -20,6 +20,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/failpoint.h"
 #include "base/limits.h"
@@ -40,10 +41,7 @@ static void heap_push(struct compact *c, int64_t seq)
 {
     size_t i = c->n++;
 
-    if (c->n > c->room) {
-        c->room = c->room > 0 ? 2 * c->room : 1024;
-        c->heap = mem_grow(c->heap, c->room * sizeof(c->heap[0]));
-    }
+    c->heap = array_grow(c->heap, i, &c->room, sizeof(*c->heap));
     while (i > 0 && c->heap[(i - 1) / 2] > seq) {
         c->heap[i] = c->heap[(i - 1) / 2];
         i = (i - 1) / 2;

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/minmax.h"
@@ -56,15 +57,9 @@ struct kv_reader {
 
 /* ---- a window ---- */
 
-/* Makes room for item n of an array whose capacity is a power of two. */
-static void *grow(void *items, size_t n, size_t size)
-{
-    return (n & (n - 1)) == 0 ? mem_grow(items, (n > 0 ? 2 * n : 1) * size) : items;
-}
-
 static void add_piece(struct window *w, struct shared *held, struct slice bytes)
 {
-    w->pieces = grow(w->pieces, w->n_pieces, sizeof(w->pieces[0]));
+    w->pieces = array_grow_pow2(w->pieces, w->n_pieces, sizeof(w->pieces[0]));
     w->pieces[w->n_pieces++] = (struct piece){bytes, held};
 }
 
@@ -115,7 +110,7 @@ static void add_record(struct kv_reader *reader, struct window *w,
     if (found != NULL && found->size == id->size) {
         memcpy(miss.to, found->bytes, id->size);
     } else if (!fetch_from_tail(reader->kv, fetch, &miss)) {
-        fetch->rows = grow(fetch->rows, fetch->n, sizeof(miss));
+        fetch->rows = array_grow_pow2(fetch->rows, fetch->n, sizeof(miss));
         fetch->rows[fetch->n++] = miss;
     }
 }

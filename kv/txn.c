@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/minmax.h"
@@ -61,10 +62,7 @@ static bool is_abandoned(const struct txn *txn)
 
 static void path_add(struct txn *txn, bool succeeded)
 {
-    if (txn->n == txn->room) {
-        txn->room = txn->room > 0 ? 2 * txn->room : 16;
-        txn->path = mem_grow(txn->path, txn->room * sizeof(txn->path[0]));
-    }
+    txn->path = array_grow(txn->path, txn->n, &txn->room, sizeof(*txn->path));
     txn->path[txn->n++] = succeeded;
 }
 

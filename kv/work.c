@@ -11,8 +11,8 @@
 #include <stdlib.h>
 
 #include "api/cluster_version.h"
+#include "base/array.h"
 #include "base/limits.h"
-#include "base/mem.h"
 #include "base/minmax.h"
 #include "kv/compare.h"
 #include "kv/kv_private.h"
@@ -277,9 +277,7 @@ static void note_put(struct work *work, const Etcdserverpb__PutRequest *req)
     work->name_max = u64_max(work->name_max, req->key.len);
     work->value_max = u64_max(work->value_max, req->value.len);
     if (work->is_exact) {
-        if ((n & (n - 1)) == 0) {
-            work->puts = mem_grow(work->puts, (2 * n + 1) * sizeof(work->puts[0]));
-        }
+        work->puts = array_grow_pow2(work->puts, n, sizeof(*work->puts));
         work->puts[n] = (struct put){api_slice(req->key), req->value.len};
     }
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/injected.h"
 #include "base/mem.h"
@@ -141,10 +142,7 @@ static void drop(struct configurations *all, size_t from, size_t n)
 static void add(struct configurations *all, uint64_t index, struct slice bytes)
 {
     CHECK(all->n == 0 || all->items[all->n - 1].index < index);
-    if (all->n == all->capacity) {
-        all->capacity = all->capacity > 0 ? 2 * all->capacity : 4;
-        all->items = mem_grow(all->items, all->capacity * sizeof(*all->items));
-    }
+    all->items = array_grow(all->items, all->n, &all->capacity, sizeof(*all->items));
     all->items[all->n++] = (struct configuration){
         .index = index, .bytes = slice_of(mem_dup(bytes.ptr, bytes.len), bytes.len)};
 }

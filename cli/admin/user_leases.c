@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "api/status.h"
+#include "base/array.h"
 #include "base/limits.h"
-#include "base/mem.h"
 #include "cli/changes.h"
 
 struct ids {
@@ -19,10 +19,7 @@ struct ids {
 
 static void add(struct ids *ids, int64_t id)
 {
-    if (ids->n == ids->capacity) {
-        ids->capacity = 2 * ids->capacity + 64;
-        ids->items = mem_grow(ids->items, ids->capacity * sizeof(ids->items[0]));
-    }
+    ids->items = array_grow(ids->items, ids->n, &ids->capacity, sizeof(*ids->items));
     ids->items[ids->n++] = id;
 }
 

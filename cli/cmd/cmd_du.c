@@ -7,6 +7,7 @@
 
 #include "api/bytes.h"
 #include "api/status.h"
+#include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/command.h"
@@ -88,10 +89,7 @@ static void add_row(struct du *du, const Kvd__V1__DiskUsageRow *row)
     if (du->limit > 0 && du->n > du->limit + SPARE_ROWS) {
         keep_largest(du);
     }
-    if (du->n == du->room) {
-        du->room = 2 * du->room + 64;
-        du->rows = mem_grow(du->rows, du->room * sizeof(du->rows[0]));
-    }
+    du->rows = array_grow(du->rows, du->n, &du->room, sizeof(*du->rows));
     du->rows[du->n] = *row;
     du->rows[du->n++].prefix.data = mem_dup(row->prefix.data, row->prefix.len);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/files/layout.h"
@@ -106,10 +107,7 @@ static int add_path(struct export *ex, size_t i, const Mvccpb__KeyValue *kv, voi
         return err_set(err, ERR_TOO_BIG, "more than %d keys are under %.*s",
                        LIMIT_TREE_FILES, (int)ex->base.len, (const char *)ex->base.ptr);
     }
-    if (ex->n == ex->capacity) {
-        ex->capacity = ex->capacity > 0 ? 2 * ex->capacity : 64;
-        ex->paths = mem_grow(ex->paths, ex->capacity * sizeof(*ex->paths));
-    }
+    ex->paths = array_grow(ex->paths, ex->n, &ex->capacity, sizeof(*ex->paths));
     ex->oldest =
         i == 0 || kv->create_revision < ex->oldest ? kv->create_revision : ex->oldest;
     ex->paths[ex->n++] = arena_dup(&ex->arena, path_of(ex, kv));

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/print/quote.h"
@@ -67,10 +68,7 @@ static int add_file(struct walk *walk, const char *path, const struct stat *st,
         return fail_at(walk, path, ERR_TOO_BIG, "the directory contains too many files",
                        err);
     }
-    if (tree->n == walk->room) {
-        walk->room = walk->room > 0 ? 2 * walk->room : 64;
-        tree->files = mem_grow(tree->files, walk->room * sizeof(*tree->files));
-    }
+    tree->files = array_grow(tree->files, tree->n, &walk->room, sizeof(*tree->files));
     tree->files[tree->n++] = (struct tree_file){
         .path = arena_text(&tree->arena, path),
         .size = (uint64_t)st->st_size,

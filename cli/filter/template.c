@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "cli/env_file.h"
@@ -219,10 +220,7 @@ static void follow_blocks(struct parser *p, struct slice text)
 static struct template_part *add_part(struct parser *p, enum part_kind kind,
                                       struct slice text)
 {
-    if (p->n == p->capacity) {
-        p->capacity = p->capacity > 0 ? 2 * p->capacity : 16;
-        p->parts = mem_grow(p->parts, p->capacity * sizeof(*p->parts));
-    }
+    p->parts = array_grow(p->parts, p->n, &p->capacity, sizeof(*p->parts));
     p->parts[p->n] = p->next;
     p->parts[p->n].kind = kind;
     p->parts[p->n].line = p->line;

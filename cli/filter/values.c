@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/pages.h"
@@ -54,11 +55,7 @@ int values_find(struct values *values, struct slice key, bool prefix,
     if (rc != 0) {
         return rc;
     }
-    if (values->n == values->capacity) {
-        values->capacity = values->capacity > 0 ? 2 * values->capacity : 16;
-        values->reads =
-            mem_grow(values->reads, values->capacity * sizeof(*values->reads));
-    }
+    values->reads = array_grow(values->reads, values->n, &values->capacity, sizeof(*values->reads));
     values->reads[values->n++] = *out;
     return 0;
 }

@@ -2,6 +2,7 @@
  * remembered and reported at commit, so that callers have one place to look. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/lib/kvd_parts.h"
@@ -53,10 +54,7 @@ static bool grow(struct kvd_txn *txn, void ***list, size_t n, size_t *room)
         txn->too_big = true;
         return false;
     }
-    if (n == *room) {
-        *room = *room == 0 ? 8 : *room * 2;
-        *list = mem_grow(*list, *room * sizeof(**list));
-    }
+    *list = array_grow(*list, n, room, sizeof(**list));
     return true;
 }
 

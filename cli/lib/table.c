@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/mem.h"
 #include "base/slice.h"
 
@@ -87,10 +88,8 @@ struct entry *table_put(struct table *table, const struct kvd_kv *kv)
         table->entries[place] = entry;
         return old;
     }
-    if (table->n == table->room) {
-        table->room = table->room == 0 ? 64 : table->room * 2;
-        table->entries = mem_grow(table->entries, table->room * sizeof(*table->entries));
-    }
+    table->entries =
+        array_grow(table->entries, table->n, &table->room, sizeof(*table->entries));
     move(table, place, place + 1);
     table->entries[place] = entry;
     table->n++;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/print/quote.h"
@@ -50,10 +51,7 @@ int load_pairs_add(struct load_pairs *pairs, struct slice key, struct slice valu
         load_pairs_count_bytes(pairs, key.len + value.len, err) != 0) {
         return ERR_TOO_BIG;
     }
-    if (pairs->n == pairs->room) {
-        pairs->room = pairs->room > 0 ? 2 * pairs->room : 64;
-        pairs->items = mem_grow(pairs->items, pairs->room * sizeof(*pairs->items));
-    }
+    pairs->items = array_grow(pairs->items, pairs->n, &pairs->room, sizeof(*pairs->items));
     pairs->items[pairs->n] = (struct load_pair){arena_dup(&pairs->arena, key),
                                                 arena_dup(&pairs->arena, value),
                                                 lease,

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/limits.h"
-#include "base/mem.h"
 #include "cli/mirror/scope.h"
 
 void mirror_batch_open(struct batch *batch)
@@ -100,11 +100,8 @@ static void fill(struct batch *batch, struct change *to, const struct change *fr
 
 void mirror_batch_append(struct batch *batch, const struct change *change)
 {
-    if (batch->n == batch->capacity) {
-        batch->capacity = batch->capacity > 0 ? 2 * batch->capacity : 128;
-        batch->changes =
-            mem_grow(batch->changes, batch->capacity * sizeof(*batch->changes));
-    }
+    batch->changes =
+        array_grow(batch->changes, batch->n, &batch->capacity, sizeof(*batch->changes));
     batch->changes[batch->n] = (struct change){0};
     fill(batch, &batch->changes[batch->n++], change);
 }

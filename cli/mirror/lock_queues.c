@@ -4,8 +4,8 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/limits.h"
-#include "base/mem.h"
 
 void lock_queues_open(struct lock_queues *queues)
 {
@@ -24,10 +24,8 @@ void lock_queues_add(struct lock_queues *queues, const struct queue_key *key)
 {
     struct queue_key *to;
 
-    if (queues->n == queues->capacity) {
-        queues->capacity = queues->capacity > 0 ? 2 * queues->capacity : 64;
-        queues->keys = mem_grow(queues->keys, queues->capacity * sizeof(*queues->keys));
-    }
+    queues->keys =
+        array_grow(queues->keys, queues->n, &queues->capacity, sizeof(*queues->keys));
     to = &queues->keys[queues->n++];
     *to = *key;
     to->change.key = arena_dup(&queues->arena, key->change.key);

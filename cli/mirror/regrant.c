@@ -7,6 +7,7 @@
  * start repairs the target. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "cli/mirror/state.h"
 
 struct attached_key {
@@ -47,10 +48,7 @@ static int collect_keys(struct regrant *re, struct mirror_lease *lease, struct e
         return side_fail(&re->m->to, rc, &why, err);
     }
     for (size_t i = 0; i < state->n_keys; i++) {
-        if (re->n == re->capacity) {
-            re->capacity = re->capacity > 0 ? 2 * re->capacity : 64;
-            re->keys = mem_grow(re->keys, re->capacity * sizeof(*re->keys));
-        }
+        re->keys = array_grow(re->keys, re->n, &re->capacity, sizeof(*re->keys));
         re->keys[re->n++] = (struct attached_key){
             lease,
             arena_dup(&re->arena, slice_of(state->keys[i].ptr, state->keys[i].len))};

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/check.h"
-#include "base/mem.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"
 
@@ -24,10 +24,7 @@ void rows_open(struct rows *rows, struct printer *printer, const char *const *he
 
 void rows_add(struct rows *rows, struct slice text)
 {
-    if (rows->n == rows->capacity) {
-        rows->capacity = rows->capacity > 0 ? 2 * rows->capacity : 64;
-        rows->cells = mem_grow(rows->cells, rows->capacity * sizeof(*rows->cells));
-    }
+    rows->cells = array_grow(rows->cells, rows->n, &rows->capacity, sizeof(*rows->cells));
     rows->cells[rows->n++] = quote_unless_plain(text);
 }
 

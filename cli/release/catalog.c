@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "cli/pages.h"
@@ -26,10 +27,7 @@ struct infos {
 
 static struct release_info *add(struct infos *infos)
 {
-    if (infos->n == infos->capacity) {
-        infos->capacity = infos->capacity > 0 ? 2 * infos->capacity : 16;
-        infos->items = mem_grow(infos->items, infos->capacity * sizeof(*infos->items));
-    }
+    infos->items = array_grow(infos->items, infos->n, &infos->capacity, sizeof(*infos->items));
     infos->items[infos->n] = (struct release_info){0};
     return &infos->items[infos->n++];
 }

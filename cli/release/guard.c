@@ -5,8 +5,8 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/limits.h"
-#include "base/mem.h"
 #include "base/minmax.h"
 #include "cli/filter/filter.h"
 #include "cli/print/print_ops.h"
@@ -89,10 +89,7 @@ void guard_add(struct guard *guard, enum guard_action action, struct slice key,
         (action != GUARD_PUT || guard->n_plain++ >= PLAIN_MAX)) {
         return;
     }
-    if (guard->n == guard->room) {
-        guard->room = u64_max(2 * guard->room, 64);
-        guard->changes = mem_grow(guard->changes, guard->room * sizeof(*change));
-    }
+    guard->changes = array_grow(guard->changes, guard->n, &guard->room, sizeof(*guard->changes));
     guard->arena.max = SIZE_MAX / 2; /* bounded by the input */
     change = &guard->changes[guard->n++];
     *change =

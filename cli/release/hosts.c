@@ -6,6 +6,7 @@
 #include <jansson.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/suggest.h"
@@ -136,10 +137,8 @@ static int read_reports(struct hosts *hosts, struct client *client, bool ages,
             if (kv->key.len > prefix.len && kv->key.data[prefix.len] == '.') {
                 continue; /* rollout slots and their stop marker are not hosts */
             }
-            if (hosts->n == capacity) {
-                capacity = capacity > 0 ? 2 * capacity : 64;
-                hosts->items = mem_grow(hosts->items, capacity * sizeof(*hosts->items));
-            }
+            hosts->items =
+                array_grow(hosts->items, hosts->n, &capacity, sizeof(*hosts->items));
             read_report(&hosts->items[hosts->n], hosts,
                         slice_of(kv->key.data + prefix.len, kv->key.len - prefix.len), kv,
                         arena);

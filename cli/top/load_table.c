@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "api/bytes.h"
+#include "base/array.h"
 #include "base/mem.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
@@ -77,10 +78,7 @@ static bool is_idle(const struct load_row *row)
 
 static void append(struct load_table *table, struct load_row row)
 {
-    if (table->n == table->room) {
-        table->room = 2 * table->room + 64;
-        table->rows = mem_grow(table->rows, table->room * sizeof(row));
-    }
+    table->rows = array_grow(table->rows, table->n, &table->room, sizeof(*table->rows));
     table->rows[table->n++] = row;
 }
 

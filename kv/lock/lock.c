@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/injected.h"
 #include "base/limits.h"
@@ -497,10 +498,7 @@ void locks_load(struct kv *kv)
             !lock_parse(key_name(key), key->lease, &place)) {
             continue;
         }
-        if (n == room) {
-            room = room > 0 ? 2 * room : 64;
-            keys = mem_grow(keys, room * sizeof(keys[0]));
-        }
+        keys = array_grow(keys, n, &room, sizeof(*keys));
         keys[n++] = key;
     }
     if (n > 0) {

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "kv/sqlite/db.h"
@@ -62,11 +63,8 @@ struct pending {
 
 static void add_pending(struct pending *pending, uint32_t page)
 {
-    if (pending->n == pending->capacity) {
-        pending->capacity = pending->capacity > 0 ? 2 * pending->capacity : 256;
-        pending->pages =
-            mem_grow(pending->pages, pending->capacity * sizeof(pending->pages[0]));
-    }
+    pending->pages = array_grow(pending->pages, pending->n, &pending->capacity,
+                                sizeof(*pending->pages));
     pending->pages[pending->n++] = page;
 }
 

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
@@ -27,12 +28,6 @@ static struct tail_batch *open_batch(struct tail *tail)
         tail->last = batch;
     }
     return batch;
-}
-
-/* Makes room for item n of an array whose capacity is a power of two. */
-static void *grow(void *items, size_t n, size_t size)
-{
-    return (n & (n - 1)) == 0 ? mem_grow(items, (n > 0 ? 2 * n : 1) * size) : items;
 }
 
 static void count(struct tail *tail, size_t bytes)
@@ -74,7 +69,7 @@ void tail_add_row(struct tail *tail, const struct key *key, const struct row *ro
 
     CHECK(row->seq == tail->seq + 1);
     tail->seq = row->seq;
-    batch->rows = grow(batch->rows, batch->n_rows, sizeof(batch->rows[0]));
+    batch->rows = array_grow_pow2(batch->rows, batch->n_rows, sizeof(batch->rows[0]));
     batch->rows[batch->n_rows++] = (struct tail_row){key, row->prev, rest};
     batch->is_urgent = true;
     count(tail, row_space_variable(row));
@@ -85,7 +80,8 @@ void tail_add_statement(struct tail *tail, struct tail_statement statement)
     struct tail_batch *batch = open_batch(tail);
 
     statement.blob = copy(batch, statement.blob);
-    batch->statements = grow(batch->statements, batch->n_statements, sizeof(statement));
+    batch->statements =
+        array_grow_pow2(batch->statements, batch->n_statements, sizeof(statement));
     batch->statements[batch->n_statements++] = statement;
     batch->is_urgent |=
         statement.which != DB_LEASE_APPEND && statement.which != DB_LEASE_REMOVE;

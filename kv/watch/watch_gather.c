@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/limits.h"
-#include "base/mem.h"
 
 #define ROOM_KEPT 4096 /* events; a longer array is given back */
 
@@ -17,11 +17,8 @@ void gather_begin(struct watch_gather *gather)
 
 void gather_add(struct watch_gather *gather, const struct watch_event *event)
 {
-    if (gather->n == gather->room) {
-        gather->room = gather->room > 0 ? 2 * gather->room : 64;
-        gather->events =
-            mem_grow(gather->events, gather->room * sizeof(gather->events[0]));
-    }
+    gather->events =
+        array_grow(gather->events, gather->n, &gather->room, sizeof(*gather->events));
     gather->events[gather->n++] = *event;
     gather->bytes += watch_event_size(event);
 }

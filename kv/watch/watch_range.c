@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "kv/watch/watch_tree.h"
@@ -87,10 +88,8 @@ static void add_hit(void *owner, struct watch_spot *spot)
 {
     struct watch_spots *spots = owner;
 
-    if (spots->n_hits == spots->hits_room) {
-        spots->hits_room = spots->hits_room > 0 ? 2 * spots->hits_room : 16;
-        spots->hits = mem_grow(spots->hits, spots->hits_room * sizeof(spots->hits[0]));
-    }
+    spots->hits =
+        array_grow(spots->hits, spots->n_hits, &spots->hits_room, sizeof(*spots->hits));
     spots->hits[spots->n_hits++] = spot;
 }
 

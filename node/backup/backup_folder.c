@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/disk_posix.h"
 #include "base/mem.h"
 #include "node/datadir/atomic_file.h"
@@ -13,9 +14,7 @@
 
 static void add(struct backup_file **files, size_t *n, const struct backup_file *file)
 {
-    if ((*n & (*n - 1)) == 0) {
-        *files = mem_grow(*files, (*n == 0 ? 1 : 2 * *n) * sizeof(**files));
-    }
+    *files = array_grow_pow2(*files, *n, sizeof(**files));
     (*files)[(*n)++] = *file;
 }
 

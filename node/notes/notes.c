@@ -5,6 +5,7 @@
 
 #include "api/bytes.h"
 #include "api/decode.h"
+#include "base/array.h"
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -116,10 +117,8 @@ static bool matches(const struct notes_query *query, const Kvd__V1__Note *note)
 
 static void keep(struct notes_query *query, Kvd__V1__Note *note)
 {
-    if (query->n == query->capacity) {
-        query->capacity = query->capacity > 0 ? 2 * query->capacity : 64;
-        query->found = mem_grow(query->found, query->capacity * sizeof(query->found[0]));
-    }
+    query->found =
+        array_grow(query->found, query->n, &query->capacity, sizeof(*query->found));
     query->found[query->n++] = note;
 }
 

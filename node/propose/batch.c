@@ -2,9 +2,9 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/limits.h"
-#include "base/mem.h"
 #include "base/varint.h"
 
 #define BATCH_TAG    0x0a /* field 1 of Batch, length-delimited */
@@ -42,10 +42,8 @@ static uint8_t *batch_next(struct batch *batch, struct batch_item item)
     size_t len;
 
     CHECK(start != NULL);
-    if (batch->n == batch->room) {
-        batch->room = batch->room == 0 ? 64 : batch->room * 2;
-        batch->items = mem_grow(batch->items, batch->room * sizeof(*batch->items));
-    }
+    batch->items =
+        array_grow(batch->items, batch->n, &batch->room, sizeof(*batch->items));
     start[0] = BATCH_TAG;
     len = (size_t)(varint_write(item.size, start + 1) - start);
     item.at = buf_len(&batch->bytes) + len;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
@@ -54,11 +55,8 @@ uint8_t *cache_reserve(struct cache *cache, uint64_t segment, uint64_t offset,
         last->room - (last->to - last->from) < size) {
         last = window_new(segment, offset,
                           size > LIMIT_LOG_WINDOW ? size : LIMIT_LOG_WINDOW);
-        if (cache->n == cache->room) {
-            cache->room = cache->room > 0 ? cache->room * 2 : 16;
-            cache->windows =
-                mem_grow(cache->windows, cache->room * sizeof(*cache->windows));
-        }
+        cache->windows =
+            array_grow(cache->windows, cache->n, &cache->room, sizeof(*cache->windows));
         cache->windows[cache->n++] = last;
         cache->bytes += last->room;
     }

@@ -5,19 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "raftlog/disk/record.h"
-
-/* Room for one more item in an array that doubles. */
-static void *grow(void *items, size_t n, size_t *room, size_t item_size)
-{
-    if (n < *room) {
-        return items;
-    }
-    *room = *room > 0 ? *room * 2 : 16;
-    return mem_grow(items, *room * item_size);
-}
 
 static uint64_t offset_of(const struct layout_segment *segment, size_t i)
 {
@@ -46,8 +37,8 @@ void layout_roll(struct layout *layout, const struct segment_header *header)
 {
     CHECK(layout->n_segments == 0 || header->first == layout_last(layout) + 1 ||
           (header->after_anchor && header->first > layout_last(layout)));
-    layout->segments = grow(layout->segments, layout->n_segments, &layout->segments_room,
-                            sizeof(*layout->segments));
+    layout->segments = array_grow(layout->segments, layout->n_segments,
+                                  &layout->segments_room, sizeof(*layout->segments));
     layout->segments[layout->n_segments++] = (struct layout_segment){.header = *header};
     layout->bytes += SEGMENT_HEADER_SIZE;
 }
@@ -61,12 +52,12 @@ uint64_t layout_add(struct layout *layout, uint64_t term, size_t record_size)
     tail = &layout->segments[layout->n_segments - 1];
     end = layout_end(tail) + record_size;
     CHECK(end % RECORD_ALIGN == 0 && end / RECORD_ALIGN <= UINT32_MAX);
-    tail->ends = grow(tail->ends, tail->n, &tail->room, sizeof(*tail->ends));
+    tail->ends = array_grow(tail->ends, tail->n, &tail->room, sizeof(*tail->ends));
     tail->ends[tail->n++] = (uint32_t)(end / RECORD_ALIGN);
     layout->bytes += record_size;
     if (layout->n_runs == 0 || layout->runs[layout->n_runs - 1].term != term) {
-        layout->runs =
-            grow(layout->runs, layout->n_runs, &layout->runs_room, sizeof(*layout->runs));
+        layout->runs = array_grow(layout->runs, layout->n_runs, &layout->runs_room,
+                                  sizeof(*layout->runs));
         layout->runs[layout->n_runs++] = (struct layout_run){.from = index, .term = term};
     }
     return index;

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -166,10 +167,8 @@ static struct step *add_step(struct store *store, enum step_kind kind)
     struct batch *batch = store->gathering;
 
     CHECK(batch->n < LIMIT_LOG_STEPS);
-    if (batch->n == batch->room) {
-        batch->room = batch->room > 0 ? batch->room * 2 : 16;
-        batch->steps = mem_grow(batch->steps, batch->room * sizeof(*batch->steps));
-    }
+    batch->steps =
+        array_grow(batch->steps, batch->n, &batch->room, sizeof(*batch->steps));
     batch->steps[batch->n] = (struct step){.kind = kind};
     return &batch->steps[batch->n++];
 }
