@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/prefix.h"
 #include "cli/context.h"
 #include "cli/lib/socket.h"
 #include "cli/print/quote.h"
@@ -31,8 +32,7 @@ static void offer(const struct names *names, struct slice name)
     char *plain = quote_unless_plain(name);
 
     /* Skip names that need quoting. */
-    if (name.len >= strlen(names->typed) && plain[0] != '"' &&
-        memcmp(name.ptr, names->typed, strlen(names->typed)) == 0) {
+    if (plain[0] != '"' && slice_starts_with(name, slice_str(names->typed))) {
         size_t len = strlen(plain);
 
         if (names->hidden == 0) {

@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/prefix.h"
 #include "cli/command.h"
 #include "cli/files/layout.h"
 #include "cli/history/at_option.h"
@@ -86,8 +87,7 @@ static bool add_key(struct listing *l, struct slice key)
             return false;
         }
         directory = slice_of(key.ptr, (size_t)(slash + 1 - key.ptr));
-        if (l->last.len < directory.len ||
-            memcmp(l->last.ptr, directory.ptr, directory.len) != 0) {
+        if (!slice_starts_with(l->last, directory)) {
             print_entry(l, directory, name, level, true);
         }
         name = directory.len;

@@ -18,11 +18,6 @@ struct slice slice_join(struct slice a, struct slice b, struct arena *arena)
     return slice_of(bytes, a.len + b.len);
 }
 
-bool slice_starts_with(struct slice s, struct slice prefix)
-{
-    return s.len >= prefix.len && slice_eq(slice_of(s.ptr, prefix.len), prefix);
-}
-
 bool slice_ends_with(struct slice s, const char *suffix)
 {
     size_t len = strlen(suffix);

@@ -15,6 +15,7 @@
 
 #include "base/arena.h"
 #include "base/err.h"
+#include "base/prefix.h"
 #include "base/slice.h"
 #include "cli/lib/client.h"
 
@@ -70,7 +71,6 @@ bool layout_id_valid(const char *id);
 bool layout_reserved(const char *path);
 
 struct slice slice_join(struct slice a, struct slice b, struct arena *arena);
-bool slice_starts_with(struct slice s, struct slice prefix);
 bool slice_ends_with(struct slice s, const char *suffix);
 
 /* A NUL-terminated copy. */

@@ -15,6 +15,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/prefix.h"
 #include "cli/command.h"
 #include "cli/input.h"
 #include "cli/print/quote.h"
@@ -44,7 +45,7 @@ bool load_format_parse(const char *name, enum load_format *out)
 
 static bool begins(struct slice text, const char *start)
 {
-    return text.len >= strlen(start) && memcmp(text.ptr, start, strlen(start)) == 0;
+    return slice_starts_with(text, slice_str(start));
 }
 
 size_t load_line_at(struct slice text, size_t offset)

@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/prefix.h"
 #include "cli/print/quote.h"
 
 #define KEY_SHOWN      100
@@ -51,7 +52,8 @@ int load_pairs_add(struct load_pairs *pairs, struct slice key, struct slice valu
         load_pairs_count_bytes(pairs, key.len + value.len, err) != 0) {
         return ERR_TOO_BIG;
     }
-    pairs->items = array_grow(pairs->items, pairs->n, &pairs->room, sizeof(*pairs->items));
+    pairs->items =
+        array_grow(pairs->items, pairs->n, &pairs->room, sizeof(*pairs->items));
     pairs->items[pairs->n] = (struct load_pair){arena_dup(&pairs->arena, key),
                                                 arena_dup(&pairs->arena, value),
                                                 lease,
@@ -87,7 +89,7 @@ static struct slice join(struct slice prefix, struct slice key, struct arena *ar
 static int rename_key(struct load_pairs *pairs, struct slice *key, struct slice strip,
                       const char *prefix, struct err *err)
 {
-    if (key->len < strip.len || memcmp(key->ptr, strip.ptr, strip.len) != 0) {
+    if (!slice_starts_with(*key, strip)) {
         return fail_at_key(pairs, *key, "does not begin with --strip-prefix", err);
     }
     if (key->len == strip.len && prefix == NULL) {

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/prefix.h"
 #include "cli/files/layout.h"
 
 struct slice scope_own(enum own_key key, struct slice to, struct arena *arena)
@@ -30,9 +31,7 @@ void scope_init(struct scope *scope, const char *from, const char *to,
 
 bool scope_is_own(struct slice key)
 {
-    const size_t len = sizeof(OWN_KEYS) - 1;
-
-    return key.len >= len && memcmp(key.ptr, OWN_KEYS, len) == 0;
+    return slice_starts_with(key, slice_str(OWN_KEYS));
 }
 
 struct slice scope_target_key(const struct scope *scope, struct slice key,

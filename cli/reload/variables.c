@@ -10,6 +10,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/prefix.h"
 #include "cli/env_file.h"
 #include "cli/files/folder_read.h"
 
@@ -19,10 +20,7 @@
 /* Names that begin with KVD_RELOAD_ are reserved. */
 static bool is_name(struct slice name)
 {
-    static const char reserved[] = "KVD_RELOAD_";
-
-    if (name.len >= strlen(reserved) &&
-        memcmp(name.ptr, reserved, strlen(reserved)) == 0) {
+    if (slice_starts_with(name, slice_str("KVD_RELOAD_"))) {
         return false;
     }
     for (size_t i = 0; i < name.len; i++) {

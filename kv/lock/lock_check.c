@@ -1,6 +1,7 @@
 /* What is refused of a lock request before it gets into the log, and the keys of locks.
  */
 #include "base/limits.h"
+#include "base/prefix.h"
 #include "kv/kv.h"
 #include "kv/lock/lock.h"
 #include "kv/span.h"
@@ -26,13 +27,10 @@ bool kv_lock_hold_valid(struct slice hold)
 
 static enum api_status check_name(struct slice name)
 {
-    const size_t own = sizeof(own_prefix) - 1;
-
     if (name.len == 0 || name.len > LIMIT_LOCK_NAME || name.ptr[name.len - 1] == '/') {
         return API_LOCK_NAME;
     }
-    return name.len >= own && memcmp(name.ptr, own_prefix, own) == 0 ? API_LOCK_NAME_OWN
-                                                                     : API_OK;
+    return slice_starts_with(name, slice_str(own_prefix)) ? API_LOCK_NAME_OWN : API_OK;
 }
 
 static enum api_status check_hold(struct slice name, int64_t lease, const char *hold)

@@ -5,6 +5,7 @@
 #include "api/decode.h"
 #include "base/injected.h"
 #include "base/limits.h"
+#include "base/prefix.h"
 #include "kv/kv.h"
 #include "kv/kv_private.h"
 #include "kv/lease/lease.h"
@@ -105,12 +106,6 @@ static bool is_long(const struct reply *reply, size_t used_before)
 
 /* ---- list ---- */
 
-static bool has_prefix(const struct lock_line *line, struct slice prefix)
-{
-    return line->len >= prefix.len &&
-           (prefix.len == 0 || memcmp(line->name, prefix.ptr, prefix.len) == 0);
-}
-
 static Kvd__V1__LockSummary *summary(struct kv *kv, const struct lock_line *line,
                                      struct reply *reply)
 {
@@ -144,7 +139,7 @@ enum api_status kv_lock_list(struct kv *kv, const Kvd__V1__LockListRequest *req,
         res->header = reply_header(&reply, kv->meta.revision);
     }
     while (reply_wanted(&reply) && !kv->dead && line != NULL &&
-           has_prefix(line, prefix)) {
+           slice_starts_with(slice_of(line->name, line->len), prefix)) {
         if (res->n_locks == most || is_long(&reply, used)) {
             res->more = true;
             break;

@@ -11,6 +11,7 @@
 #include "api/bytes.h"
 #include "api/cluster_version.h"
 #include "base/mem.h"
+#include "base/prefix.h"
 #include "kv/kv_private.h"
 
 #define PUT    ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT
@@ -119,8 +120,7 @@ static bool credit_range(struct kv *kv, struct prefix_quota *quota, const struct
     for (struct key *key = index_first(&kv->index, &rest, rest.from, &place); key != NULL;
          key = index_next(&kv->index, &rest, &place)) {
         *next = key_name(key);
-        if (kv->dead || fits(quota) || key->len < prefix.len ||
-            !slice_eq(slice_of(key->bytes, prefix.len), prefix)) {
+        if (kv->dead || fits(quota) || !slice_starts_with(key_name(key), prefix)) {
             return false;
         }
         if (span_ends_before(range, *next)) {

@@ -15,15 +15,11 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/prefix.h"
 #include "kv/kv_private.h"
 #include "kv/sqlite/hash.h"
 
 /* ---- prefixes ---- */
-
-static bool has_prefix(struct slice name, struct slice prefix)
-{
-    return name.len >= prefix.len && memcmp(name.ptr, prefix.ptr, prefix.len) == 0;
-}
 
 static bool is_valid_prefix(struct slice prefix)
 {
@@ -35,14 +31,15 @@ static struct slice charged_name(struct slice key)
 {
     const struct slice forced = slice_str(LOCK_FORCED_PREFIX);
 
-    return has_prefix(key, forced) ? slice_of(key.ptr + forced.len, key.len - forced.len)
-                                   : key;
+    return slice_starts_with(key, forced)
+               ? slice_of(key.ptr + forced.len, key.len - forced.len)
+               : key;
 }
 
 bool quotas_holds(const struct prefix_quota *quota, struct slice key)
 {
-    return has_prefix(key, quota->shown.prefix) &&
-           has_prefix(charged_name(key), quota->shown.prefix);
+    return slice_starts_with(key, quota->shown.prefix) &&
+           slice_starts_with(charged_name(key), quota->shown.prefix);
 }
 
 void kv_quota_text(const struct kv_quota *quota, char out[KV_QUOTA_TEXT_MAX])
@@ -93,7 +90,7 @@ static struct prefix_quota *innermost(const struct quotas *quotas, size_t n,
 {
     struct prefix_quota *quota = n > 0 ? quota_at(quotas, n - 1) : NULL;
 
-    while (quota != NULL && !has_prefix(name, quota->shown.prefix)) {
+    while (quota != NULL && !slice_starts_with(name, quota->shown.prefix)) {
         quota = quota->parent;
     }
     return quota;
@@ -325,7 +322,7 @@ static void count_keys(struct kv *kv, struct slice stored, size_t skip,
     struct index_place place;
 
     for (struct key *key = index_first(&kv->index, &span, span.from, &place);
-         key != NULL && has_prefix(key_name(key), stored) && !kv->dead;
+         key != NULL && slice_starts_with(key_name(key), stored) && !kv->dead;
          key = index_next(&kv->index, &span, &place)) {
         pause_here(kv);
         if (key_is_live(key) && charged_name(key_name(key)).len + skip == key->len) {

@@ -1,5 +1,6 @@
 #include "kv/watch/watch_encode.h"
 
+#include "api/bytes.h"
 #include "base/check.h"
 #include "base/varint.h"
 #include "kv.pb-c.h"
@@ -7,18 +8,13 @@
 
 #define TAG_EVENTS 0x5a /* field 11 of WatchResponse, length-delimited */
 
-static ProtobufCBinaryData binary(struct slice bytes)
-{
-    return (ProtobufCBinaryData){.len = bytes.len, .data = (uint8_t *)bytes.ptr};
-}
-
 /* A deleted pair has its key and the revision of the delete only. */
 static Mvccpb__KeyValue pair_of(const struct row *row)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 
-    kv.key = binary(row->key);
-    kv.value = binary(row->value);
+    kv.key = api_bytes(row->key);
+    kv.value = api_bytes(row->value);
     kv.create_revision = row->created;
     kv.mod_revision = row->rev;
     kv.version = row->number;

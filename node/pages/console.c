@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/prefix.h"
 
 static const char headers[] =
     "Content-Encoding: gzip\r\n"
@@ -62,7 +63,7 @@ bool console_render(const struct page_request *request, struct page *out)
     bool is_short = slice_eq(path, slice_str("/")) || slice_eq(path, slice_str("/ui"));
     const struct console_file *file = NULL;
 
-    if (path.len >= len && memcmp(path.ptr, folder, len) == 0) {
+    if (slice_starts_with(path, slice_of(folder, len))) {
         file = find_file(slice_of(path.ptr + len, path.len - len));
     }
     if (file == NULL && !is_short) {

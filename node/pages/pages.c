@@ -8,6 +8,7 @@
 
 #include "base/buf_printf.h"
 #include "base/mem.h"
+#include "base/prefix.h"
 #include "node/config/version.h"
 #include "node/pages/metrics_page.h"
 
@@ -131,7 +132,7 @@ static const struct route *find_route(struct slice path, struct slice *check)
     for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
         size_t len = strlen(routes[i].path);
 
-        if (path.len < len || memcmp(path.ptr, routes[i].path, len) != 0) {
+        if (!slice_starts_with(path, slice_of(routes[i].path, len))) {
             continue;
         }
         if (path.len == len) {

@@ -3,6 +3,7 @@
 #include "api/bytes.h"
 #include "base/limits.h"
 #include "base/minmax.h"
+#include "base/prefix.h"
 #include "kv/groups.h"
 #include "node/http/conn.h"
 #include "node/node_parts.h"
@@ -86,8 +87,7 @@ static struct slice truncated(struct slice name)
 bool top_sample_add_key(struct top_sample *sample, struct slice key,
                         const struct tally_counts *counts)
 {
-    if (key.len < sample->prefix.len ||
-        !slice_eq(slice_of(key.ptr, sample->prefix.len), sample->prefix)) {
+    if (!slice_starts_with(key, sample->prefix)) {
         return false;
     }
     tally_add(&sample->prefixes, kv_group_of(key, sample->prefix.len, sample->depth),
