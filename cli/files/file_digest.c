@@ -1,9 +1,9 @@
 /* The modes are hashed with their paths. */
 #include "cli/files/file_digest.h"
 
-#include <stdio.h>
 
 #include "base/check.h"
+#include "base/hex.h"
 #include "base/limits.h"
 #include "cli/files/folder_read.h"
 
@@ -41,10 +41,8 @@ void file_digest_end(struct file_digester *digester, struct file_digest *out)
 
 void file_digest_text(const struct file_digest *digest, char text[RELEASE_SUM_TEXT])
 {
-    memcpy(text, digest->sum, FILE_DIGEST_SUM_CHARS);
-    for (size_t at = FILE_DIGEST_SUM_CHARS; at + 1 < RELEASE_SUM_TEXT; at += 2) {
-        snprintf(text + at, 3, "%02x", digest->modes[at / 2]);
-    }
+    hex_encode(digest->modes, RELEASE_SUM_BYTES, text);
+    memcpy(text, digest->sum, FILE_DIGEST_SUM_CHARS); /* replaces the leading digits */
 }
 
 static int add_file(struct file_digester *digester, const struct tree *tree,

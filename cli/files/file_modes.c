@@ -1,9 +1,9 @@
 /* Converts the manifest's lists into one table from path to mode. */
 #include "cli/files/file_modes.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
+#include "base/hex.h"
 #include "base/mem.h"
 #include "cli/files/json_text.h"
 
@@ -21,9 +21,7 @@ json_t *file_modes_name(struct slice path)
     }
     hex = mem_zero(2 * path.len + 2);
     hex[0] = '/';
-    for (size_t i = 0; i < path.len; i++) {
-        snprintf(hex + 1 + 2 * i, 3, "%02x", path.ptr[i]);
-    }
+    hex_encode(path.ptr, path.len, hex + 1);
     name = json_string(hex);
     free(hex);
     return name;

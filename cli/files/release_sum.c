@@ -3,18 +3,8 @@
 #include "cli/files/release_sum.h"
 
 #include "base/check.h"
+#include "base/hex.h"
 #include "base/mem.h"
-
-static void hex_of(const uint8_t bytes[RELEASE_SUM_BYTES], char text[RELEASE_SUM_TEXT])
-{
-    static const char digits[] = "0123456789abcdef";
-
-    for (size_t i = 0; i < RELEASE_SUM_BYTES; i++) { /* no printf: this runs per file */
-        text[2 * i] = digits[bytes[i] >> 4];
-        text[2 * i + 1] = digits[bytes[i] & 15];
-    }
-    text[2 * RELEASE_SUM_BYTES] = '\0';
-}
 
 static const char *escape_of(uint8_t byte)
 {
@@ -51,7 +41,7 @@ void release_sum_add_hash(struct release_sum *sum, struct slice path,
     char text[RELEASE_SUM_TEXT];
     bool escaped = false;
 
-    hex_of(hash, text);
+    hex_encode(hash, RELEASE_SUM_BYTES, text);
     for (size_t i = 0; i < path.len; i++) {
         escaped |= escape_of(path.ptr[i]) != NULL;
     }
@@ -74,5 +64,5 @@ void release_sum_end(struct release_sum *sum, char text[RELEASE_SUM_TEXT])
     CHECK(EVP_DigestFinal_ex(sum->lines, hash, NULL) == 1);
     EVP_MD_CTX_free(sum->lines);
     sum->lines = NULL;
-    hex_of(hash, text);
+    hex_encode(hash, RELEASE_SUM_BYTES, text);
 }

@@ -165,7 +165,7 @@ static int64_t next_pause_ms(struct call *call)
 {
     int64_t pause_ms = call->pause_ms;
 
-    call->pause_ms = pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
+    call->pause_ms = i64_min(2 * pause_ms, PAUSE_MAX_MS);
     return pause_ms;
 }
 

@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/socket.h"
 #include "cli/lib/table.h"
@@ -226,8 +227,7 @@ static void retry_later(void *arg)
     if (!atomic_load(&cache->stopped)) {
         io_set_timer(client_io(cache->part.client->inner), &cache->retry,
                      clock_ms() + cache->retry_ms);
-        cache->retry_ms =
-            cache->retry_ms * 2 < RETRY_MAX_MS ? cache->retry_ms * 2 : RETRY_MAX_MS;
+        cache->retry_ms = i64_min(2 * cache->retry_ms, RETRY_MAX_MS);
     }
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "api/status.h"
+#include "base/minmax.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 
@@ -23,8 +24,7 @@ static void open_later(struct feed *feed)
         return;
     }
     io_set_timer(feed->io, &feed->pause, clock_ms() + feed->pause_ms);
-    feed->pause_ms =
-        feed->pause_ms * 2 < PAUSE_MAX_MS ? feed->pause_ms * 2 : PAUSE_MAX_MS;
+    feed->pause_ms = i64_min(2 * feed->pause_ms, PAUSE_MAX_MS);
 }
 
 static void on_pause_over(struct io_task *task)

@@ -7,6 +7,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "base/minmax.h"
 #include "cli/lib/socket.h"
 #include "cli/mirror/continuity.h"
 #include "cli/mirror/late_deletes.h"
@@ -317,7 +318,7 @@ static int64_t pause_after(struct mirror *m, int rc, int64_t lasted_ms, int64_t 
     if (lasted_ms > STABLE_MS || pause_ms == 0) {
         return PAUSE_FIRST_MS;
     }
-    return pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
+    return i64_min(2 * pause_ms, PAUSE_MAX_MS);
 }
 
 static void report_retry(struct mirror *m, int rc, const struct err *err)

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/hex.h"
 #include "base/mem.h"
 #include "cli/lib/client.h"
 #include "cli/print/quote.h"
@@ -90,9 +91,7 @@ static int add_user(struct copy *copy, char *name, struct err *err)
     if (getrandom(secret, sizeof(secret), 0) != (ssize_t)sizeof(secret)) {
         return err_set(err, ERR_IO, "cannot obtain random bytes from the system");
     }
-    for (size_t i = 0; i < SECRET_BYTES; i++) {
-        snprintf(password + 2 * i, 3, "%02x", secret[i]);
-    }
+    hex_encode(secret, SECRET_BYTES, password);
     add.name = name;
     add.password = password;
     return ask(copy, &copy->m->to, &client_user_add, &add.base, &ignored, err);

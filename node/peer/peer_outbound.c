@@ -13,6 +13,7 @@
 #include "base/failpoint.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "node/peer/peer_link.h"
 
 #define BACKOFF_MIN_MS  4
@@ -59,10 +60,7 @@ static void dial_give_up(struct dial *dial, uint64_t now_ms)
     half = dial->backoff_ms / 2;
     dial_move(dial, DIAL_WAITING);
     dial->due_ms = now_ms + half + env_random_u64(env) % (half + 1);
-    dial->backoff_ms *= 2;
-    if (dial->backoff_ms > BACKOFF_MAX_MS) {
-        dial->backoff_ms = BACKOFF_MAX_MS;
-    }
+    dial->backoff_ms = u64_min(2 * dial->backoff_ms, BACKOFF_MAX_MS);
 }
 
 static const struct config_url *url_of(const struct dial *dial)

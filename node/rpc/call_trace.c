@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/hex.h"
 #include "base/utf8.h"
 #include "node/metrics/trace_queue.h"
 #include "node/node_parts.h"
@@ -36,7 +37,6 @@ static void describe_keys(const struct call *call, char keys[TRACE_KEYS_MAX])
 
 void call_trace(struct call *call, uint64_t now_ns, char trace_id[CALL_TRACE_ID_TEXT])
 {
-    static const char digits[] = "0123456789abcdef";
     struct trace_queue *queue = call->node->calls.traces;
     struct trace_record *record =
         trace_queue_sample(queue, call->traceparent, &call->stages.times, now_ns);
@@ -50,10 +50,6 @@ void call_trace(struct call *call, uint64_t now_ns, char trace_id[CALL_TRACE_ID_
     (void)snprintf(record->client, sizeof(record->client), "%s",
                    conn_address(call->conn));
     describe_keys(call, record->keys);
-    for (size_t i = 0; i < sizeof(record->trace_id); i++) {
-        trace_id[2 * i] = digits[record->trace_id[i] >> 4];
-        trace_id[2 * i + 1] = digits[record->trace_id[i] & 0xf];
-    }
-    trace_id[CALL_TRACE_ID_TEXT - 1] = '\0';
+    hex_encode(record->trace_id, sizeof(record->trace_id), trace_id);
     trace_queue_push(queue);
 }

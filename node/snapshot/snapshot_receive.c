@@ -21,6 +21,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "peer.pb-c.h"
 #include "raftlog/link.h"
 
@@ -119,10 +120,7 @@ static void give_up(struct snapshot_receive *fetch, uint64_t now_ms)
     hang_up(fetch);
     fetch->failures++;
     fetch->due_ms = now_ms + half + env_random_u64(fetch->options.env) % (half + 1);
-    fetch->backoff_ms = 2 * fetch->backoff_ms;
-    if (fetch->backoff_ms > BACKOFF_MAX_MS) {
-        fetch->backoff_ms = BACKOFF_MAX_MS;
-    }
+    fetch->backoff_ms = u64_min(2 * fetch->backoff_ms, BACKOFF_MAX_MS);
     fetch_move(fetch, FETCH_IDLE);
 }
 
