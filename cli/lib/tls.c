@@ -7,15 +7,11 @@
 #include "cli/lib/tls.h"
 
 #include <arpa/inet.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/buf.h"
 #include "base/check.h"
@@ -47,46 +43,25 @@ static int unusable(const char *path, const char *why, struct err *err)
     return err_set(err, ERR_INVALID, "TLS: %s %s", path, why);
 }
 
-static int cannot_read(const char *path, struct err *err)
-{
-    return err_set(err, ERR_INVALID, "TLS: cannot read %s: %s", path, strerror(errno));
-}
-
-/* A whole file. Without blocking: somebody may have named a pipe. */
+/* The mark is taken first, so that a change during the read causes another one. A file
+ * that cannot be read keeps its old mark, and tls_renew tries it again. */
 static int read_file(const char *path, struct buf *bytes, struct file_mark *mark,
                      struct err *err)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    struct stat st;
-    ssize_t n = -1;
+    struct file_mark before = file_mark_at(path);
+    struct err why;
+    int rc;
 
     if (path[0] == '\0') {
         return err_set(err, ERR_INVALID,
                        "TLS: the path of the CA, certificate or key file is empty");
     }
-    if (fd < 0) {
-        return cannot_read(path, err);
+    rc = small_file_read(path, bytes, &why);
+    if (rc != 0 && rc != ERR_TOO_BIG) {
+        return err_set(err, ERR_INVALID, "TLS: %s", why.text);
     }
-    if (fstat(fd, &st) == 0 && !S_ISREG(st.st_mode)) {
-        close(fd);
-        return unusable(path, "is not a file", err);
-    }
-    *mark = file_mark_of(&st);
-    do {
-        uint8_t *room = buf_reserve(bytes, 4096);
-
-        if (room == NULL) {
-            close(fd);
-            return unusable(path, "is too large for a certificate file", err);
-        }
-        n = read(fd, room, 4096);
-        buf_commit(bytes, n > 0 ? (size_t)n : 0);
-    } while (n > 0);
-    if (n < 0) {
-        cannot_read(path, err);
-    }
-    close(fd);
-    return n < 0 ? ERR_INVALID : 0;
+    *mark = before;
+    return rc == 0 ? 0 : unusable(path, "is too large for a certificate file", err);
 }
 
 /* The file as OpenSSL reads it; NULL when it cannot be had. The bytes live in the buffer,
@@ -95,7 +70,7 @@ static BIO *open_file(struct tls *tls, int file, struct buf *bytes, struct err *
 {
     struct slice text;
 
-    buf_init(bytes, LIMIT_TLS_FILE);
+    *bytes = BUF_SECRET(LIMIT_TLS_FILE);
     if (read_file(tls->paths[file], bytes, &tls->marks[file], err) != 0) {
         return NULL;
     }
@@ -105,10 +80,7 @@ static BIO *open_file(struct tls *tls, int file, struct buf *bytes, struct err *
 
 static void close_file(BIO *bio, struct buf *bytes)
 {
-    struct slice text = buf_slice(bytes);
-
     BIO_free(bio);
-    OPENSSL_cleanse((void *)text.ptr, text.len);
     buf_close(bytes);
 }
 
