@@ -133,6 +133,7 @@ static void check_response(const struct checks *checks, const struct source *sou
 {
     char text[2 * PORT_SERVER_MAX];
     const char *port = port_text(source, text);
+    enum handshake_failure handshake = handshake_failure_in(source->err.text);
 
     if (source->rc == 0 || is_duplicate(checks, source) ||
         check_unavailable(checks, source, refusal_in(source->err.text))) {
@@ -146,12 +147,11 @@ static void check_response(const struct checks *checks, const struct source *sou
     if (port == NULL && is_peer_url(checks, source)) {
         port = "this is a peer port (--listen-peer-urls), not a client port";
     }
-    if (port == NULL &&
-        strstr(source->err.text, "handshake: no answer in time") != NULL) {
+    if (port == NULL && handshake == HANDSHAKE_TIMEOUT) {
         port = "the server accepts connections but does not respond: it is suspended, "
                "overloaded or waiting to join a cluster";
     }
-    if (port == NULL && strstr(source->err.text, "TLS handshake") != NULL) {
+    if (port == NULL && handshake == HANDSHAKE_TLS) {
         findings_add(checks->out, FINDING_TLS, mem_printf("%s", source->err.text));
     } else if (source->given) {
         findings_add(checks->out, FINDING_ENDPOINT,

@@ -2,9 +2,8 @@
  * read-only. */
 #include "cli/doctor/checkup.h"
 
-#include <string.h>
-
 #include "api/status.h"
+#include "cli/lib/refusal.h"
 
 #define NOTES_MS (7 * INT64_C(86400000))
 
@@ -51,7 +50,7 @@ void checkup_collect(void *owner, struct source *source)
     if (source->rc == 0) {
         ask_all(source, checkup);
     } else if (source->rc != ERR_REFUSED &&
-               strstr(source->err.text, "handshake") != NULL) {
+               handshake_failure_in(source->err.text) != HANDSHAKE_NONE) {
         checkup->port_kind = port_probe(&source->urls[0], checkup->server_name);
     }
 }

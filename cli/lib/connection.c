@@ -17,6 +17,7 @@
 #include "base/check.h"
 #include "base/connector.h"
 #include "base/limits.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "cli/lib/transport.h"
 #include "wire/wire.h"
@@ -318,10 +319,10 @@ static int link_secure(struct link *link, int64_t now_ms)
             return 0;
         }
         rc = err_set(&link->err, ERR_TIMEOUT,
-                     "no answer in time; the server may be hung or overloaded");
+                     HANDSHAKE_TEXT_TIMEOUT "; the server may be hung or overloaded");
     }
     if (rc != 0) {
-        return err_prefix(&link->err, rc, "TLS handshake");
+        return err_prefix(&link->err, rc, HANDSHAKE_TEXT_TLS);
     }
     link_move(link, LINK_GREETING);
     return 0;
@@ -333,7 +334,7 @@ static int not_http2(struct link *link)
     const char *what = "the response is not HTTP/2; is this the client port?";
 
     if (first.len == 0 && channel_secure(link->channel)) {
-        what = "the server closed the connection after the TLS handshake";
+        what = "the server closed the connection after the " HANDSHAKE_TEXT_TLS;
     } else if (first.len == 0) {
         what = "the server closed the connection; the port may use TLS (use https://) "
                "or HTTP/1, or the server may be at its connection limit (check the "
@@ -347,7 +348,7 @@ static int not_http2(struct link *link)
                first.ptr[1] == 3) {
         what = "the server answers in TLS; use https:// in the endpoint";
     }
-    return err_set(&link->err, ERR_NETWORK, "HTTP/2 handshake: %s", what);
+    return err_set(&link->err, ERR_NETWORK, HANDSHAKE_TEXT_HTTP2 ": %s", what);
 }
 
 /* Reads until there is the header of a frame. What a server of TLS 1.3 thinks of the
@@ -364,7 +365,7 @@ static int link_hear_greeting(struct link *link)
         link->greeted += n > 0 ? (size_t)n : 0;
     } while (n > 0 && link->greeted < FRAME_HEADER);
     if (n < 0 && channel_secure(link->channel)) {
-        return err_prefix(&link->err, (int)n, "TLS handshake");
+        return err_prefix(&link->err, (int)n, HANDSHAKE_TEXT_TLS);
     }
     return n < 0 || ended || flushed != 0 ? not_http2(link) : 0;
 }
@@ -379,13 +380,14 @@ static int link_greet(struct link *link, int64_t now_ms)
         return rc;
     }
     if (link->greeted < FRAME_HEADER) {
-        return now_ms < link->deadline_ms
-                   ? 0
-                   : err_set(
-                         &link->err, ERR_TIMEOUT,
-                         "HTTP/2 handshake: no answer in time; the server may be hung "
-                         "or waiting to join a cluster, or the port may use %sHTTP/1",
-                         channel_secure(link->channel) ? "" : "TLS (use https://) or ");
+        if (now_ms < link->deadline_ms) {
+            return 0;
+        }
+        return err_set(&link->err, ERR_TIMEOUT,
+                       "%s: %s; the server may be hung or waiting to join a cluster, or "
+                       "the port may use %sHTTP/1",
+                       HANDSHAKE_TEXT_HTTP2, HANDSHAKE_TEXT_TIMEOUT,
+                       channel_secure(link->channel) ? "" : "TLS (use https://) or ");
     }
     if (memcmp(link->in + TYPE_AT, settings, sizeof(settings)) != 0) {
         return not_http2(link);
@@ -393,7 +395,7 @@ static int link_greet(struct link *link, int64_t now_ms)
     rc = wire_feed(link->wire, slice_of(link->in, link->greeted), (uint64_t)now_ms,
                    &link->err);
     if (rc != 0) {
-        return err_prefix(&link->err, rc, "HTTP/2 handshake");
+        return err_prefix(&link->err, rc, HANDSHAKE_TEXT_HTTP2);
     }
     link->heard_ms = now_ms;
     link->more = channel_holds(link->channel);

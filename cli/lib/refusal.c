@@ -197,3 +197,21 @@ int refusal_explain(struct err *err, const char *method, int grpc_code, const ch
                    grpc_code_name(grpc_code), hint != NULL ? "; " : "",
                    hint != NULL ? hint : "");
 }
+
+bool refusal_names_option(const char *message)
+{
+    return strstr(message, "(kvctl: --") != NULL;
+}
+
+enum handshake_failure handshake_failure_in(const char *message)
+{
+    if (strstr(message, HANDSHAKE_TEXT_TLS ": " HANDSHAKE_TEXT_TIMEOUT) != NULL ||
+        strstr(message, HANDSHAKE_TEXT_HTTP2 ": " HANDSHAKE_TEXT_TIMEOUT) != NULL) {
+        return HANDSHAKE_TIMEOUT;
+    }
+    if (strstr(message, HANDSHAKE_TEXT_TLS) != NULL) {
+        return HANDSHAKE_TLS;
+    }
+    return strstr(message, HANDSHAKE_TEXT_HTTP2) != NULL ? HANDSHAKE_HTTP2
+                                                         : HANDSHAKE_NONE;
+}

@@ -38,4 +38,24 @@ bool refusal_txn_too_large(int rc, const char *message);
  * user if there is one. */
 int refusal_explain(struct err *err, const char *method, int grpc_code, const char *text);
 
+/* Whether the message has a hint that names one of kvctl's global options. */
+bool refusal_names_option(const char *message);
+
+/* connection.c builds its errors from these texts, and handshake_failure_in finds them.
+ */
+#define HANDSHAKE_TEXT_TLS     "TLS handshake"
+#define HANDSHAKE_TEXT_HTTP2   "HTTP/2 handshake"
+#define HANDSHAKE_TEXT_TIMEOUT "no answer in time"
+
+/* How an endpoint failed after it had accepted the connection. */
+enum handshake_failure {
+    HANDSHAKE_NONE,    /* the error is not from a handshake */
+    HANDSHAKE_TIMEOUT, /* no response, in either handshake */
+    HANDSHAKE_TLS,     /* TLS failed, or the server closed the connection right after */
+    HANDSHAKE_HTTP2,   /* the server did not begin with valid HTTP/2 */
+};
+
+/* Classifies the text of a struct err. */
+enum handshake_failure handshake_failure_in(const char *message);
+
 #endif

@@ -43,7 +43,7 @@ static bool is_final(int status, enum refusal refusal)
 /* The hints in errors name the global options, which apply to the target. */
 static const char *hint(const struct side *side, const char *text)
 {
-    return strcmp(side->role, SIDE_SOURCE) == 0 && strstr(text, "(kvctl: --") != NULL
+    return strcmp(side->role, SIDE_SOURCE) == 0 && refusal_names_option(text)
                ? "; the options for the source begin with --from-"
                : "";
 }
