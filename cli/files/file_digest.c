@@ -1,7 +1,6 @@
 /* The modes are hashed with their paths. */
 #include "cli/files/file_digest.h"
 
-
 #include "base/check.h"
 #include "base/hex.h"
 #include "base/limits.h"

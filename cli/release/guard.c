@@ -7,7 +7,6 @@
 
 #include "base/array.h"
 #include "base/limits.h"
-#include "base/minmax.h"
 #include "cli/filter/filter.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/quote.h"

@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/err.h"
 
 static void expect(const struct buf *b, const char *text)
@@ -135,4 +136,26 @@ Test(buf, what_was_wiped_was_overwritten_also_where_it_had_been_read)
         cr_assert_eq(first[i], 0);
     }
     buf_close(&b);
+}
+
+Test(array, growth_keeps_the_items)
+{
+    size_t *counted = NULL;
+    size_t *uncounted = NULL;
+    size_t capacity = 0;
+
+    for (size_t n = 0; n < 1000; n++) {
+        counted = array_grow(counted, n, &capacity, sizeof(*counted));
+        uncounted = array_grow_pow2(uncounted, n, sizeof(*uncounted));
+        cr_assert_gt(capacity, n);
+        counted[n] = uncounted[n] = n;
+    }
+
+    cr_assert_eq(capacity, 1024);
+    for (size_t n = 0; n < 1000; n++) {
+        cr_assert_eq(counted[n], n);
+        cr_assert_eq(uncounted[n], n);
+    }
+    free(counted);
+    free(uncounted);
 }

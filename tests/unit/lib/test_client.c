@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "cli/lib/client.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "lock.pb-c.h"
 #include "rpc.pb-c.h"
@@ -559,6 +560,7 @@ Test(client, other_protocols_are_recognised)
     for (int i = 0; i < 4; i++) {
         cr_assert_eq(put(client), ERR_NETWORK, "nothing was sent");
         cr_assert_not_null(strstr(err.text, "HTTP/2 handshake"), "%s", err.text);
+        cr_assert_eq(handshake_failure_in(err.text), HANDSHAKE_HTTP2, "%s", err.text);
         cr_assert_not_null(strstr(err.text, reasons[i]), "%s", err.text);
     }
 

@@ -76,3 +76,22 @@ Test(refusal, only_a_rejected_transaction_is_too_large)
                          s == API_REQUEST_TOO_LARGE);
     }
 }
+
+Test(refusal, other_errors_are_no_handshake_failures)
+{
+    cr_assert_eq(handshake_failure_in("a:1: Put: no answer in time"), HANDSHAKE_NONE);
+    cr_assert_eq(handshake_failure_in("handshake.example:1: Connection refused"),
+                 HANDSHAKE_NONE);
+    cr_assert_eq(handshake_failure_in("a:1: HTTP/2 handshake: no answer in time; the"),
+                 HANDSHAKE_TIMEOUT);
+}
+
+Test(refusal, a_hint_may_name_an_option)
+{
+    struct err err;
+
+    refusal_explain(&err, "Put", GRPC_INVALID_ARGUMENT, api_status_text(API_USER_EMPTY));
+    cr_assert(refusal_names_option(err.text));
+    refusal_explain(&err, "Put", GRPC_RESOURCE_EXHAUSTED, api_status_text(API_NO_SPACE));
+    cr_assert_not(refusal_names_option(err.text));
+}
