@@ -165,8 +165,8 @@ int put_request(const struct put_options *options, struct slice key, struct slic
                        "--lease and --ignore-lease are mutually exclusive");
     }
     etcdserverpb__put_request__init(out);
-    out->key = binary_of(key);
-    out->value = binary_of(value);
+    out->key = api_bytes(key);
+    out->value = api_bytes(value);
     out->lease = options->lease;
     out->prev_kv = options->prev_kv;
     out->ignore_value = options->ignore_value;

@@ -80,7 +80,7 @@ static int dump(struct session *session, const Etcdserverpb__RangeRequest *range
 static int add_nested(struct load_pairs *counts, json_t *document, size_t prefix_len,
                       const Mvccpb__KeyValue *kv, struct err *err)
 {
-    struct slice key = slice_of_binary(kv->key);
+    struct slice key = api_slice(kv->key);
     char *shown;
 
     if (kv->value.len == 0 && key.ptr[key.len - 1] == '/') {
@@ -88,7 +88,7 @@ static int add_nested(struct load_pairs *counts, json_t *document, size_t prefix
     }
     if (nested_insert(counts, document,
                       slice_of(key.ptr + prefix_len, key.len - prefix_len),
-                      slice_of_binary(kv->value), err) == 0) {
+                      api_slice(kv->value), err) == 0) {
         return 0;
     }
     shown = plain_text(key, 100);

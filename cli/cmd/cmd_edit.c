@@ -49,7 +49,7 @@ static int read_original(struct edit *edit, bool create, struct err *err)
     const ProtobufCBinaryData *value = &edit->original.value;
     int rc;
 
-    range.key = binary_of(slice_str(edit->key));
+    range.key = api_bytes(slice_str(edit->key));
     rc = session_call(edit->session, &client_range, &range.base, &res, err);
     if (rc != 0) {
         return rc;
@@ -97,7 +97,7 @@ static int write_draft(struct edit *edit, struct err *err)
             *c = '_';
         }
     }
-    return editor_write(edit->draft, slice_of_binary(edit->original.value), err);
+    return editor_write(edit->draft, api_slice(edit->original.value), err);
 }
 
 /* Editors end the last line with a newline. It is dropped if the old value had none, or
@@ -117,7 +117,7 @@ static struct slice without_added_newline(struct slice old, struct slice text)
 
 static int edit_once(struct edit *edit, struct err *err)
 {
-    struct slice old = slice_of_binary(edit->original.value);
+    struct slice old = api_slice(edit->original.value);
     int editor_rc = editor_run(edit->draft, err);
     int rc = input_read_file(edit->draft, LIMIT_INPUT_BYTES, &edit->session->arena,
                              &edit->edited, editor_rc == 0 ? err : NULL);
@@ -159,8 +159,8 @@ static int store(struct edit *edit, struct err *err)
     Etcdserverpb__ResponseOp *done;
     int rc;
 
-    put.key = binary_of(slice_str(edit->key));
-    put.value = binary_of(edit->edited);
+    put.key = api_bytes(slice_str(edit->key));
+    put.value = api_bytes(edit->edited);
     put.lease = edit->original.lease;
     rc = session_call_if(edit->session, &conditions, edit->key, put.key,
                          op_of_put(&edit->session->arena, &put), &done, err);

@@ -357,7 +357,7 @@ static int check_health(struct session *session, struct client *client,
     const Etcdserverpb__AlarmResponse *raised;
     int rc;
 
-    read.key = binary_of(slice_str("health"));
+    read.key = api_bytes(slice_str("health"));
     rc = check_status(session, client, affiliation, err);
     if (rc != 0) {
         return rc;

@@ -92,7 +92,7 @@ static void print_line(const struct search *search, const Mvccpb__KeyValue *kv,
         fprintf(out, ":%zu", number);
     }
     fputc(':', out);
-    write_bytes(out, binary_of(line));
+    write_bytes(out, api_bytes(line));
     fputc('\n', out);
 }
 
@@ -100,7 +100,7 @@ static void print_line(const struct search *search, const Mvccpb__KeyValue *kv,
  */
 static bool search_value(struct search *search, const Mvccpb__KeyValue *kv, bool print)
 {
-    struct slice rest = kv->value.len > 0 ? slice_of_binary(kv->value) : slice_str("\n");
+    struct slice rest = kv->value.len > 0 ? api_slice(kv->value) : slice_str("\n");
     bool found = false;
 
     for (size_t number = 1; rest.len > 0 && (print || !found); number++) {
@@ -127,7 +127,7 @@ static void search_pair(struct search *search, Mvccpb__KeyValue *kv)
     bool lines = !search->json && !options->keys && !options->keys_only;
     bool binary = kv->value.len > 0 && memchr(kv->value.data, 0, kv->value.len) != NULL;
 
-    if (options->keys ? !matches(search, slice_of_binary(kv->key))
+    if (options->keys ? !matches(search, api_slice(kv->key))
                       : !search_value(search, kv, lines && !binary)) {
         return;
     }

@@ -85,7 +85,7 @@ static void on_key(void *owner, struct kvd_bytes key, enum recover_outcome outco
         progress_show(&job->progress, job->done);
     } else if (outcomes[outcome].action != NULL) {
         fprintf(p->out, "%-9s ", outcomes[outcome].action);
-        print_plain(p, binary_of(slice_of(key.ptr, key.len)));
+        print_plain(p, api_bytes(slice_of(key.ptr, key.len)));
         fputc('\n', p->out);
     }
 }
@@ -286,13 +286,13 @@ static int check_lists(struct session *session, struct load_pairs *pairs, struct
     if (first.len == 0) {
         return 0;
     }
-    request.key = binary_of(first);
+    request.key = api_bytes(first);
     request.range_end = key_range_of_prefix(last, &session->arena).range_end;
     request.keys_only = true;
     pages_open(&pages, session_client(session), &request);
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
         for (size_t i = 0; i < page->n_kvs; i++) {
-            warn_if_stale(pairs, slice_of_binary(page->kvs[i]->key), &next, &warned);
+            warn_if_stale(pairs, api_slice(page->kvs[i]->key), &next, &warned);
         }
     }
     pages_close(&pages);

@@ -19,7 +19,7 @@ struct admin_options {
 
 static ProtobufCBinaryData binary_of_text(const char *text)
 {
-    return binary_of(slice_str(text));
+    return api_bytes(slice_str(text));
 }
 
 /* session_call, with a sentence for servers that are not kvd. */

@@ -57,14 +57,14 @@ static void print_entry(struct listing *l, struct slice path, size_t name, int64
     }
     if (l->json) {
         json_open_object(&p->json);
-        print_json_bytes(p, "key", "key_base64", binary_of(path));
+        print_json_bytes(p, "key", "key_base64", api_bytes(path));
         json_name(&p->json, "directory");
         json_bool(&p->json, directory);
         json_close_object(&p->json);
     } else {
         name = level > 0 ? name : 0;
         fprintf(p->out, "%*s", (int)(2 * level), "");
-        print_plain(p, binary_of(slice_of(path.ptr + name, path.len - name)));
+        print_plain(p, api_bytes(slice_of(path.ptr + name, path.len - name)));
         fputc('\n', p->out);
     }
     arena_reset(&l->arena);
@@ -112,13 +112,13 @@ static int list(struct listing *l, struct client *client,
             range->revision = page->header->revision;
         }
         for (size_t i = 0; i < page->n_kvs; i++) {
-            hidden = add_key(l, slice_of_binary(page->kvs[i]->key));
+            hidden = add_key(l, api_slice(page->kvs[i]->key));
         }
         if (hidden) {
             struct key_range directory = key_range_of_prefix(l->last, &l->arena);
             uint64_t entries = l->entries > before ? l->entries - before : 1;
 
-            pages_skip_to(&pages, slice_of_binary(directory.range_end),
+            pages_skip_to(&pages, api_slice(directory.range_end),
                           (int64_t)entries * KEYS_PER_REQUEST);
         }
     }
@@ -147,7 +147,7 @@ static int list_path(struct listing *l, struct session *session, struct slice pa
         /* A role may cover only the directory, or only the key. */
         int key_rc;
 
-        range.key = binary_of(path);
+        range.key = api_bytes(path);
         range.range_end.len = 0;
         l->prefix_len = path.len;
         key_rc = list(l, session_client(session), &range, rc == 0 ? err : &ignored);

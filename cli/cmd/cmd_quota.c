@@ -163,7 +163,7 @@ static enum exit_code run_set(struct session *session, const void *values,
     if (parse_limits(values, &request, err) != 0) {
         return EXIT_ARGUMENTS;
     }
-    request.prefix = binary_of(slice_str(args[0]));
+    request.prefix = api_bytes(slice_str(args[0]));
     if (request.prefix.len > 0 && request.prefix.data[request.prefix.len - 1] == '*') {
         fprintf(stderr, "Warning: a prefix has no wildcards; this quota covers only keys "
                         "that contain the \"*\". Omit it to cover all keys.\n");
@@ -200,7 +200,7 @@ static enum exit_code run_delete(struct session *session, const void *values,
 
     (void)values;
     (void)n_args;
-    request.prefix = binary_of(slice_str(args[0]));
+    request.prefix = api_bytes(slice_str(args[0]));
     rc = session_call(session, &client_delete_quota, &request.base, &res, err);
     if (rc == 0) {
         char *prefix = quote_unless_plain(slice_str(args[0]));

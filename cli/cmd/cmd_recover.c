@@ -206,7 +206,7 @@ static int copy_pages(void *owner, struct err *err)
 
             arena_reset(&cursor);
             request.key =
-                binary_of(slice_join(slice_of_binary(last), slice_of("", 1), &cursor));
+                api_bytes(slice_join(api_slice(last), slice_of("", 1), &cursor));
             request.limit = (int64_t)u64_min(PAGE_KEYS_MAX, 1 + PAGE_BYTES * page->n_kvs /
                                                                     u64_max(bytes, 1));
         }

@@ -143,8 +143,8 @@ static enum exit_code watch_on(struct watching *w, bool initial, bool reread,
 
 static bool is_watched(const struct watching *w, struct slice key)
 {
-    struct slice end = slice_of_binary(w->range.range_end);
-    int order = slice_cmp(key, slice_of_binary(w->range.key));
+    struct slice end = api_slice(w->range.range_end);
+    int order = slice_cmp(key, api_slice(w->range.key));
 
     if (end.len == 0) {
         return order == 0;

@@ -25,7 +25,7 @@ static void read_journal(void *owner, struct source *source)
     if (source->rc != 0 && source->rc != ERR_REFUSED) {
         return; /* already known to be unreachable */
     }
-    request.name = binary_of(slice_str(why->name));
+    request.name = api_bytes(slice_str(why->name));
     source->rc = source_call(source, &client_notes, &request.base, &notes, &source->err);
     if (source->rc == 0) {
         source->answer = notes;
@@ -88,8 +88,8 @@ static int find_first_key(struct why *why)
 
     snprintf(key, len + 2, "%s/", why->name);
     snprintf(end, len + 2, "%s0", why->name); /* '0' follows '/' */
-    request.key = binary_of(slice_of(key, len + 1));
-    request.range_end = binary_of(slice_of(end, len + 1));
+    request.key = api_bytes(slice_of(key, len + 1));
+    request.range_end = api_bytes(slice_of(end, len + 1));
     request.limit = 1;
     request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
     request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
@@ -115,7 +115,7 @@ static int find_hold(struct why *why)
     const Kvd__V1__LockInspectResponse *line;
     int rc;
 
-    request.name = binary_of(slice_str(why->name));
+    request.name = api_bytes(slice_str(why->name));
     rc =
         session_call(why->session, &client_lock_inspect, &request.base, &line, &why->err);
     if (rc == ERR_REFUSED &&
@@ -138,7 +138,7 @@ static int find_key(struct why *why)
     const Kvd__V1__ChangesResponse *changed;
     int rc;
 
-    request.key = binary_of(slice_str(why->name));
+    request.key = api_bytes(slice_str(why->name));
     request.keys_only = true;
     rc = session_call(session, &client_range, &request.base, &res, &why->err);
     if (rc != 0 || res->n_kvs > 0) {

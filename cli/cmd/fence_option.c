@@ -29,7 +29,7 @@ int fence_parse(const char *text, struct arena *arena, Kvd__V1__Fence **out,
                        "fencing token (KVD_LOCK_TOKEN)",
                        text);
     }
-    fence->name = binary_of(slice_of(text, (size_t)(colon - text)));
+    fence->name = api_bytes(slice_of(text, (size_t)(colon - text)));
     *out = fence;
     return 0;
 }

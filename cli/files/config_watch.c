@@ -99,7 +99,7 @@ static void choose_ranges(const struct export *ex, bool good, struct arena *aren
     }
     id = slice_of(layout->pointer.ptr, layout->pointer.len - 1);
     out[0].range = key_range_of_prefix(current, arena);
-    out[1].range.key = binary_of(slice_join(id, slice_str("."), arena)); /* manifest */
+    out[1].range.key = api_bytes(slice_join(id, slice_str("."), arena)); /* manifest */
     out[1].range.range_end = key_range_of_prefix(layout->pointer, arena).range_end;
     out[1].deletes_only = good;
 }

@@ -85,7 +85,7 @@ int layout_read(struct layout *layout, const char *prefix, int64_t rev,
     int rc;
 
     layout_name(layout, prefix, arena);
-    request.key = binary_of(layout->current);
+    request.key = api_bytes(layout->current);
     request.revision = rev;
     rc = client_call(client, &client_range, &request.base, arena, &res, err);
     if (rc != 0) {

@@ -76,7 +76,7 @@ int release_manifest_read(struct client *client, struct slice release, int64_t r
     int rc;
 
     *out = (struct release_manifest){.key = release_manifest_key(release, arena)};
-    request.key = binary_of(out->key);
+    request.key = api_bytes(out->key);
     request.revision = rev;
     rc = client_call(client, &client_range, &request.base, arena, &res, err);
     if (rc == 0 && res->n_kvs == 1) {

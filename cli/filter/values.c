@@ -55,7 +55,8 @@ int values_find(struct values *values, struct slice key, bool prefix,
     if (rc != 0) {
         return rc;
     }
-    values->reads = array_grow(values->reads, values->n, &values->capacity, sizeof(*values->reads));
+    values->reads =
+        array_grow(values->reads, values->n, &values->capacity, sizeof(*values->reads));
     values->reads[values->n++] = *out;
     return 0;
 }
@@ -102,7 +103,7 @@ int values_of_store(void *owner, struct values_read *read, struct arena *arena,
     int rc;
 
     arena_init(&range, LIMIT_CLIENT_ARENA);
-    request.key = binary_of(read->key);
+    request.key = api_bytes(read->key);
     if (read->prefix) {
         request.range_end = key_range_of_prefix(read->key, &range).range_end;
     }

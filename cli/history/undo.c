@@ -24,7 +24,7 @@ static int fail(struct err *err, int rc, const struct kvd_error *why)
 
 static int refuse_changed(struct undo *undo, struct kvd_bytes key, struct err *err)
 {
-    struct key_range range = {.key = binary_of(slice_of(key.ptr, key.len))};
+    struct key_range range = {.key = api_bytes(slice_of(key.ptr, key.len))};
     struct last_writer writer;
     int64_t changed;
     char *name, *when;
@@ -313,7 +313,7 @@ static int check_lease(struct undo *undo, int64_t lease, struct err *err)
 static int classify_absent(struct undo *undo, const struct undo_key *key,
                            enum state *state, struct err *err)
 {
-    struct key_range range = {.key = binary_of(slice_of(key->key.ptr, key->key.len))};
+    struct key_range range = {.key = api_bytes(slice_of(key->key.ptr, key->key.len))};
     struct last_writer writer;
     int64_t changed = 0;
     int rc = key->deleted && !undo->quiet

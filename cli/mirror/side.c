@@ -128,7 +128,7 @@ int side_get(struct side *side, struct slice key, struct arena *arena,
     const Etcdserverpb__RangeResponse *res;
     int rc;
 
-    request.key = binary_of(key);
+    request.key = api_bytes(key);
     rc = side_call(side, &client_range, &request.base, SIDE_CALL_MS, arena, &res, err);
     if (rc != 0) {
         return rc;

@@ -54,7 +54,7 @@ static struct blame_version version_of(const Kvd__V1__Change *change, struct are
         const uint8_t *end = begin != NULL ? memchr(begin, '\n', text.len - at) : NULL;
         size_t len = end != NULL ? (size_t)(end - begin) : text.len - at;
 
-        version.lines[i] = binary_of(slice_of(begin, len));
+        version.lines[i] = api_bytes(slice_of(begin, len));
         at += len + 1;
     }
     return version;

@@ -11,11 +11,6 @@ ProtobufCBinaryData binary_dup(struct arena *arena, struct slice bytes)
                                  .data = (uint8_t *)arena_dup(arena, bytes).ptr};
 }
 
-ProtobufCBinaryData binary_of(struct slice bytes)
-{
-    return (ProtobufCBinaryData){.len = bytes.len, .data = (uint8_t *)bytes.ptr};
-}
-
 /* One zero byte: as a key the smallest, as a range end "to the end". */
 static ProtobufCBinaryData zero_byte(void)
 {
@@ -64,14 +59,14 @@ int key_range_parse(const struct slice *args, size_t n_args, bool prefix, bool f
         *out = key_range_of_prefix(args[0], arena);
         return 0;
     }
-    *out = (struct key_range){.key = binary_of(args[0])};
+    *out = (struct key_range){.key = api_bytes(args[0])};
     if (from_key) {
         out->range_end = zero_byte();
         if (out->key.len == 0) {
             out->key = zero_byte();
         }
     } else if (n_args == 2) {
-        out->range_end = binary_of(args[1]);
+        out->range_end = api_bytes(args[1]);
     }
     return 0;
 }
@@ -121,7 +116,7 @@ void conditions_txn(const struct conditions *conditions, ProtobufCBinaryData key
     if (conditions->if_value != NULL) {
         compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE;
         compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_VALUE;
-        compare.value = binary_of(slice_str(conditions->if_value));
+        compare.value = api_bytes(slice_str(conditions->if_value));
         add_compare(out, key, &compare, arena);
     }
     etcdserverpb__range_request__init(range);

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "api/bytes.h"
 #include "base/arena.h"
 #include "base/err.h"
 #include "base/slice.h"
@@ -29,7 +30,6 @@ bool key_range_is_all(const struct key_range *range);
 
 /* A copy in the arena. */
 ProtobufCBinaryData binary_dup(struct arena *arena, struct slice bytes);
-ProtobufCBinaryData binary_of(struct slice bytes); /* borrows */
 
 /* What must hold for a write to take place. */
 struct conditions {

@@ -180,7 +180,7 @@ static bool is_plain(struct slice bytes)
 
 void print_plain(struct printer *p, ProtobufCBinaryData binary)
 {
-    struct slice bytes = slice_of_binary(binary);
+    struct slice bytes = api_slice(binary);
 
     if (p->hex) {
         quote_write_hex(p->out, bytes);

@@ -54,8 +54,8 @@ static bool is_prefix(ProtobufCBinaryData key, ProtobufCBinaryData range_end)
     bool yes = false;
 
     if (key.len > 0 && key.len <= LIMIT_AUTH_GRANT_KEY) {
-        range = key_range_of_prefix(slice_of_binary(key), &arena);
-        yes = slice_eq(slice_of_binary(range.range_end), slice_of_binary(range_end));
+        range = key_range_of_prefix(api_slice(key), &arena);
+        yes = slice_eq(api_slice(range.range_end), api_slice(range_end));
     }
     arena_close(&arena);
     return yes;

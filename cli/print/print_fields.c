@@ -55,11 +55,11 @@ static void fields_header(struct printer *p, const Etcdserverpb__ResponseHeader 
 
 static void fields_kv(struct printer *p, const char *prefix, const Mvccpb__KeyValue *kv)
 {
-    field_bytes(p, prefix, "Key", slice_of_binary(kv->key));
+    field_bytes(p, prefix, "Key", api_slice(kv->key));
     field_int(p, prefix, "CreateRevision", kv->create_revision);
     field_int(p, prefix, "ModRevision", kv->mod_revision);
     field_int(p, prefix, "Version", kv->version);
-    field_bytes(p, prefix, "Value", slice_of_binary(kv->value));
+    field_bytes(p, prefix, "Value", api_slice(kv->value));
     field_int(p, prefix, "Lease", kv->lease);
 }
 
@@ -242,7 +242,7 @@ static void fields_lease_ttl(struct printer *p,
         field_text(p, "Owner", owner);
     }
     for (size_t i = 0; i < res->n_keys; i++) {
-        field_bytes(p, "", "Key", slice_of_binary(res->keys[i]));
+        field_bytes(p, "", "Key", api_slice(res->keys[i]));
     }
 }
 
@@ -268,7 +268,7 @@ static void fields_owner(struct printer *p, const Kvd__V1__LockOwner *owner)
 
 static void fields_hold(struct printer *p, const Kvd__V1__LockHold *hold)
 {
-    field_bytes(p, "", "Key", slice_of_binary(hold->key));
+    field_bytes(p, "", "Key", api_slice(hold->key));
     field_int(p, "", "Token", hold->token);
     field_bool(p, "Granted", hold->granted);
     field_text(p, "Mode", lock_mode_name(hold->mode));
@@ -281,7 +281,7 @@ static void fields_hold(struct printer *p, const Kvd__V1__LockHold *hold)
         field_text(p, "Hold", hold->holds[i]);
     }
     if (hold->election) {
-        field_bytes(p, "", "Value", slice_of_binary(hold->value));
+        field_bytes(p, "", "Value", api_slice(hold->value));
     }
 }
 
@@ -291,7 +291,7 @@ static void fields_locks(struct printer *p, const Kvd__V1__LockListResponse *res
     for (size_t i = 0; i < res->n_locks; i++) {
         const Kvd__V1__LockSummary *lock = res->locks[i];
 
-        field_bytes(p, "", "Name", slice_of_binary(lock->name));
+        field_bytes(p, "", "Name", api_slice(lock->name));
         field_uint(p, "Holders", lock->holders);
         field_uint(p, "Waiting", lock->waiting);
         if (lock->first != NULL) {

@@ -62,7 +62,7 @@ static void opt_texts(struct json *j, const char *name, char *const *texts, size
 void print_json_bytes(struct printer *p, const char *name, const char *name_base64,
                       ProtobufCBinaryData binary)
 {
-    struct slice bytes = slice_of_binary(binary);
+    struct slice bytes = api_slice(binary);
 
     if (bytes.len == 0) {
         return;
@@ -557,7 +557,7 @@ static void write_lease_keys(struct printer *p, const char *name,
     bool begun = false;
 
     for (size_t i = 0; i < res->n_keys; i++) {
-        struct slice key = slice_of_binary(res->keys[i]);
+        struct slice key = api_slice(res->keys[i]);
 
         if ((p->format == PRINT_JSON && utf8_valid(key)) != text) {
             continue;
@@ -690,7 +690,7 @@ static void json_lock_line(struct printer *p, const char *name,
 
     json_open_object(j);
     print_json_header(j, res->header);
-    print_json_bytes(p, "name", "name_base64", binary_of(slice_str(name)));
+    print_json_bytes(p, "name", "name_base64", api_bytes(slice_str(name)));
     json_name(j, "holders");
     json_uint(j, res->holders);
     json_name(j, "waiting");

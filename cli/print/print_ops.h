@@ -4,7 +4,7 @@
 
 #include "cli/print/print.h"
 
-#include "base/slice.h"
+#include "api/bytes.h"
 
 struct print_ops {
     void (*range_begin)(struct printer *p, const Etcdserverpb__ResponseHeader *header);
@@ -51,11 +51,6 @@ void print_json_bytes(struct printer *p, const char *name, const char *name_base
 
 /* A range that came whole, inside a transaction. */
 void print_range(struct printer *p, const Etcdserverpb__RangeResponse *res);
-
-static inline struct slice slice_of_binary(ProtobufCBinaryData bytes)
-{
-    return slice_of(bytes.data, bytes.len);
-}
 
 static inline const char *event_type_name(const Mvccpb__Event *event)
 {

@@ -10,7 +10,7 @@
 static void print_line(struct printer *p, ProtobufCBinaryData bytes)
 {
     if (p->hex) {
-        quote_write_hex(p->out, slice_of_binary(bytes));
+        quote_write_hex(p->out, api_slice(bytes));
     } else {
         write_bytes(p->out, bytes);
     }

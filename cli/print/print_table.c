@@ -100,8 +100,8 @@ static void table_range_kvs(struct printer *p, Mvccpb__KeyValue *const *kvs, siz
     for (size_t i = 0; i < n; i++) {
         struct libscols_line *line = scols_table_new_line(p->table, NULL);
 
-        set_bytes(p, line, 0, slice_of_binary(kvs[i]->key));
-        set_bytes(p, line, 1, slice_of_binary(kvs[i]->value));
+        set_bytes(p, line, 0, api_slice(kvs[i]->key));
+        set_bytes(p, line, 1, api_slice(kvs[i]->value));
         set_number(line, 2, (uint64_t)kvs[i]->create_revision);
         set_number(line, 3, (uint64_t)kvs[i]->mod_revision);
         set_number(line, 4, (uint64_t)kvs[i]->version);
@@ -256,8 +256,8 @@ static void table_watch(struct printer *p, const Etcdserverpb__WatchResponse *re
 {
     for (size_t i = 0; i < res->n_events; i++) {
         const Mvccpb__Event *event = res->events[i];
-        char *key = cell_of(p, slice_of_binary(event->kv->key));
-        char *value = cell_of(p, slice_of_binary(event->kv->value));
+        char *key = cell_of(p, api_slice(event->kv->key));
+        char *value = cell_of(p, api_slice(event->kv->value));
 
         fprintf(p->out, "%-8" PRId64 "  %-6s  %s%s%s\n", event->kv->mod_revision,
                 event_type_name(event), key, *value != '\0' ? "  " : "", value);
@@ -308,7 +308,7 @@ static void table_lease_ttl(struct printer *p,
     }
     for (size_t i = 0; keys && i < res->n_keys; i++) {
         line = i > 0 ? scols_table_new_line(table, NULL) : line;
-        set_bytes(p, line, 3, slice_of_binary(res->keys[i]));
+        set_bytes(p, line, 3, api_slice(res->keys[i]));
     }
     table_end(p, table);
 }
@@ -365,7 +365,7 @@ static void table_locks(struct printer *p, const Kvd__V1__LockListResponse *res)
         const Kvd__V1__LockSummary *lock = res->locks[i];
         struct libscols_line *line = scols_table_new_line(table, NULL);
 
-        set_bytes(p, line, 0, slice_of_binary(lock->name));
+        set_bytes(p, line, 0, api_slice(lock->name));
         set_number(line, 1, lock->holders);
         set_number(line, 2, lock->waiting);
         if (lock->first != NULL) {

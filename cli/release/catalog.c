@@ -27,7 +27,8 @@ struct infos {
 
 static struct release_info *add(struct infos *infos)
 {
-    infos->items = array_grow(infos->items, infos->n, &infos->capacity, sizeof(*infos->items));
+    infos->items =
+        array_grow(infos->items, infos->n, &infos->capacity, sizeof(*infos->items));
     infos->items[infos->n] = (struct release_info){0};
     return &infos->items[infos->n++];
 }
@@ -112,7 +113,7 @@ static int read_manifests(struct catalog *catalog, struct release_info *infos, s
         Etcdserverpb__RangeRequest *get = arena_alloc(arena, sizeof(*get));
 
         etcdserverpb__range_request__init(get);
-        get->key = binary_of(infos[i].key);
+        get->key = api_bytes(infos[i].key);
         get->revision = catalog->pointers.revision;
         ops[i] = op_of_get(arena, get);
     }

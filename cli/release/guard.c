@@ -59,7 +59,7 @@ static bool contains(struct slice text, struct slice part)
 
 static struct slice key_of(const struct guard_change *change)
 {
-    return slice_of_binary(change->kv.key);
+    return api_slice(change->kv.key);
 }
 
 static bool is_malformed(struct slice path, struct slice content)
@@ -88,7 +88,8 @@ void guard_add(struct guard *guard, enum guard_action action, struct slice key,
         (action != GUARD_PUT || guard->n_plain++ >= PLAIN_MAX)) {
         return;
     }
-    guard->changes = array_grow(guard->changes, guard->n, &guard->room, sizeof(*guard->changes));
+    guard->changes =
+        array_grow(guard->changes, guard->n, &guard->room, sizeof(*guard->changes));
     guard->arena.max = SIZE_MAX / 2; /* bounded by the input */
     change = &guard->changes[guard->n++];
     *change =
@@ -105,8 +106,8 @@ void guard_add(struct guard *guard, enum guard_action action, struct slice key,
 /* Also orders changes, which begin with their pair. */
 static int by_key(const void *a, const void *b)
 {
-    return slice_cmp(slice_of_binary(((const Mvccpb__KeyValue *)a)->key),
-                     slice_of_binary(((const Mvccpb__KeyValue *)b)->key));
+    return slice_cmp(api_slice(((const Mvccpb__KeyValue *)a)->key),
+                     api_slice(((const Mvccpb__KeyValue *)b)->key));
 }
 
 static struct changes changes_under(const struct guard *guard, struct slice prefix)
@@ -131,7 +132,7 @@ static struct changes changes_under(const struct guard *guard, struct slice pref
 
 static const struct guard_change *find_write(const struct guard *guard, struct slice key)
 {
-    Mvccpb__KeyValue wanted = {.key = binary_of(key)};
+    Mvccpb__KeyValue wanted = {.key = api_bytes(key)};
     const struct guard_change *change =
         bsearch(&wanted, guard->changes, guard->n, sizeof(*change), by_key);
 
@@ -150,7 +151,7 @@ static int read_pointers(struct prefix *p, struct err *err)
     size_t n = 0;
     int rc;
 
-    request.key = binary_of(current);
+    request.key = api_bytes(current);
     request.range_end = key_range_of_prefix(current, &p->arena).range_end;
     rc =
         client_call(p->guard->client, &client_range, &request.base, &p->arena, &res, err);
@@ -160,7 +161,7 @@ static int read_pointers(struct prefix *p, struct err *err)
     after = arena_alloc(&p->arena,
                         (res->n_kvs + (changes.to - changes.from) + 1) * sizeof(void *));
     for (size_t i = 0; i < res->n_kvs; i++) {
-        if (find_write(p->guard, slice_of_binary(res->kvs[i]->key)) == NULL) {
+        if (find_write(p->guard, api_slice(res->kvs[i]->key)) == NULL) {
             after[n++] = res->kvs[i];
         }
     }
@@ -189,8 +190,7 @@ static int read_release(struct prefix *p, struct slice release, int when,
 
     manifest = when == AFTER ? find_write(p->guard, out->manifest.key) : NULL;
     if (manifest != NULL) {
-        release_manifest_parse(&out->manifest, slice_of_binary(manifest->kv.value),
-                               &p->arena);
+        release_manifest_parse(&out->manifest, api_slice(manifest->kv.value), &p->arena);
     }
     out->files = 0;
     out->malformed = false;
@@ -353,7 +353,7 @@ static int check_copied(struct prefix *p, bool *touched, struct err *err)
     struct changes changes = changes_under(p->guard, before->layout.current);
 
     for (struct guard_change *c = changes.from; c < changes.to; c++) {
-        struct slice value = slice_of_binary(c->kv.value);
+        struct slice value = api_slice(c->kv.value);
 
         if (!layout_is_pointer(&before->layout, key_of(c))) {
             continue;

@@ -191,8 +191,8 @@ static int merge_range(struct merge *m, const struct owned_range *range, int64_t
     struct pages pages;
     int rc;
 
-    request.key = binary_of(range->from);
-    request.range_end = binary_of(range->to);
+    request.key = api_bytes(range->from);
+    request.range_end = api_bytes(range->to);
     request.revision = rev;
     pages_open(&pages, m->import->client, &request);
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {

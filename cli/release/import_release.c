@@ -28,13 +28,13 @@ static void add_freed(const struct import_plan *plan, struct txn_build *txn)
     struct slice base = plan->import->layout.base;
 
     if (plan->freed_keys > 0) {
-        txn_build_if_unchanged(
-            txn, base, slice_of_binary(key_range_of_prefix(base, txn->arena).range_end),
-            plan->pointers.revision);
+        txn_build_if_unchanged(txn, base,
+                               api_slice(key_range_of_prefix(base, txn->arena).range_end),
+                               plan->pointers.revision);
     }
     for (size_t i = 0; i < plan->n_freed; i++) {
-        txn_build_del(txn, slice_of_binary(plan->freed[i].key),
-                      slice_of_binary(plan->freed[i].range_end));
+        txn_build_del(txn, api_slice(plan->freed[i].key),
+                      api_slice(plan->freed[i].range_end));
     }
 }
 
@@ -194,8 +194,8 @@ static int free_first(struct import_plan *plan, struct err *err)
 
     for (size_t i = 0; rc == 0 && done && i < plan->n_freed; i += 2) {
         rc = retention_delete(import->client, &import->layout,
-                              slice_of_binary(plan->freed[i].key),
-                              plan->pointers.revision, &done, err);
+                              api_slice(plan->freed[i].key), plan->pointers.revision,
+                              &done, err);
     }
     return rc == 0 && !done ? err_set(err, ERR_EXISTS,
                                       "another client switched first; nothing was stored")

@@ -93,7 +93,7 @@ static int free_releases(struct import_plan *plan, struct preflight *check, size
            preflight_quotas(check, NULL) != 0) {
         struct slice release = expired[--n];
         struct key_range manifest = {.key =
-                                         binary_of(release_manifest_key(release, arena))};
+                                         api_bytes(release_manifest_key(release, arena))};
 
         if (plan->atomic ||
             (!slice_eq(release, target) &&
@@ -122,8 +122,8 @@ static int free_plain(struct import_plan *plan, struct preflight *check, size_t 
     owned.ranges.n = 0;
     owned_end(&owned);
     for (size_t i = 0; rc == 0 && i < owned.ranges.n && plan->n_freed < max; i++) {
-        struct key_range range = {binary_of(owned.ranges.items[i].from),
-                                  binary_of(owned.ranges.items[i].to)};
+        struct key_range range = {api_bytes(owned.ranges.items[i].from),
+                                  api_bytes(owned.ranges.items[i].to)};
 
         rc = free_range(plan, check, range, &plan->freed_keys, err);
     }

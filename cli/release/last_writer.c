@@ -89,7 +89,7 @@ struct last_writer last_writer_at(const struct last_writer_list *list, int64_t r
 int last_writer_of_key(struct last_writer_source *source, struct slice key, int64_t rev,
                        struct last_writer *out, struct err *err)
 {
-    struct key_range range = {.key = binary_of(key)};
+    struct key_range range = {.key = api_bytes(key)};
     struct last_writer_list list;
     int rc = last_writer_of_keys(source, &range, rev, &list, err);
 

@@ -76,7 +76,7 @@ void preflight_count(struct preflight *check, struct slice key, size_t old_size,
     for (size_t i = 0; i < check->n_quotas; i++) {
         struct preflight_quota *quota = &check->quotas[i];
 
-        if (slice_starts_with(key, slice_of_binary(quota->limits->prefix))) {
+        if (slice_starts_with(key, api_slice(quota->limits->prefix))) {
             quota->bytes += bytes;
             quota->keys += keys;
             quota->adds_bytes |= stage == PREFLIGHT_ADDS && bytes > 0;
@@ -116,8 +116,8 @@ int preflight_count_delete(struct preflight *check, struct key_range range, size
     pages_open(&pages, check->guard.client, &request);
     while ((rc = pages_next(&pages, &page, err)) == 0 && page != NULL) {
         for (size_t i = 0; i < page->n_kvs; i++) {
-            preflight_count(check, slice_of_binary(page->kvs[i]->key),
-                            page->kvs[i]->value.len, PREFLIGHT_ABSENT);
+            preflight_count(check, api_slice(page->kvs[i]->key), page->kvs[i]->value.len,
+                            PREFLIGHT_ABSENT);
         }
         *keys += page->n_kvs;
     }
@@ -186,7 +186,7 @@ int preflight_quotas(const struct preflight *check, struct err *err)
 
         if (bytes || exceeds(q->keys, quota->keys, check->staged && quota->adds_keys,
                              q->max_keys)) {
-            char *prefix = quote_text(slice_of_binary(q->prefix), KEY_SHOWN);
+            char *prefix = quote_text(api_slice(q->prefix), KEY_SHOWN);
 
             err_set(err, ERR_REFUSED,
                     "%s: %s uses %" PRIu64 " of %" PRIu64

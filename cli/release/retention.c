@@ -150,9 +150,8 @@ int retention_delete(struct client *client, const struct layout *layout,
     int rc;
 
     txn_build_init(&txn, &arena);
-    txn_build_if_unchanged(&txn, layout->current, slice_of_binary(pointers.range_end),
-                           rev);
-    txn_build_del(&txn, release, slice_of_binary(files.range_end));
+    txn_build_if_unchanged(&txn, layout->current, api_slice(pointers.range_end), rev);
+    txn_build_del(&txn, release, api_slice(files.range_end));
     txn_build_del(&txn, release_manifest_key(release, &arena), slice_of(NULL, 0));
     rc = client_call(client, &client_txn, &txn.request.base, &arena, &res, err);
     *done = rc == 0 && res->succeeded;

@@ -50,7 +50,7 @@ static ProtobufCBinaryData next_key(const json_t *found, struct slice last,
     struct slice releases = known_releases(found, last);
 
     return releases.len > 0 ? key_range_of_prefix(releases, arena).range_end
-                            : binary_of(slice_join(last, slice_of("", 1), arena));
+                            : api_bytes(slice_join(last, slice_of("", 1), arena));
 }
 
 int search_prefixes(struct client *client, struct slice within, search_cb each,

@@ -375,7 +375,7 @@ static int find_switch(const struct switching *s, struct session *session,
     Etcdserverpb__RangeResponse *res;
     int rc;
 
-    request.key = binary_of(s->key);
+    request.key = api_bytes(s->key);
     rc = session_call(session, &client_range, &request.base, &res, NULL);
     *revision = rc == 0 && res->n_kvs == 1 ? res->kvs[0]->mod_revision : 0;
     return rc;

@@ -27,7 +27,7 @@ enum exit_code held_lock_print(struct session *session, const struct held_lock *
     Etcdserverpb__RangeResponse *res;
     int rc;
 
-    request.key = binary_of(held_lock_key(tenure));
+    request.key = api_bytes(held_lock_key(tenure));
     rc = session_call(session, &client_range, &request.base, &res, err);
     if (rc != 0) {
         return exit_code_of(rc);

@@ -66,8 +66,8 @@ const char *const *watch_environment(const Mvccpb__Event *event, int64_t revisio
     struct variables v = {.all = arena_zero(arena, (VARIABLES_MAX + 1) * sizeof(char *)),
                           .arena = arena};
     struct slice type = slice_str(event_type_name(event));
-    struct slice key = slice_of_binary(event->kv->key);
-    struct slice value = slice_of_binary(event->kv->value);
+    struct slice key = api_slice(event->kv->key);
+    struct slice value = api_slice(event->kv->value);
 
     add_number(&v, "ETCD_WATCH_REVISION", revision);
     add_quoted(&v, "ETCD_WATCH_EVENT_TYPE", type);
@@ -78,7 +78,7 @@ const char *const *watch_environment(const Mvccpb__Event *event, int64_t revisio
     add(&v, "KVD_WATCH_KEY", key);
     add(&v, "KVD_WATCH_VALUE", value);
     if (event->prev_kv != NULL) {
-        add(&v, "KVD_WATCH_PREV_VALUE", slice_of_binary(event->prev_kv->value));
+        add(&v, "KVD_WATCH_PREV_VALUE", api_slice(event->prev_kv->value));
     }
     return v.all;
 }

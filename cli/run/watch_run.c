@@ -30,7 +30,7 @@
 static struct key_range range_of(struct watching *w)
 {
     struct slice key = slice_of(w->keys.key.ptr, w->keys.key.len);
-    struct key_range range = {.key = binary_of(key)};
+    struct key_range range = {.key = api_bytes(key)};
 
     switch (w->keys.span) {
     case KVD_PREFIX:
@@ -39,7 +39,7 @@ static struct key_range range_of(struct watching *w)
         range.range_end = key_range_of_prefix(slice_of(NULL, 0), NULL).range_end;
         break;
     case KVD_UNTIL:
-        range.range_end = binary_of(slice_of(w->keys.end.ptr, w->keys.end.len));
+        range.range_end = api_bytes(slice_of(w->keys.end.ptr, w->keys.end.len));
         break;
     case KVD_ONE:
         break;
@@ -131,7 +131,7 @@ static enum exit_code run_command(struct watching *w, const Mvccpb__Event *event
     struct child child;
     int rc;
 
-    spec.stdin_fd = memory_file_open(slice_of_binary(event->kv->value), false, err);
+    spec.stdin_fd = memory_file_open(api_slice(event->kv->value), false, err);
     if (spec.stdin_fd < 0) {
         return EXIT_ERROR;
     }

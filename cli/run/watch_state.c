@@ -163,7 +163,7 @@ static int read_key(struct watch_state *state, struct err *err)
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     int rc;
 
-    request.key = binary_of(slice_str(state->path));
+    request.key = api_bytes(slice_str(state->path));
     rc = client_call(state->client, &client_range, &request.base, &arena, &res, err);
     if (rc != 0) {
         err_prefix(err, rc, "--state-key %s", state->path);
@@ -227,8 +227,8 @@ static int write_key(struct watch_state *state, struct slice text, struct err *e
     struct arena arena = {.max = LIMIT_CLIENT_ARENA};
     int rc;
 
-    put.key = binary_of(slice_str(state->path));
-    put.value = binary_of(text);
+    put.key = api_bytes(slice_str(state->path));
+    put.value = api_bytes(text);
     op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     op.request_put = &put;
     conditions_txn(&(struct conditions){.if_rev = state->key_revision}, put.key, &op,

@@ -36,8 +36,8 @@ void txn_build_put(struct txn_build *txn, struct slice key, struct slice value)
     Etcdserverpb__PutRequest *put = arena_alloc(txn->arena, sizeof(*put));
 
     etcdserverpb__put_request__init(put);
-    put->key = binary_of(key);
-    put->value = binary_of(value);
+    put->key = api_bytes(key);
+    put->value = api_bytes(value);
     add_op(txn, op_of_put(txn->arena, put), key.len + value.len);
 }
 
@@ -46,8 +46,8 @@ void txn_build_del(struct txn_build *txn, struct slice key, struct slice range_e
     Etcdserverpb__DeleteRangeRequest *del = arena_alloc(txn->arena, sizeof(*del));
 
     etcdserverpb__delete_range_request__init(del);
-    del->key = binary_of(key);
-    del->range_end = binary_of(range_end);
+    del->key = api_bytes(key);
+    del->range_end = api_bytes(range_end);
     add_op(txn, op_of_del(txn->arena, del), key.len + range_end.len);
 }
 
@@ -58,8 +58,8 @@ static Etcdserverpb__Compare *add_compare(struct txn_build *txn, struct slice ke
 
     CHECK(txn->request.n_compare < TXN_BUILD_COMPARES);
     etcdserverpb__compare__init(compare);
-    compare->key = binary_of(key);
-    compare->range_end = binary_of(range_end);
+    compare->key = api_bytes(key);
+    compare->range_end = api_bytes(range_end);
     txn->request.compare[txn->request.n_compare++] = compare;
     txn->bytes += TXN_BUILD_OP_OVERHEAD + key.len + range_end.len;
     return compare;

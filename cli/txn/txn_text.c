@@ -93,7 +93,7 @@ static bool set_operand(const struct target *target, struct slice text,
     compare->target = target->target;
     compare->target_union_case = target->operand;
     if (target->base == 0) {
-        compare->value = binary_of(copy);
+        compare->value = api_bytes(copy);
         return true;
     }
     if (text.len == 0 || text.len >= sizeof(number)) {
@@ -144,7 +144,7 @@ int txn_text_compare(struct slice line, struct arena *arena, Etcdserverpb__Compa
     if (txn_skip_spaces(rest).len > 0) {
         return malformed(line, "unexpected text after the operand", err);
     }
-    compare->key = binary_of(key);
+    compare->key = api_bytes(key);
     *out = compare;
     return 0;
 }

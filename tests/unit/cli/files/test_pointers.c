@@ -28,8 +28,8 @@ TestSuite(pointers, .init = start, .fini = stop);
 static void have(const char *key, struct slice value, int64_t rev)
 {
     mvccpb__key_value__init(&kvs[n]);
-    kvs[n].key = binary_of(slice_str(key));
-    kvs[n].value = binary_of(value);
+    kvs[n].key = api_bytes(slice_str(key));
+    kvs[n].value = api_bytes(value);
     kvs[n].mod_revision = rev;
     list[n] = &kvs[n];
     n++;

@@ -78,7 +78,7 @@ Test(key_range, contradictions_are_refused)
 Test(key_range, conditions_become_compares_of_the_key)
 {
     struct conditions conditions = {.if_rev = 7, .if_absent = true, .if_value = "v"};
-    ProtobufCBinaryData key = binary_of(slice_str("k"));
+    ProtobufCBinaryData key = api_bytes(slice_str("k"));
     Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
     Etcdserverpb__TxnRequest txn;
 
