@@ -41,8 +41,7 @@ int refusal_explain(struct err *err, const char *method, int grpc_code, const ch
 /* Whether the message has a hint that names one of kvctl's global options. */
 bool refusal_names_option(const char *message);
 
-/* connection.c builds its errors from these texts, and handshake_failure_in finds them.
- */
+/* connection.c writes these texts in its errors, and handshake_failure_in finds them. */
 #define HANDSHAKE_TEXT_TLS     "TLS handshake"
 #define HANDSHAKE_TEXT_HTTP2   "HTTP/2 handshake"
 #define HANDSHAKE_TEXT_TIMEOUT "no answer in time"
