@@ -21,9 +21,8 @@
 #include "base/log_output.h"
 #include "base/log_targets.h"
 #include "base/minmax.h"
-#include "node/auth/issuers.h"
-#include "node/auth/token_signer.h"
 #include "node/backup/backup_process.h"
+#include "node/check_config.h"
 #include "node/config/config.h"
 #include "node/config/config_check.h"
 #include "node/config/config_tls.h"
@@ -31,7 +30,6 @@
 #include "node/config/version.h"
 #include "node/datadir/auto_tls.h"
 #include "node/datadir/contents.h"
-#include "node/datadir/identity.h"
 #include "node/etcd_name.h"
 #include "node/io/io_threads.h"
 #include "node/maintenance/config_reload.h"
@@ -440,45 +438,6 @@ static int run(struct daemon *daemon)
     return rc == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-/* What a start would read, for --check-config. */
-static int check_files(const struct config *config, struct err *err)
-{
-    struct signer *signer = NULL;
-    struct issuers *issuers = NULL;
-    struct identity id;
-    int rc = identity_load(&id, disk_posix(), config->data_dir, err);
-
-    rc = rc == ERR_NOT_FOUND ? config_check_cluster(config, err) : 0;
-    if (rc == 0) {
-        rc = tls_check(config, err);
-    }
-    if (rc == 0) {
-        rc = log_targets_check_files(config->log_outputs, err);
-    }
-    if (rc == 0 && config->token.sign_method != NULL) {
-        rc = signer_open(&signer, &config->token, err);
-    }
-    if (rc == 0 && config->token_issuers != NULL) {
-        rc = issuers_read(&issuers, config->token_issuers, err);
-        rc = rc == 0 ? issuers_load_keys(issuers, err) : rc;
-    }
-    signer_close(signer);
-    issuers_close(issuers);
-    return rc;
-}
-
-/* A warning only, since a start continues without tracing. */
-static void check_tracing(const struct config *config)
-{
-    struct trace_settings settings;
-    struct err err;
-
-    if (trace_settings_open(&settings, config, &err) != 0) {
-        fprintf(stderr, "kvd: tracing will be disabled: %s\n", err.text);
-    }
-    trace_settings_close(&settings);
-}
-
 /* kvd verify --data-dir DIR: the word goes, and the options are those of a start. */
 static bool takes_command(const char *word, int *argc, char **argv)
 {
@@ -514,7 +473,7 @@ int main(int argc, char **argv)
          etcd_name_configure(&daemon.etcd, &daemon.config, &err) != 0) ||
         (verdict == CONFIG_RUN && !verifies &&
          log_targets_open(daemon.config.log_outputs, &err) != 0) ||
-        (verdict == CONFIG_CHECKED && check_files(&daemon.config, &err) != 0)) {
+        (verdict == CONFIG_CHECKED && check_config_run(&daemon.config, &err) != 0)) {
         fprintf(stderr, "kvd: %s\n", err.text);
         config_tell_more(&daemon.config, stderr);
         status = EXIT_CONFIG;
@@ -524,7 +483,6 @@ int main(int argc, char **argv)
         status = bootstrap_run(&daemon.config);
     } else if (verdict == CONFIG_CHECKED) {
         config_tell_more(&daemon.config, stderr);
-        check_tracing(&daemon.config);
         puts("the configuration is valid");
     } else if (verdict == CONFIG_RUN) {
         raise_file_limit();

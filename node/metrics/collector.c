@@ -136,6 +136,17 @@ static int load_files(SSL_CTX *context, const struct trace_settings *settings,
                : tls_failure(key, err);
 }
 
+int collector_check_files(const struct trace_settings *settings, struct err *err)
+{
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    int rc;
+
+    CHECK(context != NULL);
+    rc = load_files(context, settings, err);
+    SSL_CTX_free(context);
+    return rc;
+}
+
 /* The handshake happens with the first write. */
 static int add_tls(struct collector *collector, struct err *err)
 {

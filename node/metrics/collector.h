@@ -10,6 +10,9 @@
 
 struct collector;
 
+/* Reads the TLS files as a new connection would. */
+int collector_check_files(const struct trace_settings *settings, struct err *err);
+
 /* When stop_fd becomes readable, all remaining exports share a few hundred milliseconds.
  * Only the clock of env is used. */
 struct collector *collector_new(const struct trace_settings *settings, struct env *env,

@@ -131,7 +131,7 @@ static int cannot_open(const char *path, int error, struct err *err)
                    strerror(error));
 }
 
-static int check_file(const char *path, struct err *err)
+int log_targets_probe(const char *path)
 {
     char *copy = mem_strdup(path);
     struct stat found;
@@ -143,7 +143,7 @@ static int check_file(const char *path, struct err *err)
         error = errno == ENOENT && access(dirname(copy), W_OK | X_OK) == 0 ? 0 : errno;
     }
     free(copy);
-    return error == 0 ? 0 : cannot_open(path, error, err);
+    return error;
 }
 
 int log_targets_check_files(const char *list, struct err *err)
@@ -152,7 +152,10 @@ int log_targets_check_files(const char *list, struct err *err)
     int rc = parse(&targets, list, STDOUT_FILENO, err);
 
     for (size_t i = 0; rc == 0 && i < targets.n; i++) {
-        rc = targets.items[i].path != NULL ? check_file(targets.items[i].path, err) : 0;
+        const char *path = targets.items[i].path;
+        int error = path != NULL ? log_targets_probe(path) : 0;
+
+        rc = error == 0 ? 0 : cannot_open(path, error, err);
     }
     targets_close(&targets);
     return rc;

@@ -13,7 +13,10 @@
 /* Checks the syntax of the list. */
 int log_targets_check(const char *list, struct err *err);
 
-/* Checks that its files could be opened, without creating them. */
+/* Returns the errno with which opening a log file would fail, or 0. Creates nothing. */
+int log_targets_probe(const char *path);
+
+/* Checks that the list's files could be opened, without creating them. */
 int log_targets_check_files(const char *list, struct err *err);
 
 /* Call before other threads start. Files stay open until the process exits. On failure

@@ -40,6 +40,25 @@ class LogFiles(unittest.TestCase):
             eventually("stdout has the log", lambda: '"event":"ready"' in member.log_text())
             self.assertRegex(member.page("/metrics"), r"\nkvd_log_lines_lost_total [1-9]")
 
+    def test_a_check_rejects_what_a_start_would(self):
+        with Cluster("check-config", size=1) as cluster:
+            member = cluster.start_and_wait().members[0]
+            tracing = ["--enable-distributed-tracing"]
+            for options, variables, code, words in (
+                    (tracing, {}, 0, ""),
+                    (tracing + ["--distributed-tracing-sampling-rate=-1"], {}, 2, "rate=-1"),
+                    (tracing, {"OTEL_TRACES_SAMPLER": "some"}, 2, "OTEL_TRACES_SAMPLER"),
+                    (tracing, {"OTEL_EXPORTER_OTLP_CERTIFICATE": "no.crt"}, 2, "no.crt"),
+                    (["--audit-log", cluster.folder], {}, 2, "Is a directory"),
+                    (["--audit-log", cluster.folder + "/later/log"], {}, 0, "must exist"),
+                    (["--listen-client-urls=http://127.0.0.1:1",
+                      "--listen-metrics-urls=http://127.0.0.1:1"], {}, 2, "same address"),
+                    (["--data-dir", member.data_dir, "--name", member.name], {}, 0, "")):
+                done = subprocess.run([SERVER, "--check-config", *options], env=variables,
+                                      capture_output=True, text=True, timeout=60, check=False)
+                self.assertEqual(done.returncode, code, options)
+                self.assertIn(words, done.stderr)
+
     def test_a_wrong_destination_is_rejected(self):
         with Cluster("log-wrong", size=1) as cluster:
             member = cluster.members[0]
