@@ -2,7 +2,9 @@
 #include "node/tls/tls.h"
 
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/check.h"
 #include "base/limits.h"
@@ -169,6 +171,19 @@ bool tls_wanted(const struct config *config)
     return config_tls_for_clients(config) || config_tls_for_peers(config);
 }
 
+static void warn_expired(const struct tls_context *context)
+{
+    for (size_t i = 0; i < context->n_expiries; i++) {
+        const struct tls_expiry *expiry = &context->expiries[i];
+
+        if (expiry->end.at_s < time(NULL)) {
+            fprintf(stderr,
+                    "kvd: warning: --%s=%s: contains an expired certificate or CRL\n",
+                    expiry->option, expiry->path);
+        }
+    }
+}
+
 int tls_check(const struct config *config, struct err *err)
 {
     const bool wanted[] = {
@@ -183,6 +198,7 @@ int tls_check(const struct config *config, struct err *err)
 
         if (wanted[side]) {
             rc = tls_context_load(&terms, config, (enum net_security)side, err);
+            warn_expired(&terms);
             tls_context_close(&terms);
         }
     }

@@ -4,10 +4,16 @@
 #include "node/tls/tls_successor.h"
 
 #include <openssl/err.h>
+#include <openssl/x509v3.h>
 
 static bool has_begun(const X509 *cert)
 {
     return X509_cmp_current_time(X509_get0_notBefore(cert)) <= 0;
+}
+
+static bool is_valid(const X509 *cert)
+{
+    return has_begun(cert) && X509_cmp_current_time(X509_get0_notAfter(cert)) >= 0;
 }
 
 static bool has_key(const X509 *cert, const EVP_PKEY *key)
@@ -23,8 +29,7 @@ static bool has_valid_ca(const struct tls_context *context, const EVP_PKEY *key)
     for (int i = 0; i < sk_X509_num(context->cas); i++) {
         const X509 *ca = sk_X509_value(context->cas, i);
 
-        if ((key == NULL || has_key(ca, key)) && has_begun(ca) &&
-            X509_cmp_current_time(X509_get0_notAfter(ca)) >= 0) {
+        if ((key == NULL || has_key(ca, key)) && is_valid(ca)) {
             return true;
         }
     }
@@ -42,6 +47,29 @@ static bool has_crl_of(const struct tls_context *context, const X509 *ca)
         }
     }
     return false;
+}
+
+/* Returns the intermediate CA that signed the leaf, if the files contain only expired
+ * certificates of it. Any other expired certificate of a chain may be a root, or the
+ * cross-signed copy of one, for which clients substitute their own. */
+static const X509 *find_expired_issuer(const struct tls_context *context)
+{
+    X509 *leaf = sk_X509_value(context->chain, 0);
+    const X509 *expired = NULL;
+
+    for (int i = 1; i < sk_X509_num(context->chain); i++) {
+        X509 *cert = sk_X509_value(context->chain, i);
+
+        if (X509_check_issued(cert, leaf) != X509_V_OK) {
+            continue;
+        }
+        if (is_valid(cert) || X509_self_signed(cert, 0) == 1 ||
+            has_valid_ca(context, X509_get0_pubkey(cert))) {
+            return NULL;
+        }
+        expired = cert;
+    }
+    return expired;
 }
 
 static int reject(const struct tls_context_file *file, const X509 *cert, const char *why,
@@ -81,6 +109,7 @@ static int check_ca(const struct tls_context *current, const struct tls_context 
 int tls_successor_check(const struct tls_context *current, const struct tls_context *next,
                         struct err *err)
 {
+    const X509 *expired = find_expired_issuer(next);
     int rc = 0;
 
     for (int i = 1; rc == 0 && i < sk_X509_num(next->chain); i++) {
@@ -90,6 +119,11 @@ int tls_successor_check(const struct tls_context *current, const struct tls_cont
             rc = reject(&next->files[TLS_FILE_CERT], intermediate,
                         "is not valid yet; check this machine's clock", err);
         }
+    }
+    /* If the chain in use is no better, a rejection would only block a renewed leaf. */
+    if (rc == 0 && expired != NULL && find_expired_issuer(current) == NULL) {
+        rc = reject(&next->files[TLS_FILE_CERT], expired,
+                    "has expired; replace it with its renewed certificate", err);
     }
     for (int i = 0; rc == 0 && i < sk_X509_num(next->cas); i++) {
         rc = check_ca(current, next, sk_X509_value(next->cas, i), err);

@@ -265,6 +265,57 @@ Test(file_reload, a_trusted_ca_keeps_its_crl)
     issued_free(&namesake);
 }
 
+/* A copy of the CA's certificate that is valid from ten days ago until to_s from now. */
+static struct issued certify(const struct issued *ca, const struct issued *by, long to_s)
+{
+    struct issued copy = {.cert = X509_dup(ca->cert)};
+
+    X509_gmtime_adj(X509_getm_notBefore(copy.cert), -10 * CERT_DAY);
+    X509_gmtime_adj(X509_getm_notAfter(copy.cert), to_s);
+    X509_set_issuer_name(copy.cert, X509_get_subject_name(by->cert));
+    cr_assert_gt(X509_sign(copy.cert, by->key, EVP_sha256()), 0);
+    return copy;
+}
+
+static void save_chain(const struct issued *leaf, const struct issued *first,
+                       const struct issued *second)
+{
+    save_key(rig.paths[1], leaf);
+    save_cert(rig.paths[0], leaf);
+    append_cert(rig.paths[0], first);
+    append_cert(rig.paths[0], second);
+}
+
+Test(file_reload, an_expired_ca_in_the_chain_is_rejected_only_if_clients_need_it)
+{
+    struct issued middle = issue(&(struct wish){.name = "middle"});
+    struct issued old_root = issue(&(struct wish){.name = "old root"});
+    struct issued leaf = issue(&(struct wish){.name = "leaf", .by = &middle});
+    struct issued valid = certify(&middle, &rig.ca, CERT_DAY);
+    struct issued expired = certify(&middle, &rig.ca, -CERT_DAY);
+    struct issued as_root = certify(&middle, &middle, -CERT_DAY);
+    struct issued cross_signed = certify(&rig.ca, &old_root, -CERT_DAY);
+    struct issued *all[] = {&middle,  &old_root, &leaf,        &valid,
+                            &expired, &as_root,  &cross_signed};
+
+    start_tls();
+    save_chain(&leaf, &valid, &cross_signed);
+    cr_assert_eq(load_tls(), 0, "%s", err.text);
+    save_chain(&leaf, &expired, &valid);
+    cr_assert_eq(load_tls(), 0, "%s", err.text);
+    save_chain(&leaf, &as_root, &rig.ca);
+    cr_assert_eq(load_tls(), 0, "%s", err.text);
+    save_chain(&leaf, &expired, &rig.ca);
+    rejected("CN=middle has expired");
+
+    tls_context_close(&current); /* a restart, after which reloads must work again */
+    cr_assert_eq(tls_context_load(&current, &rig.config, NET_TLS_CLIENT, &err), 0);
+    cr_assert_eq(load_tls(), 0, "%s", err.text);
+    for (size_t i = 0; i < ARRAY_LEN(all); i++) {
+        issued_free(all[i]);
+    }
+}
+
 Test(file_reload, a_ca_that_is_not_valid_yet_may_be_added_but_replaces_none)
 {
     struct issued early = issue(&(struct wish){.name = "early", .from_s = CERT_DAY});
