@@ -210,8 +210,12 @@ static const char *check_feed(const struct watch_options *options, bool has_comm
     if (options->batch < 1 || options->batch_timeout_ms < 1) {
         return "--batch and --batch-timeout must be greater than 0";
     }
-    if (!has_command || (options->state == NULL) == (options->state_key == NULL)) {
-        return "--batch requires a command after --, and either --state or --state-key";
+    if (!has_command) {
+        return "--batch requires a command after --";
+    }
+    if ((options->state == NULL) == (options->state_key == NULL)) {
+        return options->state == NULL ? "--batch requires --state or --state-key"
+                                      : "--state cannot be combined with --state-key";
     }
     return options->interactive || options->progress_notify
                ? "--batch cannot be combined with -i or --progress-notify"

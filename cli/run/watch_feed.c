@@ -14,12 +14,17 @@
 #include "cli/command.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/lib/refusal.h"
+#include "cli/lib/socket.h"
 #include "cli/pages.h"
 #include "cli/run/watch_batch.h"
 
 #define IDLE_FILE_MS 1000 /* between saves of an idle feed's position */
 #define IDLE_KEY_MS  5000
 #define RETRY_MS     1000
+
+/* How far the position in an idle feed's key may lag. */
+#define KEY_LAG_REVISIONS 256
+#define KEY_LAG_MS        600000
 
 /* The index of copy_begin: a copy sorts after the events of its revision. */
 #define COPY_INDEX 1000000000
@@ -34,7 +39,8 @@ struct change_feed {
     struct watch_batch batch;
     int64_t revision; /* with events: the position after the batch */
     int64_t events;
-    int64_t copied; /* records of the copy that were read */
+    int64_t copied;       /* records of the copy that were read */
+    int64_t lag_until_ms; /* an idle feed's key may lag until then */
 };
 
 /* ---- delivery ---- */
@@ -44,9 +50,7 @@ static enum exit_code check_history(const struct change_feed *f, struct err *err
 {
     return client_history(f->client) == f->history
                ? EXIT_OK
-               : command_fail(err, EXIT_COMPACTED,
-                              "the cluster was restored or replaced: use --on-compacted "
-                              "reread to copy the keys again");
+               : watching_lost(f->w, "the cluster was restored or replaced", err);
 }
 
 /* The exit code of a request. A restore explains an unexpected key or revision, and a
@@ -97,6 +101,13 @@ static enum exit_code flush(struct change_feed *f, struct err *err)
     return save(f, err);
 }
 
+/* Two feeds that delivered each other's state keys would make each other save forever. */
+static bool is_omitted(const struct change_feed *f, const struct kvd_kv *kv)
+{
+    return f->state->client != NULL &&
+           watch_state_is_position(slice_of(kv->value.ptr, kv->value.len));
+}
+
 static enum exit_code add(struct change_feed *f, const struct watch_record *record,
                           struct err *err)
 {
@@ -138,14 +149,13 @@ static enum exit_code copy_keys(struct change_feed *f, struct err *err)
         for (size_t i = 0; code == EXIT_OK && i < page->n_kvs; i++) {
             struct kvd_kv kv = kvd_kv_of(page->kvs[i]);
 
-            code = add_copied(f, "copy", &kv, err);
+            code = is_omitted(f, &kv) ? EXIT_OK : add_copied(f, "copy", &kv, err);
         }
     }
     pages_close(&pages);
     if (rc == ERR_REFUSED && refusal_in(err->text) == REFUSAL_COMPACTED) {
-        return command_fail(err, EXIT_COMPACTED,
-                            "the revision of the unfinished copy was compacted: use "
-                            "--on-compacted reread to copy the keys again");
+        return watching_lost(f->w, "the revision of the unfinished copy was compacted",
+                             err);
     }
     return rc != 0 ? explain(f, rc, err) : code;
 }
@@ -193,23 +203,31 @@ static enum exit_code move_anchor(struct change_feed *f, struct err *err)
 static enum exit_code add_events(struct change_feed *f, const struct kvd_news *news,
                                  struct err *err)
 {
-    enum exit_code code =
-        news->revision > f->state->anchor.revision ? move_anchor(f, err) : EXIT_OK;
+    enum exit_code code = EXIT_OK;
+    bool anchored = news->revision <= f->state->anchor.revision;
     int64_t index = 0;
 
     for (size_t i = 0; code == EXIT_OK && i < news->n_events; i++) {
         const struct kvd_event *event = &news->events[i];
         int64_t revision = event->kv.mod_revision;
         bool last = i + 1 == news->n_events || event[1].kv.mod_revision != revision;
-        struct watch_record record = {.timeline = timeline_of(&f->timelines, revision),
-                                      .revision = revision,
+        struct watch_record record = {.revision = revision,
                                       .index = index,
                                       .type = event->deleted ? "delete" : "put",
                                       .kv = &event->kv,
                                       .prev = event->prev};
 
         index = last ? 0 : index + 1;
-        if (revision > f->state->revision + 1 || record.index >= f->state->events) {
+        if ((revision <= f->state->revision + 1 && record.index < f->state->events) ||
+            is_omitted(f, record.kv)) {
+            continue;
+        }
+        if (!anchored) {
+            code = move_anchor(f, err);
+            anchored = true;
+        }
+        if (code == EXIT_OK) {
+            record.timeline = timeline_of(&f->timelines, revision);
             f->revision = last ? revision : revision - 1;
             f->events = index;
             code = add(f, &record, err);
@@ -218,13 +236,25 @@ static enum exit_code add_events(struct change_feed *f, const struct kvd_news *n
     return code;
 }
 
-/* Keeps compaction from overtaking an idle feed. Saving to a key creates a revision,
- * which alone must not cause the next save. */
+/* Saving to a key creates a revision. If each foreign revision caused a save, two idle
+ * feeds would answer each other forever. */
+static bool idle_save_is_due(const struct change_feed *f, int64_t revision)
+{
+    int64_t lag = revision - f->state->revision;
+
+    if (f->state->client == NULL) {
+        return lag > 0;
+    }
+    return lag > 1 && (lag > KEY_LAG_REVISIONS || clock_ms() >= f->lag_until_ms ||
+                       watch_state_is_compacted(f->state));
+}
+
+/* Keeps compaction from overtaking an idle feed. */
 static enum exit_code save_idle(struct change_feed *f, int64_t revision, struct err *err)
 {
     enum exit_code code;
 
-    if (revision <= f->state->revision + (f->state->client != NULL)) {
+    if (!idle_save_is_due(f, revision)) {
         return EXIT_OK;
     }
     code = confirm(f, err);
@@ -233,12 +263,14 @@ static enum exit_code save_idle(struct change_feed *f, int64_t revision, struct 
     }
     f->state->revision = revision;
     f->state->events = 0;
+    f->lag_until_ms = clock_ms() + KEY_LAG_MS;
     return save(f, err);
 }
 
 static enum exit_code follow(struct change_feed *f, struct err *err)
 {
     int64_t idle_ms = f->state->client != NULL ? IDLE_KEY_MS : IDLE_FILE_MS;
+    int64_t idle_at_ms = clock_ms() + idle_ms;
     struct kvd_watch *watch = NULL;
     enum exit_code code;
 
@@ -248,10 +280,14 @@ static enum exit_code follow(struct change_feed *f, struct err *err)
         struct kvd_error error = {0};
         const struct kvd_news *news;
         bool pending = f->batch.records > 0;
-        int rc = kvd_watch_next(watch, pending ? 0 : idle_ms, &news, &error);
+        int64_t wait_ms = pending ? 0 : idle_at_ms - clock_ms();
+        /* A steady stream of omitted events must not postpone the idle save. */
+        int rc =
+            wait_ms < 0 ? KVD_TIMEOUT : kvd_watch_next(watch, wait_ms, &news, &error);
 
         if (rc == KVD_TIMEOUT) {
             code = pending ? flush(f, err) : save_idle(f, kvd_watch_revision(watch), err);
+            idle_at_ms = clock_ms() + idle_ms;
         } else if (rc != 0) {
             code = command_fail(err, session_kvd_exit_code(rc), "%s", error.text);
         } else if (news->kind == KVD_NEWS_EVENTS) {

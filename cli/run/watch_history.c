@@ -48,7 +48,7 @@ static int read_present(struct client *client, ProtobufCBinaryData key,
         *now = (struct watch_anchor){header->cluster_id, last != NULL ? last->id : 0,
                                      header->revision};
     } else if (rc == 0) {
-        rc = err_set(err, ERR_CORRUPT, "--state: the server's response is invalid");
+        rc = err_set(err, ERR_CORRUPT, "the server's response is invalid");
     }
     arena_close(&arena);
     return rc;
@@ -76,9 +76,9 @@ int watch_history_confirm(struct watch_state *state, struct client *client,
         (anchor->timeline != 0 &&
          !timelines_have_revision(timelines, anchor->timeline, reached))) {
         return err_set(err, ERR_STALE,
-                       "--state: the cluster's history does not include revision %" PRId64
+                       "%s: the cluster's history does not include revision %" PRId64
                        " of %s, as after a restore or rebuild",
-                       reached, state->path);
+                       watch_state_option(state), reached, state->path);
     }
     state->anchor = now;
     return 0;

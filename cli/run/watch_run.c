@@ -97,6 +97,21 @@ enum exit_code watching_open(struct watching *w, struct session *session,
     return read_keys(w, options, args, n_args, err);
 }
 
+/* A saved position takes precedence over --rev, so the user cannot simply move on. */
+enum exit_code watching_lost(const struct watching *w, const char *why, struct err *err)
+{
+    const char *advice = "read the keys again and watch from there, or use "
+                         "--on-compacted reread";
+
+    if (w->state != NULL) {
+        advice = w->state->batched ? "run again with --on-compacted reread to deliver a "
+                                     "new copy of the keys and continue from there"
+                                   : "run again with --on-compacted reread to receive "
+                                     "the current keys as puts and continue from there";
+    }
+    return command_fail(err, EXIT_COMPACTED, "%s; %s", why, advice);
+}
+
 enum exit_code watching_start(struct watching *w, struct kvd_watch **out, struct err *err)
 {
     struct kvd_error error = {0};
@@ -106,10 +121,7 @@ enum exit_code watching_start(struct watching *w, struct kvd_watch **out, struct
         code == EXIT_OK ? kvd_watch_open(client, w->keys, &w->watch, out, &error) : 0;
 
     if (rc == KVD_COMPACTED) {
-        return command_fail(err, EXIT_COMPACTED,
-                            "%s: read the keys again and watch from there, or use "
-                            "--on-compacted reread",
-                            error.text);
+        return watching_lost(w, error.text, err);
     }
     return rc == 0 ? code
                    : command_fail(err, session_kvd_exit_code(rc), "%s", error.text);
@@ -167,10 +179,7 @@ enum exit_code watching_confirm(struct watching *w, struct timelines *timelines,
     if (rc == ERR_STALE) {
         struct err why = *err;
 
-        return command_fail(
-            err, EXIT_COMPACTED,
-            "%s: read the keys again and remove the state, or use --on-compacted reread",
-            why.text);
+        return watching_lost(w, why.text, err);
     }
     return exit_code_of(rc);
 }
@@ -331,11 +340,7 @@ enum exit_code watching_take(struct watching *w, const struct kvd_news *news,
         if (w->session->printer.etcd) {
             print_compacted(w, news);
         }
-        return command_fail(err, EXIT_COMPACTED,
-                            "events before revision %" PRId64
-                            " were compacted away before they were read: read the keys "
-                            "again and watch from there, or use --on-compacted reread",
-                            news->compact_revision);
+        return watching_lost(w, news->error.text, err);
     case KVD_NEWS_ENDED:
         return command_fail(err, session_kvd_exit_code(news->error.code), "%s",
                             news->error.text);

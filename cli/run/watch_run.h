@@ -49,6 +49,9 @@ enum exit_code watching_open(struct watching *w, struct session *session,
                              size_t n_args, struct err *err);
 void watching_close(struct watching *w);
 
+/* Reports that events are lost, and how to continue. Returns EXIT_COMPACTED. */
+enum exit_code watching_lost(const struct watching *w, const char *why, struct err *err);
+
 /* Opens the watch at watch.start_revision. */
 enum exit_code watching_start(struct watching *w, struct kvd_watch **out,
                               struct err *err);

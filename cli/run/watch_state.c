@@ -12,11 +12,13 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "api/bytes.h"
 #include "base/check.h"
 #include "base/crc.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "cli/files/folder_swap.h"
+#include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
 #include "cli/print/key_range.h"
 
@@ -24,9 +26,18 @@
 #define LOCK_WAIT_MS 5000 /* longer than the command of a killed watch can last */
 #define LOCK_POLL_MS 20
 
+#define CHECKSUM_LINE "checksum %08" PRIx32 "\n"
+#define CHECKSUM_LEN  (sizeof("checksum 01234567\n") - 1)
+
+const char *watch_state_option(const struct watch_state *state)
+{
+    return state->client != NULL ? "--state-key" : "--state";
+}
+
 static int fail(const struct watch_state *state, const char *step, struct err *err)
 {
-    return err_set(err, ERR_IO, "--state: %s %s: %s", step, state->path, strerror(errno));
+    return err_set(err, ERR_IO, "%s: %s %s: %s", watch_state_option(state), step,
+                   state->path, strerror(errno));
 }
 
 /* The caller frees the result. */
@@ -48,7 +59,7 @@ static char *format(const struct watch_state *state, bool checksum)
             state->anchor.timeline, state->anchor.revision);
     CHECK(fflush(out) == 0);
     if (checksum) {
-        fprintf(out, "checksum %08" PRIx32 "\n", crc32c(0, text, len));
+        fprintf(out, CHECKSUM_LINE, crc32c(0, text, len));
     }
     CHECK(fclose(out) == 0);
     return text;
@@ -111,6 +122,12 @@ static bool checksum_matches(const struct watch_state *state, FILE *in)
     return matches;
 }
 
+static int invalid(const struct watch_state *state, const char *what, struct err *err)
+{
+    return err_set(err, ERR_INVALID, "%s: %s %s", watch_state_option(state), state->path,
+                   what);
+}
+
 static int parse(struct watch_state *state, FILE *in, struct err *err)
 {
     char *line = NULL;
@@ -119,8 +136,11 @@ static int parse(struct watch_state *state, FILE *in, struct err *err)
     int rc = 0;
 
     if (len <= 0 || strcmp(line, MAGIC "\n") != 0) {
-        rc = err_set(err, ERR_INVALID, "--state: %s is not a state file of kvctl watch",
-                     state->path);
+        rc = invalid(state,
+                     state->client != NULL
+                         ? "does not contain a position of kvctl watch; use another key"
+                         : "is not a state file of kvctl watch",
+                     err);
     }
     len = rc == 0 ? getline(&line, &room, in) : 0;
     if (len > 0) {
@@ -128,32 +148,39 @@ static int parse(struct watch_state *state, FILE *in, struct err *err)
     }
     if (rc == 0 && (len <= 0 || strcmp(line, state->watched) != 0)) {
         rc = err_set(err, ERR_INVALID,
-                     "--state: %s belongs to another watch (%s); use a separate file "
-                     "for each watch",
-                     state->path, len > 0 ? line : "");
+                     "%s: %s belongs to another watch (%s); use a separate %s for each "
+                     "watch",
+                     watch_state_option(state), state->path, len > 0 ? line : "",
+                     state->client != NULL ? "key" : "file");
     }
     if (rc == 0 && !parse_position(state, in)) {
-        rc = err_set(err, ERR_INVALID,
-                     "--state: %s contains no revision; remove it to start again",
-                     state->path);
+        rc = invalid(state, "contains no revision; remove it to start again", err);
     }
     if (rc == 0 && !parse_anchor(&state->anchor, in)) {
-        rc = err_set(err, ERR_INVALID,
-                     "--state: line 4 of %s is invalid; remove the file to start again",
-                     state->path);
+        rc = invalid(state, "is damaged (line 4); remove it to start again", err);
     }
     if (rc == 0 && !checksum_matches(state, in)) {
-        rc = err_set(err, ERR_INVALID,
-                     "--state: %s is damaged (wrong checksum); remove it to start again",
-                     state->path);
+        rc = invalid(state, "is damaged (wrong checksum); remove it to start again", err);
     }
     if (rc == 0 && state->copying && !state->batched) {
-        rc = err_set(err, ERR_INVALID,
-                     "--state: %s records an unfinished copy; continue it with --batch",
-                     state->path);
+        rc = invalid(state, "records an unfinished copy; continue it with --batch", err);
     }
     free(line);
     return rc;
+}
+
+bool watch_state_is_position(struct slice value)
+{
+    struct slice magic = slice_str(MAGIC "\n");
+    char last[CHECKSUM_LEN + 1];
+    size_t len = value.len - CHECKSUM_LEN;
+
+    if (value.len < magic.len + CHECKSUM_LEN ||
+        memcmp(value.ptr, magic.ptr, magic.len) != 0) {
+        return false;
+    }
+    (void)snprintf(last, sizeof(last), CHECKSUM_LINE, crc32c(0, value.ptr, len));
+    return memcmp(value.ptr + len, last, CHECKSUM_LEN) == 0;
 }
 
 static int read_key(struct watch_state *state, struct err *err)
@@ -200,6 +227,22 @@ int watch_state_read(struct watch_state *state, struct err *err)
     return rc;
 }
 
+bool watch_state_is_compacted(const struct watch_state *state)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    const Etcdserverpb__RangeResponse *res;
+    struct arena arena = {.max = LIMIT_CLIENT_ARENA};
+    struct err err = {0};
+    int rc;
+
+    request.key = api_bytes(slice_str(state->path));
+    request.revision = state->revision;
+    request.count_only = true;
+    rc = client_call(state->client, &client_range, &request.base, &arena, &res, &err);
+    arena_close(&arena);
+    return rc == ERR_REFUSED && refusal_in(err.text) == REFUSAL_COMPACTED;
+}
+
 /* ---- writing ---- */
 
 /* Returns the pair that a failed comparison found, or NULL. */
@@ -241,9 +284,10 @@ static int write_key(struct watch_state *state, struct slice text, struct err *e
                slice_eq(slice_of(found->value.data, found->value.len), text)) {
         state->key_revision = found->mod_revision;
     } else if (rc == 0) {
-        rc = err_set(err, ERR_STALE,
-                     "another client or a restore has changed the key; run only one "
-                     "watch with it at a time");
+        rc = err_set(
+            err, ERR_STALE,
+            "another client or a restore has changed the key; only one watch at a "
+            "time may use it");
     }
     arena_close(&arena);
     return rc == 0 ? 0 : err_prefix(err, rc, "--state-key %s", state->path);

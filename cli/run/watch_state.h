@@ -32,6 +32,9 @@ struct watch_state {
     uint64_t copy_timeline;
 };
 
+/* The option that names the state, for messages. */
+const char *watch_state_option(const struct watch_state *state);
+
 /* Excludes other watches from the file, and returns the descriptor that holds the lock.
  * The commands of a batched watch inherit it, so that a successor waits for them too.
  * ERR_INVALID: the file is in use; ERR_IO. */
@@ -40,6 +43,12 @@ int watch_state_lock(const struct watch_state *state, struct err *err);
 /* Loads the position. ERR_NOT_FOUND: there is none yet. ERR_INVALID: it is damaged or
  * belongs to another watch. ERR_IO, or the error of a request. */
 int watch_state_read(struct watch_state *state, struct err *err);
+
+/* Whether this is the value of any feed's --state-key. */
+bool watch_state_is_position(struct slice value);
+
+/* Whether compaction has passed the position in a key. False if the request fails. */
+bool watch_state_is_compacted(const struct watch_state *state);
 
 /* Stores the position durably. ERR_STALE if another client has changed the key. After
  * ERR_UNKNOWN, repeat the call with the same position. */

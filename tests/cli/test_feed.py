@@ -151,7 +151,7 @@ class Copies(Case):
         self.stop(feed)
         self.member.client.delete(b"/app/00001")
         self.compact()
-        self.fails(self.feed(), COMPACTED, "compacted")
+        self.fails(self.feed(), COMPACTED, "run again with --on-compacted reread to deliver")
         feed = self.feed(*REREAD, script=STALL)
         self.await_file("waits")
         self.stop(feed)
@@ -216,8 +216,8 @@ class Commands(Case):
         for options, text in (
                 ("--batch 0 --state s -- cat", "greater than 0"),
                 ("--batch 1 --state s", "requires a command"),
-                ("--batch 1 -- cat", "either --state or --state-key"),
-                ("--batch 1 --state s --state-key k -- cat", "either --state or --state-key"),
+                ("--batch 1 -- cat", "requires --state or --state-key"),
+                ("--batch 1 --state s --state-key k -- cat", "cannot be combined with --state-key"),
                 ("--batch 1 --state-key /app/k -- cat", "outside the watched range"),
                 ("--batch 1 --state s --progress-notify -- cat", "cannot be combined"),
                 ("--state-key k", "require --batch"), ("--initial --rev 3", "cannot be combined")):
@@ -241,7 +241,7 @@ class States(Case):
             self.write("state", text)
             self.fails(self.feed(*REREAD), INPUT, "--state: ")
             self.member.client.put(b"position", text.encode())
-            self.fails(self.feed(*REREAD, state=KEY), INPUT, "position")
+            self.fails(self.feed(*REREAD, state=KEY), INPUT, "--state-key: position ")
         self.write("state", good)
         os.mkdir(self.path("state.part"))  # unlike permissions, this also stops root
         self.fails(self.feed(), ERROR, "write state")
@@ -273,6 +273,42 @@ class States(Case):
         self.fill(1)
         self.feed(state=KEY)
         self.await_replica()
+
+    def test_idle_feeds_do_not_answer_each_others_saves(self) -> None:
+        client = self.member.client
+
+        def positions() -> list[int]:
+            return [int(kv.value.partition(b"\nrevision ")[2].split()[0])
+                    for kv in client.prefix(b"/feeds/").kvs]
+
+        def reads() -> int:
+            return sum(int(count) for count in re.findall(
+                r'grpc_server_handled_total\{.*"Range".*\} (\d+)', self.member.page("/metrics")))
+
+        for name in "ab":
+            self.feed(state=("--state-key", "/feeds/" + name), name=name)
+        eventually("both start", lambda: len(positions()) == 2)
+        compacted = self.compact()
+        eventually("both save", lambda: min(positions()) >= compacted)
+        client.put(b"other", b"")
+        revision, before = client.put(b"other", b""), reads()
+        eventually("they check their positions", lambda: reads() >= before + 2 or
+                   client.status().header.revision > revision)
+        self.assertEqual(client.status().header.revision, revision)
+        compacted = self.compact()
+        eventually("both save again", lambda: min(positions()) >= compacted)
+
+    def test_feeds_do_not_deliver_each_others_state_keys(self) -> None:
+        for own, other in ("ab", "ba"):
+            self.spawn(own, "kvctl", "watch", "--prefix", own, "--state-key", other + "/position",
+                       "--initial", "--batch", "1", "--", "sh", "-c", "cat >>%s.seen" % own)
+            eventually("the copy ends", lambda: "copy_end" in self.read(own + ".seen"))
+        for number in range(3):
+            for own in "ab":
+                key = "%s/%d" % (own, number)
+                self.member.client.put(key.encode(), b"kvctl watch state 1\n" + b"resembles" * 9)
+                eventually("it arrives", lambda: key in self.read(own + ".seen"))
+        self.assertNotIn("/position", self.read("a.seen") + self.read("b.seen"))
 
     def test_a_displaced_feed_cannot_move_the_state_key(self) -> None:
         self.fill(25)
