@@ -304,8 +304,9 @@ def compatibility(effort):
         def promised(name, file, kvctl, server):
             found.append(Suite(
                 "compat/%s-%s" % (name, commit),
-                [PYTHON, path("tests/compat/promised"), os.path.join(tree, file)], 300,
-                variables={"KVCTL": kvctl + "/kvctl", "SERVER": server + "/kvd"}, needs=needs))
+                [PYTHON, "-P", path("tests/compat/promised"), os.path.join(tree, file)], 300,
+                variables={"KVCTL": kvctl + "/kvctl", "SERVER": server + "/kvd",
+                           "PYTHONPATH": os.path.join(tree, os.path.dirname(file))}, needs=needs))
 
         for name in ("kvctl", "watch_lock"):
             file = "tests/cli/test_%s.py" % name

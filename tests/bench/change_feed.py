@@ -10,12 +10,10 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))),
-                                "cluster"))
-
-import kvctl  # noqa: E402
-from client import op_put  # noqa: E402
-from cluster import WRAPPER, Cluster, environment, eventually  # noqa: E402
+import support  # noqa: F401
+import kvctl
+from client import op_put
+from cluster import WRAPPER, Cluster, environment, eventually
 
 TARGET = 20000  # records per second
 PUTS_PER_REVISION = 10

@@ -14,12 +14,11 @@ import tempfile
 import time
 import urllib.request
 
+import support  # noqa: F401
+import kvctl
+from cluster import ROOT, WRAPPER, Cluster, environment
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
-
-import kvctl  # noqa: E402
-from cluster import ROOT, WRAPPER, Cluster, environment  # noqa: E402
-
 LIMIT = 300  # seconds for a release
 SENT = rb"\netcd_network_client_grpc_sent_bytes_total (\S+)"
 

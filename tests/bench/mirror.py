@@ -5,21 +5,17 @@ First the copy of a million keys, beside what etcdctl make-mirror copies between
 SECONDS; then how far behind the target is while the source is written to.
 """
 
-import os
 import signal
 import subprocess
 import sys
 import threading
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "interop"))
-
-import etcdctl  # noqa: E402
-import kvctl  # noqa: E402
-from api import Api  # noqa: E402
-from cluster import (  # noqa: E402
-    SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd)
+import support  # noqa: F401
+import etcdctl
+import kvctl
+from api import Api
+from cluster import SERVER, WRAPPER, Cluster, environment, eventually, reference_etcd
 
 KV = "etcdserverpb.KV/"
 OPS = 100

@@ -20,10 +20,9 @@ import sys
 import time
 from typing import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-
-import hostile  # noqa: E402
-from wire import message  # noqa: E402
+import support  # noqa: F401
+import hostile
+from wire import message
 
 KEY = b"reconnect"  # its value is its name
 READ = hostile.opening() + hostile.request(b"/etcdserverpb.KV/Range", message((1, KEY)), 1)

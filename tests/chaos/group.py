@@ -75,7 +75,7 @@ class Group:
         """The member that says it leads, in the highest term; or None."""
         found = []
         for member in self.machines:
-            facts = member.serving() and member.metric("etcd_server_is_leader", "kvd_term")
+            facts = member.serving() and member.metric_values("etcd_server_is_leader", "kvd_term")
             if facts and facts[0]:
                 found.append((facts[1], member.number, member))
         return max(found)[2] if found else None
@@ -154,7 +154,7 @@ def check_equal(members):
         time.sleep(STATE_POLL)
     for member in members:
         for name in ("kvd_diverged", "kvd_states_outvoted_total"):  # also when it was mended
-            if (member.metric(name) or [0])[0]:
+            if (member.metric_values(name) or [0])[0]:
                 raise Broken("no member differs", "%s says that it does" % member.name)
 
 

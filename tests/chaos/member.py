@@ -216,7 +216,7 @@ class Member:
         finally:
             connection.close()
 
-    def metric(self, *names):
+    def metric_values(self, *names):
         """The values of some metrics, None when it does not answer."""
         status, text = self.page("/metrics")
         if status != 200:

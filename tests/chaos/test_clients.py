@@ -23,23 +23,21 @@ import subprocess
 import sys
 import time
 
+import support  # noqa: F401
 import world
+import io_threads
+import secure
+from cluster import ROOT
+from fleet import faults
+from fleet.checks import Violation
+from fleet.followers import Mirror, Rollout, Watchers
+from fleet.locks import Contest, Listeners
+from fleet.row import Row, edit, recipe
+from fleet.run import Fault, Run, draw_plan, parse_plan
+from fleet.scripts import Registrations, Scripts
+from pace import PACE
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
-
-import io_threads  # noqa: E402
-import secure  # noqa: E402
-from cluster import ROOT  # noqa: E402
-from fleet import faults  # noqa: E402
-from fleet.checks import Violation  # noqa: E402
-from fleet.followers import Mirror, Rollout, Watchers  # noqa: E402
-from fleet.locks import Contest, Listeners  # noqa: E402
-from fleet.row import Row, edit, recipe  # noqa: E402
-from fleet.run import Fault, Run, draw_plan, parse_plan  # noqa: E402
-from fleet.scripts import Registrations, Scripts  # noqa: E402
-from pace import PACE  # noqa: E402
-
 FLEET = os.path.join(HERE, "fleet")
 BUILD = os.environ.get("BUILD", os.path.join(ROOT, "build"))
 GO_HOLDER = os.path.join(ROOT, "build", "drivers", "holder-go")

@@ -10,22 +10,19 @@ import itertools
 import os
 import random
 import subprocess
-import sys
 import threading
 import unittest
 
+import support  # noqa: F401
 import world
+import drivers
+import kvctl
+import packages
+import report
+from client import Client
+from cluster import ROOT, Cluster, Member, eventually
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [os.path.join(TESTS, "cluster"), os.path.join(TESTS, "lib")]
-
-import drivers  # noqa: E402
-import kvctl  # noqa: E402
-import packages  # noqa: E402
-import report  # noqa: E402
-from client import Client  # noqa: E402
-from cluster import ROOT, Cluster, Member, eventually  # noqa: E402
-
 FAULTS = int(os.environ.get("FAULTS", "5"))
 SEED = int(os.environ.get("SEED", random.randrange(1000000)))
 DEADLINE_SECONDS = 120

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The tab key, in the shells that are installed, against a real server.
 
-Environment: KVCTL and SERVER as for test_kvctl.py. The last line is "N passed, N failed".
+Environment: KVCTL and SERVER as in support/cli.py. The last line is "N passed, N failed".
 """
 
 import os
@@ -11,7 +11,7 @@ import shutil
 import time
 import unittest
 
-import test_kvctl as kvctl
+from support import cli as kvctl
 import timing
 
 BASE = "/test-tab"

@@ -5,16 +5,13 @@ import concurrent.futures
 import json
 import os
 import subprocess
-import sys
 import tempfile
 import unittest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import cluster  # noqa: E402
-import report  # noqa: E402
-import secure  # noqa: E402
+from support import ROOT
+import cluster
+import report
+import secure
 
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 OK, ERROR, INPUT, CONDITION, ARGUMENTS = 0, 1, 3, 4, 128

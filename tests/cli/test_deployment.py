@@ -9,15 +9,13 @@ tests/cluster/test_containers.py runs the manifest and the Compose file in names
 import os
 import re
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-
-import ports  # noqa: E402
-import report  # noqa: E402
-from cluster import ROOT, SERVER, eventually  # noqa: E402
+import support  # noqa: F401
+import ports
+import report
+from cluster import ROOT, SERVER, eventually
 
 KVCTL = os.path.join(ROOT, "build", "kvctl")
 LIMIT_SECONDS = 60

@@ -3,17 +3,13 @@
 
 import itertools
 import json
-import os
 import subprocess
-import sys
 import unittest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import report  # noqa: E402
-from cluster import Cluster, environment  # noqa: E402
-from kvctl import KVCTL  # noqa: E402
+import support  # noqa: F401
+import report
+from cluster import Cluster, environment
+from kvctl import KVCTL
 
 
 def kvctl(endpoints: list[str], command: str) -> "subprocess.CompletedProcess[str]":

@@ -7,18 +7,15 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import secure  # noqa: E402  (first: it configures grpc)
-import cluster  # noqa: E402
-import ports  # noqa: E402
-import report  # noqa: E402
-from cluster import Cluster, eventually  # noqa: E402
+import support  # noqa: F401
+import secure  # first: it configures grpc
+import cluster
+import ports
+import report
+from cluster import Cluster, eventually
 
 REAL = os.environ.get("ETCDCTL", "etcdctl")
 LINKS = tempfile.mkdtemp(prefix="kvd-names-")

@@ -7,36 +7,11 @@ import os
 import random
 import re
 
-import test_kvctl as kvctl
-from test_kvctl import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK
+from support import cli as kvctl
+from support.cli import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK
+from support.cli_keys import ROOT, Case
 
-ROOT = BASE.encode() + b"/"
 FENCED = 7
-
-
-def encode(data):
-    return base64.b64encode(data).decode()
-
-
-class Case(kvctl.Case):
-    def store(self, pairs):
-        """Stores pairs below ROOT."""
-        entries = [{"key_base64": encode(ROOT + key), "value_base64": encode(value)}
-                   for key, value in pairs.items()]
-        self.out("load", "-", "--overwrite", stdin=json.dumps({"kvctl_dump": 1, "kvs": entries}))
-
-    def entries(self, *args):
-        return json.loads(self.out("get", *args, "-w", "json-base64")).get("kvs", [])
-
-    def stored(self):
-        return {base64.b64decode(kv["key"])[len(ROOT):]: base64.b64decode(kv.get("value", ""))
-                for kv in self.entries("--prefix", BASE + "/")}
-
-    def revision(self):
-        return json.loads(self.out("get", BASE, "-w", "json"))["header"]["revision"]
-
-    def lines(self, *args):
-        return self.out(*args).decode().replace(BASE, "").splitlines()
 
 
 class Ls(Case):

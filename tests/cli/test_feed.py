@@ -8,7 +8,7 @@ import signal
 import subprocess
 import unittest
 
-import test_waits  # makes the cluster library importable
+from support import cli_relay
 import report
 from client import etcdrpc, op_put
 from cluster import Cluster, eventually
@@ -23,7 +23,7 @@ STALL = "%s; if [ -e first ]; then %s; fi; touch first" % (STORE, WAIT)
 Process = subprocess.Popen[bytes]
 
 
-class Case(test_waits.Case):
+class Case(cli_relay.Case):
     def feed(self, *options: str, script: str = STORE, state: tuple[str, ...] = FILE,
              batch: int = 10, name: str = "feed") -> Process:
         return self.spawn(name, "kvctl", "watch", "--prefix", "/app/", *state, "--batch",

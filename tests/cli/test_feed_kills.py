@@ -16,7 +16,7 @@ import time
 import unittest
 from collections import Counter
 
-import test_waits  # makes the cluster library importable
+from support import cli_relay
 import report
 from client import Client, Failed, etcdrpc, op_delete, op_put
 from cluster import WRAPPER, environment, eventually
@@ -47,7 +47,7 @@ class Consumer(threading.Thread):
         self.folder = os.path.join(store.folder, name)
         os.mkdir(self.folder)
         self.command = WRAPPER + [
-            os.path.join(test_waits.BUILD, "kvctl"), "watch", "--prefix", "/app/", "--initial",
+            os.path.join(cli_relay.BUILD, "kvctl"), "watch", "--prefix", "/app/", "--initial",
             "--endpoints", ",".join(member.client_url for member in store.members),
             *tls_options(store, "feed"), "--user", "feed:secret", *options,
             "--", "sh", "-c", COMMAND]
@@ -127,7 +127,7 @@ class Kills(unittest.TestCase):
         self.kvctl("auth", "enable")
 
     def kvctl(self, *args: str) -> None:
-        subprocess.run([os.path.join(test_waits.BUILD, "kvctl"), "--command-timeout", "30s",
+        subprocess.run([os.path.join(cli_relay.BUILD, "kvctl"), "--command-timeout", "30s",
                         "--endpoints", ",".join(each.client_url for each in self.store.members),
                         *tls_options(self.store, "root"), *args], env=environment(),
                        stdout=subprocess.DEVNULL, check=True, timeout=60)

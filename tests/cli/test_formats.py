@@ -11,10 +11,10 @@ import stat
 import subprocess
 from typing import Any
 
-import test_everyday as everyday
-import test_kvctl as kvctl
+from support import cli as kvctl
+from support import cli_keys
 import yaml
-from test_kvctl import ARGUMENTS, BASE, CONDITION, INPUT, OK
+from support.cli import ARGUMENTS, BASE, CONDITION, INPUT, OK
 
 ROUNDS = int(os.environ.get("ROUNDS", "90" if os.environ.get("LONG") == "1" else "3"))
 SEED = int(os.environ.get("SEED", "1"))
@@ -49,7 +49,7 @@ def flatten(node: Any, key: str = "") -> dict[bytes, bytes]:
     return {key[1:].encode(): (node if isinstance(node, str) else json.dumps(node)).encode()}
 
 
-class Case(everyday.Case):
+class Case(cli_keys.Case):
     def load(self, name: str, content: str | bytes, *options: str, code: int = OK) -> str:
         """Loads the file into an empty prefix and returns stderr."""
         self.out("del", "--prefix", BASE)

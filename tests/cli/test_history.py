@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """What was there when, and how it comes back: --at TIME and kvctl undo.
 
-Environment: KVCTL and SERVER as for test_kvctl.py; SERVER must be kvd. The last line is "N passed,
+Environment: KVCTL and SERVER as in support/cli.py; SERVER must be kvd. The last line is "N passed,
 N failed".
 """
 
@@ -10,8 +10,8 @@ import json
 import re
 import time
 
-import test_kvctl as kvctl
-from test_kvctl import ARGUMENTS, BASE, CONDITION, ERROR
+from support import cli as kvctl
+from support.cli import ARGUMENTS, BASE, CONDITION, ERROR
 
 COMPACTED = 6
 

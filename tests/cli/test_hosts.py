@@ -2,79 +2,22 @@
 """Hosts that follow releases: kvctl reload with real programs, and what kvctl release status and
 --wait make of their reports.
 
-Environment: KVCTL and SERVER as for test_kvctl.py; SERVER must be kvd. The last line is "N passed,
+Environment: KVCTL and SERVER as in support/cli.py; SERVER must be kvd. The last line is "N passed,
 N failed".
 """
 
 import json
 import os
-import re
 import shutil
 import signal
 import stat
 import time
-import urllib.request
 
-import test_kvctl as kvctl
+from support import cli as kvctl
 import timing
-from test_kvctl import CONDITION, OK, run
-from test_watch_lock import Case, eventually
-
-HOST, INPUT = 8, 3
-PROGRAM = ". \"$KVD_RELOAD_DIR/server.conf\" || exit 3; echo listens on $port; exec sleep 100"
-CHECK = "! grep -q 9090 \"$KVD_RELOAD_DIR/server.conf\" || " \
-        "{ echo '9090 is taken here' >&2; exit 1; }"
-
-server = None
-
-
-class HostCase(Case):
-    def setUp(self):
-        super().setUp()
-        self.prefix = "/hosts-" + self._testMethodName
-        self.hosts = {}
-
-    def tearDown(self):
-        for host in self.hosts.values():
-            host.signal(signal.SIGTERM)
-        for host in self.hosts.values():
-            host.wait()
-        super().tearDown()
-
-    def host(self, name, *args, program=PROGRAM):
-        self.hosts[name] = self.start(
-            "reload", "--prefix", self.prefix, "--name", name, "--into", self.path(name),
-            "--debounce", "50ms", "--settle", "300ms", *args, "--", "sh", "-c", program)
-        return self.hosts[name]
-
-    def release(self, name, text, *args):
-        self.write("conf/server.conf", text)
-        return run(["import", self.path("conf"), "--prefix", self.prefix, "--release-id", name,
-                    *args])
-
-    def stop_host(self, name):
-        self.hosts[name].signal(signal.SIGTERM)
-        self.hosts[name].wait()
-
-    def report(self, name):
-        text = self.out("get", self.prefix + ".hosts/" + name, "-w", "raw", "--must-exist")
-        return json.loads(text)
-
-    def wait_state(self, name, state):
-        """A host reports in the background, so its key may appear after its program started."""
-        def reported():
-            found = run(["get", self.prefix + ".hosts/" + name, "-w", "raw", "--must-exist"])
-            return found.returncode == OK and json.loads(found.stdout)["state"] == state
-
-        eventually("%s reports the state %s" % (name, state), reported)
-
-    def runs(self, name, release):
-        eventually("%s runs %s" % (name, release), lambda: run(
-            ["get", self.prefix + ".hosts/" + name]).stdout.decode().find(
-                '"release":"%s","wanted":"%s","state":"runs"' % (release, release)) > 0)
-
-    def status(self, code=OK):
-        return self.expect(code, "release", "status", self.prefix).stdout.decode()
+from cluster import eventually
+from support.cli import CONDITION, INPUT, OK, run
+from support.cli_hosts import CHECK, HOST, HostCase
 
 
 class Hosts(HostCase):
@@ -290,9 +233,7 @@ class Hosts(HostCase):
 
     def test_files_are_read_once(self):
         def sent():
-            with urllib.request.urlopen("http://%s/metrics" % server.endpoint) as page:
-                return float(re.search(rb"\netcd_network_client_grpc_sent_bytes_total (\S+)",
-                                       page.read())[1])
+            return kvctl.server.member.metric("etcd_network_client_grpc_sent_bytes_total")
 
         def reads(megabytes, what):
             now = sent()
@@ -363,13 +304,13 @@ class Hosts(HostCase):
         self.runs("web-1", "v1")
         self.hosts["web-1"].signal(signal.SIGTERM)
         self.hosts["web-1"].wait()
-        server.signal(signal.SIGSTOP)
+        kvctl.server.member.pause()
         try:
             began = time.monotonic()
             self.host("web-1").wait_line("listens on 1")
             timing.limit("starting from the local copy", time.monotonic() - began, 3)
         finally:
-            server.signal(signal.SIGCONT)
+            kvctl.server.member.resume()
         self.runs("web-1", "v1")
 
     def test_a_backup_for_a_start_without_the_cluster(self):
@@ -383,13 +324,13 @@ class Hosts(HostCase):
         self.out("release", "rollback", self.prefix, "--wait", "20s")
         self.stop_host("web-1")
         shutil.rmtree(self.path("web-1"))
-        server.signal(signal.SIGSTOP)
+        kvctl.server.member.pause()
         try:
             host = self.host("web-1", *keeps)
             host.wait_line("listens on 1")
             self.assertRegex(host.errors[0], "^Starting with the files in .*/backup, [0-9]+s old: ")
         finally:
-            server.signal(signal.SIGCONT)
+            kvctl.server.member.resume()
         self.runs("web-1", "v1")
         self.assertEqual(host.lines, ["listens on 1"], "it is the same one")
 
@@ -417,11 +358,11 @@ class Hosts(HostCase):
                       self.release("v2", "port=1\n", "--wait", "20s").stdout.decode())
         self.stop_host("web-1")
         shutil.rmtree(self.path("web-1"))
-        server.signal(signal.SIGSTOP)
+        kvctl.server.member.pause()
         try:
             self.host("web-1", *args, program=cat).wait_line("db=two another")
         finally:
-            server.signal(signal.SIGCONT)
+            kvctl.server.member.resume()
 
     def test_a_command_that_fails_refuses(self):
         self.write("conf/pass.age", "x")
@@ -443,10 +384,5 @@ class Hosts(HostCase):
         self.assertIn("9090 is taken here", host.errors[-1])
 
 
-def take_server(started):
-    global server
-    server = started
-
-
 if __name__ == "__main__":
-    kvctl.main_with_server(take_server)
+    kvctl.main(own_server=True)

@@ -7,17 +7,14 @@ import os
 import random
 import shlex
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import cluster  # noqa: E402
-import report  # noqa: E402
-import secure  # noqa: E402
+from support import ROOT
+import cluster
+import report
+import secure
 
 KVCTL = os.path.abspath(os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl")))
 SEED = int(os.environ.get("SEED", str(int(time.time()))))

@@ -9,14 +9,11 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import report  # noqa: E402
+from support import ROOT
+import report
 
 EXPOSURE = 2.0  # of systemd-analyze security, at most
 

@@ -1,147 +1,30 @@
 #!/usr/bin/python3
 """kvctl from the outside, against a real server.
 
-Environment:
-  KVCTL           the binary; default build/kvctl
-  SERVER          a server binary to start on loopback (kvd or etcd), or else
-  KVD_ENDPOINTS   the endpoints of a running cluster; keys under /test-kvctl/ are its own
-Tests that stop the server for a while need SERVER. Where etcdctl is installed, outputs are
-compared with its outputs. The last line is "N passed, N failed".
+The environment is described in support/cli.py. Tests that stop the server are skipped with
+KVD_ENDPOINTS. Where etcdctl is installed, outputs are compared with its outputs. The last line
+is "N passed, N failed".
 """
 
 import base64
 import contextlib
-import filecmp
 import json
 import os
 import pty
 import random
 import re
 import select
-import shutil
-import signal
 import socket
 import struct
 import subprocess
-import sys
-import tempfile
 import threading
 import time
 import unittest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.append(os.path.join(ROOT, "tests", "cluster"))
-
-import io_threads  # noqa: E402
-import ports  # noqa: E402
-import report  # noqa: E402
-import timing  # noqa: E402
-
-KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
-SERVER = os.environ.get("SERVER", "")
-ENDPOINTS = os.environ.get("KVD_ENDPOINTS", "")
-ETCDCTL = shutil.which("etcdctl")
-BASE = "/test-kvctl"
-TIMEOUT = 60
-
-OK, ERROR, CONNECTION, INPUT, CONDITION, OUTCOME, ARGUMENTS = 0, 1, 2, 3, 4, 5, 128
-
-
-class Server:
-    """One member, started here, with data below build/."""
-
-    def __init__(self):
-        os.makedirs(os.path.join(ROOT, "build"), exist_ok=True)
-        self.folder = tempfile.mkdtemp(prefix="kvctl-test-", dir=os.path.join(ROOT, "build"))
-        self.client_port, self.peer_port = ports.take(), ports.take()
-        client = "http://127.0.0.1:%d" % self.client_port
-        peer = "http://127.0.0.1:%d" % self.peer_port
-        self.log = open(os.path.join(self.folder, "log"), "wb")
-        self.process = subprocess.Popen(
-            [SERVER, "--name", "m1", "--data-dir", os.path.join(self.folder, "data"),
-             "--listen-client-urls", client, "--advertise-client-urls", client,
-             "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-             "--initial-cluster", "m1=" + peer],
-            stdout=self.log, stderr=self.log, env=dict(os.environ, **io_threads.variables()))
-        self.endpoint = "127.0.0.1:%d" % self.client_port
-
-    def wait(self):
-        for _ in range(300):
-            if run(["get", "x"], endpoints=self.endpoint).returncode == OK:
-                return
-            time.sleep(0.1)
-        self.stop()
-        raise SystemExit("the server does not answer; see " + self.log.name)
-
-    def signal(self, number):
-        self.process.send_signal(number)
-
-    def stop(self):
-        self.signal(signal.SIGCONT)
-        self.process.terminate()
-        try:
-            self.process.wait(20)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
-        self.log.close()
-        shutil.rmtree(self.folder)
-
-
-server = None
-
-
-def clean_environment():
-    kept = {k: v for k, v in os.environ.items() if not k.startswith(("KVCTL_", "ETCDCTL_"))}
-    return dict(kept, KVCTL_CONTEXTS_FILE=os.path.join(ROOT, "build", "no-contexts.json"))
-
-
-def run(args, stdin=b"", endpoints=None, env=None):
-    """Runs kvctl; bytes in and out."""
-    if isinstance(stdin, str):
-        stdin = stdin.encode()
-    endpoints = ENDPOINTS if endpoints is None else endpoints
-    command = [KVCTL] + (["--endpoints", endpoints] if endpoints else []) + list(args)
-    return subprocess.run(command, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                          timeout=TIMEOUT, env={**clean_environment(), **(env or {})})
-
-
-def etcdctl(args, stdin=b""):
-    return subprocess.run([ETCDCTL, "--endpoints", ENDPOINTS] + list(args), input=stdin,
-                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=TIMEOUT,
-                          env={**clean_environment(), "ETCDCTL_API": "3"})
-
-
-class Case(unittest.TestCase):
-    def setUp(self):
-        self.folder = tempfile.mkdtemp(prefix="kvctl-files-", dir=os.path.join(ROOT, "build"))
-        run(["del", "--prefix", BASE])
-
-    def tearDown(self):
-        shutil.rmtree(self.folder)
-
-    def expect(self, code, *args, **kwargs):
-        """The result of a run that must end with this code; stdout as bytes."""
-        result = run(args, **kwargs)
-        self.assertEqual(result.returncode, code, (args, result.stdout[:500], result.stderr))
-        if code != OK:
-            self.assertIn(b"Error: ", result.stderr)
-        return result
-
-    def out(self, *args, **kwargs):
-        return self.expect(OK, *args, **kwargs).stdout
-
-    def fails(self, code, text, *args, **kwargs):
-        self.assertIn(text, self.expect(code, *args, **kwargs).stderr.decode())
-
-    def write(self, path, content=b""):
-        full = os.path.join(self.folder, path)
-        os.makedirs(os.path.dirname(full), exist_ok=True)
-        with open(full, "wb") as f:
-            f.write(content)
-
-    def path(self, name):
-        return os.path.join(self.folder, name)
+from support import cli as kvctl
+import timing
+from support.cli import (ARGUMENTS, BASE, CONDITION, CONNECTION, ERROR, ETCDCTL, INPUT, KVCTL, OK,
+                         OUTCOME, TIMEOUT, Case, clean_environment, compare_folders, etcdctl, run)
 
 
 class Values(Case):
@@ -471,7 +354,7 @@ class Arguments(Case):
         self.out("put", BASE + "/raw", value)
         self.assertEqual(self.out("get", BASE + "/raw", "-w", "raw").decode(), value)
         ours, theirs = pty.openpty()
-        with subprocess.Popen([KVCTL, "--endpoints", ENDPOINTS, "get", BASE + "/raw"],
+        with subprocess.Popen([KVCTL, "--endpoints", kvctl.ENDPOINTS, "get", BASE + "/raw"],
                               stdout=theirs, env=clean_environment()):
             os.close(theirs)
             seen = b""
@@ -488,10 +371,10 @@ class Arguments(Case):
 
     def test_the_environment_stands_in_for_options(self):
         dead = "127.0.0.1:1"
-        self.out("get", "x", endpoints="", env={"KVCTL_ENDPOINTS": ENDPOINTS})
-        self.out("get", "x", endpoints="", env={"ETCDCTL_ENDPOINTS": ENDPOINTS})
+        self.out("get", "x", endpoints="", env={"KVCTL_ENDPOINTS": kvctl.ENDPOINTS})
+        self.out("get", "x", endpoints="", env={"ETCDCTL_ENDPOINTS": kvctl.ENDPOINTS})
         self.out("get", "x", endpoints="",
-                 env={"KVCTL_ENDPOINTS": ENDPOINTS, "ETCDCTL_ENDPOINTS": dead})
+                 env={"KVCTL_ENDPOINTS": kvctl.ENDPOINTS, "ETCDCTL_ENDPOINTS": dead})
         self.out("get", "x", env={"KVCTL_ENDPOINTS": dead})
         self.assertTrue(self.out("get", "x", env={"KVCTL_WRITE_OUT": "json"}).startswith(b"{"))
         self.fails(ARGUMENTS, "KVCTL_DIAL_TIMEOUT", "get", "x", env={"KVCTL_DIAL_TIMEOUT": "x"})
@@ -565,7 +448,7 @@ class Formats(Case):
 class Cluster(Case):
     def test_status_and_health(self):
         row = self.out("endpoint", "status").decode().split(", ")
-        self.assertEqual(row[0], ENDPOINTS.split(",")[0])
+        self.assertEqual(row[0], kvctl.ENDPOINTS.split(",")[0])
         self.assertIn("is healthy", self.out("endpoint", "health").decode())
         self.out("endpoint", "health", "--cluster")
         status = json.loads(self.out("endpoint", "status", "--cluster", "-w", "json"))
@@ -573,7 +456,7 @@ class Cluster(Case):
         self.assertIn(b"RAFT TERM", self.out("endpoint", "status", "-w", "table"))
 
     def test_dead_endpoints_show(self):
-        both = ENDPOINTS + ",127.0.0.1:1"
+        both = kvctl.ENDPOINTS + ",127.0.0.1:1"
         result = self.expect(CONNECTION, "endpoint", "status", endpoints=both)
         self.assertTrue(result.stdout)
         self.assertIn(b"127.0.0.1:1", result.stderr)
@@ -701,53 +584,53 @@ class Connections(Case):
         timing.limit("giving up", time.monotonic() - started, 3)
 
     def test_a_dead_endpoint_is_passed_over(self):
-        both = "127.0.0.1:1," + ENDPOINTS
+        both = "127.0.0.1:1," + kvctl.ENDPOINTS
         self.out("put", BASE + "/f", "1", endpoints=both)
         self.assertEqual(self.out("get", BASE + "/f", "-w", "raw", endpoints=both), b"1")
         web = self.port(Speaker(b"HTTP/1.1 400 no\r\n\r\n"))
-        self.out("put", BASE + "/f", "2", endpoints=web.endpoint + "," + ENDPOINTS)
+        self.out("put", BASE + "/f", "2", endpoints=web.endpoint + "," + kvctl.ENDPOINTS)
 
     def test_a_write_that_a_server_did_not_look_at_goes_elsewhere(self):
         settings = b"\0\0\0\4\0" + b"\0" * 4
         refused = b"\0\0\4\3\0" + struct.pack(">II", 1, 7)  # RST_STREAM, REFUSED_STREAM
         busy = self.port(Speaker(settings, refused))
-        self.out("put", BASE + "/f", "1", endpoints=busy.endpoint + "," + ENDPOINTS)
+        self.out("put", BASE + "/f", "1", endpoints=busy.endpoint + "," + kvctl.ENDPOINTS)
         self.assertEqual(self.out("get", BASE + "/f", "-w", "raw"), b"1")
 
     def test_a_lost_answer_leaves_the_outcome_of_a_write_open(self):
-        relay = self.port(Relay(ENDPOINTS.split(",")[0], answers_until=b"lost-answer"))
+        relay = self.port(Relay(kvctl.ENDPOINTS.split(",")[0], answers_until=b"lost-answer"))
         self.fails(OUTCOME, "may or may not have been applied", "--command-timeout", "2s",
                    "put", BASE + "/s", "lost-answer", endpoints=relay.endpoint)
 
     def test_a_write_whose_answer_was_lost_is_retried_and_applied_once(self):
-        if os.path.basename(os.environ.get("SERVER", "")) != "kvd":
+        if kvctl.server is None or os.path.basename(kvctl.server.member.server) != "kvd":
             self.skipTest("needs kvd as SERVER")
-        relay = self.port(Relay(ENDPOINTS.split(",")[0], answers_until=b"lost-answer"))
+        relay = self.port(Relay(kvctl.ENDPOINTS.split(",")[0], answers_until=b"lost-answer"))
         self.out("--command-timeout", "30s", "put", BASE + "/once", "lost-answer",
-                 endpoints=relay.endpoint + "," + ENDPOINTS)
+                 endpoints=relay.endpoint + "," + kvctl.ENDPOINTS)
         self.assertEqual(json.loads(self.out("get", BASE + "/once", "-w", "json"))
                          ["kvs"][0]["version"], 1)
 
     def test_a_write_is_not_sent_to_a_server_that_stopped_answering(self):
-        relay = self.port(Relay(ENDPOINTS.split(",")[0]))
+        relay = self.port(Relay(kvctl.ENDPOINTS.split(",")[0]))
         self.fails(CONNECTION, "no answer in time", "--command-timeout", "700ms",
                    "put", BASE + "/unsent", "1", endpoints=relay.endpoint)
         self.assertEqual(self.out("get", BASE + "/unsent"), b"")
 
     def test_a_lost_answer_to_a_read_is_a_timeout(self):
-        relay = self.port(Relay(ENDPOINTS.split(",")[0]))
+        relay = self.port(Relay(kvctl.ENDPOINTS.split(",")[0]))
         self.fails(CONNECTION, "no answer in time", "--command-timeout", "700ms", "get", "x",
                    endpoints=relay.endpoint)
 
     def test_a_server_that_hangs_at_once_times_out(self):
-        if server is None:
+        if kvctl.server is None:
             self.skipTest("needs SERVER")
-        server.signal(signal.SIGSTOP)
+        kvctl.server.member.pause()
         try:
             self.fails(CONNECTION, "HTTP/2 handshake: no answer", "--dial-timeout", "500ms",
                        "put", BASE + "/s", "1")
         finally:
-            server.signal(signal.SIGCONT)
+            kvctl.server.member.resume()
 
 
 class Relay:
@@ -779,17 +662,6 @@ class Relay:
 
     def close(self):
         self.socket.close()
-
-
-def compare_folders(left, right):
-    """Differences between two trees; empty folders do not count."""
-    def files(top):
-        return sorted(os.path.relpath(os.path.join(d, f), top)
-                      for d, _, names in os.walk(top) for f in names)
-    if files(left) != files(right):
-        return sorted(set(files(left)) ^ set(files(right)))
-    return [f for f in files(left) if not filecmp.cmp(os.path.join(left, f),
-                                                      os.path.join(right, f), shallow=False)]
 
 
 class Folders(Case):
@@ -1083,38 +955,5 @@ class Folders(Case):
         self.assertEqual(len(values), 1)
 
 
-def main_with_server(take):
-    """The tests of a program that does something to its server, which take gets first."""
-    global ENDPOINTS
-    if not SERVER:
-        raise SystemExit("set SERVER to a kvd binary")
-    server = Server()
-    ENDPOINTS = server.endpoint
-    server.wait()
-    take(server)
-    try:
-        report.main()
-    finally:
-        server.stop()
-
-
-def main():
-    global server, ENDPOINTS
-    if not os.access(KVCTL, os.X_OK):
-        raise SystemExit("no kvctl at %s; build it, or set KVCTL" % KVCTL)
-    if not ENDPOINTS:
-        if not SERVER:
-            raise SystemExit("set SERVER to a server binary, or KVD_ENDPOINTS")
-        server = Server()
-        ENDPOINTS = server.endpoint
-        server.wait()
-    try:
-        report.main()
-    finally:
-        run(["del", "--prefix", BASE])
-        if server is not None:
-            server.stop()
-
-
 if __name__ == "__main__":
-    main()
+    kvctl.main()

@@ -10,12 +10,12 @@ import signal
 import subprocess
 import urllib.request
 
-import test_kvctl as kvctl
+from support import cli as kvctl
 import ports
-from test_hosts import HOST
-from test_kvctl import OK
-from test_rollouts import RolloutCase
-from test_watch_lock import LIMIT, eventually
+from cluster import eventually
+from support.cli import OK
+from support.cli_background import LIMIT
+from support.cli_hosts import HOST, RolloutCase
 
 CONFIGURATION = """daemon off;
 pid nginx.pid;
@@ -105,4 +105,4 @@ class Nginx(RolloutCase):
 
 
 if __name__ == "__main__":
-    kvctl.main_with_server(lambda server: None)
+    kvctl.main(own_server=True)

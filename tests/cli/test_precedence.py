@@ -7,16 +7,13 @@ import os
 import random
 import re
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 from typing import Any
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import report  # noqa: E402
+from support import ROOT
+import report
 
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 SEED = int(os.environ.get("SEED", str(int(time.time()))))

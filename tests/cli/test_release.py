@@ -2,63 +2,18 @@
 """Releases of configuration, as their users see them: what the commands print is compared as a
 whole. REV stands for any revision, TIME for any time, BY for who it was.
 
-Environment: KVCTL and SERVER as for test_kvctl.py. The last line is "N passed, N failed".
+Environment: KVCTL and SERVER as in support/cli.py. The last line is "N passed, N failed".
 """
 
 import json
 import os
-import re
 import shutil
 import subprocess
 from unittest import mock
 
-import test_kvctl as kvctl
-from test_kvctl import CONDITION, ERROR, INPUT, OK, run
-
-P = kvctl.BASE + "/app"
-NEW_ID = r"\d{8}T\d{6}Z-[0-9a-f]{8}"
-
-
-def blurred(text):
-    """Without what differs from run to run; runs of spaces as two."""
-    text = re.sub(r"revision \d+", "revision REV", text.replace(P, "/app"))
-    text = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d", "TIME", text)
-    text = re.sub(r"\b127\.0\.0\.1\b", "BY", re.sub(NEW_ID, "ID", text))
-    return re.sub(r"  +", "  ", text)
-
-
-class Case(kvctl.Case):
-    def port(self, number):
-        self.write("conf/server.conf", b"port=%d\n" % number)
-
-    def kvctl(self, *args, code=OK):
-        """Both outputs; run where the folder conf is."""
-        result = subprocess.run(
-            [kvctl.KVCTL, "--endpoints", kvctl.ENDPOINTS] + list(args), cwd=self.folder,
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            timeout=kvctl.TIMEOUT, env=kvctl.clean_environment())
-        text = result.stdout.decode()
-        self.assertEqual(result.returncode, code, text)
-        return blurred(text)
-
-    def says(self, expected, *args, code=OK):
-        self.assertEqual(self.kvctl(*args, code=code), expected)
-
-    def bring(self, *args, code=OK):
-        return self.kvctl("import", "conf", "--prefix", P, "--release", *args, code=code)
-
-    def files(self, folder):
-        """What is in it: contents by path."""
-        found = {}
-        for at, _, names in os.walk(self.path(folder)):
-            for name in names:
-                path = os.path.join(at, name)
-                with open(path, "rb") as file:
-                    found[os.path.relpath(path, self.path(folder))] = file.read()
-        return found
-
-    def current(self):
-        return self.out("get", P + "/current", "-w", "raw").decode()[len(P):]
+from support import cli as kvctl
+from support.cli import CONDITION, ERROR, INPUT, OK, run
+from support.cli_release import P, Case
 
 
 class Scenarios(Case):
@@ -352,17 +307,13 @@ class Limits(Case):
 
     def setUp(self):
         super().setUp()
-        options = ["--max-request-bytes", "3000000", "--max-txn-ops", "40"]
-        real = subprocess.Popen
-        with mock.patch.object(subprocess, "Popen", lambda args, **kw: real(args + options, **kw)):
-            self.server = kvctl.Server()
+        self.server = kvctl.Server({"--max-request-bytes": "3000000", "--max-txn-ops": "40"})
         self.endpoints = mock.patch.object(kvctl, "ENDPOINTS", self.server.endpoint)
         self.endpoints.start()
-        self.server.wait()
 
     def tearDown(self):
         self.endpoints.stop()
-        self.server.stop()
+        self.server.close()
         super().tearDown()
 
     def test_what_the_cluster_takes_is_stored(self):

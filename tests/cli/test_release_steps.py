@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Integrity of releases, validation on import, release edit and release promote.
 
-Environment: KVCTL and SERVER as for test_kvctl.py. The last line is "N passed, N failed".
+Environment: KVCTL and SERVER as in support/cli.py. The last line is "N passed, N failed".
 """
 
 import json
@@ -11,16 +11,16 @@ import re
 import shlex
 import subprocess
 
-import test_kvctl as kvctl
-import test_release
-from test_kvctl import ARGUMENTS, CONDITION, ERROR, INPUT, OK
-from test_release import P
-from test_watch_lock import eventually
+from support import cli as kvctl
+from support import cli_release
+from cluster import Cluster, eventually
+from support.cli import ARGUMENTS, CONDITION, ERROR, INPUT, OK
+from support.cli_release import P
 
 PROD = kvctl.BASE + "/prod"
 
 
-class Case(test_release.Case):
+class Case(cli_release.Case):
     def release(self, name, *args):
         self.write("conf/server.conf", name.encode() + b"\n")
         return self.bring("--release-id", name, *args)
@@ -35,8 +35,7 @@ class Case(test_release.Case):
 
     def start_server(self):
         server = kvctl.Server()
-        self.addCleanup(server.stop)
-        server.wait()
+        self.addCleanup(server.close)
         return server.endpoint
 
 
@@ -375,14 +374,12 @@ class Promote(Staged):
 
     def test_from_a_cluster_with_tls_and_authentication(self):
         self.out("cert", "init", self.path("tls"), "--members", "m1", "--hosts", "127.0.0.1")
-        url, authority = "https://127.0.0.1:%d" % kvctl.ports.take(), self.path("tls/ca.crt")
-        server = subprocess.Popen(
-            [kvctl.SERVER, "--data-dir", self.path("data"), "--listen-client-urls", url,
-             "--listen-peer-urls", "http://127.0.0.1:%d" % kvctl.ports.take(),
-             "--cert-file", self.path("tls/m1.crt"), "--key-file", self.path("tls/m1.key")],
-            stderr=subprocess.DEVNULL, env=dict(os.environ, **kvctl.io_threads.variables()))
-        self.addCleanup(server.wait)
-        self.addCleanup(server.terminate)
+        source = Cluster("promote-tls", size=1, options={
+            "--cert-file": self.path("tls/m1.crt"), "--key-file": self.path("tls/m1.key")})
+        self.addCleanup(source.close)
+        url, authority = "https://" + source.members[0].endpoint, self.path("tls/ca.crt")
+        source.extra.update({"--listen-client-urls": url, "--advertise-client-urls": url})
+        source.start()
         eventually("the source responds", lambda: kvctl.run(
             ["get", "x", "--cacert", authority], endpoints=url).returncode == OK)
         for line in ("import %s --prefix /s --release-id s1" % self.path("conf"), "role add root",

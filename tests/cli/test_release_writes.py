@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Commands that write keys, used on prefixes with releases and under quotas.
 
-Environment: KVCTL and SERVER as for test_kvctl.py. STEPS and SEED control the random test;
+Environment: KVCTL and SERVER as in support/cli.py. STEPS and SEED control the random test;
 LONG=1 makes it 30 times longer.
 """
 
@@ -12,8 +12,8 @@ import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-import test_kvctl as kvctl
-from test_kvctl import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK, run
+from support import cli as kvctl
+from support.cli import ARGUMENTS, BASE, CONDITION, ERROR, INPUT, OK, run
 
 APP = BASE + "/app"
 OTHER = BASE + "/other"

@@ -5,7 +5,7 @@ long-running commands."""
 import shutil
 import subprocess
 
-import test_waits  # makes the cluster library importable
+from support import cli_relay
 import report
 import secure
 from cluster import Cluster, eventually
@@ -16,7 +16,7 @@ LATER = ("--", "sh", "-c", 'touch $0.runs; until [ -e go ]; do sleep 0.05; done;
 WATCH = ("kvctl", "watch", "--prefix", "/w/", "--state", "state")
 
 
-class ReplacedCluster(test_waits.Case):
+class ReplacedCluster(cli_relay.Case):
     def rebuild(self, token: str = "") -> None:
         self.member.kill()
         shutil.rmtree(self.member.data_dir)
@@ -131,7 +131,7 @@ class ReplacedCluster(test_waits.Case):
         self.assertEqual(self.read("behind.out").count("PUT"), 2)
 
 
-class Errors(test_waits.Case):
+class Errors(cli_relay.Case):
     def test_a_failed_write_to_stdout_names_its_cause(self) -> None:
         self.enqueue("leader", "elect", "svc", "me")
         self.member.client.put(b"key", b"1")

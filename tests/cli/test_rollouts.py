@@ -5,19 +5,17 @@ messages, permissions and containers.
 Environment: as for test_hosts.py. The last line is "N passed, N failed".
 """
 
-import json
 import os
-import shutil
 import signal
-import stat
 import struct
 import subprocess
 import unittest
 
-import test_kvctl as kvctl
-from test_hosts import CHECK, HOST, HostCase
-from test_kvctl import OK, run
-from test_watch_lock import LIMIT, eventually
+from support import cli as kvctl
+from cluster import eventually
+from support.cli import OK, run
+from support.cli_background import LIMIT
+from support.cli_hosts import CHECK, HOST, RolloutCase
 
 SECRET = "hunter"
 ROT13 = ".rot=tr a-z n-za-m"  # turns "uhagre" into SECRET
@@ -25,42 +23,6 @@ needs_root = unittest.skipUnless(os.geteuid() == 0, "needs root")
 needs_namespaces = unittest.skipUnless(
     subprocess.run(["unshare", "-pf", "--mount-proc", "true"], capture_output=True).returncode == 0,
     "needs PID and mount namespaces")
-
-
-class RolloutCase(HostCase):
-    def reports(self, name, **fields):
-        """Waits for a report with these fields, and returns it."""
-        def matching():
-            found = run(["get", self.prefix + ".hosts/" + name, "-w", "raw", "--must-exist"])
-            report = json.loads(found.stdout) if found.returncode == OK else {}
-            return report if all(report.get(key) == fields[key] for key in fields) else None
-
-        return eventually("%s reports %s" % (name, fields), matching)
-
-    def contains(self, name, text):
-        eventually("%s contains %r" % (name, text), lambda: self.read(name) == text)
-
-    def wipe(self, name):
-        """What a reboot does to a directory in memory."""
-        for entry in os.listdir(self.folder):
-            if entry == name or entry.startswith(".%s." % name):
-                path = self.path(entry)
-                (shutil.rmtree if os.path.isdir(path) else os.remove)(path)
-
-    def mode(self, name):
-        return stat.S_IMODE(os.stat(self.path(name)).st_mode)
-
-    def running_host(self, *args, **kwargs):
-        """Releases v1 and starts web-1 with it."""
-        self.release("v1", "port=1\n")
-        host = self.host("web-1", *args, **kwargs)
-        self.runs("web-1", "v1")
-        return host
-
-    def rejected(self, name, text):
-        result = self.release(name, text, "--wait", "30s")
-        self.assertEqual(result.returncode, HOST, result.stdout)
-        return result.stderr.decode()
 
 
 class Failures(RolloutCase):
@@ -456,4 +418,4 @@ class Containers(RolloutCase):
 
 
 if __name__ == "__main__":
-    kvctl.main_with_server(lambda server: None)
+    kvctl.main(own_server=True)

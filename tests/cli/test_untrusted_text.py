@@ -5,14 +5,11 @@ neither kvctl's messages nor kvd's log."""
 import json
 import os
 import subprocess
-import sys
 import unittest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import cluster  # noqa: E402
-import report  # noqa: E402
+from support import ROOT
+import cluster
+import report
 
 KVCTL = os.environ.get("KVCTL", os.path.join(ROOT, "build", "kvctl"))
 HOSTILE = "é\x9b31m\x85\x7f"

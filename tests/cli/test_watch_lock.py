@@ -2,7 +2,7 @@
 """kvctl's commands that go on for some time, against a real server: watch, lease, lock, elect,
 reload, with the programs that they run, signals, and a server that stops answering.
 
-Environment: KVCTL and SERVER as for test_kvctl.py; SERVER must be kvd. Where etcdctl is
+Environment: KVCTL and SERVER as in support/cli.py; SERVER must be kvd. Where etcdctl is
 installed, outputs are compared with its outputs, and locks are shared with it. The last line is
 "N passed, N failed".
 """
@@ -11,149 +11,19 @@ import json
 import os
 import pty
 import re
-import shutil
 import signal
 import subprocess
-import tempfile
 import threading
 import time
 import unittest
 
-import test_kvctl as kvctl
-from test_kvctl import ERROR, CONDITION, INPUT, ARGUMENTS, OK, etcdctl, run
+from support import cli as kvctl
+from support.cli import ERROR, CONDITION, INPUT, ARGUMENTS, OK, etcdctl, run
+from support.cli_background import BASE, LIMIT, Case
+from cluster import eventually
 
 COMPACTED, FENCED, NOT_ACQUIRED, LOST = 6, 7, 121, 122
-BASE = "/test-watch"
-LIMIT = 30  # seconds for anything that is waited for
 needs_etcdctl = unittest.skipUnless(kvctl.ETCDCTL, "etcdctl is not installed")
-
-server = None
-
-
-def eventually(what, condition, seconds=LIMIT):
-    deadline = time.monotonic() + seconds
-    while True:
-        value = condition()
-        if value:
-            return value
-        if time.monotonic() > deadline:
-            raise AssertionError("after %g s still not: %s" % (seconds, what))
-        time.sleep(0.02)
-
-
-class Running:
-    """A kvctl in the background whose output is collected."""
-
-    def __init__(self, args, stdin=None, program=kvctl.KVCTL):
-        self.lines = []
-        self.errors = []
-        self.process = subprocess.Popen(
-            [program, "--endpoints", kvctl.ENDPOINTS] + list(args),
-            stdin=subprocess.PIPE if stdin is None else stdin, stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE, text=True,
-            env={**kvctl.clean_environment(), "ETCDCTL_API": "3"})
-        self.threads = [
-            threading.Thread(target=self.collect, args=args, daemon=True)
-            for args in ((self.process.stdout, self.lines), (self.process.stderr, self.errors))]
-        for thread in self.threads:
-            thread.start()
-
-    @staticmethod
-    def collect(stream, to):
-        with stream:
-            for line in stream:
-                to.append(line.rstrip("\n"))
-
-    def say(self, text):
-        self.process.stdin.write(text)
-        self.process.stdin.flush()
-
-    def wait_line(self, text, seconds=LIMIT):
-        """The first line of output that holds the text."""
-        return eventually("a line with %r, but %r" % (text, self.lines), lambda: next(
-            (line for line in self.lines if text in line), None), seconds)
-
-    def signal(self, number):
-        self.process.send_signal(number)
-
-    def wait(self, seconds=LIMIT):
-        code = self.process.wait(seconds)
-        for thread in self.threads:  # a child that it left behind may keep the pipes open
-            thread.join(2)
-        return code
-
-    def stop(self):
-        if self.process.poll() is None:
-            self.process.send_signal(signal.SIGCONT)
-            self.process.kill()
-            self.process.wait()
-        if self.process.stdin is not None:
-            self.process.stdin.close()
-        for thread in self.threads:
-            thread.join(LIMIT)
-
-
-class Case(unittest.TestCase):
-    def setUp(self):
-        self.folder = tempfile.mkdtemp(prefix="kvctl-files-",
-                                       dir=os.path.join(kvctl.ROOT, "build"))
-        self.running = []
-        run(["del", "--prefix", BASE])
-
-    def tearDown(self):
-        for running in self.running:
-            running.stop()
-        shutil.rmtree(self.folder)
-
-    def start(self, *args, **kwargs):
-        running = Running(args, **kwargs)
-        self.running.append(running)
-        return running
-
-    def path(self, name):
-        return os.path.join(self.folder, name)
-
-    def read(self, name):
-        with open(self.path(name)) as f:
-            return f.read()
-
-    def write(self, name, text=""):
-        os.makedirs(os.path.dirname(self.path(name)), exist_ok=True)
-        with open(self.path(name), "w") as f:
-            f.write(text)
-
-    def expect(self, code, *args, **kwargs):
-        result = run(args, **kwargs)
-        self.assertEqual(result.returncode, code, (args, result.stdout[:500], result.stderr))
-        return result
-
-    def out(self, *args, **kwargs):
-        return self.expect(OK, *args, **kwargs).stdout.decode()
-
-    def fails(self, code, text, *args, **kwargs):
-        self.assertIn(text, self.expect(code, *args, **kwargs).stderr.decode())
-
-    def put(self, key, value="v"):
-        """The revision of the put."""
-        answer = self.out("put", BASE + key, value, "-w", "json")
-        return json.loads(answer)["header"]["revision"]
-
-    def pid(self):
-        """Of the program that script() made."""
-        with open(self.path("pid")) as f:
-            return int(f.read())
-
-    def alive(self):
-        """Whether that program still runs."""
-        try:
-            with open("/proc/%d/stat" % self.pid()) as f:
-                return f.read().split(")")[-1].split()[0] != "Z"
-        except FileNotFoundError:
-            return False
-
-    def script(self, text):
-        """A shell that notes its id in the file pid."""
-        return ["sh", "-c", "echo $$ > %s; %s" % (self.path("pid"), text)]
 
 
 class Leases(Case):
@@ -626,13 +496,13 @@ class Protection(Case):
                             "--endpoints", kvctl.ENDPOINTS, "lock", self.name + "3", "--",
                             "sh", self.path("inner.sh"))
         holder = self.begin()
-        server.signal(signal.SIGSTOP)
+        kvctl.server.member.pause()
         stopped = time.time()
         try:
             code = holder.wait()
             self.assertEqual(around.wait(), LOST)
         finally:
-            server.signal(signal.SIGCONT)
+            kvctl.server.member.resume()
         self.assertEqual(code, LOST)
         self.assertFalse(self.alive())
         self.assertLess(self.last_beat(), stopped + self.ttl)
@@ -660,9 +530,9 @@ class Protection(Case):
     def test_contact_that_comes_back_in_time_costs_nothing(self):
         holder = self.start("lock", self.name, "--ttl", "10", "--", "sh", "-c", "sleep 4; exit 6")
         time.sleep(1)
-        server.signal(signal.SIGSTOP)
+        kvctl.server.member.pause()
         time.sleep(2)
-        server.signal(signal.SIGCONT)
+        kvctl.server.member.resume()
         self.assertEqual(holder.wait(), 6)
 
 
@@ -941,22 +811,17 @@ class Reloads(Case):
         running.wait_line("runs 1")
         running.signal(signal.SIGTERM)
         running.wait()
-        server.signal(signal.SIGSTOP)
+        kvctl.server.member.pause()
         try:
             running = self.reload()
             running.wait_line("runs 1")
         finally:
-            server.signal(signal.SIGCONT)
+            kvctl.server.member.resume()
         eventually("contact is back", lambda: "is the same" in " ".join(running.errors))
         self.put("/conf/a", "2")
         running.wait_line("runs 2")
         self.assertEqual(running.lines, ["runs 1", "term", "runs 2"], "no restart for nothing")
 
 
-def take_server(started):
-    global server
-    server = started
-
-
 if __name__ == "__main__":
-    kvctl.main_with_server(take_server)
+    kvctl.main(own_server=True)

@@ -186,6 +186,13 @@ class Member:
         except urllib.error.HTTPError as error:
             return error.read().decode()
 
+    def metric(self, name):
+        """The value of a metric. A name without labels sums the samples of all labels."""
+        values = [float(line.rsplit(" ", 1)[1]) for line in self.page("/metrics").splitlines()
+                  if line.startswith((name + " ", name + "{"))]
+        assert values, "%s has no metric %s" % (self.name, name)
+        return sum(values)
+
 
 class Cluster:
     """Some members that know each other. Use it in a with statement."""

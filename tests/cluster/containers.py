@@ -12,7 +12,6 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import textwrap
 import threading
@@ -20,11 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import yaml
 
+import support  # noqa: F401
 from cluster import ROOT, SERVER, WORK, eventually
-
-sys.path.insert(0, os.path.join(ROOT, "tests", "chaos"))
-
-import world  # noqa: E402
+import world
 
 SECONDS = 120
 BIN = "/usr/local/bin"

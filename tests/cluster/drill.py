@@ -21,7 +21,7 @@ import time
 import kvctl
 from client import op_delete, op_put
 from cluster import SERVER, Cluster, environment, eventually
-from test_archive import listed, restore
+from support.archive import listed, restore
 
 State = collections.namedtuple("State", "keys parent revision")
 COUNTER = b"d/counter"

@@ -108,11 +108,6 @@ class SecureMember(cluster.Member):
         except urllib.error.HTTPError as error:
             return error.read().decode()
 
-    def metric(self, name):
-        """The sum of the samples of that name."""
-        return sum(float(line.rsplit(" ", 1)[1]) for line in self.page("/metrics").splitlines()
-                   if line.split("{")[0].split(" ")[0] == name)
-
 
 class SecureCluster(cluster.Cluster):
     member_type = SecureMember

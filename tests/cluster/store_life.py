@@ -41,11 +41,6 @@ SETTLE_SECONDS = 2
 FAULTS = ("kill", "power cut", "full disk", "restart", "hot key")
 
 
-def metric(member: Member, name: str) -> float:
-    lines = member.page("/metrics").splitlines()
-    return next(float(line.split()[1]) for line in lines if line.startswith(name + " "))
-
-
 def databases(member: Member) -> list[str]:
     return glob.glob(os.path.join(member.data_dir, "state-*.db"))
 
@@ -204,7 +199,7 @@ class Life:
         """A full member truncates its Raft log if it can, so that space is taken too."""
         self.disks[member].fill(leave)
         time.sleep(SETTLE_SECONDS)
-        return bool(metric(member, "kvd_disk_full")) and self.disks[member].free() < leave + MIB
+        return bool(member.metric("kvd_disk_full")) and self.disks[member].free() < leave + MIB
 
     def fill_disks(self, members: list[Member]) -> None:
         left = {member: self.random.choice((4, 20)) * MIB for member in members}
@@ -244,7 +239,7 @@ class Life:
 
     def check_sizes(self, member: Member) -> bool:
         rows = self.row_bytes()
-        usage = metric(member, "etcd_mvcc_db_total_size_in_use_in_bytes")
+        usage = member.metric("etcd_mvcc_db_total_size_in_use_in_bytes")
         assert abs(usage - rows) <= rows / 4 + USAGE_SLACK, ("usage", usage, rows)
         path, = databases(member)
         size = max(os.path.getsize(path), member.client.status().dbSize)

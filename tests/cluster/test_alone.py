@@ -12,7 +12,7 @@ import report
 import timing
 from client import Failed
 from cluster import WRITTEN_SECONDS, Cluster, eventually, is_kvd
-from test_pages import fetch
+from support.observe import fetch
 
 KVCTL = os.environ.get("KVCTL", os.path.join(ports.ROOT, "build", "kvctl"))
 QUOTA = 2000000

@@ -2,64 +2,22 @@
 """Backups that members make by themselves, and the log archived between them."""
 
 import glob
-import json
 import os
 import re
 import shutil
-import subprocess
 import time
 import unittest
 
 import kvctl
 import report
 import timing
-from cluster import ROOT, Cluster, environment, eventually, is_kvd
-from test_backup import Writers
+from cluster import ROOT, Cluster, eventually, is_kvd
+from support.archive import Writers, folder_of, reaches, restore, schedule, shown
 
 CUTS = ("backup-written=crash@2", "backup-write=error:ENOSPC@3", "backup-write=crash@4",
         "backup-kept=crash@2")
 CUTS = CUTS[:2] if int(os.environ.get("KILLS", "30")) < 100 else CUTS  # soak has all
 FAILING = os.path.join(ROOT, "build", "fail", "kvd")
-
-
-def schedule(cluster, interval="1h", **more):
-    """The folder in which the members make backups."""
-    folder = os.path.join(cluster.folder, "backup")
-    os.mkdir(folder)
-    cluster.extra.update({"--backup-dir": folder, "--backup-interval": interval})
-    cluster.extra.update({"--backup-" + name: value for name, value in more.items()})
-    return folder
-
-
-def folder_of(folder, member):
-    """The member's newest directory: a rollback starts one with a suffix."""
-    return max(glob.glob(os.path.join(folder, member.name + "-*")))
-
-
-def listed(folder):
-    """One object a backup."""
-    done = subprocess.run([kvctl.KVCTL, "snapshot", "list", folder, "-w", "json"], check=False,
-                          capture_output=True, text=True, timeout=30, env=environment())
-    return json.loads(done.stdout)["backups"] if done.returncode == 0 else []
-
-
-def reaches(folder, revision):
-    return any(backup["revision"] <= revision <= backup["leadsToRevision"]
-               for backup in listed(folder))
-
-
-def restore(cluster, member, source, *more):
-    return subprocess.run(
-        [kvctl.KVCTL, "snapshot", "restore", source, "--data-dir", member.data_dir,
-         "--name", member.name, "--initial-cluster", cluster.initial_cluster(),
-         "--initial-advertise-peer-urls", member.peer_url, *more],
-        capture_output=True, text=True, timeout=60, env=environment(), check=False)
-
-
-def shown(member):
-    """What /readyz says of the backups."""
-    lines = member.page("/readyz?verbose").splitlines()
-    return [line for line in lines if "]backup " in line][0]
 
 
 @unittest.skipUnless(is_kvd(), "etcd makes none")

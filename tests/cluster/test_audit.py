@@ -10,7 +10,7 @@ import unittest
 
 import report
 from cluster import Cluster, eventually, is_kvd
-from test_rbac import Caller
+from support.caller import Caller
 from wire import find, message
 
 PASSWORDS = {name: "canary-password-of-" + name for name in ("root", "alice", "carol")}

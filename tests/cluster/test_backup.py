@@ -5,7 +5,6 @@ import json
 import os
 import shutil
 import subprocess
-import threading
 import time
 import unittest
 
@@ -14,38 +13,9 @@ import report
 from api import Api
 from client import Failed, etcdrpc
 from cluster import Cluster, environment, eventually, is_kvd
+from support.archive import Writers
 
 MOMENTS = 12  # at which a restore is killed
-
-
-class Writers:
-    """Puts and deletes some keys again and again, until the with statement ends."""
-
-    def __init__(self, members):
-        self.members = members
-        self.stop = threading.Event()
-        self.threads = [threading.Thread(target=self.write, args=(number,))
-                        for number in range(len(members))]
-
-    def write(self, number):
-        client = self.members[number].client
-        count = 0
-        while not self.stop.is_set():
-            count += 1
-            key = b"w%d/%d" % (number, count % 50)
-            if count % 7 == 0:
-                client.delete(key)
-            else:
-                client.put(key, b"%d" % count * 100)
-
-    def __enter__(self):
-        for thread in self.threads:
-            thread.start()
-
-    def __exit__(self, *_):
-        self.stop.set()
-        for thread in self.threads:
-            thread.join()
 
 
 def save(member, path):

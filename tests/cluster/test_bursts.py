@@ -12,7 +12,7 @@ from etcd3 import etcdrpc
 import kvctl
 import report
 from client import Refused, op_put
-from cluster import Cluster, Member, eventually
+from cluster import Cluster, eventually
 from wire import message
 
 SCALE = int(os.environ.get("SCALE", "1"))
@@ -21,10 +21,6 @@ SECONDS = 120
 HOLDER_SECONDS = 45
 MEMORY = "kvd_client_memory_received_bytes"
 OWN_CONNECTION = (("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0))
-
-
-def metric(member: Member, name: str) -> float:
-    return float(member.page("/metrics").split("\n%s " % name)[1].split()[0])
 
 
 def op_delete(key: bytes) -> Any:
@@ -84,7 +80,7 @@ class Holders(unittest.TestCase):
             over.wait()
 
         stalled = self.channel.stream_unary("/etcdserverpb.KV/Put").future(without_end())
-        eventually("the request", lambda: metric(self.member, MEMORY) >= len(VALUE), SECONDS)
+        eventually("the request", lambda: self.member.metric(MEMORY) >= len(VALUE), SECONDS)
 
         self.member.client.put(b"large", VALUE, HOLDER_SECONDS)
 
@@ -112,7 +108,7 @@ class EarlyRejection(unittest.TestCase):
                 self.assertIn('"/a/" uses 500004 of 600000 bytes', self.refusal(write))
 
             self.assertEqual(client.status().raftIndex, index)
-            self.assertEqual(metric(member, 'kvd_prefix_quota_rejected_total{prefix="/a/"}'), 2)
+            self.assertEqual(member.metric('kvd_prefix_quota_rejected_total{prefix="/a/"}'), 2)
             self.assertIn("lease not found", self.refusal(lambda: client.call(
                 "KV/Put", etcdrpc.PutRequest(key=b"/a/2", value=VALUE, lease=7))))
             self.assertFalse(

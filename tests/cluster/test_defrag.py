@@ -12,7 +12,7 @@ import report
 from api import Api
 from client import op_put, prefix_end
 from cluster import Cluster, Member, eventually, is_kvd
-from test_space import events
+from support.observe import events
 from writers import Writers
 
 MIB = 1 << 20

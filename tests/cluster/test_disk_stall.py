@@ -13,39 +13,14 @@ import unittest
 import report
 import timing
 from client import Failed
-from cluster import ROOT, Cluster, eventually
+from cluster import ROOT, eventually
+from support.failpoints import BREAKABLE, Breakable
 
 ORDINARY = os.path.join(ROOT, "build", "kvd")
-BREAKABLE = os.path.join(ROOT, "build", "fail", "kvd")
 STALL_MS = 10000
 GOES_ON_SECONDS = 2.0  # one election timeout, on a busy machine
 HANDOVER_SECONDS = 4
 FAILPOINTS_MIN = 40
-
-
-def metric(member, name):
-    for line in member.page("/metrics").splitlines():
-        if line.startswith(name + " "):
-            return float(line.split()[1])
-    raise AssertionError("no metric " + name)
-
-
-class Breakable(Cluster):
-    """Members whose failpoints the test arms while they run."""
-
-    def __init__(self, name, size=3):
-        super().__init__(name, size=size, server=BREAKABLE)
-        for member in self.members:
-            member.variables["KVD_FAILPOINT_FILE"] = self.file_of(member)
-
-    def file_of(self, member):
-        return os.path.join(self.folder, member.name + ".failpoints")
-
-    def arm(self, member, text):
-        draft = self.file_of(member) + ".draft"
-        with open(draft, "w", encoding="ascii") as file:
-            file.write(text + "\n")
-        os.rename(draft, self.file_of(member))
 
 
 class DiskStall(unittest.TestCase):
@@ -65,7 +40,7 @@ class DiskStall(unittest.TestCase):
             timing.limit("the leadership transfer", handed, HANDOVER_SECONDS)
             self.assertLess(handed, STALL_MS / 1000, "only when the disk answered again")
             cluster.wait_writable(leader)
-            self.assertEqual(metric(leader, "kvd_disk_stalls_total"), 1)
+            self.assertEqual(leader.metric("kvd_disk_stalls_total"), 1)
             cluster.wait_equal()
             print("writes went on after %d ms, leadership was gone after %d ms, " % (
                 gap * 1000, handed * 1000), end="", flush=True)

@@ -16,7 +16,7 @@ import report
 import secure
 import timing
 from cluster import Cluster, environment, eventually, reference_etcd
-from test_disk_stall import Breakable
+from support.failpoints import Breakable
 
 FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 PROBE_SECONDS = 8

@@ -6,8 +6,8 @@ import os
 import unittest
 
 import kvctl
-import test_disk_full
 from cluster import Cluster, Member, eventually, is_kvd
+from support import volumes
 
 LOGIN = ("--user", "root:secret")
 
@@ -48,11 +48,11 @@ class CannotServe(unittest.TestCase):
             eventually("all are healthy", lambda given=options: kvctl.run(
                 cluster.members, *given, "endpoint", "health").returncode == 0)
 
-    @unittest.skipUnless(test_disk_full.may_mount(), "mounting a small disk is not allowed here")
+    @unittest.skipUnless(volumes.may_mount(), "mounting a small disk is not allowed here")
     def test_a_member_with_a_full_disk(self) -> None:
         cluster = self.enterContext(Cluster("errors-disk", options={"--bcrypt-cost": "4"}))
         full, *others = cluster.members
-        disk = test_disk_full.Disk(os.path.join(cluster.folder, "disk"))
+        disk = volumes.Disk(os.path.join(cluster.folder, "disk"))
         self.addCleanup(disk.close)
         full.data_dir = os.path.join(disk.folder, "data")
         cluster.start_and_wait()
@@ -75,4 +75,4 @@ class CannotServe(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    test_disk_full.main()
+    volumes.main()

@@ -9,7 +9,6 @@ import contextlib
 import os
 import pathlib
 import random
-import re
 import socket
 import ssl
 import struct
@@ -43,12 +42,6 @@ REPEATED = (
 )
 
 
-def metric(member: Member, name: str) -> float:
-    found = re.search(r"^%s (\S+)$" % re.escape(name), member.page("/metrics"), re.M)
-    assert found, name
-    return float(found[1])
-
-
 def read_by_threads(member: Member) -> list[int]:
     """The bytes that each I/O thread has read, by the kernel's count."""
     counts = []
@@ -61,7 +54,7 @@ def read_by_threads(member: Member) -> list[int]:
 
 def check_threads_worked(member: Member) -> None:
     """Not necessarily all of it: after a stall, the event loop reads the sockets once itself."""
-    received = metric(member, "etcd_network_client_grpc_received_bytes_total")
+    received = member.metric("etcd_network_client_grpc_received_bytes_total")
     counts = read_by_threads(member)
     assert len(counts) == 2 and sum(counts) > received / 2 > 0, \
         "clients sent %d bytes, and I/O threads read %s" % (received, counts)
@@ -141,10 +134,10 @@ class Shutdown(unittest.TestCase):
                            for _ in range(6)]
             calls = [one.begin(PUT, key=b"k%d" % number, value=b"v")
                      for number, one in enumerate(connections)]
-            eventually("the calls are open", lambda: metric(member, "kvd_client_calls") == 6)
+            eventually("the calls are open", lambda: member.metric("kvd_client_calls") == 6)
             check_threads_worked(member)
             self.assertNotIn(0, read_by_threads(member))
-            self.assertEqual(metric(member, "kvd_io_threads_active"), 2)
+            self.assertEqual(member.metric("kvd_io_threads_active"), 2)
 
             member.process.terminate()
 
@@ -274,7 +267,7 @@ class HandOver(unittest.TestCase):
                         self.assertLess(time.monotonic(), deadline, reached.__name__)
             for thread in ("main", "io-0", "io-1"):
                 self.assertGreater(
-                    metric(member, 'kvd_thread_busy_seconds_total{thread="%s"}' % thread), 0)
+                    member.metric('kvd_thread_busy_seconds_total{thread="%s"}' % thread), 0)
 
 
 # Preloaded, this shows a member as many CPUs as the variable CPUS says.
@@ -299,7 +292,7 @@ class DefaultCount(unittest.TestCase):
         cluster.extra = {"--io-threads": "auto"}
         cluster.start_and_wait()
         count = len(read_by_threads(member))
-        self.assertEqual(metric(member, "kvd_io_threads"), count)
+        self.assertEqual(member.metric("kvd_io_threads"), count)
         member.kill()
         return count
 

@@ -5,7 +5,6 @@ memory, shows one revision, and is never mistaken for complete after a failure."
 import base64
 import http.client
 import json
-import re
 import socket
 import struct
 import subprocess
@@ -92,11 +91,6 @@ class LargeReplies(unittest.TestCase):
         return max(self.api.call("etcdserverpb.KV/Put", key=b"%s%02d" % (prefix, number),
                                  value=value_of(letter)).header.revision for number in range(KEYS))
 
-    def metric(self, name: str) -> float:
-        found = re.search(r"^%s (\S+)$" % re.escape(name), self.member.page("/metrics"), re.M)
-        assert found, name
-        return float(found.group(1))
-
     def stall(self, transport: Any, tls: Any = None) -> socket.socket:
         peer = socket.socket()
         peer.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
@@ -115,8 +109,8 @@ class LargeReplies(unittest.TestCase):
     def test_a_stalled_reply_holds_little_and_survives_compaction_and_defragmentation(self) -> None:
         self.start(read_cache_bytes="0")
         peers = [self.stall(transport) for transport in TRANSPORTS]
-        self.assertLess(self.metric("kvd_client_memory_unsent_bytes"), len(peers) * 10 * MIB)
-        self.assertEqual(self.metric("kvd_client_memory_oversized_bytes"), 0)
+        self.assertLess(self.member.metric("kvd_client_memory_unsent_bytes"), len(peers) * 10 * MIB)
+        self.assertEqual(self.member.metric("kvd_client_memory_oversized_bytes"), 0)
 
         self.api.call("etcdserverpb.Maintenance/Defragment")
         self.api.call("etcdserverpb.KV/Compact", revision=self.fill(b"b"))
@@ -125,7 +119,7 @@ class LargeReplies(unittest.TestCase):
             with self.subTest(transport.name):
                 self.assertEqual(count_values(transport, peer, b"a"), KEYS)
         eventually("all memory is released",
-                   lambda: self.metric("kvd_client_memory_unsent_bytes") == 0)
+                   lambda: self.member.metric("kvd_client_memory_unsent_bytes") == 0)
 
     def test_replies_over_tls_are_whole_and_abandoned_ones_are_freed(self) -> None:
         cluster = SecureCluster("large-replies", size=1, options={"--read-cache-bytes": "8MiB"})
@@ -143,7 +137,7 @@ class LargeReplies(unittest.TestCase):
             with self.subTest(transport.name):
                 self.assertEqual(count_values(transport, peer, b"a"), KEYS)
         eventually("all memory is released",
-                   lambda: self.metric("kvd_client_memory_unsent_bytes") == 0)
+                   lambda: self.member.metric("kvd_client_memory_unsent_bytes") == 0)
         self.stall(GRPC, member.trust())
         member.terminate()
         self.assertEqual(member.process.returncode, 0)
@@ -219,12 +213,12 @@ class LargeReplies(unittest.TestCase):
         for _ in range(3):
             self.api.call(RANGE, **ALL)
         eventually("the metrics show the scans", lambda: 3 * KEYS + 1 == sum(
-            self.metric("kvd_read_cache_%s_total" % kind) for kind in ("hits", "misses")))
-        hits = self.metric("kvd_read_cache_hits_total")
+            self.member.metric("kvd_read_cache_%s_total" % kind) for kind in ("hits", "misses")))
+        hits = self.member.metric("kvd_read_cache_hits_total")
         self.api.call(RANGE, key=b"hot")
 
-        eventually("the key is a hit", lambda: self.metric("kvd_read_cache_hits_total") == hits + 1)
-        self.assertLessEqual(self.metric("kvd_read_cache_bytes"), 8 * MIB)
+        eventually("the key is a hit", lambda: self.member.metric("kvd_read_cache_hits_total") == hits + 1)
+        self.assertLessEqual(self.member.metric("kvd_read_cache_bytes"), 8 * MIB)
 
     def test_libkvd_gets_the_error_by_which_it_pages_for_a_reply_beyond_its_limit(self) -> None:
         self.start()

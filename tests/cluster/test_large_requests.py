@@ -11,7 +11,7 @@ from api import Stream, methods
 from client import Refused
 from cluster import Cluster, eventually, is_kvd
 from rest import Rest, b64
-from test_archive import listed, reaches, restore, schedule
+from support.archive import listed, reaches, restore, schedule
 
 LIMIT = 10 << 20
 SIZE = LIMIT - 100

@@ -8,8 +8,8 @@ import unittest
 import kvctl
 import report
 from cluster import SERVER, Cluster, eventually, is_kvd, reference_etcd
-from test_archive import schedule
-from test_refusals import tree
+from support.archive import schedule
+from support.observe import tree
 
 
 def read(path):

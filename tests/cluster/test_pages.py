@@ -14,6 +14,7 @@ import ports
 import report
 from client import Client, Failed
 from cluster import Cluster, eventually, is_kvd
+from support.observe import fetch
 
 METRICS = (
     "etcd_server_has_leader", "etcd_server_is_leader", "etcd_mvcc_db_total_size_in_bytes",
@@ -31,15 +32,6 @@ def over_http2(url, *more, stdin=""):
     text, version, status = told.rsplit(" ", 2)
     assert version == "2", told
     return int(status), text
-
-
-def fetch(member, path, timeout=5):
-    """Status and text of a page."""
-    try:
-        with urllib.request.urlopen(member.client_url + path, timeout=timeout) as reply:
-            return reply.status, reply.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
 
 
 class Pages(unittest.TestCase):

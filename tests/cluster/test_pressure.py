@@ -21,13 +21,6 @@ ELECTION_MS = 300
 TRIES = 3  # a machine may let one member run long before the others
 
 
-def metric(member, name):
-    for line in member.page("/metrics").splitlines():
-        if line.startswith(name + " "):
-            return float(line.split()[1])
-    raise AssertionError("no metric " + name)
-
-
 def fill(member):
     for number in range(KEYS):
         member.client.put(b"big/%d/" % number + b"k" * KEY_BYTES, b"", timeout=20)
@@ -53,7 +46,7 @@ class Pressure(unittest.TestCase):
             self.assertEqual(member.client.delete(b"big/", b"big0", timeout=60), KEYS)
             self.assert_writable(member)
             eventually("nothing is pending",
-                       lambda: metric(member, "kvd_sqlite_wal_pending_bytes") < WAL_KEPT)
+                       lambda: member.metric("kvd_sqlite_wal_pending_bytes") < WAL_KEPT)
             self.assert_writable(member)
 
     def leader_stays(self, cluster):

@@ -12,7 +12,7 @@ import kvctl
 import report
 from cluster import Cluster, eventually, is_kvd
 from drill import wait_for_backup_processes
-from test_archive import folder_of, listed, reaches, restore, schedule, shown
+from support.archive import folder_of, listed, reaches, restore, schedule, shown
 
 
 def archive(cluster, folder, key):

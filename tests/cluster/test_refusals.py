@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """What kvd refuses at start: one line that helps, an exit code, nothing changed on disk."""
 
-import hashlib
 import os
 import re
 import shutil
@@ -12,25 +11,10 @@ import unittest
 import kvctl
 import report
 from cluster import SERVER, WORK, Cluster, Member, environment, eventually, is_kvd
+from support.observe import tree
 
 LIMIT_SECONDS = 15
 NOBODY = "65534"
-
-
-def tree(folder):
-    """Everything about a directory that a careful reader could tell, times apart."""
-    found = {}
-    for parent, folders, files in os.walk(folder):
-        for name in folders + files:
-            path = os.path.join(parent, name)
-            stat = os.lstat(path)
-            content = b""
-            if name in files:
-                with open(path, "rb") as file:
-                    content = hashlib.sha256(file.read()).digest()
-            found[os.path.relpath(path, folder)] = (
-                stat.st_mode, stat.st_size, stat.st_mtime_ns, content)
-    return found
 
 
 @unittest.skipUnless(is_kvd(), "these sentences are kvd's")

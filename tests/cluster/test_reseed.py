@@ -13,7 +13,7 @@ import kvctl
 import ports
 import report
 from cluster import eventually
-from test_disk_stall import Breakable, metric
+from support.failpoints import Breakable
 from writers import Writers
 
 KVCTL = os.path.join(ports.ROOT, "build", "kvctl")
@@ -42,13 +42,13 @@ class Reseed(unittest.TestCase):
         try:
             cluster.arm(bad, "apply-lose=error:EIO@20")
             eventually("it has the state of the others",
-                       lambda: metric(bad, "kvd_states_outvoted_total") == 1, RESEED_SECONDS)
+                       lambda: bad.metric("kvd_states_outvoted_total") == 1, RESEED_SECONDS)
         finally:
             writers.finish()
         self.assertEqual(writers.miscounted(others[0].client), [])
         cluster.wait_writable(bad)
         cluster.wait_equal()
-        self.assertEqual([metric(member, "kvd_diverged") for member in cluster.members], [0, 0, 0])
+        self.assertEqual([member.metric("kvd_diverged") for member in cluster.members], [0, 0, 0])
         told = events(bad, "state-outvoted")
         self.assertEqual(len(told), 1, bad.log_tail())
         self.assertRegex(told[0]["first_revisions"], r"^\d+")

@@ -41,10 +41,6 @@ def grant(member: Member) -> int:
     return int(member.client.call("Lease/LeaseGrant", etcdrpc.LeaseGrantRequest(TTL=3600), 60).ID)
 
 
-def metric(member: Member, name: str) -> int:
-    return int(member.page("/metrics").split("\n%s " % name)[1].split()[0])
-
-
 def call(member: Member, path: str, request: bytes) -> bytes:
     return bytes(member.client.outcome(member.client.channel.unary_unary(path), request, 60))
 
@@ -122,7 +118,7 @@ class Sharing(unittest.TestCase):
 
             revision = client.put(b"/b/large", LARGE)
             kvctl.must([member], "lock", "/b/job", "--", "true")
-            self.assertEqual(metric(member, "kvd_quota_exceeded"), 0)
+            self.assertEqual(member.metric("kvd_quota_exceeded"), 0)
             client.compact(revision, physical=True)
             client.put(b"/a/large", LARGE)
             self.assertEqual(throttled(member), ([], []))
@@ -140,8 +136,8 @@ class Sharing(unittest.TestCase):
             again = etcdrpc.PutRequest(key=b"e/%x" % lease, ignore_value=True, lease=lease)
             leader = message((1, "e"), (2, again.key), (3, revision), (4, lease))
 
-            eventually("the member has measured its size", lambda: metric(
-                member, "etcd_mvcc_db_total_size_in_use_in_bytes") > 2750000)
+            eventually("the member has measured its size", lambda: member.metric(
+                "etcd_mvcc_db_total_size_in_use_in_bytes") > 2750000)
             refusal = self.first_refusal(lambda _: member.client.call("KV/Put", again), 1)
             self.assertIn("database space exceeded", refusal.text)
             with self.assertRaisesRegex(Exception, "database space exceeded"):
@@ -188,10 +184,10 @@ class Sharing(unittest.TestCase):
                 leader.client.put(b"/ann/1", b"x", timeout=60)
 
             eventually("the Raft logs are too short for the lagging member", lambda: all(
-                metric(one, "kvd_log_first_index") > 30 for one in cluster.running()))
+                one.metric("kvd_log_first_index") > 30 for one in cluster.running()))
             cluster.start(lagging)
             eventually("the snapshot is installed",
-                       lambda: metric(lagging, "kvd_states_installed_total"))
+                       lambda: lagging.metric("kvd_states_installed_total"))
             self.assert_enforced(lagging, lease)
 
             backup = os.path.join(cluster.folder, "backup.db")

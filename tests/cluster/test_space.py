@@ -2,7 +2,6 @@
 """A store that nobody looks after: it forgets old versions before it refuses writes, and says in
 time what takes the room."""
 
-import json
 import time
 import unittest
 
@@ -10,15 +9,11 @@ import report
 from api import Api
 from client import Failed, op_put
 from cluster import Cluster, eventually, is_kvd
+from support.observe import events
 
 QUOTA = 16 << 20
 OPTIONS = {"--quota-backend-bytes": str(QUOTA)}
 VALUE = b"v" * 10000
-
-
-def events(member, name):
-    lines = [json.loads(line) for line in member.log_text().splitlines() if line.startswith("{")]
-    return [line for line in lines if line.get("event") == name]
 
 
 @unittest.skipUnless(is_kvd(), "etcd compacts nothing by default")

@@ -18,7 +18,7 @@ from api import Api
 from client import op_put
 from cluster import Cluster, eventually
 from ledger import Ledger
-from test_pages import fetch
+from support.observe import fetch
 
 KILLS = max(4, int(os.environ.get("KILLS", "30")) // 5)
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
@@ -35,14 +35,8 @@ CATCH_UP_SECONDS = 60
 LINK_SILENCE_SECONDS = 3  # after which a member gives up a link that says nothing
 
 
-def metric(member, name):
-    text = fetch(member, "/metrics")[1]
-    return next(float(line.split()[1]) for line in text.splitlines()
-                if line.startswith(name + " "))
-
-
 def fetched(member):
-    return metric(member, "kvd_state_fetches_completed_total")
+    return member.metric("kvd_state_fetches_completed_total")
 
 
 def log_of(member):
@@ -73,7 +67,7 @@ class StateStreaming(unittest.TestCase):
     def check_equal(self, cluster):
         copy = cluster.wait_equal(CATCH_UP_SECONDS)
         for member in cluster.members:
-            self.assertEqual(metric(member, "kvd_diverged"), 0, member.log_tail())
+            self.assertEqual(member.metric("kvd_diverged"), 0, member.log_tail())
             self.assertEqual(len(databases(member)), 1, databases(member))
         return copy
 
@@ -84,7 +78,7 @@ class StateStreaming(unittest.TestCase):
         """Until it gets bytes of a state; what its page says then."""
         def has_begun():
             try:
-                return metric(member, "kvd_state_stream_received_bytes_total") > 0
+                return member.metric("kvd_state_stream_received_bytes_total") > 0
             except urllib.error.URLError:
                 return False  # it does not listen yet
 

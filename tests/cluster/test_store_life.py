@@ -4,14 +4,11 @@
 The volumes are mounted in a namespace of this test's own and are gone when it ends."""
 
 import os
-import sys
 import unittest
 
-from cluster import ROOT, Cluster, is_kvd
-from test_disk_full import main, may_mount
-
-sys.path.append(os.path.join(ROOT, "tests", "chaos"))
-from store_life import FAULTS, MIB, OPTIONS, Life  # noqa: E402
+from support.volumes import main, may_mount
+from cluster import Cluster, is_kvd
+from store_life import FAULTS, MIB, OPTIONS, Life
 
 SEED = int(os.environ.get("SEED", "1"))
 LIVES = int(os.environ.get("LIVES", "1"))

@@ -15,7 +15,6 @@ import report
 import wire
 from cluster import SERVER, Cluster, Member, eventually
 from secure import cert, read
-from test_disk_stall import metric
 from traces import ALL, PARENT, MockCollector, await_trace, events, export_to, traced
 
 DROPPED = "kvd_trace_spans_dropped_total"
@@ -67,9 +66,9 @@ class Tracing(unittest.TestCase):
         self.assertNotIn("sesame", member.log_text())
         _, stages = await_trace(self.collector, traced(member, lambda: member.client.get(b"k")))
         self.assertEqual(list(stages), ["admission", "read_index", "storage_read", "send"])
-        eventually("spans are counted", lambda: metric(member, EXPORTED) == 11)
+        eventually("spans are counted", lambda: member.metric(EXPORTED) == 11)
         self.assertEqual(
-            metric(member, 'kvd_request_stage_duration_seconds_count{stage="log_sync"}'), 2)
+            member.metric('kvd_request_stage_duration_seconds_count{stage="log_sync"}'), 2)
 
     def test_keys_appear_on_request_and_secrets_never(self) -> None:
         member = self.start(dict(ALL, **{"--distributed-tracing-keys=true": None,
@@ -145,22 +144,22 @@ class Tracing(unittest.TestCase):
         member = self.start(OTEL_BSP_MAX_QUEUE_SIZE="10", OTEL_EXPORTER_OTLP_TIMEOUT="3600000")
         self.collector.awake.clear()
         self.flood(200, True)
-        eventually("the queue overflows", lambda: metric(member, DROPPED) >= 4 * 180)
+        eventually("the queue overflows", lambda: member.metric(DROPPED) >= 4 * 180)
         self.collector.awake.set()
         eventually("each span is counted once",
-                   lambda: metric(member, DROPPED) + metric(member, EXPORTED) == 4 * 200)
+                   lambda: member.metric(DROPPED) + member.metric(EXPORTED) == 4 * 200)
 
         self.collector.stop()
         self.collector.start()
         await_trace(self.collector, self.put())  # not lost with the idle connection
-        dropped = metric(member, DROPPED)
+        dropped = member.metric(DROPPED)
         self.collector.reply = wire.message((1, wire.message((1, 2), (2, "too old"))))
         self.put()
-        eventually("rejected spans are counted", lambda: metric(member, DROPPED) == dropped + 2)
+        eventually("rejected spans are counted", lambda: member.metric(DROPPED) == dropped + 2)
 
         self.collector.stop()
         self.put()
-        eventually("the batch is dropped", lambda: metric(member, DROPPED) == dropped + 8)
+        eventually("the batch is dropped", lambda: member.metric(DROPPED) == dropped + 8)
         eventually("both are logged", lambda: len(events(member, "trace-export-failed")) == 2)
 
         self.collector.start()

@@ -20,7 +20,7 @@ import wire
 from client import Failed
 from cluster import Member, eventually
 from relay import Relay, RelayedMember
-from test_disk_stall import Breakable
+from support.failpoints import Breakable
 
 DELAY_MS = 400
 PARENT = "00f067aa0ba902b7"

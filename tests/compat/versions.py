@@ -3,17 +3,15 @@ and the one whose data directories are among the samples, wherever it is started
 
 import os
 import subprocess
-import sys
+
+import support  # noqa: F401
+import content
+import content6
+from api import Api
+from cluster import Cluster, Member, environment, eventually
+from member import state_in
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path += [os.path.join(TESTS, "cluster"), os.path.join(TESTS, "chaos"), TESTS]
-
-import content  # noqa: E402
-import content6  # noqa: E402
-from api import Api  # noqa: E402
-from cluster import Cluster, Member, environment, eventually  # noqa: E402
-from member import state_in  # noqa: E402
-
 SAMPLES = os.path.join(TESTS, "compat", "samples")
 SAMPLED_URL = "http://127.0.0.1:2380"  # is part of its identity; it listens elsewhere
 SAMPLED_OPTIONS = {
@@ -53,7 +51,7 @@ class VersionedMember(Member):
     def state(self):
         return state_in(self.data_dir)
 
-    def metric(self, name):
+    def metric_values(self, name):
         return [float(line.split()[1]) for line in self.page("/metrics").splitlines()
                 if line.startswith(name + " ")]
 

@@ -11,16 +11,13 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import cluster  # noqa: E402
-import report  # noqa: E402
-import secure  # noqa: E402
+from support import ROOT
+import cluster
+import report
+import secure
 
 KVCTL = os.path.join(ROOT, "build", "kvctl")
 SLOW = bool(os.environ.get("SLOW"))

@@ -7,16 +7,13 @@ import json
 import os
 import re
 import subprocess
-import sys
 import tempfile
 import unittest
 from xml.etree import ElementTree
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path[:0] = [os.path.join(ROOT, "tests"), os.path.join(ROOT, "tests", "cluster")]
-
-import report  # noqa: E402
-import suites  # noqa: E402
+from support import ROOT
+import report
+import suites
 
 STATUS = re.compile(r'^API_STATUS\((\w+),\s*GRPC_(\w+),((?:\s*"[^"]*")+)\)', re.MULTILINE)
 RETRY_CLASSES = {"yes", "after a fix", "unknown outcome", "applied"}

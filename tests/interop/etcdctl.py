@@ -2,16 +2,10 @@
 
 import os
 import re
-import signal
 import subprocess
-import sys
-import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-TESTS = os.path.dirname(HERE)
-sys.path.insert(0, os.path.join(TESTS, "cluster"))
-
-import cluster  # noqa: E402
+from support.process import Running
+import cluster
 
 LIMIT_SECONDS = 30
 NEWEST = os.environ.get("ETCD") == "newest"  # of its makers, not Debian's
@@ -63,66 +57,9 @@ def etcdctl_environment():
     return dict(cluster.environment(), ETCDCTL_API="3")
 
 
-class Running:
-    """An etcdctl that goes on, with what it has printed so far. Use it in a with statement."""
-
-    def __init__(self, endpoints, arguments):
-        self.process = subprocess.Popen(
-            command_line(endpoints, arguments), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE, env=etcdctl_environment())
-        self.out = b""
-        self.err = b""
-        self.more = threading.Condition()
-        self.threads = [threading.Thread(target=self.listen, args=(name,), daemon=True)
-                        for name in ("out", "err")]
-        for thread in self.threads:
-            thread.start()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        if self.process.poll() is None:
-            self.process.kill()
-        self.process.wait()
-        for thread in self.threads:
-            thread.join()
-        self.process.stdout.close()
-        self.process.stderr.close()
-        try:
-            self.process.stdin.close()
-        except BrokenPipeError:
-            pass
-
-    def listen(self, name):
-        pipe = getattr(self.process, "std" + name)
-        for line in iter(pipe.readline, b""):
-            with self.more:
-                setattr(self, name, getattr(self, name) + line)
-                self.more.notify_all()
-
-    def say(self, line):
-        try:
-            self.process.stdin.write(line + b"\n")
-            self.process.stdin.flush()
-        except BrokenPipeError:
-            pass  # it has ended: what it printed says why
-
-    def wait_lines(self, count, seconds=10):
-        """Until it has printed that many lines; returns whether it has."""
-        with self.more:
-            return self.more.wait_for(lambda: self.out.count(b"\n") >= count, seconds)
-
-    def interrupt(self, number=signal.SIGINT):
-        """As Control-C does; returns the exit code."""
-        self.process.send_signal(number)
-        return self.wait()
-
-    def wait(self, seconds=LIMIT_SECONDS):
-        code = self.process.wait(seconds)
-        for thread in self.threads:
-            thread.join()
-        return code
+def start(endpoints, arguments):
+    """An etcdctl in the background. Use it in a with statement."""
+    return Running(command_line(endpoints, arguments), env=etcdctl_environment())
 
 
 def run(endpoints, arguments, stdin=b""):

@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import unittest
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
+import support  # noqa: F401
 import browser
 from browser import Keys
 import kvctl

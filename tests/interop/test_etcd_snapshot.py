@@ -16,7 +16,7 @@ import subprocess
 import time
 import unittest
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
+import support  # noqa: F401
 import bolt_file
 import report
 from api import Stream, message, methods

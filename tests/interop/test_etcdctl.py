@@ -101,8 +101,8 @@ class Etcdctl(unittest.TestCase):
     def test_a_watch_goes_on_through_the_death_of_leaders(self):
         with Cluster("etcdctl-watch") as cluster:
             cluster.start_and_wait()
-            with etcdctl.Running(endpoints(cluster.members),
-                                 ["watch", "k", "--rev=1"]) as running:
+            with etcdctl.start(endpoints(cluster.members),
+                               ["watch", "k", "--rev=1"]) as running:
                 for number in range(1, 31):
                     if number % 10 == 0:
                         cluster.leader().kill()
@@ -120,9 +120,9 @@ class Etcdctl(unittest.TestCase):
         with Cluster("etcdctl-lock") as cluster:
             cluster.start_and_wait()
             every = endpoints(cluster.members)
-            with etcdctl.Running(every, ["lock", "n", "--ttl=3"]) as holder:
+            with etcdctl.start(every, ["lock", "n", "--ttl=3"]) as holder:
                 self.assertTrue(holder.wait_lines(1))
-                with etcdctl.Running(every, ["lock", "n", "--ttl=3"]) as second:
+                with etcdctl.start(every, ["lock", "n", "--ttl=3"]) as second:
                     for _ in range(3):
                         leader = cluster.leader()
                         leader.kill()

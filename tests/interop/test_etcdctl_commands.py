@@ -12,7 +12,8 @@ import subprocess
 import tempfile
 import unittest
 
-import etcdctl  # first: it extends the search path
+import support  # noqa: F401
+import etcdctl
 
 import cluster
 import report
@@ -168,7 +169,7 @@ class Commands(unittest.TestCase):
         self.ours = os.path.join(links, "etcdctl")
         os.symlink(KVCTL, self.ours)
         self.real = "etcdctl" if not etcdctl.NEWEST else subprocess.check_output(
-            [os.path.join(etcdctl.TESTS, "newest-etcdctl")], text=True, timeout=1200).strip()
+            [os.path.join(cluster.ROOT, "tests/newest-etcdctl")], text=True, timeout=1200).strip()
 
     def side(self, program: str, name: str) -> Side:
         members = cluster.Cluster("etcdctl-commands-" + name, 1)

@@ -21,7 +21,7 @@ def run(side, *arguments, stdin=b""):
 
 
 def start(side, *arguments):
-    return etcdctl.Running(side.member.endpoint, arguments)
+    return etcdctl.start(side.member.endpoint, arguments)
 
 
 def grant(side, ttl="60"):
@@ -113,10 +113,10 @@ class Watch(PairTest):
     def test_interactive(self):
         def scenario(side):
             with start(side, "watch", "-i") as running:
-                running.say(b"watch one")
+                running.say("watch one\n")
                 wait_watching(side, running, b"one")
                 before = running.out.count(b"\n")
-                running.say(b"watch p/ --prefix --prev-kv")
+                running.say("watch p/ --prefix --prev-kv\n")
                 wait_watching(side, running, b"p/", before + 3)
                 began = running.out.count(b"\n")
                 side.put(b"p/x", b"1")
@@ -125,10 +125,10 @@ class Watch(PairTest):
                 shown = b"\n".join(running.out.split(b"\n")[began:])
                 side.note("out", sorted(shown.split(b"\n")))
                 began = running.out.count(b"\n")
-                running.say(b"progress")
+                running.say("progress\n")
                 side.note("progress", running.wait_lines(began + 1),
                           running.out.split(b"\n")[began].startswith(b"progress notify: "))
-                running.say(b"nonsense")
+                running.say("nonsense\n")
                 running.process.stdin.close()
                 side.note("nonsense", running.wait() != 0, etcdctl.plain(running.err))
 

@@ -8,16 +8,16 @@ takes a network and a minute: make interop.
 import os
 import shutil
 import subprocess
-import threading
 import time
 import unittest
 import urllib.request
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
+import support  # noqa: F401
 import kvctl
 import ports
 import report
 from cluster import ROOT, Cluster, eventually
+from support.process import Running
 
 LIMIT_SECONDS = 60
 BUILD_SECONDS = 900
@@ -37,43 +37,21 @@ def build(language, *commands):
     return folder
 
 
-class Running:
-    """One of the programs, whose lines are collected."""
+def start(test, command):
+    running = Running(command, stderr=subprocess.STDOUT)
+    test.addCleanup(running.stop)
+    return running
 
-    def __init__(self, command):
-        self.lines = []
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, text=True)
-        self.thread = threading.Thread(target=self.collect, daemon=True)
-        self.thread.start()
 
-    def collect(self):
-        for line in self.process.stdout:
-            self.lines.append(line.rstrip("\n"))
+def await_token(running):
+    return running.wait_line("token ", LIMIT_SECONDS).split()[1]
 
-    def await_line(self, beginning):
-        deadline = time.monotonic() + LIMIT_SECONDS
-        while True:
-            for line in self.lines:
-                if line.startswith(beginning):
-                    return line
-            assert time.monotonic() < deadline, "no %r, but %r" % (beginning, self.lines)
-            time.sleep(0.02)
 
-    def end(self, text):
-        """Its exit code, after it was told something."""
-        self.process.stdin.write(text)
-        self.process.stdin.close()
-        code = self.process.wait(LIMIT_SECONDS)
-        self.thread.join(LIMIT_SECONDS)
-        return code
-
-    def close(self):
-        self.process.kill()
-        self.process.wait()
-        self.thread.join(LIMIT_SECONDS)
-        self.process.stdin.close()
-        self.process.stdout.close()
+def finish(running, text):
+    """Sends the text as the whole input, and returns the exit code."""
+    running.say(text)
+    running.close_input()
+    return running.wait(LIMIT_SECONDS)
 
 
 class Examples:
@@ -86,9 +64,7 @@ class Examples:
         self.member = self.cluster.members[0]
 
     def start(self, name, *arguments):
-        running = Running(self.command(name) + [self.address()] + list(arguments))
-        self.addCleanup(running.close)
-        return running
+        return start(self, self.command(name) + [self.address()] + list(arguments))
 
     def address(self):
         return "http://127.0.0.1:%d" % self.member.client_port
@@ -105,14 +81,14 @@ class Examples:
                 time.sleep(0.05)
             self.assertEqual(writer.lines, [], "another one has the lock")
             holder.terminate()
-        writer.await_line("token ")
-        self.assertEqual(writer.end("done\n"), 0, writer.lines)
+        await_token(writer)
+        self.assertEqual(finish(writer, "done\n"), 0, writer.lines)
         self.assertEqual(kvctl.must(members, "get", "/result", "-w", "raw"), "done")
 
         late = self.start("fenced", "jobs", "/result")
-        token = late.await_line("token ").split()[1]
+        token = await_token(late)
         kvctl.must(members, "lock", "release", "jobs", "--token", token, "--reason", "x", "--yes")
-        self.assertNotEqual(late.end("late\n"), 0)
+        self.assertNotEqual(finish(late, "late\n"), 0)
         self.assertIn("nothing was written", " ".join(late.lines))
         self.assertEqual(kvctl.must(members, "get", "/result", "-w", "raw"), "done")
 
@@ -145,12 +121,11 @@ class Sidecar(unittest.TestCase):
 
             release("v1", '{"greeting": "one"}')
             folder = os.path.join(ROOT, "examples", "sidecar")
-            app = Running(["/usr/bin/python3", folder + "/app.py", shared + "/conf", port])
-            self.addCleanup(app.close)
-            sidecar = Running(["env", "PATH=%s/build:%s" % (ROOT, os.environ["PATH"]),
-                               "KVCTL_ENDPOINTS=" + members[0].endpoint, folder + "/sidecar.sh",
-                               shared + "/conf", port, "--name", "web1", "--debounce", "10ms"])
-            self.addCleanup(sidecar.close)
+            start(self, ["/usr/bin/python3", folder + "/app.py", shared + "/conf", port])
+            sidecar = start(self, [
+                "env", "PATH=%s/build:%s" % (ROOT, os.environ["PATH"]),
+                "KVCTL_ENDPOINTS=" + members[0].endpoint, folder + "/sidecar.sh",
+                shared + "/conf", port, "--name", "web1", "--debounce", "10ms"])
             await_greeting("one")
 
             kvctl.must(members, "put", "/app/current", "/app/releases/missing/")

@@ -5,20 +5,17 @@ outage of each. InfluxDB and kcat are Debian's, and Kafka comes from Maven Centr
 import json
 import os
 import subprocess
-import sys
 import unittest
 import urllib.parse
 import urllib.request
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cli"))
-
-import test_waits  # noqa: E402
-import ports  # noqa: E402
-import report  # noqa: E402
-from client import op_put  # noqa: E402
-from cluster import ROOT, WRAPPER, eventually  # noqa: E402
-from feed import deduplicate, recipe, replica  # noqa: E402
+from support import cli_relay
+import ports
+import report
+from client import op_put
+from cluster import ROOT, WRAPPER, eventually
+from feed import deduplicate, recipe, replica
 
 SECONDS = 240
 KAFKA = """
@@ -47,7 +44,7 @@ def unpack(*arguments: str) -> str:
 
 
 @unittest.skipUnless(os.environ.get("LONG"), "for make interop: fetches Kafka and InfluxDB")
-class Recipes(test_waits.Case):
+class Recipes(cli_relay.Case):
     def setUp(self) -> None:
         super().setUp()
         programs = os.path.dirname(unpack("kcat", "kcat", "jq"))

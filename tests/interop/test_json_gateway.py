@@ -3,7 +3,7 @@
 
 import json
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
+import support  # noqa: F401
 import report
 from pair import PairTest
 from rest import Rest, b64

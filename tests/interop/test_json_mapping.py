@@ -14,7 +14,7 @@ import random
 
 from google.protobuf.descriptor import FieldDescriptor as Field
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
+import support  # noqa: F401
 import api
 import report
 from pair import PairTest

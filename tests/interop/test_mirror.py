@@ -16,7 +16,7 @@ import threading
 import time
 import unittest
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
+import support  # noqa: F401
 import kvctl
 import report
 from api import Api

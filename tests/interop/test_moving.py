@@ -15,7 +15,7 @@ import threading
 import time
 import unittest
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
+import support  # noqa: F401
 import report
 from api import Stream, methods
 from client import Failed, etcdrpc

@@ -85,7 +85,7 @@ class OneLine(unittest.TestCase):
         return pending.done, release
 
     def by_etcdctl(self):
-        running = etcdctl.Running(self.api().endpoint, ["lock", NAME.decode()])
+        running = etcdctl.start(self.api().endpoint, ["lock", NAME.decode()])
         self.addCleanup(running.__exit__)
         return (lambda: running.out != b""), running.interrupt
 

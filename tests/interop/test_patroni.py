@@ -13,7 +13,7 @@ import shutil
 import time
 import unittest
 
-import etcdctl  # noqa: F401  (makes the cluster library importable)
+import support  # noqa: F401
 import patroni_nodes
 import report
 from cluster import Cluster, eventually

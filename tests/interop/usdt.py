@@ -7,17 +7,15 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import unittest
 from typing import Callable, List, Tuple
 
 from etcd3 import etcdrpc
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-
-import report  # noqa: E402
-from cluster import ROOT, Cluster, eventually  # noqa: E402
+import support  # noqa: F401
+import report
+from cluster import ROOT, Cluster, eventually
 
 GDB_PROBES = {
     "request_start": r'"start %s\n", $_probe_arg1',

@@ -8,7 +8,7 @@ import tempfile
 import unittest
 from typing import Callable
 
-import packages  # makes the cluster library importable
+import packages
 import kvctl
 from cluster import Member, eventually
 from drivers import ROOT

@@ -9,7 +9,7 @@ import unittest
 from typing import Any
 
 import drivers
-import packages  # makes the cluster library importable
+import packages
 import kvctl
 from cluster import Cluster, Member, eventually, reference_etcd
 from drivers import Driver, Failed

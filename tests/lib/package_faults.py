@@ -7,7 +7,7 @@ TTL wherever a renewal must not be what detects the fault.
 import os
 import shutil
 
-import packages  # makes the cluster library importable
+import packages
 import kvctl
 import secure
 from cluster import Cluster, eventually, reference_etcd

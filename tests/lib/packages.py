@@ -10,18 +10,15 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import threading
 
+import support  # noqa: F401
 from drivers import ROOT, Driver, Failed
-
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import kvctl  # noqa: E402
-import ports  # noqa: E402
-from api import Api  # noqa: E402
-from cluster import Cluster, eventually, reference_etcd  # noqa: E402
-from secure import SecureCluster  # noqa: E402
+import kvctl
+import ports
+from api import Api
+from cluster import Cluster, eventually, reference_etcd
+from secure import SecureCluster
 
 DEAD = "127.0.0.1:%d" % ports.take()
 

@@ -17,19 +17,17 @@ import threading
 import unittest
 import unittest.mock
 
+import support  # noqa: F401
 import drivers
-import packages  # makes the cluster library importable
+import packages
 import kvctl
 import secure
 from client import etcdrpc
 from cluster import Cluster, eventually
 from relay import RelayedCluster
-
-sys.path.insert(0, drivers.PYTHON_PATH)
-
-import kvd  # noqa: E402
-from kvd._watch import _Exchange  # noqa: E402
-from kvd._wire import Message, encode  # noqa: E402
+import kvd
+from kvd._watch import _Exchange
+from kvd._wire import Message, encode
 
 SECONDS = 60
 LONG = bool(os.environ.get("LONG"))

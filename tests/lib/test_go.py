@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 import drivers
-import packages  # makes the cluster library importable
+import packages
 import package_errors
 import package_faults
 import report

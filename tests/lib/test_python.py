@@ -14,20 +14,18 @@ import threading
 import time
 import unittest
 
+import support  # noqa: F401
 import drivers
-import packages  # makes the cluster library importable
+import packages
 import package_errors
 import package_faults
 import report
 import secure
 from cluster import eventually
 from python_api import Asyncio, Blocking, Disruptions
-
-sys.path.insert(0, drivers.PYTHON_PATH)
-
-import kvd  # noqa: E402
-from kvd._members import Members, parse  # noqa: E402
-from kvd._wire import Message, encode  # noqa: E402
+import kvd
+from kvd._members import Members, parse
+from kvd._wire import Message, encode
 
 
 class Python(packages.Behavior, unittest.TestCase):

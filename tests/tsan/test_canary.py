@@ -4,15 +4,12 @@
 import glob
 import os
 import subprocess
-import sys
 import unittest
 
+from support import ROOT
+import report
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-
-import report  # noqa: E402
-
 RACE = os.path.join(ROOT, "build", "tsan", "race")
 
 

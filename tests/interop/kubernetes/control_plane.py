@@ -16,15 +16,12 @@ import threading
 import time
 import unittest
 
-INTEROP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [os.path.join(INTEROP, "..", "cluster"), INTEROP]
-
-import report  # noqa: E402
-import runbook  # noqa: E402
-from cluster import reference_etcd  # noqa: E402
-from components import (SECONDS, ApiError, ControlPlane, Watch, find_programs,  # noqa: E402
-                        versions_in)
-from secure import SecureMember  # noqa: E402
+import support  # noqa: F401
+import report
+import runbook
+from cluster import reference_etcd
+from components import SECONDS, ApiError, ControlPlane, Watch, find_programs, versions_in
+from secure import SecureMember
 
 PAGE = "kubernetes.md"
 PODS = int(os.environ.get("PODS", "30"))

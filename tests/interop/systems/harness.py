@@ -15,14 +15,13 @@ import time
 import unittest
 from typing import Any, Callable, Optional
 
+import support  # noqa: F401
+import ports
+import report
+from cluster import WRAPPER, Member, eventually
+from secure import SecureCluster, cert
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "..", "cluster"), os.path.dirname(HERE)]
-
-import ports  # noqa: E402
-import report  # noqa: E402
-from cluster import WRAPPER, Member, eventually  # noqa: E402
-from secure import SecureCluster, cert  # noqa: E402
-
 SECONDS = 120
 PASSWORD = "secret"
 PROGRAMS = "INTEROP_PROGRAMS"  # set in the namespace: the directory of the fetched programs

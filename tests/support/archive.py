@@ -1,0 +1,80 @@
+"""Scheduled backups: configures them, lists them and restores from them."""
+
+import glob
+import json
+import os
+import subprocess
+import threading
+
+import kvctl
+from cluster import environment
+
+
+def schedule(cluster, interval="1h", **more):
+    """The folder in which the members make backups."""
+    folder = os.path.join(cluster.folder, "backup")
+    os.mkdir(folder)
+    cluster.extra.update({"--backup-dir": folder, "--backup-interval": interval})
+    cluster.extra.update({"--backup-" + name: value for name, value in more.items()})
+    return folder
+
+
+def folder_of(folder, member):
+    """The member's newest directory: a rollback starts one with a suffix."""
+    return max(glob.glob(os.path.join(folder, member.name + "-*")))
+
+
+def listed(folder):
+    """One object a backup."""
+    done = subprocess.run([kvctl.KVCTL, "snapshot", "list", folder, "-w", "json"], check=False,
+                          capture_output=True, text=True, timeout=30, env=environment())
+    return json.loads(done.stdout)["backups"] if done.returncode == 0 else []
+
+
+def reaches(folder, revision):
+    return any(backup["revision"] <= revision <= backup["leadsToRevision"]
+               for backup in listed(folder))
+
+
+def restore(cluster, member, source, *more):
+    return subprocess.run(
+        [kvctl.KVCTL, "snapshot", "restore", source, "--data-dir", member.data_dir,
+         "--name", member.name, "--initial-cluster", cluster.initial_cluster(),
+         "--initial-advertise-peer-urls", member.peer_url, *more],
+        capture_output=True, text=True, timeout=60, env=environment(), check=False)
+
+
+def shown(member):
+    """What /readyz says of the backups."""
+    lines = member.page("/readyz?verbose").splitlines()
+    return [line for line in lines if "]backup " in line][0]
+
+
+class Writers:
+    """Puts and deletes some keys again and again, until the with statement ends."""
+
+    def __init__(self, members):
+        self.members = members
+        self.stop = threading.Event()
+        self.threads = [threading.Thread(target=self.write, args=(number,))
+                        for number in range(len(members))]
+
+    def write(self, number):
+        client = self.members[number].client
+        count = 0
+        while not self.stop.is_set():
+            count += 1
+            key = b"w%d/%d" % (number, count % 50)
+            if count % 7 == 0:
+                client.delete(key)
+            else:
+                client.put(key, b"%d" % count * 100)
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+
+    def __exit__(self, *_):
+        self.stop.set()
+        for thread in self.threads:
+            thread.join()

@@ -1,0 +1,78 @@
+"""The base of the tests of kvctl commands that run in the background."""
+
+import json
+import os
+import shutil
+import tempfile
+import unittest
+
+from cluster import ROOT
+from support import cli as kvctl
+from support.cli import OK, run
+from support.process import Running
+
+BASE = "/test-watch"
+LIMIT = 30  # seconds for anything that is waited for
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.folder = tempfile.mkdtemp(prefix="kvctl-files-", dir=os.path.join(ROOT, "build"))
+        self.running = []
+        run(["del", "--prefix", BASE])
+
+    def tearDown(self):
+        for running in self.running:
+            running.stop()
+        shutil.rmtree(self.folder)
+
+    def start(self, *args, program=kvctl.KVCTL):
+        running = Running([program, "--endpoints", kvctl.ENDPOINTS, *args], drain_seconds=2,
+                          env={**kvctl.clean_environment(), "ETCDCTL_API": "3"})
+        self.running.append(running)
+        return running
+
+    def path(self, name):
+        return os.path.join(self.folder, name)
+
+    def read(self, name):
+        with open(self.path(name)) as f:
+            return f.read()
+
+    def write(self, name, text=""):
+        os.makedirs(os.path.dirname(self.path(name)), exist_ok=True)
+        with open(self.path(name), "w") as f:
+            f.write(text)
+
+    def expect(self, code, *args, **kwargs):
+        result = run(args, **kwargs)
+        self.assertEqual(result.returncode, code, (args, result.stdout[:500], result.stderr))
+        return result
+
+    def out(self, *args, **kwargs):
+        return self.expect(OK, *args, **kwargs).stdout.decode()
+
+    def fails(self, code, text, *args, **kwargs):
+        self.assertIn(text, self.expect(code, *args, **kwargs).stderr.decode())
+
+    def put(self, key, value="v"):
+        """The revision of the put."""
+        answer = self.out("put", BASE + key, value, "-w", "json")
+        return json.loads(answer)["header"]["revision"]
+
+    def pid(self):
+        """Of the program that script() made."""
+        with open(self.path("pid")) as f:
+            return int(f.read())
+
+    def alive(self):
+        """Whether that program still runs."""
+        try:
+            with open("/proc/%d/stat" % self.pid()) as f:
+                return f.read().split(")")[-1].split()[0] != "Z"
+        except FileNotFoundError:
+            return False
+
+    def script(self, text):
+        """A shell that notes its id in the file pid."""
+        return ["sh", "-c", "echo $$ > %s; %s" % (self.path("pid"), text)]

@@ -1,0 +1,53 @@
+"""The base of the tests of configuration releases."""
+
+import os
+import re
+import subprocess
+
+from support import cli as kvctl
+from support.cli import OK
+
+P = kvctl.BASE + "/app"
+NEW_ID = r"\d{8}T\d{6}Z-[0-9a-f]{8}"
+
+
+def blurred(text):
+    """Without what differs from run to run; runs of spaces as two."""
+    text = re.sub(r"revision \d+", "revision REV", text.replace(P, "/app"))
+    text = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d", "TIME", text)
+    text = re.sub(r"\b127\.0\.0\.1\b", "BY", re.sub(NEW_ID, "ID", text))
+    return re.sub(r"  +", "  ", text)
+
+
+class Case(kvctl.Case):
+    def port(self, number):
+        self.write("conf/server.conf", b"port=%d\n" % number)
+
+    def kvctl(self, *args, code=OK):
+        """Both outputs; run where the folder conf is."""
+        result = subprocess.run(
+            [kvctl.KVCTL, "--endpoints", kvctl.ENDPOINTS] + list(args), cwd=self.folder,
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+            timeout=kvctl.TIMEOUT, env=kvctl.clean_environment())
+        text = result.stdout.decode()
+        self.assertEqual(result.returncode, code, text)
+        return blurred(text)
+
+    def says(self, expected, *args, code=OK):
+        self.assertEqual(self.kvctl(*args, code=code), expected)
+
+    def bring(self, *args, code=OK):
+        return self.kvctl("import", "conf", "--prefix", P, "--release", *args, code=code)
+
+    def files(self, folder):
+        """What is in it: contents by path."""
+        found = {}
+        for at, _, names in os.walk(self.path(folder)):
+            for name in names:
+                path = os.path.join(at, name)
+                with open(path, "rb") as file:
+                    found[os.path.relpath(path, self.path(folder))] = file.read()
+        return found
+
+    def current(self):
+        return self.out("get", P + "/current", "-w", "raw").decode()[len(P):]
