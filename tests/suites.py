@@ -249,8 +249,8 @@ def clients(effort):
 def newest(effort):
     """The same comparisons with the newest etcd of its makers, which takes Go and a network."""
     names = ("alarms", "auth", "etcd_snapshot", "etcdctl_commands", "json_gateway", "json_mapping",
-             "large_reads", "leases", "lock_service", "moving", "random_requests", "same_answers",
-             "watch") if effort == "soak" else ()
+             "large_reads", "leases", "lock_service", "migration", "random_requests",
+             "same_answers", "watch") if effort == "soak" else ()
     return [script("newest/" + name, "tests/interop/test_%s.py" % name, 3600,
                    variables={"ETCD": "newest", "SEEDS": "4", "CALLS": "2500", "LONG": "1",
                               "READS": "2000", "SERVER": path("build/kvd")})

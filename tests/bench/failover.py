@@ -54,7 +54,7 @@ def leader_changes(change):
                 failed += 1
             wait_for_writes(members)
             time.sleep(SETTLE_SECONDS)
-            still.append(writers.stood_still(since) * 1e6)
+            still.append(writers.longest_gap(since) * 1e6)
             if not leader.running():
                 leader.start(leader.options_used)
                 wait_for_writes(members)

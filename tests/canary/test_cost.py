@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tests the guard against slowness: what has grown must be found, whoever it was."""
+"""Tests the instruction count check: it must find growth in any component."""
 
 import importlib.machinery
 import importlib.util
@@ -12,7 +12,7 @@ loader.exec_module(cost)
 
 RECORDED = {"kv": cost.Part(6000, "-"), "libc": cost.Part(4000, "a")}
 
-# name, what there is now, whether it is too much
+# name, current counts, whether they exceed the limit
 CASES = (
     ("the_same", RECORDED, False),
     ("a_little_more", dict(RECORDED, kv=cost.Part(6290, "-")), False),

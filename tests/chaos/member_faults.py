@@ -1,7 +1,7 @@
-"""Members come and go, lose their disks, or come back with old ones.
+"""Membership faults: members are added and removed, lose their disks, or restart with old ones.
 
-A change begins when it is injected, and nobody waits for it: so other harm meets it half done.
-When all is healed it must come to its end, and is taken back: a round keeps its size.
+A change starts when it is injected and runs in the background, so other faults overlap with it.
+After all faults are healed it must complete, and is then reverted: a round keeps its size.
 """
 
 import os
@@ -16,13 +16,13 @@ OLD_COPY = "is an old copy of this member's data directory"
 
 
 class Change(Fault):
-    """kvctl member ..., beside whatever else is done."""
+    """Runs kvctl member ... concurrently with other faults."""
     changes = True
     seconds = (0.1, 4)
     leaving = None
 
     def add(self):
-        """The new one is started before anybody has added it, or just then."""
+        """The new member starts before or while it is added."""
         new = self.group.spare()
         self.group.members = self.group.members + [new]
         self.setting.membership.begin("add", new.name, "--peer-urls", new.peer_url)
@@ -41,13 +41,13 @@ class Change(Fault):
     def finish(self):
         self.setting.membership.wait()
         if self.leaving:
-            self.see_off(self.leaving)
+            self.await_exit(self.leaving)
             self.leaving = None
 
-    def see_off(self, member):
-        """Who was removed ends by itself; who was down meanwhile hears of it at the next start."""
+    def await_exit(self, member):
+        """A removed member exits automatically; one that was down exits at its next start."""
         self.group.watch()
-        member.rejoins = False  # with that it would wait to be added anew
+        member.rejoins = False  # otherwise it would wait to be added again
         self.group.start([member])
         if member.wait_end(STOP_SECONDS) is None:
             self.setting.broken("a removed member ends by itself",
@@ -57,7 +57,7 @@ class Change(Fault):
 
 
 class Add(Change):
-    """A member is added and gets its vote; later any other one is removed."""
+    """A member is added and promoted; later any other member is removed."""
     name = "member-add"
 
     def inject(self):
@@ -70,7 +70,7 @@ class Add(Change):
 
 
 class Remove(Change):
-    """A member is removed, the leader too; later another one is added."""
+    """A member, possibly the leader, is removed; later another one is added."""
     name = "member-remove"
 
     def inject(self):
@@ -85,7 +85,7 @@ class Remove(Change):
 
 
 class Replace(Change):
-    """A member is replaced by one on another machine; kvctl is interrupted now and then."""
+    """A member is replaced by one on another machine; kvctl is sometimes interrupted."""
     name = "member-replace"
 
     def draw(self):
@@ -111,7 +111,7 @@ class Replace(Change):
 
 
 class LoseDisk(Fault):
-    """A disk is lost with all that is on it: its member comes back with --rejoin."""
+    """A member loses its whole disk, and restarts with --rejoin."""
     name = "lose-disk"
     changes = loses_data = True
 
@@ -124,7 +124,7 @@ class LoseDisk(Fault):
 
 
 class RollBack(Fault):
-    """A data directory goes back to an earlier copy: its member stops, then comes back with
+    """A data directory is rolled back to an earlier copy: its member exits, then restarts with
     --rejoin. The copy was taken while it was down, or as a snapshot of a running machine."""
     name = "roll-back"
     changes = loses_data = True

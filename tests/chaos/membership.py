@@ -1,5 +1,5 @@
-"""Who is a member: asked for with kvctl, as the people do who look after a cluster, and compared
-with what each member says."""
+"""Changes the membership with kvctl, as an operator does, and compares the expected member list
+with each member's."""
 
 import json
 import subprocess
@@ -10,7 +10,7 @@ from group import Broken
 from pace import PACE
 
 USERS_PASSWORD = "chaos"  # tests/chaos/clients/caller.h
-CHANGE_SECONDS = 30       # with the state that a new member fetches
+CHANGE_SECONDS = 30       # includes the snapshot transfer to a new member
 POLL_SECONDS = 0.1
 
 
@@ -18,42 +18,42 @@ class Membership:
     def __init__(self, group, has_users):
         self.group = group
         self.user = ["--user", "root:" + USERS_PASSWORD] if has_users else []
-        self.words = None    # of the command under way
+        self.words = None    # arguments of the running command
         self.process = None
-        self.complaint = ""  # of its last try
+        self.last_error = ""  # error output of its last attempt
 
     def command(self, members, *words):
         return kvctl.command(members, *self.user, *words)
 
     def begin(self, *words):
-        """kvctl member ...; any member may be asked, also one that does not answer."""
+        """Starts kvctl member ... against any members, including unreachable ones."""
         self.words = words
         self.process = subprocess.Popen(
             self.command(self.group.members, "member", *words), stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
 
     def stop(self):
-        """As somebody does who closes the terminal."""
+        """Interrupts the command, as closing the terminal does."""
         if self.process:
             self.process.kill()
             _, said = self.process.communicate()
-            self.complaint = "; kvctl: " + said.strip() if said else ""
+            self.last_error = "; kvctl: " + said.strip() if said else ""
             self.process = None
 
-    def go_on(self):
-        """A command that failed is given again, as its user would."""
+    def retry_failed(self):
+        """Repeats a failed command, as an operator would."""
         if self.process and self.process.poll():
             self.stop()
             self.begin(*self.words)
 
     def ask(self, member, *words):
-        """What one member says; None: nothing."""
+        """One member's response, or None."""
         asked = subprocess.run(self.command([member], *words, "-w", "json"), text=True,
                                capture_output=True, check=False)
         return json.loads(asked.stdout) if asked.returncode == 0 else None
 
-    def told_by(self, member):
-        """Whom it takes for members, and whether it has its own vote."""
+    def reported_by(self, member):
+        """The member list that it reports, and whether it is a voter."""
         told = self.ask(member, "member", "list", "--consistency", "s")
         status = self.ask(member, "endpoint", "status")
         if told is None or status is None:
@@ -65,12 +65,12 @@ class Membership:
 
     def differences(self):
         wanted = sorted(row(one.name, one.peer_url) for one in self.group.members)
-        told = {member.name: self.told_by(member) for member in self.group.members}
+        told = {member.name: self.reported_by(member) for member in self.group.members}
         return ["%s says: %s" % (name, ", ".join(said))
                 for name, said in told.items() if said != wanted]
 
     def wait(self):
-        """Until every member knows those who were asked for, and nobody else."""
+        """Waits until every member reports exactly the expected members."""
         deadline = PACE.clock() + CHANGE_SECONDS
         while True:
             self.group.watch()
@@ -80,8 +80,8 @@ class Membership:
             if PACE.clock() > deadline:
                 raise Broken("within %g s the members are those that were asked for: %s" % (
                     CHANGE_SECONDS, ", ".join(one.name for one in self.group.members)),
-                             "; ".join(found) + self.complaint)
-            self.go_on()
+                             "; ".join(found) + self.last_error)
+            self.retry_failed()
             time.sleep(POLL_SECONDS)
         self.stop()
 

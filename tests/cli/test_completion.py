@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The tab key, in the shells that are installed, against a real server.
+"""Tab completion in the installed shells, against a real server.
 
 Environment: KVCTL and SERVER as in support/cli.py. The last line is "N passed, N failed".
 """
@@ -15,15 +15,15 @@ from support import cli as kvctl
 import timing
 
 BASE = "/test-tab"
-LIMIT = 20  # seconds for what a shell shall print
+LIMIT = 20  # seconds to wait for a shell's output
 TAB, ENTER = "\t", "\r"
 
 
 class Shell:
-    """One that somebody types into."""
+    """An interactive shell on a pseudo-terminal."""
 
     def __init__(self, command, endpoint):
-        self.said = ""
+        self.output = ""
         self.pid, self.terminal = pty.fork()
         if self.pid == 0:
             os.environ.update(PATH=os.path.dirname(kvctl.KVCTL) + ":" + os.environ["PATH"],
@@ -34,14 +34,14 @@ class Shell:
         os.write(self.terminal, text.encode())
 
     def await_text(self, text):
-        """Forgets what was printed up to it."""
+        """Discards the output up to the text."""
         deadline = time.monotonic() + LIMIT
-        while text not in self.said:
+        while text not in self.output:
             ready = select.select([self.terminal], [], [], deadline - time.monotonic())[0]
             if not ready:
-                raise AssertionError("no %r in %r" % (text, self.said))
-            self.said += os.read(self.terminal, 4096).decode(errors="replace")
-        self.said = self.said.split(text, 1)[1]
+                raise AssertionError("no %r in %r" % (text, self.output))
+            self.output += os.read(self.terminal, 4096).decode(errors="replace")
+        self.output = self.output.split(text, 1)[1]
 
     def close(self):
         os.close(self.terminal)
@@ -49,7 +49,7 @@ class Shell:
 
 
 class Words(unittest.TestCase):
-    """What the scripts of all shells are told."""
+    """The candidates that the completion scripts of all shells receive."""
 
     def offered(self, *words):
         lines = kvctl.run(["completion", "words", "--", *words]).stdout.decode().splitlines()
@@ -80,18 +80,18 @@ class Words(unittest.TestCase):
         self.assertEqual(self.offered("release", "switch", BASE + "/app", "v"),
                          ("words", ["v1", "v2"]))
 
-    def test_nobody_is_asked_for_a_password(self):
+    def test_completion_never_prompts_for_a_password(self):
         answer = kvctl.run(["completion", "words", "--", "get", ""], env={"KVCTL_USER": "ada"})
         self.assertEqual((answer.stdout, answer.stderr), (b"keys\n", b""))
 
-    def test_a_cluster_that_is_away_costs_a_moment(self):
+    def test_an_unreachable_cluster_delays_completion_briefly(self):
         began = time.monotonic()
         self.assertEqual(self.offered("--endpoints", "127.0.0.1:1", "get", ""), ("keys", []))
         timing.limit("completion", time.monotonic() - began, 3)
 
 
 class Shells(unittest.TestCase):
-    def try_out(self, command, setup):
+    def check_shell(self, command, setup):
         if shutil.which(command[0]) is None:
             self.skipTest(command[0] + " is not installed")
         kvctl.run(["put", BASE + "/only-one", "found it"])
@@ -113,14 +113,14 @@ class Shells(unittest.TestCase):
             shell.close()
 
     def test_bash(self):
-        self.try_out(["bash", "--norc", "-i"], "source <(kvctl completion bash)")
+        self.check_shell(["bash", "--norc", "-i"], "source <(kvctl completion bash)")
 
     def test_zsh(self):
-        self.try_out(["zsh", "-f", "-i"], "autoload -U compinit; compinit -u -D; "
-                     "source <(kvctl completion zsh)")
+        self.check_shell(["zsh", "-f", "-i"], "autoload -U compinit; compinit -u -D; "
+                         "source <(kvctl completion zsh)")
 
     def test_fish(self):
-        self.try_out(["fish", "--no-config", "-i"], "kvctl completion fish | source")
+        self.check_shell(["fish", "--no-config", "-i"], "kvctl completion fish | source")
 
 
 if __name__ == "__main__":

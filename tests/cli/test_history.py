@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What was there when, and how it comes back: --at TIME and kvctl undo.
+"""Reading and reverting past revisions: --at TIME and kvctl undo.
 
 Environment: KVCTL and SERVER as in support/cli.py; SERVER must be kvd. The last line is "N passed,
 N failed".
@@ -19,11 +19,11 @@ KEY = BASE + "/a"
 BEGAN = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 
 
-class Moments(kvctl.Case):
-    """--at, wherever --rev is."""
+class Timestamps(kvctl.Case):
+    """--at is accepted wherever --rev is."""
 
     def changed_at(self, value):
-        """Puts it; the time at which it was there."""
+        """Puts the value and returns the time of the change."""
         self.out("put", KEY, value)
         change = json.loads(self.out("log", KEY, "--limit", "1", "-w", "json"))["changes"][0]
         return BEGAN + datetime.timedelta(milliseconds=change["at_ms"])
@@ -46,7 +46,7 @@ class Moments(kvctl.Case):
             timespec="milliseconds")
         self.assertEqual(self.out("get", KEY, "--at", before, "-w", "raw"), b"1")
 
-    def test_what_cannot_be_answered_is_told(self):
+    def test_a_time_without_a_revision_is_an_error(self):
         self.fails(ARGUMENTS, '--at: "noon" is not a valid time; use 2h',
                    "get", KEY, "--at", "noon")
         self.fails(ARGUMENTS, "is in the future", "get", KEY, "--at", "2100-01-01 00:00")
@@ -61,7 +61,7 @@ class Moments(kvctl.Case):
 
 class Undo(kvctl.Case):
     def revision(self):
-        """Of the last change."""
+        """The revision of the last change."""
         return int(self.out("log", "--prefix", BASE, "--limit", "1").split()[0])
 
     def txn(self, *operations):
@@ -76,7 +76,7 @@ class Undo(kvctl.Case):
         lines = self.out("get", "--prefix", BASE).decode().splitlines()
         return {key[len(BASE):]: value for key, value in zip(lines[::2], lines[1::2])}
 
-    def test_a_transaction_is_taken_back(self):
+    def test_a_transaction_is_reverted(self):
         before = {"/a": "1", "/b": "1"}
         for key, value in before.items():
             self.out("put", BASE + key, value)
@@ -96,12 +96,12 @@ class Undo(kvctl.Case):
                          % (revision + 1), "an undo can be undone")
         self.assertEqual(self.values(), {"/a": "1", "/b": "1", "/c": "2"})
 
-    def test_what_others_did_since_stays(self):
+    def test_later_changes_are_kept(self):
         self.out("put", BASE + "/a", "1")
         self.out("put", BASE + "/b", "1")
         revision = self.txn("put %s/a 2" % BASE, "del %s/b" % BASE)
         self.out("put", BASE + "/b", "3")
-        for value in ("3", None):  # also one that came and went
+        for value in ("3", None):  # including a key that was created and deleted
             text = "%s/b has since been changed by 127.0.0.1, at revision %d\n" % (
                 BASE, self.revision())
             self.fails(CONDITION, text, "undo", str(revision))
@@ -110,17 +110,17 @@ class Undo(kvctl.Case):
         self.assertEqual(self.values(), {"/a": "2"})
         self.assertIn("1 key restored", self.undo(revision, BASE + "/a"))
 
-    def test_many_keys_go_back_in_parts(self):
+    def test_many_keys_are_reverted_in_batches(self):
         for first in range(0, 300, 100):
             self.txn(*("put %s/%d %d" % (BASE, i, i) for i in range(first, first + 100)))
         before = self.values()
         self.assertEqual(self.out("del", "--prefix", BASE + "/"), b"300\n")
         revision = self.revision()
-        self.out("put", BASE + "/7", "7")  # as if it had been cut off
+        self.out("put", BASE + "/7", "7")  # as if the undo had been interrupted
         self.assertIn("299 keys restored", self.undo(revision, "--prefix", BASE + "/"))
         self.assertEqual(self.values(), before)
 
-    def test_keys_return_to_leases_that_live(self):
+    def test_keys_are_reattached_to_live_leases(self):
         leases = [self.out("lease", "grant", "600").split()[1].decode() for _ in range(2)]
         for key, lease in zip("ab", leases):
             self.out("put", BASE + "/" + key, key, "--lease", lease)
@@ -135,7 +135,7 @@ class Undo(kvctl.Case):
         self.out("lease", "revoke", leases[0])
         self.assertEqual(self.values(), {"/c": "c"})
 
-    def test_what_cannot_be_undone_is_told(self):
+    def test_an_impossible_undo_is_reported(self):
         self.out("put", KEY, "1")
         revision = self.revision()
         self.fails(ARGUMENTS, "is not a valid revision", "undo", "yesterday")

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Hosts that follow releases: kvctl reload with real programs, and what kvctl release status and
---wait make of their reports.
+"""Hosts that follow releases: kvctl reload with real programs, and how kvctl release status and
+--wait evaluate their reports.
 
 Environment: KVCTL and SERVER as in support/cli.py; SERVER must be kvd. The last line is "N passed,
 N failed".
@@ -28,8 +28,8 @@ class Hosts(HostCase):
         refuses = self.host("web-3", "--check", CHECK)
         for name in self.hosts:
             self.runs(name, "v1")
-        told = self.release("v2", "port=9090\n", "--wait", "20s")
-        self.assertEqual((told.returncode, told.stderr.decode()),
+        result = self.release("v2", "port=9090\n", "--wait", "20s")
+        self.assertEqual((result.returncode, result.stderr.decode()),
                          (HOST, "Error: web-3 refused v2: 9090 is taken here\n"))
         for name in ("web-1", "web-2"):
             self.runs(name, "v2")
@@ -37,16 +37,16 @@ class Hosts(HostCase):
                          "web-3  refused v2: 9090 is taken here (runs v1)\n")
         self.assertEqual(refuses.errors[-1], "Refused v2, keeping v1: 9090 is taken here")
         self.assertEqual(self.read("web-3/server.conf"), "port=8080\n")
-        told = self.out("release", "rollback", self.prefix, "--wait", "20s")
-        self.assertIn("\nv1 runs on 3 of 3 hosts\n", told)
+        result = self.out("release", "rollback", self.prefix, "--wait", "20s")
+        self.assertIn("\nv1 runs on 3 of 3 hosts\n", result)
         self.assertEqual(refuses.lines, ["listens on 8080"], "it was started once in all")
 
-    def test_a_program_that_fails_gets_its_old_files_back(self):
+    def test_a_failing_program_is_rolled_back(self):
         self.release("v1", "port=8080\n")
         host = self.host("web-1")
         self.runs("web-1", "v1")
-        told = self.release("v2", "port=9090; exit 3\n", "--wait", "20s")
-        self.assertEqual((told.returncode, told.stderr.decode()),
+        result = self.release("v2", "port=9090; exit 3\n", "--wait", "20s")
+        self.assertEqual((result.returncode, result.stderr.decode()),
                          (HOST, "Error: web-1 rolled back from v2 to v1: sh ended with 3\n"))
         self.assertIn("web-1  failed with v2: sh ended with 3 (runs v1)\n", self.status(HOST))
         self.assertEqual(self.read("web-1/server.conf"), "port=8080\n")
@@ -55,14 +55,14 @@ class Hosts(HostCase):
                       self.release("v3", "port=9091\n", "--wait", "20s").stdout.decode())
         self.assertEqual(host.lines[2:], ["listens on 9091"])
 
-    def test_the_first_failure_stops_those_that_wait(self):
+    def test_the_first_failure_holds_back_waiting_hosts(self):
         self.release("v1", "port=8080\n")
         for name in ("web-1", "web-2"):
             self.host(name, "--at-most", "1")
             self.runs(name, "v1")
-        told = self.release("v2", "port=9090; exit 3\n", "--wait", "20s").stderr.decode()
-        bad, good = sorted(self.hosts, key=lambda name: name not in told)
-        self.assertEqual(told, "Error: %s rolled back from v2 to v1: sh ended with 3\n" % bad)
+        result = self.release("v2", "port=9090; exit 3\n", "--wait", "20s").stderr.decode()
+        bad, good = sorted(self.hosts, key=lambda name: name not in result)
+        self.assertEqual(result, "Error: %s rolled back from v2 to v1: sh ended with 3\n" % bad)
         self.wait_state(good, "waits")
         lines = {bad: "failed with v2: sh ended with 3",
                  good: "is holding back v2: it failed on " + bad}
@@ -72,7 +72,7 @@ class Hosts(HostCase):
         self.assertIn("\nv3 runs on 2 of 2 hosts\n",
                       self.release("v3", "port=9091\n", "--wait", "20s").stdout.decode())
 
-    def test_so_many_hosts_at_a_time(self):
+    def test_at_most_limits_concurrent_hosts(self):
         self.release("v1", "port=1\n")
         moment = "echo $(cat $KVD_RELOAD_DIR/server.conf) $(date +%s%N); exec sleep 100"
         for name in ("web-1", "web-2", "web-3"):
@@ -84,7 +84,7 @@ class Hosts(HostCase):
         for before, after in zip(began, began[1:]):
             self.assertGreater(after - before, 0.2e9, "one settles before the next begins")
 
-    def test_something_newer_ends_the_waiting(self):
+    def test_a_newer_release_interrupts_the_wait(self):
         self.release("v1", "port=1\n")
         self.host("web-1", "--at-most", "1").wait_line("listens on 1")
         self.runs("web-1", "v1")
@@ -123,25 +123,25 @@ class Hosts(HostCase):
         self.host("web-2")
         self.runs("web-1", "v1")
         self.runs("web-2", "v1")
-        told = self.release("v2", "port=2\n", "--to", "canary", "--wait", "20s")
-        self.assertIn("\nv2 runs on 1 of 1 hosts\n", told.stdout.decode())
+        result = self.release("v2", "port=2\n", "--to", "canary", "--wait", "20s")
+        self.assertIn("\nv2 runs on 1 of 1 hosts\n", result.stdout.decode())
         self.assertEqual(self.status(), "v1  1 host  current\nv2  1 host  @canary\n")
-        told = run(["release", "switch", self.prefix, "v2", "--to", "nobody", "--wait", "200ms"])
-        self.assertEqual(told.returncode, HOST, "a label that no host has")
+        result = run(["release", "switch", self.prefix, "v2", "--to", "nobody", "--wait", "200ms"])
+        self.assertEqual(result.returncode, HOST, "a label that no host has")
         nobody = "--to %s matches none of the 2 reporting hosts"
-        self.assertTrue(told.stderr.decode().startswith(nobody % "nobody" + "\n"), told.stderr)
-        told = run(["release", "switch", self.prefix, "v2", "--to", "canray"])
-        self.assertEqual((told.returncode, told.stderr.decode()),
+        self.assertTrue(result.stderr.decode().startswith(nobody % "nobody" + "\n"), result.stderr)
+        result = run(["release", "switch", self.prefix, "v2", "--to", "canray"])
+        self.assertEqual((result.returncode, result.stderr.decode()),
                          (OK, nobody % "canray" + "; did you mean canary?\n"))
-        told = self.release("v3", "port=3\n", "--to", "us")
-        self.assertIn(nobody % "us", told.stderr.decode())
+        result = self.release("v3", "port=3\n", "--to", "us")
+        self.assertIn(nobody % "us", result.stderr.decode())
         self.assertEqual(run(["release", "switch", self.prefix, "v2", "--to", "web-1"]).stderr, b"")
         shown = json.loads(self.out("release", "status", self.prefix, "-w", "json"))
         self.assertEqual([(host["name"], host["release"], host["state"])
                           for host in shown["hosts"]],
                          [("web-1", "v2", "runs"), ("web-2", "v1", "runs")])
 
-    def test_a_refusal_outlives_the_trial_of_the_one_before(self):
+    def test_a_refusal_outlasts_the_previous_settle_period(self):
         self.release("v1", "port=1\n")
         self.host("web-1", "--check", CHECK, "--settle", "600ms")
         self.runs("web-1", "v1")
@@ -159,12 +159,12 @@ class Hosts(HostCase):
         host.wait_line("is info")
         self.runs("web-1", "v1")
         self.write("conf/env/NO-NAME", "x")
-        told = self.release("v2", "port=1\n", "--wait", "20s")
+        result = self.release("v2", "port=1\n", "--wait", "20s")
         self.assertIn("web-1 refused v2: env/NO-NAME: a variable name consists of letters",
-                      told.stderr.decode())
+                      result.stderr.decode())
         self.assertEqual(host.lines, ["is info"])
 
-    def test_programs_and_private_files_stay_so(self):
+    def test_executable_and_private_modes_are_kept(self):
         for name, mode in (("run", 0o755), ("secret", 0o600), ("plain", 0o644)):
             self.write("conf/" + name, "x")
             os.chmod(self.path("conf/" + name), mode)
@@ -174,7 +174,7 @@ class Hosts(HostCase):
                  for name in ("run", "secret", "plain")]
         self.assertEqual(modes, [0o755, 0o600, 0o644])
 
-    def test_reports_tell_who_is_there(self):
+    def test_reports_list_the_live_hosts(self):
         self.release("v1", "port=1\n")
         for name in ("web-1", "web-2"):
             self.host(name)
@@ -188,10 +188,10 @@ class Hosts(HostCase):
         self.runs("web-2", "v1")
         self.assertIn("found 1 leases", self.out("lease", "list"), "the one that it had")
 
-    def test_who_reports_is_in_contact(self):
+    def test_a_report_counts_as_contact(self):
         def heard():
-            told = json.loads(self.out("release", "status", self.prefix, "-w", "json"))
-            return told["hosts"][0]["heard_s_ago"]
+            result = json.loads(self.out("release", "status", self.prefix, "-w", "json"))
+            return result["hosts"][0]["heard_s_ago"]
 
         self.release("v1", "port=1\n")
         self.host("web-1")
@@ -203,7 +203,7 @@ class Hosts(HostCase):
         # Whole seconds are reported. Without a renewal it would be 3 more than have passed.
         self.assertLess(heard(), 2 + time.monotonic() - released)
 
-    def test_a_release_on_trial_is_seen(self):
+    def test_a_settling_release_is_reported(self):
         self.release("v1", "port=1\n")
         self.host("web-1", "--settle", "2s")
         self.runs("web-1", "v1")
@@ -213,7 +213,7 @@ class Hosts(HostCase):
         self.runs("web-1", "v2")
         self.assertEqual(self.status(), "v2  1 host  current\n")
 
-    def test_two_of_one_name_are_told(self):
+    def test_duplicate_host_names_are_reported(self):
         self.release("v1", "port=1\n")
         hosts = [self.host("web-1"), self.host("web-2", "--name", "web-1")]
         for host in hosts:
@@ -225,11 +225,11 @@ class Hosts(HostCase):
             for host in hosts:
                 host.wait_line("listens on %d" % number)
             time.sleep(0.5)
-        told = [line for host in hosts for line in host.errors if "Another process" in line]
-        self.assertEqual(set(told), {
+        result = [line for host in hosts for line in host.errors if "Another process" in line]
+        self.assertEqual(set(result), {
             "Another process also reports as web-1 in %s.hosts/web-1: give each a unique name "
             "(--name)." % self.prefix})
-        self.assertLessEqual(len(told), 2, "each says it once")
+        self.assertLessEqual(len(result), 2, "each says it once")
 
     def test_files_are_read_once(self):
         def sent():
@@ -257,7 +257,7 @@ class Hosts(HostCase):
         self.runs("web-1", "v2")
         reads(0, "what is there from an earlier run")
 
-    def test_layers_become_one_folder(self):
+    def test_layers_are_merged_into_one_directory(self):
         base, top = self.prefix, self.prefix + "-eu"
         self.write("base/log.conf", "log=warn\n")
         self.write("base/server.conf", "port=1\n")
@@ -268,19 +268,19 @@ class Hosts(HostCase):
         host.wait_line("listens on 1")
         self.assertEqual((self.read("web-1/log.conf"), self.read("web-1/server.conf")),
                          ("log=debug\n", "port=1\n"))
-        told = self.release("v2", "port=2\n", "--wait", "20s")
-        self.assertIn("\nv2 runs on 1 of 1 hosts\n", told.stdout.decode())
+        result = self.release("v2", "port=2\n", "--wait", "20s")
+        self.assertIn("\nv2 runs on 1 of 1 hosts\n", result.stdout.decode())
         self.assertEqual(self.read("web-1/log.conf"), "log=debug\n")
         self.write("eu/server.conf", "port=3; exit 3\n")
-        told = run(["import", self.path("eu"), "--prefix", top, "--release-id", "v2",
-                    "--wait", "20s"])
+        result = run(["import", self.path("eu"), "--prefix", top, "--release-id", "v2",
+                      "--wait", "20s"])
         name = "web-1%s-none" % self.prefix
-        self.assertEqual(told.stderr.decode(),
+        self.assertEqual(result.stderr.decode(),
                          "Error: %s rolled back from v2 to v1: sh ended with 3\n" % name)
         self.assertEqual(self.status(), "v2  1 host  current\n", "it is not to blame")
         self.assertIn("v2 failed, rolled back to v1: sh ended with 3", host.errors)
 
-    def test_all_layers_are_of_one_moment(self):
+    def test_all_layers_are_read_at_one_revision(self):
         top = self.prefix + "-top"
 
         def put(i):
@@ -364,7 +364,7 @@ class Hosts(HostCase):
         finally:
             kvctl.server.member.resume()
 
-    def test_a_command_that_fails_refuses(self):
+    def test_a_failing_pipe_command_rejects_the_release(self):
         self.write("conf/pass.age", "x")
         self.release("v1", "port=1\n")
         host = self.host("web-1", "--pipe", ".age=echo no key >&2; false")

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""What make install puts in place, besides programs and libraries: manual pages, configuration,
-the unit, and that uninstall takes it away again.
+"""What make install installs besides programs and libraries: manual pages, configuration and the
+systemd unit. make uninstall removes them.
 
 The last line is "N passed, N failed".
 """
@@ -15,7 +15,7 @@ import unittest
 from support import ROOT
 import report
 
-EXPOSURE = 2.0  # of systemd-analyze security, at most
+EXPOSURE = 2.0  # the highest acceptable score of systemd-analyze security
 
 
 def run(*command, **options):
@@ -47,7 +47,7 @@ class Installed(unittest.TestCase):
         return os.path.join(self.root, *parts)
 
     def manual(self, name):
-        """The page as man shows it, and what it has to say about the page."""
+        """The page as man renders it, and man's warnings."""
         section = name[-1]
         shown = run("man", "--warnings", "-l", self.path("usr/share/man/man" + section, name),
                     env={"LC_ALL": "C.UTF-8", "MANWIDTH": "80", "PATH": os.environ["PATH"]})
@@ -70,7 +70,7 @@ class Installed(unittest.TestCase):
             "kvctl-%s.1" % name.replace(" ", "-") for name in names})
 
     @unittest.skipUnless(shutil.which("man"), "man is not installed")
-    def test_pages_say_what_help_says(self):
+    def test_pages_match_the_help(self):
         page = self.manual("kvctl-lock.1")
         self.assertIn("kvctl-lock - hold a lock while a command runs", page)
         self.assertIn("kvctl lock [OPTIONS] NAME [-- COMMAND ARGS...]", page)
@@ -80,8 +80,8 @@ class Installed(unittest.TestCase):
         self.assertRegex(self.manual("kvd.yaml.5"), r"\n +data-dir DIR\n +data directory, ")
         self.assertRegex(self.manual("kvctl.1"), r"EXIT STATUS\n +0  success")
 
-    def test_the_configuration_is_one(self):
-        """As it is, and with what is proposed for clusters in place."""
+    def test_the_configuration_is_valid(self):
+        """As installed, and with the suggested cluster settings enabled."""
         with open(self.path("etc/kvd/kvd.yaml"), encoding="utf-8") as file:
             text = file.read().replace("/var/log/kvd", self.root)
         text = text.replace("/var/lib/kvd", self.path("data"))
@@ -101,7 +101,7 @@ class Installed(unittest.TestCase):
             self.assertEqual(told.stdout, "the configuration is valid\n")
 
     @unittest.skipUnless(shutil.which("systemd-analyze"), "systemd is not installed")
-    def test_the_unit_is_well_and_narrow(self):
+    def test_the_unit_is_valid_and_hardened(self):
         unit = self.path("usr/lib/systemd/system/kvd.service")
         with open(unit, encoding="utf-8") as file:
             text = file.read()

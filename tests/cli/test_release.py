@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Releases of configuration, as their users see them: what the commands print is compared as a
-whole. REV stands for any revision, TIME for any time, BY for who it was.
+"""Configuration releases. The complete output of each command is compared: REV stands for any
+revision, TIME for any time and BY for the author.
 
 Environment: KVCTL and SERVER as in support/cli.py. The last line is "N passed, N failed".
 """
@@ -17,36 +17,36 @@ from support.cli_release import P, Case
 
 
 class Scenarios(Case):
-    def test_look_release_go_back(self):
+    def test_preview_release_and_roll_back(self):
         self.port(8080)
-        self.assertEqual(self.bring("--release-id", "v1", "--message", "first"),
+        self.assertEqual(self.import_release("--release-id", "v1", "--message", "first"),
                          "stored 1 file (10 B) under /app/releases/v1/ and switched "
                          "/app/current to it, at revision REV\n")
         self.port(9090)
         diff = "--- v1/server.conf\n+++ conf/server.conf\n@@ -1 +1 @@\n-port=8080\n+port=9090\n"
-        self.says(diff, "release", "diff", P, "current", "./conf", code=CONDITION)
-        self.assertEqual(self.bring("--release-id", "v2", "--dry-run"), diff +
+        self.prints(diff, "release", "diff", P, "current", "./conf", code=CONDITION)
+        self.assertEqual(self.import_release("--release-id", "v2", "--dry-run"), diff +
                          "would store 1 file (10 B) and switch /app/current from v1; "
                          "1 file differs\n")
-        self.bring("--release-id", "v2", "--message", "new port")
-        self.says("switched /app/current from v2 back to v1, at revision REV\n",
-                  "release", "rollback", P, "--message", "clients know 8080 only")
-        self.says("TIME  BY  v2 -> v1  clients know 8080 only\n"
-                  "TIME  BY  v1 -> v2  new port\n"
-                  "TIME  BY  none -> v1  first\n", "release", "log", P)
-        self.says("v2  TIME  BY  1 file  rolled back  new port\n"
-                  "v1  TIME  BY  1 file  current  first\n", "release", "list", P)
+        self.import_release("--release-id", "v2", "--message", "new port")
+        self.prints("switched /app/current from v2 back to v1, at revision REV\n",
+                    "release", "rollback", P, "--message", "clients know 8080 only")
+        self.prints("TIME  BY  v2 -> v1  clients know 8080 only\n"
+                    "TIME  BY  v1 -> v2  new port\n"
+                    "TIME  BY  none -> v1  first\n", "release", "log", P)
+        self.prints("v2  TIME  BY  1 file  rolled back  new port\n"
+                    "v1  TIME  BY  1 file  current  first\n", "release", "list", P)
 
     def test_a_release_that_was_never_finished(self):
         self.port(8080)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.out("put", P + "/releases/big.json",
                  '{"message":"half","files":3,"bytes":3,"sha256":""}')
         self.out("put", P + "/releases/big/a", "1")
-        self.says("big  TIME  BY  1 of 3 files  unfinished  half\n"
-                  "v1  TIME  BY  1 file  current\n", "release", "list", P)
-        self.says("Error: big is not finished: 1 of 3 files are stored\n",
-                  "release", "switch", P, "big", code=CONDITION)
+        self.prints("big  TIME  BY  1 of 3 files  unfinished  half\n"
+                    "v1  TIME  BY  1 file  current\n", "release", "list", P)
+        self.prints("Error: big is not finished: 1 of 3 files are stored\n",
+                    "release", "switch", P, "big", code=CONDITION)
 
     def test_layers_and_a_template(self):
         self.write("base/server.conf", b"port=8080\n")
@@ -67,14 +67,14 @@ class Scenarios(Case):
 
 
 class Exports(Case):
-    """What a host would get."""
+    """The files that a host would receive."""
 
-    def test_an_edited_copy_is_imported_onto_what_it_was_made_of(self):
+    def test_an_edited_export_is_imported_onto_its_base(self):
         self.port(1)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.kvctl("export", "copy", "--prefix", P)
         self.port(2)
-        self.bring("--release-id", "v2")
+        self.import_release("--release-id", "v2")
         self.write("copy/server.conf", b"port=3\n")
         text = self.kvctl("import", "copy", "--prefix", P, code=CONDITION)
         self.assertIn("the current release is v2, but the directory is a copy of v1", text)
@@ -87,7 +87,7 @@ class Exports(Case):
     def test_secrets_go_through_a_command(self):
         self.write("conf/db.password.rot", b"FRPERG\n")
         self.write("conf/db.conf.kvt.rot", b"{{ubfg}}\n")
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         text = self.kvctl("export", "out", "--prefix", P, "--pipe", ".rot=tr A-Za-z N-ZA-Mn-za-m",
                           "--render", "--name", "web-1")
         self.assertNotIn("SECRET", text)
@@ -102,9 +102,9 @@ class Exports(Case):
         self.assertIn("Error: db.conf.kvt.rot: no key\n", text)
         self.assertEqual(self.files("bad"), {})
 
-    def test_a_higher_layer_also_takes_the_place_of_a_template(self):
+    def test_a_higher_layer_overrides_a_template(self):
         self.write("conf/a.kvt", b"{{%s.missing}}" % P.encode())
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.assertIn("a.kvt:1: there is no key /app.missing",
                       self.kvctl("export", "out", "--prefix", P, "--render", code=CONDITION))
         self.out("put", P + "-eu/a", "plain")
@@ -115,11 +115,11 @@ class Exports(Case):
                       self.kvctl("export", "out", "--prefix", P, "--prefix", P + "-eu", "--render",
                                  code=INPUT))
 
-    def test_canaries_are_seen_as_they_are(self):
+    def test_a_canary_export_has_the_canary_release(self):
         self.port(1)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.port(2)
-        self.bring("--release-id", "v2", "--to", "canary")
+        self.import_release("--release-id", "v2", "--to", "canary")
         for port, args in ((1, ()), (2, ("--label", "canary"))):
             self.kvctl("export", "out", "--prefix", P, "--yes", *args)
             self.assertEqual(self.files("out"), {"server.conf": b"port=%d\n" % port})
@@ -128,33 +128,33 @@ class Exports(Case):
 class Imports(Case):
     def test_without_a_difference_nothing_is_stored(self):
         self.port(1)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         before = json.loads(self.out("get", "x", "-w", "json"))["header"]["revision"]
-        self.assertEqual(self.bring(), "v1 has the same 1 file: nothing was stored\n")
+        self.assertEqual(self.import_release(), "v1 has the same 1 file: nothing was stored\n")
         after = json.loads(self.out("get", "x", "-w", "json"))["header"]["revision"]
         self.assertEqual(before, after)
         os.chmod(self.path("conf/server.conf"), 0o755)
-        self.assertIn("stored 1 file", self.bring())
+        self.assertIn("stored 1 file", self.import_release())
         self.assertIn("v1/server.conf is ordinary, ID/server.conf is executable",
                       self.kvctl("release", "diff", P, code=CONDITION))
 
-    def test_what_was_taken_back_stays_away(self):
+    def test_a_rolled_back_release_is_not_reactivated(self):
         for number in (1, 2, 3):
             self.port(number)
-            self.bring("--release-id", "v%d" % number)
+            self.import_release("--release-id", "v%d" % number)
         self.kvctl("release", "rollback", P, "--message", "too \x1b[31mhigh")
-        text = self.bring("--release-id", "v4", code=CONDITION)
+        text = self.import_release("--release-id", "v4", code=CONDITION)
         self.assertIn('rolled back as v3: "too \\x1b[31mhigh"; change them', text)
-        self.says("switched /app/current from v2 back to v1, at revision REV\n",
-                  "release", "rollback", P)
+        self.prints("switched /app/current from v2 back to v1, at revision REV\n",
+                    "release", "rollback", P)
         self.kvctl("release", "rollback", P, code=CONDITION)
         self.kvctl("release", "switch", P, "v3")
-        self.assertIn("v3 has the same", self.bring())
+        self.assertIn("v3 has the same", self.import_release())
 
-    def test_a_few_letters_bring_back_nothing(self):
+    def test_an_abbreviated_id_reactivates_nothing(self):
         for number in (1, 2):
             self.port(number)
-            self.bring("--release-id", "%s%d" % ("ag"[number - 1], number))
+            self.import_release("--release-id", "%s%d" % ("ag"[number - 1], number))
         self.kvctl("release", "rollback", P, "--message", "too high")
         text = self.kvctl("release", "switch", P, "g", code=CONDITION)
         self.assertIn('g matches g2, which was rolled back: too high; to activate it again, give '
@@ -168,89 +168,90 @@ class Imports(Case):
         revision = json.loads(self.out("get", P, "-w", "json"))["header"]["revision"]
         self.kvctl("undo", str(revision))
 
-    def test_an_undo_brings_back_what_was_taken_back(self):
+    def test_an_undo_restores_the_rollback_record(self):
         for number in (1, 2, 3):
             self.port(number)
-            self.bring("--release-id", "r%d" % number)
+            self.import_release("--release-id", "r%d" % number)
         self.kvctl("release", "rollback", P, "--message", "r3 is bad")
         before = self.kvctl("release", "list", P), self.kvctl("release", "log", P)
         self.assertIn("r3  TIME  BY  1 file  rolled back\nr2", before[0])
         self.delete_and_undo()
         self.assertEqual((self.kvctl("release", "list", P), self.kvctl("release", "log", P)),
                          before)
-        self.assertIn("rolled back as r3: r3 is bad", self.bring("--dry-run", code=CONDITION))
-        self.says("switched /app/current from r2 back to r1, at revision REV\n",
-                  "release", "rollback", P)
+        self.assertIn("rolled back as r3: r3 is bad",
+                      self.import_release("--dry-run", code=CONDITION))
+        self.prints("switched /app/current from r2 back to r1, at revision REV\n",
+                    "release", "rollback", P)
 
-    def test_an_undo_brings_back_what_some_hosts_try(self):
+    def test_an_undo_restores_a_canary_release(self):
         for number, who in ((1, ()), (2, ()), (3, ("--to", "eu"))):
             self.port(number)
-            self.bring("--release-id", "r%d" % number, *who)
+            self.import_release("--release-id", "r%d" % number, *who)
         self.delete_and_undo()
-        self.says("switched /app/current@eu from r3 back to none, at revision REV\n",
-                  "release", "rollback", P)
+        self.prints("switched /app/current@eu from r3 back to none, at revision REV\n",
+                    "release", "rollback", P)
 
     def test_some_hosts_first(self):
         self.port(1)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.port(2)
-        self.assertIn("switched /app/current@10% to it", self.bring("--release-id", "v2",
-                                                                    "--to", "10%"))
+        self.assertIn("switched /app/current@10% to it", self.import_release("--release-id", "v2",
+                                                                             "--to", "10%"))
         self.assertIn("v2 already contains these files: switched /app/current@50%",
-                      self.bring("--to", "50%"))
+                      self.import_release("--to", "50%"))
         self.assertIn("v2  TIME  BY  1 file  @50%\n", self.kvctl("release", "list", P))
         self.port(3)
-        self.assertIn("v2 is being tested on @50%", self.bring(code=CONDITION))
+        self.assertIn("v2 is being tested on @50%", self.import_release(code=CONDITION))
         self.port(2)
-        self.assertIn("switched /app/current to it", self.bring())
+        self.assertIn("switched /app/current to it", self.import_release())
         self.assertEqual(self.out("get", "--prefix", P + "/current@", "--count-only"), b"0\n")
         self.port(3)
-        self.bring("--release-id", "v3", "--to", "web-1")
-        self.says("switched /app/current@web-1 from v3 back to none, at revision REV\n",
-                  "release", "rollback", P)
+        self.import_release("--release-id", "v3", "--to", "web-1")
+        self.prints("switched /app/current@web-1 from v3 back to none, at revision REV\n",
+                    "release", "rollback", P)
         self.assertEqual(self.current(), "/releases/v2/")
 
-    def test_who_was_first_counts(self):
+    def test_onto_rejects_a_release_that_is_no_longer_current(self):
         self.port(1)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.port(2)
-        self.bring("--release-id", "v2", "--onto", "v1")
+        self.import_release("--release-id", "v2", "--onto", "v1")
         self.port(3)
         self.assertIn("the current release is v2, not v1",
-                      self.bring("--onto", "v1", code=CONDITION))
+                      self.import_release("--onto", "v1", code=CONDITION))
         self.assertEqual(self.current(), "/releases/v2/")
 
     def test_an_old_copy_does_not_undo_the_work_of_others(self):
         self.port(1)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.write(".conf.release", b"v1\n%s\n" % P.encode())
         self.port(2)
-        self.bring("--release-id", "v2")
+        self.import_release("--release-id", "v2")
         self.port(3)
-        self.bring("--release-id", "v3")
+        self.import_release("--release-id", "v3")
         self.write(".conf.release", b"v2\n%s\n" % P.encode())
         self.port(4)
         self.assertIn("the current release is v3, but the directory is a copy of v2",
-                      self.bring(code=CONDITION))
-        self.bring("--release-id", "v4", "--onto", "current")
+                      self.import_release(code=CONDITION))
+        self.import_release("--release-id", "v4", "--onto", "current")
         with open(self.path(".conf.release"), "rb") as file:
             self.assertEqual(file.read(), b"v4\n%s\n" % P.encode())
         self.kvctl("import", "conf", "--prefix", P + "2", "--release")
 
     def test_stored_for_a_review(self):
         self.port(1)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.port(2)
-        self.assertIn("stored 1 file", self.bring("--to", "none"))
-        self.assertIn("nothing was stored", self.bring("--to", "none", "--keep", "1"))
+        self.assertIn("stored 1 file", self.import_release("--to", "none"))
+        self.assertIn("nothing was stored", self.import_release("--to", "none", "--keep", "1"))
         self.assertEqual(self.current(), "/releases/v1/")
         listed = json.loads(self.out("release", "list", P, "-w", "json"))["releases"]
         self.assertEqual(len(listed), 2)
         self.out("release", "switch", P, listed[0]["sha256"][:12])
         self.assertEqual(self.current(), "/releases/%s/" % listed[0]["id"])
 
-    def test_many_with_the_same_files_bring_them_live(self):
-        """As two pipelines for one commit: who loses must not take the files along."""
+    def test_concurrent_identical_imports_activate_the_files(self):
+        """Two pipelines for one commit: the loser must not delete the winner's files."""
         for i in range(300):
             self.write("conf/%d" % i, b"%d" % i)
         command = [kvctl.KVCTL, "--endpoints", kvctl.ENDPOINTS, "import", self.path("conf"),
@@ -261,17 +262,17 @@ class Imports(Case):
         self.assertIn(OK, [one.wait(kvctl.TIMEOUT) for one in all_of_them])
         self.assertIn("v1  TIME  BY  300 files  current\n", self.kvctl("release", "list", P))
 
-    def test_an_import_that_was_cut_off_is_completed(self):
+    def test_an_interrupted_import_is_completed(self):
         for i in range(200):
             self.write("conf/%d" % i, b"%d" % i)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.out("del", "--prefix", P + "/releases/v1/1")
         self.assertIn("89 of 200 files", self.kvctl("release", "list", P))
         self.out("del", P + "/current")
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.assertIn("200 files  current", self.kvctl("release", "list", P))
 
-    def test_what_is_no_configuration_is_left_out(self):
+    def test_files_that_are_not_configuration_are_skipped(self):
         self.write("conf/.git/HEAD", b"x")
         self.write("conf/..2026/server.conf", b"port=1\n")
         os.symlink("..2026", self.path("conf/..data"))
@@ -280,7 +281,7 @@ class Imports(Case):
         self.write("git/sub/.git", b"x")
         self.write("git/a", b"x")
         for name in ("v0", "v1"):  # also without .git, as Kubernetes mounts it
-            self.bring("--release-id", name)
+            self.import_release("--release-id", name)
             keys = self.out("get", "--prefix", P + "/releases/%s/" % name, "--keys-only").split()
             self.assertEqual(keys, [("%s/releases/%s/server.conf" % (P, name)).encode()])
             shutil.rmtree(self.path("conf/.git"), ignore_errors=True)
@@ -292,9 +293,9 @@ class Imports(Case):
     def test_secrets_are_not_shown(self):
         self.write("conf/password", b"old\n")
         os.chmod(self.path("conf/password"), 0o600)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         self.write("conf/password", b"new\n")
-        text = self.bring("--dry-run")
+        text = self.import_release("--dry-run")
         self.assertIn("Private files v1/password and conf/password differ\n", text)
         text = self.kvctl("release", "diff", P, "current", "./conf", "--private", code=CONDITION)
         self.assertIn("-old\n+new\n", text)
@@ -303,7 +304,7 @@ class Imports(Case):
 
 
 class Limits(Case):
-    """On a server with other limits than most have."""
+    """On a server with non-default limits."""
 
     def setUp(self):
         super().setUp()
@@ -316,25 +317,25 @@ class Limits(Case):
         self.server.close()
         super().tearDown()
 
-    def test_what_the_cluster_takes_is_stored(self):
+    def test_imports_follow_the_limits_of_the_cluster(self):
         for i in range(100):
             self.write("conf/%d" % i, b"%d" % i)
         self.write("conf/large", b"x" * 2500000)
-        self.assertIn("stored 101 files", self.bring("--release-id", "v1"))
+        self.assertIn("stored 101 files", self.import_release("--release-id", "v1"))
         self.out("export", self.path("out"), "--prefix", P)
         self.assertEqual(kvctl.compare_folders(self.path("conf"), self.path("out")), [])
         self.write("conf/larger", b"x" * 3500000)
-        text = self.bring("--release-id", "v2", code=INPUT)
+        text = self.import_release("--release-id", "v2", code=INPUT)
         self.assertIn("conf/larger has 3500000 bytes, which exceeds the cluster's request", text)
         self.assertEqual(self.out("get", "--prefix", P + "/releases/v2", "--count-only"), b"0\n")
 
 
-class Rights(Case):
-    """Who writes files cannot bring them live."""
+class Permissions(Case):
+    """A user who may store files cannot activate them."""
 
     def test_one_stores_another_switches(self):
         self.port(1)
-        self.bring("--release-id", "v1")
+        self.import_release("--release-id", "v1")
         for args in (["role", "add", "editors"], ["role", "add", "root"],
                      ["role", "grant-permission", "editors", "read", P + "/", "--prefix"],
                      ["role", "grant-permission", "editors", "readwrite", P + "/releases/",
@@ -345,7 +346,7 @@ class Rights(Case):
             self.assertIn(run(args).returncode, (OK, ERROR), args)
         try:
             self.port(2)
-            text = self.bring("--release-id", "v2", "--user", "eve:e", code=ERROR)
+            text = self.import_release("--release-id", "v2", "--user", "eve:e", code=ERROR)
             self.assertIn("v2 is stored, but this user may not switch to it; a user with "
                           "permission can run: kvctl "
                           "release switch /app v2", text)

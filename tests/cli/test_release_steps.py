@@ -23,7 +23,7 @@ PROD = kvctl.BASE + "/prod"
 class Case(cli_release.Case):
     def release(self, name, *args):
         self.write("conf/server.conf", name.encode() + b"\n")
-        return self.bring("--release-id", name, *args)
+        return self.import_release("--release-id", name, *args)
 
     def listed(self, prefix=P):
         releases = json.loads(self.out("release", "list", prefix, "-w", "json"))["releases"]
@@ -45,7 +45,7 @@ class Integrity(Case):
         self.release("v2")
         self.out("del", "--prefix", P + "/releases/v1")
         self.write("conf/server.conf", b"unreviewed\n")
-        self.bring("--release-id", "v1", "--to", "none")
+        self.import_release("--release-id", "v1", "--to", "none")
         self.assertIn("the files of v1 were changed after it was live",
                       self.kvctl("release", "rollback", P, code=CONDITION))
         self.assertEqual(self.current(), "/releases/v2/")
@@ -123,7 +123,7 @@ class Integrity(Case):
         self.assertRegex("".join(self.doctor()), "/app is damaged: the files of v1 were changed")
         self.assertIn("were changed after they were stored",
                       self.kvctl("export", "out", "--prefix", P))
-        self.bring("--release-id", "v1-again")
+        self.import_release("--release-id", "v1-again")
         self.kvctl("release", "status", P)
         self.assertEqual(self.doctor(), [])
         self.assertEqual({name: one["modified"] for name, one in self.listed().items()},
@@ -228,9 +228,9 @@ class Validation(Case):
         expected = ["a.json: line 3: invalid JSON", "b.yaml: line 3: invalid YAML",
                     "c.YML: line 2: invalid YAML", "d/.x.swp: looks like",
                     "e.json: line 1: invalid JSON", "x~: looks like"]
-        text = self.bring("--strict", code=INPUT)
+        text = self.import_release("--strict", code=INPUT)
         self.assertEqual(self.out("get", "--prefix", P, "--count-only"), b"0\n")
-        for output in (text, self.bring()):
+        for output in (text, self.import_release()):
             self.assertEqual(output.count("warning: "), len(expected), output)
             self.assertNotIn("hunter", output)
             for warning in expected:
@@ -242,13 +242,14 @@ class Validation(Case):
         self.write("conf/two.yaml", b"\xef\xbb\xbfa: !Ref b\r\n---\r\nc: &x [1]\r\nd: *x\r\n")
         self.write("conf/empty.yml")
         self.write("conf/template.json.kvt", b"{{/key|1}}")
-        self.assertNotIn("warning", self.bring("--strict"))
+        self.assertNotIn("warning", self.import_release("--strict"))
 
     def test_a_check_decides_before_anything_is_stored(self):
         check = 'grep port=1 "$KVD_RELOAD_DIR/server.conf"'
         self.port(2)
-        self.assertIn("--check failed with exit code 1", self.bring("--check", check, code=INPUT))
-        self.bring("--check", "echo port=3 >conf/server.conf", code=INPUT)
+        self.assertIn("--check failed with exit code 1",
+                      self.import_release("--check", check, code=INPUT))
+        self.import_release("--check", "echo port=3 >conf/server.conf", code=INPUT)
         self.assertEqual(self.out("get", "--prefix", P, "--count-only"), b"0\n")
         self.port(1)
         result = self.out("import", self.path("conf"), "--prefix", P, "--check", check,

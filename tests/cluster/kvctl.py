@@ -1,4 +1,4 @@
-"""kvctl as people call it, against the members of a test."""
+"""Runs kvctl against the members of a test."""
 
 import json
 import os
@@ -21,14 +21,14 @@ def run(members, *arguments, seconds=60):
 
 
 def must(members, *arguments, seconds=60):
-    """Its output, of a command that has to succeed."""
+    """The output of a command that must succeed."""
     done = run(members, *arguments, seconds=seconds)
     assert done.returncode == 0, "kvctl %s: %s" % (" ".join(arguments), done.stderr)
     return done.stdout
 
 
 def has_vote(member):
-    """Whether it knows a leader and is no learner."""
+    """Whether the member knows a leader and is not a learner."""
     asked = run([member], "endpoint", "status", "-w", "json")
     status = json.loads(asked.stdout)[0]["Status"] if asked.returncode == 0 else {}
     return "leader" in status and "isLearner" not in status

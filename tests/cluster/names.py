@@ -1,7 +1,7 @@
-"""A name server for the programs of one test: addresses and services that can change.
+"""A DNS server for one test, with address and SRV records that the test can change.
 
-glibc asks the server that /etc/resolv.conf names, on port 53. So the test runs in namespaces of
-its own, where that file is the test's and loopback is nobody else's; see run_apart.
+glibc queries the server in /etc/resolv.conf on port 53. The test therefore runs in private mount
+and network namespaces; see run_isolated.
 """
 
 import contextlib
@@ -23,14 +23,14 @@ A, AAAA, SRV = 1, 28, 33
 NO_ERROR, NO_SUCH_NAME = 0, 3
 
 
-def may_run_apart():
+def may_run_isolated():
     return INSIDE in os.environ or subprocess.run(
         ["unshare", "--mount", "--net", "true"], capture_output=True, check=False).returncode == 0
 
 
-def run_apart():
-    """Starts the program anew in namespaces of its own, where that is allowed."""
-    if INSIDE not in os.environ and may_run_apart():
+def run_isolated():
+    """Restarts the program in private namespaces, if that is permitted."""
+    if INSIDE not in os.environ and may_run_isolated():
         os.environ[INSIDE] = "1"
         os.execvp("unshare", ["unshare", "--mount", "--net", sys.executable, *sys.argv])
     if INSIDE in os.environ:
@@ -40,7 +40,7 @@ def run_apart():
 
 
 def use_servers(*addresses):
-    """From now on programs ask these."""
+    """Makes programs use these DNS servers."""
     os.makedirs(WORK, exist_ok=True)
     with open(SETTINGS, "w", encoding="ascii") as file:
         file.write("".join("nameserver %s\n" % address for address in addresses))
@@ -48,7 +48,7 @@ def use_servers(*addresses):
 
 @contextlib.contextmanager
 def dead_server():
-    """One that takes questions and answers none, as behind a firewall."""
+    """A server that receives queries and never responds, as behind a firewall."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
         silent.bind((SILENT, 53))
         yield
@@ -59,12 +59,12 @@ def encode(name):
 
 
 class Names:
-    """Answers from two tables, which the test changes; use it in a with statement."""
+    """Responds from two tables that the test changes. Use it in a with statement."""
 
     def __init__(self):
         self.hosts = {}     # name: address, or several
         self.services = {}  # "_etcd-server._tcp.example": [(host, port)]
-        self.unanswered = set()  # names about which nothing is said
+        self.unanswered = set()  # names whose queries get no response
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind((ADDRESS, 53))
         self.thread = threading.Thread(target=self.serve, daemon=True)
@@ -75,7 +75,7 @@ class Names:
         return self
 
     def __exit__(self, kind, error, trace):
-        self.socket.sendto(b"", (ADDRESS, 53))  # the end
+        self.socket.sendto(b"", (ADDRESS, 53))  # stops the server
         self.thread.join()
         self.socket.close()
 

@@ -1,5 +1,4 @@
-"""An identity provider as OpenID Connect has them, for tests: keys, their JWKS file, and tokens
-that it signs. openssl does the work."""
+"""A mock OpenID Connect provider: keys, their JWKS file and signed tokens. It uses openssl."""
 
 import base64
 import json
@@ -7,7 +6,7 @@ import os
 import subprocess
 import time
 
-SIZES = {"ES256": 32}  # of a number in a signature
+SIZES = {"ES256": 32}  # bytes of each integer in a signature
 KINDS = {"RS256": ["RSA", "-pkeyopt", "rsa_keygen_bits:2048"],
          "ES256": ["EC", "-pkeyopt", "ec_paramgen_curve:P-256"], "EdDSA": ["ED25519"]}
 
@@ -22,7 +21,7 @@ def openssl(*words, data=b""):
 
 
 def raw_signature(der, size):
-    """Two numbers of a fixed length, where openssl writes two of ASN.1."""
+    """Converts openssl's ASN.1 signature to two fixed-length integers."""
     at, numbers = 2 if der[1] < 0x80 else 3, b""
     for _ in range(2):
         length = der[at + 1]
@@ -53,7 +52,7 @@ class Key:
         return dict(kind, kid=self.name, use="sig", alg=self.method)
 
     def sign(self, text):
-        if self.method == "EdDSA":  # wants a file whose length it can ask for
+        if self.method == "EdDSA":  # needs a seekable file
             path = self.private + ".text"
             with open(path, "wb") as file:
                 file.write(text)
@@ -64,7 +63,7 @@ class Key:
 
 
 def token(key, claims, seconds=600, **header):
-    """Without an end of its own it is good for so long."""
+    """Unless the claims have an expiry, the token is valid for this many seconds."""
     said = dict({"exp": int(time.time()) + seconds}, **claims)
     header = dict({"alg": key.method, "typ": "JWT", "kid": key.name}, **header)
     text = "%s.%s" % (b64(json.dumps(header).encode()), b64(json.dumps(said).encode()))
@@ -72,7 +71,7 @@ def token(key, claims, seconds=600, **header):
 
 
 def publish(path, *keys):
-    """As a job does that fetches them: all at once."""
+    """Replaces the file atomically, as a key download job would."""
     with open(path + ".new", "w", encoding="ascii") as file:
         json.dump({"keys": [key.jwk() for key in keys]}, file)
     os.rename(path + ".new", path)

@@ -1,4 +1,4 @@
-"""Calls of the JSON gateway, as programs without a library of gRPC make them."""
+"""A client of the JSON gateway."""
 
 import base64
 import http.client
@@ -10,7 +10,7 @@ def b64(text):
 
 
 class Rest:
-    """One connection that stays."""
+    """One persistent connection."""
 
     def __init__(self, member, timeout=10):
         self.connection = http.client.HTTPConnection("127.0.0.1", member.client_port,
@@ -24,7 +24,7 @@ class Rest:
         self.connection.close()
 
     def open(self, path, body="", **more):
-        """The answer with its body unread."""
+        """The response, with its body unread."""
         body = body if isinstance(body, (str, bytes)) else json.dumps(body)
         self.connection.request("POST", "/v3/" + path, body, self.headers, **more)
         return self.connection.getresponse()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Members that are found elsewhere than yesterday, by clients and by each other."""
+"""Clients and members find members whose addresses have changed."""
 
 import os
 import subprocess
@@ -11,11 +11,11 @@ import report
 from cluster import WRAPPER, Cluster, environment, eventually
 from secure import KVCTL, SecureCluster, SecureMember, cert
 
-LEARNED_SECONDS = 2.5  # by then a client has asked for the members
+LEARNED_SECONDS = 2.5  # a client has fetched the member list by then
 
 
 class KvctlWatch:
-    """kvctl watch of a key, which knows one endpoint."""
+    """kvctl watch of a key, started with one endpoint."""
 
     def __init__(self, cluster, member):
         self.path = os.path.join(cluster.folder, "watch.out")
@@ -32,10 +32,10 @@ class KvctlWatch:
         self.process.wait()
 
     def wait_for(self, value):
-        def told():
+        def received():
             with open(self.path, encoding="utf-8") as out:
                 return value in out.read().splitlines()
-        eventually("the watch tells of " + value, told)
+        eventually("the watch tells of " + value, received)
 
 
 class Clients(unittest.TestCase):
@@ -56,7 +56,7 @@ class Clients(unittest.TestCase):
 
 
 class NamedMember(SecureMember):
-    """The others find it by its name, like a pod of a StatefulSet, and know it by that."""
+    """Its peers resolve and verify it by its DNS name, like a pod of a StatefulSet."""
 
     host = "127.0.0.1"
 
@@ -83,7 +83,7 @@ class NamedCluster(SecureCluster):
         return {member.name + ".test": member.host for member in self.members}
 
 
-@unittest.skipUnless(names.may_run_apart(), "no namespaces here, and port 53 is another's")
+@unittest.skipUnless(names.may_run_isolated(), "no namespaces here, and port 53 is another's")
 class Names(unittest.TestCase):
     def test_members_wait_for_names_that_do_not_resolve_yet(self):
         with names.Names() as known, NamedCluster("not-yet") as cluster:
@@ -95,8 +95,8 @@ class Names(unittest.TestCase):
             known.hosts = cluster.hosts()
             cluster.wait_ready()
 
-    def test_a_member_whose_name_has_another_address_is_found_again(self):
-        """It also dials from there: its certificate has neither address, and counts."""
+    def test_a_member_is_found_after_its_address_changes(self):
+        """It also dials from the new address. Its certificate has neither address, and is valid."""
         with names.Names() as known, NamedCluster("moved") as cluster:
             known.hosts = cluster.hosts()
             cluster.start_and_wait()
@@ -110,7 +110,7 @@ class Names(unittest.TestCase):
             cluster.wait_equal()
 
     def test_a_dead_name_server_before_one_that_answers(self):
-        """glibc waits 5 s for the first one; no dial has so much time."""
+        """glibc waits 5 s for the first server, which exceeds the dial timeout."""
         with names.Names() as known, NamedCluster("slow-names") as cluster:
             known.hosts = cluster.hosts()
             with names.dead_server():
@@ -119,7 +119,7 @@ class Names(unittest.TestCase):
 
 
 class DiscoveredCluster(NamedCluster):
-    """SRV records name the members, and nobody else does after the first start."""
+    """The members are listed only in SRV records, which are needed only at the first start."""
 
     def options_of(self, member):
         options = super().options_of(member)
@@ -133,7 +133,7 @@ class DiscoveredCluster(NamedCluster):
                     ("127.0.0.1", member.client_port) for member in self.members]}
 
 
-@unittest.skipUnless(names.may_run_apart(), "no namespaces here, and port 53 is another's")
+@unittest.skipUnless(names.may_run_isolated(), "no namespaces here, and port 53 is another's")
 class Discovery(unittest.TestCase):
     def kvctl(self, cluster, *arguments):
         own = os.path.join(cluster.pki, "root")
@@ -153,14 +153,14 @@ class Discovery(unittest.TestCase):
             put = self.kvctl(cluster, "--discovery-srv", "kvd.test", "put", "key", "value")
             self.assertEqual((put.returncode, put.stderr), (0, ""))
 
-            # Started again it needs no DNS to know who the others are.
+            # After a restart, it knows its peers without DNS.
             last = cluster.members[2]
             last.kill()
             known.services = {}
             cluster.start(last)
             cluster.wait_ready(last)
 
-    def test_a_client_says_which_records_are_missing(self):
+    def test_a_client_reports_missing_records(self):
         with names.Names() as known, DiscoveredCluster("no-records") as cluster:
             known.services = {"_etcd-client._tcp.kvd.test": [("127.0.0.1", 1)]}
             for options, why in (
@@ -177,5 +177,5 @@ class Discovery(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    names.run_apart()
+    names.run_isolated()
     report.main()

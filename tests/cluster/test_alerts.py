@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The alerts and the dashboard in deploy/prometheus: they ask for metrics that there are, and a
-real Prometheus fires the alerts for trouble that was planted."""
+"""The alerts and the dashboard in deploy/prometheus: they query existing metrics, and a real
+Prometheus fires the alerts for injected faults."""
 
 import json
 import os
@@ -36,7 +36,7 @@ def text_of(name):
 
 
 class Prometheus:
-    """A server of its own that looks at the members each second, with alerts that do not wait."""
+    """A server that scrapes the members every second, with alerts that fire without delay."""
 
     def __init__(self, members):
         program = subprocess.run(
@@ -73,7 +73,7 @@ class Prometheus:
 
 
 class Alerts(unittest.TestCase):
-    def test_they_ask_for_metrics_that_there_are(self):
+    def test_all_queried_metrics_exist(self):
         known = set()
         for page in ("metrics.md", "standby-cluster.md"):
             with open(os.path.join(ports.ROOT, "docs", page), encoding="utf-8") as docs:
@@ -96,7 +96,7 @@ class Alerts(unittest.TestCase):
         self.assertEqual(ended.returncode, 0, ended.stdout)
 
     @unittest.skipUnless(os.environ.get("LONG") and is_kvd(), "for make soak: fetches Prometheus")
-    def test_planted_trouble_fires_them(self):
+    def test_injected_faults_fire_alerts(self):
         with Cluster("alerts", options={"--quota-backend-bytes": str(QUOTA)}) as cluster:
             cluster.start_and_wait()
             prometheus = Prometheus(cluster.members)

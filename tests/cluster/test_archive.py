@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Backups that members make by themselves, and the log archived between them."""
+"""Scheduled backups, and the Raft log that is archived between them."""
 
 import glob
 import os
@@ -22,7 +22,7 @@ FAILING = os.path.join(ROOT, "build", "fail", "kvd")
 
 @unittest.skipUnless(is_kvd(), "etcd makes none")
 class Archive(unittest.TestCase):
-    def test_a_cluster_under_load_and_kills_comes_back_at_any_revision(self):
+    def test_a_cluster_under_load_and_kills_is_restored_to_any_revision(self):
         with Cluster("archive-load") as cluster:
             folder = schedule(cluster, "2s")
             cluster.start_and_wait()
@@ -55,7 +55,7 @@ class Archive(unittest.TestCase):
                     self.assertEqual(found, {kv.key: kv for kv in history.kvs})
 
     @unittest.skipUnless(os.environ.get("LONG"), "for make soak")
-    def test_one_that_is_alone_goes_on_through_a_command(self):
+    def test_a_single_member_archives_through_a_command(self):
         with Cluster("archive-alone") as cluster:
             folder = schedule(cluster, "1s", keep="2", pipe="gzip", **{"pipe-back": "gzip -d"})
             cluster.start_and_wait()
@@ -82,7 +82,7 @@ class Archive(unittest.TestCase):
                 other.start_and_wait()
                 self.assertEqual(member.client.get(b"k").value, b"v" * 1000)
 
-    def test_a_learner_makes_them_and_a_command_takes_them_elsewhere(self):
+    def test_a_learner_takes_backups_and_a_command_uploads_them(self):
         with Cluster("archive-learner", size=1) as cluster:
             member = cluster.start_and_wait().members[0]
             learner = cluster.new_member()
@@ -97,7 +97,7 @@ class Archive(unittest.TestCase):
             self.assertEqual(os.listdir(elsewhere), [os.path.basename(
                 folder_of(cluster.extra["--backup-dir"], learner))])
 
-    def test_a_folder_that_hangs_or_is_gone_holds_up_nothing(self):
+    def test_a_hanging_or_missing_directory_blocks_nothing(self):
         with Cluster("archive-away", size=1) as cluster:
             cluster.extra["--snapshot-count"] = "10"
             cluster.extra["--snapshot-catchup-entries"] = "10"
@@ -131,7 +131,7 @@ class Archive(unittest.TestCase):
             self.assertEqual(member.terminate(), 0)
             timing.limit("a put and stopping", time.monotonic() - began, 3)
 
-    def test_a_cut_at_any_step_leaves_only_what_is_whole(self):
+    def test_a_crash_at_any_step_leaves_only_complete_files(self):
         for point in CUTS:
             with Cluster("archive-cut", size=1, server=FAILING) as cluster:
                 folder = schedule(cluster, "1s")
@@ -153,7 +153,7 @@ class Archive(unittest.TestCase):
                 done = restore(cluster, member, folder, "--to-revision", str(revision))
                 self.assertEqual(done.returncode, 0, done.stderr)
 
-    def test_an_old_copy_of_the_data_begins_another_history(self):
+    def test_a_rolled_back_data_directory_starts_another_history(self):
         with Cluster("archive-old-copy", size=1) as cluster:
             folder = schedule(cluster)
             member = cluster.members[0]
@@ -178,7 +178,7 @@ class Archive(unittest.TestCase):
             cluster.start_and_wait()
             self.assertEqual(member.client.get(b"k").value, b"second")
 
-    def test_what_is_refused(self):
+    def test_invalid_requests_are_rejected(self):
         with Cluster("archive-refused", size=1) as cluster:
             folder = schedule(cluster)
             cluster.start_and_wait()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Backups: taken under load and from members in trouble, checked, restored."""
+"""Backups are taken under load and from impaired members, then verified and restored."""
 
 import json
 import os
@@ -15,11 +15,11 @@ from client import Failed, etcdrpc
 from cluster import Cluster, environment, eventually, is_kvd
 from support.archive import Writers
 
-MOMENTS = 12  # at which a restore is killed
+KILL_POINTS = 12  # points at which a restore is killed
 
 
 def save(member, path):
-    """What the backup says of itself."""
+    """Saves a backup and returns its status."""
     kvctl.must([member], "snapshot", "save", path)
     return json.loads(kvctl.must([member], "snapshot", "status", path, "-w", "json"))
 
@@ -45,7 +45,7 @@ def try_restore(cluster, path, *more):
 
 @unittest.skipUnless(is_kvd(), "etcd's are of another form")
 class Backup(unittest.TestCase):
-    def test_any_member_gives_one_also_alone(self):
+    def test_any_member_serves_a_backup_even_without_quorum(self):
         with Cluster("backup-alone") as cluster:
             cluster.start_and_wait()
             revision = cluster.members[0].client.put(b"k", b"v")
@@ -58,7 +58,7 @@ class Backup(unittest.TestCase):
             cluster.members[1].kill()
             self.assertEqual(save(cluster.members[2], path)["revision"], revision)
 
-    def test_a_learner_gives_one(self):
+    def test_a_learner_serves_a_backup(self):
         with Cluster("backup-learner", size=1) as cluster:
             cluster.start_and_wait()
             member = cluster.members[0]
@@ -73,7 +73,7 @@ class Backup(unittest.TestCase):
             shown = kvctl.must([learner], "snapshot", "status", path, "-w", "json")
             self.assertEqual(json.loads(shown)["revision"], revision)
 
-    def test_etcdctl_saves_one(self):
+    def test_etcdctl_saves_a_backup(self):
         with Cluster("backup-etcdctl", size=1) as cluster:
             cluster.start_and_wait()
             member = cluster.members[0]
@@ -85,7 +85,7 @@ class Backup(unittest.TestCase):
             shown = kvctl.must([member], "snapshot", "status", path)
             self.assertRegex(shown, r"^[0-9a-f]+, %d, 1, [0-9]+ kB, 20" % revision)
 
-    def test_what_fails_leaves_the_earlier_one(self):
+    def test_a_failed_save_keeps_the_earlier_backup(self):
         with Cluster("backup-fails", size=1) as cluster:
             cluster.start_and_wait()
             member = cluster.members[0]
@@ -122,7 +122,7 @@ class Backup(unittest.TestCase):
                 other.start_and_wait()
                 other.wait_equal()
 
-    def test_a_client_that_stalls_holds_up_no_other(self):
+    def test_a_stalled_client_blocks_no_other(self):
         with Cluster("backup-stalls", size=1) as cluster:
             cluster.start_and_wait()
             member = cluster.members[0]
@@ -154,7 +154,7 @@ class Backup(unittest.TestCase):
             self.assertEqual({len(one.value) for one in member.client.everything().kvs},
                              {400000})
 
-    def test_what_clients_hold_of_before(self):
+    def test_client_state_from_before_a_restore(self):
         with Cluster("backup-before", size=1) as cluster:
             cluster.start_and_wait()
             member = cluster.members[0]
@@ -213,12 +213,12 @@ class Backup(unittest.TestCase):
             began = time.monotonic()
             restore(cluster, path)
             took = time.monotonic() - began
-            for moment in range(MOMENTS):
+            for moment in range(KILL_POINTS):
                 shutil.rmtree(member.data_dir)
                 with subprocess.Popen(restore_command(cluster, member, path),
                                       stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
                                       env=environment()) as process:
-                    time.sleep(took * moment / MOMENTS)
+                    time.sleep(took * moment / KILL_POINTS)
                     process.kill()
                 found = os.listdir(member.data_dir) if os.path.exists(member.data_dir) else []
                 if "IDENTITY" not in found:
@@ -231,7 +231,7 @@ class Backup(unittest.TestCase):
                 self.assertEqual(len(member.client.everything().kvs), 20)
                 member.kill()
 
-    def test_what_is_refused(self):
+    def test_invalid_requests_are_rejected(self):
         with Cluster("backup-refused", size=1) as cluster:
             cluster.start_and_wait()
             member = cluster.members[0]

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The console as a browser gets it, and which calls a page in a browser may make."""
+"""How the console is served, and which calls a web page may make."""
 
 import gzip
 import unittest
@@ -38,7 +38,7 @@ class Console(unittest.TestCase):
         cls.member = cls.cluster.start_and_wait().members[0]
         cls.url = cls.member.client_url
 
-    def test_it_comes_whole_and_once(self):
+    def test_it_is_served_completely_and_cached(self):
         for short in ("/", "/ui"):
             reply, body = get(self.url + short)
             self.assertEqual(reply.url, self.url + "/ui/")
@@ -49,7 +49,7 @@ class Console(unittest.TestCase):
         known = {"If-None-Match": reply.headers["ETag"]}
         self.assertEqual(status_of(self.url + "/ui/", headers=known), 304)
 
-    def test_a_page_of_the_member_reads_and_no_other_does(self):
+    def test_a_page_of_the_same_origin_reads_and_no_other_does(self):
         host = self.url.replace("http://", "")
         with Rest(self.member) as rest:
             self.assertEqual(rest.call("kv/put", KEY)[0], 200)
@@ -64,7 +64,7 @@ class Console(unittest.TestCase):
                 rest.headers.update({"Origin": origin, "Host": to})
                 self.assertEqual(rest.open(path, KEY).status, 403)
 
-    def test_the_address_for_pages_shows_no_keys(self):
+    def test_the_metrics_address_exposes_no_keys(self):
         self.assertEqual(status_of(self.pages + "/ui/"), 200)
         call = urllib.request.Request(self.pages + "/v3/kv/range", b"{}")
         call.add_header("Origin", self.pages)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""kvctl doctor against real members, to which something is done: each finding has its line."""
+"""kvctl doctor reports each fault that is injected into real members."""
 
 import glob
 import http.server
@@ -56,7 +56,7 @@ class Doctor(DoctorTest):
         self.addCleanup(cluster.__exit__, None, None, None)
         return cluster
 
-    def test_endpoints_that_are_none(self):
+    def test_endpoints_that_are_not_servers(self):
         cluster = self.start("ports", size=1).start_and_wait()
         member = cluster.members[0]
         self.assertEqual(self.ask([member.endpoint])[0], 0)
@@ -152,7 +152,7 @@ class Doctor(DoctorTest):
         self.eventually_finds("m1 has raised the NOSPACE alarm: puts are refused",
                               [member.endpoint])
 
-    def test_a_backup_is_noted(self):
+    def test_a_backup_is_recorded(self):
         member = self.start("backup", size=1).start_and_wait().members[0]
         caller = api.Api(member.endpoint)
         self.addCleanup(caller.close)
@@ -175,9 +175,9 @@ class Quiet(http.server.BaseHTTPRequestHandler):
 
 
 class SlowDisk(DoctorTest):
-    """The build with failpoints has a disk that does not answer for a while."""
+    """A failpoint stalls the disk."""
 
-    def test_a_stall_is_found_and_the_slow_request_told(self):
+    def test_a_stall_and_its_slow_request_are_reported(self):
         with Breakable("doctor-disk", size=1) as cluster:
             member = cluster.start_and_wait().members[0]
             cluster.arm(member, "disk-sync=delay:900@1+")
@@ -206,7 +206,7 @@ class SlowDisk(DoctorTest):
 
 
 class DoctorOfEtcd(DoctorTest):
-    def test_it_says_what_it_can(self):
+    def test_it_reports_the_available_checks(self):
         with Cluster("doctor-etcd", size=1, server=reference_etcd()) as cluster:
             member = cluster.start_and_wait().members[0]
             done = kvctl.run([member], "doctor")

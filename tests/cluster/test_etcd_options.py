@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Whoever comes from etcd starts kvd with the options, variables and files that are there: each
-option (etcd_options.txt) does what it did, or says why it does nothing, or what to do instead."""
+"""kvd starts with etcd's options, variables and files. Each option in etcd_options.txt has its
+effect, or kvd explains why it is ignored or what to use instead."""
 
 import os
 import re
@@ -38,7 +38,7 @@ socket-options:
 
 
 def options():
-    """Name, the last version with it, etcd's default, and what else people set."""
+    """Name, the last etcd version that has it, etcd's default, and other common values."""
     with open(os.path.join(HERE, "etcd_options.txt"), encoding="ascii") as table:
         for line in table:
             if line.strip() and not line.startswith("#"):
@@ -47,7 +47,7 @@ def options():
 
 
 def check(*arguments, **variables):
-    """What kvd says to a configuration; "" when it would start."""
+    """kvd's error for a configuration; "" if it would start."""
     done = subprocess.run([SERVER, "--check-config", *arguments], stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True, timeout=20, check=False,
                           env=variables)
@@ -117,7 +117,7 @@ class EtcdOptions(unittest.TestCase):
             file.flush()
             self.assertEqual(check("--config-file", file.name), "")
 
-    def test_other_values_are_taken_or_answered_with_what_to_do(self):
+    def test_other_values_are_accepted_or_rejected_with_advice(self):
         with open(os.path.join(ROOT, "docs", "etcd-compatibility.md"), encoding="utf-8") as file:
             page = file.read()
         for name, _, _, other in options():
@@ -138,7 +138,7 @@ class EtcdOptions(unittest.TestCase):
         self.assertIn("discovery-config", said)
         self.assertIn("--initial-cluster", said)
 
-    def test_a_file_with_all_that_is_in_the_sample_of_etcd(self):
+    def test_the_sample_file_of_etcd(self):
         self.assertEqual(check("--config-file", SAMPLE), "")
         with Cluster("etcd-options", size=1, options={"--config-file": SAMPLE}) as cluster:
             cluster.start_and_wait()

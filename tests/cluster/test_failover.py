@@ -59,7 +59,7 @@ class Failover(unittest.TestCase):
         change(cluster, leader)
         cluster.wait_ready()
         time.sleep(SETTLE_SECONDS)
-        return writers.stood_still(since)
+        return writers.longest_gap(since)
 
     def test_writes_go_on_while_leaders_change(self):
         medians = {}

@@ -36,9 +36,9 @@ REPEATED = (
     "test_flow.Flow.test_a_stalled_stream_does_not_stop_the_renewals_of_its_connection",
     "test_flow.Shares",
     "test_large_replies.LargeReplies.test_replies_over_tls_are_whole_and_abandoned_ones_are_freed",
-    "test_rights.Certificates",
-    "test_console.Console.test_it_comes_whole_and_once",
-    "test_console.Console.test_a_page_of_the_member_reads_and_no_other_does",
+    "test_revocation.Certificates",
+    "test_console.Console.test_it_is_served_completely_and_cached",
+    "test_console.Console.test_a_page_of_the_same_origin_reads_and_no_other_does",
 )
 
 

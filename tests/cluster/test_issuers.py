@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Tokens of identity providers: whose they are, what is wrong with those that do not count, and
-keys and tokens that change while everything runs."""
+"""OIDC tokens: how claims map to users, why invalid tokens are rejected, and rotation of keys and
+tokens at run time."""
 
 import hashlib
 import hmac
@@ -85,7 +85,7 @@ class Issuers(unittest.TestCase):
         who = kvctl.must(self.members, "--user", "root:root", "log", "--prefix", "/app/sso")
         self.assertIn("alice", who)
 
-    def test_claims_make_users(self):
+    def test_claims_map_to_users(self):
         admin = dict(ALICE, preferred_username="bob", realm_access={"roles": ["x", "kvd-admin"]})
         done = self.run_as(provider.token(self.keys[0], admin), "user", "list")
         self.assertEqual(done.returncode, 0, done.stderr)
@@ -94,11 +94,11 @@ class Issuers(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
 
     def refused(self):
-        """Calls that were, and so are in the audit."""
+        """The number of rejected calls."""
         return next(float(line.split()[1]) for line in self.members[0].page("/metrics").splitlines()
                     if line.startswith("kvd_auth_refused_total "))
 
-    def test_what_is_wrong_is_said(self):
+    def test_rejections_give_the_reason(self):
         key, now = self.keys[0], time.time()
         good = provider.token(key, ALICE)
         header, claims, signature = good.split(".")
@@ -131,7 +131,7 @@ class Issuers(unittest.TestCase):
             self.assertIn(why, done.stderr)
             self.assertNotIn(shown, done.stderr + self.members[0].log_text())
 
-    def test_keys_are_exchanged(self):
+    def test_keys_are_rotated(self):
         old, new = self.keys[0], provider.Key(self.cluster.folder, "next", "RS256")
         self.assertIn("(kid)", self.run_as(provider.token(new, ALICE), "get", "/app/x").stderr)
         shown = provider.token(old, ALICE)
@@ -148,7 +148,8 @@ class Issuers(unittest.TestCase):
         self.assertEqual(self.run_as(provider.token(new, ALICE), "get", "/app/x").returncode, 0)
 
     def test_a_program_outlives_its_tokens(self):
-        """Kept alive by one stream; then each call shows what the file has by then."""
+        """One stream keeps the lease alive; later calls send the token that the file has by
+        then."""
         self.show(provider.token(self.keys[1], ALICE, seconds=2))
         command = kvctl.command(self.members, "--token-file", self.shown, "lock", "/app/lock",
                                 "--ttl", "2", "--", "sleep", "5")

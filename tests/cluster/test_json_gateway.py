@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The JSON gateway over real connections: how requests may come, who may make them, and clients
-that are slow or leave. Its answers are compared with etcd's in tests/interop."""
+"""The JSON gateway over real connections: request framing, authorization, and clients that are slow
+or disconnect. tests/interop compares its responses with etcd's."""
 
 import json
 import re
@@ -16,11 +16,11 @@ LARGE = 1536 * 1024  # --max-request-bytes
 KEY = {"key": b64("k")}
 REQUEST = "POST /v3/kv/range HTTP/%s\r\n%s\r\n%s"
 FENCE_HEADERS = ("kvd-fence", "KVD-Fence", "Grpc-Metadata-Kvd-Fence")
-SLOW_BYTES = 24 * MIB  # beyond what sockets hold
+SLOW_BYTES = 24 * MIB  # more than the socket buffers hold
 
 
 def raw(member, text):
-    """All that is said to this text."""
+    """Sends the text and returns the whole response."""
     with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as client:
         client.sendall(text.encode())
         return b"".join(iter(lambda: client.recv(65536), b"")).decode()
@@ -45,7 +45,7 @@ class JsonGateway(unittest.TestCase):
     def put(self, size, key="large"):
         return self.rest.call("kv/put", {"key": b64(key), "value": b64(bytes(size))})
 
-    def test_a_body_may_come_in_chunks_or_be_announced(self):
+    def test_a_body_may_be_chunked_or_follow_expect_continue(self):
         body = json.dumps(KEY)
         half = "%x\r\n%s\r\n" % (5, body[:5])
         rest = "%x\r\n%s\r\n0\r\n\r\n" % (len(body) - 5, body[5:])
@@ -82,11 +82,11 @@ class JsonGateway(unittest.TestCase):
         self.assertIn("with limit", reply["message"])
         self.assertLess(peak_bytes() - before, 16 * MIB)
 
-    def test_what_a_client_that_left_waited_for_is_given_up(self):
+    def test_waiting_calls_are_cancelled_on_disconnect(self):
         with Rest(self.member) as first, Rest(self.member) as gone:
             held = first.call("lock/lock", {"name": b64("l")})[1]["key"]
             gone.connection.request("POST", "/v3/lock/lock", json.dumps({"name": b64("l")}))
-            gone.connection.sock.sendall(b"GET /health HTTP/1.1\r\n\r\n")  # is not heard yet
+            gone.connection.sock.sendall(b"GET /health HTTP/1.1\r\n\r\n")  # not read yet
             places = {"key": b64("l/"), "range_end": b64("l0"), "count_only": True}
             eventually("the other one waits",
                        lambda: self.rest.call("kv/range", places)[1]["count"] == "2")
@@ -100,7 +100,7 @@ class JsonGateway(unittest.TestCase):
         eventually("no watcher is left",
                    lambda: gauge(self.member, "etcd_debugging_mvcc_watcher_total") == 0)
 
-    def test_a_slow_reader_gets_all_and_costs_little(self):
+    def test_a_slow_reader_gets_everything_with_bounded_memory(self):
         with Rest(self.member) as watcher:
             reply = watcher.open("watch", {"create_request": {"key": b64("slow")}})
             reply.readline()
@@ -181,7 +181,7 @@ class JsonGateway(unittest.TestCase):
 
 @unittest.skipUnless(is_kvd(), "kvd's own promises")
 class Settings(unittest.TestCase):
-    def test_the_token_says_who_calls(self):
+    def test_the_auth_token_identifies_the_caller(self):
         with Cluster("json-gateway-auth", size=1, options={"--bcrypt-cost": "4"}) as cluster, \
                 Rest(cluster.start_and_wait().members[0]) as rest:
             root = {"name": "root", "password": "secret"}

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Nobody takes the lines of the log: a log driver that hangs, a console that was stopped."""
+"""The reader of the server log is blocked, like a hanging log driver or a suspended terminal."""
 
 import os
 import time
@@ -9,7 +9,7 @@ from cluster import Cluster, is_kvd
 
 
 def fill(pipe):
-    """It takes no byte more."""
+    """Fills the pipe completely."""
     try:
         while True:
             os.write(pipe, b"\n" * 4096)
@@ -18,7 +18,7 @@ def fill(pipe):
 
 
 def empty(pipe, until):
-    """What comes out of it, up to these words."""
+    """Reads from the pipe up to this text."""
     text = b""
     while until not in text:
         try:
@@ -30,7 +30,7 @@ def empty(pipe, until):
 
 @unittest.skipUnless(is_kvd(), "etcd waits for who reads its log")
 class LogReader(unittest.TestCase):
-    def test_a_member_whose_log_nobody_reads_starts_and_serves(self):
+    def test_a_member_with_a_blocked_log_starts_and_serves(self):
         with Cluster("log-reader", size=1) as cluster:
             member = cluster.members[0]
             os.mkfifo(member.log_path)

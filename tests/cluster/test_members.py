@@ -14,16 +14,16 @@ from pace import PACE
 from writers import Writers
 
 WRITERS = 8
-LEAVING = 2  # through members that are removed
-STILL_SECONDS = 0.2  # the longest time without a write, at any change
-CALM_SECONDS = 1  # without a change: the longest write then tells how busy the disk is with others
-SLOW = 3          # times that
-LEFT_SECONDS = 1.5  # the same for clients of members that leave, which find another one
-AT_ONCE = {"--strict-reconfig-check=false": None}  # not only after 5 s of health
+LEAVING = 2  # writers that use the members being removed
+GAP_SECONDS = 0.2  # the longest write gap during any change
+BASELINE_SECONDS = 1  # without changes, to measure the write latency of this machine
+SLOW = 3          # the tolerated multiple of that latency
+LEFT_SECONDS = 1.5  # the longest write gap for clients of removed members, which fail over
+AT_ONCE = {"--strict-reconfig-check=false": None}  # no wait for 5 s of health
 
 
 def rows(members):
-    """Of member list, by name."""
+    """The rows of member list, by name."""
     lines = kvctl.must(members, "member", "list").splitlines()
     return {line.split(", ")[2]: line.split(", ") for line in lines}
 
@@ -50,7 +50,7 @@ class Members(unittest.TestCase):
                 self.grow(cluster)
             self.assertEqual(len(rows([first])), 5)
             began = time.monotonic()
-            time.sleep(CALM_SECONDS)
+            time.sleep(BASELINE_SECONDS)
             calm = writers.longest(since=began)
             kvctl.must(cluster.members, "move-leader", "m3")
             leaving = Writers(cluster.members[1:4] + [first], LEAVING, first=WRITERS)
@@ -66,7 +66,7 @@ class Members(unittest.TestCase):
             self.assertEqual(writers.miscounted(first.client), [])
             self.assertEqual(leaving.miscounted(first.client), [])
             self.assertEqual(list(rows([first])), ["m1"])
-        timing.limit("the longest write", writers.longest(), max(STILL_SECONDS, SLOW * calm))
+        timing.limit("the longest write", writers.longest(), max(GAP_SECONDS, SLOW * calm))
         timing.limit("the longest write through a removed member", leaving.longest(), LEFT_SECONDS)
 
     def test_a_lost_machine_is_replaced(self):

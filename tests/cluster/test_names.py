@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Names that nobody answers for, and addresses that are silent, hold nobody up."""
+"""Unanswered DNS queries and silent addresses block nothing else."""
 
 import contextlib
 import socket
@@ -34,7 +34,7 @@ class NamedCluster(Cluster):
 
 @contextlib.contextmanager
 def silent(address, port):
-    """Takes no connection and refuses none, as an address behind a filter."""
+    """Neither accepts nor refuses connections, like an address behind a packet filter."""
     with socket.socket(socket.AF_INET6) as listener, socket.socket(socket.AF_INET6) as only:
         listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         listener.bind((address, port))
@@ -43,10 +43,10 @@ def silent(address, port):
         yield
 
 
-@unittest.skipUnless(names.may_run_apart(), "no namespaces here, and port 53 is another's")
+@unittest.skipUnless(names.may_run_isolated(), "no namespaces here, and port 53 is another's")
 class Names(unittest.TestCase):
     def test_a_silent_first_address(self):
-        """Members find each other, and a client a member, at the second one."""
+        """Members and clients connect to the second address."""
         with names.Names() as known, NamedCluster("silent") as cluster, \
                 contextlib.ExitStack() as filtered:
             known.hosts = {member.name + ".test": ("::1", "127.0.0.1")
@@ -65,8 +65,8 @@ class Names(unittest.TestCase):
             self.assertEqual((put.returncode, put.stderr), (0, ""))
 
     def test_names_without_an_answer(self):
-        """Two members of five cannot be looked up; the others neither wait for that when they
-        look for each other nor when they end."""
+        """Two of five members cannot be resolved. That delays neither the others' connections nor
+        their shutdown."""
         with names.Names() as known, NamedCluster("unanswered", 5) as cluster:
             known.hosts = {member.name + ".test": "127.0.0.1" for member in cluster.members}
             known.unanswered = {"m1.test", "m2.test"}
@@ -82,5 +82,5 @@ class Names(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    names.run_apart()
+    names.run_isolated()
     report.main()

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""RangeStream: a range in parts, which together are what Range answers at one revision."""
+"""RangeStream returns a range in parts, which together equal the response of Range at one
+revision."""
 
 import itertools
 import unittest
@@ -13,7 +14,7 @@ from cluster import Cluster, is_kvd
 
 STREAM = "etcdserverpb.KV/RangeStream"
 KEYS = 3000
-VALUE = b"v" * 10000  # all of them are far more than sockets and windows hold
+VALUE = b"v" * 10000  # in total far more than socket buffers and windows hold
 ALL = {"key": b"k", "range_end": b"l"}
 
 
@@ -39,12 +40,12 @@ class RangeStream(unittest.TestCase):
         cls.cluster.close()
 
     def parts(self, **fields):
-        """As the client takes them."""
+        """Yields the parts as the client reads them."""
         stream = self.api.stream(STREAM, eager=False, **fields)
         return (reply.range_response for reply in stream.replies())
 
     def same_as_range(self, **fields):
-        """Returns the parts, in which nothing but the last one tells of the whole."""
+        """Returns the parts. Only the last one has the fields that describe the whole range."""
         expected = self.api.call("etcdserverpb.KV/Range", **fields)
         found = list(self.parts(**fields))
         for part in found[:-1]:
@@ -57,7 +58,7 @@ class RangeStream(unittest.TestCase):
                          (expected.header, expected.count, expected.more))
         return found
 
-    def test_parts_are_together_what_range_answers(self):
+    def test_parts_add_up_to_the_range_response(self):
         self.assertEqual(len(self.same_as_range(**ALL)[0].kvs), 10)
         self.same_as_range(keys_only=True, serializable=True, **ALL)
         self.same_as_range(sort_order=1, **ALL)
@@ -97,7 +98,7 @@ class RangeStream(unittest.TestCase):
         for limit in (150, 254, 255, 256, 310, 311, 500):
             self.assertTrue(self.same_as_range(limit=limit, **ALL)[-1].more)
 
-    def test_it_is_read_at_one_revision_while_the_client_takes_its_time(self):
+    def test_it_reads_at_one_revision_for_a_slow_client(self):
         before = self.member.resident_kib()
         parts = self.parts(**ALL)
         pairs = list(next(parts).kvs)
@@ -133,7 +134,7 @@ class RangeStream(unittest.TestCase):
         self.assertEqual(caught.exception.code, grpc.StatusCode.OUT_OF_RANGE)
         self.assertIn("required revision has been compacted", caught.exception.text)
 
-    def test_what_needs_the_whole_range_first_is_not_there(self):
+    def test_requests_that_need_the_whole_range_are_unsupported(self):
         for fields, what in (({"sort_order": 2}, "custom sort orders"),
                              ({"sort_order": 1, "sort_target": 1}, "custom sort orders"),
                              ({"min_mod_revision": 1}, "revision filters"),
@@ -143,7 +144,7 @@ class RangeStream(unittest.TestCase):
             self.assertEqual(caught.exception.code, grpc.StatusCode.UNIMPLEMENTED)
             self.assertEqual(caught.exception.text, "RangeStream does not support " + what)
 
-    def test_who_loses_the_right_midway_gets_no_more(self):
+    def test_revoking_the_permission_cancels_the_stream(self):
         auth = "etcdserverpb.Auth/"
         with Cluster("range-stream-auth", size=1, options={"--bcrypt-cost": "4"}) as cluster:
             cluster.start_and_wait()

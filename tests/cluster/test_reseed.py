@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A member that loses an entry takes over the state of the others, while clients write."""
+"""A member that loses an entry is repaired with a snapshot from its peers, while clients write."""
 
 import contextlib
 import glob

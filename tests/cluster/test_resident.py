@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The code of a member stays in memory, whoever else needs that."""
+"""A member's code stays in memory under memory pressure."""
 
 import unittest
 

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A store that nobody looks after: it forgets old versions before it refuses writes, and says in
-time what takes the room."""
+"""An unattended store compacts before it rejects writes, and reports in time what uses its
+quota."""
 
 import time
 import unittest
@@ -59,7 +59,7 @@ class Space(unittest.TestCase):
             self.assertGreater(events(cluster.members[0], "history-shortened")[0]["revision"],
                                2 ** 50)
 
-    def test_what_takes_the_room_is_named_before_it_is_full(self):
+    def test_the_largest_consumers_are_logged_before_the_quota_is_reached(self):
         with Cluster("space-near", size=1, options=OPTIONS) as cluster:
             cluster.start_and_wait()
             member = cluster.members[0]

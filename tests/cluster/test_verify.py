@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""kvd verify on the data directory of a stopped member: sound ones, and one of each kind of
-damage, none of which it changes."""
+"""kvd verify on the data directory of a stopped member: intact, and with each kind of corruption.
+It never modifies the directory."""
 
 import glob
 import os
@@ -92,22 +92,22 @@ class Verify(unittest.TestCase):
         self.assertEqual(stamps(folder), before, "it changed a file")
 
     def damaged(self, name):
-        """A copy to be damaged, its database and its first segment."""
+        """A copy to corrupt, with its database and its first segment."""
         folder = os.path.join(self.cluster.folder, name)
         shutil.copytree(self.stopped, folder)
         self.addCleanup(shutil.rmtree, folder)
         return (folder, glob.glob(folder + "/state-*.db")[0],
                 sorted(glob.glob(folder + "/log/*.log"))[0])
 
-    def test_a_member_that_was_stopped_or_killed_is_sound(self):
+    def test_a_stopped_or_killed_member_is_intact(self):
         for folder in (self.stopped, self.killed):
             self.check(folder, SOUND, "database +ok", "log +ok", "together +ok")
 
-    def test_a_running_member_is_left_alone(self):
+    def test_a_running_member_is_not_verified(self):
         self.assertEqual(self.in_use[0], IMPOSSIBLE)
         self.assertIn("in use", self.in_use[1])
 
-    def test_what_is_no_data_directory_is_refused(self):
+    def test_another_directory_is_rejected(self):
         self.check(self.cluster.folder, IMPOSSIBLE, "not a kvd data directory")
 
     def test_a_value_that_changed(self):
@@ -117,12 +117,12 @@ class Verify(unittest.TestCase):
         self.check(folder, DAMAGED, r'database +DAMAGED .*row \d+ \(key "k\d+", revision \d+\)',
                    "log +ok")
 
-    def test_a_row_that_is_gone(self):
+    def test_a_missing_row(self):
         folder, database, _ = self.damaged("row")
         change(database, "DELETE FROM history WHERE seq = (SELECT max(seq) - 9 FROM history)")
         self.check(folder, DAMAGED, r"database +DAMAGED .*rows, expected")
 
-    def test_a_lease_and_a_user_that_are_gone(self):
+    def test_a_missing_lease_and_user(self):
         for table, said in (("lease", "lease changes are missing"),
                             ("auth", "users or roles are miss")):
             with self.subTest(table):
@@ -151,11 +151,11 @@ class Verify(unittest.TestCase):
     def test_the_vote(self):
         folder, _, _ = self.damaged("vote")
         flip(os.path.join(folder, "vote"), 100)
-        self.check(folder, SOUND)  # the other copy is there
+        self.check(folder, SOUND)  # the second slot is intact
         flip(os.path.join(folder, "vote"), 4096 + 100)
         self.check(folder, DAMAGED, "log +DAMAGED .*vote")
 
-    def test_who_the_member_is(self):
+    def test_the_identity_file(self):
         folder, _, _ = self.damaged("identity")
         flip(os.path.join(folder, "IDENTITY"), 30)
         self.check(folder, DAMAGED, "identity +DAMAGED", "database +ok", "log +ok")
@@ -168,7 +168,7 @@ class Verify(unittest.TestCase):
         os.remove(segment)
         self.check(folder, DAMAGED, "log +DAMAGED")
 
-    def test_a_log_of_another_time(self):
+    def test_a_log_that_does_not_match_the_database(self):
         folder, _, _ = self.damaged("older")
         young = Cluster("verify-young", size=1)
         with young:

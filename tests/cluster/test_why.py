@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""kvctl why: what people ask who have lost a lock, answered from what all members noted."""
+"""kvctl why explains a lost lock from the diagnostic journals of all members."""
 
 import json
 import os
@@ -52,7 +52,7 @@ class Why(unittest.TestCase):
         return done.stdout
 
     def lose(self, name):
-        """Its holder is stopped until the lock is gone."""
+        """Suspends the holder until its lock expires."""
         holder = Holder(self.members[:2], name)
         self.addCleanup(holder.close)
         holder.pause()
@@ -82,7 +82,7 @@ class Why(unittest.TestCase):
         self.assertRegex(told, "leadership moved from %s to m" % leader.name)
         self.assertRegex(told, "could not reach %s" % leader.name)
 
-    def test_a_paused_member_says_so(self):
+    def test_a_paused_member_is_reported(self):
         follower = self.cluster.followers()[0]
         holder = Holder([member for member in self.members if member is not follower], "slept")
         self.addCleanup(holder.close)
@@ -94,7 +94,7 @@ class Why(unittest.TestCase):
         eventually("it is told", lambda: re.search(
             "%s or its host was paused for" % follower.name, self.ask("slept")))
 
-    def test_by_force_and_let_go(self):
+    def test_forced_and_voluntary_releases(self):
         holder = Holder(self.members, "forced")
         self.addCleanup(holder.close)
         held = json.loads(kvctl.must(self.members, "why", "forced", "-w", "json"))["held"]
@@ -107,7 +107,7 @@ class Why(unittest.TestCase):
         kvctl.must(self.members, "lock", "calm", "--", "true")
         self.assertRegex(self.ask("calm", code=4), "is free: .* released it at")
 
-    def test_a_key_whose_lease_ended(self):
+    def test_a_key_whose_lease_expired(self):
         lease = kvctl.must(self.members, "lease", "grant", "2").split()[1]
         kvctl.must(self.members, "put", "/services/a", "there", "--lease", lease)
         self.assertIn("/services/a exists", self.ask("/services/a"))
@@ -119,7 +119,7 @@ class Why(unittest.TestCase):
 
 
 class WhyOfEtcd(unittest.TestCase):
-    """Debian's etcd keeps no notes: who has the lock is told all the same."""
+    """Debian's etcd has no diagnostic journal, but the holder is still reported."""
 
     def test_the_holder(self):
         with Cluster("why-etcd", size=1, server=reference_etcd()) as cluster:

@@ -1,4 +1,4 @@
-"""Writers that know how long writes stood still, how long each took, and if it was made once."""
+"""Writers that measure write gaps and latency, and check that each write is applied once."""
 
 import threading
 import time
@@ -12,7 +12,7 @@ PAUSE_SECONDS = 0.002
 
 
 class Writer(threading.Thread):
-    """Writes a key of its own through one member until that fails, then through the next."""
+    """Writes its own key through one member, and fails over to the next."""
 
     def __init__(self, members, number):
         super().__init__(daemon=True)
@@ -23,7 +23,7 @@ class Writer(threading.Thread):
         self.made = 0
         self.failed = 0
         self.answered = []  # when each write was acknowledged
-        self.took = []  # when each write ended, and what it took with what a failure cost
+        self.took = []  # end time and duration of each write, including failover
 
     def run(self):
         while not self.stopping.is_set():
@@ -41,7 +41,7 @@ class Writer(threading.Thread):
             client.close()
 
     def settle(self):
-        """Whether the write that failed was made: the next member knows, once it answers."""
+        """Asks the next member whether the failed write was applied."""
         def version():
             self.at = (self.at + 1) % len(self.clients)
             return (version_of(self.clients[self.at], self.key),)
@@ -50,19 +50,19 @@ class Writer(threading.Thread):
 
 
 def version_of(client, key):
-    """How often it was written."""
+    """How often the key was written."""
     pair = client.get(key)
     return pair.version if pair else 0
 
 
 class Writers:
     def __init__(self, members, count, first=0):
-        """first: what the keys are numbered from, where there are others beside them."""
+        """`first` is the number of the first key, to keep several groups of writers apart."""
         self.all = [Writer(members, first + number) for number in range(count)]
         for writer in self.all:
             writer.start()
 
-    def stood_still(self, since):
+    def longest_gap(self, since):
         """The longest time without an acknowledged write, from then to now."""
         times = [since, time.monotonic()]
         for writer in self.all:
@@ -71,8 +71,8 @@ class Writers:
         return max(later - earlier for earlier, later in zip(times, times[1:]))
 
     def longest(self, since=0):
-        """The longest time that a writer took for a write, with what it did after a failure, and
-        without what the machine did not give (pace.py)."""
+        """The longest duration of a write, including failover and excluding stalls of the machine
+        (pace.py)."""
         return max(took for writer in self.all for at, took in list(writer.took) if at > since)
 
     def failed(self):
@@ -85,7 +85,7 @@ class Writers:
             writer.join()
 
     def miscounted(self, client):
-        """Keys that were written more often than they should, or less."""
+        """The keys that were written too often or too rarely."""
         versions = [(writer, version_of(client, writer.key)) for writer in self.all]
         return ["%s: written %d times instead of %d" % (writer.key.decode(), version, writer.made)
                 for writer, version in versions if version != writer.made]

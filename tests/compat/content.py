@@ -1,19 +1,18 @@
-"""What the data directories among the samples hold: how it came there, by every kind of command
-that the log knows, and what clients see of it.
-"""
+"""The content of the sample data directories: writes it with every kind of Raft command, and
+describes it as clients see it."""
 
 from google.protobuf import text_format
 
 from api import Api
 from client import Failed
 
-LONG = 9000000000  # seconds: the longest TTL there is
+LONG = 9000000000  # seconds: the maximum TTL
 PASSWORD = "sample"
 HOLD = dict(owner="somebody", host="somewhere", pid=7)
-# What depends on when it is asked, and by whom.
+# Fields that depend on the time of the request or on the caller.
 PASSING = ("cluster_id", "member_id", "raft_term", "TTL", "ttl_ms")
 
-# What is asked: a method and the fields of its request.
+# The requests: a method and its fields.
 QUESTIONS = (
     ("etcdserverpb.KV/Range", dict(key=b"\0", range_end=b"\0")),
     ("etcdserverpb.KV/Range", dict(key=b"key/", range_end=b"key0", revision=15)),
@@ -81,7 +80,7 @@ def acquire(api, name, lease, hold, **more):
 def fill_locks(api):
     assert acquire(api, b"lock/one", 1, "first").acquired
     assert acquire(api, b"lock/one", 1, "again").acquired
-    assert not acquire(api, b"lock/one", 2, "waits", wait_ms=1).acquired  # and leaves the line
+    assert not acquire(api, b"lock/one", 2, "waits", wait_ms=1).acquired  # and stops waiting
     for lease in (1, 2):
         assert acquire(api, b"lock/shared", lease, "both", mode="SHARED").acquired
         assert acquire(api, b"lock/slots", lease, "both", mode="SLOTS", slots=2).acquired
@@ -94,7 +93,7 @@ def fill_locks(api):
 
 
 def fill_users(api):
-    """Everything that can be done to them, and at the end auth is on."""
+    """Runs every user and role operation, then enables authentication."""
     def auth(method, **fields):
         api.call("etcdserverpb.Auth/" + method, **fields)
 
@@ -134,7 +133,7 @@ def fill_alarms(endpoint):
 
 
 def fill_on(endpoint, n):
-    """What comes behind that, quickly."""
+    """Further writes, in quick succession."""
     with Api(endpoint) as api:
         token = sign_in(api, "ann")
         for number in range(n):
@@ -151,7 +150,7 @@ def strip(message):
 
 
 def lines_of(reply):
-    """A line for each of its fields, and for each element of a repeated one."""
+    """One line for each field, and for each element of a repeated field."""
     strip(reply)
     for field, value in reply.ListFields():
         for part in value if field.label == field.LABEL_REPEATED else [value]:
@@ -161,7 +160,7 @@ def lines_of(reply):
 
 
 def describe(endpoint):
-    """What clients are told of it, as text."""
+    """The responses that clients receive, as text."""
     lines = []
     with Api(endpoint) as api:
         token = sign_in(api, "root")

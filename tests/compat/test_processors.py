@@ -1,20 +1,20 @@
 #!/usr/bin/python3
-"""Members for different processors are one cluster, and take over each other's data directories.
+"""Members on different CPU architectures form one cluster, and open each other's data directories.
 
-OTHER is a kvd for another processor that this system can start, as tests/deb/arm64 arranges it.
+OTHER is a kvd for another architecture that this system can run; tests/deb/arm64 sets that up.
 Emulated members are slow, so there are few writes.
 """
 
 import os
 import unittest
 
-from versions import Cluster  # puts the modules of other folders within reach
+from versions import Cluster  # imports support
 import report
 from cluster import SERVER
 
 OTHER = os.environ["OTHER"]
-SECONDS = 20  # an answer may take
-SIZES = (1, 100, 40000)  # bytes of values; the last one goes through several frames
+SECONDS = 20  # the timeout of a call
+SIZES = (1, 100, 40000)  # value sizes in bytes; the last one spans several frames
 
 
 class Processors(unittest.TestCase):
@@ -23,7 +23,7 @@ class Processors(unittest.TestCase):
         self.written = {}
 
     def work(self):
-        """Writes through each member, and reads all that was ever written through the next."""
+        """Writes through each member, and reads all earlier writes through the next."""
         members = self.cluster.members
         for member in members:
             for size in SIZES:

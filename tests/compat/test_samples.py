@@ -1,9 +1,7 @@
 #!/usr/bin/python3
-"""Data directories that released versions left, stopped in good order and killed: this version
-goes on with them, and tells clients what that one told them. tests/compat/make-samples made them.
-The same holds for their backups and archived logs, once this version has restored them,
-and for their dump files.
-"""
+"""This version opens the data directories of released versions, after a clean stop or a kill, and
+returns the same responses. So it does after restoring their backups and archived logs, and after
+loading their dump files. tests/compat/make-samples creates the samples."""
 
 import os
 import re
@@ -31,7 +29,7 @@ class Samples(unittest.TestCase):
                              file.read().splitlines())
         content.fill_on(member.endpoint, 1)
 
-    def test_clients_are_told_what_they_were_told(self):
+    def test_clients_get_the_same_responses(self):
         for commit in released():
             for name in ("clean", "killed"):
                 path = os.path.join(SAMPLES, commit, name)

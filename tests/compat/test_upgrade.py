@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""A running cluster goes from a released version to this one, and back, one member at a time.
+"""A rolling upgrade from a released version to this one, and a rolling downgrade.
 
-Meanwhile clients read and write through all members, keep leases, take locks and watch, and write
-down what they are told (tests/chaos/workload.c). After each pass all members must have the same
-state; at the end every answer must fit one history: no acknowledged write is lost or made twice,
-no event is missed, no lock or lease ends early. RELEASED is the tree of the released version.
+Meanwhile clients read and write through all members, renew leases, acquire locks and watch, and
+record the responses (tests/chaos/workload.c). After each pass all members must have the same state.
+At the end all responses must fit one history: no acknowledged write is lost or applied twice, no
+event is missed, and no lock or lease expires early. RELEASED is the tree of the released
+version.
 """
 
 import argparse
@@ -15,7 +16,7 @@ import subprocess
 import time
 import unittest
 
-from versions import BEFORE_VERSION_6, FIRST_RELEASE, VersionedCluster  # extends the module path
+from versions import BEFORE_VERSION_6, FIRST_RELEASE, VersionedCluster  # imports support
 import content6
 import report
 from client import Refused
@@ -29,10 +30,10 @@ HAS_VERSION_6 = os.path.basename(os.path.normpath(RELEASED)) not in BEFORE_VERSI
 SEED = int(os.environ.get("SEED", str(int(time.time()))))
 PROGRAMS = argparse.Namespace(workload=os.path.join(ROOT, "build/rel/chaos/workload"),
                               verify=os.path.join(ROOT, "build/rel/chaos/verify"))
-RATE = 3000    # operations on keys a second
-CLIENTS = 32   # that work on keys, beside those of leases, locks and watches
+RATE = 3000    # key operations per second
+CLIENTS = 32   # for key operations; leases, locks and watches have their own
 REPORT_MS = 20
-ADMIN = "root:chaos"  # as tests/chaos/clients/users.c makes it
+ADMIN = "root:chaos"  # created by tests/chaos/clients/users.c
 WRITES = 100   # acknowledged between two replacements
 WRITES_SECONDS = 15
 
@@ -53,7 +54,7 @@ class Upgrade(unittest.TestCase):
         return cluster, crew
 
     def replace_all(self, cluster, crew, server, end):
-        """Each member goes on with another program, in any order."""
+        """Restarts each member with another binary, in random order."""
         gaps = []
         for member in self.random.sample(cluster.members, len(cluster.members)):
             crew.take_gap()

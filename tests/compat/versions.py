@@ -1,5 +1,5 @@
-"""Members of several versions, asked by pages only where clients may have to say who they are;
-and the one whose data directories are among the samples, wherever it is started."""
+"""Members of several versions, which are probed only over HTTP because authentication may be
+enabled, and the member that runs on the sample data directories."""
 
 import os
 import subprocess
@@ -76,7 +76,7 @@ class SampledCluster(VersionedCluster):
         super().__init__(test_name, size=1, options=SAMPLED_OPTIONS, server=server)
 
     def pack(self, name):
-        """The zeros that files are filled with ahead become holes."""
+        """Preallocated zeros are stored as holes."""
         path = os.path.join(self.folder, name)
         subprocess.run(["cp", "-a", "--sparse=always", self.members[0].data_dir, path], check=True)
         subprocess.run(["tar", "--sparse", "--sort=name", "--owner=0", "--group=0",

@@ -52,7 +52,7 @@ def run(*command, **more):
 # ---- commands ----
 
 def blocks(text):
-    """Pairs of what is run and what it is said to print, or None."""
+    """Pairs of a command block and its documented output, or None."""
     found = FENCE.findall(text)
     for i, (language, body) in enumerate(found):
         if language == "sh" or language == "sh slow" and SLOW:
@@ -71,7 +71,8 @@ def lines(text):
 
 
 def run_blocks(text, environment, folder):
-    """Runs the blocks of a page in one shell: what each is, is said to print, and prints."""
+    """Runs the blocks of a page in one shell; returns each with its documented and actual
+    output."""
     pairs = list(blocks(text))
     script = "".join("echo '%s'\n%s\n" % (MARK % i, body) for i, (body, _) in enumerate(pairs))
     ended = subprocess.run(["bash", "-c", script], cwd=folder, env=environment, text=True,
@@ -82,7 +83,7 @@ def run_blocks(text, environment, folder):
         yield body, told, ended.stdout.partition(MARK % i + "\n")[2].partition(MARK % (i + 1))[0]
 
 
-def told_wrong(text, environment, folder):
+def mismatches(text, environment, folder):
     wrong = []
     for body, told, printed in run_blocks(text, environment, folder):
         if told is None and re.search(r"^Error: |: command not found$", printed, re.MULTILINE) or \
@@ -92,11 +93,11 @@ def told_wrong(text, environment, folder):
 
 
 class Commands(unittest.TestCase):
-    """In a folder where deploy/cluster finds the ports of our members instead of its own."""
+    """Runs in a directory where deploy/cluster finds the ports of the test's members."""
 
     maxDiff = None
 
-    def told_wrong(self, text):
+    def mismatches(self, text):
         with cluster.Cluster("docs") as members:
             members.start_and_wait()
             with open(os.path.join(members.folder, "ports"), "w", encoding="ascii") as file:
@@ -105,19 +106,19 @@ class Commands(unittest.TestCase):
             environment = dict(
                 cluster.environment(), KVD_DIR=members.folder, TMPDIR=members.folder,
                 KVCTL_ENDPOINTS=",".join(one.endpoint for one in members.members))
-            return told_wrong(text, environment, ROOT)
+            return mismatches(text, environment, ROOT)
 
     def test_readme(self):
-        """Our members stand for those of deploy/up, which tests/bare tries on bare systems."""
+        """The test's members replace those of deploy/up, which tests/bare runs on bare systems."""
         text = re.sub(r"^(apt-get|git clone|cd|\./deploy/up|make down)\b.*\n", "",
                       page("README.md"), flags=re.MULTILINE)
         self.assertIn("build/kvctl get greeting", text)
         self.assertNotIn("apt-get", "".join(body for body, _ in blocks(text)))
-        self.assertEqual(self.told_wrong(text), "")
+        self.assertEqual(self.mismatches(text), "")
 
     @unittest.skipUnless(SLOW and os.path.exists(os.path.join(ROOT, ".git")), "only in make soak")
     def test_quick_start(self):
-        """As it stands there: from a clone to the first key."""
+        """Exactly as documented, from a clone to the first key."""
         folder = os.path.join(cluster.WORK, "docs-clone")
         shutil.rmtree(folder, ignore_errors=True)
         os.makedirs(folder)
@@ -138,37 +139,37 @@ class Commands(unittest.TestCase):
     def test_tour(self):
         text = re.sub(r"^\./deploy/up\b.*\n", "", page("docs/tutorial.md"), flags=re.MULTILINE)
         self.assertGreater(len(list(blocks(text))), 10)
-        self.assertEqual(self.told_wrong(text), "")
+        self.assertEqual(self.mismatches(text), "")
 
     def test_history(self):
-        self.assertEqual(self.told_wrong(IN_A_FOLDER + page("docs/history.md")), "")
+        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/history.md")), "")
 
     def test_sharing(self):
-        self.assertEqual(self.told_wrong(IN_A_FOLDER + page("docs/sharing.md")), "")
+        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/sharing.md")), "")
 
     def test_everyday(self):
-        self.assertEqual(self.told_wrong(IN_A_FOLDER + page("docs/everyday.md")), "")
+        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/everyday.md")), "")
 
     def test_json(self):
-        self.assertEqual(self.told_wrong(page("docs/json-gateway.md")), "")
+        self.assertEqual(self.mismatches(page("docs/json-gateway.md")), "")
 
     @unittest.skipUnless(SLOW, "only in make soak")
     def test_configuration(self):
-        self.assertEqual(self.told_wrong(IN_A_FOLDER + page("docs/configuration.md")), "")
+        self.assertEqual(self.mismatches(IN_A_FOLDER + page("docs/configuration.md")), "")
 
-    def test_a_wrong_promise_is_found(self):
+    def test_wrong_documented_output_is_detected(self):
         text = "```sh\necho 8080; echo exit code 4\n```\n```text\n%s\nexit code %d\n```\n"
-        self.assertEqual(told_wrong(text % ("8080", 4), None, ROOT), "")
-        self.assertNotEqual(told_wrong(text % ("9090", 4), None, ROOT), "")
-        self.assertNotEqual(told_wrong(text % ("8080", 5), None, ROOT), "")
+        self.assertEqual(mismatches(text % ("8080", 4), None, ROOT), "")
+        self.assertNotEqual(mismatches(text % ("9090", 4), None, ROOT), "")
+        self.assertNotEqual(mismatches(text % ("8080", 5), None, ROOT), "")
         text = "```sh\necho 2 keys at revision 7\n```\n```text\n%d keys at revision 9\n```\n"
-        self.assertEqual(told_wrong(text % 2, None, ROOT), "")
-        self.assertNotEqual(told_wrong(text % 3, None, ROOT), "")
-        self.assertNotEqual(told_wrong("```sh\nno-such-program\n```\n", None, ROOT), "")
+        self.assertEqual(mismatches(text % 2, None, ROOT), "")
+        self.assertNotEqual(mismatches(text % 3, None, ROOT), "")
+        self.assertNotEqual(mismatches("```sh\nno-such-program\n```\n", None, ROOT), "")
 
 
 class Install(unittest.TestCase):
-    """What of docs/install.md needs no machines; tests/deb/page has some, and does all of it."""
+    """The parts of docs/install.md that need no machines; tests/deb/page runs all of it."""
 
     def part(self, *numbers):
         text = page("docs/install.md")
@@ -205,7 +206,7 @@ class Install(unittest.TestCase):
                 KVCTL_ENDPOINTS=member.client_url, KVCTL_CACERT="certs/ca.crt",
                 KVCTL_CERT="certs/root.crt", KVCTL_KEY="certs/root.key")
             os.rename(members.pki, os.path.join(members.folder, "certs"))
-            self.assertEqual(told_wrong(text, environment, members.folder), "")
+            self.assertEqual(mismatches(text, environment, members.folder), "")
             self.assertTrue(os.path.getsize(os.path.join(members.folder, "anna.p12")))
             for name, answer in (("app", "OK"), ("anna", "permission denied")):
                 told = run("bash", "-c", "kvctl put /app/a b 2>&1", cwd=members.folder, env=dict(
@@ -250,14 +251,14 @@ def exit_codes():
 
 
 def events():
-    """Name and level of the log lines that the sources of the daemon have."""
+    """Name and level of each log event in the daemon's sources."""
     call = re.compile(
         r'\b(?:log_(debug|info|warn|error)\(|log_write(?:_always)?\((.*?),|(peer_say)\(.*?,)\s*'
         r'(?:\w+ \? )?"([a-z0-9-]+)"(?: : "([a-z0-9-]+)")?,', re.DOTALL)
     found = set()
     for folder in ("node", "kv", "raftlog", "proto"):
         for path in glob.glob(os.path.join(ROOT, folder, "**", "*.c"), recursive=True):
-            if path.endswith("failpoint.c"):  # not in what ships
+            if path.endswith("failpoint.c"):  # not in release builds
                 continue
             with open(path, encoding="utf-8") as file:
                 text = file.read()
@@ -269,7 +270,7 @@ def events():
 
 
 class Tables(unittest.TestCase):
-    """Both ways: nothing is missing, nothing is there that the programs do not have."""
+    """The tables and the programs list the same items."""
 
     maxDiff = None
 
@@ -318,7 +319,7 @@ class Generated(unittest.TestCase):
 # ---- links and names ----
 
 def anchors(text):
-    """As GitHub makes them of headings."""
+    """The anchors that GitHub generates from the headings."""
     text = FENCE.sub("", text)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
             for heading in re.findall(r"^#+ (.*)$", text, re.MULTILINE)}
@@ -345,7 +346,7 @@ def dead_links(path):
 
 
 def pages():
-    """All of them; build/ has copies of other versions."""
+    """All pages except those in build/, which has copies of other versions."""
     found = glob.glob(os.path.join(ROOT, "*.md"))
     for folder in os.listdir(ROOT):
         if folder != "build":
@@ -368,12 +369,12 @@ def sources():
 
 
 class Names(unittest.TestCase):
-    def test_each_link_leads_somewhere(self):
+    def test_each_link_resolves(self):
         self.assertGreater(len(pages()), 10)
         self.assertEqual([link for path in pages() for link in dead_links(path)], [])
 
     def test_the_changes_are_those_of_this_version(self):
-        """What is not released yet may stand above them."""
+        """A section of unreleased changes may come first."""
         version = re.search(r"^VERSION := (.*)$", page("Makefile"), re.MULTILINE)[1]
         told = re.findall(r"^## (\d\S*) - \d{4}-\d\d-\d\d$", page("CHANGELOG.md"), re.MULTILINE)
         self.assertEqual(told[0], version)

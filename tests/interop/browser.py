@@ -1,17 +1,17 @@
-"""Debian's Chromium without a screen, as the tests of the console use it."""
+"""Debian's Chromium in headless mode, for the console tests."""
 
 import os
 import shutil
 import subprocess
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-# It shall ask nobody but the members.
+# The browser must contact only the members.
 FLAGS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
          "--disable-background-networking", "--disable-component-update", "--disable-sync")
 
 
 class Keys:
-    """As the protocol of web drivers has them."""
+    """Key codes of the WebDriver protocol."""
     ESCAPE = "\ue00c"
     ENTER = "\ue007"
     ARROW_LEFT = "\ue012"
@@ -21,7 +21,7 @@ class Keys:
 
 
 def fetch():
-    """Installs it where it is missing."""
+    """Installs the browser if it is missing."""
     subprocess.run([os.path.join(ROOT, "deploy/deps"), "browser"], check=True)
 
 

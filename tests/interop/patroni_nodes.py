@@ -1,7 +1,7 @@
-"""PostgreSQL nodes under Patroni, of Debian's packages, and a client that goes on writing.
+"""PostgreSQL nodes under Patroni, from Debian's packages, and a client that writes continuously.
 
-The packages are unpacked and not installed, since they would start services. PostgreSQL refuses
-to run as root; its nodes are then those of the user nobody.
+The packages are unpacked, not installed, because they would start services. PostgreSQL refuses to
+run as root, so under root the nodes run as the user nobody.
 """
 
 import glob
@@ -17,16 +17,16 @@ import time
 import ports
 from cluster import WRAPPER, eventually
 
-SCOPE = "orders"  # Patroni's name for the nodes that belong together
+SCOPE = "orders"  # Patroni's cluster name
 PASSWORD = "only-on-loopback"
-LEASE_SECONDS = 20  # of the primary: the least that Patroni takes
+LEASE_SECONDS = 20  # the primary's TTL: Patroni's minimum
 LIMIT_SECONDS = 60  # of a command
-ANSWER_SECONDS = 5  # of a query, then the client tries the next one
+ANSWER_SECONDS = 5  # per query; then the client tries the next node
 PAUSE_SECONDS = 0.05
 AS_NOBODY = ["setpriv", "--reuid", "nobody", "--regid", "nogroup", "--clear-groups"]
 
-# PostgreSQL leaves Patroni's session and outlives it. This waits for the end of the test, however
-# that comes, and then ends what still runs on the data in $1.
+# PostgreSQL leaves Patroni's session and outlives it. This waits until the test exits for any
+# reason, and then kills the processes that still use the data in $1.
 KEEPER = """
 cat
 pid=$(head -n 1 "$1/postmaster.pid") && grep -qaF -- "$1" "/proc/$pid/cmdline" || exit 0
@@ -36,7 +36,7 @@ timeout 20 tail --pid="$pid" -f /dev/null
 
 
 def unpack():
-    """The folder with Patroni and the release of PostgreSQL that this Debian has."""
+    """The directory with Patroni and this Debian release's PostgreSQL."""
     shown = subprocess.run(["apt-cache", "depends", "postgresql"], check=True, text=True,
                            stdout=subprocess.PIPE, timeout=LIMIT_SECONDS).stdout
     version = re.search(r"Depends: postgresql-(\d+)", shown).group(1)
@@ -48,12 +48,12 @@ def unpack():
 
 
 class Programs:
-    """What was unpacked, run as a user that PostgreSQL accepts."""
+    """The unpacked programs, run as a user that PostgreSQL accepts."""
 
     def __init__(self, folder):
         self.folder = folder
         self.postgresql, = glob.glob(os.path.join(folder, "lib/postgresql/*/bin"))
-        # Nothing of ours: PATRONI_... and PG... would go before the configuration.
+        # No inherited variables: PATRONI_... and PG... would override the configuration.
         self.environment = {
             "PATH": os.environ["PATH"], "LC_ALL": "C.UTF-8",
             "PYTHONPATH": os.path.join(folder, "lib/python3/dist-packages"),
@@ -72,8 +72,8 @@ class Programs:
 
 
 class Node:
-    """One PostgreSQL with its Patroni, whose section "etcd3" is store. Their log stays beside those
-    of the members."""
+    """One PostgreSQL with its Patroni, whose "etcd3" section is `store`. Their log is beside the
+    members' logs."""
 
     def __init__(self, name, folder, programs, store):
         self.name = name
@@ -115,7 +115,7 @@ class Node:
                     "superuser": {"username": "postgres", "password": PASSWORD},
                     "replication": {"username": "replicator", "password": PASSWORD},
                 },
-                # The path of our folder may be too long for a socket.
+                # The test's directory may be too long for a socket path.
                 "parameters": {"unix_socket_directories": "/tmp", "shared_buffers": "16MB"},
                 "pg_hba": ["host all all 127.0.0.1/32 scram-sha-256",
                            "host replication replicator 127.0.0.1/32 scram-sha-256"],
@@ -134,7 +134,7 @@ class Node:
                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
 
     def kill(self):
-        """SIGKILL for Patroni and PostgreSQL, as when the machine is gone."""
+        """Kills Patroni and PostgreSQL, as a machine failure would."""
         with open(os.path.join(self.data_dir, "postmaster.pid"), encoding="ascii") as file:
             postmaster = int(file.readline())
         self.process.kill()
@@ -155,7 +155,7 @@ class Node:
 
 
 def query(nodes, statement):
-    """What the primary among the nodes answers, one row a line."""
+    """The primary's result, one row per line."""
     where = "host=%s port=%s user=postgres password=%s dbname=postgres connect_timeout=2 " \
             "target_session_attrs=read-write" % (
                 ",".join("127.0.0.1" for _ in nodes), ",".join(str(node.port) for node in nodes),
@@ -167,7 +167,7 @@ def query(nodes, statement):
 
 
 class Writer:
-    """Adds a row after the other, and knows which ones PostgreSQL has acknowledged."""
+    """Inserts rows in sequence, and records those that PostgreSQL acknowledged."""
 
     def __init__(self, nodes):
         self.nodes = nodes
@@ -186,7 +186,7 @@ class Writer:
             try:
                 query(self.nodes, "insert into ledger values (%d)" % number)
             except (AssertionError, subprocess.TimeoutExpired):
-                continue  # the row may be there, or not
+                continue  # the outcome is unknown
             self.acknowledged.append(number)
             self.last_began = began
 
@@ -197,7 +197,7 @@ class Writer:
         return time.monotonic() - now
 
     def lost(self):
-        """Rows that were acknowledged and are not there."""
+        """Acknowledged rows that are missing."""
         acknowledged = set(self.acknowledged)
         return acknowledged - {int(row) for row in query(self.nodes, "select number from ledger")}
 

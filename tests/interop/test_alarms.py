@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Alarms that somebody raises by hand, and what they forbid, against kvd and Debian's etcd."""
+"""Manually raised alarms and the calls that they block, compared between kvd and Debian's etcd."""
 
 import json
 
@@ -13,7 +13,7 @@ LEASE = "etcdserverpb.Lease/"
 
 
 def alarm(side, action, member=0, kind="NONE"):
-    """etcd 3.4 tells no header."""
+    """etcd 3.4 returns no header."""
     reply = side.api.call(ALARM, action=action, memberID=member, alarm=kind)
     side.note(action, sorted((one.memberID, one.alarm) for one in reply.alarms))
 
@@ -23,7 +23,7 @@ def operation(name, **fields):
 
 
 def everything(side, lease):
-    """One call of each kind; a put inside of a txn in a txn goes past etcd's alarm."""
+    """One call of each kind. A put in a nested transaction bypasses etcd's alarm."""
     side.call(KV + "Put", key=b"k", value=b"new")
     side.call(KV + "Range", key=b"k")
     side.call(KV + "Range", key=b"k", serializable=True)
@@ -83,7 +83,7 @@ class Alarms(PairTest):
                                           ("DEACTIVATE", recorded), ("GET", [])],
                              "kvd" if side.ours else "etcd " + version)
 
-    def test_one_of_two_is_ended(self):
+    def test_one_of_two_alarms_is_cleared(self):
         def scenario(side):
             alarm(side, "ACTIVATE", 0, "NOSPACE")
             alarm(side, "ACTIVATE", 9, "NOSPACE")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The console in a real browser, used as people do: with eyes and keyboard."""
+"""The console in a real browser, checked by its visible text and operated by keyboard."""
 
 import json
 import os
@@ -21,7 +21,7 @@ from rest import Rest, b64
 HOSTILE = "/names/größe <img src=x onerror=document.title=1> \u202e.txt"
 MANY = 12000
 SECONDS = 30
-# What the console itself asks for, or the browser says when a member is gone.
+# Errors from the console's own requests, or from an unreachable member.
 HARMLESS = ("net::ERR_CONNECTION_REFUSED", "net::ERR_CONNECTION_RESET", "net::ERR_INCOMPLETE",
             "net::ERR_EMPTY_RESPONSE", "net::ERR_SOCKET_NOT_CONNECTED")
 
@@ -29,7 +29,7 @@ fetches = unittest.skipUnless(os.environ.get("LONG"), "for make interop: fetches
 
 
 class Page:
-    """What a person sees of the console, and does with it."""
+    """The visible content of the console, and user actions on it."""
 
     def __init__(self, **size):
         self.browser = browser.start(**size)
@@ -48,12 +48,12 @@ class Page:
             "return document.querySelector(arguments[0]).innerText", of)
 
     def sees(self, *texts, seconds=SECONDS):
-        def all_there():
+        def has_all():
             text = self.text()
             return all(one in text for one in texts)
 
         try:
-            eventually("the page shows %s" % (texts,), all_there, seconds)
+            eventually("the page shows %s" % (texts,), has_all, seconds)
         except AssertionError as error:
             raise AssertionError("%s; it shows: %s" % (error, self.text())) from None
 
@@ -61,7 +61,7 @@ class Page:
         eventually("%s is gone from %s" % (text, of), lambda: text not in self.text(of), SECONDS)
 
     def press(self, *keys):
-        """To where the focus is."""
+        """Sends keys to the focused element."""
         for key in keys:
             self.browser.switch_to.active_element.send_keys(key)
 
@@ -69,7 +69,7 @@ class Page:
         return self.browser.execute_script(
             "return document.querySelectorAll(arguments[0]).length", selector)
 
-    def complaints(self):
+    def browser_errors(self):
         told = [entry["message"] for entry in self.browser.get_log("browser")
                 if entry["level"] == "SEVERE"]
         return [text for text in told if not any(one in text for one in HARMLESS)]
@@ -106,9 +106,9 @@ class Console(unittest.TestCase):
     def setUp(self):
         self.page = Page()
         self.addCleanup(self.page.browser.quit)
-        self.addCleanup(lambda: self.assertEqual(self.page.complaints(), []))
+        self.addCleanup(lambda: self.assertEqual(self.page.browser_errors(), []))
 
-    def test_one_look_tells_who_leads_and_who_is_missing(self):
+    def test_overview_shows_the_leader_and_missing_members(self):
         leader = self.cluster.leader()
         self.page.open(self.member)
         self.page.sees(leader.name + " is leader", "3 of 3 members", "/shop/mode.json")
@@ -162,7 +162,7 @@ class Console(unittest.TestCase):
         self.page.open(self.member, "keys//names/%FF%00")
         self.page.sees("Binary value", "00 01 02 03")
 
-    def test_of_many_keys_only_what_is_open_is_read(self):
+    def test_of_many_keys_only_the_expanded_ones_are_read(self):
         with Rest(self.member) as rest:
             for start in range(0, MANY, 100):
                 puts = [{"request_put": {"key": b64("/many/%05d" % i), "value": b64("v")}}
@@ -177,7 +177,7 @@ class Console(unittest.TestCase):
         self.page.sees("Show more", "00199")
         self.assertLess(self.page.count("[role=treeitem]"), 300)
 
-    def test_who_holds_a_lock_and_who_waits(self):
+    def test_waiters_and_the_holder_of_a_lock_are_shown(self):
         ended = []
         for place in ("deploy", "waiter 1"):
             process = subprocess.Popen(kvctl.command(
@@ -206,7 +206,7 @@ class Console(unittest.TestCase):
         self.page.open(self.member, "releases//app/releases/v1")
         self.page.sees("v1 compared with v0", "a.conf", "port = 80", "port = 443")
 
-    def test_it_fits_a_telephone(self):
+    def test_it_fits_a_phone_screen(self):
         browser.resize(self.page.browser, 360, 740)
         for view in ("", "keys", "keys//shop/mode.json", "locks", "releases"):
             self.page.open(self.member, view)
@@ -215,7 +215,7 @@ class Console(unittest.TestCase):
                 "return document.documentElement.scrollWidth > innerWidth")
             self.assertFalse(wide, view)
 
-    def test_a_member_that_goes_away_is_told(self):
+    def test_an_unreachable_member_is_reported(self):
         other = next(one for one in self.cluster.followers() if one is not self.member)
         self.page.open(other)
         self.page.sees("3 of 3 members")
@@ -466,7 +466,7 @@ class Fleet(unittest.TestCase):
         eventually("all releases are listed in order",
                    lambda: self.names(".releases tbody tr") == [one["id"] for one in listed],
                    SECONDS)
-        self.assertEqual((len(listed), self.page.complaints()), (RELEASES, []))
+        self.assertEqual((len(listed), self.page.browser_errors()), (RELEASES, []))
 
     def test_the_difference_is_that_of_kvctl_and_secrets_are_masked(self):
         self.open("releases/%s/releases/live" % BIG, "61 files changed", "Showing 50 of 61 files")
@@ -508,7 +508,7 @@ class Fleet(unittest.TestCase):
 
 @fetches
 class Users(unittest.TestCase):
-    def test_each_sees_what_he_may_read_and_as_long_as_that(self):
+    def test_users_see_only_what_they_may_currently_read(self):
         browser.fetch()
         with Cluster("console-users", size=1, options={"--bcrypt-cost": "4"}) as cluster, \
                 Page() as page, Rest(cluster.start_and_wait().members[0]) as rest:

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""The programs under examples/ do what they say: one member, kvctl as the other side.
+"""Runs the programs under examples/ against one member, with kvctl as the competing client.
 
-LANGUAGES names those that are tried. Those of Go and Java fetch etcd's clients first, which
-takes a network and a minute: make interop.
+LANGUAGES selects the examples. Those in Go and Java first download etcd's clients, which needs a
+network and about a minute: make interop.
 """
 
 import os
@@ -26,7 +26,7 @@ BUILT = os.path.join(ROOT, "build", "examples")
 
 
 def build(language, *commands):
-    """A copy of the sources, made into programs there."""
+    """Builds the programs in a copy of the sources."""
     if language not in LANGUAGES:
         raise unittest.SkipTest("only with make interop")
     folder = os.path.join(BUILT, language)
@@ -55,7 +55,7 @@ def finish(running, text):
 
 
 class Examples:
-    """The tests; the classes below say how a program is called."""
+    """The tests; each subclass defines how to run a program."""
 
     def setUp(self):
         self.cluster = Cluster("examples", size=1)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Requests in JSON against kvd and against Debian's etcd: the same answers."""
+"""JSON requests get the same responses from kvd and from Debian's etcd."""
 
 import json
 
@@ -8,14 +8,14 @@ import report
 from pair import PairTest
 from rest import Rest, b64
 
-# As its newer versions, kvd says 400 where etcd 3.4 says 412.
+# Like newer etcd versions, kvd returns 400 where etcd 3.4 returns 412.
 STATUS = {412: 400}
 OWN = ("cluster_id", "member_id", "raft_term")
 KEY, OTHER = b64("foo"), b64("fop")
 PUT = {"key": KEY, "value": b64("bar")}
 GET = {"key": KEY}
 
-# Path, body: in their order, from an empty store.
+# Path and body, sent in this order to an empty store.
 CALLS = (
     ("kv/put", PUT),
     ("kv/put", dict(PUT, prev_kv=True)),
@@ -66,13 +66,13 @@ CALLS = (
     ("auth/role/delete", {"role": "r"}),
     ("auth/user/get", {"name": "nobody"}),
 )
-# What is wrong is said in words of one's own.
+# The error messages of these may differ.
 WRONG = ("[]", "{", '{"limit":1.5}', '{"limit":"x"}', '{"key":"!"}', '{"key":5}',
          '{"sort_order":"UP"}')
 
 
 def plain(value):
-    """Without what names a server."""
+    """Removes the fields that identify a server."""
     if isinstance(value, dict):
         return {name: plain(one) for name, one in value.items() if name not in OWN}
     return [plain(one) for one in value] if isinstance(value, list) else value
@@ -96,7 +96,7 @@ class JsonGateway(PairTest):
 
         self.same(scenario)
 
-    def test_what_is_wrong_is_refused_with_the_same_codes(self):
+    def test_invalid_requests_are_rejected_with_the_same_codes(self):
         def scenario(side):
             with Rest(side.member) as rest:
                 for body in WRONG:
@@ -106,7 +106,7 @@ class JsonGateway(PairTest):
 
         self.same(scenario)
 
-    def test_a_watch_tells_what_happens(self):
+    def test_a_watch_returns_the_same_events(self):
         def scenario(side):
             with Rest(side.member) as rest, Rest(side.member) as writer:
                 watch = rest.open("watch", {"create_request": dict(GET, prev_kv=True)})

@@ -7,7 +7,7 @@ import etcdctl
 import report
 from cluster import Cluster, eventually
 
-NOWHERE = "--peer-urls=http://127.0.0.1:1"  # where the new member would be; it never starts
+NOWHERE = "--peer-urls=http://127.0.0.1:1"  # the URL of a new member that never starts
 NOT_READY = b"can only promote a learner member which is in sync with leader"
 
 
@@ -18,12 +18,12 @@ class Members(unittest.TestCase):
         return answer.out.decode()
 
     def ids(self, member):
-        """By name; one that has not started has none."""
+        """Member IDs by name; a member that has not started has no name."""
         rows = [line.split(", ") for line in self.run_on(member, "member", "list").splitlines()]
         return {row[2]: row[0] for row in rows}
 
     def add_once_healthy(self, member, *options):
-        """A cluster that has been whole for less than 5 s is not changed."""
+        """A cluster rejects changes until it has been healthy for 5 s."""
         def is_added():
             answer = etcdctl.run(member.endpoint, ["member", "add", "x", NOWHERE] + list(options))
             if answer.code != 0:

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """kvctl mirror from Debian's etcd to kvd and back, while both are in use.
 
-With SECONDS more than 0 the sides are also written to and killed for so long.
+If MIRROR_SECONDS is above 0, both sides are also written to and killed for that long.
 """
 
 import contextlib
@@ -34,7 +34,7 @@ LEASE = "etcdserverpb.Lease/"
 
 
 class Side:
-    """One cluster of one member, and calls to it."""
+    """A cluster of one member, with a client."""
 
     def __init__(self, name, server, options=None):
         self.cluster = Cluster(name, size=1, server=server, options=options)
@@ -84,7 +84,7 @@ class Side:
 
 
 class Holder:
-    """A program with a lock. Use it in a with statement, behind which it is gone."""
+    """A lock holder. Use it in a with statement."""
 
     def __init__(self, side, ttl):
         self.lease = side.grant(ttl)
@@ -109,7 +109,7 @@ class Holder:
 
 
 class Writers:
-    """Some that put, delete, and hold locks for short. Use it in a with statement."""
+    """Clients that put, delete and briefly hold locks. Use it in a with statement."""
 
     def __init__(self, side, number=4):
         self.side = side
@@ -187,7 +187,7 @@ class Switch:
 
 
 class Mirror:
-    """A kvctl mirror that runs. Use it in a with statement."""
+    """A running kvctl mirror. Use it in a with statement."""
 
     def __init__(self, source, target, *more):
         self.ends = source, target
@@ -201,7 +201,7 @@ class Mirror:
         return command.split() + ["--from", self.ends[0].member.client_url, *more]
 
     def run(self, command, *more):
-        """Another command of kvctl with the same sides."""
+        """Runs another kvctl command with the same source and target."""
         return kvctl.run([self.ends[1].member], *self.words(command, more))
 
     def __enter__(self):
@@ -243,20 +243,20 @@ class FromEtcd(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr + done.stdout + mirror.log())
         return done.stdout
 
-    def test_what_is_copied_and_followed(self):
+    def test_initial_copy_and_later_changes(self):
         source, target = self.sides
         rows = {b"\0\xff\n": b"binary", b"empty": b"", b"large": os.urandom(1400000),
                 b"_kvx": b"not ours"}
         for key, value in rows.items():
             source.put(key, value)
-        # Who waits for a lock came in another order than that of their keys.
+        # The lock's waiters are queued in a different order than their keys sort.
         line = [source.grant(60, lease) for lease in (0x300, 0x100, 0x200)]
         for lease in line:
             source.put(b"lock/%x" % lease, b"", lease)
         with Mirror(source, target) as mirror:
             mirror.wait_equal()
             self.assertEqual(self.line(target), [b"lock/%x" % lease for lease in line])
-            # One revision arrives as one.
+            # Each revision is copied atomically.
             source.puts([(b"all/%d" % i, b"%d" % i) for i in range(128)])
             source.puts([(b"more/%d" % i, b"%d" % i) for i in range(700)])
             source.put(b"largest", os.urandom(REQUEST_MAX - 100))
@@ -284,7 +284,7 @@ class FromEtcd(unittest.TestCase):
         kvs = side.api.call(KV + "Range", key=b"lock/", range_end=b"lock0").kvs
         return [kv.key for kv in sorted(kvs, key=lambda kv: kv.create_revision)]
 
-    def test_absence_and_compaction(self):
+    def test_downtime_and_compaction(self):
         source, target = self.sides
         with Holder(source, 2) as holder:
             for start in range(0, 300, 100):
@@ -309,7 +309,7 @@ class FromEtcd(unittest.TestCase):
         with Mirror(source, target, "--replace") as mirror:
             mirror.wait_equal()
 
-    def test_cutover_undo_and_the_way_back(self):
+    def test_cutover_undo_and_failback(self):
         source, target = self.sides
         for i in range(100):
             source.put(b"k/%d" % (i % 50), b"%d" % i)

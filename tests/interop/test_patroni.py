@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""PostgreSQL under Patroni, with three members where its configuration has etcd: the primary moves
-and dies, the store's leader dies, and a client goes on writing.
+"""PostgreSQL under Patroni, with three kvd members in place of etcd. The primary is switched over
+and killed, and kvd's leader is killed, while a client writes.
 
-Replication is synchronous, so no row may be lost that PostgreSQL has acknowledged. Logs of the
-nodes are beside those of the members.
+Replication is synchronous, so no acknowledged row may be lost. The nodes' logs are beside the
+members' logs.
 """
 
 import glob
@@ -19,7 +19,7 @@ import report
 from cluster import Cluster, eventually
 from secure import SecureCluster
 
-SECONDS = 90  # for a new primary or replica; the lease of a dead one has to end first
+SECONDS = 90  # for a new primary or replica; a dead node's lease must expire first
 
 fetches = unittest.skipUnless(os.environ.get("LONG"), "for make interop: fetches PostgreSQL")
 
@@ -53,7 +53,7 @@ class Patroni(unittest.TestCase):
 
     @classmethod
     def roles(cls):
-        """The running nodes by their roles, as patronictl tells it."""
+        """The running nodes by role, as patronictl reports them."""
         listed = json.loads(cls.nodes[0].patronictl("list", "-f", "json"))
         nodes = {node.name: node for node in cls.nodes}
         running = [row for row in listed if row["State"] in ("running", "streaming")]
@@ -61,7 +61,7 @@ class Patroni(unittest.TestCase):
 
     @classmethod
     def pair(cls):
-        """The primary and the replica that has all it acknowledged, when there are both."""
+        """The primary and its synchronous replica, if both exist."""
         def both():
             roles = cls.roles()
             return roles["Leader"], roles["Sync Standby"]
@@ -118,8 +118,8 @@ class Patroni(unittest.TestCase):
 
 
 class WithTlsAndUsers(Patroni):
-    """The same for a user who may only use Patroni's keys. Patroni before 4.1.2 asks for the
-    members without a token, unless it takes the hosts for proxies."""
+    """The same tests for a user who may use only Patroni's keys. Patroni before 4.1.2 lists the
+    members without an auth token, unless it treats the hosts as proxies."""
 
     @classmethod
     def open_store(cls):
@@ -139,8 +139,8 @@ class WithTlsAndUsers(Patroni):
                            key=files + "/root.key")
 
     def store_leader(self):
-        """Never the first host, without which Patroni does not start, and patronictl says nothing,
-        when it takes the hosts for proxies."""
+        """Never the first host: when Patroni treats the hosts as proxies, neither it nor patronictl
+        works without that one."""
         first, second, _ = self.store.members
 
         def another():

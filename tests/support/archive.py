@@ -11,7 +11,7 @@ from cluster import environment
 
 
 def schedule(cluster, interval="1h", **more):
-    """The folder in which the members make backups."""
+    """Enables scheduled backups, and returns their directory."""
     folder = os.path.join(cluster.folder, "backup")
     os.mkdir(folder)
     cluster.extra.update({"--backup-dir": folder, "--backup-interval": interval})
@@ -25,7 +25,7 @@ def folder_of(folder, member):
 
 
 def listed(folder):
-    """One object a backup."""
+    """One object per backup."""
     done = subprocess.run([kvctl.KVCTL, "snapshot", "list", folder, "-w", "json"], check=False,
                           capture_output=True, text=True, timeout=30, env=environment())
     return json.loads(done.stdout)["backups"] if done.returncode == 0 else []
@@ -45,13 +45,13 @@ def restore(cluster, member, source, *more):
 
 
 def shown(member):
-    """What /readyz says of the backups."""
+    """The line about backups in /readyz."""
     lines = member.page("/readyz?verbose").splitlines()
     return [line for line in lines if "]backup " in line][0]
 
 
 class Writers:
-    """Puts and deletes some keys again and again, until the with statement ends."""
+    """Repeatedly puts and deletes some keys. Use it in a with statement."""
 
     def __init__(self, members):
         self.members = members

@@ -12,7 +12,7 @@ NEW_ID = r"\d{8}T\d{6}Z-[0-9a-f]{8}"
 
 
 def blurred(text):
-    """Without what differs from run to run; runs of spaces as two."""
+    """Masks the parts that differ between runs, and shortens runs of spaces to two."""
     text = re.sub(r"revision \d+", "revision REV", text.replace(P, "/app"))
     text = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d", "TIME", text)
     text = re.sub(r"\b127\.0\.0\.1\b", "BY", re.sub(NEW_ID, "ID", text))
@@ -24,7 +24,7 @@ class Case(kvctl.Case):
         self.write("conf/server.conf", b"port=%d\n" % number)
 
     def kvctl(self, *args, code=OK):
-        """Both outputs; run where the folder conf is."""
+        """Runs kvctl in the parent directory of conf, and returns stdout and stderr together."""
         result = subprocess.run(
             [kvctl.KVCTL, "--endpoints", kvctl.ENDPOINTS] + list(args), cwd=self.folder,
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -33,14 +33,14 @@ class Case(kvctl.Case):
         self.assertEqual(result.returncode, code, text)
         return blurred(text)
 
-    def says(self, expected, *args, code=OK):
+    def prints(self, expected, *args, code=OK):
         self.assertEqual(self.kvctl(*args, code=code), expected)
 
-    def bring(self, *args, code=OK):
+    def import_release(self, *args, code=OK):
         return self.kvctl("import", "conf", "--prefix", P, "--release", *args, code=code)
 
     def files(self, folder):
-        """What is in it: contents by path."""
+        """The contents of the files in the directory, by path."""
         found = {}
         for at, _, names in os.walk(self.path(folder)):
             for name in names:

@@ -8,7 +8,7 @@ import urllib.request
 
 
 def fetch(member, path, timeout=5):
-    """Status and text of a page."""
+    """The status and body of an HTTP endpoint."""
     try:
         with urllib.request.urlopen(member.client_url + path, timeout=timeout) as reply:
             return reply.status, reply.read().decode()
@@ -22,7 +22,7 @@ def events(member, name):
 
 
 def tree(folder):
-    """Everything about a directory that a careful reader could tell, times apart."""
+    """Mode, size, modification time and content hash of everything in a directory."""
     found = {}
     for parent, folders, files in os.walk(folder):
         for name in folders + files:

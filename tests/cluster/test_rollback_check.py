@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Old copies of a data directory: machines that were rolled back, folders that were restored. Who
-comes back with one must stop, as long as a member is there that knows better."""
+"""Old copies of a data directory, from a machine rollback or a file restore. A member that starts
+with one must exit if any peer remembers its later state."""
 
 import os
 import shutil
@@ -13,14 +13,14 @@ STOP_SECONDS = 10
 
 
 def keep_copy(member):
-    """As a backup or a snapshot of the machine's disk would; returns its folder."""
+    """Copies the data as a backup or a disk snapshot would; returns the copy's directory."""
     kept = member.data_dir + ".old"
     shutil.rmtree(kept, ignore_errors=True)
     shutil.copytree(member.data_dir, kept)
     return kept
 
 
-def put_back(member):
+def roll_back(member):
     shutil.rmtree(member.data_dir)
     os.rename(member.data_dir + ".old", member.data_dir)
 
@@ -30,17 +30,17 @@ def write(member, n):
         member.client.put(b"key/%d" % i, b"value")
 
 
-class OldCopies(unittest.TestCase):
+class RollbackCheck(unittest.TestCase):
     def expect_stop(self, cluster, member):
         cluster.start(member)
         self.assertEqual(member.process.wait(STOP_SECONDS), 1)
         self.assertIn("is an old copy of this member's data directory", member.log_tail(1))
         self.assertIn("--rejoin", member.log_tail(1))
 
-    def expect_found(self, *members):
+    def expect_detected(self, *members):
         self.assertTrue(any('"old-copy"' in member.log_text() for member in members))
 
-    def test_a_folder_that_was_restored(self):
+    def test_a_restored_directory(self):
         with Cluster("copy-restored") as cluster:
             cluster.start_and_wait()
             first, second, member = cluster.members
@@ -50,14 +50,14 @@ class OldCopies(unittest.TestCase):
             cluster.wait_ready(member)
             write(first, 20)
             member.terminate()
-            put_back(member)
+            roll_back(member)
             self.expect_stop(cluster, member)
-            self.expect_found(first, second)
-            first.kill()  # nobody is needed any more to tell
+            self.expect_detected(first, second)
+            first.kill()  # the member now detects the rollback without its peers
             second.kill()
             self.expect_stop(cluster, member)
 
-    def test_a_machine_whose_disk_went_back_within_one_start(self):
+    def test_a_disk_rolled_back_within_one_run(self):
         with Cluster("copy-snapshot") as cluster:
             cluster.start_and_wait()
             leader = cluster.leader()
@@ -69,10 +69,10 @@ class OldCopies(unittest.TestCase):
             write(leader, 20)
             cluster.wait_equal()
             member.kill()
-            put_back(member)
+            roll_back(member)
             self.expect_stop(cluster, member)
 
-    def test_a_leader_is_found_out_by_its_last_word(self):
+    def test_a_leader_rollback_is_detected_by_its_last_report(self):
         with Cluster("copy-leader") as cluster:
             cluster.start_and_wait()
             leader = cluster.leader()
@@ -81,9 +81,9 @@ class OldCopies(unittest.TestCase):
             keep_copy(leader)
             leader.resume()
             write(leader, 1)
-            time.sleep(0.3)  # the others may have stored it before the leader, who says it later
+            time.sleep(0.3)  # followers may store it before the leader, which reports it later
             leader.kill()
-            put_back(leader)
+            roll_back(leader)
             self.expect_stop(cluster, leader)
 
     def test_a_copy_that_was_started_alone_before(self):
@@ -96,7 +96,7 @@ class OldCopies(unittest.TestCase):
             cluster.wait_ready()
             for other in cluster.members:
                 other.terminate()
-            put_back(member)
+            roll_back(member)
             for _ in range(4):
                 cluster.start(member)
                 time.sleep(0.5)
@@ -106,7 +106,7 @@ class OldCopies(unittest.TestCase):
             cluster.wait_ready(*cluster.members[:2])
             self.expect_stop(cluster, member)
 
-    def test_two_old_copies_do_not_outvote_the_one_who_knows(self):
+    def test_two_old_copies_do_not_outvote_the_current_member(self):
         with Cluster("copy-two") as cluster:
             cluster.start_and_wait()
             knows, *rolled_back = cluster.members
@@ -118,14 +118,14 @@ class OldCopies(unittest.TestCase):
             revision = knows.client.put(b"acknowledged", b"yes")
             for member in rolled_back:
                 member.terminate()
-                put_back(member)
+                roll_back(member)
             cluster.start(*rolled_back)
             for member in rolled_back:
                 self.assertEqual(member.process.wait(STOP_SECONDS), 1, member.log_tail())
             found = knows.client.get(b"acknowledged", serializable=True)
             self.assertEqual(found.mod_revision, revision)
 
-    def test_a_copy_does_not_push_out_the_one_who_runs(self):
+    def test_a_copy_does_not_displace_the_running_member(self):
         with Cluster("copy-double") as cluster:
             cluster.start_and_wait()
             first = cluster.followers()[0]
@@ -140,7 +140,7 @@ class OldCopies(unittest.TestCase):
             self.assertTrue(cluster.wait_writable(first))
             double.kill()
 
-    def test_many_starts_while_another_one_is_away_are_no_fault(self):
+    def test_many_restarts_while_a_peer_is_down_are_no_rollback(self):
         with Cluster("copy-none") as cluster:
             cluster.start_and_wait()
             away, often, _ = cluster.members

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Two of three members are lost for ever: the survivor goes on as a cluster of its own."""
+"""Two of three members are permanently lost: the survivor continues as a new cluster."""
 
 import glob
 import os
@@ -15,7 +15,7 @@ from cluster import Cluster, eventually, is_kvd
 
 
 def force(cluster, member):
-    """One run with --force-new-cluster, which ends by itself."""
+    """Runs kvd with --force-new-cluster, which exits when it is done."""
     command = [member.server, "--force-new-cluster"]
     for option, value in cluster.options_of(member).items():
         command += [option] if value is None else [option, value]
@@ -23,22 +23,22 @@ def force(cluster, member):
 
 
 def save_database(member):
-    """Of a stopped member. Returns a function that puts it back, which leaves all later entries
-    of the Raft log unapplied."""
+    """Saves a stopped member's database. Returns a function that restores it, which leaves all
+    later entries of the Raft log unapplied."""
     (path,) = glob.glob(os.path.join(member.data_dir, "state-*.db"))
     saved = shutil.copy(path, member.data_dir + ".db")
 
-    def put_back():
+    def restore():
         for file in glob.glob(path + "*"):
             os.remove(file)
         shutil.copy(saved, path)
 
-    return put_back
+    return restore
 
 
 @unittest.skipUnless(is_kvd(), "etcd does it another way")
-class LostMajority(unittest.TestCase):
-    def test_the_best_survivor_goes_on_alone(self):
+class QuorumLoss(unittest.TestCase):
+    def test_the_best_survivor_continues_alone(self):
         with Cluster("lost-majority") as cluster:
             cluster.start_and_wait()
             leader = cluster.leader()
@@ -67,7 +67,7 @@ class LostMajority(unittest.TestCase):
             members = best.client.call("Cluster/MemberList", etcdrpc.MemberListRequest())
             self.assertEqual([member.name for member in members.members], [best.name])
 
-            # Who comes back from the old cluster is refused, and changes nothing.
+            # A returning member of the old cluster is rejected, and changes nothing.
             cluster.start(behind, lost)
             eventually("the refusal", lambda: "belongs to cluster" in best.log_text())
             best.client.put(b"after", b"all")
@@ -94,13 +94,13 @@ class LostMajority(unittest.TestCase):
         with Cluster("lost-pending", size=1) as cluster:
             member = cluster.start_and_wait().members[0]
             self.assertEqual(member.terminate(), 0)
-            put_back = save_database(member)
+            restore = save_database(member)
             cluster.start_and_wait()
             member.client.put(b"key", b"value")
             member.client.call("Cluster/MemberAdd", etcdrpc.MemberAddRequest(
                 peerURLs=["http://127.0.0.1:%d" % ports.take()]))
             self.assertEqual(member.terminate(), 0)
-            put_back()
+            restore()
 
             forced = force(cluster, member)
 
@@ -116,7 +116,7 @@ class LostMajority(unittest.TestCase):
             member, other = cluster.start_and_wait().members
             cluster.wait_writable(member)
             self.assertEqual(member.terminate(), 0)
-            put_back = save_database(member)
+            restore = save_database(member)
             cluster.start(member)
             cluster.wait_ready(member)
             request = etcdrpc.MemberRemoveRequest(ID=member.client.status().header.member_id)
@@ -124,7 +124,7 @@ class LostMajority(unittest.TestCase):
                        other.client.call("Cluster/MemberRemove", request), pause=0.2)
             member.process.wait(60)
             other.kill()
-            put_back()
+            restore()
             os.remove(os.path.join(member.data_dir, "RETIRED"))
 
             forced = force(cluster, member)
@@ -132,7 +132,7 @@ class LostMajority(unittest.TestCase):
             self.assertEqual(forced.returncode, 1, forced.stderr[-2000:])
             self.assertIn("removes this member", forced.stderr)
 
-    def test_an_empty_directory_makes_no_cluster(self):
+    def test_an_empty_directory_creates_no_cluster(self):
         with Cluster("lost-all", size=1) as cluster:
             forced = force(cluster, cluster.members[0])
             self.assertNotEqual(forced.returncode, 0)

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
-"""Everybody signs in again after a restart, while one program tries an old password in a loop and
-another guesses: who shows the right password is let in soon, and the guesser learns when to come
-back."""
+"""All clients log in again after a restart, while one retries an old password and another guesses
+passwords. Correct logins succeed promptly, and the guesser gets a retry delay."""
 
 import os
 import subprocess
@@ -18,20 +17,20 @@ from api import Api
 from client import Refused
 from cluster import Cluster, is_kvd
 
-FLEET = 300           # calls at a time, of programs that share a user
+FLEET = 300           # concurrent logins of clients that share a user
 CONNECTIONS = 10
-GUESSES = 200         # at a time, each with another password
+GUESSES = 200         # concurrent logins, each with a different password
 SIGN_IN = "etcdserverpb.Auth/Authenticate"
 PATIENCE = 30
 
 
 @unittest.skipUnless(is_kvd(), "how passwords wait is kvd's")
-class SignIns(unittest.TestCase):
+class Logins(unittest.TestCase):
     def open(self, name, options=None):
         self.cluster = Cluster(name, size=1, options=options)
         self.addCleanup(self.cluster.close)
         self.member = self.cluster.members[0]
-        self.elsewhere = "[::1]:%d" % ports.take()  # whose clients have another address
+        self.elsewhere = "[::1]:%d" % ports.take()  # its clients have another source address
         self.cluster.extra["--listen-client-urls"] = "%s,http://%s" % (
             self.member.client_url, self.elsewhere)
         self.cluster.start_and_wait()
@@ -54,7 +53,7 @@ class SignIns(unittest.TestCase):
         except OSError:
             return ""
 
-    def test_a_fleet_is_let_in_while_others_try_old_and_random_passwords(self):
+    def test_a_fleet_logs_in_while_others_try_old_and_random_passwords(self):
         self.open("sign-ins")
         self.restart()
         with Api(self.member.endpoint) as stale, Api(self.elsewhere) as guesser:
@@ -65,13 +64,13 @@ class SignIns(unittest.TestCase):
             loop = threading.Thread(target=self.try_again, args=(stale, over, tries))
             loop.start()
             began = time.monotonic()
-            self.assertEqual(len(self.let_in()), FLEET)
+            self.assertEqual(len(self.log_in_fleet()), FLEET)
             timing.limit("authenticating the fleet", time.monotonic() - began, 5)
             time.sleep(1)
             over.set()
             loop.join()
             self.assertLess(len(tries), 5 * (time.monotonic() - began) + 3, "it has to wait")
-            self.judge(guesses)
+            self.check_guesses(guesses)
 
     def try_again(self, api, over, tries):
         while not over.is_set():
@@ -79,8 +78,8 @@ class SignIns(unittest.TestCase):
                 api.call(SIGN_IN, name="app", password="old")
             tries.append("refused")
 
-    def let_in(self):
-        """The tokens of a fleet that comes at once."""
+    def log_in_fleet(self):
+        """Logs in a fleet concurrently, and returns its tokens."""
         apis = [Api(self.member.endpoint) for _ in range(CONNECTIONS)]
         calls = [apis[number % CONNECTIONS].begin(SIGN_IN, timeout=PATIENCE, name="app",
                                                   password="new") for number in range(FLEET)]
@@ -89,14 +88,14 @@ class SignIns(unittest.TestCase):
             api.close()
         return tokens
 
-    def judge(self, guesses):
-        """Those for whom there was no place heard when there may be one."""
+    def check_guesses(self, guesses):
+        """Logins that did not fit into the queue were given a retry delay."""
         waits = []
         for guess in guesses:
             try:
                 guess.wait(0)
             except TimeoutError:
-                guess.cancel()  # it is in the line
+                guess.cancel()  # it is queued
             except Refused as refused:
                 if refused.code == grpc.StatusCode.RESOURCE_EXHAUSTED:
                     waits.append(int(refused.trailers["grpc-retry-pushback-ms"]))
@@ -111,7 +110,7 @@ class SignIns(unittest.TestCase):
         self.open("sign-ins-signed", {
             "--auth-token": "jwt,sign-method=RS256,priv-key=%s,ttl=1h" % secret})
         self.restart()
-        tokens = self.let_in()
+        tokens = self.log_in_fleet()
         self.assertEqual(len(tokens), FLEET)
         with Api(self.member.endpoint) as api:
             for token in set(tokens):

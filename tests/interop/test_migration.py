@@ -1,10 +1,9 @@
 #!/usr/bin/python3
-"""An etcd cluster is moved to kvd, and back the next day, with the commands of
-docs/migrating-from-etcd.md as
-they stand there: only the names of hosts are replaced. A program writes all the while, and moves
-when the page says so; another one watches, a third holds a lock.
+"""Migrates an etcd cluster to kvd and back with the commands of docs/migrating-from-etcd.md; only
+the host names are replaced. A client writes, watches and holds a lock throughout, and switches
+clusters when the page says so.
 
-With LONG also with three members on each side, and with TLS and users.
+LONG adds runs with three members on each side, and with TLS and authentication.
 """
 
 import os
@@ -32,14 +31,14 @@ COUNTER = b"app/counter"
 
 
 def commands(heading):
-    """The commands in that chapter of the page, in their order."""
+    """The commands in that section of the page, in order."""
     with open(os.path.join(ROOT, "docs", "migrating-from-etcd.md"), encoding="utf-8") as page:
         chapter = page.read().split("\n## %s\n" % heading)[1].split("\n## ")[0]
     return re.findall(r"^    (kvctl .*)", chapter, re.MULTILINE)
 
 
-class Place:
-    """One cluster, and how programs and people sign in there."""
+class Site:
+    """One cluster, with the credentials of its clients and operators."""
 
     def __init__(self, name, server, size, secure):
         self.secure = secure
@@ -50,14 +49,14 @@ class Place:
         return self.cluster.members[min(number, len(self.cluster.members)) - 1].client_url
 
     def root(self):
-        """A client that may do everything."""
+        """A client with all permissions."""
         client = self.cluster.members[0].client
         if self.secure:
             client.sign_in("root", "secret")
         return client
 
     def connect(self):
-        """A client for a program, which may only use what begins with app/."""
+        """An application's client, which may use only the prefix app/."""
         member = self.cluster.members[-1]
         if not self.secure:
             return type(member.client)(member.endpoint)
@@ -66,7 +65,7 @@ class Place:
         return client
 
     def options(self, start):
-        """Of kvctl, where there is TLS; people come with a name and a password."""
+        """kvctl's options for TLS and password authentication."""
         names = ("cacert", "ca.crt"), ("cert", "root.crt"), ("key", "root.key")
         found = ["--%suser" % start, "root"] if self.secure else []
         for option, file in names if self.secure else ():
@@ -74,7 +73,7 @@ class Place:
         return found
 
     def run(self, line, *more, stdin=""):
-        """A command of somebody whose name nobody asks for yet."""
+        """Runs a command before authentication is enabled."""
         ended = subprocess.run(
             [KVCTL, "--endpoints", self.url(1), *self.options("")[2:], *shlex.split(line), *more],
             env=dict(environment(), KVCTL_FROM_PASSWORD="secret"), input=stdin,
@@ -82,15 +81,15 @@ class Place:
         assert ended.returncode == 0, ended.stderr
         return ended.stdout
 
-    def make_users(self):
-        """As the page about security has it."""
+    def create_users(self):
+        """Creates the users as the security page describes."""
         for line in ("user add root:secret", "user grant-role root root", "role add apps",
                      "role grant-permission apps readwrite app/ --prefix",
                      "user add 'app:of the program'", "user grant-role app apps", "auth enable"):
             self.run(line)
 
-    def take_users(self, place):
-        """As the page about moving has it."""
+    def copy_users(self, place):
+        """Copies the users as the migration page describes."""
         for line in ("user add root:secret", "user grant-role root root"):
             self.run(line)
         said = self.run("mirror users --from", place.url(1), *place.options("from-"))
@@ -101,8 +100,8 @@ class Place:
 
 
 class Program:
-    """Counts up in one key and leaves each number in one of its own, holds a lock, and watches what
-    it does itself. It can be pointed at another cluster."""
+    """Increments a counter, stores each value in its own key, holds a lock, and watches its own
+    writes. It can be switched to another cluster."""
 
     def __init__(self, place):
         self.acknowledged = 0
@@ -124,7 +123,7 @@ class Program:
         self.renewals = self.stream("Lease/LeaseKeepAlive")
         self.watch = self.stream("Watch/Watch")
         self.watch.send(create_request={"key": COUNTER})
-        self.watch.read()  # it is there
+        self.watch.read()  # the watch is created
 
     def work(self):
         while not self.ended.wait(0.01):
@@ -144,18 +143,18 @@ class Program:
         self.watch.cancel()
         self.client.close()
 
-    def take_news(self):
-        """Until its watch has told all that was written."""
+    def await_events(self):
+        """Waits until the watch has delivered all writes."""
         while not self.seen or self.seen[-1] < self.acknowledged:
             news = self.watch.read()
             assert news, "seen up to %s of %d" % (self.seen[-1:], self.acknowledged)
             self.seen += [int(event.kv.value) for event in news.events]
 
     def move(self, place):
-        """Starts it anew with another address."""
+        """Restarts the client with another endpoint."""
         self.ended.set()
         self.thread.join()
-        self.take_news()
+        self.await_events()
         self.close()
         self.client = place.connect()
         self.listen()
@@ -168,18 +167,18 @@ class Program:
         eventually("the program writes", lambda: self.acknowledged > before + 5)
 
 
-class Moving(unittest.TestCase):
+class Migration(unittest.TestCase):
     def move(self, size, secure=False):
         self.mirrors = []
-        self.places = {name: Place("%s-%s" % (self.id().split(".")[-1], name), server, size, secure)
+        self.places = {name: Site("%s-%s" % (self.id().split(".")[-1], name), server, size, secure)
                        for name, server in (("etcd", ETCD), ("kvd", SERVER))}
         for place in self.places.values():
             self.addCleanup(place.cluster.close)
         for place in self.places.values():
             place.cluster.wait_ready()
         if secure:
-            self.places["etcd"].make_users()
-            self.places["kvd"].take_users(self.places["etcd"])
+            self.places["etcd"].create_users()
+            self.places["kvd"].copy_users(self.places["etcd"])
         self.fill(self.places["etcd"])
         program = Program(self.places["etcd"])
         self.addCleanup(program.close)
@@ -195,7 +194,7 @@ class Moving(unittest.TestCase):
                 key=b"old/%d" % i, value=b"value %d" % i)) for i in range(first, first + 100)])
 
     def started(self, line):
-        """The process of a command of the page."""
+        """Starts a command from the page."""
         def url(found):
             return self.places[found.group(1)].url(int(found.group(2)))
 
@@ -209,7 +208,7 @@ class Moving(unittest.TestCase):
                                 env=dict(environment(), **secrets if secure else {}))
 
     def follow(self, heading, program, goes_to):
-        """The first command of a chapter is the mirror, which goes on; the last one cuts over."""
+        """A section's first command is the mirror, which keeps running; its last one cuts over."""
         first, *others = commands(heading)
         self.assertTrue(others and " cutover " in others[-1], others)
         mirror = self.started(first)
@@ -225,7 +224,7 @@ class Moving(unittest.TestCase):
         program.move(goes_to)
         program.wait_written()
         self.check(goes_to, program)
-        for earlier in self.mirrors:  # the way there had not ended when the way back began
+        for earlier in self.mirrors:  # the forward mirror may still run when the failback starts
             try:
                 said = earlier.communicate(timeout=SECONDS)[0]
             except subprocess.TimeoutExpired as running:
@@ -241,7 +240,7 @@ class Moving(unittest.TestCase):
         self.fail("the mirror has ended with %d" % mirror.wait())
 
     def check(self, place, program):
-        """Everything that was ever acknowledged, and the lock."""
+        """Checks all acknowledged writes, and the lock."""
         acknowledged = program.acknowledged
         there = {kv.key: kv.value for kv in place.root().everything(serializable=False).kvs}
         for i in range(KEYS):
@@ -250,7 +249,7 @@ class Moving(unittest.TestCase):
             self.assertEqual(there.get(b"app/number/%d" % i), b"%d" % i)
         self.assertIn(program.lock, there, "the lock was lost")
 
-    def test_there_and_back(self):
+    def test_migration_and_failback(self):
         self.move(size=3 if LONG else 1)
 
     @unittest.skipUnless(LONG, "only in soak")

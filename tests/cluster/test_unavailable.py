@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What an operator sees of a cluster that has no majority, and of a store that is full."""
+"""What an operator sees when a cluster has no quorum, and when its store is full."""
 
 import json
 import os
@@ -20,14 +20,14 @@ LARGE = b"x" * 400000
 
 
 def kvctl(member, *arguments):
-    """Exit code, and all that it said."""
+    """The exit code and all output."""
     ended = subprocess.run([KVCTL, "--endpoints", member.endpoint, *arguments], timeout=30,
                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     return ended.returncode, ended.stdout.decode()
 
 
 @unittest.skipUnless(is_kvd(), "etcd answers nobody until it has a leader")
-class Alone(unittest.TestCase):
+class Unavailable(unittest.TestCase):
     def test_the_first_member_after_a_power_cut(self):
         with Cluster("alone") as cluster:
             cluster.start_and_wait()
@@ -60,7 +60,7 @@ class Alone(unittest.TestCase):
             cluster.wait_ready(first)
             self.assertEqual(kvctl(first, "get", "key"), (0, "key\nvalue\n"))
 
-    def test_a_store_that_is_full_and_has_room_again(self):
+    def test_a_full_store_and_its_recovery(self):
         # With the default retention, automatic compaction would clear the alarm at any moment.
         options = {"--quota-backend-bytes": str(QUOTA), "--auto-compaction-retention": "0"}
         with Cluster("full", options=options) as cluster:
@@ -80,7 +80,7 @@ class Alone(unittest.TestCase):
             first.client.put(b"key", LARGE)
 
     def fill(self, member):
-        """Writes one key again and again until there is no room; returns the last revision."""
+        """Overwrites one key until the quota is exceeded; returns the last revision."""
         revision = 0
         with self.assertRaisesRegex(Failed, "database space exceeded"):
             for _ in range(100):

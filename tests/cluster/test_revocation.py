@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Rights end when they are taken: what was opened with an old password, or by a user that is no
-more, ends on every member; leases and locks stay until their time."""
+"""Revocation takes effect on every member: streams of an old password or a deleted user are
+cancelled. Leases and locks remain until they expire."""
 
 import os
 import shutil
@@ -19,11 +19,11 @@ from cluster import Cluster, environment, eventually, is_kvd
 
 AUTH = "etcdserverpb.Auth/"
 TTL_SECONDS = 1
-PATIENCE = 30  # seconds: the machine may be busy
+LIMIT_SECONDS = 30  # seconds: the machine may be busy
 
 
 @unittest.skipUnless(is_kvd(), "etcd lets them go on")
-class Rights(unittest.TestCase):
+class Revocation(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster("rights", size=3, options={
@@ -41,12 +41,12 @@ class Rights(unittest.TestCase):
                         perm={"permType": 2, "key": b"\0", "range_end": b"\0"})
         cls.leader.call(AUTH + "AuthEnable")
 
-    def sign_in(self, api, name, password):
+    def log_in(self, api, name, password):
         token = api.call(AUTH + "Authenticate", name=name, password=password).token
         return (("token", token),)
 
     def as_root(self, method, **fields):
-        return self.leader.call(method, self.sign_in(self.leader, "root", "root"), **fields)
+        return self.leader.call(method, self.log_in(self.leader, "root", "root"), **fields)
 
     def add(self, *names):
         for name in names:
@@ -56,23 +56,23 @@ class Rights(unittest.TestCase):
     def watch(self, api, key, token):
         stream = api.stream("etcdserverpb.Watch/Watch", token)
         stream.send(create_request={"key": key})
-        self.assertTrue(stream.read(PATIENCE).created)
+        self.assertTrue(stream.read(LIMIT_SECONDS).created)
         return stream
 
     def keep_alive(self, api, lease, token):
         stream = api.stream("etcdserverpb.Lease/LeaseKeepAlive", token)
         stream.send(ID=lease)
-        self.assertGreater(stream.read(PATIENCE).TTL, 0)
+        self.assertGreater(stream.read(LIMIT_SECONDS).TTL, 0)
         return stream
 
     def assert_ended(self, stream):
-        ended = stream.wait_end(PATIENCE)
+        ended = stream.wait_end(LIMIT_SECONDS)
         self.assertEqual(ended.code, grpc.StatusCode.UNAUTHENTICATED)
         self.assertIsNone(stream.read(0), "it heard nothing more")
 
     def open_all(self, api, name):
-        """What somebody has open: a watch, a lock that is kept alive, a place in a line."""
-        token = self.sign_in(api, name, "old")
+        """Opens a watch, a lock that is kept alive, and a waiting lock request."""
+        token = self.log_in(api, name, "old")
         lease = api.call("etcdserverpb.Lease/LeaseGrant", token, TTL=60).ID
         held = api.call("kvd.v1.Lock/Acquire", token, name=name.encode(), lease=lease, hold="h")
         self.assertTrue(held.acquired)
@@ -81,23 +81,24 @@ class Rights(unittest.TestCase):
         return (self.watch(api, b"k", token), self.keep_alive(api, lease, token)), line, lease
 
     def take(self, method, name, **fields):
-        """Everything of his ends, on the leader and on a follower; nobody else's does."""
+        """The revocation cancels all of this user's streams, on the leader and on a follower, and
+        no others."""
         self.add(name, name + "-other")
         root = self.as_root("etcdserverpb.Lease/LeaseGrant", TTL=60).ID
         self.as_root("kvd.v1.Lock/Acquire", name=b"taken", lease=root, hold="h")
         streams, line, lease = self.open_all(self.leader, name)
         others, other_line, other_lease = self.open_all(self.follower, name + "-other")
-        far = self.watch(self.follower, b"k", self.sign_in(self.follower, name, "old"))
+        far = self.watch(self.follower, b"k", self.log_in(self.follower, name, "old"))
         self.as_root(AUTH + method, name=name, **fields)
         self.as_root("etcdserverpb.KV/Put", key=b"k", value=b"secret")
         for stream in streams + (far,):
             self.assert_ended(stream)
         with self.assertRaises(Refused) as refused:
-            line.wait(PATIENCE)
+            line.wait(LIMIT_SECONDS)
         self.assertEqual(refused.exception.code, grpc.StatusCode.UNAUTHENTICATED)
-        self.assertEqual(others[0].read(PATIENCE).events[0].kv.value, b"secret")
+        self.assertEqual(others[0].read(LIMIT_SECONDS).events[0].kv.value, b"secret")
         others[1].send(ID=other_lease)
-        self.assertGreater(others[1].read(PATIENCE).TTL, 0)
+        self.assertGreater(others[1].read(LIMIT_SECONDS).TTL, 0)
         other_line.cancel()
         return lease
 
@@ -105,18 +106,18 @@ class Rights(unittest.TestCase):
         found = self.as_root("kvd.v1.Lock/Inspect", name=name)
         return [hold.lease for hold in found.line]
 
-    def test_another_password(self):
+    def test_a_password_change_cancels_streams(self):
         lease = self.take("UserChangePassword", "ann", password="new")
         self.assertIn(lease, self.holders(b"ann"), "the lock stays")
         self.assertIn(lease, self.holders(b"taken"), "and so does the place in a line")
-        token = self.sign_in(self.follower, "ann", "new")
+        token = self.log_in(self.follower, "ann", "new")
         self.keep_alive(self.follower, lease, token).cancel()
 
-    def test_no_user_any_more(self):
+    def test_open_streams_of_a_deleted_user_are_cancelled(self):
         lease = self.take("UserDelete", "bob")
         self.assertIn(lease, self.holders(b"bob"), "the lock stays until its time")
 
-    def test_our_programs_go_on_with_the_password_in_their_file(self):
+    def test_our_clients_resume_with_the_password_in_their_file(self):
         self.add("app")
         path = os.path.join(self.cluster.folder, "password")
         self.write(path, "old\r\n")
@@ -137,7 +138,7 @@ class Rights(unittest.TestCase):
         self.assertIsNone(lock.poll())
 
     def renewal(self, lease):
-        """True once more of its time is left than was before."""
+        """True once the remaining TTL has increased."""
         left = []
 
         def is_renewed():
@@ -165,9 +166,9 @@ class Rights(unittest.TestCase):
         self.addCleanup(process.terminate)
         return process
 
-    def test_kvctl_ends_leases_and_locks_on_demand(self):
+    def test_kvctl_revokes_leases_and_locks_on_request(self):
         self.add("gone")
-        token = self.sign_in(self.leader, "gone", "old")
+        token = self.log_in(self.leader, "gone", "old")
         leases = [self.leader.call("etcdserverpb.Lease/LeaseGrant", token, TTL=60).ID
                   for _ in range(2)]
         for number, lease in enumerate(leases):
@@ -186,10 +187,10 @@ class Rights(unittest.TestCase):
         self.assertEqual(deleted, "User gone deleted\n")
         self.assertEqual(self.as_root("etcdserverpb.KV/Range", key=b"kept").count, 1)
 
-    def test_who_changes_his_own_password_can_end_his_leases(self):
+    def test_users_who_change_their_password_can_revoke_their_leases(self):
         self.add("chief")
         self.as_root(AUTH + "UserGrantRole", user="chief", role="root")
-        token = self.sign_in(self.leader, "chief", "old")
+        token = self.log_in(self.leader, "chief", "old")
         lease = self.leader.call("etcdserverpb.Lease/LeaseGrant", token, TTL=60).ID
         self.leader.call("etcdserverpb.KV/Put", token, key=b"chief", value=b"v", lease=lease)
         asked = subprocess.run(
@@ -199,9 +200,9 @@ class Rights(unittest.TestCase):
         self.assertEqual(asked.returncode, 0, asked.stderr)
         self.assertEqual(self.as_root("etcdserverpb.KV/Range", key=b"chief").count, 0)
 
-    def test_the_end_of_a_token_ends_nothing(self):
+    def test_token_expiry_cancels_nothing(self):
         self.add("eve")
-        token = self.sign_in(self.leader, "eve", "old")
+        token = self.log_in(self.leader, "eve", "old")
         lease = self.leader.call("etcdserverpb.Lease/LeaseGrant", token, TTL=60).ID
         watch = self.watch(self.leader, b"k", token)
         keeper = self.keep_alive(self.leader, lease, token)
@@ -209,28 +210,28 @@ class Rights(unittest.TestCase):
         with self.assertRaisesRegex(Refused, "invalid auth token"):
             self.leader.call("etcdserverpb.KV/Range", token, key=b"k")
         keeper.send(ID=lease)
-        self.assertGreater(keeper.read(PATIENCE).TTL, 0)
+        self.assertGreater(keeper.read(LIMIT_SECONDS).TTL, 0)
         watch.send(create_request={"key": b"more"})
-        self.assertFalse(watch.read(PATIENCE).canceled)
+        self.assertFalse(watch.read(LIMIT_SECONDS).canceled)
         self.as_root("etcdserverpb.KV/Put", key=b"more", value=b"v")
-        self.assertEqual(watch.read(PATIENCE).events[0].kv.value, b"v")
+        self.assertEqual(watch.read(LIMIT_SECONDS).events[0].kv.value, b"v")
 
 
 def openssl_ca(pki, *arguments):
-    """The authority of kvctl cert init, and what it says of its certificates."""
+    """Runs openssl ca with the CA of kvctl cert init and its certificate database."""
     subprocess.run(["openssl", "ca", "-config", os.path.join(pki, "ca.cnf"), "-cert",
                     os.path.join(pki, "ca.crt"), "-keyfile", os.path.join(pki, "ca.key"),
                     *arguments], check=True, capture_output=True, cwd=pki, timeout=30)
 
 
-def publish_list(pki):
-    """Of what openssl_ca revoked; the members see the new list within a second."""
+def publish_crl(pki):
+    """Publishes the CRL of openssl_ca; the members load it within a second."""
     openssl_ca(pki, "-gencrl", "-out", "new.crl")
     os.rename(os.path.join(pki, "new.crl"), os.path.join(pki, "revoked.crl"))
 
 
-def cluster_with_list(name, size, option):
-    """Its members look into revoked.crl, where nobody is yet."""
+def cluster_with_crl(name, size, option):
+    """Its members use revoked.crl, which is empty at first."""
     cluster = secure.SecureCluster(name, size=size)
     with open(os.path.join(cluster.pki, "ca.cnf"), "w", encoding="ascii") as file:
         file.write("[ca]\ndefault_ca=d\n[d]\ndatabase=index\ncrlnumber=number\n"
@@ -239,20 +240,20 @@ def cluster_with_list(name, size, option):
         pass
     with open(os.path.join(cluster.pki, "number"), "w", encoding="ascii") as file:
         file.write("01\n")
-    publish_list(cluster.pki)
+    publish_crl(cluster.pki)
     cluster.extra[option] = os.path.join(cluster.pki, "revoked.crl")
     return cluster
 
 
 @unittest.skipUnless(is_kvd(), "etcd lets it go on")
 class MemberCertificates(unittest.TestCase):
-    def test_a_member_whose_certificate_is_revoked_is_left_alone(self):
-        with cluster_with_list("rights-peers", 3, "--peer-crl-file") as cluster:
+    def test_a_member_with_a_revoked_certificate_is_isolated(self):
+        with cluster_with_crl("rights-peers", 3, "--peer-crl-file") as cluster:
             cluster.start_and_wait()
             lost, *others = cluster.members
             lost.client.put(b"k", b"one")
             openssl_ca(cluster.pki, "-revoke", lost.name + ".crt")
-            publish_list(cluster.pki)
+            publish_crl(cluster.pki)
             for member in others:
                 eventually("it ends the connection",
                            lambda one=member: "certificate was revoked" in one.log_text())
@@ -263,17 +264,17 @@ class MemberCertificates(unittest.TestCase):
 
 @unittest.skipUnless(is_kvd(), "etcd lets them go on")
 class Certificates(unittest.TestCase):
-    """The files that clients name are replaced, then the former certificate is revoked."""
+    """The clients' certificate files are replaced, then the former certificate is revoked."""
 
     def setUp(self):
-        self.cluster = cluster_with_list("rights-tls", 1, "--client-crl-file")
+        self.cluster = cluster_with_crl("rights-tls", 1, "--client-crl-file")
         self.addCleanup(self.cluster.close)
         self.pki = self.cluster.pki
         self.cluster.start_and_wait()
         self.member = self.cluster.members[0]
 
     def take(self, name):
-        """The certificate of that name is the one that programs of app show from now on."""
+        """Makes the clients of the user app present the certificate of that name."""
         for end in (".crt", ".key"):
             shutil.copy(os.path.join(self.pki, name + end), os.path.join(self.pki, "new"))
             os.rename(os.path.join(self.pki, "new"), os.path.join(self.pki, "app" + end))
@@ -291,12 +292,12 @@ class Certificates(unittest.TestCase):
         return process
 
     def expect(self, watches, value):
-        """Each writes the kind of the event, the key and the value, on a line each."""
+        """Each watcher prints the event type, the key and the value, one per line."""
         for process in watches:
             self.assertEqual([process.stdout.readline().strip() for _ in range(3)],
                              ["PUT", "k", value], process.args[0])
 
-    def test_watches_go_on_with_another_certificate(self):
+    def test_watches_resume_with_a_new_certificate(self):
         for name in ("first", "second"):
             secure.cert("client", self.pki, name)
         self.take("first")
@@ -313,7 +314,7 @@ class Certificates(unittest.TestCase):
         openssl_ca(self.pki, "-revoke", "first.crt")
         # Read first: the member may close the connections as soon as the list is published.
         failures = self.member.metric("kvd_tls_failures_total")
-        publish_list(self.pki)
+        publish_crl(self.pki)
         eventually("three connections end",
                    lambda: self.member.metric("kvd_tls_failures_total") >= failures + 3)
         self.member.client.put(b"k", b"two")
