@@ -1,7 +1,6 @@
 #!/usr/bin/python3
-"""A disk that lags behind never stops writes: after a delete that fills SQLite's write-ahead log
-at once, the next write is taken. Members that are all busy with one huge delete keep their
-leader."""
+"""Very large deletes. The next write is accepted even if the delete fills SQLite's WAL at once, and
+members that all apply it for longer than an election timeout keep their leader."""
 
 import unittest
 
@@ -9,16 +8,20 @@ import report
 import timing
 from client import op_put
 from cluster import Cluster, eventually
+from support.failpoints import Breakable
+from support.observe import events
 
 KEYS = 110
 KEY_BYTES = 1400 * 1024  # a delete writes each key once more
-SOON_SECONDS = 5  # others may use the disk as well
+SOON_SECONDS = 5  # other programs may use the disk
 WAL_KEPT = 64 << 20
 
-SMALL_KEYS = 100000  # removing them takes each member longer than ELECTION_MS
+SMALL_KEYS = 100000
 TXN_OPS = 8192
-ELECTION_MS = 300
-TRIES = 3  # a machine may let one member run long before the others
+# A leader transfers leadership when one write of its Raft log takes half of this. On a shared disk,
+# that happens with a short timeout.
+ELECTION_MS = 4000
+APPLY_MS = 2 * ELECTION_MS + 500  # exceeds every randomized election timeout, on any machine
 
 
 def fill(member):
@@ -38,7 +41,7 @@ class Pressure(unittest.TestCase):
         with timing.within("a small put", SOON_SECONDS):
             member.client.put(b"small", b"1", timeout=30)
 
-    def test_writes_go_on(self):
+    def test_writes_continue_after_a_delete_fills_the_wal(self):
         with Cluster("pressure", size=1) as cluster:
             cluster.start_and_wait()
             member, = cluster.members
@@ -49,22 +52,24 @@ class Pressure(unittest.TestCase):
                        lambda: member.metric("kvd_sqlite_wal_pending_bytes") < WAL_KEPT)
             self.assert_writable(member)
 
-    def leader_stays(self, cluster):
-        """Whether it does while all remove the same keys."""
-        leader = cluster.leader()
-        fill_small(leader)
-        term = leader.client.status().raftTerm
-        self.assertEqual(leader.client.delete(b"small/", b"small0", timeout=60), SMALL_KEYS)
-        for member in cluster.members:
-            self.assert_writable(member)
-        return leader.client.status().raftTerm == term
-
     def test_a_huge_delete_elects_nobody(self):
-        options = {"--max-txn-ops": str(TXN_OPS), "--election-timeout": str(ELECTION_MS),
-                   "--heartbeat-interval": str(ELECTION_MS // 10)}
-        with Cluster("huge-delete", options=options) as cluster:
+        with Breakable("huge-delete") as cluster:
+            cluster.extra.update({"--max-txn-ops": str(TXN_OPS),
+                                  "--election-timeout": str(ELECTION_MS)})
             cluster.start_and_wait()
-            self.assertTrue(any(self.leader_stays(cluster) for _ in range(TRIES)))
+            fill_small(cluster.leader())
+            cluster.wait_ready()  # every member has applied the last transaction
+            for member in cluster.members:
+                cluster.arm(member, "apply=delay:%d@1" % APPLY_MS)
+                eventually("the failpoint is armed", lambda m=member: events(m, "failpoints"))
+            leader = cluster.leader()
+            term = leader.client.status().raftTerm
+
+            self.assertEqual(leader.client.delete(b"small/", b"small0", timeout=60), SMALL_KEYS)
+            for member in cluster.members:
+                self.assert_writable(member)
+                eventually("the delay is logged", lambda m=member: events(m, "failpoint"))
+                self.assertEqual(member.client.status().raftTerm, term)
 
 
 if __name__ == "__main__":
