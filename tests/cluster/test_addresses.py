@@ -43,9 +43,8 @@ class Clients(unittest.TestCase):
         with Cluster("outlives", 3).start_and_wait() as cluster:
             first, second, _ = cluster.members
             with KvctlWatch(cluster, first) as watch:
-                eventually("it watches", lambda: "1" in [
-                    line.split()[-1] for line in first.page("/metrics").splitlines()
-                    if line.startswith("etcd_debugging_mvcc_watcher_total")])
+                eventually("it watches",
+                           lambda: first.metric("etcd_debugging_mvcc_watcher_total") == 1)
                 second.client.put(b"key", b"before")
                 watch.wait_for("before")
                 time.sleep(LEARNED_SECONDS)

@@ -3,7 +3,6 @@
 shows in the metrics and is released, and errors are truthful about what was applied."""
 
 import contextlib
-import re
 import socket
 import unittest
 
@@ -51,12 +50,8 @@ class Teams:
                     {"request_put": {"key": b"%s/%d" % (name, number), "value": value}}
                     for number in range(first, first + step)])
 
-    def gauge(self, name):
-        page = self.member.page("/metrics")
-        return float(re.search(r"^%s (\S+)$" % re.escape(name), page, re.M).group(1))
-
     def held(self):
-        return sum(self.gauge("kvd_client_memory_%s_bytes" % kind)
+        return sum(self.member.metric("kvd_client_memory_%s_bytes" % kind)
                    for kind in ("received", "unsent", "oversized"))
 
     def stall(self, transport, method, count=1, **fields):
@@ -101,11 +96,12 @@ class Flow(unittest.TestCase):
             with contextlib.ExitStack() as stack:
                 stack.enter_context(teams.stall(transport, RANGE, **prefix(b"huge", **IN_MEMORY)))
                 eventually("the huge reply shows in the metrics",
-                           lambda: teams.gauge("kvd_client_memory_oversized_bytes") >= HUGE * MIB)
+                           lambda: teams.member.metric(
+                               "kvd_client_memory_oversized_bytes") >= HUGE * MIB)
                 for _ in range(STALLED):
                     stack.enter_context(teams.stall(transport, RANGE, 2, **eight))
                 eventually("the others too",
-                           lambda: teams.gauge("kvd_client_memory_unsent_bytes") > POOL / 2)
+                           lambda: teams.member.metric("kvd_client_memory_unsent_bytes") > POOL / 2)
 
                 self.assertEqual(len(self.read(transport, teams.careless, **prefix(b"small"))),
                                  SMALL_KEYS)
@@ -162,7 +158,7 @@ class Flow(unittest.TestCase):
         with teams.stall(GRPC, WATCH, watches,
                          create_request=prefix(b"huge", start_revision=1)) as peer:
             eventually("the connection has its share",
-                       lambda: teams.gauge("kvd_client_memory_unsent_bytes") > POOL / 2)
+                       lambda: teams.member.metric("kvd_client_memory_unsent_bytes") > POOL / 2)
             renewal = 2 * watches + 1
             peer.sendall(OPEN_WINDOW + GRPC.request(
                 KEEP_ALIVE, GRPC.encode(KEEP_ALIVE, ID=lease), teams.careless, renewal))
@@ -178,7 +174,7 @@ class Shares(unittest.TestCase):
         with Cluster("flow-slots", size=1, options={"--bcrypt-cost": "4"}) as cluster:
             cluster.members[0].wrapper = WRAPPER + ["prlimit", "--nofile=160"]
             teams = Teams(cluster)
-            slots = int(teams.gauge("kvd_client_connections_max"))
+            slots = int(teams.member.metric("kvd_client_connections_max"))
             with contextlib.ExitStack() as stack:
                 for transport in TRANSPORTS:
                     for _ in range(slots):
@@ -195,15 +191,16 @@ class Shares(unittest.TestCase):
             teams = Teams(cluster)
             with teams.stall(GRPC, WATCH, 20, create_request={"key": b"k"}):
                 eventually("four streams are rejected",
-                           lambda: teams.gauge('kvd_refused_total{reason="user_calls"}') == 4)
-                self.assertEqual(teams.gauge("etcd_debugging_mvcc_watcher_total"), 16)
+                           lambda: teams.member.metric(
+                               'kvd_refused_total{reason="user_calls"}') == 4)
+                self.assertEqual(teams.member.metric("etcd_debugging_mvcc_watcher_total"), 16)
                 for transport in TRANSPORTS:
                     with self.subTest(transport.name):
                         self.assertTrue(transport.call(teams.port, RANGE, teams.careful, key=b"k"))
                         with self.assertRaises(Rejected) as caught:
                             transport.call(teams.port, RANGE, teams.careless, key=b"k")
                         self.assertEqual(caught.exception.code, RESOURCE_EXHAUSTED)
-            eventually("its calls have ended", lambda: teams.gauge("kvd_client_calls") == 0)
+            eventually("its calls have ended", lambda: teams.member.metric("kvd_client_calls") == 0)
             self.assertTrue(GRPC.call(teams.port, RANGE, teams.careless, key=b"k"))
 
     def test_the_rate_limit_of_a_user_holds_on_every_transport(self):

@@ -95,8 +95,7 @@ class Issuers(unittest.TestCase):
 
     def refused(self):
         """The number of rejected calls."""
-        return next(float(line.split()[1]) for line in self.members[0].page("/metrics").splitlines()
-                    if line.startswith("kvd_auth_refused_total "))
+        return self.members[0].metric("kvd_auth_refused_total")
 
     def test_rejections_give_the_reason(self):
         key, now = self.keys[0], time.time()

@@ -26,10 +26,6 @@ def raw(member, text):
         return b"".join(iter(lambda: client.recv(65536), b"")).decode()
 
 
-def gauge(member, name):
-    return float(re.search(r"^%s (\S+)$" % name, member.page("/metrics"), re.M).group(1))
-
-
 @unittest.skipUnless(is_kvd(), "kvd's own promises")
 class JsonGateway(unittest.TestCase):
     @classmethod
@@ -96,9 +92,9 @@ class JsonGateway(unittest.TestCase):
             self.assertEqual(first.call("lock/unlock", {"key": held})[0], 200)
         with Rest(self.member) as watcher:
             watcher.open("watch", {"create_request": KEY}).readline()
-            self.assertEqual(gauge(self.member, "etcd_debugging_mvcc_watcher_total"), 1)
+            self.assertEqual(self.member.metric("etcd_debugging_mvcc_watcher_total"), 1)
         eventually("no watcher is left",
-                   lambda: gauge(self.member, "etcd_debugging_mvcc_watcher_total") == 0)
+                   lambda: self.member.metric("etcd_debugging_mvcc_watcher_total") == 0)
 
     def test_a_slow_reader_gets_everything_with_bounded_memory(self):
         with Rest(self.member) as watcher:

@@ -191,7 +191,7 @@ class KeyRotation(unittest.TestCase):
         self.assertEqual(self.check_config().returncode, 0)
 
     def refused(self):
-        return float(self.member.page("/metrics").split("\nkvd_auth_refused_total ")[1].split()[0])
+        return self.member.metric("kvd_auth_refused_total")
 
     def test_a_bad_key_file_affects_only_its_issuer(self):
         self.write("b.json", "<html>maintenance</html>")

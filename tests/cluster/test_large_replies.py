@@ -217,7 +217,8 @@ class LargeReplies(unittest.TestCase):
         hits = self.member.metric("kvd_read_cache_hits_total")
         self.api.call(RANGE, key=b"hot")
 
-        eventually("the key is a hit", lambda: self.member.metric("kvd_read_cache_hits_total") == hits + 1)
+        eventually("the key is a hit",
+                   lambda: self.member.metric("kvd_read_cache_hits_total") == hits + 1)
         self.assertLessEqual(self.member.metric("kvd_read_cache_bytes"), 8 * MIB)
 
     def test_libkvd_gets_the_error_by_which_it_pages_for_a_reply_beyond_its_limit(self) -> None:

@@ -147,9 +147,7 @@ class Revocation(unittest.TestCase):
         return is_renewed
 
     def watchers(self):
-        return sum(int(line.split()[1]) for one in self.cluster.members
-                   for line in one.page("/metrics").splitlines()
-                   if line.startswith("etcd_debugging_mvcc_watcher_total "))
+        return sum(one.metric("etcd_debugging_mvcc_watcher_total") for one in self.cluster.members)
 
     @staticmethod
     def write(path, text):
