@@ -243,7 +243,7 @@ Test(snapshot_install, a_snapshot_that_would_be_too_old_is_not_created)
     assert_equal();
 }
 
-Test(snapshot_install, a_member_whose_rows_rot_fetches_the_state_by_itself)
+Test(snapshot_install, a_member_with_corrupt_rows_requests_a_snapshot)
 {
     uint32_t number = follower();
 
@@ -272,7 +272,7 @@ Test(snapshot_install, a_leader_with_corrupt_rows_transfers_leadership_first)
     assert_has(number, PAIRS);
 }
 
-Test(snapshot_install, two_members_fetch_at_once)
+Test(snapshot_install, two_members_receive_snapshots_concurrently)
 {
     uint32_t leader = leader_number();
 
@@ -317,7 +317,7 @@ Test(snapshot_install, an_installed_snapshot_survives_a_restart)
 }
 
 /* After a kill at any point, the next start resumes and reaches the same state. */
-Test(snapshot_install, a_kill_at_any_moment_of_it_is_harmless, .timeout = 120)
+Test(snapshot_install, a_kill_at_any_point_of_an_installation_is_safe, .timeout = 120)
 {
     uint32_t number = follower();
 

@@ -88,7 +88,7 @@ Test(state_check, a_hash_ahead_is_compared_when_it_is_reached)
     cr_assert(state_check_stops(&d));
 }
 
-Test(state_check, an_index_too_old_to_be_known_says_nothing)
+Test(state_check, an_index_older_than_the_ring_is_ignored)
 {
     state_check_init(&d, &two);
     record_to(DIVERGE_RING + 10);
