@@ -1,7 +1,7 @@
 /* Whoever holds a thread's lock drives its worker. The thread holds it only during a
  * pass, not while it sleeps. To serve inline, the loop takes the lock if it is free and
  * keeps it; the thread then blocks on it. So connections never move, and the loop never
- * waits for a thread, except briefly after the process has been paused. */
+ * waits for a thread, except briefly after the loop itself has stalled. */
 #include "node/io/io_threads.h"
 
 #include <stdio.h>
@@ -23,7 +23,8 @@
 #define AUTO_MAX      4    /* enough to saturate the loop */
 #define AUTO_SOCKETS  512  /* with fewer, clients need the descriptors more */
 #define PAUSED_MS     1400 /* between turns; just below what node_turn calls a sleep */
-#define CATCH_UP_MS   100  /* after that, the loop waits so long for the locks */
+#define STALLED_MS    100  /* between turns; matters only if a queue has filled up */
+#define CATCH_UP_MS   100  /* after either, the loop waits so long for the threads */
 #define CATCH_UP_STEP 200  /* microseconds between attempts */
 
 struct io_thread {
@@ -33,6 +34,7 @@ struct io_thread {
     bool is_started;
     bool is_held; /* the loop has the lock; only the loop uses this */
     _Atomic uint64_t busy_ns;
+    _Atomic uint64_t n_passes;
     _Atomic uint64_t woke_ns; /* when its current pass began; 0: it sleeps */
 
     pthread_mutex_t lock; /* of everything below */
@@ -143,6 +145,7 @@ static void *thread_main(void *arg)
         begin_work(t);
         exit_by_ms = atomic_load(&t->all->exit_by_ms); /* set after the last commands */
         run_pass(t);
+        atomic_fetch_add(&t->n_passes, 1);
         due_ms = u64_min(deadline_ms(t), exit_by_ms != 0 ? exit_by_ms : UINT64_MAX);
         exits = exit_by_ms != 0 &&
                 (poller_uv_flushed(t->poller) || env_mono_ms(env) >= exit_by_ms);
@@ -195,21 +198,31 @@ static void run_inline(struct io_thread *t, bool reads)
     io_hub_receive(threads->hub, t->number);
 }
 
-/* After a pause, the member must decide nothing before it has read what arrived
- * meanwhile, such as the end of a lock waiter's connection. libuv stops at a short read,
- * so an end that follows other input takes a second pass. */
-static void catch_up(struct io_threads *threads, uint64_t now_ms)
+/* A thread reads while the loop stalls, unless its queue fills up or the whole process is
+ * paused. */
+static bool has_missed_input(const struct io_thread *t, uint64_t gap_ms)
 {
-    for (size_t i = 0; i < threads->n; i++) {
-        struct io_thread *t = &threads->items[i];
+    const struct io_queue *events = &io_hub_channel(t->all->hub, t->number)->events;
 
-        while (!try_hold(t) && env_mono_ms(threads->env) < now_ms + CATCH_UP_MS) {
-            io_hub_receive(threads->hub, i);
-            usleep(CATCH_UP_STEP);
-        }
-        for (int pass = 0; t->is_held && pass < 2; pass++) {
-            run_inline(t, true);
-        }
+    return gap_ms >= PAUSED_MS ||
+           (gap_ms >= STALLED_MS && io_queue_waiting(events) >= IO_QUEUE_BYTES);
+}
+
+/* The member must decide nothing before it has read what arrived meanwhile, such as the
+ * end of a lock waiter's connection. libuv stops at a short read, so an end that follows
+ * other input takes a second pass. A busy thread rarely leaves its lock free, but makes
+ * those passes itself, after the one that it has begun. */
+static void catch_up(struct io_thread *t, uint64_t until_ms)
+{
+    uint64_t enough = atomic_load(&t->n_passes) + 3;
+
+    while (!try_hold(t) && atomic_load(&t->n_passes) < enough &&
+           env_mono_ms(t->all->env) < until_ms) {
+        io_hub_receive(t->all->hub, t->number);
+        usleep(CATCH_UP_STEP);
+    }
+    for (int pass = 0; t->is_held && pass < 2; pass++) {
+        run_inline(t, true);
     }
 }
 
@@ -347,7 +360,7 @@ void io_threads_receive(struct io_threads *threads)
 {
     uint64_t now_ns = env_mono_ns(threads->env);
     uint64_t now_ms = now_ns / 1000000;
-    bool was_paused = now_ms - threads->turned_ms >= PAUSED_MS;
+    uint64_t gap_ms = now_ms - threads->turned_ms;
 
     threads->in_turn = false;
     threads->turned_ms = now_ms;
@@ -355,8 +368,10 @@ void io_threads_receive(struct io_threads *threads)
         threads->n_tls_reloads = tls_reloads(threads->tls);
         wake_all(threads);
     }
-    if (was_paused) {
-        catch_up(threads, now_ms);
+    for (size_t i = 0; i < threads->n; i++) {
+        if (has_missed_input(&threads->items[i], gap_ms)) {
+            catch_up(&threads->items[i], now_ms + CATCH_UP_MS);
+        }
     }
     if (threads->may_inline && io_load_is_due(&threads->load, now_ns)) {
         judge_load(threads, now_ns);

@@ -141,6 +141,8 @@ static size_t n_io_threads; /* that serve all connections */
 static struct io_threads *io_threads;
 static atomic_bool loop_hangs;
 static atomic_bool loop_is_hanging;
+static int n_reset_after_hang; /* calls, in the first turn after it */
+static uint64_t frozen_ns;     /* during that turn, so that no wait in it times out */
 static struct env_ops pretending; /* that it is later */
 static struct accounts accounts;
 static struct wire_memory memory = {.received.max = MIB, .unsent.max = 64 * MIB};
@@ -153,7 +155,7 @@ static inline uint64_t real_ms(void)
 static inline uint64_t pretended_ns(struct env *owner)
 {
     (void)owner;
-    return uv_hrtime() + pretend_ms * 1000000;
+    return frozen_ns != 0 ? frozen_ns : uv_hrtime() + pretend_ms * 1000000;
 }
 
 static inline void on_turn(void *owner)
@@ -169,6 +171,7 @@ static inline void on_turn(void *owner)
         loop_is_hanging = true;
         usleep(1000);
     }
+    frozen_ns = loop_is_hanging ? env_mono_ns(env) : 0;
     if (io_threads != NULL) {
         io_threads_receive(io_threads);
     }
@@ -180,6 +183,10 @@ static inline void on_turn(void *owner)
         conns_go_away(node.conns);
     }
     conns_flush(node.conns);
+    if (atomic_exchange(&loop_is_hanging, false)) {
+        n_reset_after_hang = node.ended_by_reset;
+        frozen_ns = 0;
+    }
     n_open = conns_count(node.conns);
     n_turns++;
     cr_assert_lt(real_ms() - begun_ms, 55000, "gave up waiting");

@@ -225,3 +225,51 @@ Test(io_threads, a_full_queue_stops_the_reading_and_loses_nothing)
     memory.received.max = 64 * MIB;
     serve(flood_a_hanging_loop);
 }
+
+static void leave_behind_a_full_queue(void)
+{
+    struct client *clients[3];
+    struct client *busy, *leaving;
+    const struct io_queue *events = &io_hub_channel(env->io, 0)->events;
+    struct buf out = BUF_INIT(64 * MIB);
+    char *text = memset(mem_zero(60001), 'x', 60000);
+
+    for (size_t i = 0; i < ARRAY_LEN(clients); i++) {
+        clients[i] = client_open();
+        client_echo(clients[i], "alive");
+    }
+    busy = clients[0];
+    leaving = clients[2]; /* on the same thread */
+    buf_clear(&leaving->got);
+    client_call(leaving, "waits");
+    while (buf_len(&leaving->got) == 0) {
+        cr_assert(client_pump(leaving));
+    }
+    hang_loop();
+    for (int i = 0; i < 20; i++) {
+        wire_half_close(client_call(busy, text));
+    }
+    while (io_queue_waiting(events) < IO_QUEUE_BYTES) {
+        exchange_some(busy, &out);
+    }
+    cr_assert_eq(shutdown(leaving->fd, SHUT_WR), 0);
+    pretend_ms += 200;
+
+    loop_hangs = false;
+    while (wire_n_calls(busy->wire) > 0) {
+        exchange_some(busy, &out);
+    }
+    for (size_t i = 0; i < ARRAY_LEN(clients); i++) {
+        client_close(clients[i]);
+    }
+    free(text);
+    buf_close(&out);
+}
+
+Test(io_threads, a_full_queue_hides_no_cancellation_from_the_turn_after_a_stall)
+{
+    memory.received.max = 64 * MIB;
+    serve(leave_behind_a_full_queue);
+
+    cr_assert_eq(n_reset_after_hang, 1);
+}
