@@ -22,6 +22,7 @@ TXN_OPS = 8192
 # that happens with a short timeout.
 ELECTION_MS = 4000
 APPLY_MS = 2 * ELECTION_MS + 500  # exceeds every randomized election timeout, on any machine
+LEADER_EXTRA_MS = 700  # time for the followers to elect another leader, if they wrongly campaign
 
 
 def fill(member):
@@ -59,10 +60,11 @@ class Pressure(unittest.TestCase):
             cluster.start_and_wait()
             fill_small(cluster.leader())
             cluster.wait_ready()  # every member has applied the last transaction
-            for member in cluster.members:
-                cluster.arm(member, "apply=delay:%d@1" % APPLY_MS)
-                eventually("the failpoint is armed", lambda m=member: events(m, "failpoints"))
             leader = cluster.leader()
+            for member in cluster.members:
+                delay = APPLY_MS + (LEADER_EXTRA_MS if member is leader else 0)
+                cluster.arm(member, "apply=delay:%d@1" % delay)
+                eventually("the failpoint is armed", lambda m=member: events(m, "failpoints"))
             term = leader.client.status().raftTerm
 
             self.assertEqual(leader.client.delete(b"small/", b"small0", timeout=60), SMALL_KEYS)
