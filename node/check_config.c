@@ -122,6 +122,7 @@ static int check_tokens(const struct config *config, struct err *err)
     return rc;
 }
 
+/* Only a warning, because a member starts without tracing. */
 static int check_tracing(const struct config *config, struct err *err)
 {
     struct trace_settings settings;
@@ -131,7 +132,10 @@ static int check_tracing(const struct config *config, struct err *err)
         rc = collector_check_files(&settings, err);
     }
     trace_settings_close(&settings);
-    return rc == 0 ? 0 : err_prefix(err, rc, "tracing");
+    if (rc != 0) {
+        fprintf(stderr, "kvd: warning: no traces will be exported: %s\n", err->text);
+    }
+    return 0;
 }
 
 int check_config_run(const struct config *config, struct err *err)

@@ -46,9 +46,9 @@ class LogFiles(unittest.TestCase):
             tracing = ["--enable-distributed-tracing"]
             for options, variables, code, words in (
                     (tracing, {}, 0, ""),
-                    (tracing + ["--distributed-tracing-sampling-rate=-1"], {}, 2, "rate=-1"),
-                    (tracing, {"OTEL_TRACES_SAMPLER": "some"}, 2, "OTEL_TRACES_SAMPLER"),
-                    (tracing, {"OTEL_EXPORTER_OTLP_CERTIFICATE": "no.crt"}, 2, "no.crt"),
+                    (tracing + ["--distributed-tracing-sampling-rate=-1"], {}, 0, "rate=-1"),
+                    (tracing, {"OTEL_TRACES_SAMPLER": "some"}, 0, "OTEL_TRACES_SAMPLER"),
+                    (tracing, {"OTEL_EXPORTER_OTLP_CERTIFICATE": "no.crt"}, 0, "no.crt"),
                     (["--audit-log", cluster.folder], {}, 2, "Is a directory"),
                     (["--audit-log", cluster.folder + "/later/log"], {}, 0, "must exist"),
                     (["--listen-client-urls=http://127.0.0.1:1",
