@@ -99,7 +99,7 @@ int values_of_store(void *owner, struct values_read *read, struct arena *arena,
     struct pages pages;
     struct found found = {0};
     struct arena range;
-    struct slice items;
+    struct slice items = {0};
     int rc;
 
     arena_init(&range, LIMIT_CLIENT_ARENA);
