@@ -409,7 +409,6 @@ void io_worker_turn(struct io_worker *worker)
 {
     uint64_t now_ms = env_mono_ms(worker->env);
 
-    publish(worker); /* the loop starts on the input while the output is written */
     io_queue_take(&worker->channel->commands, on_command, worker);
     CHECK(buf_len(&worker->sink.records) == 0);
     flush_marked(worker, now_ms);
