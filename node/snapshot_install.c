@@ -32,6 +32,12 @@ static int check_can_send(void *owner, struct err *err)
                        "or differs from the others'",
                        node->members.self);
     }
+    if (state_check_is_disputed(&node->state_check)) {
+        return err_set(err, ERR_REFUSED,
+                       "member %016" PRIx64 " differs from another member, and no "
+                       "majority has confirmed its state yet",
+                       node->members.self);
+    }
     if (node->status.needs_state != 0 || node->state == NODE_STOPPING) {
         return err_set(err, ERR_REFUSED, "member %016" PRIx64 " %s", node->members.self,
                        node->state == NODE_STOPPING ? "is stopping"

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "base/minmax.h"
 
 void state_check_init(struct state_check *d, const struct membership *members)
 {
@@ -89,6 +90,22 @@ static void expire_silent_members(struct state_check *d)
     }
 }
 
+/* The index from which an agreement confirms the local state against every differing
+ * voter. */
+static uint64_t disputed_from(const struct state_check *d)
+{
+    uint64_t index = 0;
+
+    for (size_t i = 0; i < d->members->n; i++) {
+        const struct member *member = &d->members->items[i];
+
+        if (!member->learner && d->verdicts[member->place] == DIVERGE_DIFFERS) {
+            index = u64_max(index, d->judged_at[member->place]);
+        }
+    }
+    return index;
+}
+
 static const char remedy[] =
     "if a majority agrees, a diverged member automatically receives a snapshot from it; "
     "otherwise determine which members are correct, and on each of the others: stop kvd, "
@@ -100,11 +117,18 @@ static void compare_point(struct state_check *d, const struct member *member,
     const struct state_check_point *own = &d->ring[theirs.index % DIVERGE_RING];
     enum state_check_verdict *verdict = &d->verdicts[member->place];
     enum state_check_verdict before = *verdict;
+    uint64_t *judged_at = &d->judged_at[member->place];
 
     if (own->index != theirs.index) {
         return; /* no longer in the ring */
     }
+    if (own->hash == theirs.hash && theirs.index < disputed_from(d)) {
+        return;
+    }
     *verdict = own->hash == theirs.hash ? DIVERGE_AGREES : DIVERGE_DIFFERS;
+    if (*verdict != before || (*verdict == DIVERGE_AGREES && theirs.index > *judged_at)) {
+        *judged_at = theirs.index;
+    }
     if (*verdict == DIVERGE_DIFFERS && before != DIVERGE_DIFFERS) {
         log_error("state-differs",
                   "state differs from another member's at the same index",
@@ -198,8 +222,9 @@ void state_check_restart(struct state_check *d, uint64_t index, uint64_t hash)
     state_check_record(d, index, hash);
 }
 
-/* Learners do not count, since their state came from the voters. */
-bool state_check_stops(const struct state_check *d)
+/* Counts the agreements at this index or later. Learners do not count, since their state
+ * came from the voters. */
+static bool lacks_majority(const struct state_check *d, uint64_t from)
 {
     size_t agree = 0;
     size_t differ = 0;
@@ -209,9 +234,20 @@ bool state_check_stops(const struct state_check *d)
         enum state_check_verdict verdict = d->verdicts[member->place];
 
         if (!member->learner) {
-            agree += member->id == d->members->self || verdict == DIVERGE_AGREES;
+            agree += member->id == d->members->self ||
+                     (verdict == DIVERGE_AGREES && d->judged_at[member->place] >= from);
             differ += verdict == DIVERGE_DIFFERS;
         }
     }
-    return d->corrupt || (differ > 0 && agree < membership_quorum(d->members));
+    return differ > 0 && agree < membership_quorum(d->members);
+}
+
+bool state_check_stops(const struct state_check *d)
+{
+    return d->corrupt || lacks_majority(d, 0);
+}
+
+bool state_check_is_disputed(const struct state_check *d)
+{
+    return lacks_majority(d, disputed_from(d));
 }

@@ -3,7 +3,8 @@
  *
  * After a mismatch, a member serves only while it and the members that agree with it form
  * a majority. With three members the diverged one stops and the others continue; with
- * two, neither can be trusted and both stop.
+ * two, neither can be trusted and both stop. An agreement at an index before the mismatch
+ * says nothing about who diverged, so it only counts for a few seconds.
  *
  * Members also vote: if a majority has the same hash at an index and this member has
  * another, this member has diverged. So that votes refer to the same indexes under load,
@@ -38,6 +39,7 @@ struct state_check {
      * the local applied index. */
     enum state_check_verdict verdicts[LIMIT_MEMBERS];
     struct state_check_point ahead[LIMIT_MEMBERS];
+    uint64_t judged_at[LIMIT_MEMBERS]; /* private: latest agreement, or first mismatch */
     unsigned overdue[LIMIT_MEMBERS]; /* private: since it last agreed */
     struct state_check_point votes[LIMIT_MEMBERS][STATE_CHECK_VOTES]; /* private */
     unsigned n_votes[LIMIT_MEMBERS]; /* private: total received */
@@ -88,5 +90,9 @@ void state_check_restart(struct state_check *d, uint64_t index, uint64_t hash);
 /* Whether this member must stop serving because it is not part of an agreeing
  * majority. */
 bool state_check_stops(const struct state_check *d);
+
+/* Whether a voter differs and no majority has confirmed this member's state since. Such
+ * a state must not be copied: the copy would give it a majority. */
+bool state_check_is_disputed(const struct state_check *d);
 
 #endif

@@ -220,3 +220,47 @@ Test(state_check, all_members_vote_on_the_same_indexes)
     cr_assert_eq(state_check_vote(&d).index, STATE_CHECK_STEP);
     cr_assert_eq(state_check_vote(&d).hash, STATE_CHECK_STEP * 1000);
 }
+
+Test(state_check, an_agreement_before_the_mismatch_expires)
+{
+    state_check_init(&d, &three);
+    record_to(10);
+    for (int i = 0; i <= STATE_CHECK_OVERDUE; i++) {
+        state_check_receive(&d, 2, 4, 4000);
+        state_check_receive(&d, 3, 10, 77);
+    }
+    state_check_receive(&d, 2, 4, 4000);
+    cr_assert(state_check_stops(&d), "this member may have diverged after index 4");
+
+    state_check_receive(&d, 2, 10, 10000);
+    cr_assert_not(state_check_stops(&d));
+}
+
+Test(state_check, a_vote_before_the_mismatch_does_not_clear_it)
+{
+    state_check_init(&d, &two);
+    record_to(STATE_CHECK_STEP + 9);
+    state_check_receive(&d, 2, STATE_CHECK_STEP + 9, 77);
+
+    state_check_receive(&d, 2, STATE_CHECK_STEP, STATE_CHECK_STEP * 1000);
+    state_check_receive(&d, 2, STATE_CHECK_STEP + 20, 78); /* not applied here yet */
+
+    cr_assert(state_check_stops(&d));
+}
+
+/* A member that needs a snapshot must not decide the dispute by receiving one. */
+Test(state_check, a_state_is_disputed_until_a_majority_agrees_after_the_mismatch)
+{
+    state_check_init(&d, &three);
+    record_to(10);
+    state_check_receive(&d, 2, 4, 4000);
+    cr_assert_not(state_check_is_disputed(&d));
+
+    state_check_receive(&d, 3, 9, 77);
+    cr_assert(state_check_is_disputed(&d));
+
+    state_check_receive(&d, 2, 9, 9000);
+    state_check_receive(&d, 3, 10, 78);
+    state_check_receive(&d, 2, 4, 4000); /* its vote */
+    cr_assert_not(state_check_is_disputed(&d));
+}
