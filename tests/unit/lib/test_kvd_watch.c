@@ -6,6 +6,8 @@
 
 #include "api/decode.h"
 #include "cli/lib/kvd.h"
+#include "cli/lib/kvd_parts.h"
+#include "cli/lib/watch.h"
 #include "rpc.pb-c.h"
 #include "script_server.h"
 
@@ -282,6 +284,51 @@ Test(kvd_watch, fragments_come_as_one_and_never_by_half)
     cr_assert_eq(news->n_events, 3);
     cr_assert_eq(starts[1], 11);
     close_client(watch);
+}
+
+static int64_t n_fragments;
+
+static void send_fragments(struct script_server *s, struct wire_call *call,
+                           const char *path, struct slice message)
+{
+    say_created(call, 10);
+    for (int64_t i = 0; i < n_fragments; i++) {
+        say_events(call, 11 + 8 * i, 18 + 8 * i, i + 1 < n_fragments);
+    }
+}
+
+/* The arena keeps every array that joining has copied, so its size counts the copies. */
+static size_t bytes_to_join(int64_t n)
+{
+    Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    struct watch_news *news;
+    struct watch *watch;
+    size_t used;
+
+    n_fragments = n;
+    open_client(send_fragments);
+    request.key = (ProtobufCBinaryData){1, (uint8_t *)"k"};
+    watch = watch_new(kvd_inner(client), &request, NULL, NULL);
+    watch_start(watch);
+    cr_assert_eq(watch_take(watch, 40000, &news, NULL), 0);
+    cr_assert_eq(news->kind, WATCH_EVENTS);
+    cr_assert_eq(news->response->n_events, 8 * n);
+    for (int64_t i = 0; i < 8 * n; i++) {
+        cr_assert(news->response->events[i]->kv->mod_revision == 11 + i);
+    }
+    used = news->arena.used;
+    watch_news_free(news);
+    watch_close(watch);
+    close_client(NULL);
+    return used;
+}
+
+Test(kvd_watch, joining_fragments_takes_linear_memory)
+{
+    size_t few = bytes_to_join(20);
+    size_t many = bytes_to_join(200);
+
+    cr_assert_lt(many, 12 * few, "%zu and %zu bytes", few, many);
 }
 
 static void report_progress(struct script_server *s, struct wire_call *call,
