@@ -248,7 +248,8 @@ class Round:
         self.crew.stop()
         self.group.wait_ready()
         self.group.check_equal()
-        counts = self.crew.verify(self.group.endpoints())
+        counts = self.crew.verify(self.group.endpoints(),
+                                  self.options.get("--election-timeout", "1000"))
         self.group.watch()
         self.tally.add(counts)
         self.crew = None

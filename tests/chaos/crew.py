@@ -105,11 +105,12 @@ class Crew:
             raise RuntimeError("the workload ended with exit code %s, see %s" % (
                 self.process.returncode, self.folder))
 
-    def verify(self, endpoints=None):
+    def verify(self, endpoints=None, election_ms="1000"):
         """The counts of the verdict, which must be that all is well; endpoints: of those who are
         members by now."""
         asked = ",".join(endpoints or self.endpoints)
         ended = subprocess.run([self.programs.verify, "--endpoints", asked,
+                                "--election-timeout", election_ms,
                                 *self.users, self.folder], capture_output=True, text=True,
                                timeout=VERIFY_SECONDS, check=False)
         *found, last = (ended.stdout + ended.stderr).strip().splitlines() or [""]

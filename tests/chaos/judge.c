@@ -14,6 +14,7 @@
 #include "tests/chaos/story.h"
 #include "tests/checkers/linear.h"
 #include "tests/checkers/revision_order.h"
+#include "tests/checkers/times.h"
 
 #define TOLD_MAX 4 /* of watches, and of leases, that are wrong */
 
@@ -138,6 +139,7 @@ static void judge_leases(struct judgement *judgement)
     const struct story *story = judgement->story;
     struct lease_bounds bounds = {.chronicle = &story->chronicle,
                                   .track = &story->track,
+                                  .expiry = &story->expiry,
                                   .drift_ppm = judgement->drift_ppm,
                                   .end = story->end};
     size_t n = 0;
@@ -266,6 +268,9 @@ enum judge_verdict judge(const struct judge_options *options, struct judge_count
     double from = seconds();
     int rc = story_open(&story, options->dir, &err);
 
+    if (rc == 0 && options->election_ms > 0) {
+        story.election = options->election_ms * TIME_MS;
+    }
     if (rc == 0) {
         rc = story_read_log(&story, &err);
     }

@@ -18,7 +18,8 @@ struct judge_options {
     FILE *out;             /* what is found, in words */
     const char *porcupine; /* files to export to; NULL: none */
     const char *jepsen;
-    uint64_t drift_ppm; /* no member's clock is off by more */
+    uint64_t drift_ppm;   /* no member's clock is off by more */
+    uint64_t election_ms; /* 0: kvd's default */
 };
 
 struct judge_counts {

@@ -143,7 +143,7 @@ int story_open(struct story *story, const char *dir, struct err *err)
 {
     int rc;
 
-    *story = (struct story){.begin = UINT64_MAX};
+    *story = (struct story){.begin = UINT64_MAX, .election = TIME_S};
     chronicle_init(&story->chronicle);
     story->processes = mem_zero(STORY_PROCESSES_MAX * sizeof(*story->processes));
     rc = list_files(story, dir, err);
@@ -181,6 +181,7 @@ void story_close(struct story *story)
     lock_log_close(&story->locks);
     history_close(&story->history);
     cluster_track_close(&story->track);
+    cluster_track_close(&story->expiry);
     chronicle_close(&story->chronicle);
     *story = (struct story){0};
 }

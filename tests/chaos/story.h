@@ -56,6 +56,8 @@ struct story {
     size_t n_signs;
     size_t sign_room;
     struct cluster_track track;
+    struct cluster_track expiry;             /* pauses only: see lease_bounds */
+    uint64_t election;                       /* the members' election timeout */
     struct slice members[STORY_MEMBERS_MAX]; /* names, by number */
     uint16_t n_members;
     struct story_process *processes;

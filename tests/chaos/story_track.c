@@ -80,6 +80,43 @@ static int by_from(const void *a, const void *b)
     return x->from < y->from ? -1 : x->from > y->from;
 }
 
+static void record(struct pauses *all, struct cluster_track *track)
+{
+    if (all->n > 0) {
+        qsort(all->pauses, all->n, sizeof(*all->pauses), by_from);
+    }
+    for (size_t i = 0; i < all->n; i++) {
+        cluster_track_pause(track, all->pauses[i].from, all->pauses[i].to);
+    }
+}
+
+/* Lease time runs at most half an election timeout ahead of the last applied entry
+ * (docs/adr/0008). An acknowledged write thus shows that it ran until that long after the
+ * write was sent. It may then have paused until the next acknowledgment, if one of the
+ * two writes took more than a quarter of an election timeout. Between faster writes, the
+ * leader was idle. The signs must be in the order of their answers. */
+static void add_slow_writes(struct pauses *all, const struct story *story)
+{
+    uint64_t ran_until = 0;
+    bool was_slow = false; /* the write that shows it */
+
+    for (size_t i = 0; i < story->n_signs; i++) {
+        const struct sign *sign = &story->signs[i];
+        bool is_slow = sign->answered - sign->invoked > story->election / 4;
+
+        if (!sign->wrote) {
+            continue;
+        }
+        if ((is_slow || was_slow) && sign->answered > ran_until) {
+            add(all, ran_until, sign->answered);
+        }
+        if (sign->invoked + story->election / 2 > ran_until) {
+            ran_until = sign->invoked + story->election / 2;
+            was_slow = is_slow;
+        }
+    }
+}
+
 static void know_pauses(struct story *story)
 {
     struct pauses all = {0};
@@ -105,10 +142,9 @@ static void know_pauses(struct story *story)
     if (story->end > worked + QUIET) {
         add(&all, worked, story->end);
     }
-    qsort(all.pauses, all.n, sizeof(*all.pauses), by_from);
-    for (size_t i = 0; i < all.n; i++) {
-        cluster_track_pause(&story->track, all.pauses[i].from, all.pauses[i].to);
-    }
+    record(&all, &story->track);
+    add_slow_writes(&all, story);
+    record(&all, &story->expiry);
     free(all.pauses);
 }
 

@@ -26,6 +26,7 @@ struct settings {
     char *jepsen;
     const char *dir;
     int drift_ppm;
+    int election_ms;
     int users; /* the cluster has them: see users.h */
 };
 
@@ -49,7 +50,8 @@ static enum judge_verdict judge_dir(const struct settings *s, struct judge_count
                                     .out = stdout,
                                     .porcupine = s->porcupine,
                                     .jepsen = s->jepsen,
-                                    .drift_ppm = (uint64_t)s->drift_ppm};
+                                    .drift_ppm = (uint64_t)s->drift_ppm,
+                                    .election_ms = (uint64_t)s->election_ms};
     struct err err;
     int rc = s->endpoints != NULL
                  ? collect(s->dir, s->endpoints, s->users ? "root" : NULL, &err)
@@ -76,6 +78,7 @@ int main(int argc, char **argv)
         {"porcupine", 0, POPT_ARG_STRING, &s.porcupine, 0, "a log for Porcupine", "FILE"},
         {"jepsen", 0, POPT_ARG_STRING, &s.jepsen, 0, "an EDN history for Jepsen", "FILE"},
         {"drift-ppm", 0, POPT_ARG_INT, &s.drift_ppm, 0, "of the members' clocks", "N"},
+        {"election-timeout", 0, POPT_ARG_INT, &s.election_ms, 0, "of the members", "MS"},
         POPT_AUTOHELP POPT_TABLEEND};
     poptContext options = poptGetContext("verify", argc, (const char **)argv, table, 0);
     int rc = poptGetNextOpt(options);

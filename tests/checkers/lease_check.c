@@ -195,10 +195,13 @@ static uint64_t last_renewal(const struct check *check, uint64_t before)
 
 static bool too_late(const struct check *check, uint64_t alive)
 {
+    const struct lease_bounds *bounds = check->bounds;
+    const struct cluster_track *track =
+        bounds->expiry != NULL ? bounds->expiry : bounds->track;
     uint64_t base = last_renewal(check, alive);
 
     return alive > base + most(check, ttl_of(check)) + LATE +
-                       cluster_track_paused(check->bounds->track, base, alive);
+                       cluster_track_paused(track, base, alive);
 }
 
 static int check_late(const struct check *check)

@@ -4,7 +4,7 @@
  * Checked: nothing tells that it is gone before its TTL has passed since the sending of
  * the last acknowledged keep-alive (unless it was revoked); nothing tells that it lives
  * after it was gone, nor later than TTL + election timeout + 3 s after the last
- * keep-alive that may have counted, not counting times in which the cluster did not work;
+ * keep-alive that may have counted, not counting times in which lease time was paused;
  * a TTL that is read is possible, and never grows without a keep-alive, whoever leads;
  * the keys that it holds in the end, and no others, go away together in one revision. */
 #ifndef KVD_CHECKERS_LEASE_CHECK_H
@@ -56,6 +56,8 @@ void lease_life_close(struct lease_life *life);
 struct lease_bounds {
     const struct chronicle *chronicle;
     const struct cluster_track *track;
+    /* The pauses of track, and those that slow writes cause. NULL: track's only. */
+    const struct cluster_track *expiry;
     uint64_t drift_ppm; /* no member's clock is off by more */
     uint64_t end;       /* of the run */
 };

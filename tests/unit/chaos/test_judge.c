@@ -267,6 +267,7 @@ Test(judge, second_holder_is_found)
     }
     lock_lines_close(&lines);
     cluster_track_close(&story.track);
+    cluster_track_close(&story.expiry);
 
     cr_assert(found, "nobody had to wait in the recorded history");
     assert_found("it was not its turn at the revision of the answer");
