@@ -267,14 +267,15 @@ class Round:
             self.number, clock(now), len(self.group.members),
             "with users " if self.has_users else "",
             " ".join("%s=%s" % option for option in self.options.items()))]
-        lines += ["  promised: " + broken.promised, "  seen:     " + broken.seen,
-                  "  done before:"]
+        lines.append("  done before:")
         lines += ["    %s  %s" % (clock(when), text) for when, text in self.said[-TOLD_FAULTS:]]
         for member in self.group.machines:
             state = "paused" if member.paused else "runs" if member.running() else "ended"
             lines.append("  %s (%s) last logged:" % (member.name, state))
             lines += ["    " + line for line in member.log_tail(TOLD_LINES)]
-        lines.append("  histories and logs: " + self.folder)
+        # Last, because a summary shows only the end of the output.
+        lines += ["  promised: " + broken.promised, "  seen:     " + broken.seen,
+                  "  histories and logs: " + self.folder]
         return "\n".join(lines)
 
 
