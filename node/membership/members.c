@@ -157,6 +157,22 @@ static void add_met(const struct node *node, struct membership *next)
     }
 }
 
+/* The local list may have no URL for a member that was met, or an outdated one. */
+static void add_met_urls(struct node *node)
+{
+    const struct membership *met = &node->following.met;
+
+    for (size_t i = 0; i < met->n; i++) {
+        const struct member *member = &met->items[i];
+        size_t n = member->peer_urls.n + member->other_urls.n;
+
+        for (size_t k = 0; k < n && membership_find(&node->members, member->id) != NULL;
+             k++) {
+            membership_note_url(&node->members, member->id, member_url(member, k)->text);
+        }
+    }
+}
+
 /* Takes ownership of next. */
 static void adopt(struct node *node, struct membership *next)
 {
@@ -165,6 +181,7 @@ static void adopt(struct node *node, struct membership *next)
     add_met(node, next);
     fresh = membership_replace(&node->members, next);
     add_hints(node);
+    add_met_urls(node);
     state_check_forget(&node->state_check, fresh);
     disk_health_forget(&node->disk_health, fresh);
     alarms_forget(&node->alarms, fresh);
@@ -233,6 +250,20 @@ static bool is_current(const struct node *node)
             kv_member_was_removed(node->kv, node->members.self));
 }
 
+/* Whether a member that was met is still to be accepted once there is no leader. */
+static bool has_unlisted(const struct node *node)
+{
+    const struct membership *met = &node->following.met;
+
+    for (size_t i = 0; i < met->n; i++) {
+        if (membership_find(&node->members, met->items[i].id) == NULL &&
+            !kv_member_was_removed(node->kv, met->items[i].id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void refresh(struct node *node)
 {
     struct members_view *following = &node->following;
@@ -243,8 +274,8 @@ static void refresh(struct node *node)
         is_current(node)) {
         following->seen = changes;
         following->seen_index = index;
-        following->has_met = false;
         rebuild_from_state(node);
+        following->has_met = has_unlisted(node);
     } else if (following->has_met && node->status.leader == 0) {
         following->has_met = false;
         RARE_PATH("a lagging member meets members that it does not know");
@@ -286,15 +317,28 @@ static void forget_known(struct node *node)
     }
 }
 
+/* Returns false if the list does not contain the member. */
+static bool note_urls(struct membership *list, uint64_t id, char *const *urls,
+                      size_t n_urls)
+{
+    if (membership_find(list, id) == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < n_urls && id != list->self; i++) {
+        membership_note_url(list, id, urls[i]);
+    }
+    return true;
+}
+
 void members_meet(struct node *node, uint64_t id, char *const *urls, size_t n_urls)
 {
     struct members_view *following = &node->following;
     struct config_urls parsed = {0};
 
     forget_known(node);
-    if (membership_find(&node->members, id) != NULL ||
-        kv_member_was_removed(node->kv, id) || following->met.n == LIMIT_MEMBERS ||
-        membership_find(&following->met, id) != NULL) {
+    if (note_urls(&node->members, id, urls, n_urls) ||
+        note_urls(&following->met, id, urls, n_urls) ||
+        kv_member_was_removed(node->kv, id) || following->met.n == LIMIT_MEMBERS) {
         return;
     }
     if (config_urls_add_all(&parsed, urls, n_urls, NULL) == 0) {

@@ -21,7 +21,7 @@ struct members_view {
     uint64_t seen;       /* private from here on; last kv_members_changes */
     uint64_t seen_index; /* configuration index at that time */
     struct membership met;
-    bool has_met; /* met an unknown member since then */
+    bool has_met; /* a member in met waits to be accepted */
     struct roster roster;
 };
 
@@ -34,7 +34,10 @@ void members_turn(struct node *node, uint64_t now_ms);
 /* Handles a member that the local state does not list, whether it or a peer reported it.
  * Without a leader the state may be stale: all members that it lists may have left, or
  * may not know this member's address. The unknown member's messages are then accepted
- * until the state catches up. It never counts toward a quorum. */
+ * until the state catches up. It never counts toward a quorum.
+ *
+ * For a known member, the reported URLs are tried in addition to the listed ones. So a
+ * member that reaches any up-to-date peer finds the leader, wherever either has moved. */
 void members_meet(struct node *node, uint64_t id, char *const *urls, size_t n_urls);
 void members_receive_list(struct node *node, const Kvd__Peer__Members *frame);
 

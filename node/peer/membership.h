@@ -18,8 +18,8 @@ struct member {
     bool learner;   /* has no vote */
     char *name;     /* "" until its first start */
     struct config_urls peer_urls;
-    /* Additional URLs, reported by the member itself or taken from --initial-cluster, for
-     * a cluster whose members all moved. Not sorted. */
+    /* Additional URLs, reported by the member itself or by a peer, or taken from
+     * --initial-cluster, for members that moved. Not sorted. */
     struct config_urls other_urls;
 };
 

@@ -143,6 +143,30 @@ Test(admission, members_that_all_moved_find_each_other_by_initial_cluster)
     run_until_ready();
 }
 
+/* Neither has the other's address; only the third member can reach both. */
+Test(admission, a_member_that_moved_finds_a_leader_that_moved_in_its_absence)
+{
+    Etcdserverpb__MoveLeaderRequest req = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+
+    for (uint32_t i = 3; i >= 2; i--) {
+        kill_member(i);
+        set_url(&members[i].config.listen_peer, i, 2390);
+        set_url(&members[i].config.advertise_peer, i, 2390);
+    }
+    start_member(2);
+    run_until_ready();
+    run_ms(3000);
+    connect_to(leader_number());
+    req.targetid = id_of(2);
+    cr_assert_eq(ask("/etcdserverpb.Maintenance/MoveLeader", &req, NULL), GRPC_OK, "%s",
+                 answer_text);
+
+    start_member(3);
+    run_until_ready();
+    cr_expect_eq(leader_number(), 2);
+    cr_expect_eq(peers_voters_here(members[3].node->peers), 3);
+}
+
 /* Its state may be stale: a member that it considers new may have voted since. */
 Test(admission, a_member_without_a_quorum_assigns_no_id)
 {
