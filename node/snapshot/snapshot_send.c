@@ -368,6 +368,9 @@ static void write_frame(struct serving *serving, uint64_t now_ms)
     metrics_add(serving->server->options.metrics, METRIC_STATE_BYTES_SENT,
                 serving->n_bytes);
     snapshot_progress_go_on(&serving->report, serving->offset, now_ms);
+    /* Streams take turns; otherwise the first would use the whole allowance. */
+    list_del(&serving->place);
+    list_add_tail(&serving->server->streams, &serving->place);
 }
 
 static void finish(struct serving *serving, uint64_t now_ms)

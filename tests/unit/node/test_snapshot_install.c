@@ -298,6 +298,33 @@ Test(snapshot_install, two_members_receive_snapshots_concurrently)
     assert_equal();
 }
 
+/* Each transfer lasts longer than a receiver waits for the next chunk. */
+Test(snapshot_install, receivers_share_a_limited_rate)
+{
+    uint32_t leader = leader_number();
+    struct node *sender = members[leader].node;
+
+    put_some(leader, 0);
+    sender->snapshot_install.server.options.rate = 1000;
+    snapshot_send_set_chunk(&sender->snapshot_install.server, KIB);
+    for (uint32_t i = 1; i <= 3; i++) {
+        if (i != leader) {
+            kill_member(i);
+            lose_database(i);
+            start_member(i);
+        }
+    }
+    run_ms(15000);
+
+    cr_assert_eq(sender->metrics.counters[METRIC_STATES_SENT], 0, "finished too early");
+    cr_expect_eq(sender->metrics.counters[METRIC_STATES_BROKEN], 0);
+    for (uint32_t i = 1; i <= 3; i++) {
+        if (i != leader) {
+            cr_expect_geq(members[i].node->snapshot_install.fetch.received, 4 * KIB);
+        }
+    }
+}
+
 Test(snapshot_install, an_installed_snapshot_survives_a_restart)
 {
     uint32_t number = follower();
