@@ -27,6 +27,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "node/pages/health.h"
 #include "tests/checkers/linear.h"
 #include "tests/checkers/revision_order.h"
@@ -362,8 +363,13 @@ static void draw_limits(struct run *run)
         cluster->state_chunk = sim_rng_between(&run->rng, 2 * KIB, 64 * KIB);
     }
     if (sim_rng_chance(&run->rng, 500000)) {
-        node_cluster_slow_streams(cluster,
-                                  sim_rng_between(&run->rng, 20 * KIB, 500 * KIB));
+        uint64_t rate = sim_rng_between(&run->rng, 20 * KIB, 500 * KIB);
+        size_t chunk = cluster->state_chunk ? cluster->state_chunk : LIMIT_STATE_CHUNK;
+
+        /* These rates are below the minimum of --state-stream-rate, at which every stream
+         * gets a chunk before it times out. Chunks must shrink to keep that true. */
+        cluster->state_chunk = u64_min(chunk, 2 * rate);
+        node_cluster_slow_streams(cluster, rate);
     }
     if (sim_rng_chance(&run->rng, 700000)) {
         cluster->watch_ring = KIB * sim_rng_between(&run->rng, 1, 32);
