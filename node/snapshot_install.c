@@ -43,7 +43,7 @@ static int check_can_send(void *owner, struct err *err)
                        node->state == NODE_STOPPING ? "is stopping"
                                                     : "needs a snapshot itself");
     }
-    return 0;
+    return !state_check_is_untested(&node->state_check);
 }
 
 static int on_meet(void *owner, const Kvd__Peer__Hello *hello, struct err *err)

@@ -139,6 +139,7 @@ static void each_second(struct node *node, uint64_t now_ms)
     }
     upkeep->second_due_ms = now_ms + SECOND_MS;
     tell_hash(node);
+    state_check_tick(&node->state_check);
     upkeep_connections(node, now_ms);
     note_round_trips(node);
     if (applied == upkeep->rescan_index && !kv_rescan_step(node->kv)) {

@@ -91,7 +91,7 @@ static void expire_silent_members(struct state_check *d)
 }
 
 /* The index from which an agreement confirms the local state against every differing
- * voter. */
+ * voter. 0: no voter differs. */
 static uint64_t disputed_from(const struct state_check *d)
 {
     uint64_t index = 0;
@@ -224,30 +224,40 @@ void state_check_restart(struct state_check *d, uint64_t index, uint64_t hash)
 
 /* Counts the agreements at this index or later. Learners do not count, since their state
  * came from the voters. */
-static bool lacks_majority(const struct state_check *d, uint64_t from)
+static bool has_majority(const struct state_check *d, uint64_t from)
 {
     size_t agree = 0;
-    size_t differ = 0;
 
     for (size_t i = 0; i < d->members->n; i++) {
         const struct member *member = &d->members->items[i];
-        enum state_check_verdict verdict = d->verdicts[member->place];
 
-        if (!member->learner) {
-            agree += member->id == d->members->self ||
-                     (verdict == DIVERGE_AGREES && d->judged_at[member->place] >= from);
-            differ += verdict == DIVERGE_DIFFERS;
-        }
+        agree += !member->learner && (member->id == d->members->self ||
+                                      (d->verdicts[member->place] == DIVERGE_AGREES &&
+                                       d->judged_at[member->place] >= from));
     }
-    return differ > 0 && agree < membership_quorum(d->members);
-}
-
-bool state_check_stops(const struct state_check *d)
-{
-    return d->corrupt || lacks_majority(d, 0);
+    return agree >= membership_quorum(d->members);
 }
 
 bool state_check_is_disputed(const struct state_check *d)
 {
-    return lacks_majority(d, disputed_from(d));
+    uint64_t from = disputed_from(d);
+
+    return from > 0 && !has_majority(d, from);
+}
+
+bool state_check_is_untested(const struct state_check *d)
+{
+    return d->age_s <= STATE_CHECK_FIRST_S && !has_majority(d, 0);
+}
+
+void state_check_tick(struct state_check *d)
+{
+    d->age_s++;
+    d->disputed_s = state_check_is_disputed(d) ? d->disputed_s + 1 : 0;
+}
+
+bool state_check_stops(const struct state_check *d)
+{
+    return d->corrupt || (state_check_is_disputed(d) &&
+                          (d->disputed_s > STATE_CHECK_OVERDUE || !has_majority(d, 0)));
 }

@@ -21,8 +21,9 @@
 #define STATE_CHECK_STEP  1024
 #define STATE_CHECK_VOTES 8 /* votes kept per member */
 /* A member is no longer counted if it has not agreed again after this many comparisons
- * with a differing member. */
+ * with a differing member, or after a dispute of this many seconds. */
 #define STATE_CHECK_OVERDUE 8
+#define STATE_CHECK_FIRST_S 3 /* running members have reported their hashes by then */
 
 enum state_check_verdict { DIVERGE_UNKNOWN, DIVERGE_AGREES, DIVERGE_DIFFERS };
 
@@ -40,11 +41,13 @@ struct state_check {
     enum state_check_verdict verdicts[LIMIT_MEMBERS];
     struct state_check_point ahead[LIMIT_MEMBERS];
     uint64_t judged_at[LIMIT_MEMBERS]; /* private: latest agreement, or first mismatch */
-    unsigned overdue[LIMIT_MEMBERS]; /* private: since it last agreed */
+    unsigned overdue[LIMIT_MEMBERS];   /* private: since it last agreed */
     struct state_check_point votes[LIMIT_MEMBERS][STATE_CHECK_VOTES]; /* private */
     unsigned n_votes[LIMIT_MEMBERS]; /* private: total received */
     uint64_t outvoted;               /* private: at this index, or 0 */
     unsigned outvoters;              /* private: bit mask of their slots */
+    uint64_t age_s;                  /* private: since the start or the last snapshot */
+    uint64_t disputed_s;             /* private: duration of the current dispute */
     bool corrupt;                    /* private: a rescan of local rows failed */
 };
 
@@ -52,6 +55,9 @@ void state_check_init(struct state_check *d, const struct membership *members);
 
 /* Resets these member slots (a bit mask), which have new members. */
 void state_check_forget(struct state_check *d, unsigned places);
+
+/* Call once a second. */
+void state_check_tick(struct state_check *d);
 
 /* Records the local hash after applying an entry. */
 void state_check_record(struct state_check *d, uint64_t index, uint64_t hash);
@@ -94,5 +100,9 @@ bool state_check_stops(const struct state_check *d);
 /* Whether a voter differs and no majority has confirmed this member's state since. Such
  * a state must not be copied: the copy would give it a majority. */
 bool state_check_is_disputed(const struct state_check *d);
+
+/* Whether the first comparisons since the start, which forgot any dispute, are pending.
+ */
+bool state_check_is_untested(const struct state_check *d);
 
 #endif

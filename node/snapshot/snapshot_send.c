@@ -284,7 +284,7 @@ static void wait_for_copy(struct serving *serving, uint64_t now_ms)
     struct err err;
     int rc = options->judge(options->owner, &err);
 
-    if (rc == 0) {
+    if (rc > 0) {
         rc = snapshot_source_use(options->copy, serving->asked_copy, serving->at_least,
                                  false, now_ms, &err);
     }

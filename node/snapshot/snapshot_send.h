@@ -18,7 +18,7 @@ struct snapshot_send_options {
     struct snapshot_source *copy;
     struct metrics *metrics;
     uint64_t rate; /* bytes a second, of all streams together */
-    /* This member's own state may be given away: 0, or an error that says why not. */
+    /* Returns 1 if the local state may be sent, 0 if not yet, or else an error. */
     int (*judge)(void *owner, struct err *err);
     void *owner;
 };

@@ -18,6 +18,8 @@ from writers import Writers
 
 KVCTL = os.path.join(ports.ROOT, "build", "kvctl")
 RESEED_SECONDS = 60
+SHORT_LOG = {"--snapshot-count": "20", "--snapshot-catchup-entries": "10",
+             "--log-hold-entries": "30"}
 
 
 def events(member, name):
@@ -85,6 +87,44 @@ class Reseed(unittest.TestCase):
             cluster.wait_equal()
             self.assertGreaterEqual(kept_index(bad), events(bad, "state-outvoted")[0]["index"])
             self.assertEqual(glob.glob(os.path.join(bad.data_dir, "*-diverged")), [])
+
+    def test_a_lagging_member_does_not_decide_for_a_restarted_diverged_one(self):
+        with Breakable("reseed-dispute") as cluster:
+            cluster.extra.update(SHORT_LOG)
+            good = cluster.start_and_wait().leader()
+            lagging, bad = cluster.followers()
+            lagging.terminate()
+            behind = good.metric("etcd_server_proposals_applied_total")
+
+            def is_out_of_reach():
+                for _ in range(50):
+                    good.client.put(b"filler", b"")
+                return min(member.metric("kvd_log_first_index")
+                           for member in (good, bad)) > behind + 10
+            eventually("the logs are compacted", is_out_of_reach)
+            cluster.wait_equal()
+            cluster.arm(bad, "apply-lose=error:EIO@1")
+            eventually("the failpoint is armed", lambda: events(bad, "failpoints"))
+            good.client.put(b"precious", b"1")
+            eventually("the mismatch is found", lambda: events(good, "state-differs"))
+            cluster.arm(bad, "")
+            bad.terminate()
+
+            cluster.start(lagging)
+            eventually("the dispute raises an alarm", lambda: good.metric("kvd_diverged") == 1)
+            for _ in range(3):
+                refused = len(events(bad, "snapshot-refused"))
+                cluster.start(bad)
+                eventually("it refuses", lambda n=refused: len(events(bad, "snapshot-refused")) > n)
+                bad.terminate()
+            for name in glob.glob(os.path.join(bad.data_dir, "state-*.db*")):
+                os.remove(name)
+            cluster.start(bad)
+
+            for member in cluster.members:
+                cluster.wait_writable(member, seconds=RESEED_SECONDS)
+                self.assertIsNotNone(member.client.get(b"precious"))
+            self.assertEqual(events(good, "state-outvoted"), [])
 
     def test_a_member_with_too_high_a_revision_exits_and_resumes_after_a_restart(self):
         with Breakable("reseed-ahead") as cluster:

@@ -30,6 +30,13 @@ static void record_to(uint64_t last)
     }
 }
 
+static void pass_seconds(int n)
+{
+    for (int i = 0; i < n; i++) {
+        state_check_tick(&d);
+    }
+}
+
 Test(state_check, members_that_agree_continue)
 {
     state_check_init(&d, &three);
@@ -263,4 +270,37 @@ Test(state_check, a_state_is_disputed_until_a_majority_agrees_after_the_mismatch
     state_check_receive(&d, 3, 10, 78);
     state_check_receive(&d, 2, 4, 4000); /* its vote */
     cr_assert_not(state_check_is_disputed(&d));
+}
+
+Test(state_check, a_lasting_dispute_stops_the_member_although_the_others_are_silent)
+{
+    state_check_init(&d, &three);
+    record_to(10);
+    state_check_receive(&d, 2, 4, 4000);
+    state_check_receive(&d, 3, 10, 77);
+    pass_seconds(STATE_CHECK_OVERDUE);
+    cr_assert_not(state_check_stops(&d));
+    pass_seconds(1);
+    cr_assert(state_check_stops(&d));
+
+    state_check_receive(&d, 2, 10, 10000);
+    cr_assert_not(state_check_stops(&d));
+    pass_seconds(2 * STATE_CHECK_OVERDUE);
+    cr_assert_not(state_check_stops(&d));
+}
+
+/* A restart forgets a mismatch. */
+Test(state_check, a_new_state_waits_for_its_first_comparisons)
+{
+    state_check_init(&d, &three);
+    record_to(10);
+    pass_seconds(STATE_CHECK_FIRST_S);
+    cr_assert(state_check_is_untested(&d));
+    pass_seconds(1);
+    cr_assert_not(state_check_is_untested(&d), "the others may be down or lag");
+
+    state_check_restart(&d, 20, 20000);
+    cr_assert(state_check_is_untested(&d));
+    state_check_receive(&d, 2, 20, 20000);
+    cr_assert_not(state_check_is_untested(&d));
 }
