@@ -8,6 +8,7 @@ import os
 import pty
 import select
 import shutil
+import subprocess
 import time
 import unittest
 
@@ -24,11 +25,13 @@ class Shell:
 
     def __init__(self, command, endpoint):
         self.output = ""
-        self.pid, self.terminal = pty.fork()
-        if self.pid == 0:
-            os.environ.update(PATH=os.path.dirname(kvctl.KVCTL) + ":" + os.environ["PATH"],
-                              KVCTL_ENDPOINTS=endpoint, TERM="dumb", PS1="$ ")
-            os.execvp(command[0], command)
+        self.terminal, theirs = pty.openpty()
+        # Not pty.fork: gRPC's fork handler can wait forever for its thread pool.
+        self.process = subprocess.Popen(
+            ["setsid", "--ctty", *command], stdin=theirs, stdout=theirs, stderr=theirs,
+            env=dict(os.environ, PATH=os.path.dirname(kvctl.KVCTL) + ":" + os.environ["PATH"],
+                     KVCTL_ENDPOINTS=endpoint, TERM="dumb", PS1="$ "))
+        os.close(theirs)
 
     def type(self, text):
         os.write(self.terminal, text.encode())
@@ -45,7 +48,7 @@ class Shell:
 
     def close(self):
         os.close(self.terminal)
-        os.waitpid(self.pid, 0)
+        self.process.wait(LIMIT)
 
 
 class Words(unittest.TestCase):
