@@ -29,6 +29,7 @@ from transports import GRPC, HOST, PATIENCE_SECONDS, PUT, RANGE, TRANSPORTS, WAT
 SEED = int(os.environ.get("SEED", "1"))
 HAND_OVERS = int(os.environ.get("HAND_OVERS", "3"))  # in each direction
 THREADS = {"--io-threads": "2", "--io-inline=false": None}
+HANDING_OVER = {"--io-threads": "2", "--io-inline=true": None}
 GOAWAY, ANY_STREAM = 7, 2**31 - 1
 
 REPEATED = (
@@ -243,7 +244,7 @@ class Traffic:
 @unittest.skipUnless(is_kvd(), "kvd's own")
 class HandOver(unittest.TestCase):
     def test_nothing_is_lost_when_service_moves_between_loop_and_threads(self) -> None:
-        with SecureCluster("threads-hand-over", size=1, options={"--io-threads": "2"}) as cluster, \
+        with SecureCluster("threads-hand-over", size=1, options=HANDING_OVER) as cluster, \
                 contextlib.ExitStack() as stack:
             member = cluster.start_and_wait().members[0]
             traffic = Traffic(member, stack)
