@@ -53,6 +53,8 @@ class DiskFull(Fault):
     def inject(self):
         self.chosen = self.victims(self.group.majority() if self.many else 1)
         self.words = "disk of %s full but for %d KiB" % (named(self.chosen), self.leave // 1024)
+        # Another fault may have just started one of them with an empty data directory.
+        self.allow(self.chosen, lambda code, last: code == 1 and "a new member needs" in last)
         for member in self.chosen:
             member.disk.fill(self.leave)
 
