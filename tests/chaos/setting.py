@@ -21,7 +21,9 @@ class Failpoints:
         listed = subprocess.run([server, "--failpoints"], capture_output=True, text=True,
                                 timeout=10, check=False)
         rows = [line.split(None, 1) for line in listed.stdout.splitlines()]
-        self.can_fail = [name for name, meaning in rows if "[error]" in meaning]
+        # An error at apply-lose is no disk error: it makes the member diverge (cluster/reseed).
+        self.can_fail = [name for name, meaning in rows
+                         if "[error]" in meaning and name != "apply-lose"]
         self.names = [name for name, _ in rows]
         self.choice = choice
         self.deck = []
