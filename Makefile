@@ -466,7 +466,7 @@ chaos: $(CHAOS_BIN) $(B)/fail/kvd $(B)/kvctl ## inject faults into real members 
 chaos-tools: $(CHAOS_BIN) # the clients, proxy and verifier of a chaos run
 
 chaos-tsan: $(CHAOS_BIN) $(B)/tsan/kvd $(B)/kvctl ## run the chaos target under ThreadSanitizer (root)
-	@tests/tsan/run tests/chaos/run --server $(B)/tsan/kvd --minutes $(MINUTES) \
+	@tests/tsan/run tests/chaos/run --server $(B)/tsan/kvd --rate 100 --minutes $(MINUTES) \
 	    $(if $(SEED),--seed $(SEED)) $(if $(SIZE),--size $(SIZE))
 
 released: # the versions that compat holds this one against

@@ -92,6 +92,8 @@ TSAN["soak"] = TSAN["check"] + (
     "cluster/archive", "cluster/audit", "cluster/issuers", "cluster/key_rotation",
     "cluster/state_streaming", "cluster/tls", "interop/large_reads")
 CHAOS_TSAN = "lag,member-replace,rolling-restart"
+# Operations per second. A new member catches up only if it can apply much faster than that.
+TSAN_RATE = "100"
 
 # Suites whose members serve all clients on two I/O threads, or hand over to them under load; so do
 # all those under ThreadSanitizer. IO_THREADS in the environment applies to every suite instead.
@@ -390,7 +392,7 @@ def thread_sanitized(suites, effort):
         script("tsan/canary", "tests/tsan/test_canary.py", 120, long=True,
                needs=[server, "build/tsan/race"]),
         Suite("tsan/chaos", [run, path("tests/chaos/run"), "--server", path(server), "--seed", "1",
-                             "--size", "3", "--rate", "1000", *amount],
+                             "--size", "3", "--rate", TSAN_RATE, *amount],
               400 if effort == "check" else 1800, long=True, needs=[server, "chaos-tools"]),
     ] + [Suite("tsan/" + os.path.basename(suite.name), [run, *suite.command],
                suite.limit_seconds * 2, variables=suite.variables, long=True, needs=[server])
