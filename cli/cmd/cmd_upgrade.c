@@ -21,12 +21,12 @@ static void show_time(int64_t ms, char *text, size_t size)
 }
 
 /* Returns whether some members already run a newer kvd. */
-static bool is_begun(const Kvd__V1__UpgradeStatusResponse *res)
+static bool is_begun(const Kvd__V1__UpgradeStatusResponse *res, uint32_t version)
 {
     bool begun = false;
 
     for (size_t i = 0; i < res->n_members; i++) {
-        begun = begun || res->members[i]->knows > res->version;
+        begun = begun || res->members[i]->knows > version;
     }
     return begun;
 }
@@ -40,10 +40,12 @@ static void show_next(FILE *out, const Kvd__V1__UpgradeStatusResponse *res)
               "yet.\n",
               out);
     } else if (res->next <= res->version) {
-        fputs(is_begun(res) ? "The upgrade is in progress: upgrade the members that "
-                              "support a lower version.\n"
-                            : "No upgrade is pending.\n",
-              out);
+        fputs(
+            is_begun(res, res->version)
+                ? "The upgrade is in progress: upgrade the members that support a lower "
+                  "version.\n"
+                : "No upgrade is pending.\n",
+            out);
     } else {
         show_time(res->hold_ms, time, sizeof(time));
         fprintf(
@@ -135,6 +137,26 @@ static enum exit_code run_status(struct session *session, const void *values,
     return EXIT_OK;
 }
 
+/* Finish succeeds with the version that all members support, which may be the old one. */
+static void warn_if_unfinished(struct session *session, uint32_t version)
+{
+    Kvd__V1__UpgradeStatusRequest request = KVD__V1__UPGRADE_STATUS_REQUEST__INIT;
+    const Kvd__V1__UpgradeStatusResponse *res;
+    struct err err;
+
+    if (session_call(session, &client_upgrade_status, &request.base, &res, &err) != 0) {
+        fputs("warning: cannot confirm that all members are upgraded; run kvctl upgrade "
+              "status\n",
+              stderr);
+    } else if (is_begun(res, version)) {
+        fprintf(stderr,
+                "warning: the upgrade is not finalized, because a member supports only "
+                "version %" PRIu32 "; find it with kvctl upgrade status, upgrade it, and "
+                "run this command again\n",
+                version);
+    }
+}
+
 static enum exit_code run_finish(struct session *session, const void *values,
                                  const char **args, size_t n_args, struct err *err)
 {
@@ -155,6 +177,7 @@ static enum exit_code run_finish(struct session *session, const void *values,
     } else {
         fprintf(p->out, "cluster version: %" PRIu32 "\n", res->version);
     }
+    warn_if_unfinished(session, res->version);
     return EXIT_OK;
 }
 

@@ -38,6 +38,12 @@ WRITES = 100   # acknowledged between two replacements
 WRITES_SECONDS = 15
 
 
+def kvctl_upgrade(member, step, *options):
+    return subprocess.run([os.path.join(ROOT, "build/kvctl"), "--endpoints", member.endpoint,
+                           *options, "upgrade", step, "-w", "json"],
+                          capture_output=True, text=True, timeout=30, check=False)
+
+
 class Upgrade(unittest.TestCase):
     def setUp(self):
         self.random = random.Random(SEED)
@@ -106,6 +112,25 @@ class Upgrade(unittest.TestCase):
             content6.wait_for_version(member.endpoint)
         return cluster
 
+    def test_finish_warns_until_the_last_member_is_upgraded(self):
+        cluster = self.start_released("upgrade-early")
+        for member in cluster.members:
+            self.stop(member)
+            member.server = SERVER
+            cluster.start(member)
+            cluster.wait_ready(member)
+            eventually("it knows every member's version",
+                       lambda m=member: json.loads(kvctl_upgrade(m, "status").stdout)["next"])
+            ended = kvctl_upgrade(member, "finish")
+            self.assertEqual(ended.returncode, 0, ended.stderr)
+            supported = json.loads(kvctl_upgrade(member, "status").stdout)["members"]
+            if len({one["knows"] for one in supported}) == 1:
+                self.assertEqual(ended.stderr, "")
+            else:
+                self.assertIn("not finalized, because a member supports only version %d;"
+                              % json.loads(ended.stdout)["version"], ended.stderr)
+        self.assertEqual(ended.stderr, "")
+
     def test_large_requests_need_version_6(self):
         cluster = self.start_released("upgrade-large")
         cluster.extra["--max-request-bytes"] = str(10 << 20)
@@ -162,10 +187,7 @@ class Upgrade(unittest.TestCase):
     def finish(self, cluster, user=("--user", ADMIN)):
         """Raises the cluster to this version's highest, which the release may already have."""
         def upgrade(member, step):
-            ended = subprocess.run(
-                [os.path.join(ROOT, "build/kvctl"), "--endpoints", member.endpoint, *user,
-                 "upgrade", step, "-w", "json"],
-                capture_output=True, text=True, timeout=30, check=False)
+            ended = kvctl_upgrade(member, step, *user)
             self.assertEqual(ended.returncode, 0, ended.stderr)
             return json.loads(ended.stdout)
 
