@@ -102,6 +102,15 @@ ON_THREADS = ("chaos/short", "chaos/clients", "cli/watch_lock", "cluster/hostile
               "cluster/watch_streams", "interop/large_reads", "sanitized/bad_input",
               "sanitized/restarts")
 HANDING_OVER = ("chaos/delay", "chaos/long", "cluster/kills", "tsan/chaos")
+# Tests of cluster suites that run again with two threads, which must do the work.
+REPEATED_ON_THREADS = {
+    "flow": ("Flow.test_stalled_readers_delay_only_themselves",
+             "Flow.test_a_stalled_stream_does_not_stop_the_renewals_of_its_connection", "Shares"),
+    "large_replies": ("LargeReplies.test_replies_over_tls_are_whole_and_abandoned_ones_are_freed",),
+    "revocation": ("Certificates",),
+    "console": ("Console.test_it_is_served_completely_and_cached",
+                "Console.test_a_page_of_the_same_origin_reads_and_no_other_does"),
+}
 HAND_OVERS = {"check": "3", "soak": "300"}
 
 # Suites of the second stage, among those that are found by their file names.
@@ -187,7 +196,11 @@ def clusters(effort):
     drills, = [suite for suite in found if suite.name == "cluster/drills"]
     drills.variables = dict(variables, RELEASED=path("build/released", MICROSECOND_RELEASE))
     drills.needs = ["released-" + MICROSECOND_RELEASE]
-    return found
+    threads = dict(variables, IO_THREADS="2", IO_INLINE="false", VERIFY_THREADS="1")
+    return found + [
+        Suite("cluster/io_threads_" + name,
+              [PYTHON, path("tests/cluster/test_%s.py" % name), *tests], limit,
+              variables=threads, long=True) for name, tests in REPEATED_ON_THREADS.items()]
 
 
 def chaos(effort):

@@ -220,8 +220,12 @@ class Cluster:
         self.close(keep=kind is not None)
 
     def close(self, keep=False):
-        for member in self.members:
-            member.close(keep)
+        try:
+            for member in self.running() if os.environ.get("VERIFY_THREADS") else ():
+                io_threads.check_threads_worked(member)
+        finally:
+            for member in self.members:
+                member.close(keep)
         for member in self.members:
             finding = sanitizer_finding(member.log_path)
             assert finding is None, "%s: %s" % (member.name, finding)

@@ -1,8 +1,7 @@
 #!/usr/bin/python3
 """A member behaves the same when I/O threads serve its clients.
 
-This also repeats some tests of other suites with two threads, and checks that the threads did the
-work. SEED and HAND_OVERS control the randomized test.
+SEED and HAND_OVERS control the randomized test.
 """
 
 import contextlib
@@ -17,48 +16,20 @@ import tempfile
 import time
 import unittest
 from typing import Any, Callable, Iterator, Optional
-from unittest import mock
 
 import hostile
 import report
 from api import methods
 from cluster import Cluster, Member, eventually, is_kvd
+from io_threads import check_threads_worked, read_by_threads
 from secure import SecureCluster
-from transports import GRPC, HOST, PATIENCE_SECONDS, PUT, RANGE, TRANSPORTS, WATCH, Http2, frames
+from transports import GRPC, HOST, PATIENCE_SECONDS, PUT, RANGE, WATCH, Http2, frames
 
 SEED = int(os.environ.get("SEED", "1"))
 HAND_OVERS = int(os.environ.get("HAND_OVERS", "3"))  # in each direction
 THREADS = {"--io-threads": "2", "--io-inline=false": None}
 HANDING_OVER = {"--io-threads": "2", "--io-inline=true": None}
 GOAWAY, ANY_STREAM = 7, 2**31 - 1
-
-REPEATED = (
-    "test_flow.Flow.test_stalled_readers_delay_only_themselves",
-    "test_flow.Flow.test_a_stalled_stream_does_not_stop_the_renewals_of_its_connection",
-    "test_flow.Shares",
-    "test_large_replies.LargeReplies.test_replies_over_tls_are_whole_and_abandoned_ones_are_freed",
-    "test_revocation.Certificates",
-    "test_console.Console.test_it_is_served_completely_and_cached",
-    "test_console.Console.test_a_page_of_the_same_origin_reads_and_no_other_does",
-)
-
-
-def read_by_threads(member: Member) -> list[int]:
-    """The bytes that each I/O thread has read, by the kernel's count."""
-    counts = []
-    for task in pathlib.Path("/proc/%d/task" % member.process.pid).iterdir():
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # workers come and go
-            if (task / "comm").read_text().startswith("kvd-io-"):
-                counts.append(int((task / "io").read_text().split()[1]))
-    return counts
-
-
-def check_threads_worked(member: Member) -> None:
-    """Not necessarily all of it: after a stall, the event loop reads the sockets once itself."""
-    received = member.metric("etcd_network_client_grpc_received_bytes_total")
-    counts = read_by_threads(member)
-    assert len(counts) == 2 and sum(counts) > received / 2 > 0, \
-        "clients sent %d bytes, and I/O threads read %s" % (received, counts)
 
 
 class Connection:
@@ -322,30 +293,6 @@ class DefaultCount(unittest.TestCase):
                     (folder / "cpu/cpu.cfs_quota_us").write_text("%d\n" % (quota * 100000 or -1))
                     member.variables["CPUS"] = str(cpus)
                     self.assertEqual(self.count(member, cluster), expected)
-
-
-class WithThreads(unittest.TestSuite):
-    """Its members have two I/O threads, which must have done the work when a cluster is closed."""
-
-    def run(self, result: Any, debug: bool = False) -> Any:
-        close = Cluster.close
-
-        def check_and_close(cluster: Cluster, keep: bool = False) -> None:
-            try:
-                for member in cluster.running():
-                    check_threads_worked(member)
-            finally:
-                close(cluster, keep)
-
-        # To save time, flow control is repeated only for gRPC and HTTP/1.
-        with mock.patch.dict(os.environ, IO_THREADS="2", IO_INLINE="false"), \
-                mock.patch("test_flow.TRANSPORTS", TRANSPORTS[:2]), \
-                mock.patch.object(Cluster, "close", check_and_close):
-            return super().run(result, debug)
-
-
-def load_tests(loader: unittest.TestLoader, own: unittest.TestSuite, _: Any) -> unittest.TestSuite:
-    return unittest.TestSuite([own, WithThreads(loader.loadTestsFromNames(REPEATED))])
 
 
 if __name__ == "__main__":
