@@ -386,9 +386,16 @@ static void finish(struct serving *serving, uint64_t now_ms)
 
 static void send_more(struct serving *serving, uint64_t now_ms)
 {
-    const struct snapshot_source *copy = serving->server->options.copy;
+    const struct snapshot_send_options *options = &serving->server->options;
+    const struct snapshot_source *copy = options->copy;
     struct net *net = env_of(serving)->net;
+    struct err err;
 
+    /* The copy may contain a divergence that was detected only after it was made. */
+    if (options->judge(options->owner, &err) < 0) {
+        serving_break(serving, err.text, now_ms);
+        return;
+    }
     if (copy->id != serving->copy) {
         serving_break(serving, "the snapshot no longer exists", now_ms);
         return;

@@ -37,6 +37,26 @@ def kept_index(member):
         return database.execute("SELECT applied_index FROM meta").fetchone()[0]
 
 
+def leave_behind(cluster, megabytes=0):
+    """Returns the leader, a follower, and a stopped member that needs a snapshot."""
+    cluster.extra.update(SHORT_LOG)
+    leader = cluster.start_and_wait().leader()
+    lagging, follower = cluster.followers()
+    lagging.terminate()
+    behind = leader.metric("etcd_server_proposals_applied_total")
+    for number in range(megabytes):
+        leader.client.put(b"large/%d" % number, os.urandom(1000000), RESEED_SECONDS)
+
+    def is_out_of_reach():
+        for _ in range(50):
+            leader.client.put(b"filler", b"")
+        return min(member.metric("kvd_log_first_index")
+                   for member in (leader, follower)) > behind + 10
+    eventually("the logs are compacted", is_out_of_reach)
+    cluster.wait_equal()
+    return leader, follower, lagging
+
+
 class Reseed(unittest.TestCase):
     def check_reseed(self, cluster, bad):
         others = [member for member in cluster.members if member is not bad]
@@ -90,19 +110,7 @@ class Reseed(unittest.TestCase):
 
     def test_a_lagging_member_does_not_decide_for_a_restarted_diverged_one(self):
         with Breakable("reseed-dispute") as cluster:
-            cluster.extra.update(SHORT_LOG)
-            good = cluster.start_and_wait().leader()
-            lagging, bad = cluster.followers()
-            lagging.terminate()
-            behind = good.metric("etcd_server_proposals_applied_total")
-
-            def is_out_of_reach():
-                for _ in range(50):
-                    good.client.put(b"filler", b"")
-                return min(member.metric("kvd_log_first_index")
-                           for member in (good, bad)) > behind + 10
-            eventually("the logs are compacted", is_out_of_reach)
-            cluster.wait_equal()
+            good, bad, lagging = leave_behind(cluster)
             cluster.arm(bad, "apply-lose=error:EIO@1")
             eventually("the failpoint is armed", lambda: events(bad, "failpoints"))
             good.client.put(b"precious", b"1")
@@ -125,6 +133,23 @@ class Reseed(unittest.TestCase):
                 cluster.wait_writable(member, seconds=RESEED_SECONDS)
                 self.assertIsNotNone(member.client.get(b"precious"))
             self.assertEqual(events(good, "state-outvoted"), [])
+
+    def test_a_mismatch_aborts_the_snapshot_that_a_member_is_sending(self):
+        with Breakable("reseed-sending") as cluster:
+            cluster.extra["--state-stream-rate"] = "1MiB"
+            *pair, lagging = leave_behind(cluster, 20)
+            cluster.start(lagging)
+            eventually("a transfer begins",
+                       lambda: any(events(member, "snapshot-begun") for member in pair))
+            good, sender = sorted(pair, key=lambda member: len(events(member, "snapshot-begun")))
+            cluster.arm(sender, "apply-lose=error:EIO@1")
+            eventually("the failpoint is armed", lambda: events(sender, "failpoints"))
+
+            good.client.put(b"precious", b"1")
+
+            eventually("the transfer is aborted", lambda: any(
+                "differs" in event["why"] for event in events(sender, "snapshot-broken")))
+            self.assertEqual(sender.metric("kvd_state_streams_sent_total"), 0)
 
     def test_a_member_with_too_high_a_revision_exits_and_resumes_after_a_restart(self):
         with Breakable("reseed-ahead") as cluster:
