@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/rare_path.h"
+#include "node/config/config_tls.h"
 #include "node/config/config_value.h"
 #include "node/datadir/replaced.h"
 #include "node/node_parts.h"
@@ -318,34 +319,48 @@ static void forget_known(struct node *node)
 }
 
 /* Returns false if the list does not contain the member. */
-static bool note_urls(struct membership *list, uint64_t id, char *const *urls,
-                      size_t n_urls)
+static bool note_urls(struct membership *list, uint64_t id,
+                      const struct config_urls *urls)
 {
     if (membership_find(list, id) == NULL) {
         return false;
     }
-    for (size_t i = 0; i < n_urls && id != list->self; i++) {
-        membership_note_url(list, id, urls[i]);
+    for (size_t i = 0; i < urls->n && id != list->self; i++) {
+        membership_note_url(list, id, urls->items[i].text);
     }
     return true;
+}
+
+/* A peer's list may predate the switch to TLS, so its URLs must meet the local policy. */
+static bool is_permitted(const struct node *node, const char *url)
+{
+    struct config_urls one = {0};
+    bool permitted = config_urls_add(&one, url, NULL) == 0 &&
+                     config_hears_peers_at(node->config, &one.items[0]);
+
+    config_urls_close(&one);
+    return permitted;
 }
 
 void members_meet(struct node *node, uint64_t id, char *const *urls, size_t n_urls)
 {
     struct members_view *following = &node->following;
-    struct config_urls parsed = {0};
+    struct config_urls permitted = {0};
 
-    forget_known(node);
-    if (note_urls(&node->members, id, urls, n_urls) ||
-        note_urls(&following->met, id, urls, n_urls) ||
-        kv_member_was_removed(node->kv, id) || following->met.n == LIMIT_MEMBERS) {
-        return;
+    for (size_t i = 0; i < n_urls; i++) {
+        if (is_permitted(node, urls[i]) &&
+            config_urls_add(&permitted, urls[i], NULL) != 0) {
+            break;
+        }
     }
-    if (config_urls_add_all(&parsed, urls, n_urls, NULL) == 0) {
-        membership_add(&following->met, id, "", &parsed)->learner = true;
+    forget_known(node);
+    if (!note_urls(&node->members, id, &permitted) &&
+        !note_urls(&following->met, id, &permitted) &&
+        !kv_member_was_removed(node->kv, id) && following->met.n < LIMIT_MEMBERS) {
+        membership_add(&following->met, id, "", &permitted)->learner = true;
         following->has_met = true;
     }
-    config_urls_close(&parsed);
+    config_urls_close(&permitted);
 }
 
 void members_receive_list(struct node *node, const Kvd__Peer__Members *frame)

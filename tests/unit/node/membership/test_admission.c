@@ -167,6 +167,29 @@ Test(admission, a_member_that_moved_finds_a_leader_that_moved_in_its_absence)
     cr_expect_eq(peers_voters_here(members[3].node->peers), 3);
 }
 
+Test(admission, reported_plaintext_urls_need_insecure_peers)
+{
+    char *urls[] = {(char *)"http://10.0.0.9:2380", (char *)"nonsense",
+                    (char *)"https://10.0.0.9:2381"};
+    struct node *node = members[1].node;
+    const struct config_urls *known;
+    const struct config_urls *unknown;
+
+    members[1].config.insecure_peers = false;
+    members_meet(node, id_of(2), urls, ARRAY_LEN(urls));
+    members_meet(node, 99, urls, ARRAY_LEN(urls));
+
+    known = &membership_find(&node->members, id_of(2))->other_urls;
+    unknown = &membership_find(&node->following.met, 99)->peer_urls;
+    cr_assert(known->n == 1 && unknown->n == 1);
+    cr_expect_str_eq(known->items[0].text, urls[2]);
+    cr_expect_str_eq(unknown->items[0].text, urls[2]);
+
+    members[1].config.insecure_peers = true;
+    members_meet(node, id_of(2), urls, ARRAY_LEN(urls));
+    cr_expect_eq(known->n, 2);
+}
+
 /* Its state may be stale: a member that it considers new may have voted since. */
 Test(admission, a_member_without_a_quorum_assigns_no_id)
 {
