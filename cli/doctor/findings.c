@@ -26,8 +26,9 @@ static const struct {
                       "member survivors."},
     [FINDING_CORRUPT] =
         {"alarm-corrupt",
-         "Start the member once with --rejoin to replace its data with a snapshot "
-         "from the cluster."},
+         "Start any stopped members: an agreeing majority repairs a diverged member "
+         "automatically. Without one, decide which member is correct, and restart each "
+         "other one without its state-*.db* files."},
     [FINDING_READ_ONLY] =
         {"read-only",
          "Point clients at the cluster that replaced it. To go back, run "
