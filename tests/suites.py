@@ -374,7 +374,7 @@ def time_limits(effort):
     """For make bench: the suites that have wall-clock limits, one at a time, with the limits
     enforced. They are found by their use of timing.py or time_limit.h."""
     def has_limits(suite):
-        program = os.path.relpath(suite.command[-1], ROOT)
+        program = os.path.relpath(suite.command[1 if suite.command[0] == PYTHON else 0], ROOT)
         source = program if program.endswith(".py") else \
             os.path.relpath(program, "build/san") + ".c"
         with open(path(source), encoding="utf-8") as file:
