@@ -124,6 +124,11 @@ SECOND_STAGE = (
     "cluster/io_threads", "cli/feed", "cli/feed_kills",
     "cluster/listeners", "cluster/tls_options", "cluster/store_life", "cluster/storage_io",
     "cluster/client_failover", "cluster/endpoint_errors", "cli/waits", "cli/release_writes",
+    "cluster/bursts", "cluster/defrag", "cluster/file_reload", "cluster/issuers",
+    "cluster/lease_bounds", "cluster/quorum_loss", "cluster/revocation", "cluster/rollback_check",
+    "cluster/stages", "cluster/state_streaming",
+    "cli/etcd_names", "cli/formats", "cli/hosts", "cli/inheritance", "cli/precedence",
+    "cli/rollouts",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
