@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 #include <sched.h>
 #include <signal.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -16,6 +17,19 @@ static uint64_t own_max(void)
     return metrics.times[METRIC_TIME_TURN_OWN].max_ns;
 }
 
+/* A sleep does not block if its timer expires while the thread is preempted. */
+static void block(void)
+{
+    struct rusage before;
+    struct rusage now;
+
+    getrusage(RUSAGE_THREAD, &before);
+    do {
+        usleep(100);
+        getrusage(RUSAGE_THREAD, &now);
+    } while (now.ru_nvcsw == before.ru_nvcsw);
+}
+
 Test(metrics, preempted_time_is_not_charged_to_the_iteration)
 {
     metrics_turn_begins(&metrics, 0);
@@ -27,7 +41,7 @@ Test(metrics, preempted_time_is_not_charged_to_the_iteration)
 Test(metrics, blocked_time_is_charged_to_the_iteration)
 {
     metrics_turn_begins(&metrics, 0);
-    usleep(100);
+    block();
     metrics_turn(&metrics, LONG_NS);
     cr_expect_eq(own_max(), LONG_NS);
 }
@@ -58,7 +72,7 @@ Test(metrics, a_blocked_and_preempted_iteration_is_charged_the_rest, .timeout = 
 
     metrics_turn_begins(&metrics, 1);
     clock_gettime(CLOCK_MONOTONIC, &began);
-    usleep(1000);
+    block();
     do {
         clock_gettime(CLOCK_MONOTONIC, &now);
         ns = (uint64_t)((now.tv_sec - began.tv_sec) * 1000000000 + now.tv_nsec -
