@@ -152,6 +152,10 @@ static void on_ended(struct stream *stream, const struct stream_end *how)
     call->code = how->grpc_code;
     if (how->grpc_code == GRPC_OK) {
         end(call, call->reply != NULL ? CALL_OK : CALL_INFO, "");
+    } else if (strcmp(how->text, api_status_text(API_NOT_FOR_LEARNER)) == 0) {
+        /* Its own code would read as "the lease exists" or "the lock is not held". */
+        call->code = GRPC_UNAVAILABLE;
+        end(call, CALL_FAIL, how->text);
     } else if (leaves_open(how->grpc_code) && !was_never_taken(how->text)) {
         end(call, CALL_INFO, how->text);
     } else {
