@@ -326,6 +326,11 @@ uint16_t story_member_number(struct story *story, struct slice name)
     return story->n_members++;
 }
 
+uint16_t story_responder(const struct story_line *line)
+{
+    return story_member_number(line->story, json_text(line->json, "member"));
+}
+
 void story_sign(struct story *story, const struct sign *sign)
 {
     if (story->n_signs == story->sign_room) {

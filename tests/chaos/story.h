@@ -25,8 +25,9 @@ struct sign {
     uint64_t answered;
     int64_t revision;
     uint64_t term;
-    bool fresh; /* the answer was not stale: it was there when it was asked for */
-    bool wrote; /* an entry was applied for it */
+    uint16_t member; /* the one that answered */
+    bool fresh;      /* the answer was not stale: it was there when it was asked for */
+    bool wrote;      /* an entry was applied for it */
 };
 
 /* What a process asked last and was not told yet. */
@@ -93,6 +94,7 @@ struct story_line {
 };
 
 uint16_t story_member_number(struct story *story, struct slice name);
+uint16_t story_responder(const struct story_line *line);
 void story_sign(struct story *story, const struct sign *sign);
 void story_complain(struct story_line *line, const char *what);
 

@@ -122,6 +122,7 @@ static void sign(struct story_line *line, const struct op *ops, size_t n)
                         .answered = line->time,
                         .revision = json_number(line->json, "revision"),
                         .term = (uint64_t)json_number(line->json, "term"),
+                        .member = story_responder(line),
                         .fresh = !ops[0].serializable};
 
     for (size_t i = 0; i < n; i++) {

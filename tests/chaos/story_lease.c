@@ -110,6 +110,7 @@ static void sign(struct story_line *line, enum lease_verb verb)
                               .answered = line->time,
                               .revision = json_number(line->json, "revision"),
                               .term = (uint64_t)json_number(line->json, "term"),
+                              .member = story_responder(line),
                               .fresh = verb != LEASE_READ && verb != LEASE_KEEP,
                               .wrote = verb != LEASE_READ});
 }

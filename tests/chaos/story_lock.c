@@ -99,6 +99,7 @@ static void answer(struct story_line *line)
                                            .invoked = line->process->invoked,
                                            .revision = ask->revision,
                                            .term = (uint64_t)json_number(json, "term"),
+                                           .member = story_responder(line),
                                            .wrote = ask->verb == LOCK_WRITE &&
                                                     ask->outcome == LOCK_DONE});
 }

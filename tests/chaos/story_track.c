@@ -13,6 +13,7 @@
  * and around a change of leader, cluster time may have stood still. */
 #define QUIET    (1200 * TIME_MS)
 #define HANDOVER (1500 * TIME_MS)
+#define CATCH_UP (10 * TIME_S) /* of a new member's state machine */
 
 static void know_births(struct story *story)
 {
@@ -117,6 +118,26 @@ static void add_slow_writes(struct pauses *all, const struct story *story)
     }
 }
 
+/* A new member can become the leader before it has applied its log. Lease time then waits
+ * for it, although the followers acknowledge writes. Its first response ends that pause.
+ * The signs must be in the order of their answers. */
+static void add_new_leaders(struct pauses *all, const struct story *story)
+{
+    bool has_answered[STORY_MEMBERS_MAX] = {false};
+    const struct sign *first = story->signs; /* of the latest term */
+
+    for (size_t i = 0; i < story->n_signs; i++) {
+        const struct sign *sign = &story->signs[i];
+
+        first = sign->term > first->term ? sign : first;
+        if (!has_answered[sign->member] && first != story->signs &&
+            sign->answered <= first->answered + CATCH_UP) {
+            add(all, first->answered, sign->answered);
+        }
+        has_answered[sign->member] = true;
+    }
+}
+
 static void know_pauses(struct story *story)
 {
     struct pauses all = {0};
@@ -144,6 +165,7 @@ static void know_pauses(struct story *story)
     }
     record(&all, &story->track);
     add_slow_writes(&all, story);
+    add_new_leaders(&all, story);
     record(&all, &story->expiry);
     free(all.pauses);
 }

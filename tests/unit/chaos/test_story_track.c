@@ -9,6 +9,8 @@
 
 static struct story story;
 static struct lease_life life = {.id = 7, .ttl = 6};
+static uint64_t elected_ms = END_MS; /* the second term begins */
+static uint64_t joined_ms = END_MS;  /* a new member responds from then on */
 
 static void teardown(void)
 {
@@ -27,6 +29,8 @@ static void run(uint64_t election_ms, uint64_t period_ms, uint64_t latency_ms)
     for (uint64_t at = 0; at < END_MS; at += period_ms) {
         story_sign(&story, &(struct sign){.invoked = at * TIME_MS,
                                           .answered = (at + latency_ms) * TIME_MS,
+                                          .term = at >= elected_ms,
+                                          .member = at >= joined_ms,
                                           .wrote = true});
     }
     story_know_times(&story);
@@ -53,6 +57,30 @@ Test(story_track, writes_of_a_quarter_election_timeout_explain_nothing)
 {
     run(500, 125, 125);
     cr_assert_str_eq(objection(20000, 1), "");
+    cr_assert(strstr(objection(20001, 1), "should have been gone"));
+}
+
+Test(story_track, a_new_member_may_be_a_lagging_leader_until_it_responds)
+{
+    elected_ms = 12000;
+    joined_ms = 19000;
+    run(500, 100, 10);
+    cr_assert_str_eq(objection(28000, 1), "");
+    cr_assert(strstr(objection(29000, 1), "should have been gone"));
+}
+
+Test(story_track, a_new_member_explains_nothing_without_an_election)
+{
+    joined_ms = 9000;
+    run(500, 100, 10);
+    cr_assert(strstr(objection(20001, 1), "should have been gone"));
+}
+
+Test(story_track, a_member_that_joins_long_after_an_election_explains_nothing)
+{
+    elected_ms = 5000;
+    joined_ms = 19000;
+    run(500, 100, 10);
     cr_assert(strstr(objection(20001, 1), "should have been gone"));
 }
 
