@@ -231,6 +231,13 @@ static bool is_forgotten(const struct member_admin *admin,
     return true;
 }
 
+/* A removed member that has a leader must exit without help. Until then it may be the
+ * only voter, and each restart would abort the snapshot transfer to its successor. */
+static bool has_leader(const struct node_member *machine)
+{
+    return node_member_is_up(machine) && machine->node->status.leader != 0;
+}
+
 /* Starts added members, and stops those that cannot join or were removed unawares. */
 static void tend(struct member_admin *admin)
 {
@@ -246,7 +253,7 @@ static void tend(struct member_admin *admin)
         } else if (!listed && is_forgotten(admin, machine)) {
             later(admin, i, 0, on_withdraw);
         } else if ((machine->asking || (admin->over && !listed)) &&
-                   sim_rng_chance(&admin->rng, 100000)) {
+                   sim_rng_chance(&admin->rng, 100000) && !has_leader(machine)) {
             later(admin, i, 0, on_remind);
         }
     }
