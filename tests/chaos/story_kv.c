@@ -106,7 +106,7 @@ static void answer_part(struct story_line *line, const struct json_value *part,
     const struct json_value *succeeded =
         json_field(line->json, line->json->values, "succeeded");
 
-    asked->member = story_member_number(line->story, json_text(line->json, "member"));
+    asked->member = story_responder(line);
     if (part != NULL) {
         take_seen(line->json, part, asked, &answer);
         answer.succeeded = asked->kind == OP_DELETE

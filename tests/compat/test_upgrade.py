@@ -18,6 +18,7 @@ import unittest
 
 from versions import BEFORE_VERSION_6, FIRST_RELEASE, VersionedCluster  # imports support
 import content6
+import kvctl
 import report
 from client import Refused
 from cluster import ROOT, SERVER, eventually
@@ -39,9 +40,7 @@ WRITES_SECONDS = 15
 
 
 def kvctl_upgrade(member, step, *options):
-    return subprocess.run([os.path.join(ROOT, "build/kvctl"), "--endpoints", member.endpoint,
-                           *options, "upgrade", step, "-w", "json"],
-                          capture_output=True, text=True, timeout=30, check=False)
+    return kvctl.run([member], *options, "upgrade", step, "-w", "json", seconds=30)
 
 
 class Upgrade(unittest.TestCase):
