@@ -139,7 +139,7 @@ static void evict_disconnected(const struct node *node, struct membership *next)
 
 static bool is_needed(const struct node *node, const struct membership *next, uint64_t id)
 {
-    return membership_find(next, id) == NULL && !kv_member_was_removed(node->kv, id) &&
+    return membership_find(next, id) == NULL &&
            (node->status.leader == 0 || membership_find(&node->members, id) != NULL);
 }
 
@@ -257,12 +257,25 @@ static bool has_unlisted(const struct node *node)
     const struct membership *met = &node->following.met;
 
     for (size_t i = 0; i < met->n; i++) {
-        if (membership_find(&node->members, met->items[i].id) == NULL &&
-            !kv_member_was_removed(node->kv, met->items[i].id)) {
+        if (membership_find(&node->members, met->items[i].id) == NULL) {
             return true;
         }
     }
     return false;
+}
+
+/* A removed member may be the leader until its removal from the configuration is
+ * committed. After that it must reconnect, so that the handshake tells it to stop. */
+static void forget_dismissed(struct node *node)
+{
+    struct membership *met = &node->following.met;
+
+    for (size_t i = met->n; i-- > 0;) {
+        if (members_dismissed(node, met->items[i].id)) {
+            membership_remove(met, met->items[i].id);
+            node->following.seen = UINT64_MAX;
+        }
+    }
 }
 
 static void refresh(struct node *node)
@@ -271,6 +284,7 @@ static void refresh(struct node *node)
     uint64_t changes = kv_members_changes(node->kv);
     uint64_t index = raftlog_configuration(node->log)->index;
 
+    forget_dismissed(node);
     if ((changes != following->seen || index != following->seen_index) &&
         is_current(node)) {
         following->seen = changes;
@@ -304,7 +318,7 @@ void members_turn(struct node *node, uint64_t now_ms)
     }
 }
 
-/* Drops the unlisted members that the state has since listed or removed. */
+/* Drops the unlisted members that the state has since listed. */
 static void forget_known(struct node *node)
 {
     struct membership *met = &node->following.met;
@@ -312,7 +326,7 @@ static void forget_known(struct node *node)
     for (size_t i = met->n; i-- > 0;) {
         uint64_t id = met->items[i].id;
 
-        if (kv_member(node->kv, id) != NULL || kv_member_was_removed(node->kv, id)) {
+        if (kv_member(node->kv, id) != NULL) {
             membership_remove(met, id);
         }
     }
@@ -355,8 +369,8 @@ void members_meet(struct node *node, uint64_t id, char *const *urls, size_t n_ur
     }
     forget_known(node);
     if (!note_urls(&node->members, id, &permitted) &&
-        !note_urls(&following->met, id, &permitted) &&
-        !kv_member_was_removed(node->kv, id) && following->met.n < LIMIT_MEMBERS) {
+        !note_urls(&following->met, id, &permitted) && !members_dismissed(node, id) &&
+        following->met.n < LIMIT_MEMBERS) {
         membership_add(&following->met, id, "", &permitted)->learner = true;
         following->has_met = true;
     }

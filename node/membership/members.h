@@ -34,7 +34,8 @@ void members_turn(struct node *node, uint64_t now_ms);
 /* Handles a member that the local state does not list, whether it or a peer reported it.
  * Without a leader the state may be stale: all members that it lists may have left, or
  * may not know this member's address. The unknown member's messages are then accepted
- * until the state catches up. It never counts toward a quorum.
+ * until the state catches up. The same holds for a member that only an uncommitted
+ * configuration lacks, because it may be the leader. Neither counts toward a quorum.
  *
  * For a known member, the reported URLs are tried in addition to the listed ones. So a
  * member that reaches any up-to-date peer finds the leader, wherever either has moved. */

@@ -167,6 +167,36 @@ Test(admission, a_member_that_moved_finds_a_leader_that_moved_in_its_absence)
     cr_expect_eq(peers_voters_here(members[3].node->peers), 3);
 }
 
+/* Until it knows that the removal is committed, the removed member may be its leader. */
+Test(admission, a_removed_member_is_accepted_only_until_its_removal_is_committed)
+{
+    Etcdserverpb__MemberRemoveRequest req = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    uint32_t removed = leader_number() % 3 + 1;
+    uint32_t other = removed % 3 + 1;
+    char *url = members[removed].config.advertise_peer.items[0].text;
+    struct node *node = members[leader_number()].node;
+
+    run_ms(CONNECTED_MS);
+    req.id = id_of(removed);
+    begin("/etcdserverpb.Cluster/MemberRemove", &req, NULL, 1000);
+    while (raftlog_find_member(raftlog_configuration(node->log), req.id) != NULL) {
+        cr_assert(sim_world_step(world, sim_world_now(world) + SIM_S));
+    }
+    kill_member(removed);
+    kill_member(other);
+    run_ms(5000);
+
+    members_meet(node, req.id, &url, 1);
+    run_ms(1000);
+    cr_assert_not_null(membership_find(&node->members, req.id));
+    cr_expect_eq(membership_voters(&node->members), 2);
+
+    start_member(other);
+    run_ms(10000);
+    cr_assert(members_dismissed(node, req.id));
+    cr_expect_null(membership_find(&node->members, req.id));
+}
+
 Test(admission, reported_plaintext_urls_need_insecure_peers)
 {
     char *urls[] = {(char *)"http://10.0.0.9:2380", (char *)"nonsense",
