@@ -21,18 +21,20 @@
 
 /* ---- sending snapshots ---- */
 
-static int check_can_send(void *owner, struct err *err)
+static int check_can_send(void *owner, bool begun, struct err *err)
 {
     const struct node *node = owner;
+    /* A repair continues although a member that confirmed this state has failed. */
+    bool confirmed = begun && state_check_was_confirmed(&node->state_check);
 
-    if (state_check_stops(&node->state_check)) {
+    if (!confirmed && state_check_stops(&node->state_check)) {
         return err_set(err, ERR_REFUSED,
                        "member %016" PRIx64
                        " has stopped serving: its own state is damaged "
                        "or differs from the others'",
                        node->members.self);
     }
-    if (state_check_is_disputed(&node->state_check)) {
+    if (!confirmed && state_check_is_disputed(&node->state_check)) {
         return err_set(err, ERR_REFUSED,
                        "member %016" PRIx64 " differs from another member, and no "
                        "majority has confirmed its state yet",

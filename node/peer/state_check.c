@@ -85,7 +85,7 @@ static void expire_silent_members(struct state_check *d)
     for (unsigned place = 0; place < LIMIT_MEMBERS; place++) {
         if (++d->overdue[place] > STATE_CHECK_OVERDUE &&
             d->verdicts[place] == DIVERGE_AGREES) {
-            d->verdicts[place] = DIVERGE_UNKNOWN;
+            d->verdicts[place] = DIVERGE_EXPIRED;
         }
     }
 }
@@ -224,16 +224,18 @@ void state_check_restart(struct state_check *d, uint64_t index, uint64_t hash)
 
 /* Counts the agreements at this index or later. Learners do not count, since their state
  * came from the voters. */
-static bool has_majority(const struct state_check *d, uint64_t from)
+static bool has_majority(const struct state_check *d, uint64_t from, bool count_expired)
 {
     size_t agree = 0;
 
     for (size_t i = 0; i < d->members->n; i++) {
         const struct member *member = &d->members->items[i];
+        enum state_check_verdict verdict = d->verdicts[member->place];
+        bool agrees =
+            verdict == DIVERGE_AGREES || (count_expired && verdict == DIVERGE_EXPIRED);
 
         agree += !member->learner && (member->id == d->members->self ||
-                                      (d->verdicts[member->place] == DIVERGE_AGREES &&
-                                       d->judged_at[member->place] >= from));
+                                      (agrees && d->judged_at[member->place] >= from));
     }
     return agree >= membership_quorum(d->members);
 }
@@ -242,12 +244,17 @@ bool state_check_is_disputed(const struct state_check *d)
 {
     uint64_t from = disputed_from(d);
 
-    return from > 0 && !has_majority(d, from);
+    return from > 0 && !has_majority(d, from, false);
+}
+
+bool state_check_was_confirmed(const struct state_check *d)
+{
+    return !d->corrupt && has_majority(d, disputed_from(d), true);
 }
 
 bool state_check_is_untested(const struct state_check *d)
 {
-    return d->age_s <= STATE_CHECK_FIRST_S && !has_majority(d, 0);
+    return d->age_s <= STATE_CHECK_FIRST_S && !has_majority(d, 0, false);
 }
 
 void state_check_tick(struct state_check *d)
@@ -258,6 +265,7 @@ void state_check_tick(struct state_check *d)
 
 bool state_check_stops(const struct state_check *d)
 {
-    return d->corrupt || (state_check_is_disputed(d) &&
-                          (d->disputed_s > STATE_CHECK_OVERDUE || !has_majority(d, 0)));
+    return d->corrupt ||
+           (state_check_is_disputed(d) &&
+            (d->disputed_s > STATE_CHECK_OVERDUE || !has_majority(d, 0, false)));
 }

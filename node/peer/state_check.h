@@ -25,7 +25,12 @@
 #define STATE_CHECK_OVERDUE 8
 #define STATE_CHECK_FIRST_S 3 /* running members have reported their hashes by then */
 
-enum state_check_verdict { DIVERGE_UNKNOWN, DIVERGE_AGREES, DIVERGE_DIFFERS };
+enum state_check_verdict {
+    DIVERGE_UNKNOWN,
+    DIVERGE_AGREES,
+    DIVERGE_EXPIRED, /* it agreed, but has been silent since */
+    DIVERGE_DIFFERS,
+};
 
 struct state_check_point {
     uint64_t index; /* 0: none */
@@ -100,6 +105,10 @@ bool state_check_stops(const struct state_check *d);
 /* Whether a voter differs and no majority has confirmed this member's state since. Such
  * a state must not be copied: the copy would give it a majority. */
 bool state_check_is_disputed(const struct state_check *d);
+
+/* Whether a majority has confirmed this member's state since the latest mismatch, even if
+ * some of those members have been silent since. */
+bool state_check_was_confirmed(const struct state_check *d);
 
 /* Whether the first comparisons since the start, which forgot any dispute, are pending.
  */

@@ -282,7 +282,7 @@ static void wait_for_copy(struct serving *serving, uint64_t now_ms)
 {
     const struct snapshot_send_options *options = &serving->server->options;
     struct err err;
-    int rc = options->judge(options->owner, &err);
+    int rc = options->judge(options->owner, false, &err);
 
     if (rc > 0) {
         rc = snapshot_source_use(options->copy, serving->asked_copy, serving->at_least,
@@ -392,7 +392,7 @@ static void send_more(struct serving *serving, uint64_t now_ms)
     struct err err;
 
     /* The copy may contain a divergence that was detected only after it was made. */
-    if (options->judge(options->owner, &err) < 0) {
+    if (options->judge(options->owner, true, &err) < 0) {
         serving_break(serving, err.text, now_ms);
         return;
     }

@@ -18,8 +18,9 @@ struct snapshot_send_options {
     struct snapshot_source *copy;
     struct metrics *metrics;
     uint64_t rate; /* bytes a second, of all streams together */
-    /* Returns 1 if the local state may be sent, 0 if not yet, or else an error. */
-    int (*judge)(void *owner, struct err *err);
+    /* Returns 1 if the local state may be sent, 0 if not yet, or else an error. begun:
+     * the transfer is in progress. */
+    int (*judge)(void *owner, bool begun, struct err *err);
     void *owner;
 };
 

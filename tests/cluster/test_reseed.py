@@ -151,6 +151,25 @@ class Reseed(unittest.TestCase):
                 "differs" in event["why"] for event in events(sender, "snapshot-broken")))
             self.assertEqual(sender.metric("kvd_state_streams_sent_total"), 0)
 
+    def test_a_repair_continues_when_the_third_member_fails(self):
+        with Breakable("reseed-third") as cluster:
+            cluster.extra["--state-stream-rate"] = "1MiB"
+            *pair, bad = cluster.start_and_wait().members
+            for number in range(14):  # the transfer outlasts the third member's agreement
+                pair[0].client.put(b"large/%d" % number, os.urandom(1000000), RESEED_SECONDS)
+            cluster.wait_equal()
+            cluster.arm(bad, "apply-lose=error:EIO@1")
+            eventually("the failpoint is armed", lambda: events(bad, "failpoints"))
+            pair[0].client.put(b"precious", b"1")
+            eventually("a transfer begins",
+                       lambda: any(events(member, "snapshot-begun") for member in pair),
+                       RESEED_SECONDS)
+
+            min(pair, key=lambda member: len(events(member, "snapshot-begun"))).kill()
+
+            cluster.wait_writable(bad, seconds=60)
+            self.assertIsNotNone(bad.client.get(b"precious"))
+
     def test_a_member_with_too_high_a_revision_exits_and_resumes_after_a_restart(self):
         with Breakable("reseed-ahead") as cluster:
             ahead = cluster.start_and_wait().followers()[0]

@@ -272,6 +272,25 @@ Test(state_check, a_state_is_disputed_until_a_majority_agrees_after_the_mismatch
     cr_assert_not(state_check_is_disputed(&d));
 }
 
+Test(state_check, a_confirmation_outlasts_silence_but_not_a_new_mismatch)
+{
+    state_check_init(&d, &three);
+    record_to(10);
+    state_check_receive(&d, 2, 4, 4000);
+    state_check_receive(&d, 3, 9, 77);
+    cr_assert_not(state_check_was_confirmed(&d));
+
+    state_check_receive(&d, 2, 9, 9000);
+    for (int i = 0; i <= STATE_CHECK_OVERDUE; i++) {
+        state_check_receive(&d, 3, 10, 78);
+    }
+    cr_assert(state_check_stops(&d));
+    cr_assert(state_check_was_confirmed(&d));
+
+    state_check_receive(&d, 2, 10, 79);
+    cr_assert_not(state_check_was_confirmed(&d));
+}
+
 Test(state_check, a_lasting_dispute_stops_the_member_although_the_others_are_silent)
 {
     state_check_init(&d, &three);
