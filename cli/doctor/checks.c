@@ -208,17 +208,16 @@ static void check_status(const struct checks *checks, const struct source *sourc
     for (size_t i = 0; i < status->n_errors; i++) {
         const char *error = status->errors[i];
         const char *id = strstr(error, "memberID:");
+        uint64_t member = id != NULL ? strtoull(id + 9, NULL, 10) : 0;
         char text[17];
         const char *name =
-            id != NULL ? sources_name(checks->sources, strtoull(id + 9, NULL, 10), text)
-                       : source->name;
+            member != 0 ? sources_name(checks->sources, member, text) : "an operator";
 
         if (check_unavailable(checks, source, refusal_of(error))) {
             continue;
         }
         /* 0.3.0 reports the read-only state as an alarm. */
-        if (refusal_of(error) == REFUSAL_READ_ONLY ||
-            (id != NULL && strtoull(id + 9, NULL, 10) == ALARM_MEMBER_READ_ONLY)) {
+        if (refusal_of(error) == REFUSAL_READ_ONLY || member == ALARM_MEMBER_READ_ONLY) {
             findings_add(checks->out, FINDING_READ_ONLY,
                          mem_strdup("the cluster is read-only after a cutover"));
         } else if (id != NULL && strstr(id, "alarm:NOSPACE") != NULL) {
@@ -228,9 +227,9 @@ static void check_status(const struct checks *checks, const struct source *sourc
         } else if (id != NULL && strstr(id, "alarm:CORRUPT") != NULL) {
             findings_add(
                 checks->out, FINDING_CORRUPT,
-                mem_printf("%s has raised the CORRUPT alarm: its data differs from that "
-                           "of the other members",
-                           name));
+                mem_printf("%s has raised the CORRUPT alarm: %s", name,
+                           member != 0 ? "its data differs from that of the other members"
+                                       : "changes are refused"));
         } else if (strncmp(error, "kvd: ", 5) == 0) {
             findings_add(checks->out, FINDING_NOT_READY,
                          mem_printf("%s is not ready: %s", source->name, error + 5));
@@ -294,8 +293,7 @@ static void check_disk(const struct checks *checks, const struct source *source)
     }
 }
 
-static void check_write_latency(const struct checks *checks,
-                                const struct source *source)
+static void check_write_latency(const struct checks *checks, const struct source *source)
 {
     const Kvd__V1__WriteLatency *latency = checkup_of(source)->report->write_latency;
 

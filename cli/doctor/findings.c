@@ -26,16 +26,17 @@ static const struct {
                       "member survivors."},
     [FINDING_CORRUPT] =
         {"alarm-corrupt",
-         "Start any stopped members: an agreeing majority repairs a diverged member "
-         "automatically. Without one, decide which member is correct, and restart each "
-         "other one without its state-*.db* files."},
+         "If the alarm was activated manually, run kvctl alarm disarm. Otherwise an "
+         "agreeing majority repairs the member automatically; without one, follow "
+         "docs/data-corruption.md before you restart any member."},
     [FINDING_READ_ONLY] =
         {"read-only",
          "Point clients at the cluster that replaced it. To go back, run "
          "kvctl mirror cutover --undo; if that cluster is gone, run kvctl reopen."},
     [FINDING_NOSPACE] = {"alarm-nospace",
                          "Free space with kvctl del and kvctl compaction, or raise "
-                         "--quota-backend-bytes on each member."},
+                         "--quota-backend-bytes on each member. If the alarm was "
+                         "activated manually, run kvctl alarm disarm."},
     [FINDING_DISK_FULL] = {"disk-full",
                            "Free space on the disk that holds the member's --data-dir."},
     [FINDING_LAGGING] = {"member-lagging",

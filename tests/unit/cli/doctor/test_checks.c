@@ -135,6 +135,16 @@ Test(checks, an_alarm_is_reported_once_for_all_members)
     check(FINDING_CORRUPT, "2 has raised the CORRUPT alarm");
 }
 
+Test(checks, a_manual_alarm_is_not_reported_as_a_divergence)
+{
+    char *corrupt = (char *)"memberID:0 alarm:CORRUPT ";
+
+    statuses[0].errors = &corrupt;
+    statuses[0].n_errors = 1;
+    check(FINDING_CORRUPT,
+          "an operator has raised the CORRUPT alarm: changes are refused");
+}
+
 Test(checks, unreachable_peers_are_reported)
 {
     Kvd__V1__PeerReport peer = KVD__V1__PEER_REPORT__INIT;
