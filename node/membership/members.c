@@ -49,15 +49,20 @@ static void add_leaving(const struct node *node, uint64_t id, struct membership 
 }
 
 /* After a snapshot install, the log learns the configuration only from the leader, and
- * the state may already list that leader as removed. Until then no member is dropped. */
-static void add_possibly_leaving(const struct node *node, struct membership *next)
+ * the state may already list that leader as removed. Until then no member is dropped or
+ * dismissed. */
+static bool is_configuration_outdated(const struct node *node)
 {
-    const struct raftlog_configuration *now = raftlog_configuration(node->log);
     struct slice bytes;
     uint64_t index;
 
     kv_configuration(node->kv, &bytes, &index);
-    for (size_t i = 0; index > now->index && i < node->members.n; i++) {
+    return index > raftlog_configuration(node->log)->index;
+}
+
+static void add_possibly_leaving(const struct node *node, struct membership *next)
+{
+    for (size_t i = 0; is_configuration_outdated(node) && i < node->members.n; i++) {
         if (membership_find(next, node->members.items[i].id) == NULL) {
             add_leaving(node, node->members.items[i].id, next);
         }
@@ -239,7 +244,8 @@ bool members_dismissed(const struct node *node, uint64_t id)
     const struct raftlog_configuration *now = raftlog_configuration(node->log);
 
     return now->n > 0 && now->index <= node->status.commit_index &&
-           raftlog_find_member(now, id) == NULL && kv_member_was_removed(node->kv, id);
+           !is_configuration_outdated(node) && raftlog_find_member(now, id) == NULL &&
+           kv_member_was_removed(node->kv, id);
 }
 
 /* A state that does not list this member yet predates it. Until then the member list from

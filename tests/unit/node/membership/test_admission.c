@@ -267,3 +267,50 @@ Test(admission, a_returning_member_accepts_members_that_it_never_knew)
     cr_expect_not_null(membership_find(&members[3].node->members, id_of(1)));
     cr_expect_eq(members[3].node->members.n, 3);
 }
+
+/* The learner's log predates the voter, and its snapshot lists the voter as removed. */
+Test(admission, an_outdated_configuration_does_not_dismiss_the_only_voter)
+{
+    Etcdserverpb__MemberRemoveRequest req = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    struct node *learner;
+
+    members[2].config.strict_reconfig = false;
+    members[2].config.snapshot_count = 20;
+    members[2].config.catchup_entries = 10;
+    members[2].config.hold_entries = 10;
+    run_ms(CONNECTED_MS);
+    renew(3, 1, true);
+    kill_member(3);
+    renew(2, 1, false);
+    connect_to(2);
+    remove_member(id_of(1));
+    run_ms(3000);
+    kill_member(1);
+    add_member(1, false); /* it never starts, so the next removal stays pending */
+    req.id = id_of(2);
+    cr_assert_neq(ask("/etcdserverpb.Cluster/MemberRemove", &req, NULL), GRPC_OK);
+    for (int i = 0; i < 100; i++) {
+        cr_assert_eq(put("k", "v"), GRPC_OK, "%s", answer_text);
+    }
+    run_ms(10000);
+
+    start_member(3);
+    learner = members[3].node;
+    while (learner->snapshot_install.fetch.state != FETCH_LOADING) {
+        cr_assert(sim_world_step(world, sim_world_now(world) + 10 * SIM_S));
+    }
+    cr_assert(upkeep_idle(&learner->upkeep));
+    learner->upkeep.making_durable =
+        true; /* delays the install until the leader is lost */
+    kill_member(2);
+    run_ms(3000);
+    learner->upkeep.making_durable = false;
+    run_ms(1000);
+    cr_assert(kv_member_was_removed(learner->kv, req.id));
+    cr_assert_null(raftlog_find_member(raftlog_configuration(learner->log), req.id));
+
+    start_member(2);
+    run_ms(10000);
+    cr_expect_not(node_stopped(members[2].node));
+    cr_expect_eq(learner->status.leader, req.id);
+}
