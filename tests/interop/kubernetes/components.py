@@ -172,14 +172,25 @@ class ControlPlane:
         self.call("PATCH", "/apis/apps/v1/namespaces/%s/deployments/web" % namespace, {
             "spec": {"template": {"metadata": {"annotations": {"version": version}}}}})
 
+    def act_as_kubelet(self):
+        """Starts scheduled pods, and completes the deletion of terminating ones. The API server
+        deletes a pod in two writes, and a member may fail between them."""
+        for pod in self.call("GET", "/api/v1/pods?fieldSelector=spec.nodeName!%3D")["items"]:
+            path = "/api/v1/namespaces/%(namespace)s/pods/%(name)s" % pod["metadata"]
+            try:
+                if "deletionTimestamp" in pod["metadata"]:
+                    self.call("DELETE", path + "?gracePeriodSeconds=0")
+                elif pod["status"]["phase"] == "Pending":
+                    self.call("PATCH", path + "/status", {"status": {
+                        "phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
+            except ApiError as error:
+                if error.code != 404:  # deleted since the list
+                    raise
+
     def converge(self, pods):
         """Waits until every Deployment is rolled out and exactly that many pods exist."""
         def converged():
-            scheduled = "/api/v1/pods?fieldSelector=spec.nodeName!%3D,status.phase%3DPending"
-            for namespace, name, _ in versions_in(self.call("GET", scheduled)):
-                self.call("PATCH", "/api/v1/namespaces/%s/pods/%s/status" % (namespace, name), {
-                    "status": {"phase": "Running",
-                               "conditions": [{"type": "Ready", "status": "True"}]}})
+            self.act_as_kubelet()
             return all(map(rolled_out, self.call("GET", "/apis/apps/v1/deployments")["items"])) \
                 and len(self.versions("/api/v1/pods")) == pods
 
