@@ -23,8 +23,8 @@ PRODUCER_SEEDS = {"check": "20", "soak": "20000"}
 IO_THREAD_SEEDS = {"check": "30", "soak": "5000"}
 RARE_PATH_SEEDS = "800"  # enough to reach every mark several times
 # Beyond those: each of these once found a bug.
-NODE_SEEDS_FOUND = ("3624", "5113", "5492", "11751", "12272", "13441", "14513", "100287",
-                    "100438", "300079", "402214")
+NODE_SEEDS_FOUND = ("3624", "5113", "5492", "11751", "12272", "13441", "13586", "14513",
+                    "100287", "100438", "300079", "402214")
 # Random requests compared with etcd's answers.
 DIFFERENTIAL = {"check": {"SEEDS": "1", "CALLS": "1500"},
                 "soak": {"SEEDS": "100", "CALLS": "10000"}}

@@ -214,8 +214,8 @@ static void on_lose(void *owner, uint64_t number)
     }
 }
 
-/* It cannot join, or all its known peers have left and none can report its removal. A
- * voter that is still needed would hear from a leader. */
+/* It cannot join, or all its known peers have left or moved and none can report its
+ * removal. A voter that is still needed would hear from a leader. */
 static bool is_forgotten(const struct member_admin *admin,
                          const struct node_member *machine)
 {
@@ -224,7 +224,10 @@ static bool is_forgotten(const struct member_admin *admin,
         return machine->asking;
     }
     for (size_t i = 0; i < admin->n_listed; i++) {
-        if (membership_find(&machine->node->members, admin->list[i].id) != NULL) {
+        const struct listed_member *peer = &admin->list[i];
+
+        if (membership_find(&machine->node->members, peer->id) != NULL &&
+            node_member_can_locate(machine, machine_of(admin, peer->machine))) {
             return false;
         }
     }

@@ -319,6 +319,12 @@ static bool may_name_others(const struct node_member *member)
             roster_exists(sim_disk_as_disk(member->disk), member->config.data_dir));
 }
 
+bool node_member_can_locate(const struct node_member *member,
+                            const struct node_member *other)
+{
+    return other->port == PEER_PORT || may_name_others(member);
+}
+
 static void configure(struct node_member *member)
 {
     struct config *config = &member->config;

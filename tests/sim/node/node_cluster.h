@@ -128,6 +128,9 @@ void node_cluster_let_go(struct node_cluster *cluster, uint64_t id);
 void node_member_start(struct node_member *member);
 /* It runs and knows who it is. */
 bool node_member_is_up(const struct node_member *member);
+/* False if the other has moved and the member must keep its first --initial-cluster. */
+bool node_member_can_locate(const struct node_member *member,
+                            const struct node_member *other);
 /* half: the log write under way has happened in part. */
 void node_member_kill(struct node_member *member, bool silent, bool half);
 /* The disk call after so many fails, which may end the member; mended by a kill, or here.
