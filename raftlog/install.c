@@ -198,6 +198,11 @@ void raftlog_install(struct raftlog *log, const struct raftlog_snapshot *snapsho
     raftlog_durable(log, snapshot->index);
 }
 
+bool raftlog_is_installing(const struct raftlog *log)
+{
+    return log->install.index != 0;
+}
+
 static void finish(struct raftlog *log)
 {
     struct install *install = &log->install;

@@ -199,6 +199,11 @@ bool raftlog_enter_term(struct raftlog *log, uint64_t term);
  * lead; its index must not be below what was taken, nor below needs_state. */
 void raftlog_install(struct raftlog *log, const struct raftlog_snapshot *snapshot);
 
+/* True from raftlog_install until the log continues after the snapshot. Meanwhile
+ * raftlog_configuration may be outdated, or uncommitted although its index is below the
+ * status's commit_index. */
+bool raftlog_is_installing(const struct raftlog *log);
+
 /* The term of an entry that is known here to be committed; 0: it is not, or it lies
  * before what the log knows. */
 uint64_t raftlog_committed_term(const struct raftlog *log, uint64_t index);

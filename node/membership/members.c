@@ -48,21 +48,11 @@ static void add_leaving(const struct node *node, uint64_t id, struct membership 
     }
 }
 
-/* After a snapshot install, the log learns the configuration only from the leader, and
- * the state may already list that leader as removed. Until then no member is dropped or
- * dismissed. */
-static bool is_configuration_outdated(const struct node *node)
-{
-    struct slice bytes;
-    uint64_t index;
-
-    kv_configuration(node->kv, &bytes, &index);
-    return index > raftlog_configuration(node->log)->index;
-}
-
+/* During a snapshot install, the log's configuration may lack the next leader, which the
+ * state may already list as removed. Until the install ends, no member is dropped. */
 static void add_possibly_leaving(const struct node *node, struct membership *next)
 {
-    for (size_t i = 0; is_configuration_outdated(node) && i < node->members.n; i++) {
+    for (size_t i = 0; raftlog_is_installing(node->log) && i < node->members.n; i++) {
         if (membership_find(next, node->members.items[i].id) == NULL) {
             add_leaving(node, node->members.items[i].id, next);
         }
@@ -243,9 +233,9 @@ bool members_dismissed(const struct node *node, uint64_t id)
 {
     const struct raftlog_configuration *now = raftlog_configuration(node->log);
 
-    return now->n > 0 && now->index <= node->status.commit_index &&
-           !is_configuration_outdated(node) && raftlog_find_member(now, id) == NULL &&
-           kv_member_was_removed(node->kv, id);
+    return !raftlog_is_installing(node->log) && now->n > 0 &&
+           now->index <= node->status.commit_index &&
+           raftlog_find_member(now, id) == NULL && kv_member_was_removed(node->kv, id);
 }
 
 /* A state that does not list this member yet predates it. Until then the member list from
@@ -288,7 +278,9 @@ static void refresh(struct node *node)
 {
     struct members_view *following = &node->following;
     uint64_t changes = kv_members_changes(node->kv);
-    uint64_t index = raftlog_configuration(node->log)->index;
+    uint64_t index = raftlog_is_installing(node->log)
+                         ? UINT64_MAX
+                         : raftlog_configuration(node->log)->index;
 
     forget_dismissed(node);
     if ((changes != following->seen || index != following->seen_index) &&

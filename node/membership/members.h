@@ -19,7 +19,7 @@ struct node;
 struct members_view {
     bool dismissed;      /* this member's removal from the configuration is committed */
     uint64_t seen;       /* private from here on; last kv_members_changes */
-    uint64_t seen_index; /* configuration index at that time */
+    uint64_t seen_index; /* configuration index then; UINT64_MAX during an install */
     struct membership met;
     bool has_met; /* a member in met waits to be accepted */
     struct roster roster;

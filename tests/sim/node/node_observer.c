@@ -334,6 +334,19 @@ static void check_old_copy_reports(const struct node_member *member)
     }
 }
 
+static void check_dismissal(const struct node_observer *observer,
+                            const struct node_member *member)
+{
+    const struct raftlog_member *self =
+        raftlog_find_member(&observer->configuration, member->node->members.self);
+
+    if (member->node->following.dismissed && self != NULL &&
+        self->role == RAFTLOG_VOTER) {
+        fail(member, "is dismissed, but votes in the committed configuration %" PRIu64,
+             observer->configuration.index);
+    }
+}
+
 static void on_turned(void *owner, struct node_member *member)
 {
     struct node_observer *observer = owner;
@@ -347,6 +360,7 @@ static void on_turned(void *owner, struct node_member *member)
         check_leader(observer, member, view);
     }
     check_old_copy_reports(member);
+    check_dismissal(observer, member);
 }
 
 struct node_observer *node_observer_new(struct node_cluster *cluster,

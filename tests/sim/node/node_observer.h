@@ -5,6 +5,7 @@
  *   - All members commit the same entry at an index.
  *   - A proposal is committed, and thus applied, at most once.
  *   - A leader changes the configuration only as a committed command has requested.
+ *   - No voter of the committed configuration stops as a removed member.
  *   - No member reports an old copy of a data directory unless one was started.
  *
  * It also tells the lease checker when cluster time may have paused. */

@@ -268,6 +268,45 @@ Test(admission, a_returning_member_accepts_members_that_it_never_knew)
     cr_expect_eq(members[3].node->members.n, 3);
 }
 
+static void compact_early(uint32_t number)
+{
+    members[number].config.snapshot_count = 20;
+    members[number].config.catchup_entries = 10;
+    members[number].config.hold_entries = 10;
+}
+
+static void write_past_compaction(void)
+{
+    for (int i = 0; i < 100; i++) {
+        cr_assert_eq(put("k", "v"), GRPC_OK, "%s", answer_text);
+    }
+    run_ms(10000);
+}
+
+/* Starts the member, which fetches a snapshot and installs it once it is alone. */
+static struct node *install_snapshot_alone(uint32_t number)
+{
+    uint64_t end = sim_world_now(world) + 20 * SIM_S;
+    struct node *node;
+
+    start_member(number);
+    node = members[number].node;
+    while (node->snapshot_install.fetch.state != FETCH_LOADING) {
+        cr_assert(sim_world_step(world, end));
+    }
+    cr_assert(upkeep_idle(&node->upkeep));
+    node->upkeep.making_durable = true; /* delays the install */
+    for (uint32_t i = 1; i <= 3; i++) {
+        if (i != number && members[i].node != NULL) {
+            kill_member(i);
+        }
+    }
+    run_ms(3000);
+    node->upkeep.making_durable = false;
+    run_ms(1000);
+    return node;
+}
+
 /* The learner's log predates the voter, and its snapshot lists the voter as removed. */
 Test(admission, an_outdated_configuration_does_not_dismiss_the_only_voter)
 {
@@ -275,9 +314,7 @@ Test(admission, an_outdated_configuration_does_not_dismiss_the_only_voter)
     struct node *learner;
 
     members[2].config.strict_reconfig = false;
-    members[2].config.snapshot_count = 20;
-    members[2].config.catchup_entries = 10;
-    members[2].config.hold_entries = 10;
+    compact_early(2);
     run_ms(CONNECTED_MS);
     renew(3, 1, true);
     kill_member(3);
@@ -289,23 +326,9 @@ Test(admission, an_outdated_configuration_does_not_dismiss_the_only_voter)
     add_member(1, false); /* it never starts, so the next removal stays pending */
     req.id = id_of(2);
     cr_assert_neq(ask("/etcdserverpb.Cluster/MemberRemove", &req, NULL), GRPC_OK);
-    for (int i = 0; i < 100; i++) {
-        cr_assert_eq(put("k", "v"), GRPC_OK, "%s", answer_text);
-    }
-    run_ms(10000);
+    write_past_compaction();
 
-    start_member(3);
-    learner = members[3].node;
-    while (learner->snapshot_install.fetch.state != FETCH_LOADING) {
-        cr_assert(sim_world_step(world, sim_world_now(world) + 10 * SIM_S));
-    }
-    cr_assert(upkeep_idle(&learner->upkeep));
-    learner->upkeep.making_durable =
-        true; /* delays the install until the leader is lost */
-    kill_member(2);
-    run_ms(3000);
-    learner->upkeep.making_durable = false;
-    run_ms(1000);
+    learner = install_snapshot_alone(3);
     cr_assert(kv_member_was_removed(learner->kv, req.id));
     cr_assert_null(raftlog_find_member(raftlog_configuration(learner->log), req.id));
 
@@ -313,4 +336,55 @@ Test(admission, an_outdated_configuration_does_not_dismiss_the_only_voter)
     run_ms(10000);
     cr_expect_not(node_stopped(members[2].node));
     cr_expect_eq(learner->status.leader, req.id);
+}
+
+/* The old leader's log holds a removal that a later leader has overwritten. */
+Test(admission, an_overwritten_configuration_does_not_dismiss_a_voter)
+{
+    Etcdserverpb__MemberRemoveRequest req = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    struct sim_net *net = sim_world_net(world);
+    uint32_t old, other, voter;
+    struct node *node;
+
+    for (uint32_t i = 1; i <= 3; i++) {
+        compact_early(i);
+        kill_member(i);
+        start_member(i);
+    }
+    run_until_ready();
+    run_ms(CONNECTED_MS);
+    old = leader_number();
+    other = old % 3 + 1;
+    voter = other % 3 + 1;
+    connect_to(old);
+    req.id = id_of(voter);
+    begin("/etcdserverpb.Cluster/MemberRemove", &req, NULL, 20000);
+    while (raftlog_find_member(raftlog_configuration(members[old].node->log), req.id)) {
+        cr_assert(sim_world_step(world, sim_world_now(world) + 10 * SIM_S));
+    }
+    sim_net_cut(net, old, other, true);
+    sim_net_cut(net, old, voter, true);
+    run_ms(100);
+    kill_member(old);
+    sim_net_reset(net, old, other);
+    sim_net_reset(net, old, voter);
+    run_ms(5000);
+    sim_net_heal(net);
+    connect_to(other);
+    write_past_compaction();
+    cr_assert_not_null(
+        raftlog_find_member(raftlog_configuration(members[other].node->log), req.id));
+
+    node = install_snapshot_alone(old);
+    cr_assert(kv_member_was_removed(node->kv, req.id));
+    cr_assert_null(raftlog_find_member(raftlog_configuration(node->log), req.id));
+    start_member(voter);
+    run_ms(20000);
+    cr_expect_not(node_stopped(members[voter].node));
+    cr_expect_eq(node->status.leader, req.id);
+
+    start_member(other); /* the removal can now be committed */
+    run_ms(20000);
+    cr_expect(node_stopped(members[voter].node));
+    cr_expect_null(membership_find(&node->members, req.id));
 }
