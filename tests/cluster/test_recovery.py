@@ -4,6 +4,7 @@
 import datetime
 import glob
 import os
+import re
 import shutil
 import time
 import unittest
@@ -44,6 +45,10 @@ def damage(path):
 
 def newest(folder, pattern):
     return max(glob.glob(os.path.join(folder, pattern)))
+
+
+def index_of_backup(folder):
+    return int(re.search(r"-i(\d+)\.db$", newest(folder, "*.db")).group(1))
 
 
 @unittest.skipUnless(is_kvd(), "uses kvd's backups")
@@ -88,6 +93,9 @@ class Recovery(unittest.TestCase):
             archive(cluster, folder, b"second")
             stop(cluster)
             one, two, stale = (folder_of(folder, member) for member in cluster.members)
+            # A member archives the log from its first backup on, and the members do not make
+            # that backup at the same index. The log that stays intact must start first.
+            two, one = sorted((one, two), key=index_of_backup)
             os.utime(newest(stale, "*.db"))
             for path in glob.glob(one + "/*.log") + glob.glob(two + "/*.db") + \
                     glob.glob(stale + "/*.db"):
