@@ -10,7 +10,7 @@ fail() {
 }
 
 mirror() {
-    # shellcheck disable=SC2016 # the names are apt-get's
+    # shellcheck disable=SC2016 # apt-get expands these names
     apt-get indextargets --format '$(CREATED_BY) $(ORIGIN) $(LABEL) $(COMPONENT) $(REPO_URI)' |
         awk '$1 == "Packages" && $2 == "Debian" && $3 == "Debian" && $4 == "main" {
             print $5; exit }'
@@ -24,7 +24,7 @@ minimal() {
     [ ! -s "$bare/$1.tar" ] || return 0
     from=$(mirror)
     [ -n "$from" ] || fail "no Debian mirror known: run apt-get update first"
-    echo "making a minimal $1 from $from"
+    echo "creating a minimal $1 from $from"
     rm -rf "$bare/$1.new"
     debootstrap --variant=minbase "$1" "$bare/$1.new" "$from" >"$bare/$1.debootstrap.log" 2>&1 ||
         fail "debootstrap failed, see $bare/$1.debootstrap.log"
@@ -60,7 +60,7 @@ inside() {
 boot() {
     room=$1 seconds=$2
     shift 2
-    # A systemd that is told to leave cgroups of version 1 would rather not start.
+    # systemd refuses to boot on cgroup v1 without SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE.
     # Each container gets a cgroup of its own below ours, or their services would share cgroups.
     # shellcheck disable=SC2016 # the shell inside expands them
     sh -euc '

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Writes a key only while it holds a lock: if another one has the lock by now, since this program
-was paused for too long, it changes nothing. It needs the package etcd3 (Debian: python3-etcd3).
+"""Writes a key only while holding a lock. If another client acquired the lock while this program
+was paused, nothing is written. Requires the etcd3 package (Debian: python3-etcd3).
 
     echo VALUE | fenced.py HOST:PORT LOCK KEY
 """
@@ -19,10 +19,10 @@ def keep_alive(lease, stop):
 
 
 def acquire(client, name, lease):
-    """The lock's key and its token: later holders have larger ones.
+    """Returns the lock's key and its fencing token, which increases with each holder.
 
     This is etcd's recipe, so that kvctl lock, etcdctl lock and the libraries of other languages
-    stand in the same line. etcd3's own client.lock() is a lock among users of etcd3 alone."""
+    share one wait queue. etcd3's own client.lock() excludes only other users of etcd3."""
     key = "%s/%x" % (name, lease.id)
     client.put(key, "", lease)
     token = client.get(key)[1].create_revision
@@ -43,7 +43,7 @@ def write(client, name, key):
     threading.Thread(target=keep_alive, args=(lease, stop), daemon=True).start()
     try:
         lock, token = acquire(client, name, lease)
-        print("token", token, flush=True)  # give it to what is outside the store, too
+        print("token", token, flush=True)  # also pass it to external resources
 
         value = sys.stdin.readline().rstrip("\n")  # the work, which may take long
 

@@ -1,5 +1,5 @@
-"""A large store is backed up and restored, beside copying and syncing the same bytes, and
-beside a load."""
+"""Measures backup and restore of a large store against copying and syncing the same bytes, and
+the effect of a backup on put latency."""
 
 import glob
 import os
@@ -21,15 +21,15 @@ def timed(*command):
     return time.monotonic() - began
 
 
-def by_itself(member, folder):
-    """The member begins to make backups, the first one at once."""
-    os.makedirs(folder)
+def enable_backups(member, directory):
+    """Restarts the member with automatic backups; the first one starts immediately."""
+    os.makedirs(directory)
     member.terminate()
-    member.start(dict(member.options_used, **{"--backup-dir": folder}))
+    member.start(dict(member.options_used, **{"--backup-dir": directory}))
 
 
-def wait_made(member):
-    """The metrics when the backup is there."""
+def wait_for_backup(member):
+    """Returns the member's metrics once the backup is complete."""
     for _ in range(LIMIT_SECONDS * 10):
         found = measure.metrics(member) if member.running() else {}
         if found.get("kvd_backups_total"):
@@ -39,7 +39,7 @@ def wait_made(member):
 
 
 def back_up(members, keys, value_size, copy_seconds):
-    """The figures, and the load beside the backup."""
+    """Returns the result of the load during a backup, with the backup's figures."""
     one = members[-1]
     path, aside = one.data_dir + ".backup", one.data_dir + ".restored"
     shared = ["--keys", str(keys), "--value-size", str(value_size), "--connections", "4"]
@@ -55,9 +55,9 @@ def back_up(members, keys, value_size, copy_seconds):
     shutil.rmtree(aside)
     put = shared + ["--warm-up", "1", "--seconds"]
     before = Load(members[:-1], "put", put + ["8"]).result()
-    by_itself(one, path + "s")
+    enable_backups(one, path + "s")
     result = Load(members[:-1], "put", put + ["12"]).result()
-    made = wait_made(one)
+    made = wait_for_backup(one)
     result["errors"] += before["errors"]
     result["figures"] = {
         "keys": keys,

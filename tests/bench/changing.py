@@ -1,4 +1,4 @@
-"""Members that come and go beside a full load of puts, and what it takes to replace one."""
+"""Measures membership changes under full put load, and the time to replace a member."""
 
 import statistics
 import time
@@ -12,18 +12,18 @@ LIMIT_SECONDS = 60
 CHANGE_SECONDS = 4  # of load, around each change
 PUT_LOAD = ["--connections", "64", "--warm-up", "1", "--seconds", str(CHANGE_SECONDS)]
 HEALTHY_SECONDS = 6  # before members may be changed
-AT_ONCE = {"--strict-reconfig-check=false": None}  # not only after 5 s of health
+AT_ONCE = {"--strict-reconfig-check=false": None}  # skips the wait for 5 s of health
 
 
 def grow(members):
     new = members.new_member()
     kvctl.must(members.running(), "member", "add", new.name, "--peer-urls", new.peer_url)
     members.join(new)
-    cluster.eventually("%s has its vote" % new.name, lambda: kvctl.has_vote(new), LIMIT_SECONDS)
+    cluster.eventually("%s is a voter" % new.name, lambda: kvctl.has_vote(new), LIMIT_SECONDS)
 
 
 def shrink(members):
-    """The leader goes, unless clients are connected to it."""
+    """Removes the leader, unless clients are connected to it."""
     first, *others = members.running()
     leader = members.leader()
     gone = leader if leader is not first else others[-1]
@@ -37,16 +37,16 @@ def move_leader(members):
     kvctl.must(members.running(), "move-leader", others[0].name)
 
 
-# What is done beside the load: 1 -> 3 -> 5 -> 3 -> 1.
+# The changes made under load. Cluster size: 1 -> 3 -> 5 -> 3 -> 1.
 CHANGES = ((lambda members: None, "no change"), (grow, "1 -> 2"), (grow, "2 -> 3"),
            (move_leader, "another leader"), (grow, "3 -> 4"), (grow, "4 -> 5"),
            (shrink, "5 -> 4"), (shrink, "4 -> 3"), (move_leader, "another leader"),
            (shrink, "3 -> 2"), (shrink, "2 -> 1"))
 
 
-def load_beside(members, change, arguments):
-    """The result of puts through the first member, who stays, while that is done. No thread does
-    it: a member ends with the one that started it."""
+def load_during(members, change, arguments):
+    """Measures puts through the first member, which is never removed, during the change. The change
+    runs on the calling thread, because a member exits with the thread that started it."""
     took = []
 
     def measuring():
@@ -58,32 +58,32 @@ def load_beside(members, change, arguments):
                           str(arguments.value_size)]
     result = Load(members.members[:1], "put", options, measuring=measuring).result()
     if took[0] > CHANGE_SECONDS:
-        print("a change was not made while it was measured")
+        print("a change did not finish within the measurement")
         result["errors"] += 1
     return result
 
 
 def changing(_, program, arguments):
-    """Rates and latencies are those beside all changes; "each" is a put."""
+    """Rates and latencies are medians over all changes; "each" is a put."""
     longest, results = {}, []
     with cluster.Cluster("changing", size=1, options=AT_ONCE, server=program) as members:
         members.start_and_wait()
         for change, name in CHANGES:
             time.sleep(SETTLE_SECONDS)
-            results.append(load_beside(members, change, arguments))
+            results.append(load_during(members, change, arguments))
             longest[name] = max(longest.get(name, 0), results[-1]["max_us"] / 1e3)
-    still, *changed = longest.values()
+    baseline, *changed = longest.values()
     found = {field: statistics.median(one[field] for one in results[1:])
              for field in ("per_second", "p50_us", "p99_us", "p999_us", "server_cpu_us")}
     found["errors"] = sum(one["errors"] for one in results)
     found["figures"] = {"longest put, %s, ms" % name: ms for name, ms in longest.items()}
     found["figures"].update({"longest put at any change, ms": max(changed),
-                             "that / without a change": max(changed) / still})
+                             "that / without a change": max(changed) / baseline})
     return found
 
 
 def replace_seconds(members, old):
-    """From the start of kvd on the new machine until it has its vote and the old member is gone."""
+    """From the start of kvd on the new machine until it votes and the old member is removed."""
     new = cluster.Member("new", old.folder, old.server)
     known = ",".join("%s=%s" % (one.name, one.peer_url) for one in members + [new])
     options = new.options(known, old.options_used["--initial-cluster-token"])
@@ -94,7 +94,7 @@ def replace_seconds(members, old):
     try:
         kvctl.must(members, "member", "replace", old.name, "--name", new.name,
                    "--peer-urls", new.peer_url)
-        cluster.eventually("it has its vote", lambda: kvctl.has_vote(new), LIMIT_SECONDS)
+        cluster.eventually("the new member votes", lambda: kvctl.has_vote(new), LIMIT_SECONDS)
         return time.monotonic() - began
     finally:
         new.close()

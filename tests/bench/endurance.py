@@ -1,16 +1,16 @@
-"""Full load for as long as one likes: the store forgets old versions as fast as new ones come."""
+"""Sustained full load: compaction must remove old versions as fast as new ones are written."""
 
 import threading
 
 import measure
 from measure import Load
 
-LOOK_SECONDS = 2
+POLL_SECONDS = 2
 VALUE_BYTES = 1000
 
 
 class Watch:
-    """What the metrics of all members say at most while the load runs."""
+    """Tracks the peak metric values across all members while the load runs."""
 
     def __init__(self, members):
         self.members = members
@@ -22,7 +22,7 @@ class Watch:
         self.thread.start()
 
     def run(self):
-        while not self.ended.wait(LOOK_SECONDS):
+        while not self.ended.wait(POLL_SECONDS):
             for page in measure.turns(self.members):
                 self.used = max(self.used, page["etcd_mvcc_db_total_size_in_use_in_bytes"]
                                 / page["etcd_server_quota_backend_bytes"])
@@ -48,7 +48,7 @@ def full_load(_, members, arguments):
     watch.end()
     after = measure.turns(members)
     if watch.full:
-        print("the quota was used up")
+        print("the quota was exceeded")
         result["errors"] += 1
     turns = sum(new["kvd_turns_total"] - old["kvd_turns_total"] for old, new in zip(before, after))
     long = sum(new["kvd_long_turns_total"] - old["kvd_long_turns_total"]

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""How long many hosts need for a new release, and what it costs: hosts.py [HOSTS [FILES [BYTES]]].
+"""Measures the time and cost of a rollout to many hosts: hosts.py [HOSTS [FILES [BYTES]]].
 
 Three members and all hosts run on this machine. Hosts are connections of one process that follow
-by libkvd, as kvctl reload does, but write no files. Times include the debounce time of a second.
+releases with libkvd, like kvctl reload, but write no files. Times include the 1 s debounce.
 """
 
 import os
@@ -42,7 +42,7 @@ def sent(cluster):
 
 
 def cpu(pids):
-    """Seconds of processor time."""
+    """Returns the CPU time in seconds."""
     total = 0
     for pid in pids:
         with open("/proc/%d/stat" % pid, encoding="ascii") as stat:
@@ -51,20 +51,20 @@ def cpu(pids):
     return total / os.sysconf("SC_CLK_TCK")
 
 
-def release(cluster, folder, name, files, size):
+def release(cluster, directory, name, files, size):
     for i in range(files):
-        path = os.path.join(folder, "%02d" % (i % 50), "file-%05d.conf" % i)
+        path = os.path.join(directory, "%02d" % (i % 50), "file-%05d.conf" % i)
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "w", encoding="ascii") as file:
             file.write(("%s %05d " % (name, i)).ljust(size, "x"))
-    subprocess.run(kvctl.command(cluster.members, "import", folder, "--prefix", "/app",
+    subprocess.run(kvctl.command(cluster.members, "import", directory, "--prefix", "/app",
                                  "--release-id", name),
                    check=True, env=environment(), stdout=subprocess.DEVNULL, timeout=LIMIT)
     return time.monotonic()
 
 
-def take(process, name, hosts):
-    """When each host had the release."""
+def arrival_times(process, name, hosts):
+    """Returns the sorted times at which the hosts received the release."""
     times = []
     deadline = time.monotonic() + LIMIT
     while len(times) < hosts:
@@ -75,11 +75,11 @@ def take(process, name, hosts):
     return sorted(times)
 
 
-def measure(cluster, process, folder, name, hosts, files, size):
+def measure(cluster, process, directory, name, hosts, files, size):
     members = [member.process.pid for member in cluster.members]
     bytes_before, members_before, hosts_before = sent(cluster), cpu(members), cpu([process.pid])
-    switched = release(cluster, folder, name, files, size)
-    times = [when - switched for when in take(process, name, hosts)]
+    switched = release(cluster, directory, name, files, size)
+    times = [when - switched for when in arrival_times(process, name, hosts)]
     traffic = sent(cluster) - bytes_before
     print("%s: %d hosts have %d files (%.1f MB) after %.1f s, half of them after %.1f s" % (
         name, hosts, files, files * size / 1e6, times[-1], times[hosts // 2]))
@@ -91,23 +91,23 @@ def measure(cluster, process, folder, name, hosts, files, size):
 def main():
     given = [int(word) for word in sys.argv[1:]]
     hosts, files, size = given + [1000, 5000, 200][len(given):]
-    folder = tempfile.mkdtemp(dir=os.path.join(ROOT, "build"))
+    directory = tempfile.mkdtemp(dir=os.path.join(ROOT, "build"))
     try:
         with Cluster("hosts") as cluster:
             cluster.start_and_wait()
-            release(cluster, folder, "v1", files, size)
+            release(cluster, directory, "v1", files, size)
             began = time.monotonic()
             with subprocess.Popen(
                     WRAPPER + [build(), ",".join(member.endpoint for member in cluster.members),
                                "/app", str(hosts)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                     text=True, env=environment()) as process:
-                took = take(process, "v1", hosts)[-1] - began
+                took = arrival_times(process, "v1", hosts)[-1] - began
                 print("start: all %d hosts have v1 after %.1f s" % (hosts, took), flush=True)
                 for name in ("v2", "v3"):
-                    measure(cluster, process, folder, name, hosts, files, size)
+                    measure(cluster, process, directory, name, hosts, files, size)
                 process.stdin.close()
     finally:
-        shutil.rmtree(folder)
+        shutil.rmtree(directory)
 
 
 main()

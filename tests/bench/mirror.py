@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Measures kvctl mirror, from Debian's etcd to kvd: mirror.py [KEYS [SECONDS]].
 
-First the copy of a million keys, beside what etcdctl make-mirror copies between the same two in
-SECONDS; then how far behind the target is while the source is written to.
+First times the copy of a million keys, compared with etcdctl make-mirror running for SECONDS
+between the same clusters. Then measures replication lag while the source receives writes.
 """
 
 import signal
@@ -34,12 +34,12 @@ def count(api):
 
 
 def make_mirror(source, target, seconds):
-    """Keys that it copies in a second."""
+    """Returns the keys per second that etcdctl make-mirror copies."""
     with Api(target.endpoint) as api:
         running = subprocess.Popen(
             WRAPPER + etcdctl.command_line(source.endpoint, ["make-mirror", target.endpoint]),
             stdout=subprocess.DEVNULL, env=etcdctl.etcdctl_environment())
-        eventually("it has begun", lambda: count(api))
+        eventually("the copy has started", lambda: count(api))
         before, began = count(api), time.monotonic()
         time.sleep(seconds)
         rate = (count(api) - before) / (time.monotonic() - began)
@@ -64,7 +64,7 @@ def write(endpoint, number, over, written):
 
 
 def lags(source, target, seconds):
-    """Milliseconds between a put at the source and its arrival, of many; and puts a second."""
+    """Returns the sorted replication lags in milliseconds, and the puts per second."""
     running = subprocess.Popen(
         WRAPPER + kvctl.command([target], "mirror", "--from", source.client_url),
         stderr=subprocess.DEVNULL, env=environment())
@@ -74,7 +74,7 @@ def lags(source, target, seconds):
     for writer in writers:
         writer.start()
     with Api(target.endpoint) as api:
-        eventually("it follows", lambda: api.call(KV + "Range", key=b"now/0").count, 120)
+        eventually("a put is mirrored", lambda: api.call(KV + "Range", key=b"now/0").count, 120)
         time.sleep(2)
         before, began = sum(written), time.monotonic()
         stream = api.stream("etcdserverpb.Watch/Watch")
@@ -107,7 +107,7 @@ def main():
         print("kvctl mirror: %d keys in %.1f s, %.0f a second, %.0f times as many" % (
             keys, took, keys / took, keys / took / rate), flush=True)
         found, puts = lags(source, target, seconds)
-        print("behind while the source takes %.0f puts a second: %.1f ms in the median, "
+        print("lag at %.0f puts per second on the source: %.1f ms median, "
               "%.1f ms at p99" % (puts, found[len(found) // 2], found[len(found) * 99 // 100]))
 
 

@@ -1,6 +1,6 @@
-"""What may hold a member up beside a disk as clouds rent it out: 3,000 I/Os a second, 125 MB/s
-(tests/chaos/slow_disk.c). Each case is done beside a client that puts all the while; asked of
-all are turns of 25 ms, puts of 100 ms (2 s beside the delete), and the leader of before."""
+"""Measures stalls on a typical cloud disk: 3,000 IOPS and 125 MB/s (tests/chaos/slow_disk.c).
+Each case runs while a client writes continuously. The targets are event-loop iterations within
+25 ms, puts within 100 ms (2 s during the delete), and no leader change."""
 
 import glob
 import os
@@ -28,9 +28,9 @@ QUOTA = {"--quota-backend-bytes": str(8 << 30)}
 SETTLE_SECONDS = 3
 LIMIT_SECONDS = 120
 PAUSE_SECONDS = 0.002  # between puts
-RARE_SECONDS = 2.7     # the same, where members are to be idle
+RARE_SECONDS = 2.7     # between puts when the members must stay idle
 LEASE_TTL = 5
-MEMORY = "/dev/shm"    # of the machine's own disk nothing shall be seen, if there is room
+MEMORY = "/dev/shm"    # used if it has space, to exclude the real disk's latency
 MEMORY_BYTES = 8 << 30
 
 
@@ -42,12 +42,12 @@ def fill(members, keys=KEYS, times=1, size=256, clients=6, streams=64):
 
 
 def scatter(members):
-    """The newest rows of neighbouring keys lie far apart."""
+    """Spreads the newest rows of adjacent keys across the database."""
     Load(members, "put", ["--connections", "16", "--streams", "16", "--keys", str(KEYS),
                           "--seconds", "10", "--warm-up", "0"]).result()
 
 
-# ---- the cases: what is prepared, what is done -------------------------------------------
+# ---- cases: setup and action -------------------------------------------------------------
 
 
 def nothing(members):
@@ -65,24 +65,24 @@ def compaction(members):
 
 
 def checkpoints(members):
-    """Some of them, one after the other. With more clients a put waits for theirs."""
+    """Triggers several checkpoints. With more clients, the measured put would queue."""
     fill(members.members, 20000, 3, 2048, clients=64, streams=1)
 
 
 def idle(members):
-    """With a put now and then, which would end the idleness."""
+    """Puts are rare in this case, because each one ends the idle period."""
     time.sleep(20)
 
 
 def fetched_state(members):
-    """A follower has lost its database; nobody waits for it."""
+    """A follower loses its database and receives a snapshot; the quorum does not need it."""
     lost = members.followers()[-1]
     lost.kill()
     for path in glob.glob(os.path.join(lost.data_dir, "state-*")):
         os.remove(path)
     time.sleep(1)
     lost.start(lost.options_used)
-    eventually("it has the state", lambda: measure.metrics(lost).get(
+    eventually("the follower has received the snapshot", lambda: measure.metrics(lost).get(
         "kvd_state_fetches_completed_total"), LIMIT_SECONDS)
 
 
@@ -122,11 +122,11 @@ CASES = (
 )
 
 
-# ---- one of them -------------------------------------------------------------------------
+# ---- running a case ----------------------------------------------------------------------
 
 
 class Puts(threading.Thread):
-    """One after the other, of a small key through one member."""
+    """Sequential puts of a small key through one member."""
 
     def __init__(self, member, pause):
         super().__init__(daemon=True)
@@ -184,10 +184,10 @@ class Holder(threading.Thread):
         return self.kept
 
 
-def longest_waits(told):
-    """Of the loop of any member for its disk: milliseconds by the call and the kind of file."""
+def longest_waits(wait_logs):
+    """The longest disk wait of any event loop, in ms, by system call and file type."""
     found = {}
-    for path in told:
+    for path in wait_logs:
         with open(path, encoding="utf-8") as lines:
             for line in lines:
                 ms, call, file = line.split(" ", 2)
@@ -196,18 +196,18 @@ def longest_waits(told):
     return found
 
 
-def folder():
+def data_directory():
     if os.path.isdir(MEMORY) and shutil.disk_usage(MEMORY).free >= MEMORY_BYTES:
         return tempfile.mkdtemp(prefix="kvd-slow-disk-", dir=MEMORY)
     return tempfile.mkdtemp(prefix="slow-disk-", dir=measure.FOLDER)
 
 
 class SlowCluster(cluster.Cluster):
-    """Whose members have such disks, and note where their loops wait for them."""
+    """A cluster on slow disks that records the disk waits of its event loops."""
 
     def __init__(self, program, cache_mib):
         super().__init__("slow-disk", options=QUOTA, server=program)
-        self.data = folder()
+        self.data = data_directory()
         for one in self.members:
             one.data_dir = os.path.join(self.data, one.name)
             one.variables = {"LD_PRELOAD": SHIM, "SLOW_DISK_TOLD": one.data_dir + ".waits",
@@ -217,7 +217,7 @@ class SlowCluster(cluster.Cluster):
         super().close()
         shutil.rmtree(self.data, ignore_errors=True)
 
-    def told(self):
+    def wait_logs(self):
         return glob.glob(os.path.join(self.data, "*.waits"))
 
 
@@ -229,7 +229,7 @@ def case(prepare, act, cache_mib=1024, pause=PAUSE_SECONDS, leased=False):
             time.sleep(SETTLE_SECONDS)
             leader = members.leader()
             term = leader.client.status().raftTerm
-            for path in members.told():
+            for path in members.wait_logs():
                 os.truncate(path, 0)
             pages = measure.turns([leader])
             writer = Puts(leader, pause)
@@ -247,7 +247,7 @@ def case(prepare, act, cache_mib=1024, pause=PAUSE_SECONDS, leased=False):
                        "leader kept": float(kept), "seconds": took, **paused}
             if leased:
                 figures["lease kept"] = float(holder.finish())
-            for name, ms in longest_waits(members.told()).items():
+            for name, ms in longest_waits(members.wait_logs()).items():
                 figures["the loop waited for " + name] = ms
         return {"done": len(puts), "errors": writer.failed, "per_second": len(puts) / took,
                 "p50_us": puts[len(puts) // 2] * 1e6, "p99_us": puts[len(puts) * 99 // 100] * 1e6,

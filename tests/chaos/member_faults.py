@@ -50,7 +50,7 @@ class Change(Fault):
         member.rejoins = False  # otherwise it would wait to be added again
         self.group.start([member])
         if member.wait_end(STOP_SECONDS) is None:
-            self.setting.broken("a removed member ends by itself",
+            self.setting.broken("a removed member exits automatically",
                                 "%s still runs after %d s" % (member.name, STOP_SECONDS))
         self.forbid()
         member.lose_data()

@@ -229,7 +229,7 @@ class Hosts(HostCase):
         self.assertEqual(set(result), {
             "Another process also reports as web-1 in %s.hosts/web-1: give each a unique name "
             "(--name)." % self.prefix})
-        self.assertLessEqual(len(result), 2, "each says it once")
+        self.assertLessEqual(len(result), 2, "each reports it once")
 
     def test_files_are_read_once(self):
         def sent():
@@ -376,7 +376,7 @@ class Hosts(HostCase):
         self.out("export", self.path("image"), "--prefix", self.prefix)
         self.release("v2", "port=9090\n")
         host = self.host("web-1", "--check", CHECK, "--backup", self.path("conf"))
-        self.assertEqual(host.wait(), INPUT, "nobody said that this folder may be replaced")
+        self.assertEqual(host.wait(), INPUT, "replacing this directory was not allowed")
         self.assertIn("contains files that kvctl did not write", host.errors[-1])
         host = self.host("web-1", "--check", CHECK, "--backup", self.path("image"))
         host.wait_line("listens on 1")

@@ -1,4 +1,4 @@
-"""What the tests of the change feed share: the manual's recipes, and a model of a consumer."""
+"""Helpers for the change feed tests: the manual's recipes, and a model of a consumer."""
 
 import base64
 import json

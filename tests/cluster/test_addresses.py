@@ -35,7 +35,7 @@ class KvctlWatch:
         def received():
             with open(self.path, encoding="utf-8") as out:
                 return value in out.read().splitlines()
-        eventually("the watch tells of " + value, received)
+        eventually("the watch reports " + value, received)
 
 
 class Clients(unittest.TestCase):
@@ -88,7 +88,7 @@ class Names(unittest.TestCase):
         with names.Names() as known, NamedCluster("not-yet") as cluster:
             cluster.start()
             first = cluster.members[0]
-            eventually("it says what it waits for",
+            eventually("the member logs why it waits",
                        lambda: "cannot resolve m2.test" in first.log_text())
             self.assertTrue(all(member.running() for member in cluster.members))
             known.hosts = cluster.hosts()
@@ -145,7 +145,7 @@ class Discovery(unittest.TestCase):
         with names.Names() as known, DiscoveredCluster("discovered") as cluster:
             known.hosts = cluster.hosts()
             cluster.start()
-            eventually("it says what it waits for",
+            eventually("the member logs why it waits",
                        lambda: "discovery-waits" in cluster.members[0].log_text())
             known.services = cluster.records()
             cluster.wait_ready()

@@ -143,7 +143,7 @@ class Issuers(unittest.TestCase):
         with open(self.jwks, "w", encoding="ascii") as file:
             file.write("{")
         self.members[0].process.send_signal(signal.SIGHUP)
-        eventually("it says so", lambda: "sso.json:1: no JSON" in self.members[0].log_text())
+        eventually("it is logged", lambda: "sso.json:1: no JSON" in self.members[0].log_text())
         self.assertEqual(self.run_as(provider.token(new, ALICE), "get", "/app/x").returncode, 0)
 
     def test_a_program_outlives_its_tokens(self):

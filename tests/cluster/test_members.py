@@ -38,7 +38,7 @@ class Members(unittest.TestCase):
 
     def shrink(self, cluster, member):
         kvctl.must(cluster.running(), "member", "remove", member.name)
-        self.assertEqual(member.process.wait(20), 0, "%s does not end by itself" % member.name)
+        self.assertEqual(member.process.wait(20), 0, "%s did not exit" % member.name)
 
     def test_a_cluster_grows_and_shrinks_under_load(self):
         with Cluster("members", size=1, options=AT_ONCE) as cluster:

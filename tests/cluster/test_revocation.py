@@ -22,7 +22,7 @@ TTL_SECONDS = 1
 LIMIT_SECONDS = 30  # seconds: the machine may be busy
 
 
-@unittest.skipUnless(is_kvd(), "etcd lets them go on")
+@unittest.skipUnless(is_kvd(), "etcd does not cancel them")
 class Revocation(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -68,7 +68,7 @@ class Revocation(unittest.TestCase):
     def assert_ended(self, stream):
         ended = stream.wait_end(LIMIT_SECONDS)
         self.assertEqual(ended.code, grpc.StatusCode.UNAUTHENTICATED)
-        self.assertIsNone(stream.read(0), "it heard nothing more")
+        self.assertIsNone(stream.read(0), "no further event arrives")
 
     def open_all(self, api, name):
         """Opens a watch, a lock that is kept alive, and a waiting lock request."""
@@ -109,7 +109,7 @@ class Revocation(unittest.TestCase):
     def test_a_password_change_cancels_streams(self):
         lease = self.take("UserChangePassword", "ann", password="new")
         self.assertIn(lease, self.holders(b"ann"), "the lock stays")
-        self.assertIn(lease, self.holders(b"taken"), "and so does the place in a line")
+        self.assertIn(lease, self.holders(b"taken"), "and so does the wait queue entry")
         token = self.log_in(self.follower, "ann", "new")
         self.keep_alive(self.follower, lease, token).cancel()
 
@@ -243,7 +243,7 @@ def cluster_with_crl(name, size, option):
     return cluster
 
 
-@unittest.skipUnless(is_kvd(), "etcd lets it go on")
+@unittest.skipUnless(is_kvd(), "etcd does not cancel it")
 class MemberCertificates(unittest.TestCase):
     def test_a_member_with_a_revoked_certificate_is_isolated(self):
         with cluster_with_crl("rights-peers", 3, "--peer-crl-file") as cluster:
@@ -260,7 +260,7 @@ class MemberCertificates(unittest.TestCase):
                 lost.client.get(b"k")
 
 
-@unittest.skipUnless(is_kvd(), "etcd lets them go on")
+@unittest.skipUnless(is_kvd(), "etcd does not cancel them")
 class Certificates(unittest.TestCase):
     """The clients' certificate files are replaced, then the former certificate is revoked."""
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What a member reads for a resumed watch, and how it takes a user's disk quota."""
+"""A member's disk reads for a resumed watch, and its handling of a user's disk quota."""
 
 import os
 import subprocess

@@ -76,7 +76,7 @@ class Unavailable(unittest.TestCase):
 
             code, said = kvctl(first, "compaction", str(revision), "--physical")
             self.assertEqual(code, 0, said)
-            eventually("the alarm ends by itself", lambda: fetch(first, "/health")[0] == 200)
+            eventually("the alarm clears", lambda: fetch(first, "/health")[0] == 200)
             first.client.put(b"key", LARGE)
 
     def fill(self, member):

@@ -91,7 +91,7 @@ class Why(unittest.TestCase):
         eventually("it is lost", lambda: "free" in kvctl.must(
             self.cluster.running(), "lock", "show", "slept"))
         follower.resume()
-        eventually("it is told", lambda: re.search(
+        eventually("the cause is reported", lambda: re.search(
             "%s or its host was paused for" % follower.name, self.ask("slept")))
 
     def test_forced_and_voluntary_releases(self):

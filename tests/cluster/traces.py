@@ -1,4 +1,4 @@
-"""What the tests of tracing share: a mock OTLP collector, members that export to it, and the
+"""Helpers for the tracing tests: a mock OTLP collector, members that export to it, and the
 faults whose stage a trace and the slow-request line must name."""
 
 import collections

@@ -184,7 +184,7 @@ class Migration(unittest.TestCase):
         self.addCleanup(program.close)
         self.follow("Migrating with a mirror", program, self.places["kvd"])
         self.follow("Migrating back to etcd", program, self.places["etcd"])
-        self.assertEqual(program.seen, sorted(set(program.seen)), "news came twice")
+        self.assertEqual(program.seen, sorted(set(program.seen)), "duplicate watch events")
 
     @staticmethod
     def fill(place):

@@ -264,7 +264,7 @@ class FromEtcd(unittest.TestCase):
             source.put(b"lock/100", b"again", 0x100)
             short = source.grant(2)
             source.put(b"ends/soon", b"x", short)
-            eventually("it came", lambda: target.get(b"ends/soon"))
+            eventually("the key is mirrored", lambda: target.get(b"ends/soon"))
             self.assertEqual(target.get(b"ends/soon").lease, short)
             mirror.wait_equal()
             made = {target.get(b"all/%d" % i).create_revision for i in (0, 64, 127)}
@@ -296,11 +296,11 @@ class FromEtcd(unittest.TestCase):
             source.put(b"k/8", b"changed")
             source.api.call(KV + "Compact", revision=source.put(b"new", b""))
             time.sleep(2.5)
-            self.assertIsNotNone(target.get(holder.key), "it went with the mirror")
+            self.assertIsNotNone(target.get(holder.key), "the key was lost with the mirror")
             with Mirror(source, target) as mirror:
                 mirror.wait_equal()
                 self.assertIsNotNone(target.get(holder.key))
-                self.assertEqual(target.get(b"k/5").version, 1, "all was copied anew")
+                self.assertEqual(target.get(b"k/5").version, 1, "all keys were copied again")
                 self.assertEqual(mirror.stop(), 0)
         target.put(b"k/9", b"by hand")
         with Mirror(source, target) as mirror:
@@ -550,10 +550,10 @@ class FromEtcd(unittest.TestCase):
         target.put(b"others", b"stays")
         options = "--prefix", "a/", "--to-prefix", "copy/"
         with Mirror(source, target, *options) as mirror:
-            eventually("it came", lambda: target.get(b"copy/2"))
+            eventually("the key is mirrored", lambda: target.get(b"copy/2"))
             source.put(b"a/3", b"4")
             source.put(b"b/2", b"4")
-            eventually("it came, too", lambda: target.get(b"copy/3"))
+            eventually("the next key is mirrored", lambda: target.get(b"copy/3"))
             self.must(mirror, "mirror status", *options)
             self.assertEqual(list(target.keys()), [b"copy/1", b"copy/2", b"copy/3", b"others"])
             with Mirror(source, target, "--prefix", "a/", "--to-prefix", "copy/a/") as other:

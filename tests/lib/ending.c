@@ -203,21 +203,22 @@ static int finds_endpoints_of_no_domain(void)
 static int takes_no_file_that_does_not_fit(void)
 {
     struct kvd_options options = {.user = "app"};
-    struct kvd_client *somebody;
-    struct kvd_client *nobody;
+    struct kvd_client *with_user;
+    struct kvd_client *anonymous;
     struct kvd_error err;
     int wrong;
 
-    if (kvd_open(&options, &somebody, &err) != 0 || kvd_open(NULL, &nobody, &err) != 0) {
+    if (kvd_open(&options, &with_user, &err) != 0 ||
+        kvd_open(NULL, &anonymous, &err) != 0) {
         return 1;
     }
-    wrong = kvd_use_password_file(nobody, "/dev/null", &err) != KVD_INVALID ||
-            kvd_use_password_file(somebody, "/no/such/file", &err) != KVD_INVALID ||
-            kvd_use_password_file(somebody, "/dev/null", &err) != KVD_INVALID ||
-            kvd_use_token_file(nobody, "/no/such/file", &err) == 0 ||
-            kvd_use_token_file(nobody, "/dev/null", &err) == 0;
-    kvd_close(somebody);
-    kvd_close(nobody);
+    wrong = kvd_use_password_file(anonymous, "/dev/null", &err) != KVD_INVALID ||
+            kvd_use_password_file(with_user, "/no/such/file", &err) != KVD_INVALID ||
+            kvd_use_password_file(with_user, "/dev/null", &err) != KVD_INVALID ||
+            kvd_use_token_file(anonymous, "/no/such/file", &err) == 0 ||
+            kvd_use_token_file(anonymous, "/dev/null", &err) == 0;
+    kvd_close(with_user);
+    kvd_close(anonymous);
     return wrong;
 }
 

@@ -100,7 +100,7 @@ class Blocking(OneMember):
         watch, watcher = client.watch("idle"), client._core._services.watcher
         eventually("the watch is created", lambda: watcher._exchange._created, SECONDS)
         heard = watcher.heard
-        eventually("the member is heard again", lambda: watcher.heard > heard, SECONDS)
+        eventually("the member responds again", lambda: watcher.heard > heard, SECONDS)
         eventually("the watch is connected", lambda: watch.connected, SECONDS)
 
     def test_a_loss_callback_may_be_a_coroutine_function(self):

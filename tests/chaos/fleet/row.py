@@ -153,7 +153,7 @@ class Row:
         return self.choice.choice(self.hosts) if role == "any" else None
 
     def describe(self, client: Client) -> list[str]:
-        """What the cluster has of this row, for the report of a failure."""
+        """This row's state in the cluster, for a failure report."""
         return []
 
     def on_line(self, host: Host, line: str) -> None:

@@ -103,7 +103,7 @@ static void check_promises(struct member_admin *admin)
         bool there = find_listed(admin, promised->id) != NULL;
 
         if (!promised->open && there == promised->gone) {
-            complain(admin, there ? "was removed, and is listed" : "is listed no more",
+            complain(admin, there ? "is listed after removal" : "is no longer listed",
                      promised->id);
         }
     }
@@ -515,7 +515,7 @@ static void on_answered(void *owner, int code, const char *text, struct slice re
 
     admin->is_listing = false;
     if (!listing) {
-        log_debug("member-change-answered", "a change of members was answered",
+        log_debug("member-change-answered", "membership change answered",
                   LOG_TEXT("change", names[admin->asked]),
                   LOG_HEX("member", admin->on.id), LOG_UINT("machine", admin->on.machine),
                   LOG_INT("code", code), LOG_TEXT("text", text));
@@ -528,7 +528,7 @@ static void on_answered(void *owner, int code, const char *text, struct slice re
         take_answer(admin, reply);
     } else if (!is_expected_error(code)) {
         snprintf(admin->complaint, sizeof(admin->complaint),
-                 "who changes members was told: %d %.200s", code, text);
+                 "unexpected membership reply: %d %.200s", code, text);
     }
     if (!listing && admin->asked == MEMBER_REMOVE && code != GRPC_OK) {
         admin->open_until = sim_world_now(admin->cluster->world) + LATE;
@@ -585,14 +585,14 @@ const char *member_admin_lacks(const struct member_admin *admin)
         const struct listed_member *listed = find_at(admin, i);
 
         if (listed == NULL && machine->node != NULL) {
-            return "a member that was removed goes on";
+            return "a removed member is still running";
         }
         if (listed != NULL &&
             (!node_member_is_up(machine) || machine->node->members.self != listed->id)) {
-            return "somebody who shall be a member is none";
+            return "an expected member has not joined";
         }
         if (listed != NULL && !agrees(admin, machine->node)) {
-            return "consensus does not follow the state";
+            return "the Raft configuration differs from the applied membership";
         }
         if (listed != NULL) {
             struct kv *kv = machine->node->kv;

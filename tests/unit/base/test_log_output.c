@@ -98,5 +98,5 @@ Test(log_output, a_blocked_reader_does_not_block_logging)
     for (const char *at = strchr(bytes, '\n'); at != NULL; at = strchr(at + 1, '\n')) {
         n_lines++;
     }
-    cr_expect_eq(n_lines + lost, LINES + 1, "the one that tells it, too");
+    cr_expect_eq(n_lines + lost, LINES + 1, "including the loss report");
 }

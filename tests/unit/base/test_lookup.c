@@ -28,7 +28,7 @@ static void wait_done(struct lookup *lookup)
     struct pollfd p = {.fd = lookup_fd(lookup), .events = POLLIN};
 
     if (!lookup_is_finished(lookup)) {
-        cr_assert_eq(poll(&p, 1, PATIENCE_MS), 1, "nobody answered");
+        cr_assert_eq(poll(&p, 1, PATIENCE_MS), 1, "the lookup timed out");
         cr_assert(lookup_is_finished(lookup));
     }
 }

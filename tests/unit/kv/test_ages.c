@@ -41,7 +41,7 @@ Test(ages, a_revision_is_found_within_a_tenth_of_its_age)
         int64_t revision = kv_revision_at(fx.kv, at);
 
         cr_assert_gt(revision, 1);
-        cr_expect_leq(put_at[revision], at, "nothing younger is given away");
+        cr_expect_leq(put_at[revision], at, "no newer revision is returned");
         cr_expect_geq(put_at[revision], at - age / 5, "age %" PRIu64, age);
     }
     cr_expect_eq(kv_revision_at(fx.kv, 0), -1);
@@ -98,7 +98,7 @@ Test(ages, a_cluster_records_whether_it_compacts_by_default)
 {
     Kvd__Command__Raise *req = message_new(&fx, &kvd__command__raise__descriptor);
 
-    cr_expect_not(kv_compacts_itself(fx.kv), "it was raised with data, or by hand");
+    cr_expect_not(kv_compacts_itself(fx.kv), "it was raised with data, or manually");
     fixture_close(&fx);
     fixture_open(&fx);
     put_after(MINUTE_MS);

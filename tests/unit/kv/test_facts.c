@@ -70,8 +70,8 @@ Test(facts, a_lock_is_acquired_released_and_passed_on)
     fx.client = client_at("10.0.0.7:99");
     cr_expect_eq(release(&fx, "a", 1, "h"), 0);
 
-    cr_assert_eq(n_told, 3, "who waits is no news");
-    cr_expect_eq(rows[0], 0, "who got it at once is the client");
+    cr_assert_eq(n_told, 3, "a waiter is not reported");
+    cr_expect_eq(rows[0], 0, "an immediate grant belongs to the client");
     cr_expect_str_eq(told[0], "got a client by 10.0.0.7:99");
     cr_expect_str_eq(told[1], "lost a client by 10.0.0.7:99");
     cr_expect_str_eq(told[2], "got a client by 10.0.0.7:99");

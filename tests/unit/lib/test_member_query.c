@@ -112,7 +112,7 @@ Test(member_query, a_foreign_cluster_at_a_discovered_address_gets_no_calls)
     cr_assert_eq(read_when_it_is_gone(false, &err), ERR_NETWORK);
     cr_assert_not_null(strstr(err.text, "now belongs to another cluster"), "%s",
                        err.text);
-    cr_assert_eq(atomic_load(&n_reads_of_b), 0, "but who it is");
+    cr_assert_eq(atomic_load(&n_reads_of_b), 0, "only its identity is queried");
 }
 
 Test(member_query, fixed_endpoints_disable_discovery)

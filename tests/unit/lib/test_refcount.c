@@ -436,7 +436,7 @@ static atomic_bool told;
 static void close_all(void *owner, struct kvd_watch *of, const struct kvd_news *news)
 {
     (void)news;
-    cr_assert_not(atomic_load(&told), "nothing comes after the close");
+    cr_assert_not(atomic_load(&told), "no callback after the close");
     kvd_close(owner);
     kvd_watch_close(of);
     atomic_store(&told, true);
@@ -513,7 +513,7 @@ Test(refcount, a_scope_closes_separately_or_with_its_client)
     cr_assert_eq(wait_get(&err), KVD_CANCELED);
 
     client = whole;
-    cr_assert_eq(wait_put(NULL), 0, "the others go on");
+    cr_assert_eq(wait_put(NULL), 0, "the others continue");
     client = inner;
     atomic_store(&n_waiting, 0);
     start_waiting(&w);

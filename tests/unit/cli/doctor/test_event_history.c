@@ -117,5 +117,5 @@ Test(history, a_voluntary_release_is_not_a_loss)
     cr_expect_null(event_history_loss(&history));
     cr_expect_not_null(event_history_release(&history));
     lost->by = &other;
-    cr_expect_not_null(event_history_loss(&history), "somebody else deleted the key");
+    cr_expect_not_null(event_history_loss(&history), "another client deleted the key");
 }

@@ -90,5 +90,5 @@ Test(pointers, a_checksum_applies_only_to_the_recorded_release)
     have("/app/current.log/1", release_switch_text(&done, &arena), 9);
     take();
 
-    cr_assert_eq(all.items[0].name.sum.len, 0, "it was changed by hand since");
+    cr_assert_eq(all.items[0].name.sum.len, 0, "it was changed manually since");
 }

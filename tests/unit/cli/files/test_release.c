@@ -57,7 +57,7 @@ Test(release, all_files_of_the_manifest_must_exist)
     struct release_manifest manifest = {.files = 3, .revision = 10};
 
     cr_assert(release_is_complete(&manifest, 3, 10));
-    cr_assert(release_is_complete(&manifest, 4, 10), "one was added by hand");
+    cr_assert(release_is_complete(&manifest, 4, 10), "one was added manually");
     cr_assert_not(release_is_complete(&manifest, 2, 10));
     cr_assert_not(release_is_complete(&manifest, 0, 0));
 }

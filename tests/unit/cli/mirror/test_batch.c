@@ -67,7 +67,7 @@ Test(mirror_batch, two_keys_of_one_queue_need_separate_batches)
     add(hold("lock/1f", 0x1f));
     cr_assert_not(takes(hold("lock/2f", 0x2f)));
     cr_assert(takes(hold("other/2f", 0x2f)));
-    cr_assert(takes(hold("lock/data", 0x2f)), "it has no place in the line");
+    cr_assert(takes(hold("lock/data", 0x2f)), "the key is not in the wait queue");
 }
 
 Test(mirror_batch, revisions_are_not_split)
@@ -78,7 +78,7 @@ Test(mirror_batch, revisions_are_not_split)
 
     memset(large, 'x', 100);
     large[100] = '\0';
-    cr_assert(mirror_batch_fits(&batch, five, 5, &limits), "the first comes whole");
+    cr_assert(mirror_batch_fits(&batch, five, 5, &limits), "the first is not split");
     add(put("z", ""));
     cr_assert_not(mirror_batch_fits(&batch, five, 5, &limits));
     cr_assert_not(mirror_batch_fits(&batch, five, 4, &limits));

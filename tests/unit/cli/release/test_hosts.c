@@ -28,7 +28,7 @@ Test(hosts, a_report_applies_only_to_its_release)
     cr_assert_eq(host_answer(&before), HOST_PENDING);
     cr_assert_eq(host_answer(&refused), HOST_REJECTED);
     cr_assert_eq(host_answer(&refused_another), HOST_PENDING);
-    cr_assert_eq(host_answer(&back), HOST_PENDING, "it has not said so yet");
+    cr_assert_eq(host_answer(&back), HOST_PENDING, "the host has not reported yet");
     cr_assert_eq(host_answer(&garbage), HOST_REJECTED);
 }
 

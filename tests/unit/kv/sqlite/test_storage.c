@@ -119,7 +119,7 @@ Test(storage, keys_are_stored_soon_and_leases_later)
     cr_expect_eq(kv_deadline_ms(fx.kv), UINT64_MAX);
 }
 
-Test(storage, a_stalled_thread_stops_new_entries_and_each_batch_lets_some_go_on)
+Test(storage, a_stalled_thread_stops_new_entries_and_each_batch_resumes_some)
 {
     for (int i = 0; kv_may_begin(fx.kv); i++) {
         put_big(i);

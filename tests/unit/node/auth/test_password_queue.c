@@ -193,7 +193,7 @@ Test(passwords, addresses_share_the_queue_fairly)
     cr_assert_eq(submit(&one, "10.0.0.2", "app", "x", ""), PASSWORDS_WAIT);
     cr_assert_eq(submit(&same, "10.0.0.3", "99", "99", ""), PASSWORDS_WAIT);
     cr_assert_eq(run_all(), n + 1);
-    cr_assert_eq(done[0], &many[0], "it was at work");
+    cr_assert_eq(done[0], &many[0], "it was already running");
     cr_assert_eq(done[1], &one);
     cr_assert_eq(done[2], &same);
     cr_assert_eq(done[3], &many[99], "the same was wanted elsewhere");
@@ -222,7 +222,7 @@ Test(passwords, only_the_guessing_client_is_rate_limited)
     run_all();
     cr_assert(job.matches);
     compare("secret", hash, &yes);
-    cr_assert(yes, "it is known, also where somebody guesses");
+    cr_assert(yes, "a known password is accepted during password guessing");
     small.now_ns += 60000 / LIMIT_GUESSES * 1000000ull;
     cr_assert_eq(submit(&job, "10.0.0.1", "alice", "one more", hash), PASSWORDS_WAIT);
     run_all();

@@ -43,8 +43,8 @@ Test(starts, each_start_is_recorded)
     cr_assert(knows(1, 0xc1));
     cr_assert(knows(3, 0xc3));
     cr_assert_not(knows(3, 0xc2));
-    cr_assert_not(knows(4, 0xc4), "it is still to come");
-    cr_assert(knows(0, 0), "nobody was met");
+    cr_assert_not(knows(4, 0xc4), "a future start");
+    cr_assert(knows(0, 0), "no previous contact");
 }
 
 Test(starts, very_old_starts_are_dropped_and_accepted)

@@ -1,4 +1,4 @@
-/* Requests in JSON become calls, and their replies JSON. */
+/* The gateway converts JSON requests to calls, and their replies to JSON. */
 #include "node/gateway/gateway.h"
 
 #include <criterion/criterion.h>
@@ -96,7 +96,7 @@ static void expect(enum gateway_step step, int status, const char *json)
     buf_close(&reply.json);
 }
 
-/* A message whose field 1 is an object, which is empty. */
+/* A message whose field 1 is an empty object. */
 static const char header[] = "\x0a\x00";
 
 Test(gateway, a_unary_reply_is_valid_once_the_call_has_ended)

@@ -67,5 +67,5 @@ Test(quota_notice, warns_once_at_80_percent_with_the_largest_prefixes)
 
     remove_keys("logs/", "logs0");
     put_keys("again/", 110);
-    cr_expect_eq(n_said, 2, "there was room in between");
+    cr_expect_eq(n_said, 2, "space was freed in between");
 }

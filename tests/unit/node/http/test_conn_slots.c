@@ -73,7 +73,7 @@ Test(slots, the_longest_idle_connection_is_evicted)
     cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.9:1"), &few[1]);
     conn_slots_remove(&slots, &few[1]);
     conn_slots_tick(&slots, 1000000);
-    cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.9:1"), "the last one is at work");
+    cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.9:1"), "the last one is busy");
     conn_slot_idle(&slots, &few[0]);
     conn_slots_tick(&slots, 1000000 + LIMIT_IDLE_MS);
     cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.9:1"), &few[0]);
@@ -93,7 +93,7 @@ Test(slots, the_address_with_most_connections_loses_one_immediately)
     conn_slots_add(&slots, &pair[1], "10.0.0.7:6");
     cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.8:1"), &crowd[0]);
     cr_assert_eq(conn_slots_find_idle(&slots, "10.0.0.7:7"), &crowd[0]);
-    cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.9:6"), "it has most itself");
+    cr_assert_null(conn_slots_find_idle(&slots, "10.0.0.9:6"), "it has the most slots");
 
     for (size_t i = 0; i < 4; i++) {
         conn_slot_busy(&slots, &crowd[i]);
@@ -202,7 +202,7 @@ static void evict_idle_connections(void)
     }
     wire_half_close(call);
     while (clients[0]->code == -1) {
-        cr_assert(client_pump(clients[0]), "who is at work stays");
+        cr_assert(client_pump(clients[0]), "a busy connection is not evicted");
     }
     client_close(clients[0]);
     for (int i = 0; i < FEW - 1; i++) {

@@ -49,7 +49,7 @@ Test(compactor, compacts_history_older_than_the_retention)
     cr_expect_gt(compacted(), newest() - 48, "it is looked at every 20 s");
 
     run_ms(45000);
-    cr_expect_eq(compacted(), newest(), "what was written last grows old as well");
+    cr_expect_eq(compacted(), newest(), "the last write also ages out");
 }
 
 Test(compactor, a_new_leader_continues_the_retention_period)
@@ -63,7 +63,7 @@ Test(compactor, a_new_leader_continues_the_retention_period)
     run_ms(5000);
     connect_to(leader_number());
     put_each_second(20);
-    cr_expect_gt(compacted(), 1, "a period did not begin anew");
+    cr_expect_gt(compacted(), 1, "a period did not restart");
     start_member(first);
 }
 

@@ -92,7 +92,7 @@ Test(admission, a_removed_member_stops_and_returns_only_if_added_again)
     members[3].config.rejoin = true;
     start_joining(3);
     run_ms(5000);
-    cr_assert(node_joins(members[3].node), "nobody added it");
+    cr_assert(node_joins(members[3].node), "the member was not added");
     add_member(3, false);
     run_ms(10000);
     cr_assert(node_ready(members[3].node));

@@ -62,7 +62,7 @@ static int any_port(struct sockaddr_in6 *at)
     return fd;
 }
 
-static void knock(const struct sockaddr *at, socklen_t len)
+static void connect_once(const struct sockaddr *at, socklen_t len)
 {
     int fd = socket(at->sa_family, SOCK_STREAM, 0);
 
@@ -91,8 +91,8 @@ Test(listen_uv, every_address_of_a_name_accepts_connections)
     service_set("127.0.0.1 ::1 127.0.0.1", false); /* duplicated, as on some hosts */
     cr_assert_eq(listen_on(name), 0, "%s", err.text);
 
-    knock((struct sockaddr *)&six, sizeof(six));
-    knock((struct sockaddr *)&four, sizeof(four));
+    connect_once((struct sockaddr *)&six, sizeof(six));
+    connect_once((struct sockaddr *)&four, sizeof(four));
     env_uv_run(uv, &hooks, NULL);
     env_uv_close(uv);
 }

@@ -83,7 +83,7 @@ const tests = {
         assert.equal(fromPath("/größe"), fromText("/größe"));
     },
 
-    "text is told from other bytes"() {
+    "text is distinguished from binary data"() {
         assert.deepEqual(linesOf("a\r\n\tb"), ["a\\r", "\tb"]);
         assert.equal(linesOf("\x00\x01"), null);
         assert.equal(linesOf("\xff\xfe"), null);

@@ -132,7 +132,7 @@ Test(rollback_check, a_start_without_messages_is_not_recorded)
     copy = other;
     start(&other, 2);
     start(&copy, 3);
-    cr_assert_eq(meet(&copy), 0, "nobody here knows better");
+    cr_assert_eq(meet(&copy), 0, "no newer start is known here");
 
     start(&other, 4);
     cr_assert_eq(meet(&other), 0, "%s", err.text);
@@ -177,7 +177,7 @@ Test(rollback_check, acknowledged_entries_must_be_present)
 
     copy = other;
     copy.last_index = 69;
-    cr_assert_eq(meet(&copy), ERR_STALE, "the same process goes on");
+    cr_assert_eq(meet(&copy), ERR_STALE, "the same process continues");
     start(&copy, 2);
     cr_assert_eq(meet(&copy), ERR_STALE, "or another one begins");
     cr_assert_not_null(strstr(err.text, "up to entry 70"), "%s", err.text);
@@ -214,7 +214,7 @@ Test(rollback_check, members_of_the_first_release_present_no_history)
     cr_assert_eq(meet(&other), 0, "it was upgraded");
     write_down();
     other = (struct copy){0};
-    cr_assert_eq(meet(&other), 0, "and went back");
+    cr_assert_eq(meet(&other), 0, "and was rolled back");
 }
 
 Test(rollback_check, another_store_id_is_rejected_permanently)

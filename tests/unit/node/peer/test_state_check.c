@@ -65,7 +65,7 @@ Test(state_check, a_diverged_member_does_not_stop_the_majority)
     record_to(10);
 
     state_check_receive(&d, 2, 10, 77);
-    cr_assert(state_check_stops(&d), "nobody agrees yet");
+    cr_assert(state_check_stops(&d), "no member agrees yet");
     state_check_receive(&d, 3, 10, 10000);
 
     cr_assert_not(state_check_stops(&d));
@@ -172,7 +172,7 @@ Test(state_check, a_silent_members_agreement_expires)
     for (int i = 0; i < STATE_CHECK_OVERDUE; i++) {
         state_check_receive(&d, 3, 10, 77);
     }
-    cr_assert(state_check_stops(&d), "2 says nothing any more");
+    cr_assert(state_check_stops(&d), "member 2 no longer reports");
 }
 
 Test(state_check, a_majority_that_agrees_on_another_state_outvotes_this_one)
