@@ -6,12 +6,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "base/mem.h"
+#include "node/os/spawn.h"
 
 #define ERRORS_MAX 256 /* bytes of standard error in a message */
 #define PIECE      4096
@@ -21,27 +22,18 @@ static int spawn(pid_t *pid, const char *text, const char *directory, int output
                  int errors_fd)
 {
     const char *const argv[] = {"/bin/sh", "-c", text, NULL};
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
-    sigset_t signals;
-    int rc;
+    const struct spawn_redirect redirects[] = {{STDOUT_FILENO, output_fd},
+                                               {STDERR_FILENO, errors_fd},
+                                               {STDIN_FILENO, SPAWN_DEV_NULL}};
+    sigset_t all;
+    struct spawn_options options = {.redirects = redirects,
+                                    .n_redirects = ARRAY_LEN(redirects),
+                                    .directory = directory,
+                                    .defaults = &all,
+                                    .own_group = true};
 
-    posix_spawnattr_init(&attributes);
-    sigemptyset(&signals);
-    posix_spawnattr_setsigmask(&attributes, &signals);
-    sigfillset(&signals);
-    posix_spawnattr_setsigdefault(&attributes, &signals);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF |
-                                              POSIX_SPAWN_SETPGROUP);
-    posix_spawn_file_actions_init(&files);
-    posix_spawn_file_actions_adddup2(&files, output_fd, STDOUT_FILENO);
-    posix_spawn_file_actions_adddup2(&files, errors_fd, STDERR_FILENO);
-    posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-    posix_spawn_file_actions_addchdir_np(&files, directory);
-    rc = posix_spawn(pid, argv[0], &files, &attributes, (char *const *)argv, environ);
-    posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&attributes);
-    return rc;
+    sigfillset(&all);
+    return spawn_process(pid, argv[0], argv, &options);
 }
 
 /* Returns 0 or an errno. Only the reading end is non-blocking. */

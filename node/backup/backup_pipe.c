@@ -2,37 +2,30 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-extern char **environ;
+#include "base/mem.h"
+#include "node/os/spawn.h"
 
 static int start(struct backup_pipe *pipe, const char *argument, int in, int out,
                  const sigset_t *mask, struct err *err)
 {
     const char *const argv[] = {"/bin/sh", "-c", pipe->command, "sh", argument, NULL};
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
+    const struct spawn_redirect redirects[] = {{STDIN_FILENO, in}, {STDOUT_FILENO, out}};
     sigset_t defaults;
+    struct spawn_options options = {.redirects = redirects,
+                                    .n_redirects = ARRAY_LEN(redirects),
+                                    .blocked = mask,
+                                    .defaults = &defaults};
     int rc;
 
     sigemptyset(&defaults);
     sigaddset(&defaults, SIGPIPE);
     sigaddset(&defaults, SIGTERM);
     sigaddset(&defaults, SIGINT);
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setsigdefault(&attributes, &defaults);
-    posix_spawnattr_setsigmask(&attributes, mask);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
-    posix_spawn_file_actions_init(&files);
-    posix_spawn_file_actions_adddup2(&files, in, STDIN_FILENO);
-    posix_spawn_file_actions_adddup2(&files, out, STDOUT_FILENO);
-    rc = posix_spawn(&pipe->pid, argv[0], &files, &attributes, (char *const *)argv,
-                     environ);
-    posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&attributes);
+    rc = spawn_process(&pipe->pid, argv[0], argv, &options);
     if (rc != 0) {
         pipe->pid = 0;
         return err_set(err, ERR_IO, "run /bin/sh: %s", strerror(rc));

@@ -1,9 +1,7 @@
 #include "node/maintenance/backups.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,13 +14,12 @@
 #include "base/log_targets.h"
 #include "base/mem.h"
 #include "node/node_parts.h"
+#include "node/os/spawn.h"
 
 #define MESSAGE_MS 500   /* between two messages to the process */
 #define RESTART_MS 10000 /* until the process is restarted */
 #define SILENT_MS  30000 /* it may be blocked on a hung directory */
 #define NO_LINK    0     /* never our socket: 0 is standard input */
-
-extern char **environ;
 
 /* ---- the process ---- */
 
@@ -57,24 +54,14 @@ static void write_setup(const struct node *node, struct backup_setup *setup)
 static int start(pid_t *pid, int child_fd)
 {
     static const char *const argv[] = {BACKUP_PROCESS, NULL};
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t how;
-    sigset_t none;
-    int rc;
+    const struct spawn_redirect redirects[] = {{BACKUP_LINK, child_fd},
+                                               {STDERR_FILENO, log_targets_stream()},
+                                               {STDIN_FILENO, SPAWN_DEV_NULL},
+                                               {STDOUT_FILENO, SPAWN_DEV_NULL}};
+    struct spawn_options options = {
+        .redirects = redirects, .n_redirects = ARRAY_LEN(redirects), .own_group = true};
 
-    sigemptyset(&none);
-    posix_spawnattr_init(&how);
-    posix_spawnattr_setsigmask(&how, &none);
-    posix_spawnattr_setflags(&how, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
-    posix_spawn_file_actions_init(&files);
-    posix_spawn_file_actions_adddup2(&files, child_fd, BACKUP_LINK);
-    posix_spawn_file_actions_adddup2(&files, log_targets_stream(), STDERR_FILENO);
-    posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-    posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-    rc = posix_spawn(pid, "/proc/self/exe", &files, &how, (char *const *)argv, environ);
-    posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&how);
-    return rc;
+    return spawn_process(pid, "/proc/self/exe", argv, &options);
 }
 
 static void run_start(struct env_job *job)
