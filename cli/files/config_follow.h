@@ -1,6 +1,6 @@
-/* Follows the configuration below some prefixes on a thread of its own: reads what is
- * there, watches for changes, and asks its owner to take each new one when things have
- * been quiet for a while. Lost contact is taken up again. */
+/* Follows the configuration below some prefixes on its own thread: reads it, watches for
+ * changes, and offers each new version to the owner after a debounce period. Resumes
+ * after a lost connection. */
 #ifndef KVD_CLI_FILES_CONFIG_FOLLOW_H
 #define KVD_CLI_FILES_CONFIG_FOLLOW_H
 
@@ -8,19 +8,17 @@
 #include "cli/files/hosts_report.h"
 #include "cli/lib/kvd.h"
 
-/* All but `changed` are called on the thread, and nothing new is read until they return.
- */
+/* All callbacks except `changed` run on that thread and block further reads. */
 struct config_events {
-    /* There may be something new, which can be read now: 0, whatever became of it; it is
-     * not offered again before something is switched or changed. ERR_CANCELED: it was
-     * given up for something newer. Else why it could not be read. */
+    /* Offers a version that may be new. Returns 0 whether the owner applied or rejected
+     * it; it is then not offered again before a switch or change. Returns ERR_CANCELED if
+     * a newer version superseded it, or else the error that prevented reading it. */
     int (*take)(void *owner, struct layers *layers, struct err *err);
-    /* There is nothing that can be taken now; wanted: as far as it is known. It is tried
-     * again. */
+    /* No version is usable now; a retry follows. wanted may be incomplete. */
     void (*fail)(void *owner, const struct config_version *wanted, const struct err *why);
-    /* There may be something newer than what is being taken. */
+    /* A version newer than the offered one may exist. */
     void (*changed)(void *owner);
-    /* For people. */
+    /* Reports a message for the operator. */
     void (*say)(void *owner, const char *text);
 };
 
@@ -30,7 +28,7 @@ struct config_follow_options {
     size_t n_prefixes;
     const struct host *host;
     int64_t debounce_ms;
-    int64_t first_ms;            /* time of the first calls; 0: as all others */
+    int64_t first_ms;            /* timeout of the first calls; 0: the default */
     struct hosts_report *report; /* rewritten after a gap in the history; or NULL */
     const struct config_events *events;
     void *owner;
@@ -38,22 +36,21 @@ struct config_follow_options {
 
 struct config_follow;
 
-/* place: what is there from an earlier run. The options must live as long as the follow,
- * with all that they point to. KVD_SYSTEM, KVD_CANCELED. */
+/* place: the version that an earlier run installed. Everything that the options point to
+ * must outlive the follower. Fails with KVD_SYSTEM or KVD_CANCELED. */
 int config_follow_open(const struct config_follow_options *options,
                        const struct config_version *place, struct config_follow **out,
                        struct kvd_error *err);
 
-/* Ends calls that are under way, and waits for an event that runs: not from inside one.
- */
+/* Cancels pending calls and waits for a running callback. Never call it from one. */
 void config_follow_close(struct config_follow *follow);
 
-/* What was offered may look different now: it is offered again when things are quiet.
- * From any thread. */
+/* Offers the last version again after the debounce period, because its rendered files may
+ * have changed. Thread-safe. */
 void config_follow_again(struct config_follow *follow);
 
-/* What is in place from now on, for comparison: it is not given up because its files are
- * deleted one by one. */
+/* Records the installed version, so that the gradual deletion of its files is not
+ * mistaken for a new version. */
 void config_follow_in_place(struct config_follow *follow,
                             const struct config_version *place);
 

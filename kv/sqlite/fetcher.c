@@ -97,20 +97,20 @@ static bool read_rows(struct worker *worker, uint64_t until_ns)
     struct fetch *fetch = worker->fetch;
     const struct fetch_row *rows = &fetch->rows[fetch->n_read];
     size_t n = u64_min(fetch->n - fetch->n_read, TXN_ROWS);
-    bool goes_on = true;
+    bool proceed = true;
 
     for (size_t i = 0; i < TXN_ROWS; i++) {
         sqlite3_bind_int64(worker->select, (int)i + 1, i < n ? rows[i].id.seq : 0);
     }
-    for (size_t i = 0; i < n && goes_on; i++) {
+    for (size_t i = 0; i < n && proceed; i++) {
         __builtin_prefetch(rows[u64_min(i + LOOK_AHEAD, n - 1)].to, 1);
         fetch->needs_loop = !read_row(worker->select, &rows[i]);
         fetch->n_read += !fetch->needs_loop;
-        goes_on = !fetch->needs_loop &&
+        proceed = !fetch->needs_loop &&
                   ((i + 1) % CLOCK_ROWS != 0 || env_mono_ns(worker->env) < until_ns);
     }
     sqlite3_reset(worker->select);
-    return goes_on;
+    return proceed;
 }
 
 static void disconnect(struct worker *worker)

@@ -1,4 +1,4 @@
-/* Encodes and decodes mvccpb.KeyValue by hand. As in proto3, a field that is 0 or empty
+/* Encodes and decodes mvccpb.KeyValue directly. As in proto3, a field that is 0 or empty
  * is left out. Only records that were encoded here are decoded. */
 #include "kv/sqlite/record.h"
 

@@ -533,7 +533,7 @@ void conn_answer(struct conn *conn)
     }
 }
 
-void conn_give_way(struct conn *conn)
+void conn_evict(struct conn *conn)
 {
     if (conn->wire != NULL) {
         wire_go_away(conn->wire);

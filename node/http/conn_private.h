@@ -31,15 +31,15 @@ struct conn {
     struct conn_slot slot;
     struct list marked; /* in conns->marked */
     enum conn_state state;
-    struct buf early;    /* what an HTTP/2 client said that is not answered yet */
+    struct buf early;    /* HTTP/2 input that is not processed yet */
     struct wire *wire;   /* once it is HTTP/2 */
     bool relayed;        /* an I/O thread does the framing of that */
-    struct webs webs;    /* of that, what is no call of gRPC */
+    struct webs webs;    /* HTTP/2 requests other than gRPC calls */
     struct http1 *http1; /* once it is HTTP/1.1 */
     size_t n_calls;      /* open */
     size_t n_sniffed;    /* bytes of the preface seen */
     uint64_t n_received; /* bytes in all */
-    uint64_t n_sent;     /* the same, given to the stream */
+    uint64_t n_sent;     /* bytes passed to the stream */
     struct flow flow;
     struct wire_limits limits; /* of its wires */
     bool paused;               /* reading */
@@ -58,7 +58,7 @@ struct conns {
     size_t n_begun; /* calls, since the last flush began */
     bool answers;   /* gRPC */
     bool going_away;
-    uint64_t goodbye_ms;    /* when to press those that do not answer the goodbye */
+    uint64_t goodbye_ms;    /* deadline for clients that ignore the GOAWAY */
     struct buf out;         /* output of the connection being flushed */
     struct splices splices; /* shared parts of it */
     struct log_limit quiet; /* about clients that misbehave */
@@ -79,8 +79,8 @@ bool conn_asks_for_page(const struct conn *conn);
 void conn_flush(struct conn *conn); /* frees it if it has ended */
 void conn_tick(struct conn *conn, uint64_t now_ms);
 
-/* Frees it. Its client makes the next call on a new connection. */
-void conn_give_way(struct conn *conn);
+/* Frees the connection. Its client makes the next call on a new connection. */
+void conn_evict(struct conn *conn);
 void conn_free(struct conn *conn, bool abort);
 
 #endif

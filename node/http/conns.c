@@ -27,8 +27,8 @@ static bool make_room(struct conns *conns, struct stream *stream)
     idle = conn_slots_find_idle(&conns->slots, conns->net->ops->peer_address(stream));
     excess = flow_find_excess(conns->options.accounts, conns->slots.n_max);
     if (idle != NULL || excess != NULL) {
-        conn_give_way(idle != NULL ? container_of(idle, struct conn, slot)
-                                   : container_of(excess, struct conn, flow));
+        conn_evict(idle != NULL ? container_of(idle, struct conn, slot)
+                                : container_of(excess, struct conn, flow));
     }
     return idle != NULL || excess != NULL;
 }

@@ -217,7 +217,7 @@ static void begin(struct node *node, const struct kv_footprint *size, uint64_t n
     free(path);
 }
 
-/* A client is told at once. An automatic rewrite waits, with an occasional warning. */
+/* A requested rewrite fails immediately. An automatic one waits and logs warnings. */
 static void decline(struct node *node, const struct err *why, uint64_t now_ms)
 {
     struct defrag *defrag = &node->defrag;

@@ -233,7 +233,7 @@ static int write_marker(struct restore *restore, struct err *err)
     restore->marked = true;
     remove_restore_files(restore);
     return atomic_file_replace(disk_of(restore), restore->config.data_dir, MARKER,
-                               "a restore was cut short: begin it anew\n", err);
+                               "a restore was interrupted: run it again\n", err);
 }
 
 int restore_begin(struct restore **out, const struct restore_options *options,

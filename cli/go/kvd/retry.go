@@ -135,8 +135,8 @@ func (c *Client) judge(m *member, err error, failures int) (final, moveOn bool) 
 		// An unrelated cluster rejects the credentials before it can be recognized.
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		stranger := c.members.clusterID != 0 && m.id == 0
-		return !stranger, stranger
+		unidentified := c.members.clusterID != 0 && m.id == 0
+		return !unidentified, unidentified
 	}
 	return true, false
 }
