@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#define SPAWN_DEV_NULL (-1)
+#define SPAWN_DEV_NULL (-2) /* not -1, which a failed open returns */
 
 struct spawn_redirect {
     int child; /* descriptor number in the child */

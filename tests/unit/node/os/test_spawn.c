@@ -84,7 +84,7 @@ Test(spawn, signals_and_the_process_group_follow_the_options)
 Test(spawn, a_failed_start_returns_its_cause)
 {
     const char *const argv[] = {"/bin/true", NULL};
-    const struct spawn_redirect invalid = {STDOUT_FILENO, -2};
+    const struct spawn_redirect invalid = {STDOUT_FILENO, -1};
     struct spawn_options options = {0};
 
     cr_expect_eq(spawn_process(&child, "/no/such/program", argv, &options), ENOENT);
