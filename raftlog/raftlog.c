@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "raftlog/core.h"
+#include "raftlog/disk/vote.h"
 
 /* ---- open and close ---- */
 
@@ -18,6 +19,16 @@ static void on_stored(void *owner)
 
     log->dirty = true;
     log->env->ops->wake(log->env);
+}
+
+static int open_store(struct raftlog *log, const char *dir, struct err *err)
+{
+    int rc = store_open(&log->store, log->env, dir, on_stored, log, err);
+
+    if (rc != 0 || store_last_index(log->store) == store_get_anchor(log->store)->index) {
+        return rc;
+    }
+    return vote_check_term(dir, store_term(log->store), raftlog_last_term(log), err);
 }
 
 void raftlog_encode_voters(const struct raftlog_voter *voters, size_t n, struct buf *out)
@@ -165,7 +176,7 @@ int raftlog_open(struct raftlog **out, const struct raftlog_options *options,
     outbox_open(&log->outbox);
     replicate_open(&log->replicate);
     readindex_open(&log->readindex, env_random_u64(log->env));
-    rc = store_open(&log->store, log->env, options->dir, on_stored, log, err);
+    rc = open_store(log, options->dir, err);
     if (rc != 0) {
         goto fail;
     }

@@ -16,6 +16,10 @@ int raftlog_verify(struct env *env, const char *dir, uint64_t asked,
     int rc = recover_look(env, dir, &vote, &layout, &torn, err);
 
     *out = (struct raftlog_contents){0};
+    if (rc == 0 && layout.n_segments > 0) {
+        rc = vote_check_term(dir, vote.state.term,
+                             layout_term(&layout, layout_last(&layout)), err);
+    }
     if (rc == 0) {
         *out = (struct raftlog_contents){
             .term = vote.state.term,

@@ -146,6 +146,17 @@ int vote_load(struct vote *vote, struct env *env, const char *dir, bool *found,
     return rc;
 }
 
+int vote_check_term(const char *dir, uint64_t term, uint64_t last_term, struct err *err)
+{
+    if (term >= last_term) {
+        return 0;
+    }
+    return err_set(err, ERR_CORRUPT,
+                   "%s/vote is outdated: it has term %" PRIu64
+                   ", but the log has an entry of term %" PRIu64 "; " FILES_REMEDY,
+                   dir, term, last_term);
+}
+
 static int write_slot(struct vote *vote, const uint8_t *slot, int i, struct err *err)
 {
     return files_write(vote->env->disk, vote->file, vote->path, slot, VOTE_SLOT_SIZE,

@@ -54,6 +54,10 @@ int vote_load(struct vote *vote, struct env *env, const char *dir, bool *found,
               struct err *err);
 int vote_start(struct vote *vote, bool found, struct files_tally *tally, struct err *err);
 
+/* A term is durable before any of its entries. Returns ERR_CORRUPT if the term from the
+ * vote file in dir is below that of the log's last entry. */
+int vote_check_term(const char *dir, uint64_t term, uint64_t last_term, struct err *err);
+
 /* Any thread that may wait for the disk. */
 int vote_set(struct vote *vote, uint64_t term, uint64_t voted_for,
              struct files_tally *tally, struct err *err);

@@ -9,11 +9,12 @@ import os
 import random
 import re
 import shutil
+import subprocess
 import unittest
 
 import report
 from client import Failed
-from cluster import Cluster, eventually, is_kvd
+from cluster import SERVER, Cluster, eventually, is_kvd
 
 SEED = int(os.environ.get("SEED", random.randrange(1 << 31)))
 PAIRS = 100
@@ -122,6 +123,29 @@ class BadFiles(unittest.TestCase):
         self.damage(self.path_of("vote"), [self.random.randrange(64)])
         self.assertIsNone(self.start(), self.said())
         self.assertEqual(self.serves_what_was_written(), 0)
+
+    def test_a_vote_file_older_than_the_log_is_rejected(self):
+        self.restore()
+        self.cluster.start_and_wait()  # in a new term
+        self.member.client.put(b"later", b"term")
+        self.member.kill()
+        vote = self.path_of("vote")
+        with open(vote, "rb") as file:
+            current = file.read()
+        shutil.copy(os.path.join(self.whole, "vote"), vote)
+
+        self.assertEqual(self.start(), 1, self.said())
+        self.assertIn("vote is outdated", self.said())
+        verify = subprocess.run([SERVER, "verify", "--data-dir", self.member.data_dir],
+                                capture_output=True, text=True, timeout=60, check=False)
+        self.assertEqual(verify.returncode, 1)
+        self.assertIn("vote is outdated", verify.stdout + verify.stderr)
+
+        with open(vote, "wb") as file:
+            file.write(current)
+        self.cluster.start_and_wait()
+        self.assertEqual(self.serves_what_was_written(), 0)
+        self.assertEqual(self.member.client.range(b"later").kvs[0].value, b"term")
 
     def test_the_database_never_gives_what_was_not_written(self):
         for attempt in range(DATABASE_TRIES):
