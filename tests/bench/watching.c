@@ -6,12 +6,11 @@
  */
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "tests/bench/modes.h"
-
-#define FIRST_KEY (UINT64_C(1) << 40) /* away from those that other modes put */
 
 enum role { ROLE_WATCHERS, ROLE_WRITER };
 
@@ -25,6 +24,7 @@ struct writer {
 };
 
 struct watching {
+    uint64_t first_key;
     uint64_t n_streams;
     uint64_t n_created;
     uint64_t *seen; /* last revision of each watcher */
@@ -49,6 +49,9 @@ static void open_watching(struct load *load)
                         "values of 8 bytes\n");
         exit(2);
     }
+    /* Each run has its own keys: the last puts of an earlier run may still be in flight.
+     */
+    w->first_key = (uint64_t)getpid() << 40;
     w->n_streams = load->o.connections * load->o.streams;
     w->seen = mem_zero(load->o.watchers * sizeof(w->seen[0]));
     w->writers = mem_zero(load->o.writers * sizeof(w->writers[0]));
@@ -74,9 +77,10 @@ static void create_watcher(struct load *load, struct connection *c, struct slot 
 {
     static struct message create;
     static struct message request;
+    const struct watching *w = load->state;
     char key[SHAPE_KEY_LEN];
 
-    shape_key(key, FIRST_KEY + key_of_watcher(load, watcher));
+    shape_key(key, w->first_key + key_of_watcher(load, watcher));
     message_begin(&create);
     message_bytes(&create, 1, slice_of(key, SHAPE_KEY_LEN));
     message_number(&create, 7, watcher + 1); /* watch_id */
@@ -105,6 +109,8 @@ static void start_streams(struct load *load, struct connection *c)
 
 static void put_next(struct load *load, struct writer *writer)
 {
+    const struct watching *w = load->state;
+
     if (load->phase != PHASE_WARM_UP && load->phase != PHASE_MEASURE) {
         return;
     }
@@ -115,7 +121,7 @@ static void put_next(struct load *load, struct writer *writer)
     writer->answered = false;
     connection_call(
         writer->connection, &writer->connection->slots[0], METHOD_PUT,
-        shape_stamped_put(&load->shape, FIRST_KEY + writer->key, writer->stamp),
+        shape_stamped_put(&load->shape, w->first_key + writer->key, writer->stamp),
         load->now_ns);
 }
 
@@ -214,14 +220,14 @@ static bool take_event(struct load *load, uint64_t watcher, struct slice bytes)
     if (!read_event(bytes, &event) || !event.is_put ||
         !shape_key_number(event.key, &key) || !shape_stamp(event.value, &stamp) ||
         event.value.len != load->o.value_size ||
-        key != FIRST_KEY + key_of_watcher(load, watcher) ||
+        key != w->first_key + key_of_watcher(load, watcher) ||
         event.revision <= w->seen[watcher] || (stamp & 0xffff) >= load->o.writers) {
         return false;
     }
     w->seen[watcher] = event.revision;
     writer = &w->writers[stamp & 0xffff];
     if (writer->stamp != stamp || writer->missing == 0 ||
-        writer->key + FIRST_KEY != key || !agree(writer, event.revision)) {
+        writer->key + w->first_key != key || !agree(writer, event.revision)) {
         return false;
     }
     writer->missing--;
