@@ -116,6 +116,7 @@ struct config {
     bool ignore_live_quorum;
     uint32_t max_learners; /* of members that are added as such */
     uint32_t version_max; /* the highest cluster version that is known; tests know less */
+    char *api_version;    /* --etcd-api-version */
     uint64_t snapshot_count;
     uint64_t catchup_entries; /* --snapshot-catchup-entries */
     uint64_t hold_entries;    /* --log-hold-entries */
