@@ -28,6 +28,7 @@ RESTORES = (
 )
 FIRST_RELEASE = "fa6a5a9"  # had no backups, membership changes or alarms
 BEFORE_VERSION_6 = (FIRST_RELEASE, "58644ef4")  # these had no kvctl dump either
+BEFORE_VERSION_7 = (*BEFORE_VERSION_6, "643fac5d")
 # Restores use the default of 58644ef4, because later defaults depend on the clock.
 FIXED_BUMP = ("--bump-revision", "100000000000")
 
