@@ -466,7 +466,7 @@ static void place_insert(struct index *index, struct index_place *place, struct 
 
 static uint64_t live_bytes(const struct key *key)
 {
-    return key_is_live(key) ? (uint64_t)key->len + key->value_len : 0;
+    return key_is_live(key) ? (uint64_t)key->len + key->value_len + key->user_len : 0;
 }
 
 struct key *index_add(struct index *index, struct index_place *place, struct slice name,

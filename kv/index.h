@@ -26,7 +26,7 @@ struct index {
     unsigned height;         /* private: of the tree, 1 when the root is a leaf */
     uint64_t n_keys;
     uint64_t n_live;
-    uint64_t live_bytes; /* their names and current values */
+    uint64_t live_bytes; /* their names, current values and authors' names */
     uint64_t n_versions;
     size_t bytes;    /* of memory */
     size_t name_max; /* no name is longer */

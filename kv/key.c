@@ -6,9 +6,14 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 
 #define MALLOC_HEADER 8 /* what the allocator adds to each block */
+
+_Static_assert(LIMIT_ENTRY_BYTES < 1 << KEY_VALUE_BITS, "every value length fits");
+_Static_assert(LIMIT_AUTH_NAME < 1 << KEY_USER_BITS, "every user name length fits");
 
 /* An older version. */
 struct key_mark {
@@ -37,6 +42,7 @@ static void set_newest(struct key *key, const struct version *version)
     key->number = version->number;
     key->lease = version->lease;
     key->value_len = version->value_len;
+    key->user_len = u64_min(version->user_len, (1 << KEY_USER_BITS) - 1);
 }
 
 /* Moves the older versions to a block with room for that many; 0 frees it. */
@@ -144,7 +150,8 @@ struct version key_newest(const struct key *key)
                             .created = key->created,
                             .number = key->number,
                             .lease = key->lease,
-                            .value_len = key->value_len};
+                            .value_len = key->value_len,
+                            .user_len = key->user_len};
 }
 
 bool key_accepts(const struct key *key, const struct version *version)

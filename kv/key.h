@@ -22,9 +22,13 @@ struct version {
     int64_t number;     /* 1 for the put that began this life; tombstone: 0 */
     int64_t lease;      /* known for the newest version, else 0 */
     uint32_t value_len; /* known for the newest version, else 0 */
+    uint32_t user_len;  /* of its author's name; likewise */
 };
 
 struct key_past;
+
+#define KEY_VALUE_BITS 24
+#define KEY_USER_BITS  9
 
 struct key {
     int64_t seq; /* of the newest version, as in struct version */
@@ -33,9 +37,10 @@ struct key {
     int64_t number;
     int64_t lease;
     struct key_past *past; /* private: older versions, NULL when there is none */
-    uint32_t len;
-    uint32_t value_len; /* of the newest version */
-    uint32_t attached;  /* lease.c's: place among the keys of its lease */
+    uint64_t value_len : KEY_VALUE_BITS; /* of the newest version */
+    uint64_t user_len : KEY_USER_BITS;   /* likewise */
+    uint64_t attached : 31; /* lease.c's: place among the keys of its lease */
+    uint32_t len;           /* not a bit-field, because other threads read it */
     uint8_t bytes[];
 };
 

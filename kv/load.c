@@ -241,7 +241,8 @@ static int take_row(struct load *load, sqlite3_stmt *stmt, struct err *err)
                     .created = row.created,
                     .number = row.number,
                     .lease = row.lease,
-                    .value_len = (uint32_t)row.value.len},
+                    .value_len = (uint32_t)row.value.len,
+                    .user_len = (uint32_t)row.author.user.len},
         .prev = row.prev,
         .key = arena_dup(&batch->keys, row.key),
     };

@@ -32,7 +32,7 @@ struct kv_rewrite {
 struct kv_footprint {
     int64_t file_bytes;   /* once the WAL is checkpointed */
     int64_t row_bytes;    /* stored rows, as the quota counts them */
-    int64_t old_bytes;    /* superseded versions, stored or not; approximate */
+    int64_t old_bytes;    /* superseded versions and tombstones, stored or not */
     int64_t packed_bytes; /* expected size of the file after a rewrite */
 };
 struct kv_footprint kv_footprint(const struct kv *kv);

@@ -84,6 +84,7 @@ static void append(struct write *write, struct key *old, struct index_place *pla
     row->author = author_of(kv);
     history_number(kv, row);
     version.seq = row->seq;
+    version.user_len = (uint32_t)row->author.user.len;
     setback_note(&kv->setback, row->author.at_ms);
     watches_note(kv, row);
     if (kv->quotas.n > 0) {

@@ -193,7 +193,7 @@ struct kv_footprint kv_footprint(const struct kv *kv)
     int64_t occupied = (state->pages - state->free_pages) * DB_PAGE_BYTES;
     int64_t other = other_bytes(kv);
     double packed = storage->packing * (double)(state->stored.history.packed + other);
-    int64_t history = state->stored.history.charged + (int64_t)storage->tail.bytes;
+    int64_t history = state->stored.history.charged + (int64_t)storage->tail.charged;
     uint64_t live = kv->index.live_bytes + kv->index.n_live * ROW_SPACE_OVERHEAD;
 
     return (struct kv_footprint){

@@ -73,6 +73,8 @@ void tail_add_row(struct tail *tail, const struct key *key, const struct row *ro
     batch->rows[batch->n_rows++] = (struct tail_row){key, row->prev, rest};
     batch->is_urgent = true;
     count(tail, row_space_variable(row));
+    batch->charged += ROW_SPACE_OVERHEAD + row_space_variable(row);
+    tail->charged += ROW_SPACE_OVERHEAD + row_space_variable(row);
 }
 
 void tail_add_statement(struct tail *tail, struct tail_statement statement)
@@ -144,6 +146,7 @@ void tail_drop_first(struct tail *tail)
     tail->first = batch->next;
     tail->last = batch->next != NULL ? tail->last : NULL;
     tail->bytes -= batch->bytes;
+    tail->charged -= batch->charged;
     arena_close(&batch->arena);
     buf_close(&batch->requests);
     free(batch->rows);

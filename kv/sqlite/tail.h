@@ -48,6 +48,7 @@ struct tail_batch {
     size_t n_statements;
     struct buf requests; /* the newest records of the request log */
     size_t bytes;        /* in the database, approximately */
+    size_t charged;      /* for its rows of the history; see row_space.h */
     struct arena arena;
     bool sealed;
     bool is_urgent; /* it holds more than changes of leases and of cluster time */
@@ -61,6 +62,7 @@ struct tail {
     struct tail_batch *first; /* NULL: the database is up to date */
     struct tail_batch *last;
     size_t bytes;
+    size_t charged;
     int64_t seq; /* of the newest row */
 };
 
