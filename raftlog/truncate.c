@@ -74,14 +74,11 @@ static uint64_t lowest_match(const struct raftlog *log)
     return lowest;
 }
 
-/* What the leader can spare for the others. */
-static uint64_t leave_lacking(const struct raftlog *log)
+/* The most that this member retains for others, by its own options and free space. */
+static uint64_t leave_held(const struct raftlog *log)
 {
-    const struct truncate *truncate = &log->truncate;
-    uint64_t most =
-        leave(log, truncate->hold_entries, truncate->hold_bytes, HOLD_SEGMENTS);
-
-    return u64_max(lowest_match(log), most);
+    return leave(log, log->truncate.hold_entries, log->truncate.hold_bytes,
+                 HOLD_SEGMENTS);
 }
 
 /* ---- truncation ---- */
@@ -108,6 +105,7 @@ void truncate_turn(struct raftlog *log)
 {
     struct truncate *truncate = &log->truncate;
     uint64_t first = store_get_anchor(log->store)->index + 1;
+    uint64_t held;
     uint64_t recent;
     uint64_t kept;
     uint64_t upto;
@@ -115,10 +113,12 @@ void truncate_turn(struct raftlog *log)
     if (install_pauses(log)) {
         return;
     }
+    held = leave_held(log);
     if (log->role == RAFTLOG_LEADER) {
-        truncate_heard(log, u64_min(leave_lacking(log), leave_fetched(log)));
+        truncate_heard(log,
+                       u64_min(u64_max(lowest_match(log), held), leave_fetched(log)));
     }
-    upto = u64_min(u64_min(truncate->may_go, core_stored(log)),
+    upto = u64_min(u64_min(u64_max(truncate->may_go, held), core_stored(log)),
                    u64_min(truncate->durable, log->applied));
     if (upto < first) {
         return;

@@ -6,7 +6,8 @@
  * bytes; such a member will need a state. Each member truncates up to there, as far as
  * its own state machine is durable; some recent entries stay always, and those above a
  * state that somebody fetches here, for the fetcher goes on with them. On a small disk
- * all of that is less. */
+ * all of that is less. No member retains more for others than its own limits allow,
+ * whatever the leader can afford. */
 #ifndef KVD_RAFTLOG_TRUNCATE_H
 #define KVD_RAFTLOG_TRUNCATE_H
 

@@ -207,6 +207,36 @@ static int64_t small_space(struct disk *disk, const char *path)
     return 16 * MIB; /* a step of 1 MiB, in segments of 16 KiB */
 }
 
+Test(truncate, a_follower_with_a_small_disk_retains_less_for_an_absent_member)
+{
+    static struct disk_ops ops;
+    static struct disk disk = {.ops = &ops};
+    static char large[8000];
+    uint64_t absent;
+
+    open_group("small", 3);
+    absent = 6 - leader - follower;
+    rig_stop(&rig, follower);
+    ops = *disk_posix()->ops;
+    ops.space = small_space;
+    rig.members[follower].env.disk = &disk;
+    rig_start(&rig, follower);
+    rig_run(&rig, 4 * RIG_HEARTBEAT_MS);
+    rig_isolate(&rig, absent, true);
+    memset(large, 'x', sizeof(large) - 1);
+
+    for (int step = 0; step < 4; step++) {
+        for (size_t bytes = 0; bytes < MIB / 2; bytes += sizeof(large)) {
+            rig_propose(&rig, leader, large);
+        }
+        rig_run(&rig, 10);
+        all_durable();
+        cr_assert_leq(rig_status(&rig, follower).log_bytes, 5 * MIB / 4, "step %d", step);
+    }
+    cr_assert_eq(rig.members[follower].applied, rig_status(&rig, leader).last_index);
+    cr_assert_geq(rig_status(&rig, follower).log_bytes, MIB / 2);
+}
+
 /* The bound of docs/sizing.md, with the state made durable once a step. */
 Test(truncate, large_entries_after_many_small_ones_stay_within_the_bound)
 {
