@@ -12,7 +12,6 @@
 #include <sched.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -23,16 +22,16 @@
 static const struct {
     const char *name;
     size_t threads;
-    int nice; /* above the process's own; not 0: it also never preempts the others */
+    bool is_batch; /* see use_batch_policy */
 } lane_shapes[] = {
-    [ENV_LANE_LOG] = {"kvd-log", 1, 0},
-    [ENV_LANE_VOTE] = {"kvd-vote", 1, 0},
-    [ENV_LANE_WORK] = {"kvd-work", LANE_THREADS_MAX, 0},
-    [ENV_LANE_STATE] = {"kvd-state", 1, 0},
-    [ENV_LANE_MARK] = {"kvd-mark", 1, 0},
-    [ENV_LANE_PASSWORDS] = {"kvd-passwords", 1, 10},
-    [ENV_LANE_BULK] = {"kvd-bulk", 1, 10},
-    [ENV_LANE_READ] = {"kvd-read", LANE_THREADS_MAX, 0},
+    [ENV_LANE_LOG] = {"kvd-log", 1, false},
+    [ENV_LANE_VOTE] = {"kvd-vote", 1, false},
+    [ENV_LANE_WORK] = {"kvd-work", LANE_THREADS_MAX, false},
+    [ENV_LANE_STATE] = {"kvd-state", 1, false},
+    [ENV_LANE_MARK] = {"kvd-mark", 1, false},
+    [ENV_LANE_PASSWORDS] = {"kvd-passwords", 1, true},
+    [ENV_LANE_BULK] = {"kvd-bulk", 1, true},
+    [ENV_LANE_READ] = {"kvd-read", LANE_THREADS_MAX, false},
 };
 
 /* First in, first out, linked by env_job.next. */
@@ -99,14 +98,14 @@ static struct env_job *lane_take(struct lane *lane)
     return job;
 }
 
-/* Lowers the priority of this thread; a system that does not let us loses nothing but
- * speed. On Linux both calls concern the thread alone. */
-static void step_back(int nice)
+/* This thread no longer preempts the event loop when it wakes up, but keeps a normal
+ * share of the processor. Clients wait for its work, so a higher nice value would starve
+ * them beside busy programs. A failure only costs latency. */
+static void use_batch_policy(void)
 {
     static const struct sched_param none = {0};
 
     pthread_setschedparam(pthread_self(), SCHED_BATCH, &none);
-    setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + nice);
 }
 
 static void *lane_main(void *arg)
@@ -117,8 +116,8 @@ static void *lane_main(void *arg)
     struct env_job *job;
 
     pthread_setname_np(pthread_self(), lane_shapes[which].name);
-    if (lane_shapes[which].nice != 0) {
-        step_back(lane_shapes[which].nice);
+    if (lane_shapes[which].is_batch) {
+        use_batch_policy();
     }
     while ((job = lane_take(lane)) != NULL) {
         job->run(job);
