@@ -1,6 +1,7 @@
 #include "node/disk_health.h"
 
 #include "base/log.h"
+#include "base/minmax.h"
 #include "node/node_parts.h"
 #include "peer.pb-c.h"
 
@@ -15,6 +16,9 @@
 /* Disks of one machine are slow at the same time: leadership does not go round and round.
  * In election timeouts. */
 #define HAND_ELECTIONS 5
+
+/* Longer than for the Raft log, because one database transaction can be large. */
+#define BLOCKED_ELECTIONS 3
 
 void disk_health_init(struct disk_health *disk_health)
 {
@@ -74,6 +78,37 @@ static void note_room(struct node *node, uint64_t now_ms)
     disk_health->look_ms = now_ms + (disk_health->lacks & DISK_FULL ? FULL_MS : LOOK_MS);
 }
 
+/* Whether the commit mark or the database has long kept this member from applying
+ * entries. Such a leader would soon reject the writes of all members. */
+static bool cannot_apply(struct node *node, uint64_t now_ms)
+{
+    struct disk_health *disk_health = &node->disk_health;
+    const struct commit_mark *mark = &node->commit_mark;
+    bool blocked = (mark->busy && mark->index == disk_health->marked_index) ||
+                   (!kv_may_begin(node->kv) && node->upkeep.stats.refused_bytes == 0);
+
+    disk_health->marked_index = mark->index;
+    if (!blocked || disk_health->blocked_ms == 0) {
+        disk_health->blocked_ms = blocked ? now_ms : 0;
+    }
+    return blocked &&
+           now_ms >= u64_max(disk_health->blocked_ms, node->woke_ms) +
+                         BLOCKED_ELECTIONS * (uint64_t)node->config->election_ms;
+}
+
+static void begin_stall(struct node *node, const char *what, uint64_t for_ms,
+                        uint64_t now_ms)
+{
+    if (node->disk_health.lacks & DISK_STALLED) {
+        return;
+    }
+    node->disk_health.lacks |= DISK_STALLED;
+    node->disk_health.stalled_ms = now_ms - for_ms;
+    metrics_add(&node->metrics, METRIC_DISK_STALLS, 1);
+    log_error("disk-stalled", what, LOG_TEXT("data_dir", node->dir.path),
+              LOG_UINT("for_ms", for_ms));
+}
+
 /* A disk that was slow must be quick for an election timeout before it counts as well:
  * one that is slow all the time shall not change that with each write. */
 static void note_speed(struct node *node, uint64_t now_ms)
@@ -83,17 +118,17 @@ static void note_speed(struct node *node, uint64_t now_ms)
     uint64_t awake_ms = now_ms - node->woke_ms; /* what was slept through is no sign */
     uint64_t writing_ms =
         node->status.writing_ms < awake_ms ? node->status.writing_ms : awake_ms;
+    bool is_blocked = cannot_apply(node, now_ms);
 
-    if (writing_ms >= limit_ms / 2) {
+    if (writing_ms >= limit_ms / 2 || is_blocked) {
         disk_health->slow_ms = now_ms;
     }
-    if (!(disk_health->lacks & DISK_STALLED) && writing_ms >= limit_ms) {
-        disk_health->lacks |= DISK_STALLED;
-        disk_health->stalled_ms = now_ms - writing_ms;
-        metrics_add(&node->metrics, METRIC_DISK_STALLS, 1);
-        log_error("disk-stalled",
-                  "the disk is stalled: a Raft log write has not completed",
-                  LOG_TEXT("data_dir", node->dir.path), LOG_UINT("for_ms", writing_ms));
+    if (writing_ms >= limit_ms) {
+        begin_stall(node, "the disk is stalled: a Raft log write has not completed",
+                    writing_ms, now_ms);
+    } else if (is_blocked) {
+        begin_stall(node, "the disk is stalled: a database write has not completed",
+                    now_ms - disk_health->blocked_ms, now_ms);
     } else if (disk_health->lacks & DISK_STALLED &&
                now_ms >= disk_health->slow_ms + node->config->election_ms) {
         disk_health->lacks &= ~DISK_STALLED;

@@ -3,7 +3,8 @@
  * Full: there is less room than a reserve, so the member stops before it breaks: it takes
  * no entries, which it could not store, and no writes of its own clients; what it
  * applies and cannot store stays in memory; it still votes. Stalled: a write of the log
- * takes longer than half an election timeout. In both cases it does not campaign, hands
+ * takes longer than half an election timeout, or the disk has kept the member from
+ * applying entries for three. In both cases it does not campaign, hands
  * leadership over to a member that is well, and tells the others. Both end by themselves.
  * What is merely slow slows writers down (pressure.h).
  *
@@ -31,6 +32,8 @@ struct disk_health {
     uint64_t look_ms;               /* private, as all below: when to look again */
     uint64_t slow_ms;               /* a write took too long, or nearly so, then */
     uint64_t stalled_ms;            /* since then */
+    uint64_t blocked_ms;            /* since when applying waits for the disk; or 0 */
+    uint64_t marked_index;          /* the commit mark in the previous turn */
     uint64_t tell_ms;               /* when to tell the others again */
     uint64_t handed_ms;             /* not before, another try to hand leadership over */
     unsigned others[LIMIT_MEMBERS]; /* what members lack, by place */

@@ -228,6 +228,12 @@ static inline void run_stalled_ms(uint32_t number, uint64_t ms)
     run_ms(ms);
 }
 
+/* That member does not transfer leadership because of its disk. */
+static inline void keep_leadership(uint32_t number)
+{
+    members[number].node->disk_health.handed_ms = UINT64_MAX;
+}
+
 static inline uint32_t leader_number(void)
 {
     for (uint32_t i = 1; i <= n_members; i++) {

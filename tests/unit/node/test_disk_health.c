@@ -2,6 +2,7 @@
 
 #include <sqlite3.h>
 
+#include "tests/unit/node/hung_lane.h"
 #include "tests/unit/node/members.h"
 
 #define LEAST (DISK_RESERVE - MIB)
@@ -210,6 +211,44 @@ Test(disk_health, a_leader_whose_disk_does_not_answer_hands_over)
     run_ms(10000);
     cr_assert_eq(members[slow].node->disk_health.lacks, 0);
     assert_back(slow);
+}
+
+Test(disk_health, a_leader_whose_commit_mark_hangs_hands_over)
+{
+    uint32_t slow = leader_number();
+
+    run_stalled_ms(slow, 2500);
+    cr_assert_eq(leader_number(), slow);
+    run_stalled_ms(slow, 1000);
+    cr_assert_neq(leader_number(), slow);
+    cr_assert_eq(put_elsewhere(slow), GRPC_OK, "%s", answer_text);
+
+    run_ms(2000);
+    cr_assert_eq(members[slow].node->disk_health.lacks, 0);
+    assert_back(slow);
+}
+
+/* It would reject every member's writes once 64 MiB of entries are unapplied. */
+Test(disk_health, a_leader_whose_database_hangs_hands_over)
+{
+    uint32_t slow = leader_number();
+    char *value = mem_zero(MIB);
+
+    memset(value, 'v', MIB - 1);
+    hang_lane(slow, ENV_LANE_STATE);
+    connect_to(slow % n_members + 1);
+    for (size_t i = 0; i < LIMIT_TAIL_BYTES / MIB + 4; i++) {
+        cr_assert_eq(put("big", value), GRPC_OK, "%s", answer_text);
+    }
+    run_ms(3500);
+    cr_assert_neq(leader_number(), slow);
+    cr_assert_eq(put("k", "v"), GRPC_OK, "%s", answer_text);
+
+    resume_lane();
+    run_ms(3000);
+    cr_assert_eq(members[slow].node->disk_health.lacks, 0);
+    assert_back(slow);
+    free(value);
 }
 
 Test(disk_health, a_member_that_slept_through_a_write_does_not_blame_its_disk)

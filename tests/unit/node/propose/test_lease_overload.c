@@ -38,6 +38,7 @@ static void expect_alive_then_expired(void)
 
 Test(lease_overload, a_leader_with_a_backlog_accepts_renewals)
 {
+    keep_leadership(leader);
     set_limits(2, MIB);
     keep_at(follower, false);
     for (size_t i = 0; i < 20; i++) {
@@ -54,6 +55,7 @@ Test(lease_overload, a_leader_with_a_backlog_accepts_renewals)
 /* Many clients send the next keep-alive only when the previous one is answered. */
 Test(lease_overload, lease_time_waits_for_a_leader_that_cannot_answer)
 {
+    keep_leadership(leader);
     keep_at(leader, false);
     keep(LEASE);
     run_stalled_ms(leader, 6000);

@@ -69,6 +69,7 @@ Test(member_wait, a_pending_removal_times_out_and_a_repeated_call_completes_it)
 
     open_healthy(3);
     leader = leader_number();
+    keep_leadership(leader);
     id = id_of((leader + 1) % 3 + 1);
     connect_to(leader % 3 + 1);
     for (size_t i = 0; i < ARRAY_LEN(timeouts_ms); i++) {
