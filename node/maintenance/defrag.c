@@ -1,7 +1,8 @@
 /* A member that wants to rewrite announces it, listens for two heartbeats, and starts
  * unless another member is running or has announced with a lower ID. Announcements are
- * repeated every second and lapse, so a failed member blocks nobody. Taking turns only
- * protects latency: members that cannot hear each other rewrite at once, which is safe.
+ * repeated every second and lapse, so a failed member blocks nobody. Neither does one
+ * that reports disk trouble or has used up its turn. Taking turns only protects latency:
+ * overlapping rewrites are safe.
  *
  * A rewrite that lacks disk space or fails leaves the old database in use. It is logged,
  * reported to waiting clients and, if it was automatic, tried again later. */
@@ -24,6 +25,7 @@
 #define LISTEN_HEARTBEATS 2
 #define TELL_MS           1000
 #define LAPSE_MS          3000
+#define TURN_MS           30000 /* the longest wait for one other member */
 #define COMPACTION_MS     60000 /* a rewrite waits this long for compaction to finish */
 #define COPY_MS           20000 /* a snapshot copy waits this long for a rewrite */
 #define REST_FACTOR       4     /* times the duration of the last rewrite */
@@ -62,11 +64,18 @@ static void move_to(struct node *node, enum defrag_phase phase, uint64_t now_ms)
 void defrag_heard(struct node *node, uint64_t member, uint32_t phase)
 {
     const struct member *from = membership_find(&node->members, member);
+    uint64_t now_ms = env_mono_ms(node->env);
+    struct defrag_peer *peer;
 
-    if (from != NULL) {
-        node->defrag.peers[from->place] =
-            (struct defrag_peer){phase, env_mono_ms(node->env) + LAPSE_MS};
+    if (from == NULL) {
+        return;
     }
+    peer = &node->defrag.peers[from->place];
+    if (phase != peer->phase) {
+        peer->since_ms = now_ms;
+    }
+    peer->phase = phase;
+    peer->lapses_ms = now_ms + LAPSE_MS;
 }
 
 static bool another_goes_first(const struct node *node, uint64_t now_ms)
@@ -76,6 +85,8 @@ static bool another_goes_first(const struct node *node, uint64_t now_ms)
         const struct defrag_peer *peer = &node->defrag.peers[member->place];
 
         if (peer->phase != DEFRAG_IDLE && now_ms < peer->lapses_ms &&
+            now_ms < peer->since_ms + TURN_MS &&
+            !disk_health_declines(node, member->id) &&
             (peer->phase != DEFRAG_ANNOUNCED || node->defrag.phase == DEFRAG_IDLE ||
              member->id < node->members.self)) {
             return true;

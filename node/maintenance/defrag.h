@@ -23,6 +23,7 @@ enum defrag_phase {
 struct defrag_peer {
     uint32_t phase;
     uint64_t lapses_ms;
+    uint64_t since_ms; /* when this phase was first heard of */
 };
 
 struct defrag {
