@@ -15,11 +15,38 @@
 #include "base/check.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "kv/listing.h"
 #include "kv/rewrite.h"
 #include "node/node_parts.h"
 
 /* ---- sending snapshots ---- */
+
+/* A copy gives its space back before the disk counts as full, so that it does not stop
+ * this member's writes. It needed STATE_SPACE_RESERVE to begin. */
+static int check_space(const struct node *node, struct err *err)
+{
+    if (node->disk_health.space >= (int64_t)(STATE_SPACE_RESERVE - DISK_RESERVE / 2)) {
+        return 0;
+    }
+    return err_set(err, ERR_FULL,
+                   "%s: %" PRId64
+                   " MiB are free, too little to keep a snapshot; free some "
+                   "space",
+                   node->dir.path, node->disk_health.space / (int64_t)MIB);
+}
+
+/* A receiver continues with the entries that follow its snapshot. */
+static void hold_log(struct node *node)
+{
+    const struct snapshot_source *copy = &node->snapshot_install.copy;
+    uint64_t index = snapshot_send_oldest_index(&node->snapshot_install.server);
+
+    if (copy->id != 0) {
+        index = u64_min(index, copy->of.index);
+    }
+    raftlog_hold(node->log, index != UINT64_MAX ? index : 0);
+}
 
 static int check_can_send(void *owner, bool begun, struct err *err)
 {
@@ -44,6 +71,9 @@ static int check_can_send(void *owner, bool begun, struct err *err)
         return err_set(err, ERR_REFUSED, "member %016" PRIx64 " %s", node->members.self,
                        node->state == NODE_STOPPING ? "is stopping"
                                                     : "needs a snapshot itself");
+    }
+    if (begun && check_space(node, err) != 0) {
+        return ERR_FULL;
     }
     return !state_check_is_untested(&node->state_check);
 }
@@ -285,8 +315,15 @@ static void try_replace(struct node *node)
 
 void snapshot_install_quiet(struct node *node, uint64_t now_ms)
 {
-    snapshot_source_continue(&node->snapshot_install.copy, now_ms);
+    struct snapshot_source *copy = &node->snapshot_install.copy;
+    struct err why;
+
+    if (copy->id != 0 && check_space(node, &why) != 0) {
+        snapshot_source_evict(copy, &why, now_ms);
+    }
+    snapshot_source_continue(copy, now_ms);
     try_replace(node);
+    hold_log(node);
 }
 
 void snapshot_install_settled(struct node *node)

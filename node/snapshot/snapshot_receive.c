@@ -28,6 +28,7 @@
 #define BACKOFF_MIN_MS 20
 #define BACKOFF_MAX_MS 2000
 #define FULL_MS        5000  /* after a disk without room */
+#define FULL_DOUBLINGS 7     /* of that, while the free space stays too small */
 #define STEP_MS        2000  /* to connect, and to be greeted */
 #define ANSWER_MS      35000 /* to a request: a copy has to be begun */
 #define SILENCE_MS     10000 /* of one that sends */
@@ -214,11 +215,25 @@ static const struct member *choose(struct snapshot_receive *fetch)
     return chosen;
 }
 
+/* Each request makes the sender copy its database and retain its Raft log. A member
+ * without space therefore asks only now and then, in case the database has shrunk. */
+static bool waits_for_space(const struct snapshot_receive *fetch, uint64_t now_ms)
+{
+    return fetch->n_unfit > 0 && now_ms < fetch->unfit_ms &&
+           datadir_room(fetch->options.env->disk, fetch->options.dir->path, "a snapshot",
+                        fetch->unfit_bytes, NULL) != 0;
+}
+
 static void dial(struct snapshot_receive *fetch, uint64_t now_ms)
 {
-    const struct member *source = choose(fetch);
+    const struct member *source;
     const struct config_url *url;
 
+    if (waits_for_space(fetch, now_ms)) {
+        fetch->due_ms = now_ms + FULL_MS;
+        return;
+    }
+    source = choose(fetch);
     url = source != NULL ? member_url(source, fetch->next_url) : NULL;
     if (url == NULL) {
         fetch->due_ms = now_ms + BACKOFF_MAX_MS; /* somebody may be added */
@@ -362,6 +377,8 @@ static void disk_failed(struct snapshot_receive *fetch, int rc, const char *why,
         env_fatal(fetch->options.env, why);
     }
     say(fetch, "cannot store the snapshot that this member needs", why);
+    fetch->unfit_bytes = fetch->begin.size;
+    fetch->unfit_ms = now_ms + (FULL_MS << u64_min(fetch->n_unfit++, FULL_DOUBLINGS));
     give_up(fetch, now_ms);
     drop_fetched(fetch);
     fetch->due_ms = now_ms + FULL_MS;
@@ -557,6 +574,7 @@ static void loaded(struct snapshot_receive *fetch, uint64_t now_ms)
     fetch->failures = 0;
     fetch->backoff_ms = BACKOFF_MIN_MS;
     fetch->said[0] = '\0';
+    fetch->n_unfit = 0;
     metrics_add(fetch->options.metrics, METRIC_FETCHES_DONE, 1);
     log_info("snapshot-verified", "loaded and verified the snapshot",
              LOG_UINT("index", fetch->begin.index),

@@ -75,10 +75,13 @@ struct snapshot_receive {
     struct fetch_need need;
     uint64_t due_ms; /* idle: dial then; else give up then */
     uint32_t backoff_ms;
-    uint64_t source;   /* the member it comes from; 0: none yet */
-    size_t next;       /* place of the member that is asked next */
-    size_t next_url;   /* of the source */
-    unsigned failures; /* in a row, with this source */
+    uint64_t unfit_bytes; /* size of the last snapshot, if the disk had no space for it */
+    uint64_t unfit_ms;    /* while that is so, no other is requested before then */
+    unsigned n_unfit;     /* such snapshots in a row */
+    uint64_t source;      /* the member it comes from; 0: none yet */
+    size_t next;          /* place of the member that is asked next */
+    size_t next_url;      /* of the source */
+    unsigned failures;    /* in a row, with this source */
     struct stream *stream;
     bool ended;    /* the stream's last event came */
     bool paused;   /* reading: too much waits to be written */

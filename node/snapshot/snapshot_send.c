@@ -20,6 +20,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "node/datadir/atomic_file.h"
 #include "node/snapshot/snapshot_progress.h"
 #include "peer.pb-c.h"
@@ -63,8 +64,12 @@ struct serving {
     uint64_t asked_copy; /* the request */
     uint64_t asked_offset;
     uint64_t at_least;
-    uint64_t copy;   /* the id of the one in use; 0: none */
-    uint64_t offset; /* sent, or in the frame */
+    uint64_t copy;     /* the id of the one being sent; 0: none */
+    uint64_t index;    /* of that copy */
+    bool has_left;     /* it is whole and open, so its name may go; see follow_copy */
+    uint64_t size;     /* that can be read */
+    uint64_t checksum; /* once it has left */
+    uint64_t offset;   /* sent, or in the frame */
     struct snapshot_progress report;
     struct env_job job; /* makes a frame of the file */
     bool working;
@@ -138,7 +143,9 @@ static const struct stream_events events = {
 
 static void serving_end(struct serving *serving, bool abort, uint64_t now_ms)
 {
-    snapshot_source_leave(serving->server->options.copy, serving->copy, now_ms);
+    if (!serving->has_left) {
+        snapshot_source_leave(serving->server->options.copy, serving->copy, now_ms);
+    }
     serving->copy = 0;
     env_of(serving)->net->ops->close(serving->stream, abort);
     serving->stream = NULL;
@@ -242,6 +249,7 @@ static void begin_sending(struct serving *serving, uint64_t now_ms)
     struct raftlog_status log;
 
     serving->copy = copy->id;
+    serving->index = copy->of.index;
     serving->offset = same ? serving->asked_offset : 0;
     begin.copy = copy->id;
     begin.index = copy->of.index;
@@ -367,6 +375,7 @@ static void write_frame(struct serving *serving, uint64_t now_ms)
     serving->due_ms = now_ms + STALL_MS;
     metrics_add(serving->server->options.metrics, METRIC_STATE_BYTES_SENT,
                 serving->n_bytes);
+    snapshot_source_touch(serving->server->options.copy, serving->copy, now_ms);
     snapshot_progress_go_on(&serving->report, serving->offset, now_ms);
     /* Streams take turns; otherwise the first would use the whole allowance. */
     list_del(&serving->place);
@@ -377,11 +386,26 @@ static void finish(struct serving *serving, uint64_t now_ms)
 {
     Kvd__Peer__StateEnd end = KVD__PEER__STATE_END__INIT;
 
-    end.checksum = serving->server->options.copy->checksum;
+    end.checksum = serving->checksum;
     send_message(serving, LINK_STATE_END, &end.base);
     snapshot_progress_end(&serving->report, now_ms);
     metrics_add(serving->server->options.metrics, METRIC_STATES_SENT, 1);
     serving_end(serving, false, now_ms);
+}
+
+/* Follows the copy as it is filled. The transfer then continues from its open file, so a
+ * slow receiver does not delay a backup or another receiver that needs a newer copy. */
+static void follow_copy(struct serving *serving, uint64_t now_ms)
+{
+    struct snapshot_source *copy = serving->server->options.copy;
+
+    serving->size = copy->filled;
+    if (copy->state == COPY_WHOLE &&
+        (serving->file != NULL || serving->offset == serving->size)) {
+        serving->checksum = copy->checksum;
+        serving->has_left = true;
+        snapshot_source_leave(copy, serving->copy, now_ms);
+    }
 }
 
 static void send_more(struct serving *serving, uint64_t now_ms)
@@ -396,7 +420,7 @@ static void send_more(struct serving *serving, uint64_t now_ms)
         serving_break(serving, err.text, now_ms);
         return;
     }
-    if (copy->id != serving->copy) {
+    if (!serving->has_left && copy->id != serving->copy) {
         serving_break(serving, "the snapshot no longer exists", now_ms);
         return;
     }
@@ -405,6 +429,9 @@ static void send_more(struct serving *serving, uint64_t now_ms)
         serving_break(serving, serving->err.text, now_ms);
         return;
     }
+    if (!serving->has_left) {
+        follow_copy(serving, now_ms);
+    }
     if (buf_len(&serving->frame) > 0 && serving->server->allowance > 0 &&
         net->ops->backlog(serving->stream) < STREAM_LOW) {
         write_frame(serving, now_ms);
@@ -412,9 +439,9 @@ static void send_more(struct serving *serving, uint64_t now_ms)
     if (buf_len(&serving->frame) > 0) {
         return;
     }
-    if (serving->offset < copy->filled) {
-        start_chunk(serving, copy->filled - serving->offset);
-    } else if (copy->state == COPY_WHOLE) {
+    if (serving->offset < serving->size) {
+        start_chunk(serving, serving->size - serving->offset);
+    } else if (serving->has_left) {
         finish(serving, now_ms);
     }
 }
@@ -525,6 +552,20 @@ void snapshot_send_accept(struct snapshot_send *server, uint64_t member,
         serving_refuse(serving, "too many other members are fetching its snapshot",
                        now_ms);
     }
+}
+
+uint64_t snapshot_send_oldest_index(const struct snapshot_send *server)
+{
+    uint64_t oldest = UINT64_MAX;
+
+    LIST_FOREACH (pos, &server->streams) {
+        const struct serving *serving = container_of(pos, struct serving, place);
+
+        if (serving->state == SERVING_SENDING) {
+            oldest = u64_min(oldest, serving->index);
+        }
+    }
+    return oldest;
 }
 
 bool snapshot_send_idle(const struct snapshot_send *server)

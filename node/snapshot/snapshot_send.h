@@ -49,6 +49,9 @@ void snapshot_send_accept(struct snapshot_send *server, uint64_t member,
 void snapshot_send_continue(struct snapshot_send *server, uint64_t now_ms);
 uint64_t snapshot_send_deadline_ms(const struct snapshot_send *server);
 
+/* The lowest index of the snapshots being sent, or UINT64_MAX. */
+uint64_t snapshot_send_oldest_index(const struct snapshot_send *server);
+
 /* No job is under way. */
 bool snapshot_send_idle(const struct snapshot_send *server);
 void snapshot_send_close(struct snapshot_send *server);

@@ -2,7 +2,7 @@
  *
  * Happy path: somebody asks; at the next quiet moment kv begins a copy; slices of it are
  * read and written on the bulk lane, one after the other, while all else goes on; then it
- * is a file like any other. Meanwhile the log keeps what comes after it. What can fail:
+ * is a file like any other. What can fail:
  * the disk has no room for it, before or while it is written (nobody gets a copy for
  * LIMIT_COPY_AGAIN_MS; who asks is told why); any other error of the disk ends the
  * member, as everywhere. */
@@ -73,7 +73,6 @@ void snapshot_source_drop(struct snapshot_source *copy)
     free_slice(copy);
     if (copy->state == COPY_FILLING || copy->state == COPY_WHOLE) {
         disk_of(copy)->ops->unlink(disk_of(copy), copy->path);
-        raftlog_hold(copy->options.log, 0);
     }
     if (copy->state != COPY_NONE) {
         copy_move(copy, COPY_NONE);
@@ -197,7 +196,6 @@ static void begin(struct snapshot_source *copy, uint64_t now_ms)
     }
     copy->slice = mem_alloc(LIMIT_COPY_SLICE);
     copy->digest = digest_new();
-    raftlog_hold(copy->options.log, copy->of.index);
     metrics_add(copy->options.metrics, METRIC_COPIES, 1);
     start_slice(copy);
 }
@@ -345,6 +343,27 @@ void snapshot_source_leave(struct snapshot_source *copy, uint64_t id, uint64_t n
         CHECK(copy->users > 0);
         copy->users--;
         copy->unused_ms = now_ms;
+    }
+}
+
+void snapshot_source_touch(struct snapshot_source *copy, uint64_t id, uint64_t now_ms)
+{
+    if (id == copy->id) {
+        copy->unused_ms = now_ms;
+    }
+}
+
+void snapshot_source_evict(struct snapshot_source *copy, const struct err *why,
+                           uint64_t now_ms)
+{
+    if (copy->id == 0 || copy->working) {
+        return;
+    }
+    if (is_needed(copy)) {
+        copy->err = *why;
+        copy_fail(copy, now_ms);
+    } else {
+        snapshot_source_drop(copy);
     }
 }
 

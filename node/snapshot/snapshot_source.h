@@ -82,6 +82,13 @@ bool snapshot_source_take(struct snapshot_source *copy, uint64_t offset, uint8_t
 /* The copy with that id, if it is still there, is used by one less. */
 void snapshot_source_leave(struct snapshot_source *copy, uint64_t id, uint64_t now_ms);
 
+/* A former user still reads the copy with that id, so its idle time starts again. */
+void snapshot_source_touch(struct snapshot_source *copy, uint64_t id, uint64_t now_ms);
+
+/* Removes the copy to free disk space, unless a job is running. Its users fail. */
+void snapshot_source_evict(struct snapshot_source *copy, const struct err *why,
+                           uint64_t now_ms);
+
 /* The database has shrunk or is about to: an existing copy is not kept for later users.
  */
 void snapshot_source_outdate(struct snapshot_source *copy);

@@ -385,3 +385,91 @@ Test(snapshot_install, deleting_the_wrong_database_ends_a_tie)
     run_ms(15000);
     assert_equal();
 }
+
+/* ---- a receiver's trouble stays its own ---- */
+
+static struct snapshot_source *copy_of(uint32_t number)
+{
+    return &members[number].node->snapshot_install.copy;
+}
+
+/* The receiver gets the other follower's snapshot at 1,000 bytes a second. */
+static void begin_slow_transfer(uint32_t *sender, uint32_t *receiver)
+{
+    *receiver = follower();
+    *sender = 6 - leader_number() - *receiver;
+    put_some(leader_number(), 0);
+    for (uint32_t i = 1; i <= 3; i++) {
+        members[i].node->snapshot_install.server.options.rate = 1000;
+        snapshot_send_set_chunk(&members[i].node->snapshot_install.server, KIB);
+    }
+    kill_member(*receiver);
+    lose_database(*receiver);
+    start_member(*receiver);
+    run_ms(5000);
+    if (copy_of(*sender)->state == COPY_NONE) {
+        *sender = leader_number();
+    }
+    cr_assert_eq(members[*sender].node->snapshot_install.server.n, 1);
+}
+
+Test(snapshot_install, a_slow_receiver_does_not_delay_the_senders_backup)
+{
+    Etcdserverpb__SnapshotRequest req = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
+    uint32_t sender;
+    uint32_t receiver;
+    uint64_t index;
+
+    begin_slow_transfer(&sender, &receiver);
+    index = copy_of(sender)->of.index;
+    connect_to(sender);
+    cr_assert_eq(put("newer", "than the copy"), GRPC_OK);
+    begin("/etcdserverpb.Maintenance/Snapshot", &req, NULL, 20000);
+    run_ms(1000);
+    cr_assert_not_null(strstr(said, "sent a backup to a client"));
+
+    put_some(sender, PAIRS);
+    cr_expect_leq(members[sender].node->status.first_index, index + 1);
+    members[sender].node->snapshot_install.server.options.rate = GIB;
+    run_until_ready();
+    cr_expect_eq(members[sender].node->metrics.counters[METRIC_STATES_BROKEN], 0);
+    cr_expect_eq(members[sender].node->metrics.counters[METRIC_STATES_SENT], 1);
+    assert_equal();
+}
+
+Test(snapshot_install, a_sender_gives_up_its_copy_before_its_disk_is_full)
+{
+    uint32_t sender;
+    uint32_t receiver;
+
+    begin_slow_transfer(&sender, &receiver);
+    members[sender].disk.space = (int64_t)(DISK_RESERVE + 8 * MIB);
+    run_ms(1500);
+
+    cr_expect_eq(members[sender].node->disk_health.lacks, 0);
+    cr_expect_eq(copy_of(sender)->id, 0);
+    cr_expect_eq(members[sender].node->metrics.counters[METRIC_STATES_BROKEN], 1);
+}
+
+Test(snapshot_install, a_receiver_without_space_leaves_the_others_alone)
+{
+    uint32_t small = follower();
+    uint32_t leader = leader_number();
+    int n_idle = 0;
+
+    put_some(leader, 0);
+    kill_member(small);
+    lose_database(small);
+    start_member(small);
+    members[small].disk.space = (int64_t)(STATE_SPACE_RESERVE - MIB);
+    for (int i = 0; i < 40; i++) {
+        run_ms(10000);
+        n_idle += copy_of(leader)->id == 0 && copy_of(6 - leader - small)->id == 0;
+    }
+    cr_assert_not_null(strstr(said, "cannot store the snapshot"));
+    cr_expect_geq(n_idle, 10, "the others were without a copy in %d samples", n_idle);
+
+    members[small].disk.space = GIB;
+    run_until_ready();
+    assert_equal();
+}
