@@ -109,10 +109,10 @@ func (h *hold) await(ctx context.Context) (err error) {
 	var res acquireResponse
 	tries := crowded || h.expired()
 	if tries {
-		err = c.queue(ctx, c.tries, anyPatience, h.attempts(&res))
+		err = c.queue(ctx, c.tries, anyPatience, h.attempt(&res))
 	}
 	if !tries || err == nil && !res.Acquired && !h.expired() {
-		err = c.retry(ctx, laneWaits, anyPatience, h.attempts(&res))
+		err = c.retry(ctx, laneWaits, anyPatience, h.attempt(&res))
 	}
 	switch s := statusOf(err); {
 	case s.Code() == codes.Aborted && h.expired():
@@ -135,24 +135,18 @@ func (h *hold) await(ctx context.Context) (err error) {
 
 // acquireCall is an Acquire call on one member.
 type acquireCall struct {
-	link *link
 	done chan struct{} // closed when res and err are set
 	res  acquireResponse
 	err  error
 }
 
-// attempts returns the operation to retry. When the client moves to another member, the request is
-// repeated there. The earlier call stays open until the session ends, because a kvd 0.3.0 member
-// that is only slow would release the hold when it sees a cancellation.
-func (h *hold) attempts(res *acquireResponse) func(*attempt) error {
-	calls := map[*member]*acquireCall{}
-	return func(a *attempt) error {
-		call := calls[a.member]
-		if call == nil || !a.client.stillWaits(call) {
-			call = h.ask(a)
-			calls[a.member] = call
-		}
-		ctx := a.ctx
+// attempt returns the operation to retry. When the client moves to another member, the request is
+// repeated there. The earlier call ends with its connection. It is not canceled, because a kvd 0.3.0
+// member that is only slow would then release the hold.
+func (h *hold) attempt(res *acquireResponse) func(*attempt) error {
+	return func(a *attempt) (err error) {
+		h.lock.history = a.client.history()
+		call, ctx := h.ask(a), a.ctx
 		if a.link.lane == laneWaits {
 			ctx = a.unlimited
 		}
@@ -161,24 +155,24 @@ func (h *hold) attempts(res *acquireResponse) func(*attempt) error {
 			*res = call.res
 			return call.err
 		case <-a.ended.Done():
-			h.moved = true
-			return errMoved
+			err = errMoved
 		case <-ctx.Done():
-			h.moved = true
-			return ctx.Err()
+			err = ctx.Err()
 		}
+		h.moved = true
+		a.client.countAbandoned(a.link, 1)
+		go func() {
+			<-call.done
+			a.client.countAbandoned(a.link, -1)
+		}()
+		return err
 	}
 }
 
-func (c *Client) stillWaits(call *acquireCall) bool {
-	select {
-	case <-call.done: // a new call gets the current answer
-		return false
-	default:
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return !call.link.retired
-	}
+func (c *Client) countAbandoned(l *link, n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l.abandoned += n
 }
 
 func (h *hold) ask(a *attempt) *acquireCall {
@@ -189,14 +183,13 @@ func (h *hold) ask(a *attempt) *acquireCall {
 			req.WaitMs = int64(math.Ceil(max(time.Until(h.until), 0).Seconds() * 1000))
 		}
 	}
-	call := &acquireCall{link: a.link, done: make(chan struct{})}
-	a.keepsLink = true
+	call := &acquireCall{done: make(chan struct{})}
 	h.mu.Lock()
 	h.open++
 	h.mu.Unlock()
 	go func() {
 		var reached peer.Peer // stays empty if the request was not sent
-		call.err = call.link.invoke(h.lock.session.calls, "/kvd.v1.Lock/Acquire", &req, &call.res,
+		call.err = a.link.invoke(h.lock.session.calls, "/kvd.v1.Lock/Acquire", &req, &call.res,
 			grpc.Peer(&reached))
 		h.mu.Lock()
 		h.open--
@@ -205,7 +198,6 @@ func (h *hold) ask(a *attempt) *acquireCall {
 		h.mu.Unlock()
 		notify(h.ended)
 		close(call.done)
-		a.client.release(call.link)
 	}()
 	return call
 }

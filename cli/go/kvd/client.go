@@ -1,5 +1,5 @@
-// Package kvd adds kvd's locks, sessions, elections, fenced writes and exactly-once writes to an
-// etcd client.
+// Package kvd adds kvd's locks, sessions, elections, registrations, watches, live views, fenced
+// writes and exactly-once writes to an etcd client. It logs failovers and losses to slog.Default.
 //
 //	client := kvd.New(etcdClient)
 //	defer client.Close()
@@ -14,9 +14,9 @@ package kvd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -35,6 +35,10 @@ var (
 	ErrDeadlock = errors.New("kvd: the wait would never end")
 	// ErrNoLeader means that an election has no leader.
 	ErrNoLeader = errors.New("kvd: the election has no leader")
+	// ErrCompacted means that changes that a watch needs are no longer available.
+	ErrCompacted = errors.New("kvd: the changes are no longer available")
+	// ErrRestored means that the cluster was restored or rolled back. It is also an ErrCompacted.
+	ErrRestored = fmt.Errorf("%w, because the cluster was restored", ErrCompacted)
 	// ErrClosed means that the Client or its etcd client was closed.
 	ErrClosed = errors.New("kvd: the client is closed")
 )
@@ -53,68 +57,32 @@ type Client struct {
 	renewals                        [64]gate     // by the bit length of the TTL: short leases cannot wait for long ones
 	acquiring                       atomic.Int32 // calls of Lock in progress
 	watches                         watches
+	cursors                         atomic.Int32 // open streams of Watch and View
+	retries                         atomic.Int32 // calls of retry in progress
 
-	mu      sync.Mutex
-	members members
-	current *turn // nil before the first call and after a failure
-}
-
-// turn is the period in which all calls go to one member. It ends when a call finds the member
-// unusable, which tells the calls that wait without a timeout to ask the next member.
-type turn struct {
-	*member
-	ended context.Context
-	end   context.CancelFunc
+	mu       sync.Mutex
+	members  members
+	current  *turn   // nil before the first call and after a failure
+	outage   *outage // nil unless the client has left a member and no other has answered yet
+	upkeep   upkeep
+	cleanups int           // in progress; see delayClose
+	drained  chan struct{} // closed when the client is closed and has no cleanups
 }
 
 // New returns a client with the endpoints, TLS settings and user of an etcd client, which remains
-// usable for watches and all other calls. Keys are not prefixed by a namespace wrapper of that
+// usable for all other calls. Keys are not prefixed by a namespace wrapper of that
 // client; wrap the KV of the new one instead.
 func New(etcd *clientv3.Client) *Client {
-	c := &Client{etcd: etcd, dialer: *etcd, members: members{all: map[string]*member{}}}
+	c := &Client{etcd: etcd, dialer: *etcd, members: members{all: map[string]*member{}},
+		drained: make(chan struct{})}
 	c.grants, c.tries = newGate(laneCalls, gateWidth), newGate(laneCalls, gateWidth)
 	c.checks, c.releases = newGate(laneUpkeep, gateWidth), newGate(laneUpkeep, gateWidth)
 	for i := range c.renewals {
-		c.renewals[i] = newGate(laneUpkeep, renewalsWidth)
+		c.renewals[i] = newGate(laneRenewals, renewalsWidth)
 	}
 	c.watches = watches{bySpan: map[span]*watch{}, byID: map[int64]*watch{}, wake: make(chan struct{}, 1)}
 	c.open, c.cancel = context.WithCancel(etcd.Ctx())
 	c.KV = clientv3.NewKVFromKVClient(newKV(c, nil), etcd)
+	context.AfterFunc(c.open, func() { c.delayClose()() })
 	return c
-}
-
-// Close ends all calls, but does not close the etcd client. Locks that were not unlocked are lost,
-// and expire with their leases.
-func (c *Client) Close() error {
-	c.cancel()
-	return nil
-}
-
-// pick returns the current turn, or begins one with the next member, and a connection to release
-// later.
-func (c *Client) pick(ln lane) (*turn, *link, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.open.Err() != nil {
-		return nil, nil, ErrClosed
-	}
-	if c.current == nil {
-		configured := c.etcd.Endpoints()
-		if len(configured) == 0 {
-			return nil, nil, clientv3.ErrNoAvailableEndpoints
-		}
-		c.current = &turn{member: c.members.next(configured)}
-		c.current.ended, c.current.end = context.WithCancel(context.Background())
-	}
-	return c.current, c.use(c.current.member, ln), nil
-}
-
-// leave ends a turn, unless another call has ended it already.
-func (c *Client) leave(t *turn) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.current == t {
-		c.current, t.greeted = nil, time.Time{}
-		t.end()
-	}
 }

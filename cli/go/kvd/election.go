@@ -9,6 +9,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -54,12 +55,13 @@ func (e *Election) Campaign(ctx context.Context, value string, opts ...LockOptio
 		if err := l.enter(ctx, value); err != nil {
 			return err
 		}
-		go l.monitor()
+		go l.follow(ctx, func(ctx context.Context) { _, _ = l.checkKey(ctx) })
 		return e.awaitLeadership(ctx, l, o.waitUntil)
 	})
 	if err != nil {
 		return nil, err
 	}
+	go l.monitor()
 	return l, nil
 }
 
@@ -81,7 +83,7 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 		if !yield(last, err) || err != nil {
 			return
 		}
-		changes := e.client.subscribe(prefixSpan(e.name + "/"))
+		changes := e.client.subscribe(prefixSpan(e.name+"/"), nil)
 		defer changes.close()
 		for changes.await(ctx) {
 			leader, err := e.read(ctx)
@@ -96,7 +98,14 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 
 // Proclaim replaces the published value. It returns ErrLockLost if the leadership has ended.
 func (l *Leadership) Proclaim(ctx context.Context, value string) error {
-	_, err := l.fenced().Put(ctx, l.key, value, clientv3.WithLease(l.Lease()))
+	res, err := l.fenced().Put(ctx, l.key, value, clientv3.WithLease(l.Lease()))
+	for err == nil {
+		last := l.proclaimed.Load()
+		if last != nil && last.revision > res.Header.Revision ||
+			l.proclaimed.CompareAndSwap(last, &proclamation{value, res.Header.Revision}) {
+			break
+		}
+	}
 	return err
 }
 
@@ -128,6 +137,7 @@ func (e *Election) awaitLeadership(ctx context.Context, l *Leadership, until tim
 	var changes *subscription
 	for {
 		late := waiting.Err() != nil
+		l.history = e.client.history()
 		leader, err := e.read(ctx)
 		switch {
 		case err != nil || leader.Key == l.key && leader.Token == l.token:
@@ -135,11 +145,17 @@ func (e *Election) awaitLeadership(ctx context.Context, l *Leadership, until tim
 		case late:
 			return fmt.Errorf("%w: the leader of %q is %q", ErrLockBusy, e.name, leader.Value)
 		case changes == nil:
-			changes = e.client.subscribe(prefixSpan(e.name + "/"))
+			changes = e.client.subscribe(prefixSpan(e.name+"/"), e.mayShortenQueue)
 			defer changes.close()
 		}
 		changes.await(waiting)
 	}
+}
+
+// mayShortenQueue is false for a new candidate and a new value.
+func (e *Election) mayShortenQueue(event *mvccpb.Event) bool {
+	return event.Type == mvccpb.DELETE ||
+		string(event.Kv.Key) != fmt.Sprintf("%s/%x", e.name, uint64(event.Kv.Lease))
 }
 
 // enter creates the candidate's key. The transaction is safe to repeat even without request IDs.

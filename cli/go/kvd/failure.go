@@ -3,6 +3,7 @@ package kvd
 // Classifies the error of an attempt. No other file looks at the text of an error.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -120,6 +121,29 @@ func isDeadlock(err error) bool {
 	s := statusOf(err)
 	return s.Code() == codes.FailedPrecondition && (strings.Contains(s.Message(), "would be a deadlock") ||
 		strings.Contains(s.Message(), "would wait for itself"))
+}
+
+// isTooLarge reports whether the response to a read exceeded a limit.
+func isTooLarge(err error) bool {
+	return classify(err) == kindApplied || strings.HasPrefix(statusOf(err).Message(), "kvd: the response exceeds")
+}
+
+func isReadOnly(err error) bool {
+	return strings.HasPrefix(statusOf(err).Message(), "kvd: this cluster is read-only")
+}
+
+// ofCanceledWatch returns the error in the reason that a server gives for canceling a watch.
+func ofCanceledWatch(reason string) error {
+	name, message, found := strings.Cut(strings.TrimPrefix(reason, "rpc error: code = "), " desc = ")
+	if !found {
+		message = cmp.Or(reason, "the server canceled the watch")
+	}
+	for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
+		if code.String() == name {
+			return status.Error(code, message)
+		}
+	}
+	return status.Error(codes.Unknown, message)
 }
 
 // ofMember reports whether the client should leave the member.

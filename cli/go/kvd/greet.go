@@ -4,6 +4,7 @@ package kvd
 // probe does the same for each connection with calls that have no timeout.
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -16,11 +17,14 @@ import (
 )
 
 const (
-	greetingAge = 5 * time.Second // for which a greeting, and its request ID, are used
-	probePause  = 2 * time.Second
-	memberList  = "/etcdserverpb.Cluster/MemberList"
-	unrelated   = "the endpoint belongs to another cluster than the one that this client has used"
+	greetingAge   = 5 * time.Second // for which a greeting, and its request ID, are used
+	probePause    = 2 * time.Second
+	memberList    = "/etcdserverpb.Cluster/MemberList"
+	listTimelines = "/kvd.v1.History/ListTimelines"
+	unrelated     = "the endpoint belongs to another cluster than the one that this client has used"
 )
+
+var errUnrelated = failure{kindElsewhere, unrelated}
 
 // greet returns the base for request IDs. It skips the calls if the member was greeted after since.
 // The request ID is fetched first: only the cluster that issued it applies it.
@@ -29,9 +33,12 @@ func (a *attempt) greet(since time.Time) (string, error) {
 	if requestID, ok := c.greetedAfter(m, since); ok {
 		return requestID, nil
 	}
+	c.mu.Lock()
+	greeting := m.greeting
+	c.mu.Unlock()
 	select {
-	case m.greeting <- struct{}{}:
-		defer func() { <-m.greeting }()
+	case greeting <- struct{}{}:
+		defer func() { <-greeting }()
 	case <-a.ctx.Done():
 		return "", a.ctx.Err()
 	}
@@ -49,7 +56,7 @@ func (a *attempt) greet(since time.Time) (string, error) {
 		err = a.link.invoke(ctx, memberList, &pb.MemberListRequest{Linearizable: true}, &listed, grpc.Peer(&reached))
 	}
 	if err == nil || unsupported(err) {
-		err = a.link.invoke(ctx, "/kvd.v1.History/ListTimelines", &emptypb.Empty{}, &history)
+		err = a.link.invoke(ctx, listTimelines, &emptypb.Empty{}, &history)
 	}
 	if err != nil && !unsupported(err) {
 		return "", err
@@ -58,9 +65,10 @@ func (a *attempt) greet(since time.Time) (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.members.recognize(c.etcd.Endpoints(), m, listed.GetHeader().GetClusterId(), history.origin()) {
-		return "", failure{kindElsewhere, unrelated}
+		return "", errUnrelated
 	}
 	c.learn(m, &reached, &listed)
+	c.members.history = cmp.Or(history.newest().ID, c.members.clusterID)
 	m.greeted, m.requestID = began, id.Value
 	return id.Value, nil
 }
@@ -76,10 +84,9 @@ func (c *Client) learn(source *member, reached *peer.Peer, listed *pb.MemberList
 	configured := c.etcd.Endpoints()
 	tls := reached.AuthInfo != nil && reached.AuthInfo.AuthType() == "tls"
 	c.members.learn(configured, source, tls, listed)
+	c.upkeep.listed = time.Now()
 	for _, m := range c.members.prune(configured) {
-		for _, l := range m.links {
-			l.retire()
-		}
+		m.reset()
 	}
 }
 
@@ -88,7 +95,11 @@ func (a *attempt) invoke(ctx context.Context, method string, req, res any, opts 
 	if err := a.link.invoke(ctx, method, req, res, opts...); err != nil {
 		return err
 	}
-	id := clusterOf(res)
+	return a.verify(clusterOf(res))
+}
+
+// verify checks the cluster ID of a response.
+func (a *attempt) verify(id uint64) error {
 	if a.client.isOwn(id) {
 		return nil
 	}
@@ -107,19 +118,41 @@ func (c *Client) isOwn(clusterID uint64) bool {
 	return clusterID == 0 || c.members.clusterID == 0 || clusterID == c.members.clusterID
 }
 
-// probe runs while it is not the only user of the connection. A linearizable read fails where a
-// wait would hang: on a member that is paused, isolated or not applying entries, and on a
-// connection that is dead.
-func (c *Client) probe(l *link) {
+// history changes when a greeting finds that the cluster may have been restored or rolled back.
+func (c *Client) history() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.members.history
+}
+
+// listMembers is a linearizable read, which fails where a wait would hang: on a member that is
+// paused, isolated or not applying entries, and on a connection that is dead.
+func (a *attempt) listMembers() error {
+	var listed pb.MemberListResponse
+	var reached peer.Peer
+	err := a.invoke(a.ctx, memberList, &pb.MemberListRequest{Linearizable: true}, &listed, grpc.Peer(&reached))
+	if err == nil {
+		a.client.mu.Lock()
+		defer a.client.mu.Unlock()
+		a.client.learn(a.member, &reached, &listed)
+	}
+	return err
+}
+
+// probe ends the turn unless its member serves a read on this connection.
+func (c *Client) probe(t *turn, l *link) {
+	a := &attempt{client: c, turn: t, link: l, unlimited: c.open}
+	if err := a.run(defaultPatience, (*attempt).listMembers); err != nil && ofMember(err) && c.open.Err() == nil {
+		c.leave(t, err)
+	}
+}
+
+// keepProbing runs while it is not the only user of the connection.
+func (c *Client) keepProbing(l *link) {
 	defer c.release(l)
-	for {
-		select {
-		case <-time.After(probePause):
-		case <-c.open.Done():
-			return
-		}
+	for sleep(c.open, probePause) {
 		c.mu.Lock()
-		if l.users == 1 {
+		if l.users == 1 && l.abandoned == 0 {
 			l.retire()
 		}
 		retired, t := l.retired, c.current
@@ -127,21 +160,26 @@ func (c *Client) probe(l *link) {
 		if retired {
 			return
 		}
-		if t == nil || t.member != l.member {
-			continue
-		}
-		var listed pb.MemberListResponse
-		var reached peer.Peer
-		a := &attempt{client: c, turn: t, link: l, unlimited: c.open}
-		err := a.run(defaultPatience, func(a *attempt) error {
-			return a.invoke(a.ctx, memberList, &pb.MemberListRequest{Linearizable: true}, &listed, grpc.Peer(&reached))
-		})
-		if err == nil {
-			c.mu.Lock()
-			c.learn(t.member, &reached, &listed)
-			c.mu.Unlock()
-		} else if ofMember(err) {
-			c.leave(t)
+		if t != nil && t.member == l.member {
+			c.probe(t, l)
 		}
 	}
+}
+
+// suspect probes a connection on which the deadline of a caller has passed. That alone is no reason
+// to move the renewals and waits, because the deadline may have been short.
+func (c *Client) suspect(t *turn, l *link) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l.retired || l.suspected {
+		return
+	}
+	l.users, l.suspected = l.users+1, true
+	go func() {
+		defer c.release(l)
+		c.probe(t, l)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		l.suspected = false
+	}()
 }

@@ -3,12 +3,12 @@ package kvd
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net/url"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 )
+
+const rangeMethod = "/etcdserverpb.KV/Range"
 
 // kv is the gRPC client below a clientv3.KV.
 type kv struct {
@@ -23,7 +23,7 @@ func newKV(c *Client, fence *Lock) *kv {
 
 func (k *kv) Range(ctx context.Context, req *pb.RangeRequest, opts ...grpc.CallOption) (*pb.RangeResponse, error) {
 	res := new(pb.RangeResponse)
-	return res, k.client.read(ctx, "/etcdserverpb.KV/Range", req, res, opts...)
+	return res, k.client.read(ctx, rangeMethod, req, res, opts...)
 }
 
 func (k *kv) Put(ctx context.Context, req *pb.PutRequest, opts ...grpc.CallOption) (*pb.PutResponse, error) {
@@ -45,8 +45,7 @@ func (k *kv) write(ctx context.Context, method string, req, res any, opts []grpc
 	if k.fence == nil {
 		return k.client.write(ctx, method, "", req, res, opts)
 	}
-	fence := fmt.Sprintf("%s:%d", url.PathEscape(k.fence.name), k.fence.token)
-	err := k.client.write(ctx, method, fence, req, res, opts)
+	err := k.client.write(ctx, method, k.fence.fence(), req, res, opts)
 	if err == nil {
 		return nil
 	}

@@ -1,14 +1,13 @@
 package kvd
 
 // The connections to members. A server limits the open calls of a connection, so calls that must
-// not wait for each other use separate connections. A connection is closed only when it has no
-// users, because a member may release the hold of a canceled Acquire.
+// not wait for each other use separate connections. A retired connection is closed when its last
+// user is done. That also ends an abandoned Acquire, but unlike a cancellation it keeps the hold.
 
 import (
 	"context"
 	"math"
 	"slices"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -18,16 +17,17 @@ import (
 type lane int
 
 const (
-	laneCalls  lane = iota // the application's reads and writes
-	laneUpkeep             // renewals, releases and checks of held locks
-	laneWaits              // calls without a timeout, on as many connections as they need
+	laneCalls    lane = iota // the application's reads and writes
+	laneRenewals             // nothing else
+	laneUpkeep               // releases and checks of held locks; the only lane that works after Close
+	laneWaits                // Acquire calls, and the watch stream of the locks and elections
+	laneWatches              // the streams of Watch and View, whose responses can be large
 )
 
-const (
-	maxWaits   = 16 // users of one connection; far below the server's default limit of open calls
-	loginShare = 250 * time.Millisecond
-	maxLogin   = 10 * time.Second // also within a call without a timeout, because others wait for it
-)
+// waits reports whether the calls have no timeout. They get as many connections as they need.
+func (ln lane) waits() bool { return ln >= laneWaits }
+
+const maxWaits = 16 // calls on one connection; far below the server's default limit
 
 type link struct {
 	member *member
@@ -38,35 +38,54 @@ type link struct {
 	dialErr error
 	close   context.CancelFunc
 
-	users   int  // guarded by Client.mu, like retired
-	retired bool // it gets no new users
+	users     int  // guarded by Client.mu, like the following fields
+	abandoned int  // open calls that no user waits for
+	retired   bool // it gets no new users
+	suspected bool // a probe is in progress
 }
 
-// use returns a connection to release later. The caller holds c.mu.
+// use returns a connection to release later. The caller holds c.mu. After Close any connection will
+// do, because a closed etcd client cannot dial with grpc.WithBlock.
 func (c *Client) use(m *member, ln lane) *link {
 	for _, l := range m.links {
-		if l.lane == ln && (ln != laneWaits || l.users < maxWaits) {
+		if c.open.Err() != nil || l.lane == ln && (!ln.waits() || l.users+l.abandoned < maxWaits) {
 			l.users++
 			return l
 		}
 	}
 	l := &link{member: m, lane: ln, dialed: make(chan struct{}), users: 1}
-	open, cancel := context.WithCancel(c.open)
+	open, cancel := context.WithCancel(context.Background())
 	l.close = cancel
 	m.links = append(m.links, l)
-	go c.dial(open, l)
-	if ln == laneWaits {
+	auth := &memberAuth{client: c, logins: m.logins}
+	if ln == laneRenewals { // a renewal never waits for the login of another connection
+		auth.logins = newLogins()
+	}
+	go c.dial(open, l, auth)
+	if ln.waits() {
 		l.users++
-		go c.probe(l)
+		go c.keepProbing(l)
 	}
 	return l
+}
+
+// share adds a user to a connection that has one.
+func (c *Client) share(l *link) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l.users++
 }
 
 func (c *Client) release(l *link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l.users--; l.users == 0 && l.retired {
+	if l.users--; l.users > 0 {
+		return
+	}
+	if l.retired {
 		l.close()
+	} else if c.current == nil || c.current.member != l.member || c.isDrained() {
+		l.retire()
 	}
 }
 
@@ -84,11 +103,10 @@ func (l *link) retire() bool {
 }
 
 // dial owns the connection until open ends. With grpc.WithBlock, Dial waits for the member.
-func (c *Client) dial(open context.Context, l *link) {
+func (c *Client) dial(open context.Context, l *link, auth *memberAuth) {
 	// The interceptors of a connection log in through the Auth of the client that dialed it. That
 	// of the application balances over all endpoints, including those that do not respond.
 	dialer := c.dialer
-	auth := &memberAuth{user: c.etcd, logins: &l.member.logins}
 	dialer.Auth = auth
 	l.conn, l.dialErr = dialer.Dial(l.member.endpoint)
 	if l.dialErr != nil {
@@ -131,37 +149,4 @@ func (l *link) invoke(ctx context.Context, method string, req, res any, opts ...
 	all := slices.Concat([]grpc.CallOption{grpc.MaxCallRecvMsgSize(math.MaxInt32)}, opts,
 		[]grpc.CallOption{grpc.WaitForReady(false)})
 	return l.conn.Invoke(clientv3.WithRequireLeader(ctx), method, req, res, all...)
-}
-
-// logins lets concurrent calls to a member share one login. clientv3 logs in for every watch, and
-// renewals would wait behind all those password hashes.
-type logins struct {
-	slot   chan struct{} // guards the other fields
-	latest *clientv3.AuthenticateResponse
-	at     time.Time
-}
-
-type memberAuth struct {
-	clientv3.Auth
-	*logins
-	user *clientv3.Client
-}
-
-func (a *memberAuth) Authenticate(ctx context.Context, _, _ string) (*clientv3.AuthenticateResponse, error) {
-	select {
-	case a.slot <- struct{}{}:
-		defer func() { <-a.slot }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	if time.Since(a.at) > loginShare {
-		ctx, cancel := context.WithTimeout(ctx, maxLogin)
-		defer cancel()
-		res, err := a.Auth.Authenticate(ctx, a.user.Username, a.user.Password)
-		if err != nil {
-			return nil, err
-		}
-		a.latest, a.at = res, time.Now()
-	}
-	return a.latest, nil
 }

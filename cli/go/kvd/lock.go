@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net/url"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -21,6 +23,9 @@ type Lock struct {
 	name    string
 	key     string
 	token   int64
+	history uint64 // Client.history before the cluster last confirmed the grant
+
+	proclaimed atomic.Pointer[proclamation] // nil unless a leader has replaced its value
 
 	release func(*attempt) (existed bool, err error)
 	cleanUp func(released bool) // leaves nothing of this lock in the cluster
@@ -91,10 +96,13 @@ func (l *Lock) ownKey() string { return fmt.Sprintf("%s/%x", l.name, uint64(l.se
 
 // join runs a wait for the lock, which also ends with the session, and undoes it if it fails.
 func (l *Lock) join(ctx context.Context, wait func(context.Context) error) error {
-	ctx, cancel := context.WithCancel(ctx)
+	defer l.client.delayClose()()
+	ctx, cancel := either(ctx, l.held)
 	defer cancel()
-	defer context.AfterFunc(l.held, cancel)()
 	err := wait(ctx)
+	if err == nil && l.client.open.Err() != nil {
+		err = ErrClosed
+	}
 	if l.held.Err() != nil {
 		err = context.Cause(l.held)
 	}
@@ -109,29 +117,14 @@ func (l *Lock) lost(reason string) error { return lostError(strconv.Quote(l.name
 
 // lose also stops renewing a lease of the lock's own, which then expires even without Unlock.
 func (l *Lock) lose(reason string) {
+	if l.held.Err() == nil {
+		logLater(slog.LevelWarn, "kvd: lock lost", "name", l.name, "reason", reason)
+	}
 	l.cancel(l.lost(reason))
 	if l.session.lock != "" {
 		l.session.cancel(l.lost(reason))
 	}
 }
 
-// monitor detects a forced release. A lock that is held only briefly needs no watch.
-func (l *Lock) monitor() {
-	if !sleep(l.held, watchPause) {
-		return
-	}
-	changes := l.client.subscribe(span{key: l.key})
-	defer changes.close()
-	for changes.await(l.held) {
-		var res pb.RangeResponse
-		err := l.client.queue(l.held, l.client.checks, l.session.patience(), func(a *attempt) error {
-			return a.invoke(a.ctx, "/etcdserverpb.KV/Range", &pb.RangeRequest{Key: []byte(l.key)}, &res)
-		})
-		switch {
-		case err != nil:
-			l.lose("its key could not be watched: " + statusOf(err).Message())
-		case len(res.Kvs) == 0 || res.Kvs[0].CreateRevision != l.token || res.Kvs[0].Lease != l.session.lease:
-			l.lose("it was released by another client, or its lease ended")
-		}
-	}
-}
+// fence is the value of the kvd-fence header.
+func (l *Lock) fence() string { return fmt.Sprintf("%s:%d", url.PathEscape(l.name), l.token) }

@@ -14,15 +14,26 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
+const avoidTime = 10 * time.Second
+
 type member struct {
 	endpoint  string
 	id        uint64    // of the member that last answered here; 0: not recognized yet
 	greeted   time.Time // when it last showed that it belongs to the cluster
 	requestID string    // from that time; empty if the member does not support request IDs
 	links     []*link   // that are not retired
-	logins    logins
+	logins    *logins
 	chosen    int           // the number of its last turn
+	left      time.Time     // when its last turn ended
 	greeting  chan struct{} // concurrent calls share one greeting
+}
+
+// reset makes the next calls independent of the earlier ones, whose connections may be dead.
+func (m *member) reset() {
+	for _, l := range m.links {
+		l.retire()
+	}
+	m.greeted, m.greeting, m.logins = time.Time{}, make(chan struct{}, 1), newLogins()
 }
 
 // members goes in rounds of all configured endpoints and then one discovered member, because
@@ -38,6 +49,7 @@ type members struct {
 	origin     uint64
 	recognized *member // the latest
 	failovers  int     // since then
+	history    uint64  // the newest timeline at the latest greeting, or else the cluster ID
 }
 
 // next returns the member after the last one. configured must not be empty.
@@ -45,18 +57,40 @@ func (ms *members) next(configured []string) *member {
 	configured = withoutDuplicates(configured)
 	ms.failovers++
 	at := slices.Index(configured, ms.last)
+	endpoint := configured[(at+1)%len(configured)]
 	if at == len(configured)-1 && len(ms.discovered) > 0 {
-		ms.last = slices.MinFunc(ms.discovered, func(a, b string) int { return ms.chosen(a) - ms.chosen(b) })
-	} else {
-		ms.last = configured[(at+1)%len(configured)]
+		endpoint = slices.MinFunc(ms.discovered, func(a, b string) int { return ms.chosen(a) - ms.chosen(b) })
 	}
-	if ms.all[ms.last] == nil {
-		ms.all[ms.last] = &member{endpoint: ms.last, greeting: make(chan struct{}, 1),
-			logins: logins{slot: make(chan struct{}, 1)}}
+	return ms.choose(ms.at(endpoint))
+}
+
+func (ms *members) at(endpoint string) *member {
+	if ms.all[endpoint] == nil {
+		ms.all[endpoint] = &member{endpoint: endpoint}
+		ms.all[endpoint].reset()
 	}
+	return ms.all[endpoint]
+}
+
+func (ms *members) choose(m *member) *member {
 	ms.turns++
-	ms.all[ms.last].chosen = ms.turns
-	return ms.all[ms.last]
+	ms.last, ms.all[m.endpoint], m.chosen = m.endpoint, m, ms.turns
+	return m
+}
+
+// candidates returns the members for one round of a search. Configured endpoints begin in round 0
+// and discovered ones in round 1. A member that was left recently begins in round 2, because it may
+// pass a greeting and fail the call again.
+func (ms *members) candidates(configured []string, round int, now time.Time) (found []*member) {
+	if round > 0 {
+		configured = slices.Concat(configured, ms.discovered)
+	}
+	for _, endpoint := range withoutDuplicates(configured) {
+		if m := ms.at(endpoint); round > 1 || now.Sub(m.left) > avoidTime {
+			found = append(found, m)
+		}
+	}
+	return found
 }
 
 func (ms *members) chosen(endpoint string) int {

@@ -25,6 +25,10 @@ type lockHold struct {
 	Value   []byte     `protobuf:"bytes,12,opt,name=value,proto3"`
 }
 
+type lockRecord struct {
+	Holds []string `protobuf:"bytes,3,rep,name=holds,proto3"`
+}
+
 type responseHeader struct {
 	ClusterID uint64 `protobuf:"varint,1,opt,name=cluster_id,proto3"`
 	Revision  int64  `protobuf:"varint,3,opt,name=revision,proto3"`
@@ -68,12 +72,28 @@ type inspectResponse struct {
 	Line   []*lockHold     `protobuf:"bytes,2,rep,name=line,proto3"`
 }
 
+type timeline struct {
+	ID       uint64 `protobuf:"fixed64,1,opt,name=id,proto3"`
+	Term     uint64 `protobuf:"varint,3,opt,name=term,proto3"`
+	Revision int64  `protobuf:"varint,6,opt,name=revision,proto3"` // before it began
+}
+
 type timelines struct {
-	Origin uint64 `protobuf:"fixed64,1,opt,name=origin,proto3"`
+	Origin uint64      `protobuf:"fixed64,1,opt,name=origin,proto3"`
+	Items  []*timeline `protobuf:"bytes,2,rep,name=items,proto3"`
 }
 
 type timelinesResponse struct {
-	Timelines *timelines `protobuf:"bytes,2,opt,name=timelines,proto3"`
+	Header    *responseHeader `protobuf:"bytes,1,opt,name=header,proto3"`
+	Timelines *timelines      `protobuf:"bytes,2,opt,name=timelines,proto3"`
+}
+
+// newest returns the zero timeline for etcd, and below cluster version 6.
+func (m *timelinesResponse) newest() timeline {
+	if m.Timelines == nil || len(m.Timelines.Items) == 0 {
+		return timeline{}
+	}
+	return *m.Timelines.Items[len(m.Timelines.Items)-1]
 }
 
 func (m *timelinesResponse) origin() uint64 {
@@ -89,6 +109,10 @@ func clusterOf(res any) uint64 {
 	case interface{ GetHeader() *pb.ResponseHeader }:
 		return res.GetHeader().GetClusterId()
 	case *releaseResponse:
+		if res.Header != nil {
+			return res.Header.ClusterID
+		}
+	case *timelinesResponse:
 		if res.Header != nil {
 			return res.Header.ClusterID
 		}
@@ -121,6 +145,9 @@ func (m *inspectResponse) Reset()       { *m = inspectResponse{} }
 func (*inspectResponse) String() string { return "LockInspectResponse" }
 func (*inspectResponse) ProtoMessage()  {}
 
+func (m *lockRecord) Reset()              { *m = lockRecord{} }
+func (*lockRecord) String() string        { return "LockRecord" }
+func (*lockRecord) ProtoMessage()         {}
 func (m *timelinesResponse) Reset()       { *m = timelinesResponse{} }
 func (*timelinesResponse) String() string { return "ListTimelinesResponse" }
 func (*timelinesResponse) ProtoMessage()  {}

@@ -2,7 +2,6 @@ package kvd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -27,7 +26,6 @@ type attempt struct {
 	*turn
 	client    *Client
 	link      *link
-	keepsLink bool            // the operation will release it
 	ctx       context.Context // ends when the member has had enough time
 	unlimited context.Context // ends with the operation
 	began     time.Time
@@ -38,61 +36,106 @@ func (a *attempt) run(patience time.Duration, operation func(*attempt) error) er
 	c := a.client
 	ctx, cancel := context.WithTimeout(a.unlimited, patience)
 	defer cancel()
-	defer context.AfterFunc(c.open, cancel)()
+	if o := a.during; o != nil {
+		defer context.AfterFunc(o.over, func() {
+			if o.winner != a.turn {
+				cancel()
+			}
+		})()
+	}
 	a.ctx, a.began = ctx, time.Now()
 	err := operation(a)
-	if err == nil || a.unlimited.Err() != nil || !a.link.failed(err) {
+	if err == nil || hasEnded(a.unlimited) || !a.link.failed(err) {
 		return err
 	}
 	c.mu.Lock()
 	retired, t := a.link.retire(), c.current
 	c.mu.Unlock()
-	if retired && a.link.lane == laneWaits && t != nil && t.member == a.member {
-		c.leave(t) // the other waits on it are no longer probed
+	if retired && a.link.lane.waits() && t != nil && t.member == a.member {
+		c.leave(t, err) // the other waits on it are no longer probed
 	}
 	return err
 }
 
 // retry repeats an operation until it succeeds, is rejected, or ctx ends.
 func (c *Client) retry(ctx context.Context, ln lane, maxPatience time.Duration, operation func(*attempt) error) error {
+	c.retries.Add(1)
+	defer c.retries.Add(-1)
+	running := ctx
+	if ln != laneUpkeep {
+		var cancel context.CancelFunc
+		running, cancel = either(ctx, c.open)
+		defer cancel()
+	}
 	last, patience := "none", defaultPatience
-	for failures, pause := 1, firstPause; ctx.Err() == nil; failures, pause = failures+1, min(2*pause, maxPause) {
+	for failures, pause := 1, firstPause; running.Err() == nil; failures, pause = failures+1, min(2*pause, maxPause) {
 		t, l, err := c.pick(ln)
 		if err != nil {
 			return err
 		}
-		a := &attempt{client: c, turn: t, link: l, unlimited: ctx}
-		err = a.run(min(patience, maxPatience), func(a *attempt) error {
-			if ln != laneUpkeep { // under overload a member still serves renewals, but not a greeting
-				if _, err := a.greet(a.began.Add(-greetingAge)); err != nil {
-					return err
-				}
-			}
-			return operation(a)
-		})
-		if !a.keepsLink {
-			c.release(l)
-		}
-		if err == nil {
+		a := &attempt{client: c, turn: t, link: l, unlimited: running}
+		if err = a.try(ln, min(patience, maxPatience), operation); err == nil {
 			return nil
 		}
+		if ln != laneUpkeep && c.open.Err() != nil {
+			break
+		}
 		final, moveOn := c.judge(t.member, err, failures)
-		if final && c.open.Err() == nil {
+		if final {
 			return err
 		}
-		// A short deadline must also leave a silent member, but the end of a wait is no failure.
-		if moveOn && (ctx.Err() == nil || ln != laneWaits && errors.Is(ctx.Err(), context.DeadlineExceeded)) {
-			c.leave(t)
+		if moveOn && !hasEnded(running) {
+			c.leave(t, err)
 		}
 		last = t.endpoint + ": " + statusOf(err).Message()
 		if statusOf(err).Code() == codes.DeadlineExceeded {
 			patience = min(2*patience, maxPatience)
-		} else if ln == laneWaits { // a long wait must not accumulate patience
+		} else if ln.waits() { // a long wait must not accumulate patience
 			patience = defaultPatience
 		}
-		sleep(ctx, pause/2+rand.N(pause/2))
+		sleep(running, pause/2+rand.N(pause/2))
+	}
+	if ctx.Err() == nil {
+		return ErrClosed
 	}
 	return fmt.Errorf("kvd: %w; last error: %s", ctx.Err(), last)
+}
+
+// try greets the member if necessary, runs the operation and releases the connection.
+func (a *attempt) try(ln lane, patience time.Duration, operation func(*attempt) error) error {
+	c := a.client
+	defer c.release(a.link)
+	err := a.run(patience, func(a *attempt) error {
+		if ln != laneUpkeep && ln != laneRenewals { // under overload a member serves these, but no greeting
+			if _, err := a.greet(a.began.Add(-greetingAge)); err != nil {
+				return err
+			}
+			c.confirm(a.turn)
+		}
+		return operation(a)
+	})
+	if err == nil {
+		c.confirm(a.turn)
+	} else if !ln.waits() && statusOf(err).Code() == codes.DeadlineExceeded && hasEnded(a.unlimited) {
+		c.suspect(a.turn, a.link)
+	}
+	return err
+}
+
+// hasEnded is also true just before the timer of ctx fires, when gRPC already reports the deadline.
+func hasEnded(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
+}
+
+// either returns a child of ctx that also ends with other, and with its cause.
+func either(ctx, other context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(other, func() { cancel(context.Cause(other)) })
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
 }
 
 // gate limits the concurrent calls of one kind. Thousands of locks would otherwise delay the renewals,

@@ -3,10 +3,8 @@ package kvd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
-	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,7 +25,7 @@ const (
 // concurrent use, but goroutines that share a session do not exclude each other.
 type Session struct {
 	client  *Client
-	lock    string // the quoted name of its only lock; empty if it came from NewSession
+	lock    string // the quoted name of its only lock or key; empty if it came from NewSession
 	cluster uint64 // that granted the lease
 	owner   string
 	lease   int64
@@ -38,6 +36,9 @@ type Session struct {
 	cancel   context.CancelCauseFunc
 	calls    context.Context // of the Acquire calls
 	endCalls context.CancelFunc
+
+	mu    sync.Mutex
+	stale map[string][]string // the holds to sweep, by the name of the lock
 
 	close    sync.Once
 	closeErr error
@@ -92,8 +93,8 @@ func (s *Session) patience() time.Duration { return s.ttl / 6 }
 
 // remove repeats a call that removes something, and returns absent if it was not there.
 func (s *Session) remove(absent error, call func(*attempt) (existed bool, err error)) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.held), s.ttl)
-	defer cancel()
+	ctx, done := s.client.cleanup(context.WithoutCancel(s.held), s.ttl)
+	defer done()
 	existed, attempts := false, 0
 	err := s.client.queue(ctx, s.client.releases, s.patience(), func(a *attempt) (err error) {
 		attempts++
@@ -120,10 +121,10 @@ func (s *Session) revoke(a *attempt) (existed bool, err error) {
 // the queue.
 func (s *Session) abandon() {
 	s.cancel(nil)
+	ctx, done := s.client.cleanup(s.calls, s.ttl)
 	go func() {
+		defer done()
 		defer s.endCalls()
-		ctx, cancel := context.WithTimeout(s.calls, s.ttl)
-		defer cancel()
 		_ = s.client.queue(ctx, s.client.releases, cleanupLimit/2, func(a *attempt) error {
 			_, err := s.revoke(a)
 			return err
@@ -148,39 +149,6 @@ func (c *Client) newSession(ctx context.Context, lock string, o lockOptions) (*S
 		ttl: time.Duration(res.TTL) * time.Second}
 	s.held, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	s.calls, s.endCalls = context.WithCancel(context.WithoutCancel(ctx))
-	go func() { s.cancel(s.lost(s.keepAlive(sent).Error())) }()
+	go s.keepAlive(sent)
 	return s, nil
-}
-
-// keepAlive renews the lease, which lasts for its TTL from when the last acknowledged request was
-// sent. It returns the reason for stopping.
-func (s *Session) keepAlive(sent time.Time) error {
-	renewals := s.client.renewals[bits.Len64(uint64(s.ttl/time.Second))%len(s.client.renewals)]
-	for {
-		select {
-		case <-time.After(time.Until(sent.Add(s.ttl / 3))):
-		case <-s.client.open.Done():
-			return errors.New("the client was closed")
-		case <-s.held.Done():
-			return s.held.Err()
-		}
-		var res pb.LeaseKeepAliveResponse
-		ctx, cancel := context.WithDeadline(s.held, sent.Add(s.ttl-min(s.ttl/5, maxMargin)))
-		err := s.client.queue(ctx, renewals, s.patience(), func(a *attempt) error {
-			// A stream with one request and one response is a unary call on the wire.
-			sent = a.began
-			return a.invoke(a.ctx, "/etcdserverpb.Lease/LeaseKeepAlive",
-				&pb.LeaseKeepAliveRequest{ID: s.lease}, &res)
-		})
-		cancel()
-		if err != nil {
-			return errors.New("its lease could not be renewed: " + statusOf(err).Message())
-		}
-		if res.TTL <= 0 {
-			return errors.New("its lease has expired or was revoked")
-		}
-		if s.lock == "" && clusterOf(&res) != s.cluster { // the backup may have holds that were released
-			return errors.New("the cluster was restored")
-		}
-	}
 }

@@ -63,7 +63,11 @@ func (c *Client) write(ctx context.Context, method, fence string, req, res any, 
 		case k == kindInterrupted && reached.Addr != nil:
 			inDoubt = true
 			if id == "" {
-				c.leave(a.turn)
+				if !hasEnded(a.unlimited) {
+					c.leave(a.turn, err)
+				} else {
+					c.suspect(a.turn, a.link)
+				}
 				return failure{kindRejected, "not retried, because the cluster does not support request IDs: " +
 					statusOf(err).Message()}
 			}

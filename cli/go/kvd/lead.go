@@ -1,0 +1,43 @@
+package kvd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// Lead campaigns, and calls work while this candidate leads. It accepts the option TTL. The context of
+// work ends with the leadership and with ctx. After a loss, Lead waits until work has returned, drops
+// its result and campaigns again. If work returns while still leading, Lead resigns and returns that
+// result. An outage does not end it, but a rejection, closing the client and the end of ctx do.
+func (e *Election) Lead(ctx context.Context, value string, work func(context.Context, *Leadership) error, opts ...LockOption) error {
+	if _, err := parseOptions("Lead", opts, optionTTL); err != nil {
+		return err
+	}
+	for {
+		leadership, err := e.Campaign(ctx, value, opts...)
+		lost := errors.Is(err, ErrLockLost)
+		if err == nil {
+			lost, err = leadership.run(ctx, func(ctx context.Context) error { return work(ctx, leadership) })
+		}
+		switch {
+		case !lost:
+			return err
+		case e.client.open.Err() != nil:
+			return ErrClosed
+		case !sleep(ctx, watchPause):
+			return fmt.Errorf("kvd: %w", ctx.Err())
+		}
+	}
+}
+
+// run calls work and then unlocks, also after a panic. If that fails, the lease expires.
+func (l *Lock) run(ctx context.Context, work func(context.Context) error) (lost bool, err error) {
+	ctx, cancel := either(ctx, l.held)
+	defer cancel()
+	defer func() {
+		lost = errors.Is(context.Cause(l.held), ErrLockLost)
+		_ = l.Unlock()
+	}()
+	return false, work(ctx)
+}

@@ -1,0 +1,86 @@
+package kvd
+
+// clientv3 keeps the auth token, and logs in when a call is rejected and before each stream. This
+// file sends those logins to the member in use, and finds out when a signed token expires.
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+const (
+	loginShare = 250 * time.Millisecond
+	maxLogin   = 10 * time.Second // also within a call without a timeout, because others wait for it
+)
+
+// logins lets concurrent calls to a member share one login, because each costs a password hash.
+type logins struct {
+	slot   chan struct{} // guards the other fields
+	latest *clientv3.AuthenticateResponse
+	at     time.Time
+}
+
+func newLogins() *logins { return &logins{slot: make(chan struct{}, 1)} }
+
+type memberAuth struct {
+	clientv3.Auth
+	*logins
+	client *Client
+}
+
+func (a *memberAuth) Authenticate(ctx context.Context, _, _ string) (*clientv3.AuthenticateResponse, error) {
+	select {
+	case a.slot <- struct{}{}:
+		defer func() { <-a.slot }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	c := a.client
+	if time.Since(a.at) > loginShare {
+		ctx, cancel := context.WithTimeout(ctx, maxLogin)
+		defer cancel()
+		res, err := a.Auth.Authenticate(ctx, c.etcd.Username, c.etcd.Password)
+		if err != nil {
+			return nil, err
+		}
+		a.latest, a.at = res, time.Now()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.upkeep.loginDue = halfLife(a.latest.Token, a.at)
+	return a.latest, nil
+}
+
+// halfLife returns when to replace a token. A simple token does not expire while it is in use.
+func halfLife(token string, issued time.Time) time.Time {
+	var claims struct{ Exp, Iat int64 }
+	if parts := strings.Split(token, "."); len(parts) == 3 {
+		if payload, err := base64.RawURLEncoding.DecodeString(parts[1]); err == nil {
+			_ = json.Unmarshal(payload, &claims) // an unknown format has no expiry
+		}
+	}
+	life := time.Unix(claims.Exp, 0).Sub(issued)
+	if claims.Iat != 0 { // then the clocks need not agree
+		life = time.Unix(claims.Exp, 0).Sub(time.Unix(claims.Iat, 0))
+	}
+	if life <= 0 {
+		return issued.Add(anyPatience)
+	}
+	return issued.Add(life / 2)
+}
+
+// login opens a stream, which is the only way to make clientv3 replace a token that is still valid.
+// The stream ends with the attempt.
+func (a *attempt) login() error {
+	if err := a.link.ready(a.ctx); err != nil {
+		return err
+	}
+	_, err := pb.NewLeaseClient(a.link.conn).LeaseKeepAlive(a.ctx)
+	return err
+}

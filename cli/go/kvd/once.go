@@ -1,0 +1,70 @@
+package kvd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// OncePer calls job under the lock with this name, unless a client has started it in the current period
+// or holds the lock. Periods are counted from the Unix epoch by this host's clock, and recorded in the
+// key name + ".period" before the job starts, as by "kvctl lock --once-per". A job that fails is not
+// repeated in its period. It accepts the options TTL and Owner.
+//
+// The context of job ends with the lock and with ctx. If the job ran, err is its result, or else an
+// ErrLockLost if the lock was lost meanwhile.
+func (c *Client) OncePer(ctx context.Context, name string, period time.Duration, job func(context.Context, *Lock) error, opts ...LockOption) (ran bool, err error) {
+	if period < time.Second || period%time.Second != 0 {
+		return false, fmt.Errorf("kvd: the period must be a whole number of seconds and at least 1s, not %v", period)
+	}
+	if _, err := parseOptions("OncePer", opts, optionTTL|optionOwner); err != nil {
+		return false, err
+	}
+	seconds := int64(period / time.Second)
+	key, start := name+".period", time.Now().Unix()/seconds*seconds
+	if due, err := isDue(ctx, clientv3.NewKVFromKVClient(newKV(c, nil), c.etcd), key, start, seconds); !due {
+		return false, err
+	}
+	lock, err := c.TryLock(ctx, name, opts...)
+	if errors.Is(err, ErrLockBusy) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	_, err = lock.run(ctx, func(ctx context.Context) error {
+		keys := lock.fenced()
+		if due, err := isDue(ctx, keys, key, start, seconds); !due {
+			return err
+		}
+		if _, err := keys.Put(ctx, key, strconv.FormatInt(start, 10)); err != nil {
+			return err
+		}
+		ran = true
+		return job(ctx, lock)
+	})
+	if lost := lock.Unlock(); errors.Is(lost, ErrLockLost) && (ran && err == nil || errors.Is(err, context.Canceled)) {
+		err = lost
+	}
+	return ran, err
+}
+
+// isDue reports whether the record is older than the period that begins at start.
+func isDue(ctx context.Context, keys clientv3.KV, key string, start, seconds int64) (bool, error) {
+	res, err := keys.Get(ctx, key)
+	if err != nil || len(res.Kvs) == 0 {
+		return err == nil, err
+	}
+	recorded, err := strconv.ParseUint(string(res.Kvs[0].Value), 10, 63)
+	if err != nil {
+		return false, fmt.Errorf("kvd: the key %q does not contain a Unix time in seconds; delete it or use another name", key)
+	}
+	if int64(recorded) > start+seconds {
+		return false, fmt.Errorf("kvd: the key %q records the time %d, more than one period after %d; correct the clocks, "+
+			"and delete the key if it is wrong", key, recorded, start)
+	}
+	return int64(recorded) < start, nil
+}
