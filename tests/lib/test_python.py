@@ -4,7 +4,6 @@
 import concurrent.futures
 import glob
 import os
-import random
 import re
 import shutil
 import subprocess
@@ -25,6 +24,7 @@ from cluster import eventually
 from python_api import Asyncio, Blocking, Disruptions
 import kvd
 from kvd._members import Members, parse
+from kvd._tasks import now
 from kvd._wire import Message, encode
 
 
@@ -146,20 +146,22 @@ class PythonCertificates(unittest.TestCase):
 
 
 class PythonEndpoints(unittest.TestCase):
-    def test_a_failover_tries_every_discovered_member_before_any_twice(self):
-        """A lease survives only two timeouts, so a silent member must not cost more than one."""
-        choice, gone = random.Random(1), parse("gone:2379", False)
-        members = Members([gone])
-        for _ in range(1000):
-            listed = [(2, encode((1, id), (4, "http://m%d:2379" % id)))
-                      for id in choice.sample(range(1, 7), choice.randint(3, 5))]
-            members.learn(members.current, Message(encode(*listed)))
-            tried = [members.current]
-            for _ in range(choice.randrange(2 * len(listed) - 1)):
-                members.advance()
-                self.assertTrue(members.current is gone or members.current not in tried,
-                                [member.address for member in [*tried, members.current]])
-                tried.append(members.current)
+    def test_current_members_precede_failed_and_removed_ones(self):
+        def listed(answering, *ids):
+            return Message(encode((1, encode((2, answering))), *(
+                (2, encode((1, id), (4, "http://m%d:2379" % id))) for id in ids)))
+
+        def ranked():
+            return " ".join(member.host for member in members.ranked())
+
+        one, two = parse("m1:2379", False), parse("m2:2379", False)
+        members = Members([one, two])
+        members.learn(one, listed(1, 1, 2, 3))
+        self.assertEqual(ranked(), "m1 m2 m3")
+        two.failed = now()
+        self.assertEqual(ranked(), "m1 m3 m2")
+        members.learn(members.ranked()[1], listed(3, 2, 3, 4))
+        self.assertEqual(ranked(), "m3 m4 m2 m1")
 
 
 class PythonFaults(package_faults.Faults, unittest.TestCase):
@@ -173,7 +175,7 @@ class PythonErrors(package_errors.Errors, unittest.TestCase):
 
 # The tests mostly wait for timeouts, so each of these groups runs in a process of its own.
 GROUPS = ([Python], [PythonFaults], [Disruptions, PythonCertificates],
-          [Blocking, Asyncio, PythonErrors])
+          [Blocking, Asyncio, PythonErrors, PythonEndpoints])
 
 
 def run_groups():

@@ -6,7 +6,7 @@
 """
 
 from . import aio
-from ._client import Client, Leadership, Lease, Lock, Observer, Session, View, Watch
+from ._client import Client, Leadership, Lease, Lock, Observer, Registration, Session, View, Watch
 from ._errors import (Compacted, Deadlock, Error, LeaseLost, LockBusy, LockLost, Rejected,
                       ReplyLost, Restored, Unavailable, UnknownOutcome)
 from ._feeds import Leader
@@ -16,6 +16,6 @@ from ._watch import Event
 __all__ = [
     "Client", "Compacted", "Compare", "Deadlock", "Delete", "Error", "Event", "Get", "KeyValue",
     "Leader", "Leadership", "Lease", "LeaseLost", "Lock", "LockBusy", "LockLost", "Observer", "Put",
-    "Rejected", "ReplyLost", "Restored", "Result", "Session", "TxnResult", "Unavailable",
-    "UnknownOutcome", "View", "Watch", "aio",
+    "Registration", "Rejected", "ReplyLost", "Restored", "Result", "Session", "TxnResult",
+    "Unavailable", "UnknownOutcome", "View", "Watch", "aio",
 ]

@@ -1,7 +1,7 @@
 """A gRPC channel as the event loop sees it. This is all that the two clients do differently.
 
-The asyncio client uses grpc.aio. The blocking client does not, although it runs an event loop of
-its own: grpc.aio logs errors when two loops of a process use it, and hangs after a fork.
+The asyncio client uses grpc.aio. The blocking client and the renewal thread do not, although they
+run event loops: grpc.aio logs errors when two loops of a process use it, and hangs after a fork.
 """
 
 import abc
@@ -64,6 +64,13 @@ class Channel(abc.ABC):
                            timeout=timeout, metadata=tuple(metadata))
         future.add_done_callback(lambda _: future.cancelled() and call.cancel())
         return future
+
+    def call_now(self, method: str, request: bytes, timeout: float, metadata: Metadata) -> bytes:
+        """Blocks, and needs neither the loop nor a thread. Not for grpc.aio."""
+        try:
+            return bytes(self._channel.unary_unary(method)(request, timeout, tuple(metadata)))
+        except (grpc.RpcError, ValueError) as error:  # ValueError: the channel was closed
+            raise _failure(error) from None
 
     @abc.abstractmethod
     def _start(self, stub: Any, future: "asyncio.Future[bytes]", request: bytes,

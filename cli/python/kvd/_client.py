@@ -1,16 +1,22 @@
 """The blocking client. Each class waits for the methods of its counterpart in kvd.aio."""
 
+import contextlib
 import functools
+import inspect
 import os
 import threading
-from typing import (Any, Awaitable, Callable, Concatenate, Generic, Iterator, Optional, ParamSpec,
-                    Sequence, TypeVar)
+from typing import (Any, Awaitable, Callable, Concatenate, Coroutine, Generic, Iterator, Optional,
+                    ParamSpec, Sequence, TypeVar)
 
 from . import _feeds, _fork, _keys, _lock, aio
 from ._channel import ThreadChannel
+from ._errors import Error
+from ._exit import last_call
 from ._feeds import Leader
 from ._keys import KeyValue, Pages
-from ._runner import Callbacks, give_up, run
+from ._log import Callbacks
+from ._recipes import ends_loop, period_start
+from ._runner import give_up, is_exiting, run
 from ._tls import Path
 from ._watch import Event
 
@@ -29,7 +35,16 @@ class _Blocking:
 
     def __exit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
         if self._core._cluster.pid in (None, os.getpid()):  # a child gives up nothing
-            give_up(functools.partial(self._core.__aexit__, kind, error, trace))
+            self._give_up(functools.partial(self._core.__aexit__, kind, error, trace))
+
+    def _give_up(self, start: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Also works in a finalizer and at exit."""
+        _fork.check(self._core._cluster.pid)
+        if not is_exiting():
+            give_up(start)
+        elif call := getattr(self._core, "_last_call", lambda: None)():
+            self._core._given_up = True
+            last_call(self._core._cluster, *call)
 
     def _run(self, start: Callable[[], Awaitable[T]]) -> T:
         _fork.check(self._core._cluster.pid)
@@ -41,6 +56,14 @@ def _blocking(method: Callable[Concatenate[Any, P], Awaitable[T]]
     @functools.wraps(method)
     def wrapper(self: _Blocking, /, *values: P.args, **options: P.kwargs) -> T:
         return self._run(lambda: method(self._core, *values, **options))
+
+    return wrapper
+
+
+def _ending(method: Callable[[Any], Coroutine[Any, Any, None]]) -> Callable[[Any], None]:
+    @functools.wraps(method)
+    def wrapper(self: _Blocking) -> None:
+        self._give_up(lambda: method(self._core))
 
     return wrapper
 
@@ -80,22 +103,32 @@ class Keys(_Blocking):
             yield from self._run(pages.next)
 
 
+class _Lost(threading.Event):
+    """Its is_set() is accurate even if no other thread could run, as after a pause."""
+
+    def __init__(self, core: Any) -> None:
+        super().__init__()
+        self._core = core
+
+    def is_set(self) -> bool:
+        return super().is_set() or bool(self._core._why_lost())
+
+    def wait(self, timeout: Optional[float] = None) -> bool:
+        return self.is_set() or super().wait(timeout) or self.is_set()
+
+
 class _Losable(_Blocking):
     lost: threading.Event
     """Set when it can no longer be relied on, also after giving it up. Stop the work."""
 
     def __init__(self, core: Any, callbacks: Callbacks) -> None:
         super().__init__(core, callbacks)
-        self.lost = threading.Event()
-        core._listen(self.lost.set)
+        self.lost = _Lost(core)
+        core._signal(self.lost, getattr(core, "_lease", core)._tenure)
 
     def check(self) -> None:
         """Raises LockLost, or for a lease LeaseLost, if it can no longer be relied on."""
-        try:
-            self._core.check()
-        except Exception:
-            self.lost.set()
-            raise
+        self._core.check()
 
 
 class _Hold(Keys, _Losable):
@@ -110,14 +143,14 @@ class _Hold(Keys, _Losable):
 class Lock(_Hold):
     __doc__ = aio.Lock.__doc__
 
-    release = _blocking(aio.Lock.release)
+    release = _ending(aio.Lock.release)
 
 
 class Leadership(_Hold):
     __doc__ = aio.Leadership.__doc__
 
     proclaim = _blocking(aio.Leadership.proclaim)
-    resign = _blocking(aio.Leadership.resign)
+    resign = _ending(aio.Leadership.resign)
 
 
 class Lease(_Losable):
@@ -127,14 +160,30 @@ class Lease(_Losable):
         super().__init__(core, callbacks)
         self.id, self.ttl = core.id, core.ttl
 
-    revoke = _blocking(aio.Lease.revoke)
+    revoke = _ending(aio.Lease.revoke)
 
 
 class Session(Lease):
     __doc__ = aio.Session.__doc__
 
     lock = _opening(aio.Session.lock, Lock)
-    close = _blocking(aio.Session.close)
+    close = _ending(aio.Session.close)
+
+
+class Registration(_Blocking):
+    __doc__ = aio.Registration.__doc__
+
+    def __init__(self, core: aio.Registration, callbacks: Callbacks) -> None:
+        super().__init__(core, callbacks)
+        self.key = core.key
+
+    @property
+    def registered(self) -> bool:
+        """Whether the key is known to exist on a lease of this registration."""
+        return bool(self._core.registered)
+
+    update = _blocking(aio.Registration.update)
+    close = _ending(aio.Registration.close)
 
 
 class _Feed(_Blocking, Generic[T]):
@@ -155,7 +204,7 @@ class _Feed(_Blocking, Generic[T]):
 
     def close(self) -> None:
         """Ends the iteration, also for a thread that is waiting."""
-        self._run(self._core.close)
+        self._give_up(self._core.close)
 
     @property
     def connected(self) -> bool:
@@ -190,6 +239,11 @@ class View(_Feed[dict[bytes, bytes]]):
         return self._core.revision
 
 
+def _check_blocking(function: object) -> None:
+    if not callable(function) or inspect.iscoroutinefunction(function):
+        raise TypeError("expected an ordinary function; coroutine functions need kvd.aio")
+
+
 class _Core(aio.Client):
     _transport = ThreadChannel
 
@@ -212,13 +266,54 @@ class Client(Keys):
                          Callbacks())
 
     def close(self) -> None:
-        """Ends all calls. Locks and leases that were not given up are lost, and then expire."""
+        """Ends all calls. Waiters and candidates leave their queues, and registered keys are
+        deleted. Locks and leases that were not given up are lost, and then expire."""
         self.__exit__(None, None, None)
+
+    def lead(self, name: str | bytes, value: str | bytes, function: Callable[[Leadership], T],
+             ttl: int = 30) -> T:
+        """Calls function(leadership) whenever this candidate leads. The function must return
+        soon after leadership.lost is set; the loop then campaigns again. If the function ends
+        while leading, this resigns and returns its result or raises its exception. An outage does
+        not end the loop; Rejected and closing the client do."""
+        _check_blocking(function)
+        while True:
+            leadership = self._next_term(name, value, ttl)
+            try:
+                result = function(leadership)
+                if ends_loop(leadership._core, None):
+                    return result
+            except Exception as error:
+                if ends_loop(leadership._core, error):
+                    raise
+            finally:
+                with contextlib.suppress(Error):  # it expires
+                    leadership.resign()
+
+    def once_per(self, name: str | bytes, seconds: int, function: Callable[[Lock], object],
+                 ttl: int = 30) -> bool:
+        """Calls function(lock) under the lock, unless a client has started it in this period or
+        holds the lock. Returns whether it was called. Periods are multiples of seconds in Unix
+        time, and the key NAME.period records the last one, as for kvctl lock --once-per."""
+        async def claim() -> Optional[Lock]:
+            core = await self._core._claim_period(name, start, seconds, ttl)
+            return core and Lock(core, self._callbacks)
+
+        _check_blocking(function)
+        start = period_start(seconds)
+        lock = self._run(claim)
+        if lock is None:
+            return False
+        with lock:
+            function(lock)
+        return True
 
     lock = _opening(aio.Client.lock, Lock)
     lease = _opening(aio.Client.lease, Lease)
     session = _opening(aio.Client.session, Session)
     campaign = _opening(aio.Client.campaign, Leadership)
+    _next_term = _opening(aio.Client._next_term, Leadership)
+    register = _opening(aio.Client.register, Registration)
     leader = _blocking(aio.Client.leader)
     observe = _opening(aio.Client.observe, Observer)
     view = _opening(aio.Client.view, View)

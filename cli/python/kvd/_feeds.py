@@ -7,20 +7,22 @@ import threading
 from dataclasses import dataclass
 from typing import Generic, Optional, TypeVar
 
-from . import _fork
+from . import _fork, _log
 from ._cluster import CLOSED, Cluster
-from ._errors import Compacted, Error, Unavailable
+from ._errors import Compacted, Error, Rejected, Unavailable
 from ._keys import KeyValue, key_range, read_prefix
 from ._tasks import now, until
-from ._watch import Cursor, Event, Watcher
-from ._wire import Message, as_bytes, encode
+from ._watch import Cursor, Event, Watcher, as_event
+from ._wire import Message, as_bytes, decode_each, encode
 
 T = TypeVar("T")
 Self = TypeVar("Self", bound="Feed[object]")
 Item = TypeVar("Item", covariant=True)
 
 _RELOAD_SECONDS = 0.1
+_REJECTED_SECONDS = 1.0
 _NAME_MAX = 4096
+INSPECT = "/kvd.v1.Lock/Inspect"
 
 
 class Feed(abc.ABC, Generic[Item]):
@@ -87,7 +89,7 @@ class Watch(Feed[Event]):
     async def _next(self, deadline: float) -> Event:
         if not await self._cursor.wait(deadline):
             raise TimeoutError("no event arrived in time")
-        return self._cursor.events.popleft()
+        return as_event(Message(self._cursor.events.popleft()))
 
     def _end(self) -> None:
         self._cursor.events.clear()
@@ -95,7 +97,8 @@ class Watch(Feed[Event]):
 
 
 class _Follower(Feed[T]):
-    """A state that is loaded, updated from events, and loaded again if events are missing."""
+    """A state that is loaded, updated from events, and loaded again if events are missing.
+    It outlasts a rejection, because a permission may be missing only for a moment."""
 
     def __init__(self, watcher: Watcher) -> None:
         super().__init__(watcher)
@@ -115,11 +118,12 @@ class _Follower(Feed[T]):
         self._task.add_done_callback(lambda _: self._fail(Unavailable(CLOSED)))
 
     async def _follow(self, cursor: Cursor) -> None:
-        stale = False
+        stale = rejected = False
         while True:
             try:
                 if stale:
                     cursor = self._cursor = await self._load()
+                    rejected = False
                 while await cursor.wait():
                     events = list(cursor.events)
                     cursor.events.clear()
@@ -128,6 +132,12 @@ class _Follower(Feed[T]):
                 cursor.end()
                 stale = True
                 await asyncio.sleep(_RELOAD_SECONDS)
+            except Rejected as error:
+                if not rejected:
+                    _log.warning(f"a view or observer is out of date; retrying: {error}")
+                cursor.end()
+                stale = rejected = True
+                await asyncio.sleep(_REJECTED_SECONDS)
             except Error as error:
                 return self._fail(error)
 
@@ -164,7 +174,7 @@ class _Follower(Feed[T]):
         ...
 
     @abc.abstractmethod
-    async def _apply(self, events: list[Event]) -> None:
+    async def _apply(self, events: list[bytes]) -> None:
         ...
 
     @abc.abstractmethod
@@ -212,7 +222,8 @@ class View(_Follower[dict[bytes, bytes]]):
         return Cursor(self._watcher, key_range(self._prefix, True), pages.cluster_id,
                       pages.revision)
 
-    async def _apply(self, events: list[Event]) -> None:
+    async def _apply(self, encoded: list[bytes]) -> None:
+        events = await decode_each(encoded, as_event)
         with self._mutex:
             for event in events:
                 if event.type == "put":
@@ -242,11 +253,11 @@ def election_name(name: str | bytes) -> bytes:
 async def read_leader(cluster: Cluster, name: bytes,
                       timeout: Optional[float] = None) -> tuple[Optional[Leader], Message]:
     """Also returns the response, for its header."""
-    response = await cluster.call("/kvd.v1.Lock/Inspect", encode((1, name)), timeout)
-    queue = response.messages(2)
-    if not queue or not queue[0].integer(3):
+    response = await cluster.call(INSPECT, encode((1, name)), timeout)
+    head = Message(next(iter(response.binaries(2)), b""))
+    if not head.integer(3):
         return None, response
-    return Leader(queue[0].binary(1), queue[0].binary(12), queue[0].integer(2)), response
+    return Leader(head.binary(1), head.binary(12), head.integer(2)), response
 
 
 class Observer(_Follower[Optional[Leader]]):
@@ -257,25 +268,21 @@ class Observer(_Follower[Optional[Leader]]):
         super().__init__(watcher)
         self._name = name
         self._leader: Optional[Leader] = None
-        self._revision = 0
 
     def _state(self) -> Optional[Leader]:
         return self._leader
 
     async def _read(self) -> Message:
         leader, response = await read_leader(self._cluster, self._name)
-        if response.revision() >= self._revision:  # a candidate reads beside the task
-            self._revision = response.revision()
-            if leader != self._leader:
-                self._leader = leader
-                self._notify()
+        if leader != self._leader:
+            self._leader = leader
+            self._notify()
         return response
 
     async def _load(self) -> Cursor:
-        self._revision = 0  # a rollback lowers it
         response = await self._read()
         return Cursor(self._watcher, key_range(self._name + b"/", True), response.cluster_id(),
                       response.revision())
 
-    async def _apply(self, events: list[Event]) -> None:
+    async def _apply(self, events: list[bytes]) -> None:
         await self._read()

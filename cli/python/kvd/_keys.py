@@ -3,11 +3,12 @@
 from dataclasses import dataclass
 from typing import AsyncIterator, Literal, Optional, Sequence
 
-from ._cluster import Attempt, Cluster
+from ._attempt import Attempt
+from ._cluster import Cluster
 from ._errors import Compacted, Restored, Unavailable
 from ._failure import Failure
 from ._tasks import now
-from ._wire import Message, as_bytes, encode
+from ._wire import Message, as_bytes, decode, decode_each, encode
 from ._write import write
 
 _KV = "/etcdserverpb.KV/"
@@ -80,7 +81,8 @@ class Pages:
             self.cluster_id, self.revision = response.cluster_id(), response.revision()
         if response.cluster_id() != self.cluster_id:
             raise Restored("the cluster was restored during the read")
-        kvs, self.more = kvs_of(response), bool(response.integer(3))
+        kvs = await decode_each(response.binaries(2), key_value)
+        self.more = bool(response.integer(3))
         if kvs:
             self._start = kvs[-1].key + b"\0"
             size = sum(len(kv.key) + len(kv.value) for kv in kvs)
@@ -215,9 +217,11 @@ class Keys:
                   timeout: Optional[float] = None) -> TxnResult:
         """Atomically runs success if all comparisons are true, and failure otherwise."""
         response = await self._write(TXN, txn_request(compare, success, failure), timeout)
-        return TxnResult(bool(response.integer(2)), response.revision(), [
-            Result(kvs_of(result.message(1)), result.message(3).integer(2))
-            for result in response.messages(3)])
+        results = []
+        for result in response.messages(3):
+            kvs = await decode_each((await decode(result.binary(1))).binaries(2), key_value)
+            results.append(Result(kvs, result.message(3).integer(2)))
+        return TxnResult(bool(response.integer(2)), response.revision(), results)
 
     async def _write(self, method: str, request: bytes, timeout: Optional[float]) -> Message:
         return await write(self._cluster, method, request, [], self._cluster.deadline(timeout))

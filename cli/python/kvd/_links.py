@@ -5,15 +5,16 @@ separate connections. A connection is closed only when it has no users, because 
 its calls, and a member may release the hold of a canceled Acquire.
 """
 
+import asyncio
 import enum
-import math
 import os
 import urllib.parse
-from typing import Any, Callable, Coroutine, Optional, Sequence
+from typing import Any, Callable, Coroutine, Optional
 
 import grpc
 
 from ._channel import Channel, Options
+from ._failure import Code, Failure, Kind
 from ._members import Member
 from ._tls import Tls
 
@@ -31,7 +32,7 @@ _CHANNEL_OPTIONS: Options = [
 class Lane(enum.Enum):
     CALLS = enum.auto()  # the application's reads and writes
     UPKEEP = enum.auto()  # releases and checks of held locks
-    RENEWALS = enum.auto()  # one stream, on the connection of UPKEEP
+    RENEWALS = enum.auto()  # one stream, which belongs to the renewal thread
     WAITS = enum.auto()  # calls without a timeout, on as many connections as they need
 
 
@@ -45,11 +46,21 @@ class Link:
             target = "unix://" + urllib.parse.quote(os.fsencode(member.path))
             options = [*options, ("grpc.default_authority", member.host if member.secure else
                                   "localhost")]
-        self.channel = transport(
+        self._channel: Optional[Channel] = transport(
             target, grpc.ssl_channel_credentials(*self._files) if member.secure else None, options)
         self.users = 1 if lane is Lane.WAITS else 0  # the first is the probe
         self.retired = False  # it gets no new users
-        self.probed = -math.inf  # when a probe last succeeded
+        self.superseded: list[asyncio.Future[bytes]] = []  # calls that were repeated on this one
+
+    def channel(self) -> Channel:
+        if self._channel is None:
+            raise Failure(Code.CANCELLED, "the connection is closed", Kind.ELSEWHERE)
+        return self._channel
+
+    async def close(self) -> None:
+        channel, self._channel = self._channel, None
+        if channel:
+            await channel.close()
 
     def is_outdated(self) -> bool:
         """gRPC reconnects with the certificate that the channel was created with."""
@@ -63,10 +74,10 @@ class Links:
         self._transport = transport
         self._spawn = spawn
         self._open: list[Link] = []
+        self.closed = False
 
     def use(self, member: Member, lane: Lane) -> tuple[Link, bool]:
         """Returns a connection to release later, and whether it is new."""
-        lane = Lane.UPKEEP if lane is Lane.RENEWALS else lane
         link = next((link for link in self._open
                      if link.member is member and link.lane is lane and not link.retired
                      and (lane is not Lane.WAITS or link.users < _WAITS_MAX)), None)
@@ -77,11 +88,21 @@ class Links:
         link.users += 1
         return link, new
 
+    def open(self, member: Member, lane: Lane) -> Link:
+        """Returns a new connection to release later. It gets no other users before move_to()."""
+        link = Link(member, lane, self._tls, self._transport)
+        link.users, link.retired = link.users + 1, True
+        self._open.append(link)
+        return link
+
+    def for_short_calls(self) -> list[Link]:
+        return [link for link in self._open if link.lane is not Lane.WAITS and not link.retired]
+
     def release(self, link: Link) -> None:
         link.users -= 1
         if not link.users and link.retired and link in self._open:
             self._open.remove(link)
-            self._spawn(link.channel.close())
+            self._spawn(link.close())
 
     def retire(self, link: Link, users_max: Optional[int] = None) -> bool:
         """For a user of the connection. Returns whether this call retired it."""
@@ -90,12 +111,17 @@ class Links:
         link.retired = True
         return True
 
-    def keep_only(self, members: Sequence[Member]) -> None:
-        for link in [link for link in self._open if link.member not in members]:
-            link.users += 1
-            link.retired = True
-            self.release(link)
+    def move_to(self, new: Link) -> None:
+        """Retires all other connections, which may be dead, except those to the same member that
+        are being probed."""
+        new.retired = False
+        for link in list(self._open):
+            if link is not new and (link.member is not new.member or link.lane is not Lane.WAITS):
+                link.users += 1
+                link.retired = True
+                self.release(link)
 
     async def close(self) -> None:
+        self.closed = True
         while self._open:
-            await self._open.pop().channel.close()
+            await self._open.pop().close()

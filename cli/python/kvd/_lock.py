@@ -12,18 +12,21 @@ import math
 import os
 import socket
 import urllib.parse
-from typing import Any, AsyncIterator, Awaitable, Callable, Optional, TypeVar
+from typing import Any, Awaitable, Callable, Optional, TypeVar
 
-from ._cluster import Attempt, Cluster, not_responding, outcome
-from ._errors import (Compacted, Deadlock, Error, LockBusy, LockLost, Rejected, Unavailable,
-                      UnknownOutcome)
+from . import _fork
+from ._attempt import Attempt, not_responding
+from ._channel import Metadata
+from ._cluster import CLEANUP_SECONDS, outcome
+from ._errors import Deadlock, Error, LockBusy, LockLost, Rejected, Unavailable, UnknownOutcome
 from ._failure import Code, Failure, Kind
-from ._feeds import Observer
-from ._keys import RANGE, TXN, Compare, Delete, Keys, Put, key_range, kvs_of, txn_request
-from ._lease import CLEANUP_SECONDS, Lease, Losable, Renewer
+from ._feeds import INSPECT
+from ._keys import TXN, Compare, Delete, Keys, Put, key_range, txn_request
+from ._lease import Lease, Losable
 from ._links import Lane, Link
-from ._tasks import Gate, first, later, now, opening, until
-from ._watch import Cursor, Watcher
+from ._services import Services
+from ._tasks import first, later, now, opening, until
+from ._watch import Event, next_event
 from ._wire import Message, as_bytes, encode
 from ._write import write
 
@@ -32,50 +35,8 @@ Self = TypeVar("Self", bound="Hold")
 
 _EXCLUSIVE, _SHARED, _SLOTS = range(3)
 _WAIT_MAX = 1e9  # seconds; longer waits are unlimited
-_STARTING_MAX = 14  # acquisitions; with the probe and the watch stream they fit one connection
 _STARTING_SECONDS = 0.05  # after which an unanswered request counts as a waiter
 _GUARD_SECONDS = 0.1  # a shorter hold is not watched
-_POLL_SECONDS = 1.0
-
-
-class Services:
-    """What the locks of one client share."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self.cluster = cluster
-        self.renewer = Renewer(cluster)
-        self.watcher = Watcher(cluster)
-        self._starting = Gate(_STARTING_MAX)
-        self._progress = -math.inf  # when an acquisition last reached a member
-
-    def is_crowded(self) -> bool:
-        return self._starting.is_full()
-
-    @contextlib.asynccontextmanager
-    async def admission(self) -> AsyncIterator[tuple[float, Callable[[], None]]]:
-        """Lets acquisitions begin a few at a time, so that a burst opens no further connections.
-        Yields a deadline, and a function that ends the turn early. The time behind other
-        acquisitions counts only while the cluster serves none."""
-        began, inside = now(), False
-
-        def deadline() -> float:
-            return max(began, self._progress) + self.cluster.timeout
-
-        def leave(progressed: bool = True) -> None:
-            nonlocal inside
-            if inside:
-                inside, self._progress = False, now() if progressed else self._progress
-                self._starting.leave()
-
-        self.cluster.bind()
-        inside = await self._starting.enter(deadline)
-        if not inside:
-            raise Unavailable("no member served this client's earlier requests in time")
-        try:
-            yield deadline(), leave
-            leave()
-        finally:
-            leave(False)
 
 
 def wait_deadline(wait: Optional[float]) -> float:
@@ -115,9 +76,11 @@ class Hold(Keys, Losable):
         self.name = as_bytes(name)
         self.token = self.lease = 0
         self._services = services
-        self._lease = session or Lease(services.renewer)
+        self._lease = session or Lease(services.leases)
         self._in_session = session is not None
         self._key = b""
+        self._resigned = False  # it was given up before any loss
+        self._cleanup: Optional[asyncio.Task[None]] = None
         self._label = f"the {self._noun} {self.name.decode(errors='replace')!r}"
 
     async def __aenter__(self: Self) -> Self:
@@ -129,22 +92,28 @@ class Hold(Keys, Losable):
 
     def check(self) -> None:
         """Raises LockLost if it can no longer be relied on."""
+        _fork.check(self._cluster.pid)
+        if reason := self._why_lost():
+            raise LockLost(f"{self._label} was lost: {reason}")
+
+    def _why_lost(self) -> str:
         of_lease = self._lease._why_lost()
-        if self._reason or of_lease:
-            raise LockLost(f"{self._label} was lost: "
-                           f"{self._reason or 'its lease ended: ' + of_lease}")
+        return self._reason or of_lease and "its lease ended: " + of_lease
+
+    def _fence(self) -> Metadata:
+        return [("kvd-fence", f"{urllib.parse.quote(self.name)}:{self.token}")]
 
     async def _write(self, method: str, request: bytes, timeout: Optional[float]) -> Message:
-        fence = f"{urllib.parse.quote(self.name)}:{self.token}"
         try:
             if not self._given_up:  # another hold of the session may have the same token
-                return await write(self._cluster, method, request, [("kvd-fence", fence)],
+                return await write(self._cluster, method, request, self._fence(),
                                    self._cluster.deadline(timeout))
         except LockLost:
             self._lose("the cluster rejected its fencing token")
         raise LockLost(f"{self._label} was lost, and nothing was written: {self._reason}")
 
     def _on_lease_lost(self) -> None:
+        self._logs &= not self._in_session  # the session logs one message for all its locks
         self._lose("its lease ended: " + self._lease._reason)
 
     def _lose(self, reason: str) -> None:
@@ -156,21 +125,30 @@ class Hold(Keys, Losable):
     async def _acquire(self, ttl: int, on_lost: Optional[Callable[[Any], object]],
                        join: Callable[[Callable[[], None]], Awaitable[None]]) -> None:
         try:
-            async with self._services.admission() as (deadline, started):
-                if not self._in_session:
-                    await self._lease._grant(ttl, deadline)
-                self.lease = self._lease.id
-                self._lease._listen(self._on_lease_lost)
-                self.check()
-                await join(started)
+            with self._services.on_close(self._leave_queue):
+                async with self._services.admission() as (deadline, started):
+                    if not self._in_session:
+                        await self._lease._grant(ttl, deadline)
+                        self._lease._tenure.waiting = True
+                    self.lease = self._lease.id
+                    self._lease._listen(self._on_lease_lost)
+                    self.check()
+                    await join(started)
+            self._lease._tenure.waiting = False
             self.check()
+            self._logs = True
             self._report_to(on_lost)
         except BaseException as error:
-            if self.lease and not isinstance(error, GeneratorExit):
-                self._given_up = True
-                self._lose("it was not acquired")
-                await first([self._cluster.spawn(self._clean_up(False))], now() + CLEANUP_SECONDS)
+            if not isinstance(error, GeneratorExit) and (cleanup := self._leave_queue()):
+                await first([cleanup], now() + CLEANUP_SECONDS)
             raise
+
+    def _leave_queue(self) -> "Optional[asyncio.Task[None]]":
+        if self.lease and not self._cleanup:
+            self._given_up = True
+            self._lose("it was not acquired")
+            self._cleanup = self._cluster.spawn_cleanup(self._clean_up(False))
+        return self._cleanup
 
     async def _give_up(self) -> None:
         """The work is done by a task, so canceling the caller does not interrupt it."""
@@ -180,8 +158,8 @@ class Hold(Keys, Losable):
                     raise LockLost(f"{self._label} was lost: it was no longer held at its release")
             except Error as failed:
                 error = failed
-            removed = error is None
-            await first([self._cluster.spawn(self._clean_up(removed))], now() + CLEANUP_SECONDS)
+            self._cleanup = self._cluster.spawn_cleanup(self._clean_up(error is None))
+            await first([self._cleanup], now() + CLEANUP_SECONDS)
             return error
 
         self._cluster.bind()
@@ -192,10 +170,10 @@ class Hold(Keys, Losable):
             self.check()
         except LockLost as lost:
             error = lost
-            self._lose("its lease ended: it was not renewed in time")
-        self._given_up = True
+            self._lease._notice_loss()
+        self._given_up, self._resigned = True, error is None
         self._lose("it was released")
-        task = self._cluster.spawn(finish(error))
+        task = self._cluster.spawn_cleanup(finish(error))
         await first([task], math.inf)
         if error := outcome(task):
             raise error
@@ -216,45 +194,62 @@ class Hold(Keys, Losable):
         """A method and its request. Field 2 of the response is whether it removed the hold."""
         raise NotImplementedError
 
+    def _last_call(self) -> Optional[tuple[str, bytes]]:
+        if self._cleanup and self._cleanup.done():
+            return None
+        return self._removal() if self._in_session else self._lease._last_call()
+
     async def _clean_up(self, removed: bool) -> None:
         await first([self._lease._revoke()], math.inf)
 
     async def _upkeep(self, operation: Callable[[Attempt], Awaitable[T]], deadline: float) -> T:
         """Retries a call often enough to reach several members within the TTL."""
         return await self._cluster.retry(operation, deadline, Lane.UPKEEP,
-                                         lambda: self._lease.ttl / 6)
+                                         max(self._lease.ttl / 6, CLEANUP_SECONDS / 2))
 
     def _guard(self, header: Message) -> None:
-        task = self._cluster.spawn(self._watch(header.cluster_id(), header.revision()))
+        task = self._cluster.spawn(self._watch(header))
         self._listen(task.cancel)
 
-    async def _watch(self, cluster_id: int, revision: int) -> None:
-        """Reads the key whenever its watch reports anything, even a compaction."""
-        request = key_range(self._key, False)
+    def _is_removed_by(self, event: Event) -> bool:
+        """A put with its own lease is a new value or a reentrant hold."""
+        return event.type == "delete" or event.kv.lease != self.lease
+
+    async def _watch(self, header: Optional[Message]) -> None:
+        """Verifies the hold whenever events may be missing, as after a compaction or restore."""
         reason = "it was released by another client, or its lease ended"
         try:
-            while True:
+            while header:
                 await asyncio.sleep(_GUARD_SECONDS)
-                await self._await_change(request, cluster_id, revision)
-                found = await self._upkeep(lambda attempt: attempt.call(RANGE, request), math.inf)
-                cluster_id, revision = found.cluster_id(), found.revision()
-                if [(kv.create_revision, kv.lease) for kv in kvs_of(found)] != \
-                        [(self.token, self.lease)]:
+                if await next_event(self._services.watcher, key_range(self._key, False), header,
+                                    self, self._is_removed_by):
                     break
+                reason = "it is no longer held with its token"
+                header = await self._verify()
         except Exception as error:
-            reason = f"its key could not be watched: {error}"
+            reason = f"it can no longer be verified: {error}"
         self._lose(reason)
 
-    async def _await_change(self, request: bytes, cluster_id: int, revision: int) -> None:
-        """May return without a change, so the caller polls if the member refuses the watch."""
-        cursor = Cursor(self._services.watcher, request, cluster_id, revision)
-        try:
-            with contextlib.suppress(Compacted):
-                await cursor.wait()
-        except Rejected:
-            await asyncio.sleep(_POLL_SECONDS)
-        finally:
-            cursor.end()
+    async def _verify(self) -> Optional[Message]:
+        """Returns None if it is not held. The fence also fails for a key that a restore has moved
+        back into the queue. Comparing the lease needs a read permission, and the fence does not."""
+        async def ask(attempt: Attempt) -> Optional[Message]:
+            try:
+                try:
+                    response = await attempt.call(TXN, txn_request(own, []), self._fence())
+                except Failure as failure:
+                    if not failure.is_denied():
+                        raise
+                    response = await attempt.call(TXN, b"", self._fence())
+            except Failure as failure:
+                if failure.kind is not Kind.FENCED:
+                    raise
+                return None
+            return response if response.integer(2) else None
+
+        own = [Compare(self._key, "create_revision", "==", self.token),
+               Compare(self._key, "lease", "==", self.lease)]
+        return await self._upkeep(ask, math.inf)
 
 
 class Lock(Hold):
@@ -296,8 +291,8 @@ class Lock(Hold):
     async def _wait(self, request: bytes, wait_until: float,
                     started: Callable[[], None]) -> Message:
         """Returns the grant. After a failover the request is repeated on the next member. The
-        earlier call stays open until the release, because a kvd 0.3.0 member that is only
-        slow would release the hold when it sees a cancellation or an expired deadline.
+        earlier call has no deadline and stays open for now, because a member that is only slow
+        would give up the queue position when it sees a cancellation.
 
         A slow answer looks like a wait, and waits need connections. So in a burst, each request
         first tries whether it has to wait at all."""
@@ -305,6 +300,7 @@ class Lock(Hold):
         trying = self._services.is_crowded() or now() >= wait_until
 
         async def ask(attempt: Attempt) -> Message:
+            self.check()  # or else the request could follow its own withdrawal
             call = self._ask(attempt, request, now() if trying else wait_until)
             if not trying:
                 later(now() + _STARTING_SECONDS, started)
@@ -351,18 +347,20 @@ class Lock(Hold):
         def ended(call: "asyncio.Future[bytes]") -> None:
             self._cluster.links.release(self._calls.pop(call))
             error = None if call.cancelled() else call.exception()
-            self._in_doubt |= isinstance(error, Failure) and error.kind is Kind.INTERRUPTED
+            self._in_doubt |= call.cancelled() or \
+                isinstance(error, Failure) and error.kind is Kind.INTERRUPTED
             self._wake.set()
 
         for call, link in self._calls.items():
             if link.member is attempt.member and not link.retired and not call.done():
                 return call
         left = max(wait_until - now(), 0)
-        call = attempt.channel().call(
+        call = attempt.link.channel().call(
             "/kvd.v1.Lock/Acquire",
             request + encode((7, -1 if left == math.inf else math.ceil(left * 1000))), None,
             attempt.metadata())
         attempt.keeps_link = True
+        attempt.link.superseded += self._calls
         self._calls[call] = attempt.link
         call.add_done_callback(ended)
         self._asked += 1
@@ -373,9 +371,9 @@ class Lock(Hold):
             await super()._clean_up(removed)
         elif self._asked > (1 if removed else 0):  # or else no request can be outstanding
             task = self._cluster.spawn(self._withdraw())
-            self._lease._listen(task.cancel)
-            await first([task], math.inf)
-            self._lease._listeners.pop(task.cancel, None)
+            # A lost session is about to expire, unless it was lost by closing the client.
+            with self._lease._listening(lambda: self._cluster.closed or task.cancel()):
+                await first([task], math.inf)
         for call in self._calls:
             call.cancel()
 
@@ -393,15 +391,20 @@ class Lock(Hold):
                 pause = min(pause * 2, self._lease.ttl)
         except Error as error:
             return await self._abandon_session(error)
-        if self._in_doubt:
+        if self._in_doubt and not self._lease._reason:
             self._lease._listen(self._cluster.spawn(self._patrol(released)).cancel)
 
     async def _patrol(self, released: Message) -> None:
-        """Releases the hold again whenever the session's key for this lock changes."""
+        """Releases the hold again whenever it may have reappeared in a key of the session."""
+        def has_hold(event: Event) -> bool:
+            with contextlib.suppress(ValueError):  # another program has written the value
+                return self._hold in Message(event.kv.value).texts(3)
+            return False
+
         request = key_range(b"%s/%x" % (self.name, self.lease), True)
         try:
             while True:
-                await self._await_change(request, released.cluster_id(), released.revision())
+                await next_event(self._services.watcher, request, released, self._lease, has_hold)
                 released = await self._release_again()
         except Error as error:
             await self._abandon_session(error)
@@ -422,21 +425,16 @@ class Session(Lease):
     The session is the owner of its locks: it can acquire a lock again while it holds it, so it
     does not exclude threads or tasks that share it."""
 
+    _survives_restore = False  # which can bring back holds that the session has released
+
     def __init__(self, services: Services) -> None:
-        super().__init__(services.renewer)
+        super().__init__(services.leases)
         self._services = services
         self._holds = 0
 
     async def close(self) -> None:
         """Releases all its locks by revoking the lease."""
         await self.revoke()
-
-    def _renewed(self, sent: float, response: Message) -> None:
-        """A restore can bring back holds that the session has released."""
-        if response.cluster_id() != self._cluster_id:
-            self._lose("the cluster was restored")
-        else:
-            super()._renewed(sent, response)
 
     @opening
     async def lock(self, name: str | bytes, *, shared: bool = False, slots: Optional[int] = None,
@@ -454,10 +452,12 @@ class Leadership(Hold):
     this candidate leads. A with statement resigns."""
 
     _noun = "leadership of"
+    _proclaimed = (0, b"")  # the revision of the newest value, and that value
 
     async def proclaim(self, value: str | bytes) -> None:
         """Publishes another value. Raises LockLost if this candidate no longer leads."""
-        await self.put(self._key, value, lease=self.lease)
+        revision = await self.put(self._key, value, lease=self.lease)
+        self._proclaimed = max(self._proclaimed, (revision, as_bytes(value)))
 
     async def resign(self) -> None:
         """Lets the next candidate lead. It raises the same errors as Lock.release()."""
@@ -467,27 +467,24 @@ class Leadership(Hold):
         return TXN, txn_request([Compare(self._key, "create_revision", "==", self.token)],
                                 [Delete(self._key)])
 
+    async def _verify(self) -> Optional[Message]:
+        """Also publishes the newest value again if a restore has brought back an older one."""
+        header, (revision, value) = await super()._verify(), self._proclaimed
+        if header and revision:
+            with contextlib.suppress(Error):
+                await self.txn([Compare(self._key, "mod_revision", "<", revision)],
+                               [Put(self._key, value, self.lease)])
+        return header
+
     async def _campaign(self, value: bytes, wait_until: float, ttl: int,
                         on_lost: Optional[Callable[[Any], object]]) -> "Leadership":
         """The candidate writes its key itself. The Campaign RPC would give up its position in the
         queue when the connection breaks."""
         async def join(started: Callable[[], None]) -> None:
-            observer = Observer(self._services.watcher, self.name)
-            await observer._start()  # first, because etcd, which ignores fences, rejects it
-            self._listen(observer._end)
+            await self._inspect()  # first, because etcd, which ignores fences, rejects it
             await self._enqueue(value)
             started()
-            try:
-                await observer._read()
-                while (leader := await observer._next(wait_until)) is None or \
-                        (leader.key, leader.token) != (self._key, self.token):
-                    pass
-            except TimeoutError:
-                raise LockBusy(f"{self._label} is held by another candidate") from None
-            except Error:
-                self.check()
-                raise
-            observer._end()
+            self._guard(await self._await_turn(wait_until))
 
         await self._acquire(ttl, on_lost, join)
         return self
@@ -500,5 +497,40 @@ class Leadership(Hold):
                 [Put(self._key, value, self.lease)]), [], self._cluster.deadline(None))
         except UnknownOutcome as error:  # revoking the lease undoes it
             raise Unavailable(str(error)) from None
+        except Rejected as error:
+            if error.code != Code.NOT_FOUND:
+                raise
+            self._lease._lose("it has expired or was revoked")
+            raise LockLost(f"{self._label} was lost: {error}") from None
         self.token = response.revision()
-        self._guard(response)
+
+    async def _inspect(self, deadline: Optional[float] = None) -> Message:
+        try:
+            return await self._cluster.retry(
+                lambda attempt: attempt.call(INSPECT, encode((1, self.name))),
+                deadline or self._cluster.deadline(None), check=self.check)
+        except Unavailable:
+            self.check()
+            raise
+
+    async def _await_turn(self, wait_until: float) -> Message:
+        """Reads the queue again only when its own key or the preceding one is removed."""
+        def removes(event: Event) -> bool:
+            return event.kv.key in leases and leases[event.kv.key] != event.kv.lease
+
+        while True:
+            response = await self._inspect(max(wait_until, now()) + self._cluster.timeout)
+            queue = response.binaries(2)
+            place = next((place for place, entry in enumerate(queue) if self._key in entry
+                          and Message(entry).binary(1) == self._key), None)
+            if place is None or Message(queue[place]).integer(2) != self.token:
+                self._lose("it was removed from the queue, or its lease ended")
+            self.check()
+            watched = [Message(entry) for entry in queue[max((place or 0) - 1, 0):(place or 0) + 1]]
+            if place == 0 and watched[0].integer(3):
+                return response
+            if now() >= wait_until:
+                raise LockBusy(f"{self._label} is held by another candidate")
+            leases = {entry.binary(1): entry.integer(6) for entry in watched}
+            await next_event(self._services.watcher, key_range(self.name + b"/", True), response,
+                             self, removes, wait_until)

@@ -1,4 +1,7 @@
-"""Which member to call, and which cluster it must belong to. This module does no I/O."""
+"""Which member to call, and which cluster it must belong to. This module does no I/O.
+
+The renewal thread shares these objects without a mutex, so lists are replaced and never changed.
+"""
 
 import ipaddress
 import math
@@ -6,12 +9,13 @@ import os
 import re
 from typing import Optional, Sequence
 
-from ._tasks import Gate
+from ._tasks import Gate, now
 from ._wire import Message
 
 _ENDPOINT = re.compile(r"(?:(https?)://)?((?:[\w.-]+|\[[\w:.%]+\]):(\d{1,5}))/?")
 _SOCKET = re.compile(r"(unixs?)://([^\0]+)")
 _PATH_MAX = 107
+_AVOID_SECONDS = 10.0
 
 
 class Member:
@@ -27,7 +31,8 @@ class Member:
         self.renewed = -math.inf  # when it last renewed a lease
         self.login = Gate(1)  # concurrent calls share one login, and one greeting
         self.greeting = Gate(1)
-        self.left = 0  # the number of the failover that last left it
+        self.failed = -math.inf  # when it last could not serve
+        self.removed = False  # the member that last answered here has left the cluster
         self.diagnosed = -math.inf  # when its TLS setup was last examined
         self.diagnosis = ""
 
@@ -70,45 +75,40 @@ def _discover(url: str, source: Member) -> Optional[Member]:
 
 
 class Members:
-    """A round is all configured endpoints and then one discovered member, because discovered
-    addresses may be unreachable from here and must not use up the time of a call. That is the one
-    that was left longest ago, so a silent member costs one timeout before all others are tried."""
-
     def __init__(self, configured: Sequence[Member]) -> None:
         self._configured = list({member.address: member for member in configured}.values())
-        self.current = self._configured[0]
+        self.current = self._configured[0]  # of the calls; renewals may use another
         self.cluster_id = 0  # 0: not known yet, like the origin
         self._origin = 0
         self._discovered: list[Member] = []
-        self._advances = 0
         self._recognized: Optional[Member] = None  # the latest
-        self._failovers = 0  # since then
+        self._recognized_at = -math.inf
 
-    def all(self) -> list[Member]:
-        return [self.current, *self._configured, *self._discovered]
-
-    def advance(self) -> None:
-        self._failovers += 1
-        self._advances += 1
-        self.current.left = self._advances
-        if self.current not in self._configured:
-            self.current = self._configured[0]
-        elif self.current is self._configured[-1] and self._discovered:
-            self.current = min(self._discovered, key=lambda member: member.left)
-        else:
-            after = self._configured.index(self.current) + 1
-            self.current = self._configured[after % len(self._configured)]
+    def ranked(self) -> list[Member]:
+        """In the order in which to dial them. Configured endpoints precede discovered ones, but
+        removed members and those that have just failed come last."""
+        recent, current, configured = now() - _AVOID_SECONDS, self.current, self._configured
+        return sorted(dict.fromkeys([current, *configured, *self._discovered]), key=lambda member: (
+            member.removed, max(member.failed, recent), member is not current,
+            member not in configured, member.failed))
 
     def learn(self, source: Member, listed: Message) -> None:
         """Replaces the discovered members with the voters of a MemberListResponse."""
         source.id = listed.message(1).integer(2)
-        known = {member.address: member for member in self.all()}
-        reached = {member.id for member in self._configured}
-        found = [_discover(url, source) for entry in listed.messages(2)
-                 if not entry.integer(5) and entry.integer(1) not in reached
-                 for url in entry.texts(4)]
-        members = [known.setdefault(member.address, member) for member in found if member]
-        self._discovered = [member for member in members if member not in self._configured]
+        entries = listed.messages(2)
+        if not entries:  # a proxy does not offer the list
+            return
+        known = {member.address: member for member in self.ranked()}
+        # An endpoint that has failed may be a load balancer that no longer leads to that member.
+        reached = {member.id for member in self._configured if member.failed == -math.inf}
+        found = [(entry.integer(1), known.setdefault(member.address, member))
+                 for entry in entries if not entry.integer(5)
+                 for url in entry.texts(4) if (member := _discover(url, source))]
+        self._discovered = [member for id, member in found
+                            if id not in reached and member not in self._configured]
+        ids, listed_members = {entry.integer(1) for entry in entries}, {one for _, one in found}
+        for member in known.values():
+            member.removed = member not in listed_members and member.id not in (0, *ids)
 
     def recognize(self, member: Member, cluster_id: int, origin: int) -> bool:
         """Whether this is the first cluster, the same one or its successor. A restore changes
@@ -117,11 +117,10 @@ class Members:
         if self._origin and cluster_id:
             related = origin == self._origin
         else:
-            all_tried = self._failovers >= max(len(self._configured),
-                                               (len(self._configured) + 1) * len(self._discovered))
+            all_tried = all(one.failed > self._recognized_at for one in self.ranked())
             related = not cluster_id or self.cluster_id in (0, cluster_id) or (
                 all_tried and member is self._recognized and member in self._configured)
         if related:
             self.cluster_id, self._origin = cluster_id or self.cluster_id, origin or self._origin
-            self._recognized, self._failovers = member, 0
+            self._recognized, self._recognized_at = member, now()
         return related

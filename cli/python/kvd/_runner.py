@@ -1,84 +1,76 @@
-"""The thread whose event loop runs all blocking clients of a process, and those of callbacks."""
+"""Runs coroutines for the threads of an application, including its finalizers and exit handlers."""
 
 import asyncio
+import atexit
 import collections
 import concurrent.futures
 import contextlib
-import logging
+import functools
+import gc
 import os
 import sys
 import threading
-from typing import Any, Awaitable, Callable, Coroutine, Optional, TypeVar
+import types
+from typing import Any, Awaitable, Callable, Coroutine, TypeVar
 
+from . import _log
+from ._cluster import CLEANUP_SECONDS
 from ._errors import Error, Unavailable
-from ._lease import CLEANUP_SECONDS
+from ._loops import CALLS, RENEWALS
 
 T = TypeVar("T")
 
+_unfinished: set["concurrent.futures.Future[None]"] = set()  # releases that no caller waits for
+os.register_at_fork(after_in_child=_unfinished.clear)
+atexit.register(lambda: concurrent.futures.wait(list(_unfinished), 2 * CLEANUP_SECONDS))
 
-class _Runner:
-    def __init__(self) -> None:
-        self.reset()
-        os.register_at_fork(after_in_child=self.reset)
-
-    def reset(self) -> None:
-        self._mutex = threading.RLock()  # a signal handler may call a client
-        self._loop: Optional[asyncio.AbstractEventLoop] = None
-
-    def loop(self) -> asyncio.AbstractEventLoop:
-        with self._mutex:
-            if self._loop is None:
-                loop = asyncio.new_event_loop()
-                self._thread = threading.Thread(target=loop.run_forever, name="kvd", daemon=True)
-                self._thread.start()
-                self._loop = loop
-        return self._loop
-
-    def is_current(self) -> bool:
-        """The garbage collector can run an application's finalizer on this thread."""
-        return self._loop is not None and threading.current_thread() is self._thread
+# The garbage collector calls these with "start" or "stop" and a new dict. They are built-in
+# functions, because a Python function would swallow a KeyboardInterrupt that arrives meanwhile.
+_phases: Any = collections.OrderedDict.fromkeys(("start", "stop"))
+_of_process, _of_thread = types.SimpleNamespace(start=None), threading.local()
+gc.callbacks.extend([functools.partial(setattr, _of_process),
+                     functools.partial(setattr, _of_thread), _phases.move_to_end])
 
 
-_RUNNER = _Runner()
+def _is_collecting() -> bool:
+    """Whether the garbage collector has interrupted this thread."""
+    return list(_phases)[-1] == "start" and getattr(_of_thread, "start", 0) is _of_process.start
 
 
-class Callbacks:
-    """Calls functions one at a time, on a thread that lives while there are any. An executor
-    would refuse them as soon as the main thread has returned."""
+def _must_not_wait() -> bool:
+    """A finalizer can run on any thread, including one of gRPC's that the call would need."""
+    return CALLS.is_current() or RENEWALS.is_current() or (
+        _is_collecting() and threading.get_ident() != threading.main_thread().ident)
 
-    def __init__(self) -> None:
-        self._mutex = threading.Lock()
-        self._calls: collections.deque[Callable[[], object]] = collections.deque()
 
-    def submit(self, call: Callable[[], object]) -> None:
-        with self._mutex:
-            if not self._calls:
-                threading.Thread(target=self._run, name="kvd-callback", daemon=False).start()
-            self._calls.append(call)
-
-    def _run(self) -> None:
-        while True:
-            with self._mutex:
-                call = self._calls[0]
-            try:
-                if asyncio.iscoroutine(result := call()):
-                    asyncio.run(result)
-            except BaseException:
-                logging.getLogger("kvd").exception("on_lost raised an exception")
-            with self._mutex:
-                self._calls.popleft()
-                if not self._calls:
-                    return
+def is_exiting() -> bool:
+    """Whether the loops have stopped, or gRPC cannot start the threads that they need. Python
+    3.12.0 to 3.12.2 refuse new threads as soon as the main thread has returned."""
+    if sys.is_finalizing():
+        return True
+    if not _must_not_wait() and not threading.main_thread().is_alive():
+        try:
+            threading.Thread(daemon=True).start()
+        except RuntimeError:
+            return True
+    return False
 
 
 def give_up(start: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    """Like run(), but also for a finalizer, which may be unable to wait for the loop."""
-    if sys.is_finalizing():
-        return
-    if _RUNNER.is_current():
-        asyncio.run_coroutine_threadsafe(start(), _RUNNER.loop())
-    else:
-        run(start)
+    """Like run(), but for a finalizer it continues in the background, and logs its error."""
+    async def work() -> None:
+        try:
+            await start()
+        except Error as error:
+            _log.warning(f"a release in a finalizer failed: {error}")
+
+    if not _must_not_wait() and not _is_collecting():
+        return run(start)
+    future = asyncio.run_coroutine_threadsafe(work(), CALLS.loop())
+    _unfinished.add(future)
+    future.add_done_callback(_unfinished.discard)
+    if not _must_not_wait():  # the main thread may hold a mutex that the loop needs
+        concurrent.futures.wait([future], CLEANUP_SECONDS)
 
 
 def run(start: Callable[[], Awaitable[T]]) -> T:
@@ -106,11 +98,11 @@ def run(start: Callable[[], Awaitable[T]]) -> T:
     def begin() -> None:
         tasks.append(loop.create_task(work()))
 
-    if sys.is_finalizing():  # the loop's thread has stopped
+    if is_exiting():
         raise Unavailable("the interpreter is exiting")
-    if _RUNNER.is_current():
-        raise RuntimeError("a finalizer must not call a blocking client")
-    loop = _RUNNER.loop()
+    if _must_not_wait():
+        raise RuntimeError("a finalizer may only release, resign, revoke or close")
+    loop = CALLS.loop()
     try:
         loop.call_soon_threadsafe(begin)
         outcome.exception()

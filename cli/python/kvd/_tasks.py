@@ -6,6 +6,7 @@ asyncio.Semaphore, which takes time proportional to its queue.
 
 import asyncio
 import collections
+import concurrent.futures
 import contextlib
 import functools
 import math
@@ -61,19 +62,26 @@ async def first(futures: Iterable["asyncio.Future[Any]"], deadline: float) -> No
                        return_when=asyncio.FIRST_COMPLETED)
 
 
-def on_thread(function: Callable[[], T]) -> "asyncio.Future[T]":
+def in_thread(function: Callable[[], T]) -> "concurrent.futures.Future[T]":
     """Unlike an executor's, this thread does not delay the exit of the process."""
-    loop = asyncio.get_running_loop()
-    future: asyncio.Future[T] = loop.create_future()
+    future: concurrent.futures.Future[T] = concurrent.futures.Future()
 
     def run() -> None:
         try:
-            post(loop, settle, future, function())
+            future.set_result(function())
         except Exception as error:
-            post(loop, settle, future, error)
+            future.set_exception(error)
 
     threading.Thread(target=run, name="kvd-call", daemon=True).start()
     return future
+
+
+async def settled(future: "concurrent.futures.Future[Any]", deadline: float) -> bool:
+    """Waits for the result of another thread, and returns whether there is one."""
+    loop, wake = asyncio.get_running_loop(), asyncio.Event()
+    future.add_done_callback(lambda _: post(loop, wake.set))
+    await until(wake, deadline)
+    return future.done()
 
 
 class Gate:

@@ -3,27 +3,32 @@
 A cursor knows the next revision that it needs, and the history that its revisions belong to. On
 a new stream it continues only if the cluster still has that history (docs/adr/0029-timelines.md).
 A cursor whose reader lags leaves the stream, and returns when its buffer is empty.
+Events stay encoded until they are read, so that a large response does not delay other cursors.
 """
 
 import asyncio
+import bisect
 import collections
 import math
 from dataclasses import dataclass
-from typing import Literal, Optional
+from typing import Callable, Literal, Optional
 
+from ._attempt import LIST_TIMELINES, Attempt
 from ._channel import Stream
-from ._cluster import CLOSED, LIST_TIMELINES, Attempt, Cluster
+from ._cluster import CLOSED, Cluster
 from ._errors import Compacted, Error, Rejected, Restored, Unavailable
 from ._failure import Code, Failure, Kind, of_canceled_watch
 from ._keys import KeyValue, key_value
+from ._lease import Losable
 from ._links import Lane
 from ._tasks import now, until
-from ._wire import Message, encode
+from ._wire import Message, decode, encode
 
 _BUFFER_BYTES = 4 << 20
 _EVENT_BYTES = 512  # of its Python objects
 _PROGRESS_SECONDS = 1.0  # so that a compaction does not overtake an idle cursor
 _SILENCE_SECONDS = 5.0
+_POLL_SECONDS = 1.0
 _CREATES_MAX = 64  # that are sent and not answered
 _PROGRESS = encode((3, b""))
 _NO_ID = -1
@@ -68,7 +73,9 @@ class _Timelines:
 
 
 class Cursor:
-    """The events of a range after a revision that was read in that cluster."""
+    """The events of a range after a revision that was read in that cluster. The stream
+    always continues after the revision seen: a watch that begins in the future would stop the
+    progress responses of all others."""
 
     def __init__(self, watcher: "Watcher", request: bytes, cluster_id: int, revision: int,
                  start: int = 0) -> None:
@@ -76,7 +83,7 @@ class Cursor:
         self.history = _History(cluster_id)
         self.next = start or revision + 1
         self.seen = min(revision, self.next - 1)  # the cluster has reached this revision
-        self.events: collections.deque[Event] = collections.deque()
+        self.events: collections.deque[bytes] = collections.deque()
         self.error: Optional[Error] = None
         self.id = 0  # on the stream; 0: not on it
         self._watcher = watcher
@@ -97,19 +104,21 @@ class Cursor:
             await until(self._wake, deadline)
         return True
 
-    def deliver(self, events: list[Event], size: int) -> None:
-        fresh = [event for event in events if event.kv.mod_revision >= self.next]
+    def deliver(self, events: list[bytes], size: int) -> None:
+        fresh = events
+        if events and _revision(events[0]) < self.next:
+            fresh = events[bisect.bisect_left(events, self.next, key=_revision):]
+        if events:
+            self.advance(_revision(events[-1]))
         if fresh:
             self._bytes = (self._bytes if self.events else 0) + size + _EVENT_BYTES * len(fresh)
             self.events += fresh
-            self.advance(fresh[-1].kv.mod_revision)
             self._wake.set()
             if self._bytes > _BUFFER_BYTES:
                 self._watcher.pause(self)
 
     def advance(self, revision: int) -> None:
-        if revision >= self.next:
-            self.seen, self.next = revision, revision + 1
+        self.seen, self.next = max(self.seen, revision), max(self.next, revision + 1)
 
     def end(self, error: Optional[Error] = None) -> None:
         self.error = self.error or error or Unavailable("the watch is closed")
@@ -194,8 +203,8 @@ class _Exchange:
         self._began = False  # a create request was answered
         self._hasty = False
         self._settled = 0  # the last ID that was created before the previous progress response
-        self._stream: Stream = attempt.channel().stream("/etcdserverpb.Watch/Watch",
-                                                        attempt.metadata(), self._receive)
+        self._stream: Stream = attempt.link.channel().stream("/etcdserverpb.Watch/Watch",
+                                                             attempt.metadata(), self._receive)
         # Older etcd versions report progress that they have not made, even without a watch.
         self._stream.send(_PROGRESS)
 
@@ -221,13 +230,11 @@ class _Exchange:
                 self._end_restored(cursor)
         tick = now() + _PROGRESS_SECONDS
         while watcher.cursors:
-            if attempt.turn != attempt.cluster.turn:
+            if attempt.turn != watcher.cluster.turn:
                 raise Failure(Code.UNAVAILABLE, "the client has left the member", Kind.ELSEWHERE)
             while self.waiting and len(self._creating) < _CREATES_MAX:
                 self._create(self.waiting.popleft())
             if now() >= tick:
-                # There is no progress response while a watch begins after the current revision.
-                watcher.heard = max(watcher.heard, attempt.link.probed)
                 self._stream.send(_PROGRESS)
                 tick = now() + _PROGRESS_SECONDS
             if self._inbox:
@@ -239,7 +246,7 @@ class _Exchange:
         attempt = self._attempt
         attempt.extend()
         listed = await attempt.checked(await attempt.optional_call(LIST_TIMELINES))
-        self._timelines = _Timelines(listed, attempt.cluster.id())
+        self._timelines = _Timelines(listed, attempt.members.cluster_id)
 
     def _end_restored(self, cursor: Cursor) -> None:
         cursor.end(Restored(f"the cluster was restored after revision {cursor.seen} was read"))
@@ -251,12 +258,13 @@ class _Exchange:
             return self._end_restored(cursor)
         cursor.id = self._ids = self._ids + 1
         self._creating.append((cursor.id, cursor))
-        self._stream.send(encode((1, cursor.request + encode((3, cursor.next), (7, cursor.id)))))
+        request = cursor.request + encode((3, cursor.seen + 1), (7, cursor.id))
+        self._stream.send(encode((1, request)))
 
     async def _handle(self, encoded: bytes | Failure) -> None:
         if isinstance(encoded, Failure):
             raise encoded
-        response = Message(encoded)
+        response = await decode(encoded)
         header, number = response.message(1), response.integer(2)
         if header.integer(1) not in (0, self._timelines.history.cluster_id):
             raise Failure(Code.UNAVAILABLE, _CHANGED, Kind.ELSEWHERE)
@@ -276,7 +284,7 @@ class _Exchange:
             self._on_progress(header.integer(3))
         elif cursor := self._created.get(number):
             cursor.history = self._timelines.history
-            cursor.deliver([_event(event) for event in response.messages(11)], len(encoded))
+            cursor.deliver(response.binaries(11), len(encoded))
             if response.integer(4):
                 self._on_canceled(cursor, response)
 
@@ -300,7 +308,11 @@ class _Exchange:
 
     def _on_canceled(self, cursor: Cursor, response: Message) -> None:
         self._created.pop(cursor.id, None)
-        if oldest := response.integer(5):
+        oldest = response.integer(5)
+        if cursor.seen + 1 < oldest <= cursor.next:  # it needs none of the compacted events
+            cursor.seen, cursor.id = oldest - 1, 0
+            return self.waiting.append(cursor)
+        if oldest:
             return cursor.end(Compacted(f"the events from revision {cursor.next} on were "
                                         f"compacted; the oldest available revision is {oldest}"))
         failure = of_canceled_watch(response.text(6))
@@ -309,6 +321,32 @@ class _Exchange:
         cursor.end(Rejected(failure.message, failure.code))
 
 
-def _event(event: Message) -> Event:
+def _revision(event: bytes) -> int:
+    return Message(event).message(2).integer(3)
+
+
+def as_event(event: Message) -> Event:
     return Event("delete" if event.integer(1) else "put", key_value(event.message(2)),
                  key_value(event.message(3)) if event.binary(3) else None)
+
+
+async def next_event(watcher: Watcher, request: bytes, after: Message, owner: Losable,
+                     matters: Callable[[Event], bool] = lambda _: True,
+                     deadline: float = math.inf) -> Optional[Event]:
+    """Waits for an event that is newer than the response. Returns None at the deadline, at the
+    loss of the owner, and if events may be missing. The caller then reads the state, and so polls
+    if the member refuses the watch."""
+    cursor = Cursor(watcher, request, after.cluster_id(), after.revision())
+    try:
+        with owner._listening(cursor.end):
+            while await cursor.wait(deadline):
+                if matters(event := as_event(Message(cursor.events.popleft()))):
+                    return event
+                await asyncio.sleep(0)
+    except Rejected:
+        await asyncio.sleep(min(_POLL_SECONDS, deadline - now()))
+    except (Compacted, Unavailable):
+        pass
+    finally:
+        cursor.end()
+    return None

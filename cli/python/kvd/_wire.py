@@ -4,7 +4,14 @@ Generated classes would tie the package to a range of protobuf versions, and exi
 packages require old ones. The numbers are those of kvd's .proto files and never change.
 """
 
+import asyncio
+import math
+from typing import Callable, Sequence, TypeVar
+
+T = TypeVar("T")
+
 _VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5
+_SLICE = 500  # fields or items that are decoded before the event loop gets a turn
 
 
 def _varint(number: int) -> bytes:
@@ -39,6 +46,8 @@ def encode(*fields: tuple[int, int | str | bytes]) -> bytes:
 
 def _read_varint(encoded: bytes, at: int) -> tuple[int, int]:
     """Returns the number and the position after it."""
+    if at < len(encoded) and encoded[at] < 0x80:
+        return encoded[at], at + 1
     number = 0
     for shift, byte in enumerate(encoded[at:at + 10]):
         number |= (byte & 0x7f) << 7 * shift
@@ -53,8 +62,12 @@ class Message:
     def __init__(self, encoded: bytes) -> None:
         self._integers: dict[int, int] = {}
         self._strings: dict[int, list[bytes]] = {}
-        at = 0
-        while at < len(encoded):
+        self._read(encoded, 0, math.inf)
+
+    def _read(self, encoded: bytes, at: int, fields: float) -> int:
+        """Returns the position after at most that many fields."""
+        while at < len(encoded) and fields > 0:
+            fields -= 1
             tag, at = _read_varint(encoded, at)
             number, kind = tag >> 3, tag & 7
             if kind == _VARINT:
@@ -72,12 +85,16 @@ class Message:
                 raise ValueError("malformed protobuf message")
         if at > len(encoded):
             raise ValueError("truncated protobuf message")
+        return at
 
     def integer(self, number: int) -> int:
         return self._integers.get(number, 0)
 
     def binary(self, number: int) -> bytes:
         return self._strings.get(number, [b""])[-1]
+
+    def binaries(self, number: int) -> list[bytes]:
+        return self._strings.get(number, [])
 
     def text(self, number: int) -> str:
         return self.binary(number).decode(errors="replace")
@@ -98,3 +115,20 @@ class Message:
     def revision(self) -> int:
         """The revision in the header of a response."""
         return self.message(1).integer(3)
+
+
+async def decode(encoded: bytes) -> Message:
+    """For a message that may have very many fields."""
+    message, at = Message(b""), 0
+    while (at := message._read(encoded, at, _SLICE)) < len(encoded):
+        await asyncio.sleep(0)
+    return message
+
+
+async def decode_each(items: Sequence[bytes], convert: Callable[[Message], T]) -> list[T]:
+    converted: list[T] = []
+    for start in range(0, len(items), _SLICE):
+        if start:
+            await asyncio.sleep(0)
+        converted += (convert(Message(item)) for item in items[start:start + _SLICE])
+    return converted

@@ -2,8 +2,9 @@
 
 import uuid
 
+from ._attempt import Attempt
 from ._channel import Metadata
-from ._cluster import Attempt, Cluster
+from ._cluster import Cluster
 from ._errors import LockLost, Rejected, ReplyLost, Unavailable, UnknownOutcome
 from ._failure import Code, Failure, Kind
 from ._wire import Message
@@ -12,7 +13,8 @@ from ._wire import Message
 class _Write:
     """The attempts of one write."""
 
-    def __init__(self, method: str, request: bytes, metadata: Metadata) -> None:
+    def __init__(self, cluster: Cluster, method: str, request: bytes, metadata: Metadata) -> None:
+        self.cluster = cluster
         self.method = method
         self.request = request
         self.metadata = metadata
@@ -21,7 +23,7 @@ class _Write:
 
     async def send(self, attempt: Attempt) -> Message:
         if self.in_doubt:  # the member must confirm its support again
-            await attempt.cluster.greet(attempt, attempt.began)
+            await attempt.greet(attempt.began)
         base = attempt.member.request_id
         if not self.in_doubt:
             self.request_id = base and f"{base}.{uuid.uuid4().hex}"
@@ -42,7 +44,7 @@ class _Write:
                 raise LockLost(failure.message) from None
             if failure.kind is Kind.INTERRUPTED:
                 if not self.request_id:
-                    attempt.cluster.leave(attempt.turn)
+                    self.cluster.leave(attempt, failure)
                     raise UnknownOutcome(f"{failure}; the cluster does not support request IDs, "
                                          "so the write was not retried") from failure
                 self.in_doubt = True
@@ -56,7 +58,7 @@ class _Write:
 async def write(cluster: Cluster, method: str, request: bytes, metadata: Metadata,
                 deadline: float) -> Message:
     """Raises LockLost if the cluster rejects a fence in the metadata."""
-    attempts = _Write(method, request, metadata)
+    attempts = _Write(cluster, method, request, metadata)
     try:
         return await cluster.retry(attempts.send, deadline)
     except (Rejected, Unavailable) as error:

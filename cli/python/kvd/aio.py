@@ -7,22 +7,39 @@
 Whatever can follow `async with` can also be awaited. Errors and data types are those of kvd.
 """
 
+import asyncio
+import contextlib
+import functools
+import inspect
+import math
 import os
-from typing import Any, Callable, Optional, Sequence
+from typing import Any, Awaitable, Callable, Optional, Sequence, TypeVar
 
 from ._channel import AioChannel, Channel
-from ._cluster import Cluster, Password
+from ._cluster import Cluster
+from ._errors import Error
 from ._feeds import Leader, Observer, View, Watch, election_name, read_leader
 from ._keys import RANGE, Keys, key_range
 from ._lease import Lease, check_ttl
-from ._lock import Leadership, Lock, Services, Session, lock_request, wait_deadline
+from ._lock import Leadership, Lock, Session, lock_request, wait_deadline
+from ._login import Login, Password
 from ._members import parse
-from ._tasks import opening
+from ._recipes import claim_period, ends_loop, next_term, period_start
+from ._registration import Registration
+from ._services import Services
+from ._tasks import first, opening
 from ._tls import Path, Tls
 from ._watch import Cursor
 from ._wire import Message, as_bytes, encode
 
-__all__ = ["Client", "Leadership", "Lease", "Lock", "Observer", "Session", "View", "Watch"]
+__all__ = ["Client", "Leadership", "Lease", "Lock", "Observer", "Registration", "Session", "View",
+           "Watch"]
+
+T = TypeVar("T")
+
+
+def _cancel(task: "asyncio.Task[Any]", _: object) -> None:
+    task.cancel()
 
 
 class Client(Keys):
@@ -51,7 +68,8 @@ class Client(Keys):
         if (user is None) != (password is None) or user == "":
             raise ValueError("give both a user name and a password, or neither")
         tls = Tls(ca_file, key_file or cert_file, cert_file)
-        super().__init__(Cluster(parsed, tls, user, password or "", timeout, self._transport))
+        super().__init__(Cluster(parsed, tls, Login(user, password or ""), timeout,
+                                 self._transport))
         self._services = Services(self._cluster)
 
     async def __aenter__(self) -> "Client":
@@ -61,13 +79,10 @@ class Client(Keys):
         await self.close()
 
     async def close(self) -> None:
-        """Ends all calls. Locks and leases that were not given up are lost, and then expire."""
+        """Ends all calls. Waiters and candidates leave their queues, and registered keys are
+        deleted. Locks and leases that were not given up are lost, and then expire."""
         if self._cluster.pid in (None, os.getpid()):
-            self._cluster.closed = True
-            for lease in list(self._services.renewer.leases):
-                lease._lose("the client was closed")
-            self._services.watcher.close()
-            await self._cluster.close()
+            await self._services.close()
 
     @opening
     async def lock(self, name: str | bytes, *, shared: bool = False, slots: Optional[int] = None,
@@ -88,7 +103,7 @@ class Client(Keys):
     async def lease(self, ttl: int = 30, *,
                     on_lost: Optional[Callable[[Any], object]] = None) -> Lease:
         """Creates a lease and renews it. on_lost is called with the lease if it is lost."""
-        lease = Lease(self._services.renewer)
+        lease = Lease(self._services.leases)
         await self._grant(lease, ttl, on_lost)
         return lease
 
@@ -105,7 +120,18 @@ class Client(Keys):
         check_ttl(ttl)
         async with self._services.admission() as (deadline, _):
             await lease._grant(ttl, deadline)
+        lease._logs = True
         lease._report_to(on_lost)
+
+    @opening
+    async def register(self, key: str | bytes, value: str | bytes, ttl: int = 10) -> Registration:
+        """Writes a key that stays until the registration is closed, or for ttl seconds after this
+        process dies. If another lease owns the key, it returns with `registered` false."""
+        check_ttl(ttl)
+        self._cluster.bind()
+        registration = Registration(self._services, key, value, ttl)
+        await registration._start()
+        return registration
 
     @opening
     async def campaign(self, name: str | bytes, value: str | bytes, *,
@@ -116,6 +142,56 @@ class Client(Keys):
         check_ttl(ttl)
         return await Leadership(self._services, election_name(name))._campaign(
             as_bytes(value), wait_deadline(wait), ttl, on_lost)
+
+    async def lead(self, name: str | bytes, value: str | bytes,
+                   function: Callable[[Leadership], Awaitable[T]], ttl: int = 30) -> T:
+        """Runs function(leadership) while this candidate leads. After a loss it cancels the
+        function, waits for it to end and campaigns again. If the function ends while leading,
+        this resigns and returns its result or raises its exception. An outage does not end the
+        loop; Rejected and closing the client do."""
+        async def work(leadership: Leadership) -> T:
+            return await function(leadership)
+
+        while True:
+            leadership = await self._next_term(name, value, ttl)
+            task = asyncio.create_task(work(leadership))
+            leadership._report_to(functools.partial(_cancel, task))
+            try:
+                await first([task], math.inf)
+                if ends_loop(leadership, None if task.cancelled() else task.exception()):
+                    return task.result()
+            finally:
+                if not leadership._reason or leadership._resigned:  # or else it is canceled
+                    task.cancel()
+                # Another cancellation must not let a successor start beside the function.
+                await first([self._cluster.spawn(self._end_term(leadership, task))], math.inf)
+
+    async def _next_term(self, name: str | bytes, value: str | bytes, ttl: int) -> Leadership:
+        return await next_term(self._cluster, lambda: self.campaign(name, value, ttl=ttl))
+
+    async def _end_term(self, leadership: Leadership, task: "asyncio.Task[Any]") -> None:
+        await first([task], math.inf)
+        with contextlib.suppress(Error):  # it expires
+            await leadership.resign()
+
+    async def once_per(self, name: str | bytes, seconds: int, function: Callable[[Lock], object],
+                       ttl: int = 30) -> bool:
+        """Calls function(lock) under the lock, unless a client has started it in this period or
+        holds the lock. Returns whether it was called. Periods are multiples of seconds in Unix
+        time, and the key NAME.period records the last one, as for kvctl lock --once-per."""
+        lock = await self._claim_period(name, period_start(seconds), seconds, ttl)
+        if lock is None:
+            return False
+        async with lock:
+            if inspect.isawaitable(result := function(lock)):
+                await result
+        return True
+
+    async def _claim_period(self, name: str | bytes, start: int, seconds: int,
+                            ttl: int) -> Optional[Lock]:
+        check_ttl(ttl)
+        return await claim_period(self, name, start, seconds,
+                                  lambda: self.lock(name, wait=0, ttl=ttl))
 
     async def leader(self, name: str | bytes, *,
                      timeout: Optional[float] = None) -> Optional[Leader]:

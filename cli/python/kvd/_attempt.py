@@ -1,0 +1,115 @@
+"""One try of an operation on one connection. It works on the loop of either thread."""
+
+import asyncio
+import contextlib
+import math
+from typing import AsyncIterator
+
+from ._channel import Metadata
+from ._failure import Code, Failure, Kind
+from ._links import Link
+from ._members import Members
+from ._tasks import Gate, now
+from ._wire import Message, decode, encode
+
+PATIENCE = 2.0  # seconds for the first attempt; doubles after each attempt that times out
+PROBE_SECONDS = 2.0
+LIST_TIMELINES = "/kvd.v1.History/ListTimelines"
+
+_MEMBER_LIST = "/etcdserverpb.Cluster/MemberList"
+_LINEARIZABLE = encode((1, 1))
+_UNRELATED = "the endpoint belongs to another cluster than the one that this client has used"
+
+
+def not_responding() -> Failure:
+    return Failure(Code.DEADLINE_EXCEEDED, "the member is not responding", Kind.ELSEWHERE)
+
+
+class Attempt:
+    """Its calls raise Failure. An independent attempt never waits for the login or greeting of
+    another, which may be on a dead connection or another thread."""
+
+    def __init__(self, members: Members, link: Link, patience: float, deadline: float = math.inf,
+                 turn: int = 0, independent: bool = False) -> None:
+        self.members = members
+        self.link = link
+        self.member = link.member
+        self.turn = turn
+        self.independent = independent
+        self.keeps_link = False  # the operation will release it
+        self.progressed = False  # a stream has worked, so earlier failures no longer count
+        self.token = ""
+        self.began = now()
+        self.deadline = deadline  # of the whole operation
+        self.patience = patience
+        self.limit = min(deadline, self.began + patience)
+
+    def metadata(self) -> list[tuple[str, str]]:
+        return [("hasleader", "true")] + ([("token", self.token)] if self.token else [])
+
+    def extend(self) -> None:
+        """Gives the next calls of a long operation their own time."""
+        self.limit = min(self.deadline, now() + self.patience)
+
+    @contextlib.asynccontextmanager
+    async def holding(self, mutex: Gate) -> AsyncIterator[None]:
+        """For a mutex that another attempt may hold during its calls to the same member."""
+        if self.independent:
+            mutex = Gate(1)
+        if not await mutex.enter(lambda: self.limit):
+            raise not_responding()
+        try:
+            yield
+        finally:
+            mutex.leave()
+
+    def start(self, method: str, request: bytes, more: Metadata = ()) -> "asyncio.Future[bytes]":
+        timeout = None if self.limit == math.inf else max(self.limit - now(), 0)
+        return self.link.channel().call(method, request, timeout, [*self.metadata(), *more])
+
+    async def call(self, method: str, request: bytes, more: Metadata = ()) -> Message:
+        return await self.checked(await decode(await self.start(method, request, more)))
+
+    async def optional_call(self, method: str, request: bytes = b"") -> Message:
+        try:
+            return Message(await self.start(method, request))
+        except Failure as failure:
+            if not failure.is_unsupported():
+                raise
+        return Message(b"")
+
+    async def checked(self, response: Message) -> Message:
+        """Never returns the response of an unrelated cluster."""
+        if self.members.cluster_id and response.cluster_id() not in (0, self.members.cluster_id):
+            try:
+                await self.greet(now())
+                if response.cluster_id() != self.members.cluster_id:
+                    raise Failure(Code.UNAVAILABLE, _UNRELATED)
+            except Failure as failure:  # the call itself was served
+                raise Failure(failure.code, failure.message, Kind.INTERRUPTED) from None
+        return response
+
+    async def probe(self) -> None:
+        """A linearizable read fails where a stream would hang: on a member that is paused,
+        isolated or not applying entries, and on a connection that is dead."""
+        listed = await self.checked(await self.optional_call(_MEMBER_LIST, _LINEARIZABLE))
+        self.members.learn(self.member, listed)
+
+    async def greet(self, since: float) -> None:
+        """Greets the member, unless a greeting that began at that time or later has succeeded."""
+        if self.member.greeted < since:
+            async with self.holding(self.member.greeting):
+                if self.member.greeted < since:
+                    await self._greet()
+
+    async def _greet(self) -> None:
+        """The request ID is fetched first: only the cluster that issued it applies it."""
+        began, member = now(), self.member
+        request_id = (await self.optional_call("/kvd.v1.History/NewRequestID")).text(1)
+        member.diagnosis = ""
+        listed = await self.optional_call(_MEMBER_LIST, _LINEARIZABLE)
+        origin = (await self.optional_call(LIST_TIMELINES)).message(2).integer(1)
+        if not self.members.recognize(member, listed.cluster_id(), origin):
+            raise Failure(Code.UNAVAILABLE, _UNRELATED, Kind.ELSEWHERE)
+        self.members.learn(member, listed)
+        member.request_id, member.greeted = request_id, began

@@ -1,0 +1,63 @@
+"""The two threads that all clients of a process share, each with an event loop.
+
+One runs the calls of blocking clients. The other only renews leases and reports their loss.
+"""
+
+import asyncio
+import os
+import sys
+import threading
+from typing import Optional
+
+from grpc._cython import cygrpc
+
+from ._errors import Error
+
+
+class LoopThread:
+    """Starts on first use."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._reset()
+        os.register_at_fork(after_in_child=self._reset)
+
+    def _reset(self) -> None:
+        self._mutex = threading.RLock()  # a signal handler may call a client
+        self._loop: Optional[asyncio.AbstractEventLoop] = None
+        self._thread: Optional[threading.Thread] = None
+
+    def loop(self) -> asyncio.AbstractEventLoop:
+        if self._loop is None:
+            with self._mutex:
+                if self._loop is None:
+                    loop = asyncio.new_event_loop()
+                    self._thread = threading.Thread(target=loop.run_forever, name=self._name,
+                                                    daemon=True)
+                    self._thread.start()
+                    self._loop = loop
+        return self._loop
+
+    def is_current(self) -> bool:
+        return self._thread is not None and self._thread.ident == threading.get_ident()
+
+
+CALLS = LoopThread("kvd")
+RENEWALS = LoopThread("kvd.renewals")
+
+
+def _under_gevent() -> bool:
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and monkey.is_module_patched("threading")
+
+
+def check_gevent() -> None:
+    """The package cannot initialize gRPC itself: that must precede the application's own use."""
+    if _under_gevent() and not getattr(cygrpc, "g_gevent_activated", True):
+        raise Error("gRPC would freeze this process, which uses gevent; call "
+                    "grpc.experimental.gevent.init_gevent() right after monkey.patch_all()")
+
+
+def renewal_loop() -> asyncio.AbstractEventLoop:
+    """All greenlets share one thread, and a thread can run only one loop."""
+    return asyncio.get_running_loop() if _under_gevent() else RENEWALS.loop()

@@ -1,0 +1,291 @@
+"""Renews the leases of a client and reports their loss, on a thread that does nothing else.
+
+All renewals share one standing stream, the most urgent first. If it stalls or breaks, a search
+opens streams on new connections beside it, and the first stream that delivers a renewal stays.
+Nothing here waits for the client's event loop, its connections or its logins.
+"""
+
+import asyncio
+import collections
+import heapq
+import math
+import threading
+from typing import Any, Callable, Coroutine, Optional
+
+from . import _log
+from ._attempt import PATIENCE, PROBE_SECONDS, Attempt, not_responding
+from ._channel import ThreadChannel
+from ._cluster import Cluster
+from ._failure import Failure
+from ._links import Lane, Link
+from ._loops import renewal_loop
+from ._members import Member
+from ._search import DIAL_SECONDS, Search
+from ._tasks import later, now, post, until
+from ._wire import Message, encode
+
+_KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
+_MARGIN_MAX = 2.0  # seconds by which a loss is reported before the lease can expire
+_WINDOW = 128  # renewals that are sent and not answered
+_OPEN_SECONDS = 5.0  # a lease that ends sooner, and before its first renewal, needs no stream
+_SEARCH_PAUSE = 0.1  # between two searches, for a member that ends each stream
+
+
+class Tenure:
+    """What the threads know about one lease. Once lost, it stays lost."""
+
+    def __init__(self, renewer: "Renewer", sent: float, granted: Message,
+                 on_lost: Callable[[], object]) -> None:
+        self.id = granted.integer(2)
+        self.cluster_id = 0  # if set, it does not survive a restore
+        self.waiting = False  # it only keeps a queue position, so holders take precedence
+        self.signals: dict[threading.Event, None] = {}  # set on the renewal thread at its loss
+        self.timers: list[asyncio.TimerHandle] = []
+        self.reason = ""
+        self.on_lost = on_lost  # called on the client's loop
+        self._renewer = renewer
+        self.extend(sent, granted.integer(3))
+
+    def extend(self, sent: float, ttl: int) -> None:
+        """A lease lasts for its TTL from when the acknowledged request was sent."""
+        self.sent, self.ttl = sent, ttl
+        self.valid_until = sent + ttl - min(ttl / 5, _MARGIN_MAX)
+
+    def why_lost(self) -> str:
+        """Any thread may ask. The clock decides, because the process may have been paused."""
+        if now() >= self.valid_until:
+            self.expire()
+        return self.reason
+
+    def expire(self) -> None:
+        self.end("it was not renewed in time" + self._renewer.trouble)
+
+    def end(self, reason: str) -> None:
+        """For any thread."""
+        if not self.reason:
+            self.reason = reason
+            self._renewer.remove(self)
+
+
+class _Line:
+    """One stream on a connection of its own."""
+
+    def __init__(self, link: Link) -> None:
+        self.link = link
+        self.task = asyncio.current_task()
+        self.sent: collections.deque[tuple[float, Tenure]] = collections.deque()
+        self.heard = -math.inf
+        self.wake = asyncio.Event()
+
+    def overdue(self) -> float:
+        """When to look for another member; early enough to reach several within the TTL."""
+        if not self.sent:
+            return math.inf
+        sent, tenure = self.sent[0]
+        return max(sent, self.heard) + min(tenure.ttl / 10, PATIENCE)
+
+
+class Renewer:
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.trouble = ""  # the last error, as the end of a sentence
+        self._tenures: set[Tenure] = set()
+        self._due: list[tuple[bool, float, int, Tenure]] = []  # a heap
+        self._line: Optional[_Line] = None  # the standing stream
+        self._member: Optional[Member] = None  # that it last used
+        self._search: Optional[Search] = None
+        self._searched = -math.inf
+        self._timer: Optional[asyncio.TimerHandle] = None  # starts a search
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def add(self, tenure: Tenure) -> None:
+        """For the client's loop."""
+        self._client_loop, self._loop = asyncio.get_running_loop(), renewal_loop()
+        post(self._loop, self._add, tenure)
+
+    def remove(self, tenure: Tenure) -> None:
+        """For any thread."""
+        post(self._loop, self._remove, tenure)
+
+    # Everything below runs on the renewal thread.
+
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+        task = asyncio.create_task(coroutine)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    def _add(self, tenure: Tenure) -> None:
+        if not self._tenures:  # the stream also keeps the member list up to date
+            self._member, self.trouble = None, ""
+            self._timer = later(now() + _OPEN_SECONDS, self._open)
+        self._tenures.add(tenure)
+        self._schedule(tenure)
+
+    def _remove(self, tenure: Tenure) -> None:
+        for signal in list(tenure.signals):
+            signal.set()
+        post(self._client_loop, tenure.on_lost)
+        for timer in tenure.timers:
+            timer.cancel()
+        self._tenures.discard(tenure)
+        if not self._tenures:
+            self._due.clear()
+            self._stand(None)
+
+    def _schedule(self, tenure: Tenure) -> None:
+        for timer in tenure.timers:
+            timer.cancel()
+        tenure.timers = [later(tenure.sent + tenure.ttl / 3, lambda: self._renew(tenure)),
+                         later(tenure.valid_until, tenure.expire)]
+
+    def _renew(self, tenure: Tenure) -> None:
+        if self._client_loop.is_closed():
+            tenure.end("the event loop of its client was closed")
+        heapq.heappush(self._due, (tenure.waiting, tenure.valid_until, id(tenure), tenure))
+        if self._line:
+            self._line.wake.set()
+        self._open()
+
+    def _take_due(self) -> Optional[Tenure]:
+        while self._due:
+            _, valid_until, _, tenure = heapq.heappop(self._due)
+            if valid_until == tenure.valid_until and not tenure.reason:
+                return tenure
+        return None
+
+    def _most_urgent(self) -> Tenure:
+        return min(self._tenures, key=lambda tenure: (tenure.waiting, tenure.valid_until))
+
+    def _open(self) -> None:
+        if not self._line:
+            self._seek()
+
+    def _seek(self) -> None:
+        if self._search or not self._tenures:
+            return
+        if self._timer:
+            self._timer.cancel()
+        if now() < self._searched + _SEARCH_PAUSE:
+            self._timer = later(self._searched + _SEARCH_PAUSE, self._seek)
+        else:
+            self._searched = now()
+            self._search = Search(self.cluster.members, self._serve, self._spawn)
+
+    def _stand(self, line: Optional[_Line]) -> None:
+        """Makes this the only stream."""
+        if self._timer:
+            self._timer.cancel()
+        if self._search:
+            self._search.stop()
+        old, self._line, self._search, self._timer = self._line, line, None, None
+        if old and old is not line:
+            for _, tenure in old.sent if self._tenures else ():
+                heapq.heappush(self._due, (tenure.waiting, tenure.valid_until, id(tenure), tenure))
+            if old.task and old.task is not asyncio.current_task():
+                old.task.cancel()
+
+    def _attempt(self, line: _Line) -> Attempt:
+        return Attempt(self.cluster.members, line.link, DIAL_SECONDS, independent=True)
+
+    def _note(self, line: _Line, failure: Failure) -> None:
+        line.link.member.failed = now()
+        self.trouble = f"; last error: {line.link.member.address}: {failure}"
+
+    async def _serve(self, member: Member) -> None:
+        line = _Line(Link(member, Lane.RENEWALS, self.cluster.tls, ThreadChannel))
+        attempt, probe = self._attempt(line), self._spawn(self._probe(line))
+        try:
+            await self.cluster.login.run(attempt, lambda: self._exchange(line, attempt))
+        except Failure as failure:
+            self._note(line, failure)
+            if failure.is_denied() and line.sent:
+                line.sent.popleft()[1].end(f"it could not be renewed: {failure}")
+        finally:
+            probe.cancel()
+            self._abandon(line)
+            await line.link.close()
+
+    def _abandon(self, line: _Line) -> None:
+        """Its unanswered renewals are due again. A search that is under way continues."""
+        if self._line is line:
+            self._line = None
+            for _, tenure in line.sent:
+                self._renew(tenure)
+            self._open()
+        line.sent.clear()
+
+    async def _exchange(self, line: _Line, attempt: Attempt) -> None:
+        inbox: collections.deque[bytes | Failure] = collections.deque()
+
+        def receive(response: bytes | Failure) -> None:
+            inbox.append(response)
+            line.wake.set()
+
+        def send(tenure: Tenure) -> None:
+            if not line.sent:
+                attempt.extend()
+            line.sent.append((now(), tenure))
+            stream.send(encode((1, tenure.id)))
+
+        self._abandon(line)  # after a login, it competes like a new one
+        stream = line.link.channel().stream(_KEEP_ALIVE, attempt.metadata(), receive)
+        try:
+            if self._tenures:
+                send(self._most_urgent())
+            while self._tenures:
+                while inbox:
+                    await self._answered(line, attempt, inbox.popleft())
+                while self._line is line and len(line.sent) < _WINDOW and (due := self._take_due()):
+                    send(due)
+                if line.sent and now() >= attempt.limit:
+                    raise not_responding()
+                deadline = attempt.limit if line.sent else math.inf
+                if self._line is line and now() >= line.overdue():
+                    self._note(line, not_responding())
+                    self._seek()
+                elif self._line is line:
+                    deadline = min(deadline, line.overdue())
+                await until(line.wake, deadline)
+        finally:
+            stream.cancel()
+
+    async def _answered(self, line: _Line, attempt: Attempt, encoded: bytes | Failure) -> None:
+        """Responses are in the order of the requests."""
+        if isinstance(encoded, Failure):
+            raise encoded
+        attempt.extend()
+        response, member = await attempt.checked(Message(encoded)), attempt.member
+        if not line.sent:
+            return
+        sent, tenure = line.sent.popleft()
+        if self._line is not line and self._member and self.trouble:
+            _log.info(f"lease renewals failed over to {member.address}{self.trouble}")
+        line.heard = member.renewed = now()
+        self._member, self.trouble = member, ""
+        self._stand(line)
+        if response.integer(3) <= 0:
+            tenure.end("it has expired or was revoked")
+        elif tenure.cluster_id not in (0, response.cluster_id()):
+            tenure.end("the cluster was restored")
+        elif not tenure.why_lost() and sent > tenure.sent:
+            tenure.extend(sent, response.integer(3))
+            self._schedule(tenure)
+
+    async def _probe(self, line: _Line) -> None:
+        """Keeps the token and the member list fresh. Under overload a member refuses the probe
+        and still renews, so only a renewal decides whether to leave it."""
+        login = self.cluster.login
+        while True:
+            while self._line is not line:
+                await asyncio.sleep(_SEARCH_PAUSE)
+            attempt = self._attempt(line)
+            await login.refresh(attempt)
+            attempt.patience = PATIENCE
+            attempt.extend()
+            try:
+                await login.run(attempt, attempt.probe)
+            except Failure as failure:
+                if failure.of_member() and self._tenures and not line.sent:
+                    self._renew(self._most_urgent())
+            await asyncio.sleep(PROBE_SECONDS)
