@@ -12,8 +12,11 @@
 
 #include "base/local_time.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "node/backup/backup_branch.h"
 #include "node/backup/backup_folders.h"
+
+#define LAG_MAX_MS 10000 /* between the archives of two running members */
 
 /* ---- the choice within one history ---- */
 
@@ -222,6 +225,34 @@ static int report_unreachable(const struct backup_folder *folders, size_t n,
 
 /* ---- the choice among histories ---- */
 
+/* A member starts its archive at its current entry, which the archives of the others
+ * reach a moment later. If the cluster fails in that moment and before the member's first
+ * full backup, no file is missing, and the restore loses only what the archive always
+ * lags. Returns whether that explains all entries beyond the plan's reach. */
+static bool is_archive_lag(const struct planner *p, const struct backup_folder *newest,
+                           struct backup_reach reach)
+{
+    int64_t restored_ms = reach.at_ms;
+    int64_t beyond_ms = 0;
+
+    for (size_t i = 0; i < p->n; i++) {
+        const struct backup_folder *folder = &p->folders[i];
+        struct backup_reach end = backup_folder_end(folder);
+
+        if (!backup_branch_contains(newest, folder)) {
+            continue;
+        }
+        if (end.index <= reach.index) {
+            restored_ms = i64_max(restored_ms, end.at_ms);
+        } else if (folder->n_states == 0) {
+            beyond_ms = i64_max(beyond_ms, end.at_ms);
+        } else {
+            return false;
+        }
+    }
+    return beyond_ms <= restored_ms + LAG_MAX_MS;
+}
+
 static int plan_latest(const struct planner *p, const struct backup_folder *newest,
                        struct backup_plan *out, struct err *err)
 {
@@ -245,6 +276,13 @@ static int plan_latest(const struct planner *p, const struct backup_folder *newe
     }
     if (rc != 0 || out->state == NULL || out->reach.index >= end.index) {
         return rc;
+    }
+    if (is_archive_lag(p, newest, out->reach)) {
+        add_note(out, mem_printf("Warning: Raft entries %" PRIu64 " to %" PRIu64
+                                 ", from the last seconds, are lost: only %s reached "
+                                 "them, and it has no full backup.",
+                                 out->reach.index + 1, end.index, holder->path));
+        return 0;
     }
     if (!p->goal->allow_gap) {
         return err_set(

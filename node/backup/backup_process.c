@@ -130,6 +130,12 @@ static int make_folder(struct process *process, struct err *err)
     if (rc < 0) {
         return atomic_file_error(err, rc, "make", process->folder);
     }
+    /* Also if it existed: an earlier process may have been killed before this sync. A
+     * shared mount may deny this user read access, without which it cannot be synced. */
+    rc = disk->ops->sync_dir(disk, process->setup.dir);
+    if (rc < 0 && rc != -EACCES) {
+        return atomic_file_error(err, rc, "sync", process->setup.dir);
+    }
     return strcmp(made, process->folder) == 0
                ? 0
                : atomic_file_replace(disk, data_dir, MADE_FILE, process->folder, err);
@@ -457,6 +463,10 @@ static void retain(struct process *process)
             remove_file(process, proof);
             free(proof);
         }
+    }
+    /* A snapshot that outlived its archives in a power cut would look like a gap. */
+    if (process->disk->ops->sync_dir(process->disk, process->folder) != 0) {
+        oldest = UINT64_MAX;
     }
     for (size_t i = 0; i < folder.n_archives && oldest != UINT64_MAX; i++) {
         if (folder.archives[i].name.index <= oldest) {

@@ -135,6 +135,30 @@ Test(backup_plan, an_unreadable_member_directory_is_an_error)
     cr_assert_not_null(strstr(err.text, M2), "%s", err.text);
 }
 
+Test(backup_plan, an_archive_that_awaits_its_first_backup_is_a_gap_only_if_far_ahead)
+{
+    start_with_m1();
+    cr_assert_eq(mkdir(in_folder(M2), 0700), 0);
+    file_make(M2 "/20261223T110009.000Z-r60-i85-90.log", "");
+    cr_assert_eq(make(0, 0), 0, "%s", err.text);
+    cr_assert_not_null(strstr(plan.notes, "81 to 90"), "%s", plan.notes);
+    begins_with(M1 "/20261223T100000.000Z-r10-i20.db", 1);
+
+    file_make(M2 "/20261223T110010.000Z-r61-i91-91.log", "");
+    cr_assert_eq(make(0, 0), ERR_NOT_FOUND);
+    cr_assert_not_null(strstr(err.text, "has no full backup"), "%s", err.text);
+}
+
+Test(backup_plan, a_missing_archive_is_a_gap_however_recent)
+{
+    start_with_m1();
+    cr_assert_eq(mkdir(in_folder(M2), 0700), 0);
+    file_make(M2 "/20261223T100000.000Z-r10-i20.db", "");
+    file_make(M2 "/20261223T110000.000Z-r60-i85-90.log", "");
+    cr_assert_eq(make(0, 0), ERR_NOT_FOUND);
+    cr_assert_not_null(strstr(err.text, "has a gap"), "%s", err.text);
+}
+
 Test(backup_plan, a_rebuilt_cluster_without_timelines_is_not_a_stale_member)
 {
     start_with_m1();
