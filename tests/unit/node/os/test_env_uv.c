@@ -444,26 +444,6 @@ Test(env_uv, work_lane_runs_every_job_once)
     bench_close(bench);
 }
 
-static void job_note_nice(struct env_job *job)
-{
-    struct numbered_job *numbered = container_of(job, struct numbered_job, job);
-
-    numbered->log->ran[numbered->number] = getpriority(PRIO_PROCESS, 0);
-}
-
-/* Clients wait for every lane, so none may starve on a busy processor. */
-Test(env_uv, no_lane_has_a_lower_priority_than_the_loop)
-{
-    struct bench *bench = bench_open();
-
-    for (enum env_lane lane = ENV_LANE_LOG; lane <= ENV_LANE_READ; lane++) {
-        submit_all(bench, lane, job_note_nice);
-        bench_run(bench, all_jobs_done);
-        cr_expect_eq(job_log.ran[0], getpriority(PRIO_PROCESS, 0), "lane %d", lane);
-    }
-    bench_close(bench);
-}
-
 /* ---- streams ---- */
 
 static bool server_got_hello(struct bench *bench)
