@@ -208,8 +208,9 @@ const struct command command_edit = {
         "An edit that makes the value of a .json, .yaml or .yml key invalid is\n"
         "rejected with exit code 3. In both cases nothing is stored, the edited\n"
         "file is kept, and its path is printed.\n\n"
-        "A key under a prefix that has releases is rejected with exit code 4, unless\n"
-        "a template of a live release reads it. Use kvctl release edit instead.\n\n"
+        "A file, manifest or pointer of a release is rejected with exit code 4; use\n"
+        "kvctl release edit instead. Other keys under a prefix that has releases\n"
+        "get a warning, unless a template of a live release reads them.\n\n"
         "Example:\n"
         "  kvctl edit /app/config.json\n",
     .output = OUTPUT_TEXT,

@@ -278,6 +278,15 @@ static int reject(const char *prefix, struct slice key, const char *problem,
     return ERR_EXISTS;
 }
 
+static void warn(const char *prefix, struct slice key, const char *problem,
+                 const char *command, const char *arguments)
+{
+    struct err warning;
+
+    reject(prefix, key, problem, command, arguments, &warning);
+    fprintf(stderr, "warning: %s\n", warning.text);
+}
+
 /* New files without a manifest. An input with a pointer is a copy of the whole prefix. */
 static bool is_stray(const struct prefix *p, const struct release_state *before)
 {
@@ -296,9 +305,8 @@ static int check_release(struct prefix *p, struct slice release, struct slice ke
     int rc = read_release(p, release, BEFORE, &before, err);
 
     if (rc == 0 && before.files == 0 && is_stray(p, &before)) {
-        return reject(p->name, key,
-                      "is in a release that does not exist, so no host receives it",
-                      "import DIR --release --prefix", "", err);
+        warn(p->name, key, "is in a release that does not exist",
+             "import DIR --release --prefix", "");
     }
     if (rc != 0 || before.files == 0 ||
         (before.manifest.sum.len == 0 && !has_releases(p))) {
@@ -478,27 +486,19 @@ static int mark_ignored(struct prefix *p, struct slice base, struct err *err)
     return rc;
 }
 
-static int report_ignored(struct guard *guard, struct err *err)
+static void warn_ignored(struct guard *guard)
 {
     for (struct guard_change *c = guard->changes; c < guard->changes + guard->n; c++) {
         if (c->ignored_by.len > 0 && (guard->authored || c->action == GUARD_PUT)) {
             struct slice prefix = slice_of(c->ignored_by.ptr, c->ignored_by.len - 1);
-            struct err warning;
-            int rc =
-                reject(slice_text(prefix, &guard->arena), key_of(c),
-                       "is outside the releases of its prefix, so their hosts do not "
-                       "receive it",
-                       "import DIR --prefix", " or kvctl release edit",
-                       guard->authored ? err : &warning);
 
-            if (guard->authored) {
-                return rc;
-            }
-            fprintf(stderr, "warning: %s\n", warning.text);
+            warn(slice_text(prefix, &guard->arena), key_of(c),
+                 "is outside the releases of its prefix, so their hosts do not "
+                 "receive it",
+                 "import DIR --prefix", " or kvctl release edit");
             break;
         }
     }
-    return 0;
 }
 
 /* ---- finding the prefixes ---- */
@@ -601,7 +601,10 @@ int guard_check(struct guard *guard, struct err *err)
         }
     }
     rc = rc == 0 && n > 0 ? examine_batch(guard, bases, n, err) : rc;
-    return rc == 0 ? report_ignored(guard, err) : rc;
+    if (rc == 0) {
+        warn_ignored(guard);
+    }
+    return rc;
 }
 
 void guard_close(struct guard *guard)

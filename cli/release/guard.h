@@ -19,7 +19,7 @@ enum guard_action {
 struct guard {
     struct client *client;
     /* The values are new rather than restored. Then a manifest or switch record may not
-     * be replaced, and a key that hosts ignore is an error instead of a warning. */
+     * be replaced. */
     bool authored;
     struct slice trusted; /* "<prefix>/" whose layout the caller maintains, or empty */
     struct guard_change *changes; /* private, as all below */
@@ -35,7 +35,8 @@ bool guard_is_pointer(struct slice key);
 void guard_add(struct guard *guard, enum guard_action action, struct slice key,
                struct slice value);
 
-/* Returns ERR_EXISTS with the reason and the command to use instead. */
+/* Returns ERR_EXISTS with the reason and the command to use instead. Prints a warning for
+ * keys that harm no release, but that hosts ignore. */
 int guard_check(struct guard *guard, struct err *err);
 
 void guard_close(struct guard *guard);

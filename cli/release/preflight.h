@@ -9,7 +9,7 @@
 
 #define PREFLIGHT_ABSENT SIZE_MAX /* the size of a key that does not exist */
 #define PREFLIGHT_IGNORE_HELP                                                            \
-    "write even if it damages a release or its hosts do not receive the keys"
+    "write even if it damages a release, and print no warning about releases"
 
 /* The order of writes that need several transactions. */
 enum preflight_stage {

@@ -90,7 +90,7 @@ class Layout(Case):
         before = self.release("v2")
         keys = self.out("get", "--prefix", APP + "/", "--keys-only").decode().split()
         self.assertEqual(len(keys), 7)
-        for key in keys + [APP + "/releases/v2/new", APP + "/current@eu", APP + "/app.ini"]:
+        for key in keys + [APP + "/releases/v2/new", APP + "/current@eu"]:
             self.fails(CONDITION, "use kvctl ", "edit", key, "--create", env=EDITOR)
         self.assertEqual(self.revision(), before)
 
@@ -101,7 +101,7 @@ class Layout(Case):
         for key in (APP + "/db", APP + "/web/1", OTHER + "/releases/1.0/notes",
                     OTHER + "/current"):
             self.out("put", key, "1")
-            self.out("edit", key, env=EDITOR)
+            self.assertEqual(self.expect(OK, "edit", key, env=EDITOR).stderr, b"")
             self.assertEqual(self.out("get", key, "-w", "raw"), b"x1")
 
     def test_load_does_not_copy_releases_to_another_prefix(self) -> None:
@@ -114,19 +114,23 @@ class Layout(Case):
         self.rejects(CONDITION, "release promote", "recover", OTHER + "/", "--to-prefix",
                      APP + "/", "--rev", str(self.revision()))
 
-    def test_load_rejects_keys_that_hosts_ignore(self) -> None:
+    def test_load_and_edit_beside_releases_succeed_with_a_warning(self) -> None:
         self.release("v1")
         self.write(".env", b"A=1\n")
-        for prefix in (APP, APP + "/env"):
-            self.rejects(CONDITION, "do not receive", "load", self.path(".env"), "--prefix", prefix)
-        self.out("load", self.path(".env"), "--prefix", APP, "--ignore-releases")
-        self.assertEqual(self.out("get", APP + "/A", "-w", "raw"), b"1")
-
-    def test_load_does_not_invent_a_release(self) -> None:
-        self.release("v1")
-        self.write(".env", b"A=1\n")
-        self.rejects(CONDITION, "does not exist", "load", self.path(".env"),
-                     "--prefix", APP + "/releases/v9")
+        for prefix, warning in ((APP, "do not receive"), (APP + "/env", "do not receive"),
+                                (APP + "/releases/v9", "does not exist")):
+            load = ["load", self.path(".env"), "--prefix", prefix]
+            for args in (load + ["--dry-run"], load):
+                self.assertRegex(self.expect(OK, *args).stderr.decode(), "^warning: .*" + warning)
+            self.assertEqual(self.out("get", prefix + "/A", "-w", "raw"), b"1")
+        self.assertRegex(self.expect(OK, "edit", APP + "/A", env=EDITOR).stderr,
+                         b"^warning: .*do not receive")
+        self.assertEqual(self.expect(OK, "edit", APP + "/A", "--ignore-releases",
+                                     env=EDITOR).stderr, b"")
+        self.assertEqual(self.out("get", APP + "/A", "-w", "raw"), b"xx1")
+        self.rejects(CONDITION, "belongs to a release", "load", self.path(".env"),
+                     "--prefix", APP + "/releases/v1")
+        self.assertEqual(self.received(), {"app.ini": b"v1"})
 
     def test_import_does_not_write_into_a_release(self) -> None:
         self.release("v1")
