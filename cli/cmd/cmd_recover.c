@@ -140,7 +140,8 @@ static int read_page(struct job *job, const Etcdserverpb__RangeRequest *request,
     int rc;
 
     if (job->backup != NULL) {
-        return backup_read_range(job->backup, request, arena, out, err);
+        rc = backup_read_range(job->backup, request, arena, out, err);
+        return rc == ERR_STALE ? KVD_COMPACTED : rc;
     }
     rc = client_call(session_client(job->session), &client_range, &request->base, arena,
                      out, err);
@@ -304,8 +305,8 @@ static enum exit_code run(struct session *session, const void *values, const cha
             "an empty prefix can overwrite every key in the cluster; confirm with --yes");
     }
     code = session_kvd(session, &job.recover.client, err);
-    code =
-        code == EXIT_OK ? at_option_take(session, options->at, &job.revision, err) : code;
+    code = code == EXIT_OK ? at_option_resolve(session, options->at, &job.revision, err)
+                           : code;
     if (code != EXIT_OK) {
         return code;
     }
@@ -338,7 +339,7 @@ const struct command command_recover = {
         "--from. It never deletes a key, and keeps keys that now have another\n"
         "value unless you pass --overwrite. Keys whose lease no longer exists and\n"
         "entries of locks are skipped and counted. If the source has no such key,\n"
-        "kvctl exits with code 4.\n\n"
+        "kvctl exits with code 4, and if it has compacted that state, with code 6.\n\n"
         "Nothing is written if the keys would exceed a quota or damage a release.\n"
         "The keys are written in several transactions; after an interruption,\n"
         "repeat the command to resume. A backup is verified and read in a\n"

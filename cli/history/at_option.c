@@ -6,8 +6,8 @@
 #include "cli/need_kvd.h"
 #include "history.pb-c.h"
 
-enum exit_code at_option_take(struct session *session, const char *at, int64_t *rev,
-                              struct err *err)
+enum exit_code at_option_resolve(struct session *session, const char *at, int64_t *rev,
+                                 struct err *err)
 {
     Kvd__V1__RevisionAtRequest request = KVD__V1__REVISION_AT_REQUEST__INIT;
     Kvd__V1__RevisionAtResponse *reply;
@@ -30,9 +30,18 @@ enum exit_code at_option_take(struct session *session, const char *at, int64_t *
     } else if (rc == ERR_REFUSED) {
         rc = need_kvd(session, "--at", err);
         if (refusal_in(err->text) == REFUSAL_COMPACTED) {
-            err_set(err, rc,
-                    "--at %s: the retained history does not reach back to that time", at);
+            return command_fail(
+                err, EXIT_COMPACTED,
+                "--at %s: the retained history does not reach back to that time", at);
         }
     }
     return exit_code_of(rc);
+}
+
+enum exit_code at_option_take(struct session *session, const char *at, int64_t *rev,
+                              struct err *err)
+{
+    enum exit_code code = at_option_resolve(session, at, rev, err);
+
+    return code == EXIT_COMPACTED ? EXIT_ERROR : code;
 }

@@ -14,4 +14,8 @@
 enum exit_code at_option_take(struct session *session, const char *at, int64_t *rev,
                               struct err *err);
 
+/* Like at_option_take, for a command that reports compaction with EXIT_COMPACTED. */
+enum exit_code at_option_resolve(struct session *session, const char *at, int64_t *rev,
+                                 struct err *err);
+
 #endif

@@ -253,7 +253,7 @@ int backup_read_range(struct backup_read *read, const Etcdserverpb__RangeRequest
     if (status == API_COMPACTED || status == API_FUTURE_REV) {
         int64_t oldest = i64_min(kv_compact_revision(read->kv), newest);
 
-        return err_set(err, ERR_INVALID,
+        return err_set(err, status == API_COMPACTED ? ERR_STALE : ERR_INVALID,
                        "the backup has revisions %" PRId64 " to %" PRId64
                        ", not %" PRId64,
                        oldest > 1 ? oldest : 1, newest, request->revision);

@@ -20,7 +20,8 @@ int backup_read_open(struct backup_read **out, const char *path, const char *pip
 int64_t backup_read_revision(const struct backup_read *read);
 
 /* The first keys of a range, at most request->limit. If `more` is set, continue after
- * the last one. Returns ERR_INVALID for a revision that the backup does not have. */
+ * the last one. Returns ERR_STALE for a compacted revision, and ERR_INVALID for a
+ * future one. */
 int backup_read_range(struct backup_read *read, const Etcdserverpb__RangeRequest *request,
                       struct arena *arena, Etcdserverpb__RangeResponse **out,
                       struct err *err);

@@ -149,12 +149,17 @@ class Recover(unittest.TestCase):
         self.save()
         self.client.delete(b"/a/key")
         self.client.compact(revision + 1)
+        compacted = self.backup + ".compacted"
+        kvctl.must([self.member], "snapshot", "save", compacted)
         damaged = self.backup + ".damaged"
         with open(self.backup, "rb") as whole, open(damaged, "wb") as copy:
             copy.write(whole.read().replace(b"/a/key", b"/a/kez"))
         for arguments, code, error in (
                 (["/a/"], 128, "specify the state"),
                 (["/a/", "--rev", str(revision)], 6, "is compacted"),
+                (["/a/", "--at", "1h"], 6, "does not reach back"),
+                (["/a/", "--at", "1h", "--dry-run"], 6, "does not reach back"),
+                (["/a/", "--from", compacted, "--rev", str(revision)], 6, "has revisions"),
                 (["/a/", "--rev", "99"], 1, "future revision"),
                 (["/a/", "--at", "0s"], 4, "no key has this prefix"),
                 (["/typo/", "--from", self.backup], 4, "no key has this prefix"),
