@@ -2,8 +2,18 @@
 
 #include <string.h>
 
+#include "cli/cluster_match.h"
 #include "cli/context_warn.h"
 #include "cli/inherit.h"
+
+#define SELECTOR "KVCTL_NESTED_CLUSTER"
+
+/* What selecting a context changes in a session. */
+struct selection {
+    struct settings settings;
+    uint64_t from_environment;
+    uint64_t from_context;
+};
 
 /* Does the context replace a field that it does not have? A stored user may still take
  * the password from the environment. */
@@ -146,21 +156,153 @@ static int try_stored(struct session *session, unsigned flags, json_t **out,
     return rc;
 }
 
+/* ---- exported variables that the enclosing kvctl overrode ---- */
+
+static struct selection selection_of(const struct session *session)
+{
+    return (struct selection){session->settings, session->from_environment,
+                              session->from_context};
+}
+
+/* Returns to a selection, as if the variables of the `ignored` options were unset. */
+static void restore(struct session *session, const struct selection *selection,
+                    uint64_t ignored)
+{
+    session->settings = selection->settings;
+    session->from_environment = selection->from_environment & ~ignored;
+    session->from_context = selection->from_context;
+    for (size_t i = 0; i < settings_n_specs; i++) {
+        const struct option_spec *spec = &settings_specs[i];
+
+        if ((ignored >> i & 1) != 0) {
+            memcpy((char *)&session->settings + spec->offset,
+                   (const char *)&settings_defaults + spec->offset,
+                   spec->type == OPTION_FLAG ? sizeof(bool) : sizeof(char *));
+        }
+    }
+}
+
+static const char *address_of(const struct settings *set)
+{
+    return set->discovery_srv != NULL ? set->discovery_srv : set->endpoints;
+}
+
+/* Returns the option whose variable gives the address, if no context is applied. */
+static const char *address_option(const struct selection *exported)
+{
+    if (exported->settings.discovery_srv != NULL) {
+        return "discovery-srv";
+    }
+    return (exported->from_environment & context_option_bit("endpoints")) != 0
+               ? "endpoints"
+               : "context";
+}
+
+static int reject_ambiguous(const struct session *session,
+                            const struct selection *exported,
+                            const struct settings *enclosing, enum cluster_match match,
+                            const struct err *why, struct err *err)
+{
+    const char *option = address_option(exported);
+    bool own = !session->printer.etcd && context_variable("KVCTL", option) != NULL;
+    char variable[CONTEXT_VARIABLE_MAX];
+
+    context_variable_name(variable, own ? "KVCTL" : "ETCDCTL", option);
+    return err_set(err, match == CLUSTER_UNREACHABLE ? ERR_NETWORK : ERR_NOT_FOUND,
+                   "ambiguous cluster: the enclosing kvctl uses %.120s, but %s=%.120s %s "
+                   "another cluster; set " SELECTOR "=enclosing or " SELECTOR
+                   "=exported for the script, or pass --endpoints%s%s",
+                   address_of(enclosing), variable,
+                   context_setting(&exported->settings, option),
+                   match == CLUSTER_DIFFERENT ? "names" : "may name",
+                   match == CLUSTER_DIFFERENT ? "" : "; cannot compare them: ",
+                   match == CLUSTER_DIFFERENT ? "" : why->text);
+}
+
+/* Would the address come from a variable that was overridden? */
+static bool has_two_addresses(const struct session *session, uint64_t overridden)
+{
+    struct selection exported = selection_of(session);
+    uint64_t naming = context_group_bits(CONTEXT_ADDRESS) | context_option_bit("context");
+    uint64_t source = context_option_bit(address_option(&exported));
+
+    if (session->settings.discovery_srv != NULL) {
+        source |= context_option_bit("discovery-srv-name");
+    }
+    return (session->from_arguments & naming) == 0 && (overridden & source) != 0;
+}
+
+/* Sets *nested and applies the inherited context if the command means the cluster of the
+ * enclosing kvctl. Otherwise the variables apply as they do in the shell. */
+static int select_inherited(struct session *session, const json_t *inherited,
+                            bool *nested, struct err *err)
+{
+    const char *selector = context_variable("KVCTL", "nested-cluster");
+    uint64_t login = context_group_bits(CONTEXT_LOGIN) | context_option_bit("password");
+    uint64_t overridden = inherit_overridden(session);
+    bool has_two = has_two_addresses(session, overridden);
+    struct selection exported = selection_of(session), enclosing;
+    enum cluster_match match = CLUSTER_UNPROVEN;
+    json_t *stored = NULL;
+    struct err why = {0};
+
+    if (selector != NULL && strcmp(selector, "enclosing") != 0 &&
+        strcmp(selector, "exported") != 0) {
+        return err_set(err, ERR_NOT_FOUND,
+                       SELECTOR "=%s: the values are enclosing and exported", selector);
+    }
+    restore(session, &exported, overridden);
+    *nested = try_inherited(session, inherited);
+    if (*nested && (!has_two || inherit_is_fence(session->fence) ||
+                    context_same_text(selector, "enclosing"))) {
+        return 0;
+    }
+    enclosing = selection_of(session);
+    restore(session, &exported, 0);
+    if (!*nested) { /* the other cluster gets the overridden variables too */
+        *nested = try_inherited(session, inherited);
+        return 0;
+    }
+    if (selector != NULL) {
+        *nested = false;
+        return 0;
+    }
+    if (try_stored(session, 0, &stored, &why) == 0) {
+        match = context_has_address(inherited, &session->settings)
+                    ? CLUSTER_SAME
+                    : cluster_match(&enclosing.settings, &session->settings, &why);
+    }
+    json_decref(stored);
+    if (match != CLUSTER_SAME) {
+        return reject_ambiguous(session, &exported, &enclosing.settings, match, &why,
+                                err);
+    }
+    /* The exported login is for this cluster too, and replaces one that was withheld. */
+    if (enclosing.settings.user == NULL && enclosing.settings.token_file == NULL) {
+        overridden &= ~login;
+    }
+    restore(session, &exported, overridden);
+    try_inherited(session, inherited);
+    return 0;
+}
+
 int context_select(struct session *session, unsigned flags, struct err *err)
 {
     json_t *inherited = (flags & CONTEXT_INHERIT) != 0 ? inherit_read() : NULL;
     json_t *stored = NULL;
-    bool nested;
-    int rc;
+    bool nested = false;
+    int rc = 0;
 
     if (is_typed(session, "endpoints") && !is_typed(session, "discovery-srv")) {
         drop_discovery(session);
     }
-    nested = inherited != NULL && try_inherited(session, inherited);
-    if (nested) {
+    if (inherited != NULL) {
+        rc = select_inherited(session, inherited, &nested, err);
+    }
+    if (rc == 0 && nested) {
         session->parent = inherit_identity();
         rc = is_typed(session, "endpoints") ? 0 : inherit_check_directory(err);
-    } else {
+    } else if (rc == 0) {
         rc = try_stored(session, inherited != NULL ? flags & ~CONTEXT_CURRENT : flags,
                         &stored, err);
     }

@@ -17,7 +17,11 @@ enum context_flag {
 /* Applies the context that the settings name, or else one that the flags allow, and
  * leaves its name in settings.context. Call it before session_configure. Returns
  * ERR_NOT_FOUND for an unknown context, or ERR_INVALID if the file is needed and
- * unusable. */
+ * unusable.
+ *
+ * A nested command is ambiguous if the enclosing kvctl overrode exported variables that
+ * may lead to another cluster. Finding out can take requests. It returns ERR_NOT_FOUND,
+ * or ERR_NETWORK if the cluster of the enclosing kvctl does not answer. */
 int context_select(struct session *session, unsigned flags, struct err *err);
 
 #endif

@@ -79,8 +79,12 @@ static const struct {
      "A command that lock, elect, watch or reload runs inherits the endpoints,\n"
      "TLS options and user in KVCTL_INHERITED_* variables, unless it names\n"
      "another context or other endpoints. A password from the command line or\n"
-     "the terminal is not passed on. Variables that the enclosing kvctl\n"
-     "overrode are corrected or removed.\n\n"
+     "the terminal is not passed on.\n\n"
+     "If the enclosing kvctl overrode a variable such as KVCTL_ENDPOINTS, and\n"
+     "that variable may lead to another cluster, a nested command is ambiguous\n"
+     "and exits with code 128. Set KVCTL_NESTED_CLUSTER to enclosing or\n"
+     "exported to choose for a whole script. Another member of the same cluster,\n"
+     "or a write with the enclosing lock's fence, is not ambiguous.\n\n"
      "Contexts are stored in $KVCTL_CONTEXTS_FILE or, by default, in\n"
      "kvctl/contexts.json under $XDG_CONFIG_HOME or ~/.config.\n"},
     {"times", "time formats of --at and --to-time",
@@ -107,6 +111,7 @@ static const struct {
      "  KVCTL_CONTEXTS_FILE    path of the file that stores the contexts\n"
      "  KVCTL_FROM_PASSWORD    password at the source of --from or --from-context\n"
      "  KVCTL_INHERITED_*      set by an enclosing kvctl; see kvctl help contexts\n"
+     "  KVCTL_NESTED_CLUSTER   enclosing or exported; see kvctl help contexts\n"
      "  KVCTL_WATCH_KEY        watch: KEY, if no argument is given; also ETCDCTL_...\n"
      "  KVCTL_WATCH_RANGE_END  watch: RANGE_END, with KVCTL_WATCH_KEY\n"
      "  NO_COLOR               disables colored messages on a terminal\n\n"

@@ -1,6 +1,7 @@
-/* Exporting first removes or corrects the ordinary variables that this kvctl overrode,
- * because they would take precedence in a nested kvctl. Then it sets one variable for
- * each setting that differs from its default. Paths become absolute.
+/* Exporting sets one variable for each setting that differs from its default. Paths
+ * become absolute. The caller's own variables stay. Those that this kvctl overrode are
+ * marked in KVCTL_INHERITED_OVERRIDDEN_*, so that a nested kvctl can tell them from
+ * variables that the job has set.
  *
  * The login is exported twice. KVCTL_INHERITED_USER and its siblings hold the one in use.
  * KVCTL_INHERITED_STORED_* hold the context's own, which any process of this user can
@@ -18,19 +19,21 @@
 #include "base/mem.h"
 #include "cli/lib/kvd_parts.h"
 
-#define INHERITED "KVCTL_INHERITED"
-#define STORED    INHERITED "_STORED"
-#define DIRECTORY INHERITED "_DIRECTORY"
-#define IDENTITY  INHERITED "_IDENTITY" /* CLUSTER_ID/ORIGIN, in hex */
+#define INHERITED  "KVCTL_INHERITED"
+#define STORED     INHERITED "_STORED"
+#define DIRECTORY  INHERITED "_DIRECTORY"
+#define IDENTITY   INHERITED "_IDENTITY" /* CLUSTER_ID/ORIGIN, in hex */
+#define OVERRIDDEN INHERITED "_OVERRIDDEN"
 
 struct exporting {
     struct session *session;
     char *directory;  /* the working directory; NULL if it is unknown */
     const char *name; /* of the context whose endpoints are in use, or NULL */
-    bool keeps_login; /* the login variables stay, although they were overridden */
+    bool keeps_login; /* the login variables apply, although they were overridden */
 };
 
 static const char *const prefixes[] = {"KVCTL", "ETCDCTL"};
+static const char *const marks[] = {OVERRIDDEN "_KVCTL", OVERRIDDEN "_ETCDCTL"};
 static struct session *identified; /* whose identity children get, or NULL */
 
 /* ---- reading ---- */
@@ -100,6 +103,54 @@ int inherit_check_directory(struct err *err)
                            "the enclosing kvctl uses a Unix socket whose path is only "
                            "valid in %s; change to that directory or pass --endpoints",
                            required);
+}
+
+bool inherit_is_fence(const char *fence)
+{
+    return fence != NULL && context_same_text(fence, getenv(INHERIT_FENCE));
+}
+
+/* ---- variables that were overridden ---- */
+
+/* Returns a new text that identifies a variable's value but holds no password. */
+static char *mark_of(const char *option, const char *text)
+{
+    if (strcmp(option, "password") == 0) {
+        return mem_strdup("set");
+    }
+    return strcmp(option, "user") == 0
+               ? mem_printf("%.*s:", (int)strcspn(text, ":"), text)
+               : mem_strdup(text);
+}
+
+/* Is the variable in effect for the option still as it was when it was overridden? */
+static bool is_overridden(const struct session *session, const char *option)
+{
+    size_t i = session->printer.etcd || context_variable(prefixes[0], option) == NULL;
+    const char *text = context_variable(prefixes[i], option);
+    char *mark = text != NULL ? mark_of(option, text) : NULL;
+    bool same =
+        mark != NULL && context_same_text(mark, context_variable(marks[i], option));
+
+    free(mark);
+    return same;
+}
+
+uint64_t inherit_overridden(const struct session *session)
+{
+    const char *user = session->settings.user;
+    uint64_t bits = 0;
+
+    for (size_t i = 0; i < settings_n_specs; i++) {
+        bits |= is_overridden(session, settings_specs[i].name) ? UINT64_C(1) << i : 0;
+    }
+    bits &= session->from_environment & ~session->from_arguments;
+    /* A changed password does not show, so it goes with a user that the job has named. */
+    if (user != NULL && (bits & context_option_bit("user")) == 0 &&
+        !context_same_text(user, context_variable(INHERITED, "user"))) {
+        bits &= ~context_option_bit("password");
+    }
+    return bits;
 }
 
 /* ---- absolute paths ---- */
@@ -215,27 +266,27 @@ static bool password_is_typed(const struct session *session)
             set->password == NULL && set->password_file == NULL);
 }
 
-/* An overridden address is corrected, which also redirects other programs that read it.
- * Any other overridden variable is removed: a corrected one would follow a nested kvctl
- * to another cluster. */
-static void correct_variable(const struct exporting *e, const char *option,
-                             enum context_group group)
+/* Marks the option's variables if they were overridden. Otherwise they keep their
+ * meaning, also after the job has changed its directory. */
+static void mark_variable(const struct exporting *e, const char *option,
+                          enum context_group group)
 {
     for (size_t i = 0; i < ARRAY_LEN(prefixes); i++) {
         const char *text = context_variable(prefixes[i], option);
+        char name[CONTEXT_VARIABLE_MAX];
 
+        context_variable_name(name, marks[i], option);
+        unsetenv(name);
         if (text == NULL) {
             continue;
         }
-        if (strcmp(option, "context") == 0) {
-            text = e->name;
-        } else if (group == CONTEXT_ADDRESS) {
-            text = context_setting(&e->session->settings, option);
-        } else if (!(group == CONTEXT_LOGIN && e->keeps_login) &&
-                   !is_used(e->session, option, text)) {
-            text = NULL;
+        if (strcmp(option, "context") == 0 ? context_same_text(text, e->name)
+                                           : (group == CONTEXT_LOGIN && e->keeps_login) ||
+                                                 is_used(e->session, option, text)) {
+            set(e, prefixes[i], option, text);
+        } else {
+            CHECK(setenv(name, keep(e, mark_of(option, text)), 1) == 0);
         }
-        set(e, prefixes[i], option, text);
     }
 }
 
@@ -281,6 +332,9 @@ void inherit_export(struct session *session, const json_t *context, bool nested)
     };
 
     unsetenv(DIRECTORY);
+    if (!nested) {
+        unsetenv(INHERIT_FENCE);
+    }
     if (session->parent.cluster_id == 0) {
         unsetenv(IDENTITY);
         identified = session;
@@ -289,13 +343,13 @@ void inherit_export(struct session *session, const json_t *context, bool nested)
         setenv("KVCTL_CONTEXTS_FILE", keep(&e, mem_printf("%s/%s", e.directory, file)),
                1);
     }
-    correct_variable(&e, "context", CONTEXT_ALONE);
-    correct_variable(&e, "password", CONTEXT_LOGIN);
+    mark_variable(&e, "context", CONTEXT_ALONE);
+    mark_variable(&e, "password", CONTEXT_LOGIN);
     set(&e, INHERITED, "context", e.name);
     for (const struct context_field *field = context_fields; field->name; field++) {
         bool login = field->group == CONTEXT_LOGIN;
 
-        correct_variable(&e, field->name, field->group);
+        mark_variable(&e, field->name, field->group);
         if (!login || !withheld) {
             set(&e, INHERITED, field->name, exported(&e, field));
         } else if (!nested) {

@@ -10,6 +10,9 @@
 #include "cli/context_file.h"
 #include "cli/session.h"
 
+/* Like KVD_FENCE, but only while its lock is in the inherited cluster. */
+#define INHERIT_FENCE "KVCTL_INHERITED_FENCE"
+
 /* Returns the settings of the enclosing kvctl as a new context, or NULL without one. */
 json_t *inherit_read(void);
 
@@ -21,6 +24,14 @@ struct cluster_identity inherit_identity(void);
 
 /* Returns ERR_INVALID if the inherited endpoints are only valid in another directory. */
 int inherit_check_directory(struct err *err);
+
+/* Is this --fence that of a lock or leadership in the inherited cluster? It may be NULL.
+ */
+bool inherit_is_fence(const char *fence);
+
+/* Returns the bits of the options whose value comes from a variable that the enclosing
+ * kvctl overrode. Call it before a context is applied. */
+uint64_t inherit_overridden(const struct session *session);
 
 /* Changes this process's environment, so that every child inherits the session's cluster.
  * Call it before any thread starts; the session must outlive the start of each child.

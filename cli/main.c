@@ -34,6 +34,15 @@ static enum exit_code run_help(const char **words, size_t n, struct err *err)
     return EXIT_OK;
 }
 
+static const char *fence_of(const struct command *command, const void *options)
+{
+    struct option_group group = {.specs = command->specs, .n = command->n_specs};
+    const struct option_spec *spec = option_find(&group, 1, "fence", strlen("fence"));
+
+    return spec != NULL ? *(const char *const *)((const char *)options + spec->offset)
+                        : NULL;
+}
+
 static enum exit_code run_command(struct session *session, const struct command *command,
                                   const char **words, size_t n, struct err *err)
 {
@@ -69,6 +78,7 @@ static enum exit_code run_command(struct session *session, const struct command 
     }
     session_put_typed_first(session, &usual);
     session->offline = command->offline;
+    session->fence = fence_of(command, options);
     code = etcd_name != NULL ? etcd_names_adapt(session, command, err) : EXIT_OK;
     if (code != EXIT_OK) {
         return code;
@@ -79,7 +89,7 @@ static enum exit_code run_command(struct session *session, const struct command 
                        CONTEXT_INHERIT | CONTEXT_WARN | CONTEXT_EXPORT |
                            (etcd_name == NULL ? CONTEXT_CURRENT : 0),
                        err) != 0) {
-        return err->code == ERR_NOT_FOUND ? EXIT_ARGUMENTS : EXIT_INPUT;
+        return err->code == ERR_NOT_FOUND ? EXIT_ARGUMENTS : exit_code_of(err->code);
     }
     if (session_configure(session, err) != 0 ||
         (session->settings.write_out != usual.write_out &&

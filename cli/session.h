@@ -48,6 +48,7 @@ struct session {
     uint64_t from_arguments;        /* likewise for the command line */
     uint64_t from_context;          /* likewise for a stored or inherited context */
     struct cluster_identity parent; /* of the enclosing kvctl, if it is inherited */
+    const char *fence;              /* the command's --fence, or NULL */
     bool offline; /* the command does not log in, so no password is requested */
     struct printer printer;
     struct arena arena;

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "cli/command.h"
+#include "cli/inherit.h"
 #include "cli/run/child.h"
 #include "cli/run/outer_locks.h"
 #include "cli/run/watchdog.h"
@@ -73,6 +74,8 @@ const char *const *hold_environment(const struct held_lock *tenure, bool electio
     all[n++] =
         text_of(arena, "KVD_%s_LEASE=%" PRIx64, word, (uint64_t)held_lock_lease(tenure));
     all[n++] = text_of(arena, "KVD_FENCE=%s:%" PRId64, name, held_lock_token(tenure));
+    all[n++] =
+        text_of(arena, INHERIT_FENCE "=%s:%" PRId64, name, held_lock_token(tenure));
     if (!election) {
         all[n++] = text_of(arena, "ETCD_LOCK_KEY=%.*s", (int)key.len, key_text);
         all[n++] = text_of(arena, "ETCD_LOCK_REV=%" PRId64, held_lock_revision(tenure));

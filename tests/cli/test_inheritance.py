@@ -117,6 +117,10 @@ class Inheritance(unittest.TestCase):
                                     "option": {"context": "dev"}}.get(selection, {}))
         sources["option"].update({"context": "prod"} if selection == "option" else {})
         variables = assignments(sources["variable"], rng.choice(["KVCTL_", "ETCDCTL_"]))
+        contexts = {"dev": self.dev, "prod": sources.get("context", {}).get("endpoints", self.dev)}
+        exported = contexts.get(sources["variable"].get("context", ""))
+        if sources["variable"].get("endpoints", exported) == self.dev:
+            variables += " KVCTL_NESTED_CLUSTER=enclosing"
         return "%s kvctl %s" % (variables, flags(sources["option"]))
 
     def test_a_job_inherits_however_the_cluster_was_chosen(self) -> None:
@@ -151,7 +155,8 @@ class Inheritance(unittest.TestCase):
                        "ETCDCTL_ENDPOINTS=%s kvctl %s" % (self.prod, typed)):
             for job in (NAME + " --context dev", NAME + " --endpoints " + self.dev,
                         "KVCTL_CONTEXT=dev " + NAME, "ETCDCTL_ENDPOINTS=%s %s" % (self.dev, NAME),
-                        under("kvctl --context dev lock b", NAME + " --debug")):
+                        under("KVCTL_NESTED_CLUSTER=enclosing kvctl --context dev lock b",
+                              NAME + " --debug")):
                 done = self.must(under(parent + " lock a", job + " --debug"))
                 self.assertEqual(done.stdout, "dev", (parent, job))
                 self.assertNotRegex(done.stderr, "Authenticate|warning", (parent, job))
