@@ -14,6 +14,7 @@ struct lock_options {
     bool shared;
     int64_t slots;
     const char *owner;
+    int64_t once_per_ms; /* -1: not given */
 };
 
 #define FIELD(name) offsetof(struct lock_options, name)
@@ -23,6 +24,8 @@ static const struct option_spec specs[] = {
      "fail immediately if the lock is not available"},
     {"quiet", 0, OPTION_FLAG, FIELD(quiet), NULL,
      "print no error if the lock is not acquired"},
+    {"once-per", 0, OPTION_DURATION, FIELD(once_per_ms), "TIME",
+     "start the command on at most one host in each period, e.g. 5m"},
     TENURE_FLAGS(FIELD(tenure)),
     {"shared", 0, OPTION_FLAG, FIELD(shared), NULL, "acquire a shared (read) lock"},
     {"slots", 0, OPTION_NUMBER, FIELD(slots), "N", "acquire one of N slots (semaphore)"},
@@ -30,7 +33,8 @@ static const struct option_spec specs[] = {
      "owner name shown by lock show (default: the user name)"},
 };
 
-static const struct lock_options defaults = {.tenure = TENURE_FLAGS_DEFAULT};
+static const struct lock_options defaults = {.tenure = TENURE_FLAGS_DEFAULT,
+                                             .once_per_ms = -1};
 
 static enum exit_code read_options(const struct lock_options *options, const char *name,
                                    struct held_lock_options *tenure, struct err *err)
@@ -57,6 +61,23 @@ static enum exit_code read_options(const struct lock_options *options, const cha
         .owner = options->owner,
     };
     return held_lock_flags_read(&options->tenure, tenure, err);
+}
+
+static enum exit_code check_once_per(const struct lock_options *options, bool has_command,
+                                     struct err *err)
+{
+    if (options->once_per_ms == 0 || options->once_per_ms % 1000 != 0) {
+        return command_fail(err, EXIT_ARGUMENTS,
+                            "--once-per must be a whole number of seconds, at least 1s");
+    }
+    if (options->shared || options->slots != 0) {
+        return command_fail(
+            err, EXIT_ARGUMENTS,
+            "--once-per needs an exclusive lock; omit --shared and --slots");
+    }
+    return has_command
+               ? EXIT_OK
+               : command_fail(err, EXIT_ARGUMENTS, "--once-per needs a command after --");
 }
 
 /* The command: behind --, or, as etcdctl takes it, behind the name. */
@@ -86,11 +107,21 @@ static enum exit_code run(struct session *session, const void *values, const cha
     const struct lock_options *options = values;
     const char *const *command = find_command(session, args);
     struct held_lock_options wanted;
+    struct period period;
     enum exit_code code = read_options(options, args[0], &wanted, err);
 
     (void)n_args;
     if (code != EXIT_OK) {
         return code;
+    }
+    if (options->once_per_ms >= 0) {
+        code = check_once_per(options, command != NULL, err);
+        if (code != EXIT_OK) {
+            return code;
+        }
+        period = period_now(args[0], options->once_per_ms / 1000);
+        wanted.period = &period;
+        wanted.wait_ms = wanted.wait_ms == TENURE_WAIT_FOREVER ? 0 : wanted.wait_ms;
     }
     code = held_lock_and_hold(session, &options->tenure, &wanted, command, show_key, err);
     if (code == EXIT_NOT_ACQUIRED && options->quiet) {
@@ -131,12 +162,19 @@ const struct command command_lock = {
         "the lock is still held with that token; the token of every current\n"
         "shared or semaphore holder is valid. With an exclusive lock, pass the\n"
         "token to external resources and have them reject older tokens.\n\n"
+        "With --once-per, at most one host starts the command in each period.\n"
+        "Periods are multiples of TIME in Unix time, by each host's own clock.\n"
+        "kvctl records the period in the key NAME.period, then starts the command.\n"
+        "It exits silently with code 0 if the period is recorded or the lock is\n"
+        "taken, and waits only with --wait. A record more than one period ahead\n"
+        "is an error (exit code 4). A failed command is not repeated.\n\n"
         "To lock the name list, show or release, add a slash: /list.\n\n"
         "The command inherits kvctl's cluster unless it names another; see kvctl\n"
         "help contexts.\n\n"
         "Examples:\n"
         "  kvctl lock deploy -- ./deploy.sh production\n"
         "  kvctl lock backup --try --quiet -- pg_dump ... || [ $? = 121 ]\n"
+        "  kvctl lock cron/report --once-per 5m -- ./report\n"
         "  kvctl lock licenses --slots 5 --wait 10m -- ./simulate\n",
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),

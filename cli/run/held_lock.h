@@ -13,6 +13,7 @@
 
 #include "cli/exit.h"
 #include "cli/lib/kvd.h"
+#include "cli/run/period.h"
 #include "cli/run/signals.h"
 #include "cli/session.h"
 
@@ -26,7 +27,8 @@ struct held_lock_options {
     uint32_t slots;
     int64_t wait_ms; /* 0: try */
     int64_t ttl_s;
-    const char *owner; /* NULL: user@host */
+    const char *owner;           /* NULL: user@host */
+    const struct period *period; /* for held_lock_and_hold: --once-per, or NULL */
 };
 
 struct held_lock;

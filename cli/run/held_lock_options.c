@@ -59,6 +59,38 @@ static enum exit_code hold(struct session *session, struct signals *signals,
     return hold_end(tenure, signals, code, err);
 }
 
+/* Sets *out if this host has claimed the period, and holds the lock for its job. */
+static enum exit_code take_for_period(struct session *session, struct signals *signals,
+                                      const struct held_lock_options *wanted,
+                                      struct held_lock **out, struct err *err)
+{
+    struct held_lock *lock;
+    bool due, claimed;
+    int ended_by;
+    enum exit_code code = period_check(session, wanted->period, &due, err);
+
+    if (code != EXIT_OK || !due) {
+        return code;
+    }
+    code = held_lock_take(session, signals, wanted, &lock, &ended_by, err);
+    if (code == EXIT_NOT_ACQUIRED) {
+        *err = (struct err){0};
+        /* A wait also runs out without a quorum, which must not pass for a skip. */
+        return wanted->wait_ms == 0 ? EXIT_OK
+                                    : period_check(session, wanted->period, &due, err);
+    }
+    if (code != EXIT_OK) {
+        return code;
+    }
+    code = period_claim(session, wanted->period, held_lock_token(lock), &claimed, err);
+    if (claimed) {
+        *out = lock;
+    } else { /* a lock that is not released ends with its lease */
+        held_lock_release(lock, signals, session->settings.command_timeout_ms, NULL);
+    }
+    return code;
+}
+
 enum exit_code held_lock_and_hold(struct session *session,
                                   const struct held_lock_flags *flags,
                                   const struct held_lock_options *wanted,
@@ -66,7 +98,7 @@ enum exit_code held_lock_and_hold(struct session *session,
                                   struct err *err)
 {
     struct signals signals;
-    struct held_lock *tenure;
+    struct held_lock *tenure = NULL;
     enum exit_code code;
     int ended_by;
     int rc = signals_open(&signals, err);
@@ -74,8 +106,12 @@ enum exit_code held_lock_and_hold(struct session *session,
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    code = held_lock_take(session, &signals, wanted, &tenure, &ended_by, err);
-    if (code == EXIT_OK) {
+    if (wanted->period != NULL) {
+        code = take_for_period(session, &signals, wanted, &tenure, err);
+    } else {
+        code = held_lock_take(session, &signals, wanted, &tenure, &ended_by, err);
+    }
+    if (tenure != NULL) {
         code =
             hold(session, &signals, flags, tenure, wanted->election, command, show, err);
     }

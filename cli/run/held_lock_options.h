@@ -47,7 +47,7 @@ typedef enum exit_code (*held_lock_show_cb)(struct session *session,
                                             struct err *err);
 
 /* Takes it; runs the command under it or, without one, shows it and waits for a signal;
- * gives it back. */
+ * gives it back. With a period, EXIT_OK also means that the command was skipped. */
 enum exit_code held_lock_and_hold(struct session *session,
                                   const struct held_lock_flags *flags,
                                   const struct held_lock_options *wanted,

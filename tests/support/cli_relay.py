@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 import unittest
 
 from cluster import ROOT, Cluster, Member, environment, eventually
@@ -27,6 +28,8 @@ class Relay:
         self.endpoint = "127.0.0.1:%d" % self.listener.getsockname()[1]
         self.drops_replies = False
         self.last_request = b""  # replies are dropped once a request has contained this
+        self.held_request = b""  # a request that contains this waits until it is cleared
+        self.holds = threading.Event()
         self.refuses = False
         self.generation = 0
         threading.Thread(target=self.accept, daemon=True).start()
@@ -51,6 +54,9 @@ class Relay:
                         if ready is near:
                             if self.last_request and self.last_request in data:
                                 self.drops_replies = True
+                            while self.held_request and self.held_request in data:
+                                self.holds.set()
+                                time.sleep(0.02)
                             far.sendall(data)
                         elif not self.drops_replies:
                             near.sendall(data)
