@@ -39,7 +39,6 @@ _CHECK_SECONDS = 1.0  # between the checks of a call that waits for a search
 _PAUSE_FIRST, _PAUSE_MAX = 0.01, 0.5
 _TRIES_PER_MEMBER = 3  # after refusals that the same member may overcome
 _CALLS_MAX = {Lane.CALLS: 64, Lane.UPKEEP: 14}
-_SAFE_CANCEL_VERSION = 7  # the cluster version of kvd 0.4.0
 
 
 def outcome(task: "asyncio.Task[Optional[Error]]") -> Optional[Error]:
@@ -305,10 +304,8 @@ class Cluster:
     async def _probe(self, link: Link) -> None:
         failures = 0
         while True:
-            settled = len(link.superseded)  # their successors are older than the pause
             await asyncio.sleep(PROBE_SECONDS)
-            if not link.superseded:
-                self.links.retire(link, users_max=1)
+            self.links.retire(link, users_max=1)
             if link.retired:
                 break
             attempt = Attempt(self.members, link, PATIENCE, turn=self.turn)
@@ -316,20 +313,8 @@ class Cluster:
                 try:
                     await self.login.run(attempt, attempt.probe)
                     failures = 0
-                    await self._cancel_superseded(attempt, settled)
                 except Failure as failure:
                     failures += 1
                     if not link.retired and self._moves_on(attempt, failure, failures):
                         self.leave(attempt, failure)
         self.links.release(link)
-
-    async def _cancel_superseded(self, attempt: Attempt, count: int) -> None:
-        """Canceling an Acquire call keeps the queue position once its successor has been applied.
-        A kvd 0.3.0 member releases the hold in any case, so its calls stay open."""
-        if count:
-            attempt.extend()
-            status = await attempt.optional_call("/kvd.v1.Upgrade/Status")
-            if max(status.integer(2), status.integer(3)) >= _SAFE_CANCEL_VERSION:
-                for call in attempt.link.superseded[:count]:
-                    call.cancel()
-            del attempt.link.superseded[:count]

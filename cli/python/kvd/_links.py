@@ -5,7 +5,6 @@ separate connections. A connection is closed only when it has no users, because 
 its calls, and a member may release the hold of a canceled Acquire.
 """
 
-import asyncio
 import enum
 import os
 import urllib.parse
@@ -50,7 +49,6 @@ class Link:
             target, grpc.ssl_channel_credentials(*self._files) if member.secure else None, options)
         self.users = 1 if lane is Lane.WAITS else 0  # the first is the probe
         self.retired = False  # it gets no new users
-        self.superseded: list[asyncio.Future[bytes]] = []  # calls that were repeated on this one
 
     def channel(self) -> Channel:
         if self._channel is None:

@@ -27,7 +27,7 @@ from ._links import Lane, Link
 from ._services import Services
 from ._tasks import first, later, now, opening, until
 from ._watch import Event, next_event
-from ._wire import Message, as_bytes, encode
+from ._wire import Message, as_bytes, decode_each, encode
 from ._write import write
 
 T = TypeVar("T")
@@ -36,6 +36,7 @@ Self = TypeVar("Self", bound="Hold")
 _EXCLUSIVE, _SHARED, _SLOTS = range(3)
 _WAIT_MAX = 1e9  # seconds; longer waits are unlimited
 _STARTING_SECONDS = 0.05  # after which an unanswered request counts as a waiter
+_OPEN_CALLS_MAX = 2  # of one waiter; after further failovers it watches the queue
 _GUARD_SECONDS = 0.1  # a shorter hold is not watched
 
 
@@ -79,6 +80,7 @@ class Hold(Keys, Losable):
         self._lease = session or Lease(services.leases)
         self._in_session = session is not None
         self._key = b""
+        self._queued = False  # it was seen in the queue
         self._resigned = False  # it was given up before any loss
         self._cleanup: Optional[asyncio.Task[None]] = None
         self._label = f"the {self._noun} {self.name.decode(errors='replace')!r}"
@@ -207,6 +209,47 @@ class Hold(Keys, Losable):
         return await self._cluster.retry(operation, deadline, Lane.UPKEEP,
                                          max(self._lease.ttl / 6, CLEANUP_SECONDS / 2))
 
+    async def _inspect(self, deadline: Optional[float] = None) -> Message:
+        try:
+            return await self._cluster.retry(
+                lambda attempt: attempt.call(INSPECT, encode((1, self.name))),
+                deadline or self._cluster.deadline(None), check=self.check)
+        except Unavailable:
+            self.check()
+            raise
+
+    def _is_own(self, entry: Message) -> bool:
+        """Whether this LockHold is its position in the queue."""
+        raise NotImplementedError
+
+    async def _await_turn(self, wait_until: float) -> Optional[Message]:
+        """Returns the response that shows the grant; None at the deadline, or if it has never been
+        in the queue. Reads the queue again only when a key that can block it is removed."""
+        def removes(event: Event) -> bool:
+            return event.kv.key in leases and leases[event.kv.key] != event.kv.lease
+
+        stem = b"%s/%x" % (self.name, self.lease)
+        while True:
+            response = await self._inspect(max(wait_until, now()) + self._cluster.timeout)
+            queue = response.binaries(2)
+            place = next((place for place, entry in enumerate(queue)
+                          if stem in entry and self._is_own(Message(entry))), None)
+            if place is None and self._queued and now() < wait_until:
+                self._lose("it was removed from the queue, or its lease ended")
+            self.check()
+            if place is None:
+                return None
+            own, self._queued = Message(queue[place]), True
+            if own.integer(3):
+                return response
+            if now() >= wait_until:
+                return None
+            start = max(place - 1, 0) if own.integer(4) == _EXCLUSIVE else 0
+            leases = dict(await decode_each(queue[start:place + 1],
+                                            lambda entry: (entry.binary(1), entry.integer(6))))
+            await next_event(self._services.watcher, key_range(self.name + b"/", True), response,
+                             self, removes, wait_until)
+
     def _guard(self, header: Message) -> None:
         task = self._cluster.spawn(self._watch(header))
         self._listen(task.cancel)
@@ -288,19 +331,29 @@ class Lock(Hold):
     def _removal(self) -> tuple[str, bytes]:
         return "/kvd.v1.Lock/Release", self._identity()
 
+    def _is_own(self, entry: Message) -> bool:
+        return entry.integer(6) == self.lease and self._hold in entry.texts(9)
+
     async def _wait(self, request: bytes, wait_until: float,
                     started: Callable[[], None]) -> Message:
         """Returns the grant. After a failover the request is repeated on the next member. The
-        earlier call has no deadline and stays open for now, because a member that is only slow
-        would give up the queue position when it sees a cancellation.
+        earlier call has no deadline and stays open until the release, because a member that is
+        only slow would give up the queue position when it sees a cancellation. So that these
+        calls do not accumulate, a waiter that has enough of them watches the queue instead, and
+        repeats the request only when it will be answered.
 
         A slow answer looks like a wait, and waits need connections. So in a burst, each request
         first tries whether it has to wait at all."""
         deadline = max(wait_until, now()) + self._cluster.timeout
         trying = self._services.is_crowded() or now() >= wait_until
+        watched = False
 
-        async def ask(attempt: Attempt) -> Message:
+        async def ask(attempt: Attempt) -> Optional[Message]:
+            nonlocal watched
             self.check()  # or else the request could follow its own withdrawal
+            if len(self._calls) >= _OPEN_CALLS_MAX and not watched:
+                return None
+            watched = False
             call = self._ask(attempt, request, now() if trying else wait_until)
             if not trying:
                 later(now() + _STARTING_SECONDS, started)
@@ -320,7 +373,11 @@ class Lock(Hold):
         try:
             while True:
                 response = await self._cluster.retry(ask, deadline, Lane.WAITS, check=self.check)
-                if response.integer(2) or now() >= wait_until:
+                if response is None:
+                    with contextlib.suppress(Rejected):  # it may lack the read permission
+                        await self._await_turn(wait_until)
+                    watched = True
+                elif response.integer(2) or now() >= wait_until:
                     break
                 trying = False
                 started()
@@ -347,8 +404,7 @@ class Lock(Hold):
         def ended(call: "asyncio.Future[bytes]") -> None:
             self._cluster.links.release(self._calls.pop(call))
             error = None if call.cancelled() else call.exception()
-            self._in_doubt |= call.cancelled() or \
-                isinstance(error, Failure) and error.kind is Kind.INTERRUPTED
+            self._in_doubt |= isinstance(error, Failure) and error.kind is Kind.INTERRUPTED
             self._wake.set()
 
         for call, link in self._calls.items():
@@ -360,7 +416,6 @@ class Lock(Hold):
             request + encode((7, -1 if left == math.inf else math.ceil(left * 1000))), None,
             attempt.metadata())
         attempt.keeps_link = True
-        attempt.link.superseded += self._calls
         self._calls[call] = attempt.link
         call.add_done_callback(ended)
         self._asked += 1
@@ -484,7 +539,11 @@ class Leadership(Hold):
             await self._inspect()  # first, because etcd, which ignores fences, rejects it
             await self._enqueue(value)
             started()
-            self._guard(await self._await_turn(wait_until))
+            self._queued = True
+            granted = await self._await_turn(wait_until)
+            if not granted:
+                raise LockBusy(f"{self._label} is held by another candidate")
+            self._guard(granted)
 
         await self._acquire(ttl, on_lost, join)
         return self
@@ -504,33 +563,5 @@ class Leadership(Hold):
             raise LockLost(f"{self._label} was lost: {error}") from None
         self.token = response.revision()
 
-    async def _inspect(self, deadline: Optional[float] = None) -> Message:
-        try:
-            return await self._cluster.retry(
-                lambda attempt: attempt.call(INSPECT, encode((1, self.name))),
-                deadline or self._cluster.deadline(None), check=self.check)
-        except Unavailable:
-            self.check()
-            raise
-
-    async def _await_turn(self, wait_until: float) -> Message:
-        """Reads the queue again only when its own key or the preceding one is removed."""
-        def removes(event: Event) -> bool:
-            return event.kv.key in leases and leases[event.kv.key] != event.kv.lease
-
-        while True:
-            response = await self._inspect(max(wait_until, now()) + self._cluster.timeout)
-            queue = response.binaries(2)
-            place = next((place for place, entry in enumerate(queue) if self._key in entry
-                          and Message(entry).binary(1) == self._key), None)
-            if place is None or Message(queue[place]).integer(2) != self.token:
-                self._lose("it was removed from the queue, or its lease ended")
-            self.check()
-            watched = [Message(entry) for entry in queue[max((place or 0) - 1, 0):(place or 0) + 1]]
-            if place == 0 and watched[0].integer(3):
-                return response
-            if now() >= wait_until:
-                raise LockBusy(f"{self._label} is held by another candidate")
-            leases = {entry.binary(1): entry.integer(6) for entry in watched}
-            await next_event(self._services.watcher, key_range(self.name + b"/", True), response,
-                             self, removes, wait_until)
+    def _is_own(self, entry: Message) -> bool:
+        return (entry.binary(1), entry.integer(2)) == (self._key, self.token)
