@@ -22,6 +22,8 @@ import report
 import secure
 from cluster import eventually
 from python_api import Asyncio, Blocking, Disruptions
+from python_recipes import Recipes
+from python_upkeep import Application, Network
 import kvd
 from kvd._members import Members, parse
 from kvd._tasks import now
@@ -174,8 +176,8 @@ class PythonErrors(package_errors.Errors, unittest.TestCase):
 
 
 # The tests mostly wait for timeouts, so each of these groups runs in a process of its own.
-GROUPS = ([Python], [PythonFaults], [Disruptions, PythonCertificates],
-          [Blocking, Asyncio, PythonErrors, PythonEndpoints])
+GROUPS = ([Python], [PythonFaults, Application], [Disruptions, PythonCertificates, Network],
+          [Blocking, Asyncio, Recipes, PythonErrors, PythonEndpoints])
 
 
 def run_groups():

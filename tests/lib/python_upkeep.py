@@ -1,0 +1,239 @@
+"""Whatever the application or the network does, the Python package keeps its leases, reports
+their loss and leaves nothing behind."""
+
+import asyncio
+import concurrent.futures
+import logging
+import os
+import shutil
+import threading
+import unittest.mock
+
+import support  # noqa: F401
+import packages
+import kvctl
+from cluster import eventually
+from python_api import LONG, SECONDS, Case, OneMember
+import kvd
+from kvd._attempt import Attempt, not_responding
+from kvd._loops import CALLS
+
+UNDISCOVERABLE = {"--advertise-client-urls": "http://0.0.0.0:1"}
+
+
+class Balancer(packages.ReplyDropper):
+    """One address for a member. forget() silences the connections that are open."""
+
+    def __init__(self, member):
+        self.silent = set()
+        super().__init__(member, "")
+
+    def forget(self):
+        self.silent = set(self.sockets)
+
+    def forward(self, source, target, requests):
+        try:
+            while chunk := source.recv(65536):
+                if source not in self.silent:
+                    target.sendall(chunk)
+        except OSError:
+            pass  # the test has ended
+
+
+class Application(OneMember):
+    def test_a_blocked_loop_delays_neither_a_renewal_nor_a_loss(self):
+        async def test():
+            async with kvd.aio.Client(self.endpoints, timeout=SECONDS) as aio:
+                kept, revoked = await aio.lock("blocked-aio", ttl=10), await aio.lease(6)
+                CALLS.loop().call_soon_threadsafe(resume.wait)
+                for lease in (revoked.id, lost.lease):
+                    kvctl.must([self.member], "lease", "revoke", "%x" % lease)
+                self.assertTrue(threading.Event.wait(lost.lost, SECONDS))
+                eventually("the loss is seen", revoked.lost.is_set, SECONDS)
+                for tenure in (kept._lease._tenure, held._core._lease._tenure):
+                    eventually("it is renewed", lambda: tenure.sent > began + 3, SECONDS)
+                resume.set()
+                await kept.release()
+
+        client, resume = self.client(), threading.Event()
+        self.addCleanup(resume.set)
+        began = kvd._tasks.now()
+        held, lost = client.lock("blocked", ttl=10), client.lock("revoked", ttl=6)
+        asyncio.run(test())
+        held.release()
+
+    def test_closing_a_client_withdraws_its_waiters_and_candidates(self):
+        self.client().lock("closing", ttl=600)
+        client = self.client()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            waits = [pool.submit(client.lock, "closing", ttl=600),
+                     pool.submit(client.session(600).lock, "closing"),
+                     pool.submit(client.campaign, "closing", "gone", ttl=600)]
+            self.await_queue("closing", 4)
+            client.close()
+        self.await_queue("closing", 1)
+        self.assertEqual([type(wait.exception()) for wait in waits], [kvd.LockLost] * 3)
+
+    def test_waiters_keep_their_positions_and_few_connections_through_many_failovers(self):
+        async def test():
+            async with kvd.aio.Client(self.endpoints, timeout=SECONDS) as client:
+                cluster, held = client._cluster, await client.lock("flat", ttl=600)
+                waits = []
+                for shared in (False, True, True):
+                    waits.append(asyncio.create_task(client.lock("flat", shared=shared, ttl=600)))
+                    await asyncio.to_thread(self.await_queue, "flat", len(waits) + 1)
+                tokens = sorted(kv.create_revision for kv in await client.get_prefix("flat/"))
+                for _ in range(20):  # the old connections work, so a cancellation would arrive
+                    attempt = unittest.mock.Mock(turn=cluster.turn)
+                    for link in cluster.links._open:
+                        cluster.links.retire(link)
+                    cluster.leave(attempt, not_responding())
+                    await client.get("key")
+                    await asyncio.sleep(0.1)
+                self.assertLess(sum(link.users > 1 for link in cluster.links._open), 8)
+                await held.release()
+                first = await waits[0]
+                await first.release()
+                self.assertEqual([lock.token for lock in [first, await waits[1], await waits[2]]],
+                                 tokens[1:])
+
+        asyncio.run(asyncio.wait_for(test(), 2 * SECONDS))
+
+    def test_finalizers_and_exit_handlers_release(self):
+        for ending in ("gc.set_threshold(20); [Job(str(n)) for n in range(20)]; gc.collect()",
+                       "job = Job('global')",
+                       # As in Python 3.12.1, no thread can start at exit.
+                       "atexit.register(client.lock('final/exit', ttl=600).release);"
+                       "atexit.register(setattr, threading.Thread, 'start', refuse)"):
+            ended = self.run_program("""if True:
+                import atexit, gc, signal, sys, threading, kvd
+                signal.alarm(120)
+                client = kvd.Client(sys.argv[1])
+                def refuse(thread):
+                    raise RuntimeError("can't create new thread at interpreter shutdown")
+                class Job:
+                    def __init__(self, name):
+                        self.lock, self.cycle = client.lock("final/" + name, ttl=600), self
+                    def __del__(self):
+                        self.lock.release()
+                """ + ending)
+            self.assertNotIn("Traceback", ended.stderr)
+            self.await_queue("final", 0)
+
+    def test_a_watch_of_a_future_revision_stops_no_progress(self):
+        client = self.client()
+        start = client.put("future", "") + 3
+        future, idle = client.watch("future", start_revision=start), client.watch("idle")
+        client.put("future", "")
+        eventually("progress arrives", lambda: idle._core._cursor.seen == start - 2, SECONDS)
+        for _ in range(2):
+            client.put("future", "")
+        self.assertEqual(future.next(SECONDS).kv.mod_revision, start)
+
+    def test_a_new_value_makes_no_candidate_read_the_queue(self):
+        client, reads, call = self.client(), [], Attempt.call
+
+        def counted(attempt, method, *more):
+            reads.extend([method] if method.endswith("Inspect") else [])
+            return call(attempt, method, *more)
+
+        leader = self.client().campaign("herd", "")
+        with unittest.mock.patch.object(Attempt, "call", counted), \
+                concurrent.futures.ThreadPoolExecutor(5) as pool:
+            waits = [pool.submit(lambda: client.campaign("herd", "").resign()) for _ in range(5)]
+            self.await_queue("herd", 6)
+            for number in range(30):
+                leader.proclaim(str(number))
+            leader.resign()
+            for wait in waits:
+                wait.result()
+        self.assertLess(len(reads), 30)  # three for each candidate, and retries
+
+    def test_a_lock_is_kept_beside_many_waiters(self):
+        self.run_program("""if True:
+            import concurrent.futures, sys, kvd
+            client, count, seconds = kvd.Client(sys.argv[1], timeout=120), %d, %d
+            held = client.lock("crowd", ttl=10)
+            with concurrent.futures.ThreadPoolExecutor(count) as pool:
+                waits = [pool.submit(lambda: client.lock("crowd").release()) for _ in range(count)]
+                while len(client.get_prefix("crowd/")) <= count:
+                    assert not held.lost.wait(0.5), held.check()
+                held.lost.wait(seconds)
+                held.release()
+                for wait in waits:
+                    wait.result()
+        """ % ((2000, 35) if LONG else (50, 0)))
+
+
+class Network(Case):
+    def test_dropped_connections_cost_no_lock_or_queue_position(self):
+        member = self.own_cluster("dropped", 1, UNDISCOVERABLE).members[0]
+        balancer = Balancer(member)
+        self.addCleanup(balancer.close)
+        client = self.client(balancer.endpoint)
+        held = client.lock("dropped", ttl=15)
+        tenure = held._core._lease._tenure
+        with self.assertLogs("kvd", logging.INFO) as logs, \
+                concurrent.futures.ThreadPoolExecutor() as pool:
+            waiter = pool.submit(client.lock, "dropped", ttl=600, wait=4 * SECONDS)
+            eventually("the stream stands", lambda: tenure._renewer._line, SECONDS)
+            token = eventually("it waits", lambda: member.client.prefix(b"dropped/").kvs[1:] and
+                               max(kv.create_revision for kv in client.get_prefix("dropped/")))
+            balancer.forget()
+            sent = tenure.sent
+            eventually("it is renewed", lambda: tenure.sent > sent, SECONDS)
+            held.release()
+            self.assertEqual(waiter.result().token, token)
+        self.assertIn("failed over", "".join(logs.output))
+
+    def test_a_renewal_does_not_wait_for_a_login_on_a_paused_member(self):
+        cluster = self.own_cluster("expired", 3, {"--bcrypt-cost": "4", "--auth-token-ttl": "1"})
+        paused = cluster.followers()[0]
+        for words in ("user add root:root", "user grant-role root root", "auth enable"):
+            kvctl.must(cluster.members, *words.split())
+        lease = self.client(paused.endpoint, user="root", password="root").lease(20)
+        tenure = lease._core._tenure
+        paused.pause()
+        self.addCleanup(paused.resume)
+        tenure._renewer.cluster.login.token = None  # as after the member has rejected it
+        sent = tenure.sent
+        eventually("it is renewed", lambda: tenure.sent > sent or lease.lost.is_set(), SECONDS)
+        lease.check()
+
+    def test_a_view_outlasts_a_missing_permission(self):
+        member = self.own_cluster("permission", 1, {"--bcrypt-cost": "4"}).members[0]
+        grant = "role grant-permission app read v --prefix"
+        for words in ("user add root:root", "user grant-role root root", "user add app:app",
+                      "role add app", grant, "user grant-role app app", "auth enable"):
+            kvctl.must([member], *words.split())
+        view = self.client(member.endpoint, user="app", password="app").view("v")
+        root = ("--user", "root:root")
+        kvctl.must([member], *root, "role", "revoke-permission", "app", "v", "--prefix")
+        kvctl.must([member], *root, "put", "v", "new")
+        eventually("the view is rejected", lambda: not view.connected, SECONDS)
+        kvctl.must([member], *root, *grant.split())
+        self.await_item(view, {b"v": b"new"})
+
+    def test_a_restore_makes_a_holder_a_waiter_and_undoes_no_registration_or_value(self):
+        cluster = self.own_cluster("requeued")
+        member, backup = cluster.members[0], os.path.join(cluster.folder, "backup")
+        packages.await_request_ids([member])
+        client = self.client(member.endpoint)
+        first, leader = client.lock("job", ttl=600), client.campaign("e", "old", ttl=600)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            waiter = pool.submit(client.lock, "job", ttl=600)
+            eventually("it waits", lambda: len(client.get_prefix("job/")) == 2, SECONDS)
+            kvctl.must([member], "snapshot", "save", backup)
+            first.release()
+        leader.proclaim("new")
+        client.register("registered", "", ttl=600)
+        member.kill()
+        shutil.rmtree(member.data_dir)
+        kvctl.must([member], "snapshot", "restore", backup, "--name", member.name, "--data-dir",
+                   member.data_dir, "--initial-cluster", cluster.initial_cluster(),
+                   "--initial-advertise-peer-urls", member.peer_url)
+        cluster.start_and_wait()
+        self.assertTrue(waiter.result().lost.wait(SECONDS))
+        eventually("the key is back", lambda: client.get("registered"), SECONDS)
+        eventually("the value is back", lambda: client.leader("e").value == b"new", SECONDS)
+        leader.resign()
