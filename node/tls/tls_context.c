@@ -5,12 +5,7 @@
  * connections that come in, and one for those that go out to members. What can fail: a
  * file is not there, holds something else, or what it holds is of no use: expired, for
  * another purpose, for another host, not the certificate's key. One sentence names option
- * and file.
- *
- * A revocation list that is out of date goes on being used, with a warning in the log
- * (tls_reload.c): it still says who was revoked, and refusing everybody would not be
- * safer. The same holds for a list that is dated ahead of this machine's clock.
- * An authority without a list in the file is refused, though. */
+ * and file. tls_crl.c decides how revocation lists apply. */
 #include "node/tls/tls_context.h"
 
 #include <errno.h>
@@ -31,6 +26,7 @@
 #include "node/config/tls_ciphers.h"
 #include "node/tls/tls_allowed.h"
 #include "node/tls/tls_cert.h"
+#include "node/tls/tls_crl.h"
 #include "node/tls/tls_self_signed.h"
 #include "node/tls/tls_verify_cache.h"
 
@@ -324,55 +320,16 @@ static int load_authorities(struct load *load, struct err *err)
     return rc;
 }
 
-static const ASN1_OCTET_STRING *find_extension(const X509_CRL *crl, int nid)
+static int use_lists(struct load *load, struct err *err)
 {
-    int at = X509_CRL_get_ext_by_NID(crl, nid, -1);
-
-    return at >= 0 ? X509_EXTENSION_get_data(X509_CRL_get_ext(crl, at)) : NULL;
-}
-
-/* Whether two CRLs are editions of one list. */
-static bool have_same_scope(const X509_CRL *a, const X509_CRL *b)
-{
-    static const int nids[] = {NID_authority_key_identifier,
-                               NID_issuing_distribution_point, NID_delta_crl};
-    bool same = X509_CRL_cmp(a, b) == 0;
-
-    for (size_t i = 0; same && i < ARRAY_LEN(nids); i++) {
-        const ASN1_OCTET_STRING *of_a = find_extension(a, nids[i]);
-        const ASN1_OCTET_STRING *of_b = find_extension(b, nids[i]);
-
-        same = of_a != NULL && of_b != NULL ? ASN1_OCTET_STRING_cmp(of_a, of_b) == 0
-                                            : of_a == of_b;
-    }
-    return same;
-}
-
-/* Keeps only the latest edition of each list; of two with one date, the later in the
- * file. OpenSSL would prefer an older edition to one that is dated ahead or expired. */
-static void add_list(struct load *load, X509_CRL *crl)
-{
-    STACK_OF(X509_CRL) *crls = load->out->crls;
-
-    for (int i = 0; i < sk_X509_CRL_num(crls); i++) {
-        X509_CRL *other = sk_X509_CRL_value(crls, i);
-
-        if (have_same_scope(crl, other)) {
-            bool is_older = ASN1_TIME_compare(X509_CRL_get0_lastUpdate(crl),
-                                              X509_CRL_get0_lastUpdate(other)) < 0;
-
-            sk_X509_CRL_set(crls, i, is_older ? other : crl);
-            X509_CRL_free(is_older ? crl : other);
-            return;
-        }
-    }
-    CHECK(sk_X509_CRL_push(crls, crl) > 0);
-}
-
-static void use_lists(struct load *load)
-{
+    const struct tls_context_file *file = &load->files[TLS_FILE_CRL];
     struct tls_end first = TLS_NO_END;
+    int rc = tls_crl_prepare(load->out->crls, load->out->cas,
+                             sk_X509_value(load->chain, 0), err);
 
+    if (rc != 0) {
+        return err_prefix(err, rc, "--%s=%s", file->option, file->path);
+    }
     for (int i = 0; i < sk_X509_CRL_num(load->out->crls); i++) {
         X509_CRL *crl = sk_X509_CRL_value(load->out->crls, i);
 
@@ -380,10 +337,10 @@ static void use_lists(struct load *load)
             tls_end_add(&first, X509_CRL_get0_lastUpdate(crl),
                         X509_CRL_get0_nextUpdate(crl));
         }
-        CHECK(X509_STORE_add_crl(load->store, crl) == 1);
     }
-    X509_STORE_set_flags(load->store, X509_V_FLAG_CRL_CHECK);
+    tls_crl_attach(load->store, load->out->crls);
     note_expiry(load, TLS_FILE_CRL, first);
+    return 0;
 }
 
 /* Lists in PEM, or one in DER, as etcd 3.6 wants it. */
@@ -394,12 +351,12 @@ static int add_lists(struct load *load, BIO *bio, struct slice text, struct err 
 
     ERR_clear_error();
     if (crl != NULL) {
-        add_list(load, crl);
+        CHECK(sk_X509_CRL_push(load->out->crls, crl) > 0);
         return 0;
     }
     CHECK(BIO_reset(bio) == 1);
     while ((crl = PEM_read_bio_X509_CRL(bio, NULL, NULL, NULL)) != NULL) {
-        add_list(load, crl);
+        CHECK(sk_X509_CRL_push(load->out->crls, crl) > 0);
         n++;
     }
     if (!pem_text_was_read(text)) {
@@ -421,7 +378,7 @@ static int load_lists(struct load *load, struct err *err)
         rc = add_lists(load, bio, buf_slice(&buf), err);
     }
     if (rc == 0) {
-        use_lists(load);
+        rc = use_lists(load, err);
     }
     close_file(bio, &buf);
     return rc;
@@ -431,13 +388,6 @@ static int load_lists(struct load *load, struct err *err)
 
 static int on_verify(int ok, X509_STORE_CTX *store)
 {
-    int error = X509_STORE_CTX_get_error(store);
-
-    if (!ok &&
-        (error == X509_V_ERR_CRL_HAS_EXPIRED || error == X509_V_ERR_CRL_NOT_YET_VALID)) {
-        X509_STORE_CTX_set_error(store, X509_V_OK);
-        return 1;
-    }
     return ok && (X509_STORE_CTX_get_error_depth(store) > 0 || tls_allowed_verify(store));
 }
 

@@ -6,6 +6,8 @@
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
+#include "node/tls/tls_crl.h"
+
 static bool has_begun(const X509 *cert)
 {
     return X509_cmp_current_time(X509_get0_notBefore(cert)) <= 0;
@@ -36,13 +38,28 @@ static bool has_valid_ca(const struct tls_context *context, const EVP_PKEY *key)
     return false;
 }
 
-static bool has_crl_of(const struct tls_context *context, const X509 *ca)
+/* Whether the CA has a CRL; unless current is NULL, one that can replace that. */
+static bool has_crl_of(const struct tls_context *context, const X509 *ca,
+                       const X509_CRL *current)
 {
     for (int i = 0; i < sk_X509_CRL_num(context->crls); i++) {
         X509_CRL *crl = sk_X509_CRL_value(context->crls, i);
 
-        if (X509_NAME_cmp(X509_CRL_get_issuer(crl), X509_get_subject_name(ca)) == 0 &&
-            X509_CRL_verify(crl, X509_get0_pubkey(ca)) == 1) {
+        if ((current == NULL || tls_crl_replaces(crl, current)) &&
+            tls_crl_is_from(crl, ca)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool loses_coverage(const struct tls_context *current,
+                           const struct tls_context *next, const X509 *ca)
+{
+    for (int i = 0; i < sk_X509_CRL_num(current->crls); i++) {
+        X509_CRL *crl = sk_X509_CRL_value(current->crls, i);
+
+        if (tls_crl_is_from(crl, ca) && !has_crl_of(next, ca, crl)) {
             return true;
         }
     }
@@ -97,13 +114,19 @@ static int check_ca(const struct tls_context *current, const struct tls_context 
                                     : "is not valid yet; check this machine's clock",
                       err);
     }
-    if (has_valid_ca(next, key) && has_crl_of(current, ca) && !has_crl_of(next, ca)) {
+    if (!has_valid_ca(next, key) || !loses_coverage(current, next, ca)) {
+        return 0;
+    }
+    if (has_crl_of(next, ca, NULL)) {
         return reject(&next->files[TLS_FILE_CRL], ca,
-                      "would lose its CRL, and all its certificates would be rejected; "
-                      "add its CRL, or remove it from the CA file",
+                      "would lose a CRL, and the others cover only some distribution "
+                      "points; add it again, or restart kvd if no certificate needs it",
                       err);
     }
-    return 0;
+    return reject(&next->files[TLS_FILE_CRL], ca,
+                  "would lose its CRL, and all its certificates would be rejected; "
+                  "add its CRL, or remove it from the CA file",
+                  err);
 }
 
 int tls_successor_check(const struct tls_context *current, const struct tls_context *next,
