@@ -26,9 +26,9 @@ x-settings: &settings
   KVD_INITIAL_CLUSTER_TOKEN: kvd
   KVD_INITIAL_CLUSTER_STATE: existing  # never create a cluster
   KVD_REJOIN: "true"  # after a lost volume, replace this container's former member
-  KVD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
-  KVD_LISTEN_PEER_URLS: https://0.0.0.0:2380
-  KVD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
+  KVD_LISTEN_CLIENT_URLS: "https://[::]:2379"  # IPv4 and IPv6
+  KVD_LISTEN_PEER_URLS: "https://[::]:2380"
+  KVD_LISTEN_METRICS_URLS: "http://[::]:2381"
   KVD_CERT_FILE: /tls/member.crt
   KVD_KEY_FILE: /tls/member.key
   KVD_TRUSTED_CA_FILE: /tls/ca.crt

@@ -22,6 +22,7 @@ COPY --from=build /kvd/deploy/container/kvd-health /usr/local/bin/
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/lib/kvd/bin
 # Defaults only: flags, KVD_* and ETCD_* variables and a configuration file take precedence.
 ENV KVD_DEFAULT_DATA_DIR=/var/lib/kvd
+# On an IPv6-only network, this default accepts IPv6 too.
 ENV KVD_DEFAULT_LISTEN_CLIENT_URLS=http://0.0.0.0:2379
 ENV KVD_DEFAULT_ADVERTISE_CLIENT_URLS=http://127.0.0.1:2379
 ENV KVD_DEFAULT_LISTEN_METRICS_URLS=http://127.0.0.1:2381

@@ -36,9 +36,9 @@ metadata:
   labels: {app: kvd}
 data:
   kvd.yaml: |
-    listen-client-urls: https://0.0.0.0:2379
-    listen-peer-urls: https://0.0.0.0:2380
-    listen-metrics-urls: http://0.0.0.0:2381
+    listen-client-urls: "https://[::]:2379"  # IPv4 and IPv6
+    listen-peer-urls: "https://[::]:2380"
+    listen-metrics-urls: "http://[::]:2381"
     initial-cluster:  # the members that are bootstrapped, and that an empty pod joins through
       - kvd-0=https://kvd-0.members.kvd.svc:2380
       - kvd-1=https://kvd-1.members.kvd.svc:2380

@@ -159,7 +159,7 @@ static int bind_failed(struct err *err, const char *asked, const struct addrinfo
 }
 
 /* A listening socket, or a negative errno. */
-static int bind_to(const struct addrinfo *to)
+static int bind_to(const struct addrinfo *to, bool ipv6_only)
 {
     int one = 1;
     int fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -169,6 +169,8 @@ static int bind_to(const struct addrinfo *to)
         return -errno;
     }
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) != 0 ||
+        (ipv6_only &&
+         setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &one, sizeof(one)) != 0) ||
         bind(fd, to->ai_addr, to->ai_addrlen) != 0 || listen(fd, LISTEN_WAITING) != 0) {
         rc = -errno;
         close(fd);
@@ -206,14 +208,14 @@ static bool comes_earlier(const struct addrinfo *all, const struct addrinfo *to)
 }
 
 /* Binds all that was found, into fds[ADDRESSES_MAX]; how many, or a negative code. */
-static int bind_all(const char *address, const struct addrinfo *found, int *fds,
-                    struct err *err)
+static int bind_all(const char *address, const struct addrinfo *found, bool ipv6_only,
+                    int *fds, struct err *err)
 {
     int n = 0;
 
     for (const struct addrinfo *to = found; to != NULL && n < ADDRESSES_MAX;
          to = to->ai_next) {
-        int fd = comes_earlier(found, to) ? -EEXIST : bind_to(to);
+        int fd = comes_earlier(found, to) ? -EEXIST : bind_to(to, ipv6_only);
 
         if (fd >= 0) {
             fds[n++] = fd;
@@ -227,9 +229,32 @@ static int bind_all(const char *address, const struct addrinfo *found, int *fds,
     return n > 0 ? n : bind_failed(err, address, found, EADDRNOTAVAIL);
 }
 
+static bool listens_on_all_ipv4(const struct net_uv *net, const char *port)
+{
+    char address[ADDRESS_TEXT_MAX];
+
+    snprintf(address, sizeof(address), "0.0.0.0:%s", port);
+    LIST_FOREACH (item, &net->listeners) {
+        if (strcmp(listen_uv_of(item)->address, address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool kernel_lacks_ipv6(void)
+{
+    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return fd < 0 && errno == EAFNOSUPPORT;
+}
+
 /* The name of a listening address is looked up once, at start, so this may block. */
-static int bind_address(const char *address, int *fds, struct unix_socket *file,
-                        struct err *err)
+static int bind_address(const struct net_uv *net, const char *address, int *fds,
+                        struct unix_socket *file, struct err *err)
 {
     static const struct addrinfo hints = {
         .ai_socktype = SOCK_STREAM,
@@ -237,6 +262,7 @@ static int bind_address(const char *address, int *fds, struct unix_socket *file,
     };
     struct address parsed;
     struct addrinfo *found;
+    bool ipv6_only = false;
     int rc;
 
     rc = address_parse(&parsed, address, err);
@@ -251,13 +277,21 @@ static int bind_address(const char *address, int *fds, struct unix_socket *file,
     if (address_has_any_port(&parsed) && strcmp(parsed.host, "localhost") == 0) {
         snprintf(parsed.host, sizeof(parsed.host), "127.0.0.1");
     }
+    /* [::] includes IPv4 unless another listener has that, also without IPv6. */
+    if (strcmp(parsed.host, "::") == 0) {
+        ipv6_only =
+            !address_has_any_port(&parsed) && listens_on_all_ipv4(net, parsed.port);
+        if (!ipv6_only && kernel_lacks_ipv6()) {
+            snprintf(parsed.host, sizeof(parsed.host), "0.0.0.0");
+        }
+    }
     rc = getaddrinfo(parsed.host, parsed.port, &hints, &found);
     if (rc != 0) {
         return err_set(err, ERR_NOT_FOUND,
                        "listen on %s: %s; specify an address of this machine", address,
                        gai_strerror(rc));
     }
-    rc = bind_all(address, found, fds, err);
+    rc = bind_all(address, found, ipv6_only, fds, err);
     freeaddrinfo(found);
     return rc;
 }
@@ -289,7 +323,7 @@ int listen_uv_open(struct net *net, const char *address, enum net_security secur
     int n;
 
     CHECK(security == NET_PLAIN);
-    n = bind_address(address, fds, &file, err);
+    n = bind_address(uv, address, fds, &file, err);
     if (n < 0) {
         return n;
     }
