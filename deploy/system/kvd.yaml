@@ -1,8 +1,9 @@
 # kvd configuration, in etcd's file format. See man kvd.yaml for all options.
 # Validate it with: kvd --check-config --config-file /etc/kvd/kvd.yaml
 #
-# Unmodified, this file starts a single member that listens on loopback only. For a cluster, edit
-# the first two sections BEFORE the first start, which records the membership in data-dir.
+# Unmodified, this file describes a single member that listens on loopback only. For a cluster, edit
+# the first two sections. Then create the cluster ONCE, on every member before you start any:
+#   runuser -u kvd -- kvd bootstrap --config-file /etc/kvd/kvd.yaml
 
 # ---- this member ----
 
@@ -18,6 +19,10 @@ listen-peer-urls: http://127.0.0.1:2380
 #initial-advertise-peer-urls: https://10.0.0.1:2380
 
 # ---- cluster: identical on every member ----
+
+# With an empty data-dir, join the existing cluster and never create one. Without this, members
+# whose volumes are lost or not mounted can form an empty cluster with authentication off.
+rejoin: true
 
 #initial-cluster: m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380
 #initial-cluster-token: production

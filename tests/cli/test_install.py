@@ -99,6 +99,7 @@ class Installed(unittest.TestCase):
             told = run(self.path("usr/bin/kvd"), "--check-config", "--config-file",
                        self.path(name))
             self.assertEqual(told.stdout, "the configuration is valid\n")
+            self.assertIn("\nrejoin: true\n", content, "an empty member must not create a cluster")
 
     @unittest.skipUnless(shutil.which("systemd-analyze"), "systemd is not installed")
     def test_the_unit_is_valid_and_hardened(self):

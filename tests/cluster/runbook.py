@@ -24,6 +24,7 @@ import shlex
 import shutil
 import subprocess
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 
 import cluster
 import ports
@@ -166,8 +167,18 @@ class Site(SecureCluster):
             make_directory(member.data_dir, SERVICE_USER, 0o700)
             self.serve("kvd --config-file " + member.config, member)
 
+    def bootstrap(self):
+        """Runs the guide's command on all members at once, because each waits for the others."""
+        command = re.search(r"ssh root@\S+ (.* bootstrap .*)",
+                            install_block("4. Start the cluster"))[1]
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda one: self.must(self.localize(command, one), one), self.members))
+
     def populate(self):
-        """Starts the members that are not running, enables authentication and writes the keys."""
+        """Bootstraps unless a member is running, starts the others, enables authentication and
+        writes the keys."""
+        if not self.running():
+            self.bootstrap()
         for member in self.members:
             if not member.running():
                 self.start(member)

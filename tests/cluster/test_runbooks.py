@@ -31,8 +31,13 @@ def start_as_printed(site, machine, output):
     site.start(machine)
 
 
+def remove_rejoin(member):
+    """As in a configuration that does not come from the installation guide."""
+    subprocess.run(["sed", "-i", "/^rejoin:/d", member.config], check=True)
+
+
 def rejoin(steps, member):
-    steps.run("echo", on=member)
+    steps.run("grep", on=member)
     steps.run("systemctl restart", on=member)
 
 
@@ -72,6 +77,28 @@ class Manual(unittest.TestCase):
 
 
 @unittest.skipUnless(is_kvd(), "the manual is kvd's")
+class Installation(unittest.TestCase):
+    def test_a_majority_without_its_volumes_waits(self):
+        with runbook.Site("unmounted") as site:
+            site.populate()
+            site.check(*site.members)
+            lose_all(site)
+            intact, *empty = site.members
+            for member in empty:
+                os.rename(member.data_dir, member.data_dir + ".copy")
+            site.start(*empty)
+            for member in empty:
+                eventually("it waits to join", lambda one=member: "join-waits" in one.log_text())
+            for member in empty:
+                self.assertFalse(os.path.exists(member.data_dir + "/IDENTITY"))
+
+            empty[0].kill()
+            roll_back(empty[0])
+            site.start(intact, empty[0])
+            site.check(*site.members)
+
+
+@unittest.skipUnless(is_kvd(), "the manual is kvd's")
 class Membership(unittest.TestCase):
     @covers("membership.md", "Start and stop a member", populate=False)
     def test_start_and_stop(self, site, steps):
@@ -79,6 +106,7 @@ class Membership(unittest.TestCase):
         for name in ("ca.crt", "m1.crt", "m1.key"):
             runbook.give(shutil.copy(os.path.join(site.pki, name), first.root),
                          runbook.SERVICE_USER)
+        site.bootstrap()
         steps.serve("kvd --name m1", on=first)
         site.populate()
         site.check(*site.members)
@@ -130,6 +158,7 @@ class Membership(unittest.TestCase):
         site.check(*site.members)
         stale.terminate()
         roll_back(stale)
+        remove_rejoin(stale)
         site.start(stale)
         self.assertEqual(stale.process.wait(60), 1)
         rejoin(steps, stale)
@@ -158,6 +187,7 @@ class Membership(unittest.TestCase):
         for i in range(50):
             m1.client.put(b"/new/%d" % i, b"x")
 
+        remove_rejoin(ahead)
         site.start(ahead)
         self.assertEqual(ahead.process.wait(60), 1)
         self.assertIn("holds another history than the cluster", ahead.log_tail())
@@ -255,7 +285,7 @@ class Backups(unittest.TestCase):
         shutil.rmtree(member.data_dir)
         os.rename(member.backup_dir, member.backup_dir + ".lost")
         runbook.make_directory(member.backup_dir, runbook.SERVICE_USER, 0o700)
-        restart(site, member, "rejoin: true\n")
+        restart(site, member, "")
         eventually("a backup of the new member", lambda: copied() - before, 90)
         self.assertLess(before, copied())
         self.assertNotIn("backup-sync-deletes", member.log_text())

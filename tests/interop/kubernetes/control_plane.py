@@ -135,6 +135,7 @@ class Kubernetes(unittest.TestCase):
     def start_new_cluster(self):
         site, steps = self.site, self.steps("Settings")
         self.configure_members(steps.pop("watch-progress-notify-interval"))
+        site.bootstrap()
         site.start()
         site.wait_ready(seconds=SECONDS)
         site.must("set -e\n" + runbook.install_block("5. Authentication"))
