@@ -28,6 +28,11 @@ BIN = "/usr/local/bin"
 PLACES = {"kvd-%d" % n: world.Place("kvd-%d" % n, "10.99.0.%d" % (n + 1)) for n in range(5)}
 
 
+def ipv6_of(address):
+    """Every container and the hub also have an IPv6 address."""
+    return "fd00:99::" + address.rpartition(".")[2]
+
+
 def read(*path):
     with open(os.path.join(ROOT, *path), encoding="utf-8") as file:
         return file.read()
@@ -47,8 +52,11 @@ def prepare():
     """Once, inside the namespaces: the network and the image's programs."""
     os.umask(0o022)
     world.make_hub()
+    world.command("ip", "address", "add", ipv6_of(world.HUB) + "/64", "dev", "hub", "nodad")
     for place in PLACES.values():
         place.make()
+        world.command("ip", "-n", place.name, "address", "add", ipv6_of(place.address) + "/64",
+                      "dev", "eth0", "nodad")
     os.makedirs(WORK, exist_ok=True)
     for path in (WORK, BIN):
         world.command("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", path)
@@ -71,7 +79,7 @@ def documented(start):
 
 
 class Container:
-    def __init__(self, name, folder, domain):
+    def __init__(self, name, folder, domain, ipv6):
         self.name = name
         self.host = name + domain
         self.place = PLACES[name]
@@ -85,9 +93,9 @@ class Container:
         self.lock = threading.Lock()
         self.stopping = threading.Event()
         self.exits = 0
-        self.make_root(domain)
+        self.make_root(domain, ipv6)
 
-    def make_root(self, domain):
+    def make_root(self, domain, ipv6):
         for name in ("/usr", "/dev", "/proc", "/bin", "/lib", "/lib64"):
             if os.path.islink(name):
                 os.symlink(os.readlink(name), self.root + name)
@@ -96,7 +104,8 @@ class Container:
                 world.command("mount", "--rbind", "-o", "ro", name, self.root + name)
         write(self.root + "/etc/nsswitch.conf", "hosts: files\n")
         write(self.root + "/etc/hosts", "".join(
-            "%s %s%s\n" % (place.address, name, domain) for name, place in PLACES.items()))
+            "%s %s%s\n" % (ipv6_of(place.address) if ipv6 else place.address, name, domain)
+            for name, place in PLACES.items()))
         write(self.log_path, "")
         self.new_volume()
 
@@ -168,14 +177,16 @@ class Engine:
 
     DOMAIN = ""
 
-    def __init__(self):
+    def __init__(self, ipv6):
+        """With ipv6, names resolve to IPv6 addresses only, and probes use those."""
+        self.ipv6 = ipv6
         self.folder = tempfile.mkdtemp(dir=WORK)
         self.containers = {}
         self.endpoint = "kvd-0"
 
     def __getitem__(self, name):
         if name not in self.containers:
-            self.containers[name] = Container(name, self.folder, self.DOMAIN)
+            self.containers[name] = Container(name, self.folder, self.DOMAIN, self.ipv6)
         return self.containers[name]
 
     def close(self):
@@ -226,8 +237,8 @@ class Engine:
 
 
 class Kubernetes(Engine):
-    def __init__(self):
-        super().__init__()
+    def __init__(self, ipv6=False):
+        super().__init__(ipv6)
         self.objects = {(one["kind"], one["metadata"]["name"]): one
                         for one in yaml.safe_load_all(read("deploy/kubernetes/kvd.yaml"))}
         self.set = self.objects["StatefulSet", "kvd"]
@@ -269,9 +280,10 @@ class Kubernetes(Engine):
 
     def get(self, name, path, port):
         """As the kubelet and Prometheus do, at the pod's address. None if the request fails."""
+        address = PLACES[name].address
         ended = subprocess.run(
             ["curl", "--silent", "--fail", "--noproxy", "*", "--max-time", "30",
-             "http://%s:%s%s" % (PLACES[name].address, port, path)],
+             "http://%s:%s%s" % ("[%s]" % ipv6_of(address) if self.ipv6 else address, port, path)],
             capture_output=True, text=True, timeout=SECONDS, check=False)
         return ended.stdout if ended.returncode == 0 else None
 
@@ -318,8 +330,8 @@ class Kubernetes(Engine):
 
 
 class Compose(Engine):
-    def __init__(self):
-        super().__init__()
+    def __init__(self, ipv6=False):
+        super().__init__(ipv6)
         self.file = yaml.safe_load(read("deploy/compose/compose.yaml"))
 
     def configure(self, container):

@@ -203,6 +203,20 @@ class Kubernetes(Case):
         self.check(*THREE)
 
 
+class Ipv6(Case):
+    def test_the_manifest(self):
+        self.use(containers.Kubernetes(ipv6=True))
+        self.engine.follow("kubectl apply")
+        self.engine.follow(BOOTSTRAP)
+        self.engine.await_probe("readiness", *THREE)
+        self.must("put", "/k", "v", "--endpoints=https://[::1]:2379", "--insecure-skip-tls-verify")
+
+    def test_the_compose_file(self):
+        self.use(containers.Compose(ipv6=True))
+        self.engine.follow("docker compose up")
+        self.check(*THREE)
+
+
 class Monitoring(Case):
     def test_the_alerts_select_the_pods_and_see_one_that_waits(self):
         self.use(containers.Kubernetes())
