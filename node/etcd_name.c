@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/disk_posix.h"
 #include "base/log.h"
@@ -26,11 +27,18 @@ void etcd_name_init(struct etcd_name *name, const char *program)
 
 bool etcd_name_print_version(const struct etcd_name *name, int argc, char **argv)
 {
+    struct settings settings = {0};
+    struct version_api api;
+    struct err ignored; /* the version is printed despite other faults */
+
     if (!name->used || argc != 2 ||
         (strcmp(argv[1], "--version") != 0 && strcmp(argv[1], "-version") != 0)) {
         return false;
     }
-    printf("etcd Version: %s\nkvd Version: %s\n", VERSION_API, KVD_VERSION);
+    settings_gather(&settings, argc, argv, environ, &ignored);
+    api = version_api_of(settings.items[options_find("etcd-api-version")].text);
+    settings_close(&settings);
+    printf("etcd Version: %s\nkvd Version: %s\n", api.server, KVD_VERSION);
     return true;
 }
 

@@ -142,9 +142,11 @@ static void load_state(struct daemon *daemon)
 
 static void say_ready(struct daemon *daemon)
 {
+    struct version_api api = version_api_of(daemon->config.api_version);
+
     daemon->ready = true;
     log_info("cluster-version", "enabled capabilities for version",
-             LOG_TEXT("cluster-version", VERSION_API_CLUSTER));
+             LOG_TEXT("cluster-version", api.cluster));
     for (size_t i = 0; i < daemon->config.listen_client.n; i++) {
         log_info("ready", "ready to serve client requests",
                  LOG_TEXT("address", daemon->config.listen_client.items[i].address));
@@ -494,7 +496,8 @@ int main(int argc, char **argv)
         log_setup(daemon.config.log_level, daemon.config.log_format);
         log_output_start();
         log_info("starting", "starting kvd", LOG_TEXT("version", KVD_VERSION),
-                 LOG_TEXT("etcd-version", VERSION_API), LOG_INT("pid", getpid()));
+                 LOG_TEXT("etcd-version", daemon.config.api_version),
+                 LOG_INT("pid", getpid()));
         config_log(&daemon.config);
         if (daemon.config.core_files) {
             hardening_allow_core_files();

@@ -107,7 +107,7 @@ static bool print_asked(const struct settings *settings)
         return true;
     }
     if (meta_is_set(settings, OPTION_META_VERSION)) {
-        version_print(stdout);
+        version_print(stdout, settings->items[options_find("etcd-api-version")].text);
         return true;
     }
     return false;
@@ -187,6 +187,7 @@ void config_close(struct config *config)
     free(config->discovery_srv);
     free(config->discovery_srv_name);
     free(config->cluster_token);
+    free(config->api_version);
     config_token_close(&config->token);
     free(config->token_issuers);
     config_urls_close(&config->listen_client);

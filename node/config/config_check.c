@@ -18,6 +18,7 @@
 #include "node/config/config_tls.h"
 #include "node/config/config_url.h"
 #include "node/config/config_value.h"
+#include "node/config/version.h"
 
 #define CLIENT_URLS "advertise-client-urls"
 #define PEER_URLS   "initial-advertise-peer-urls"
@@ -438,13 +439,24 @@ static int check_backup(const struct config *config, struct err *err)
     return 0;
 }
 
+static int check_api_version(const struct config *config, struct err *err)
+{
+    if (!version_api_is_valid(config->api_version)) {
+        return err_set(err, ERR_INVALID,
+                       "--etcd-api-version=%s: must have the form 3.MINOR.PATCH and be "
+                       "at least 3.4.0, as in 3.8.0",
+                       config->api_version);
+    }
+    return 0;
+}
+
 int config_check(const struct config *config, struct err *err)
 {
     static int (*const checks[])(const struct config *config, struct err *err) = {
         check_name,       check_times,        check_listen_urls,       check_ports_apart,
         check_advertised, check_peers_differ, config_tls_check,        check_audit,
         check_discovery,  check_backup,       config_deployment_check, check_log_outputs,
-        check_sizes,
+        check_sizes,      check_api_version,
     };
     int rc = 0;
 

@@ -51,6 +51,7 @@ void node_get_health(struct node *node, struct health *out)
             .cluster_id = node->members.cluster_id,
             .member_id = node->members.self,
             .name = node->config->name,
+            .api_version = node->config->api_version,
         };
         describe_loading(node, out->waits_for, sizeof(out->waits_for));
         return;
@@ -85,6 +86,7 @@ void node_get_health(struct node *node, struct health *out)
         .cluster_version = kv_cluster_version(node->kv),
         .member_id = node->members.self,
         .name = node->config->name,
+        .api_version = node->config->api_version,
         .n_issuers_failing = node->authn.issuers.n_failing,
         .n_key_commands = node->authn.issuers.n_runs,
         .backups = node->backups.news,

@@ -52,6 +52,7 @@ struct health {
     uint64_t cluster_version; /* see api/cluster_version.h */
     uint64_t member_id;
     const char *name;
+    const char *api_version;    /* --etcd-api-version */
     uint64_t n_issuers_failing; /* see issuers_reload.h */
     uint64_t n_key_commands;
     struct backup_summary backups;

@@ -682,15 +682,15 @@ void metrics_page_render(const struct metrics *m, const struct health *health,
                          struct buf *out)
 {
     struct facts facts = {.metrics = m, .health = health};
+    struct version_api api = version_api_of(health->api_version);
 
     process_read(&facts.process);
     add_head(out, "etcd_server_version", "gauge",
              "etcd API version of this member (label server_version); always 1.");
-    buf_printf(out, "etcd_server_version{server_version=\"%s\"} 1\n", VERSION_API);
+    buf_printf(out, "etcd_server_version{server_version=\"%s\"} 1\n", api.server);
     add_head(out, "etcd_cluster_version", "gauge",
              "etcd API version of the cluster (label cluster_version); always 1.");
-    buf_printf(out, "etcd_cluster_version{cluster_version=\"%s\"} 1\n",
-               VERSION_API_CLUSTER);
+    buf_printf(out, "etcd_cluster_version{cluster_version=\"%s\"} 1\n", api.cluster);
     add_head(out, "etcd_server_id", "gauge",
              "ID of this member (label server_id); always 1.");
     buf_printf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", health->member_id);

@@ -96,13 +96,14 @@ static void render_readyz(const struct page_inputs *in, struct page *out)
 
 static void render_version(const struct page_inputs *in, struct page *out)
 {
-    (void)in;
+    struct version_api api = version_api_of(in->health->api_version);
+
     out->status = 200;
     out->type = "application/json";
     buf_printf(&out->body,
-               "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s.0\",\"storage\":\"%s.0\","
+               "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\",\"storage\":\"%s\","
                "\"kvd\":\"%s\"}",
-               VERSION_API, VERSION_API_CLUSTER, VERSION_API_CLUSTER, KVD_VERSION);
+               api.server, api.storage, api.storage, KVD_VERSION);
 }
 
 static void render_metrics(const struct page_inputs *in, struct page *out)

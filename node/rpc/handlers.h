@@ -36,7 +36,6 @@ void rpc_member_promote(struct call *call);
 
 /* rpc_status.c */
 void rpc_status(struct call *call);
-extern char rpc_storage_version[]; /* a semantic version of etcd, as clients want it */
 
 /* rpc_maintenance.c */
 void rpc_defragment(struct call *call);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "node/config/version.h"
 #include "node/node_parts.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
@@ -112,9 +113,10 @@ void rpc_downgrade(struct call *call)
     const Etcdserverpb__DowngradeRequest *req =
         (const Etcdserverpb__DowngradeRequest *)call->request;
     Etcdserverpb__DowngradeResponse reply = ETCDSERVERPB__DOWNGRADE_RESPONSE__INIT;
+    struct version_api api = version_api_of(call->node->config->api_version);
 
     if (req->action == ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL) {
-        reply.version = rpc_storage_version;
+        reply.version = api.storage;
         call_reply(call, &reply.base);
     } else {
         call_fail(call,

@@ -20,6 +20,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "node/config/version.h"
 #include "node/datadir/atomic_file.h"
 #include "node/node_parts.h"
 #include "node/rpc/calls.h"
@@ -202,10 +203,11 @@ static bool find_copy(struct backup *backup, uint64_t now_ms)
 static void send_blob(struct backup *backup, struct slice blob)
 {
     Etcdserverpb__SnapshotResponse reply = ETCDSERVERPB__SNAPSHOT_RESPONSE__INIT;
+    struct version_api api = version_api_of(backup->call->node->config->api_version);
 
     reply.remaining_bytes = backup->total - backup->sent;
     reply.blob = api_bytes(blob);
-    reply.version = rpc_storage_version;
+    reply.version = api.storage;
     call_send(backup->call, &reply.base);
 }
 

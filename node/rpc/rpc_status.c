@@ -3,13 +3,10 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "node/config/version.h"
 #include "node/node_parts.h"
 #include "node/rpc/calls.h"
 #include "node/rpc/handlers.h"
-
-/* The etcd versions that clients probe for to detect API features. */
-static char api_version[] = "3.6.0";
-char rpc_storage_version[] = "3.6.0";
 
 #define ERRORS_MAX (5 + ALARMS_MAX)
 
@@ -69,11 +66,12 @@ void rpc_status(struct call *call)
     Etcdserverpb__StatusResponse reply = ETCDSERVERPB__STATUS_RESPONSE__INIT;
     Etcdserverpb__DowngradeInfo downgrade = ETCDSERVERPB__DOWNGRADE_INFO__INIT;
     char *errors[ERRORS_MAX];
+    struct version_api api = version_api_of(node->config->api_version);
     struct kv_stats stats;
 
     kv_get_stats(node->kv, &stats);
-    reply.version = api_version;
-    reply.storageversion = rpc_storage_version;
+    reply.version = api.server;
+    reply.storageversion = api.storage;
     reply.dbsize =
         stats.db_bytes_held > 0 ? stats.db_bytes_held : 1; /* clients divide by it */
     reply.dbsizeinuse = stats.db_bytes_in_use;
