@@ -92,17 +92,16 @@ bool tls_crl_replaces(const X509_CRL *next, const X509_CRL *current)
     ISSUING_DIST_POINT *of_next = decode_scope(next);
     ISSUING_DIST_POINT *of_current = decode_scope(current);
     const ASN1_TIME *end = X509_CRL_get0_nextUpdate(current);
-    bool replaces = have_same_extension(next, current, NID_issuing_distribution_point);
+    bool is_complete =
+        of_next == NULL || (of_next->distpoint == NULL && of_next->onlyCA <= 0);
+    /* The CA may no longer publish a partition that has expired. */
+    bool is_retired = of_current != NULL && of_current->distpoint != NULL &&
+                      end != NULL && X509_cmp_current_time(end) < 0;
 
-    if (of_next == NULL || (of_next->distpoint == NULL && of_next->onlyCA <= 0)) {
-        replaces = true;
-    } else if (of_current != NULL && of_current->distpoint != NULL && end != NULL &&
-               X509_cmp_current_time(end) < 0) {
-        replaces = true; /* the CA no longer publishes this partition */
-    }
     ISSUING_DIST_POINT_free(of_next);
     ISSUING_DIST_POINT_free(of_current);
-    return replaces;
+    return is_complete || is_retired ||
+           have_same_extension(next, current, NID_issuing_distribution_point);
 }
 
 /* ---- verification ---- */
