@@ -34,6 +34,7 @@ struct collector {
     bool closed;
     int grpc_code; /* -1: none */
     uint64_t n_rejected;
+    uint64_t retry_ms;
     struct err why;
 };
 
@@ -74,6 +75,7 @@ static void on_finished(void *owner, struct wire_call *call, int grpc_code,
 
     collector->grpc_code = grpc_code;
     if (grpc_code != GRPC_OK) {
+        collector->retry_ms = (uint64_t)wire_get_retry_ms(call);
         err_set(&collector->why, ERR_REFUSED, "gRPC status %d: %s", grpc_code, text);
     }
 }
@@ -275,8 +277,27 @@ static int call(struct collector *collector, struct slice request, struct err *e
     return collector->grpc_code == GRPC_OK ? 0 : ERR_REFUSED;
 }
 
+/* The OTLP specification, "OTLP/gRPC Response", Failures. */
+static bool is_retryable(const struct collector *collector)
+{
+    switch (collector->grpc_code) {
+    case -1: /* no connection or no response: gRPC's UNAVAILABLE or DEADLINE_EXCEEDED */
+    case GRPC_CANCELLED:
+    case GRPC_DEADLINE_EXCEEDED:
+    case GRPC_ABORTED:
+    case GRPC_OUT_OF_RANGE:
+    case GRPC_UNAVAILABLE:
+    case GRPC_DATA_LOSS:
+        return true;
+    case GRPC_RESOURCE_EXHAUSTED:
+        return collector->retry_ms > 0;
+    default:
+        return false;
+    }
+}
+
 int collector_export(struct collector *collector, struct slice request,
-                     uint64_t *n_rejected, struct err *err)
+                     struct collector_outcome *out, struct err *err)
 {
     bool was_idle;
     int rc;
@@ -286,14 +307,17 @@ int collector_export(struct collector *collector, struct slice request,
         was_idle = collector->bio != NULL;
         collector->grpc_code = -1;
         collector->n_rejected = 0;
+        collector->retry_ms = 0;
         rc = was_idle ? 0 : dial(collector, err);
         rc = rc == 0 ? call(collector, request, err) : rc;
         if (rc != 0) {
             disconnect(collector);
         }
-    } while (was_idle && rc != 0 && rc != ERR_TIMEOUT &&
+    } while (was_idle && rc != 0 && rc != ERR_TIMEOUT && collector->retry_ms == 0 &&
              (collector->grpc_code < 0 || collector->grpc_code == GRPC_UNAVAILABLE));
-    *n_rejected = collector->n_rejected;
+    *out = (struct collector_outcome){.n_rejected = collector->n_rejected,
+                                      .is_retryable = is_retryable(collector),
+                                      .retry_ms = collector->retry_ms};
     return rc;
 }
 

@@ -19,8 +19,14 @@ struct collector *collector_new(const struct trace_settings *settings, struct en
                                 int stop_fd);
 void collector_free(struct collector *collector);
 
-/* Sends an encoded export request. On success, err may still explain *n_rejected. */
+struct collector_outcome {
+    uint64_t n_rejected; /* spans of a successful export; err explains them */
+    bool is_retryable;   /* the OTLP specification allows sending the request again */
+    uint64_t retry_ms;   /* the collector wants no request for so long */
+};
+
+/* Makes one attempt to send an encoded export request. */
 int collector_export(struct collector *collector, struct slice request,
-                     uint64_t *n_rejected, struct err *err);
+                     struct collector_outcome *out, struct err *err);
 
 #endif

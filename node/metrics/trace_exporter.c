@@ -16,7 +16,10 @@
 #include "node/metrics/collector.h"
 #include "node/metrics/trace_spans.h"
 
-#define BACKOFF_MS 1000
+#define BACKOFF_FIRST_MS 500
+#define BACKOFF_MAX_MS   5000
+#define THROTTLE_MAX_MS  300000 /* a longer delay that the collector asks for is cut */
+#define RETRY_TIMEOUTS   6 /* a batch is retried for so many times the export timeout */
 
 struct trace_exporter {
     struct env *env;
@@ -25,6 +28,10 @@ struct trace_exporter {
     int stop_fd;
     pthread_t thread;
     struct log_limit failures;
+    uint64_t backoff_ms; /* 0: the last export succeeded */
+    uint64_t next_ms;    /* the earliest time of the next export */
+    bool is_throttled;   /* the collector chose that time */
+    bool is_stopping;
 };
 
 static uint64_t epoch_ns(struct env *env)
@@ -33,6 +40,71 @@ static uint64_t epoch_ns(struct env *env)
 
     (void)clock_gettime(CLOCK_REALTIME, &now);
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec - env_mono_ns(env);
+}
+
+/* The jitter keeps the members of a cluster from retrying together. */
+static void back_off(struct trace_exporter *exporter, uint64_t retry_ms)
+{
+    uint64_t now_ns = env_mono_ns(exporter->env);
+    uint64_t delay_ms;
+
+    exporter->backoff_ms =
+        u64_min(u64_max(2 * exporter->backoff_ms, BACKOFF_FIRST_MS), BACKOFF_MAX_MS);
+    delay_ms = u64_max(exporter->backoff_ms, u64_min(retry_ms, THROTTLE_MAX_MS));
+    exporter->next_ms = now_ns / 1000000 + delay_ms + 1 + now_ns / 1000 % (delay_ms / 5);
+    exporter->is_throttled = retry_ms > 0;
+}
+
+/* A shutdown ends the wait. False: the collector must not be called yet. */
+static bool await_backoff(struct trace_exporter *exporter)
+{
+    struct pollfd stop = {exporter->stop_fd, POLLIN};
+    uint64_t now_ms;
+
+    while ((now_ms = env_mono_ms(exporter->env)) < exporter->next_ms) {
+        if (poll(&stop, 1, (int)(exporter->next_ms - now_ms)) > 0) {
+            exporter->is_stopping = true;
+            return !exporter->is_throttled;
+        }
+    }
+    return true;
+}
+
+static bool may_log(struct trace_exporter *exporter)
+{
+    return log_limit_allows(&exporter->failures, "trace exports",
+                            env_mono_ms(exporter->env));
+}
+
+static int send_with_retries(struct trace_exporter *exporter, struct collector *collector,
+                             struct slice request, uint64_t *n_rejected, struct err *err)
+{
+    uint64_t give_up_ms = env_mono_ms(exporter->env) +
+                          RETRY_TIMEOUTS * (uint64_t)exporter->settings.timeout_ms;
+
+    for (bool is_first = true;; is_first = false) {
+        struct collector_outcome outcome;
+        int rc = collector_export(collector, request, &outcome, err);
+
+        if (rc == 0) {
+            exporter->backoff_ms = 0;
+            *n_rejected = outcome.n_rejected;
+            return 0;
+        }
+        back_off(exporter, outcome.retry_ms);
+        if (!outcome.is_retryable || exporter->is_stopping ||
+            exporter->next_ms > give_up_ms) {
+            return rc;
+        }
+        if (is_first && may_log(exporter)) {
+            log_warn("trace-export-failed", "cannot export spans; retrying",
+                     LOG_TEXT("collector", exporter->settings.authority),
+                     LOG_UINT("spans", 0), LOG_TEXT("error", err->text));
+        }
+        if (!await_backoff(exporter)) {
+            return rc;
+        }
+    }
 }
 
 static int export_batch(struct trace_exporter *exporter, struct collector *collector)
@@ -48,11 +120,10 @@ static int export_batch(struct trace_exporter *exporter, struct collector *colle
     int rc;
 
     trace_queue_pop(queue, n);
-    rc = collector_export(collector, request, &n_dropped, &err);
+    rc = send_with_retries(exporter, collector, request, &n_dropped, &err);
     arena_close(&arena);
     n_dropped = rc == 0 ? u64_min(n_dropped, n_spans) : n_spans;
-    if (n_dropped > 0 && log_limit_allows(&exporter->failures, "trace exports",
-                                          env_mono_ms(exporter->env))) {
+    if (n_dropped > 0 && may_log(exporter)) {
         log_warn("trace-export-failed", "cannot export spans; dropping them",
                  LOG_TEXT("collector", exporter->settings.authority),
                  LOG_UINT("spans", n_dropped), LOG_TEXT("error", err.text));
@@ -73,15 +144,12 @@ static void *run(void *owner)
     int rc = 0;
 
     (void)prctl(PR_SET_NAME, "kvd-trace");
-    while (fds[0].revents == 0) {
+    while (!exporter->is_stopping && await_backoff(exporter)) {
+        bool is_full = trace_queue_len(&exporter->queue) >= settings->batch_size;
         eventfd_t n_wakes;
 
-        if (rc != 0) {
-            (void)poll(fds, 1, BACKOFF_MS);
-        }
-        if (trace_queue_len(&exporter->queue) < settings->batch_size) {
-            (void)poll(fds, 2, (int)settings->delay_ms);
-        }
+        (void)poll(fds, 2, is_full ? 0 : (int)settings->delay_ms);
+        exporter->is_stopping = fds[0].revents != 0;
         (void)eventfd_read(exporter->queue.wake_fd, &n_wakes);
         rc =
             trace_queue_len(&exporter->queue) > 0 ? export_batch(exporter, collector) : 0;

@@ -1,7 +1,9 @@
 /* The thread kvd-trace, which sends queued traces to a collector in batches.
  *
- * It exports when a batch is full, after the schedule delay, and briefly at shutdown. A
- * batch that fails is dropped and counted, and the next one waits a second. */
+ * It exports when a batch is full, after the schedule delay, and briefly at shutdown.
+ * After a transient failure it sends the batch again, with exponential backoff, while new
+ * traces wait in the bounded queue. A batch that fails for good is dropped and counted.
+ */
 #ifndef KVD_NODE_METRICS_TRACE_EXPORTER_H
 #define KVD_NODE_METRICS_TRACE_EXPORTER_H
 

@@ -157,15 +157,56 @@ class Tracing(unittest.TestCase):
         self.put()
         eventually("rejected spans are counted", lambda: member.metric(DROPPED) == dropped + 2)
 
+        self.collector.reply = b""
         self.collector.stop()
-        self.put()
-        eventually("the batch is dropped", lambda: member.metric(DROPPED) == dropped + 8)
+        trace = self.put()
         eventually("both are logged", lambda: len(events(member, "trace-export-failed")) == 2)
-
         self.collector.start()
+        await_trace(self.collector, trace)
+        self.assertEqual(member.metric(DROPPED), dropped + 2)
+
         self.collector.awake.clear()
         self.put()
         self.assertEqual(member.terminate(), 0)
+
+    def test_only_the_failures_that_otlp_calls_retryable_are_retried(self) -> None:
+        member = self.start()
+        code = grpc.StatusCode
+        retryable = (code.CANCELLED, code.DEADLINE_EXCEEDED, code.ABORTED, code.OUT_OF_RANGE,
+                     code.UNAVAILABLE, code.DATA_LOSS)
+        for status in (*retryable, code.RESOURCE_EXHAUSTED, code.INVALID_ARGUMENT, code.INTERNAL,
+                       code.UNAUTHENTICATED):
+            with self.subTest(status.name):
+                self.collector.failures = [(status, None)]
+                trace = self.put()
+                eventually("the export fails", lambda: not self.collector.failures)
+                await_trace(self.collector, self.put())
+                self.assertEqual(sum(span.trace == trace for span in self.collector.spans),
+                                 6 * (status in retryable))
+        eventually("the others are counted", lambda: member.metric(DROPPED) == 4 * 6)
+
+    def test_retries_back_off_and_wait_as_long_as_the_collector_asks(self) -> None:
+        member = self.start()
+        await_trace(self.collector, self.put())
+        code = grpc.StatusCode
+        self.collector.failures = [(code.UNAVAILABLE, 900), (code.RESOURCE_EXHAUSTED, 0)]
+
+        await_trace(self.collector, self.put())
+
+        _, first, second, third = self.collector.attempts
+        self.assertGreaterEqual(second - first, 0.9)
+        self.assertGreaterEqual(third - second, 1)
+        self.collector.failures = [(code.UNAVAILABLE, 50000)]
+        self.put()
+        eventually("it is logged", lambda: len(events(member, "trace-export-failed")) == 2)
+        self.assertEqual(member.terminate(), 0)
+        self.assertEqual(len(self.collector.attempts), 5)
+
+    def test_a_batch_is_dropped_when_the_collector_stays_away(self) -> None:
+        self.collector.stop()
+        member = self.start(OTEL_EXPORTER_OTLP_TIMEOUT="200")
+        self.put()
+        eventually("the batch is dropped", lambda: member.metric(DROPPED) == 6)
 
     def test_tls_verifies_the_collector_and_presents_a_certificate(self) -> None:
         ours, others = (os.path.join(self.cluster.folder, name) for name in ("pki", "other"))

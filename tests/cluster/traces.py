@@ -65,7 +65,8 @@ def attributes(encoded: List[bytes]) -> Dict[str, Any]:
 
 
 class MockCollector:
-    """Answers Export with self.reply, as soon as self.awake is set."""
+    """Answers Export with self.reply, as soon as self.awake is set. Before that, it returns each
+    of self.failures once: a status code, and a retry delay in milliseconds or None."""
 
     def __init__(self, credentials: Optional[grpc.ServerCredentials] = None) -> None:
         self.address = "127.0.0.1:%d" % ports.take()
@@ -74,6 +75,8 @@ class MockCollector:
         self.received = b""
         self.metadata: Dict[str, str] = {}
         self.reply = b""
+        self.failures: List[Tuple[grpc.StatusCode, Optional[int]]] = []
+        self.attempts: List[float] = []  # the time of each export
         self.awake = threading.Event()
         self.awake.set()
         self.start()
@@ -90,7 +93,17 @@ class MockCollector:
         self.server.start()
 
     def export(self, request: bytes, context: grpc.ServicerContext) -> bytes:
+        self.attempts.append(time.monotonic())
         self.awake.wait()
+        if self.failures:
+            code, delay_ms = self.failures.pop(0)
+            if delay_ms is not None:
+                delay = wire.message((1, delay_ms // 1000), (2, delay_ms % 1000 * 1000000))
+                context.set_trailing_metadata([("grpc-status-details-bin", wire.message(
+                    (1, code.value[0]), (2, "injected"),
+                    (3, wire.message((1, "type.googleapis.com/google.rpc.RetryInfo"),
+                                     (2, wire.message((1, delay)))))))])
+            context.abort(code, "injected")
         reply = self.reply
         self.metadata = dict(context.invocation_metadata())
         self.received += request
