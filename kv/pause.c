@@ -9,6 +9,8 @@
 #include "base/mem.h"
 #include "kv/kv_private.h"
 
+#define STACK_BYTES (8 * MIB)
+
 static void keep_payload(struct applying *a)
 {
     struct slice left = a->entry.payload;
@@ -51,7 +53,8 @@ bool applying_begin(struct kv *kv, const struct kv_entry *entry,
         return true;
     }
     if (a->stack == NULL) {
-        a->stack = coroutine_open();
+        a->stack = coroutine_open(STACK_BYTES);
+        CHECK(a->stack != NULL); /* once for the store, at its first entry */
     }
     a->runs = true;
     return record_progress(kv, coroutine_run(a->stack, apply, kv));

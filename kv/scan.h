@@ -12,6 +12,7 @@ struct kv_scan {
     uint64_t awaits; /* pages that are being read: cold_end */
     int (*step)(struct kv_scan *scan, enum api_status *status, ProtobufCMessage **out);
     void (*close)(struct kv_scan *scan);
+    size_t stack_bytes; /* memory that it needs outside its arena */
 };
 
 /* What one step of a read may still do. */

@@ -343,6 +343,8 @@ enum api_status txn_apply(struct kv *kv, const Etcdserverpb__TxnRequest *req,
 
 /* ---- one that only reads ---- */
 
+#define STACK_BYTES (512 * KIB)
+
 /* Most fit into one page and need no stack of their own. Others begin again in a
  * coroutine, at a pinned revision, and once more if that is no longer retained. */
 struct txn_scan {
@@ -413,7 +415,11 @@ static int txn_step(struct kv_scan *base, enum api_status *status, ProtobufCMess
         kv_pin(kv, &scan->pin);
     }
     if (scan->reader.stack == NULL) {
-        scan->reader.stack = coroutine_open();
+        scan->reader.stack = coroutine_open(base->stack_bytes);
+    }
+    if (scan->reader.stack == NULL) {
+        *status = API_TOO_MANY_REQUESTS;
+        return 1;
     }
     cold_begin(kv);
     scan->is_paused = scan->is_paused
@@ -453,7 +459,10 @@ enum api_status kv_txn_read(struct kv *kv, const Etcdserverpb__TxnRequest *req,
         return API_RESPONSE_TOO_LARGE;
     }
     *scan = (struct txn_scan){
-        .base = {.kv = kv, .step = txn_step, .close = txn_close},
+        .base = {.kv = kv,
+                 .stack_bytes = STACK_BYTES,
+                 .step = txn_step,
+                 .close = txn_close},
         .req = req,
         .arena = arena,
         .before = arena_mark(arena),

@@ -265,7 +265,6 @@ bool watch_add(struct kv *kv, struct watch *watch, const struct watch_options *o
     }
     if (all->n++ == 0) {
         ring_open(&all->ring, all->ring_bytes > 0 ? all->ring_bytes : LIMIT_WATCH_RING);
-        arena_init(&all->reading.arena, 2 * LIMIT_RESPONSE_BYTES);
     }
     *watch = (struct watch){
         .woken = watch->woken,
@@ -315,7 +314,7 @@ void watches_close(struct kv *kv)
     ring_close(&all->ring);
     gather_close(&all->gather);
     gather_close(&all->reading.gather);
-    arena_close(&all->reading.arena);
+    watch_blocks_close(&all->reading.blocks);
 }
 
 /* ---- another state ---- */

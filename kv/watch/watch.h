@@ -78,6 +78,8 @@ struct watch_event {
     struct slice prev;
 };
 
+struct watch_blocks;
+
 struct watch_batch {
     const struct watch_event *events;
     size_t n;
@@ -85,6 +87,9 @@ struct watch_batch {
     /* All that the watch wants up to this revision has been pulled with this batch; its
      * last event's revision, or a later one when it has caught up. */
     int64_t revision;
+    /* Or NULL. Begins with those bytes. Taking or closing it invalidates the contents of
+     * the events. */
+    struct watch_blocks *blocks;
 };
 
 enum watch_news {
@@ -92,12 +97,15 @@ enum watch_news {
     WATCH_EVENTS,    /* a batch; there may be more: see watch_waits */
     WATCH_AGAIN,     /* pull again in the next turn: the work of this one is done */
     WATCH_COMPACTED, /* what it needs is gone (see kv_compact_revision): remove it */
-    WATCH_TOO_LARGE, /* one revision does not fit into a response: remove it */
+    WATCH_TOO_LARGE, /* one revision needs too much memory: remove it, or pull later */
 };
 
 /* Moves the watch past the batch, which is borrowed until the next call of kv. Not
  * between the commands of an entry. */
 enum watch_news watch_pull(struct kv *kv, struct watch *watch, struct watch_batch *out);
+
+/* Limits the bytes that the next pulls gather from the history. */
+void watch_set_batch_max(struct kv *kv, size_t bytes);
 
 /* Watches that are behind wait for the disk: to pull them now brings nothing. A turn
  * begins when that is there. */

@@ -54,25 +54,27 @@ static bool is_used_up(const struct watch_reading *r)
 static bool add_event(struct kv *kv, const struct row *row, const struct row *old)
 {
     struct watch_reading *r = &kv->watches.reading;
-    size_t body_len = encode_body_size(row);
-    size_t prev_len = old != NULL ? encode_prev_size(old) : 0;
-    size_t len = body_len + prev_len;
-    uint8_t *bytes = r->gather.bytes + len < LIMIT_RESPONSE_BYTES - KIB
-                         ? arena_try(&r->arena, len)
-                         : NULL;
+    struct watch_event event = {.body.len = encode_body_size(row),
+                                .prev.len = old != NULL ? encode_prev_size(old) : 0};
+    size_t len = event.body.len + event.prev.len;
+    size_t size = watch_event_size(&event);
+    size_t max = r->batch_max != 0 ? r->batch_max : LIMIT_RESPONSE_BYTES;
+    uint8_t *bytes =
+        r->gather.bytes + size + KIB < max ? watch_blocks_add(&r->blocks, size) : NULL;
 
-    if (bytes != NULL) {
-        struct watch_event event = {slice_of(bytes, body_len),
-                                    slice_of(bytes + body_len, prev_len)};
-
-        encode_body(row, bytes);
-        if (old != NULL) {
-            encode_prev(old, bytes + body_len);
-        }
-        gather_add(&r->gather, &event);
-        r->bytes_left -= len < r->bytes_left ? len : r->bytes_left;
+    if (bytes == NULL) {
+        return false;
     }
-    return bytes != NULL;
+    bytes = encode_head(len, bytes);
+    event.body.ptr = bytes;
+    event.prev.ptr = bytes + event.body.len;
+    encode_body(row, bytes);
+    if (old != NULL) {
+        encode_prev(old, bytes + event.body.len);
+    }
+    gather_add(&r->gather, &event);
+    r->bytes_left -= len < r->bytes_left ? len : r->bytes_left;
+    return true;
 }
 
 /* A row of the watch's range. When the one before it is not in memory
@@ -210,7 +212,7 @@ static void begin_reading(struct kv *kv, struct watch *watch)
     struct watch_reading *r = &kv->watches.reading;
 
     gather_begin(&r->gather);
-    arena_reset(&r->arena);
+    watch_blocks_close(&r->blocks);
     r->rev = 0;
     r->seq = (int64_t)watch->place;
     r->whole_seq = r->seq;
@@ -228,6 +230,7 @@ static enum watch_news caught_up(struct kv *kv, struct watch *watch,
     watch->next = kv->meta.revision + 1;
     watch_move(kv, watch, WATCH_WAITING);
     *out = gather_batch(gather, kv->meta.revision);
+    out->blocks = &kv->watches.reading.blocks;
     return out->n > 0 ? WATCH_EVENTS : WATCH_NOTHING;
 }
 
@@ -241,6 +244,7 @@ static enum watch_news stopped(struct kv *kv, struct watch *watch,
         watch->next = r->whole_rev + 1;
         watch->place = (uint64_t)r->whole_seq;
         *out = gather_batch(&r->gather, r->whole_rev);
+        out->blocks = &r->blocks;
         return WATCH_EVENTS;
     }
     watch->next = r->rev > watch->next ? r->rev : watch->next;
@@ -249,10 +253,22 @@ static enum watch_news stopped(struct kv *kv, struct watch *watch,
     return WATCH_AGAIN;
 }
 
+/* A later pull reads the revision again from its first row. */
+static enum watch_news discard(struct kv *kv, struct watch *watch)
+{
+    struct watch_reading *r = &kv->watches.reading;
+
+    watch->place = (uint64_t)r->whole_seq;
+    gather_begin(&r->gather);
+    watch_blocks_close(&r->blocks);
+    return WATCH_TOO_LARGE;
+}
+
 void watch_stop_reading(struct kv *kv, const struct watch *watch)
 {
     if (kv->watches.reading.watch == watch) {
         kv->watches.reading.watch = NULL;
+        watch_blocks_close(&kv->watches.reading.blocks);
     }
 }
 
@@ -287,11 +303,16 @@ enum watch_news watch_catch_up(struct kv *kv, struct watch *watch,
     case STOP_BUDGET:
         return stopped(kv, watch, out);
     case STOP_TOO_LARGE:
-        return r->gather.whole > 0 ? stopped(kv, watch, out) : WATCH_TOO_LARGE;
+        return r->gather.whole > 0 ? stopped(kv, watch, out) : discard(kv, watch);
     case STOP_FAILED:
         break;
     }
     return WATCH_AGAIN;
+}
+
+void watch_set_batch_max(struct kv *kv, size_t bytes)
+{
+    kv->watches.reading.batch_max = bytes;
 }
 
 bool watch_awaits_disk(const struct kv *kv)

@@ -81,12 +81,15 @@ size_t watch_event_size(const struct watch_event *event)
     return 1 + varint_size(len) + len;
 }
 
+uint8_t *encode_head(size_t len, uint8_t *to)
+{
+    *to++ = TAG_EVENTS;
+    return varint_write(len, to);
+}
+
 uint8_t *watch_write_event(const struct watch_event *event, uint8_t *to)
 {
-    size_t len = event->body.len + event->prev.len;
-
-    *to++ = TAG_EVENTS;
-    to = varint_write(len, to);
+    to = encode_head(event->body.len + event->prev.len, to);
     memcpy(to, event->body.ptr, event->body.len);
     to += event->body.len;
     if (event->prev.len > 0) {

@@ -15,4 +15,7 @@ void encode_body(const struct row *row, uint8_t *to);
 size_t encode_prev_size(const struct row *row);
 void encode_prev(const struct row *row, uint8_t *to);
 
+/* Writes what precedes an event of len bytes in a response, and returns its end. */
+uint8_t *encode_head(size_t len, uint8_t *to);
+
 #endif

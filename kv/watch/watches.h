@@ -5,9 +5,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/arena.h"
 #include "kv/sqlite/hash.h"
 #include "kv/watch/watch.h"
+#include "kv/watch/watch_blocks.h"
 #include "kv/watch/watch_gather.h"
 #include "kv/watch/watch_range.h"
 #include "kv/watch/watch_ring.h"
@@ -18,14 +18,15 @@ struct kv;
 struct watch_reading {
     struct watch *watch; /* unfinished: one revision is longer than a turn's work */
     struct watch_gather gather;
-    struct arena arena; /* of the events */
-    int64_t rev;        /* of the last row seen */
-    int64_t seq;        /* likewise */
-    int64_t whole_rev;  /* last revision that was seen to its end */
-    int64_t whole_seq;  /* its last row */
-    uint64_t awaits;    /* rows that are being read from the disk: cold_end */
-    size_t rows_left;   /* to be read in this turn */
-    size_t bytes_left;  /* of events, likewise */
+    struct watch_blocks blocks; /* of the events */
+    size_t batch_max;           /* bytes; 0: LIMIT_RESPONSE_BYTES */
+    int64_t rev;                /* of the last row seen */
+    int64_t seq;                /* likewise */
+    int64_t whole_rev;          /* last revision that was seen to its end */
+    int64_t whole_seq;          /* its last row */
+    uint64_t awaits;            /* rows that are being read from the disk: cold_end */
+    size_t rows_left;           /* to be read in this turn */
+    size_t bytes_left;          /* of events, likewise */
 };
 
 struct watches {

@@ -13,6 +13,7 @@
 
 #define BODY_OVERHEAD 4096 /* for names and white space; base64 adds a third */
 #define HTTP_INTERNAL 500
+#define PART_BYTES    MIB /* of a message that is too large for one piece anyway */
 
 struct gateway {
     struct wire *wire;
@@ -25,6 +26,7 @@ struct gateway {
     struct err refused;
     struct json_writer *writer; /* for the current message, or NULL */
     size_t size;                /* bytes of that message not yet converted */
+    size_t piece_max;           /* bytes of JSON from that message at a time */
     bool in_message;            /* part of it was returned */
     bool streaming;             /* part of the response was returned */
 };
@@ -198,17 +200,22 @@ static enum gateway_step reply_error(struct gateway *g, int code, const char *te
 static int convert(struct gateway *g, struct buf *json)
 {
     bool in_result = g->path->kind != GATEWAY_UNARY;
-    struct slice queued = wire_unread(g->call);
-    struct slice rest = queued;
+    size_t n_converted;
     int rc;
 
     if (in_result && !g->in_message) {
         buf_printf(json, "{\"result\":");
     }
     g->in_message = true;
-    rc = json_writer_feed(g->writer, &rest, json, LIMIT_JSON_PIECE);
-    g->size -= queued.len - rest.len;
-    wire_drop(g->call, queued.len - rest.len);
+    do {
+        struct slice run = wire_unread(g->call);
+        struct slice rest = run;
+
+        rc = json_writer_feed(g->writer, &rest, json, g->piece_max);
+        n_converted = run.len - rest.len;
+        g->size -= n_converted;
+        wire_drop(g->call, n_converted);
+    } while (rc == 0 && n_converted > 0 && g->size > 0);
     if (json_writer_done(g->writer)) {
         buf_printf(json, in_result ? "}\n" : "");
         end_message(g);
@@ -221,7 +228,7 @@ static int convert(struct gateway *g, struct buf *json)
 static bool is_provisional(const struct gateway *g)
 {
     return g->path->kind == GATEWAY_UNARY && !g->in_message &&
-           wire_unread(g->call).len >= g->size;
+           wire_queued(g->call) >= g->size;
 }
 
 enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
@@ -242,9 +249,9 @@ enum gateway_step gateway_next(struct gateway *g, struct gateway_reply *out)
     ended = wire_outcome(g->call, &code, &text);
     if (g->writer == NULL && wire_next(g->call, &g->size)) {
         g->writer = json_writer_new(gateway_method(g->path)->output, g->size);
+        g->piece_max = g->size > LIMIT_JSON_PIECE ? PART_BYTES : LIMIT_JSON_PIECE;
     }
-    if (g->writer != NULL && ended && code != GRPC_OK &&
-        wire_unread(g->call).len < g->size) {
+    if (g->writer != NULL && ended && code != GRPC_OK && wire_queued(g->call) < g->size) {
         if (!g->in_message) {
             return reply_error(g, code, text, out);
         }

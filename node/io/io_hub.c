@@ -136,6 +136,9 @@ static void stream_close(struct stream *s, bool abort)
     }
     s->events = NULL;
     command(s, abort ? IO_ABORT : IO_CLOSE, NULL, 0);
+    if (s->hub->hooks->disown != NULL) {
+        s->hub->hooks->disown(s->hub->owner);
+    }
 }
 
 static const char *stream_peer_address(struct stream *s)

@@ -19,6 +19,8 @@ struct io_hub_hooks {
     bool (*peer_is_privileged)(intptr_t socket);
     /* Commands are waiting for this worker. May call io_hub_receive. */
     void (*wake_worker)(void *owner, size_t worker);
+    /* A detached stream was closed; its worker still has the socket. May be NULL. */
+    void (*disown)(void *owner);
 };
 
 /* The calls that clients have made, for io_load.h. */

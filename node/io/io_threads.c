@@ -283,7 +283,13 @@ static void wake_worker(void *owner, size_t worker)
     }
 }
 
-static const struct io_hub_hooks hub_hooks = {detach, peer_is_privileged, wake_worker};
+static void disown(void *owner)
+{
+    poller_uv_disown(((struct io_threads *)owner)->items[0].poller);
+}
+
+static const struct io_hub_hooks hub_hooks = {detach, peer_is_privileged, wake_worker,
+                                              disown};
 
 /* ---- public ---- */
 

@@ -50,6 +50,7 @@ struct net_uv *net_uv_open(uv_loop_t *loop)
     list_init(&net->streams);
     list_init(&net->telling);
     list_init(&net->lingering);
+    list_init(&net->sending);
     list_init(&net->listeners);
     list_init(&net->dials);
     return net;
@@ -97,7 +98,7 @@ uint64_t net_uv_deadline_ms(const struct net_uv *net)
 
 bool net_uv_flushed(const struct net_uv *net)
 {
-    return list_empty(&net->lingering);
+    return list_empty(&net->lingering) && list_empty(&net->sending);
 }
 
 void net_uv_close(struct net_uv *net)

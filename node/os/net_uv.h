@@ -19,10 +19,13 @@ struct net_uv {
     struct list streams;   /* all of them, until freed */
     struct list telling;   /* with an event that could not be told from inside a call */
     struct list lingering; /* the owner is gone; in order of their deadlines */
+    struct list sending;   /* the same, but the peer has yet to take their output */
     struct list listeners;
     struct list dials;
-    struct net_uv *first;     /* the event loop's; may be this one */
-    _Atomic size_t n_streams; /* in the first: sockets of all nets */
+    struct net_uv *first;         /* the event loop's; may be this one */
+    _Atomic size_t n_streams;     /* in the first: sockets of all nets */
+    _Atomic size_t sending_bytes; /* in the first: backlogs that lingering streams keep */
+    size_t n_in_use; /* in the first: its own sockets, and detached ones with an owner */
 };
 
 struct net_uv *net_uv_open(uv_loop_t *loop);

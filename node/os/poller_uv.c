@@ -88,6 +88,11 @@ struct stream *poller_uv_adopt(struct poller_uv *poller, int fd)
     return fd >= 0 ? stream_uv_adopt(poller->net, fd) : NULL;
 }
 
+void poller_uv_disown(struct poller_uv *poller)
+{
+    stream_uv_disown(poller->net->first);
+}
+
 bool poller_uv_lacks_sockets(const struct poller_uv *poller)
 {
     const struct net_uv *first = poller->net->first;

@@ -44,6 +44,9 @@ bool poller_uv_lacks_sockets(const struct poller_uv *poller);
 
 /* ---- the event loop ---- */
 
+/* The owner of a detached stream has closed it. Any poller serves. */
+void poller_uv_disown(struct poller_uv *poller);
+
 /* While watched, input or a wake-up causes a turn of the event loop. */
 void poller_uv_watch(struct poller_uv *poller, bool watched);
 

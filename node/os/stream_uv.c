@@ -6,27 +6,32 @@
  * first and queues a copy of what it does not take; stream_uv_close sends what is queued,
  * shuts the sending side, drops input until the peer has ended too (a socket closed with
  * unread input would send a reset, and the peer might lose our last words), and closes.
+ * A peer that is still reading gets as much time as it would on an open connection.
  * What can fail: the peer or the network, told once as ended. Whatever fails inside a
  * call is told from the tick. */
 #include "node/os/stream_uv.h"
 
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <malloc.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "node/os/dial_uv.h"
 #include "node/os/local_client.h"
 
 #define KEEPALIVE_SECONDS 30
-#define WRITE_PIECES      512 /* in one system call */
-#define HELD_SHARE        8   /* a smaller part of a shared block is copied */
+#define WRITE_PIECES      512        /* in one system call */
+#define HELD_SHARE        8          /* a smaller part of a shared block is copied */
+#define SENDING_BYTES     (64 * MIB) /* of all backlogs, after LIMIT_LINGER_MS */
 
 static const unsigned stream_next[STREAM_NSTATES] = {
     [STREAM_DIALING] = 1u << STREAM_OPEN | 1u << STREAM_ENDED | 1u << STREAM_CLOSING,
@@ -60,6 +65,7 @@ static struct stream *stream_new(struct net_uv *net, enum stream_state state)
     list_init(&s->telling);
     list_init(&s->lingering);
     net->first->n_streams++;
+    net->n_in_use++;
     return s;
 }
 
@@ -79,6 +85,8 @@ static void stream_end(struct stream *s, bool reset)
 
     stream_move(s, STREAM_CLOSING);
     s->net->first->n_streams--;
+    s->net->n_in_use--;
+    s->net->first->sending_bytes -= s->charged;
     list_del(&s->telling);
     list_del(&s->lingering);
     dial_uv_cancel(s);
@@ -192,6 +200,7 @@ int stream_uv_detach(struct stream *s)
     CHECK(uv_fileno((uv_handle_t *)&s->tcp, &own) == 0);
     fd = fcntl(own, F_DUPFD_CLOEXEC, 0);
     s->net->first->n_streams += fd >= 0;
+    s->net->n_in_use++;
     stream_end(s, fd < 0);
     return fd;
 }
@@ -204,6 +213,11 @@ struct stream *stream_uv_adopt(struct net_uv *net, int fd)
     getpeername(fd, (struct sockaddr *)&peer, &len);
     net->first->n_streams--;
     return stream_uv_accepted(net, fd, (struct sockaddr *)&peer);
+}
+
+void stream_uv_disown(struct net_uv *first)
+{
+    first->n_in_use--;
 }
 
 struct stream *stream_uv_dialing(struct net_uv *net, const struct stream_events *events,
@@ -461,6 +475,56 @@ static void on_shut(uv_shutdown_t *req, int rc)
     }
 }
 
+/* The kernel's part matters too: after close, any input makes it discard that part. */
+static size_t count_unsent(struct stream *s)
+{
+    int queued = 0;
+    uv_os_fd_t fd;
+
+    if (uv_fileno((uv_handle_t *)&s->tcp, &fd) != 0 ||
+        ioctl(fd, SIOCOUTQ, &queued) != 0) {
+        queued = 0;
+    }
+    return stream_uv_backlog(s) + (size_t)queued;
+}
+
+static void linger(struct stream *s, struct list *list, uint64_t now_ms)
+{
+    s->linger_until_ms = now_ms + LIMIT_LINGER_MS;
+    list_del(&s->lingering);
+    list_add_tail(list, &s->lingering);
+}
+
+/* Charges the backlog. A stalled peer gets less time once that memory is scarce. */
+static bool may_keep_sending(struct stream *s, uint64_t now_ms)
+{
+    struct net_uv *first = s->net->first;
+    size_t unsent = count_unsent(s);
+    size_t backlog = stream_uv_backlog(s);
+    size_t total = first->sending_bytes += backlog - s->charged;
+
+    s->charged = backlog;
+    if (unsent != s->unsent) {
+        s->unsent = unsent;
+        s->moved_ms = now_ms;
+    }
+    return unsent > 0 && (backlog == 0 || total <= SENDING_BYTES) &&
+           now_ms < s->moved_ms +
+                        (total > SENDING_BYTES / 2 ? LIMIT_HOARD_MS : LIMIT_STALLED_MS);
+}
+
+/* An orderly end would make a response without a length look complete. */
+static void stop_lingering(struct stream *s)
+{
+    const struct linger reset = {.l_onoff = 1};
+    uv_os_fd_t fd;
+
+    if (stream_uv_backlog(s) > 0 && uv_fileno((uv_handle_t *)&s->tcp, &fd) == 0) {
+        setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+    }
+    stream_end(s, false);
+}
+
 void stream_uv_close(struct stream *s, bool abort)
 {
     CHECK(s->state < STREAM_LINGERING);
@@ -471,40 +535,60 @@ void stream_uv_close(struct stream *s, bool abort)
         return;
     }
     stream_move(s, STREAM_LINGERING);
-    s->linger_until_ms = uv_hrtime() / 1000000 + LIMIT_LINGER_MS;
-    list_add_tail(&s->net->lingering, &s->lingering);
+    s->moved_ms = uv_hrtime() / 1000000;
+    linger(s, stream_uv_backlog(s) > 0 ? &s->net->sending : &s->net->lingering,
+           s->moved_ms);
     if (uv_shutdown(&s->shutdown, (uv_stream_t *)&s->tcp, on_shut) != 0) {
         stream_end(s, false);
     }
 }
 
+static struct stream *first_of(const struct list *list)
+{
+    return container_of(list->next, struct stream, lingering);
+}
+
+static uint64_t due_ms(const struct list *list)
+{
+    return list_empty(list) ? UINT64_MAX : first_of(list)->linger_until_ms;
+}
+
 void stream_uv_end_lingering(struct net_uv *net, uint64_t now_ms)
 {
     while (stream_uv_linger_deadline_ms(net) <= now_ms) {
-        stream_uv_make_room(net);
+        struct stream *s =
+            first_of(due_ms(&net->lingering) <= now_ms ? &net->lingering : &net->sending);
+
+        if (may_keep_sending(s, now_ms)) {
+            linger(s, &net->sending, now_ms);
+        } else {
+            stop_lingering(s);
+        }
     }
 }
 
 bool stream_uv_make_room(struct net_uv *net)
 {
-    if (list_empty(&net->lingering)) {
+    const struct list *list =
+        list_empty(&net->lingering) ? &net->sending : &net->lingering;
+
+    if (list_empty(list)) {
         return false;
     }
-    stream_end(container_of(net->lingering.next, struct stream, lingering), false);
+    stop_lingering(first_of(list));
     return true;
 }
 
 uint64_t stream_uv_linger_deadline_ms(const struct net_uv *net)
 {
-    if (list_empty(&net->lingering)) {
-        return UINT64_MAX;
-    }
-    return container_of(net->lingering.next, struct stream, lingering)->linger_until_ms;
+    return u64_min(due_ms(&net->lingering), due_ms(&net->sending));
 }
 
 void stream_uv_abandon(struct stream *s)
 {
-    if (s->state != STREAM_CLOSING) {
+    if (s->state == STREAM_LINGERING) {
+        stop_lingering(s);
+    } else if (s->state != STREAM_CLOSING) {
         stream_end(s, true);
     }
 }

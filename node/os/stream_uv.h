@@ -19,7 +19,7 @@
  *   OPEN ─────────▶ ENDED ───────▶ CLOSING ─▶ freed
  *    │                │              ▲
  *    └─ close ─┬──────┘              │ sent, and the peer ended;
- *              ▼                     │ or LIMIT_LINGER_MS is over
+ *              ▼                     │ or it has stopped reading
  *          LINGERING ────────────────┘
  */
 enum stream_state {
@@ -38,7 +38,7 @@ struct stream {
     struct net_uv *net;
     struct list link;      /* in net->streams */
     struct list telling;   /* in net->telling */
-    struct list lingering; /* in net->lingering */
+    struct list lingering; /* in net->lingering or net->sending */
     enum stream_state state;
     const struct stream_events *events;
     void *owner;
@@ -52,7 +52,10 @@ struct stream {
     bool shut;         /* lingering: all is sent */
     bool peer_ended;   /* the peer's last byte was read */
     uv_shutdown_t shutdown;
-    uint64_t linger_until_ms;
+    uint64_t linger_until_ms; /* the next check */
+    size_t unsent;            /* lingering: bytes in the backlog and the kernel ... */
+    uint64_t moved_ms;        /* ... and when they last became fewer */
+    size_t charged;           /* of sending_bytes */
     char address[ADDRESS_TEXT_MAX]; /* of the peer */
 };
 
@@ -65,6 +68,9 @@ struct stream *stream_uv_accepted(struct net_uv *net, int fd,
  * as a stream. Without a free descriptor, detach resets the connection and returns -1. */
 int stream_uv_detach(struct stream *s);
 struct stream *stream_uv_adopt(struct net_uv *net, int fd); /* as stream_uv_accepted */
+
+/* The owner of a detached stream has closed it, and the other net will follow. */
+void stream_uv_disown(struct net_uv *first);
 
 /* A stream without a socket yet, DIALING. */
 struct stream *stream_uv_dialing(struct net_uv *net, const struct stream_events *events,
@@ -93,7 +99,7 @@ struct stream *stream_uv_of_telling(struct list *telling);
 void stream_uv_tell(struct stream *s);
 void stream_uv_end_lingering(struct net_uv *net, uint64_t now_ms);
 uint64_t stream_uv_linger_deadline_ms(const struct net_uv *net);
-bool stream_uv_make_room(struct net_uv *net); /* ends the one that lingers longest */
+bool stream_uv_make_room(struct net_uv *net); /* ends a lingering one */
 void stream_uv_abandon(struct stream *s);     /* closes at once, in any state */
 
 #endif

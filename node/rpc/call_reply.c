@@ -91,6 +91,11 @@ static void send_in_parts(struct call *call, const ProtobufCMessage *reply,
     CHECK(call->permitted);
     call->large =
         large_reply_open(reply, is_listed ? call->node->kv : NULL, call->stream);
+    if (call->large == NULL) {
+        call->node->calls.memory.refused++;
+        call_fail(call, call->is_applied ? API_RESPONSE_DROPPED : API_TOO_MANY_REQUESTS);
+        return;
+    }
     if (large_reply_left(call->large) >
         (is_listed ? CONFIG_RESPONSE_SIZE_MAX : LIMIT_RESPONSE_BYTES)) {
         call_drop_large(call);

@@ -14,6 +14,7 @@
 #include "kv/pin.h"
 
 #define LONG_VALUE    (64 * KIB) /* the largest page size */
+#define STACK_BYTES   (256 * KIB)
 #define STAGE_BYTES   (16 * KIB)
 #define PACKED_PART   (512 * KIB)
 #define LISTED_PART   LIMIT_RANGE_BYTES  /* so that a chunk of RangeStream is one part */
@@ -36,6 +37,9 @@ struct large_reply {
     size_t n_staged;
     uint8_t stage[STAGE_BYTES]; /* protobuf-c appends a few bytes at a time */
 };
+
+_Static_assert(STACK_BYTES + sizeof(struct large_reply) < LARGE_REPLY_SENDER,
+               "the charge covers the sender");
 
 /* ---- the structure of a reply with listings ---- */
 
@@ -294,11 +298,16 @@ static void pin_oldest(struct large_reply *large)
 struct large_reply *large_reply_open(const ProtobufCMessage *reply, struct kv *kv,
                                      struct wire_call *stream)
 {
-    struct large_reply *large = mem_alloc(sizeof(*large));
+    struct coroutine *packer = coroutine_open(STACK_BYTES);
+    struct large_reply *large;
 
+    if (packer == NULL) {
+        return NULL;
+    }
+    large = mem_alloc(sizeof(*large));
     memset(large, 0, offsetof(struct large_reply, stage));
     large->base.append = append;
-    large->packer = coroutine_open();
+    large->packer = packer;
     large->reply = reply;
     large->kv = kv;
     large->stream = stream;

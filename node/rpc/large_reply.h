@@ -14,6 +14,9 @@
 
 #define LARGE_REPLY (2 * MIB) /* threshold for a reply without listings */
 
+/* The memory of the sender itself, mostly a stack for LIMIT_MESSAGE_DEPTH levels. */
+#define LARGE_REPLY_SENDER (288 * KIB)
+
 struct large_reply;
 
 /* Returns the memory needed to send the listings of a read's result; 0 if it has none. */
@@ -21,7 +24,8 @@ size_t large_reply_memory(const struct kv *kv, const ProtobufCMessage *result);
 
 /* Large values must be on the heap and owned by the reply, and must not be read
  * afterward. kv: NULL if the reply has no listings; otherwise it is a RangeResponse, a
- * RangeStreamResponse or a TxnResponse that kv returned in this loop iteration. */
+ * RangeStreamResponse or a TxnResponse that kv returned in this loop iteration. Returns
+ * NULL if there is no memory. */
 struct large_reply *large_reply_open(const ProtobufCMessage *reply, struct kv *kv,
                                      struct wire_call *stream);
 

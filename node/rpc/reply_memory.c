@@ -4,12 +4,18 @@
 
 #include "base/limits.h"
 #include "base/minmax.h"
+#include "kv/scan.h"
 #include "node/node_parts.h"
 #include "node/rpc/calls.h"
+#include "node/rpc/large_reply.h"
 
 static size_t built_bytes(const struct call *call)
 {
-    return arena_used_since(&call->arena, call->unbuilt) + call->charge.ahead;
+    size_t bytes = arena_used_since(&call->arena, call->unbuilt) + call->charge.ahead;
+    bool in_parts = call->large != NULL || call->charge.ahead > 0 || bytes >= LARGE_REPLY;
+
+    return bytes + (in_parts ? LARGE_REPLY_SENDER : 0) +
+           (call->scan != NULL ? call->scan->stack_bytes : 0);
 }
 
 static size_t rest_of(size_t max, size_t used)
@@ -51,6 +57,7 @@ static bool may_be_oversized(struct call *call)
     const struct calls *calls = &call->node->calls;
 
     return call_account(call)->oversized == 0 &&
+           calls->memory.unsent.excess <= reply_memory_events_max(call) &&
            calls->accounts.n_oversized < LIMIT_OVERSIZED &&
            flow_user_unsent(call->flow) <= calls->memory.unsent.max;
 }
@@ -112,13 +119,14 @@ void reply_memory_release(struct call *call)
     }
 }
 
-static size_t user_headroom(const struct call *call)
+/* largest: the limit of one response. */
+static size_t user_headroom(const struct call *call, size_t largest)
 {
     const struct calls *calls = &call->node->calls;
     const struct account *account =
         call->account != NULL ? call->account : &calls->accounts.anonymous;
 
-    return rest_of(calls->memory.unsent.max + calls->response_max,
+    return rest_of(calls->memory.unsent.max + largest,
                    flow_user_unsent(call->flow) + account->oversized);
 }
 
@@ -128,12 +136,34 @@ size_t reply_memory_for_write(struct call *call)
     size_t for_all =
         rest_of(calls->memory.unsent.max + LIMIT_OVERSIZED * calls->response_max,
                 calls->accounts.oversized);
-    size_t room = u64_min(user_headroom(call), for_all);
+    size_t room = u64_min(user_headroom(call, calls->response_max), for_all);
 
     return u64_min(u64_max(room, LIMIT_CLIENT_SMALL), calls->response_max);
 }
 
 bool reply_memory_is_overdrawn(const struct call *call)
 {
-    return user_headroom(call) == 0;
+    return user_headroom(call, call->node->calls.response_max) == 0;
+}
+
+/* A watcher cannot ask for less, so --max-response-bytes does not lower this. */
+size_t reply_memory_events_max(const struct call *call)
+{
+    uint64_t allowed = call->node->config->response_memory_bytes;
+
+    if (allowed == 0 || allowed > LIMIT_RESPONSE_BYTES) {
+        return LIMIT_RESPONSE_BYTES;
+    }
+    return u64_max(u64_max(allowed, LIMIT_WATCH_RING), call->node->calls.response_max);
+}
+
+size_t reply_memory_for_events(const struct call *call)
+{
+    const struct calls *calls = &call->node->calls;
+    size_t max = reply_memory_events_max(call);
+    size_t for_all = rest_of(calls->memory.unsent.max + LIMIT_OVERSIZED * max,
+                             calls->memory.unsent.held + calls->accounts.oversized);
+    size_t room = u64_min(user_headroom(call, max), for_all);
+
+    return u64_min(u64_max(room, LIMIT_WATCH_RING), max);
 }

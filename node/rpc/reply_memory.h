@@ -38,6 +38,10 @@ void reply_memory_release(struct call *call); /* idempotent */
 /* The memory that the reply of a write may take now. */
 size_t reply_memory_for_write(struct call *call);
 
+/* The memory that the events of one watch response may take: now, and at most. */
+size_t reply_memory_for_events(const struct call *call);
+size_t reply_memory_events_max(const struct call *call);
+
 /* The caller's user holds so much that its streams must wait. */
 bool reply_memory_is_overdrawn(const struct call *call);
 

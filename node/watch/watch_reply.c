@@ -6,11 +6,15 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/varint.h"
+#include "kv/watch/watch_blocks.h"
+#include "node/http/conn.h"
 #include "node/node_parts.h"
+#include "node/rpc/top_sample.h"
 
 #define TAG_WATCH_ID 0x10 /* field 2 of WatchResponse, varint */
 #define TAG_FRAGMENT 0x38 /* field 7, varint */
 #define OWN_MAX      16   /* bytes of the two */
+#define BY_REFERENCE MIB  /* a smaller batch is copied */
 
 static Etcdserverpb__ResponseHeader header_of(const struct node *node, int64_t revision)
 {
@@ -125,25 +129,69 @@ static size_t write_own(int64_t id, bool fragment, uint8_t *to)
     return (size_t)(at - to);
 }
 
-/* One response with n events that take so many bytes. */
-static size_t send_events(struct watcher *watcher, const struct watch_head *head,
-                          const struct watch_event *events, size_t n, size_t bytes,
-                          bool fragment)
+/* Moves the next bytes of the blocks into the open response. */
+static bool send_blocks(struct call *call, struct watch_blocks *blocks, size_t bytes)
 {
-    uint8_t own[OWN_MAX];
-    size_t own_len = write_own(watcher->id, fragment, own);
-    size_t size = head->len + own_len + bytes;
-    uint8_t *at = call_send_begin(watcher->stream->call, size);
-    uint8_t *end = at + size;
+    bool is_queued = true;
 
+    while (is_queued && bytes > 0) {
+        struct piece piece = watch_blocks_take(blocks, bytes);
+
+        is_queued = wire_message_piece(call->stream, piece);
+        bytes -= piece.bytes.len;
+        shared_drop(piece.shared);
+    }
+    return is_queued;
+}
+
+static size_t send_by_reference(struct call *call, const struct watch_head *head,
+                                struct slice own, struct watch_blocks *blocks,
+                                size_t bytes)
+{
+    size_t size = head->len + own.len + bytes;
+    uint8_t *at = NULL;
+
+    CHECK(call->permitted);
+    if (wire_message_open(call->stream, size)) {
+        at = wire_message_part(call->stream, head->len + own.len);
+    }
+    if (at != NULL) {
+        memcpy(mempcpy(at, head->bytes, head->len), own.ptr, own.len);
+    }
+    if (at == NULL || !send_blocks(call, blocks, bytes)) {
+        call_fail(call, API_RESPONSE_TOO_LARGE);
+        return 0;
+    }
+    top_count_sent(call, size);
+    conn_mark(call->conn);
+    return size;
+}
+
+/* One response with the next n events of the batch, which take so many bytes. */
+static size_t send_events(struct watcher *watcher, const struct watch_head *head,
+                          const struct watch_batch *batch, size_t first, size_t n,
+                          size_t bytes)
+{
+    struct call *call = watcher->stream->call;
+    uint8_t own[OWN_MAX];
+    size_t own_len = write_own(watcher->id, first + n < batch->n, own);
+    size_t size = head->len + own_len + bytes;
+    uint8_t *at, *end;
+
+    if (batch->blocks != NULL && batch->bytes >= BY_REFERENCE) {
+        return send_by_reference(call, head, slice_of(own, own_len), batch->blocks,
+                                 bytes);
+    }
+    at = call_send_begin(call, size);
     if (at == NULL) {
         return 0;
     }
+    end = at + size;
     memcpy(at, head->bytes, head->len);
     memcpy(at + head->len, own, own_len);
     at += head->len + own_len;
     for (size_t i = 0; i < n; i++) {
-        at = watch_write_event(&events[i], at);
+        at = watch_write_event(&batch->events[first + i], at);
     }
     CHECK(at == end);
     return size;
@@ -168,7 +216,7 @@ static size_t part_of(const struct watch_event *events, size_t n, size_t room,
     return k;
 }
 
-size_t watch_reply_events(struct watcher *watcher, const struct watch_batch *batch)
+static size_t send_batch(struct watcher *watcher, const struct watch_batch *batch)
 {
     struct node *node = watcher->stream->node;
     const struct watch_head *head = head_of(node, batch->revision);
@@ -176,14 +224,24 @@ size_t watch_reply_events(struct watcher *watcher, const struct watch_batch *bat
     size_t sent = 0;
 
     if (!watcher->fragment || head->len + OWN_MAX + batch->bytes < part_max) {
-        return send_events(watcher, head, batch->events, batch->n, batch->bytes, false);
+        return send_events(watcher, head, batch, 0, batch->n, batch->bytes);
     }
     for (size_t i = 0, n = 0; i < batch->n && watcher->stream->call != NULL; i += n) {
         size_t bytes = 0;
 
         n = part_of(batch->events + i, batch->n - i, part_max - head->len - OWN_MAX,
                     &bytes);
-        sent += send_events(watcher, head, batch->events + i, n, bytes, i + n < batch->n);
+        sent += send_events(watcher, head, batch, i, n, bytes);
+    }
+    return sent;
+}
+
+size_t watch_reply_events(struct watcher *watcher, const struct watch_batch *batch)
+{
+    size_t sent = send_batch(watcher, batch);
+
+    if (batch->blocks != NULL) {
+        watch_blocks_close(batch->blocks); /* may hold part of the next revision */
     }
     return sent;
 }

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/failpoint.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "node/node_parts.h"
 #include "node/rpc/authz.h"
 #include "node/rpc/top_sample.h"
@@ -75,6 +76,13 @@ void watch_scheduler_drained(struct watch_stream *stream)
 {
     stream->parked = false;
     watch_scheduler_schedule(stream);
+}
+
+static bool can_feed(const struct watch_stream *stream)
+{
+    return call_takes_more(stream->call) &&
+           (stream->wanted == 0 ||
+            stream->wanted <= reply_memory_for_events(stream->call));
 }
 
 /* Out of the round: until drained, or while the whole connection takes nothing. */
@@ -228,19 +236,42 @@ static bool still_may(struct watcher *watcher)
     return false;
 }
 
+/* A revision did not fit into room. The stream waits for more, if there can be more.
+ * Doubling bounds the work that repeated attempts waste. */
+static void wait_or_cancel(struct watcher *watcher, size_t room)
+{
+    struct watch_stream *stream = watcher->stream;
+    size_t max = reply_memory_events_max(stream->call);
+
+    if (room < max) {
+        stream->wanted = u64_min(2 * room, max);
+        return;
+    }
+    watch_reply_canceled(stream, watcher->id,
+                         "kvd: the changes of one revision are too large for a "
+                         "response; watch a smaller range");
+    watch_stream_remove(stream, watcher);
+}
+
 static void feed_watcher(struct watcher *watcher, struct budget *budget, uint64_t now_ms)
 {
     struct watch_stream *stream = watcher->stream;
     struct node *node = stream->node;
     struct watch_batch batch;
-    size_t bytes;
+    enum watch_news news;
+    size_t room, bytes;
 
     if (!still_may(watcher)) {
         spend(budget, 1, 0);
         return;
     }
-
-    switch (watch_pull(node->kv, &watcher->watch, &batch)) {
+    room = reply_memory_for_events(stream->call);
+    watch_set_batch_max(node->kv, room);
+    news = watch_pull(node->kv, &watcher->watch, &batch);
+    if (news != WATCH_AGAIN) {
+        stream->wanted = 0;
+    }
+    switch (news) {
     case WATCH_NOTHING:
         fall_asleep(watcher);
         break;
@@ -269,10 +300,7 @@ static void feed_watcher(struct watcher *watcher, struct budget *budget, uint64_
         spend(budget, 1, 0);
         break;
     case WATCH_TOO_LARGE:
-        watch_reply_canceled(stream, watcher->id,
-                             "kvd: the changes of one revision are too large for a "
-                             "response; watch a smaller range");
-        watch_stream_remove(stream, watcher);
+        wait_or_cancel(watcher, room);
         spend(budget, 1, 0);
         break;
     }
@@ -305,7 +333,7 @@ static void feed_round(struct node *node, struct list *later, uint64_t now_ms)
     while (!list_empty(&watching->ready) && budget.sends > 0 && budget.bytes > 0) {
         struct watch_stream *stream = stream_at(watching->ready.next);
 
-        if (!call_takes_more(stream->call)) {
+        if (!can_feed(stream)) {
             step_aside(stream);
             continue;
         }
@@ -340,7 +368,7 @@ static void feed_unfinished(struct node *node, uint64_t now_ms)
 static void unblock(struct watch_scheduler *watching)
 {
     LIST_FOREACH_SAFE (pos, &watching->blocked) {
-        if (call_takes_more(stream_at(pos)->call)) {
+        if (can_feed(stream_at(pos))) {
             list_del(pos);
             list_add_tail(&watching->ready, pos);
         }

@@ -42,6 +42,7 @@ struct watch_stream {
     uint64_t interval_ms;     /* between two such notifications */
     bool notify_due;          /* the timer has run out */
     bool parked;              /* the client takes nothing; drained will tell */
+    size_t wanted;            /* bytes of response memory for which it waits */
     struct list all;          /* watchers */
     struct map by_id;
     size_t n;

@@ -17,19 +17,20 @@
 #define LEAVE_STACK    __sanitizer_start_switch_fiber
 #define ENTER_STACK    __sanitizer_finish_switch_fiber
 #define UNPOISON_STACK __asan_unpoison_memory_region
+#define STACK_FACTOR   4 /* its frames are larger */
 #else
 #define LEAVE_STACK(saved, bottom, size) ((void)(saved))
 #define ENTER_STACK(saved, bottom, size) ((void)(saved))
 #define UNPOISON_STACK(bottom, size)     ((void)(bottom))
+#define STACK_FACTOR                     1
 #endif
 
-/* The size of a main thread's stack; only the used part takes memory. The guard area
- * below it is inaccessible, so a stack overflow crashes the process. */
-#define STACK_BYTES ((size_t)8 << 20)
+/* The area below a stack is inaccessible, so an overflow crashes the process. */
 #define GUARD_BYTES ((size_t)64 << 10)
 
 struct coroutine {
     uint8_t *stack;     /* including the guard area */
+    size_t size;        /* without it */
     ucontext_t initial; /* initial context; `inside` may point into it */
     ucontext_t inside;
     ucontext_t outside;
@@ -54,17 +55,26 @@ static void enter(void)
     LEAVE_STACK(NULL, c->outside_stack, c->outside_size);
 }
 
-struct coroutine *coroutine_open(void)
+struct coroutine *coroutine_open(size_t stack_bytes)
 {
-    struct coroutine *c = mem_zero(sizeof(*c));
+    size_t size = STACK_FACTOR * stack_bytes;
+    uint8_t *stack = mmap(NULL, GUARD_BYTES + size, PROT_NONE,
+                          MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
+    struct coroutine *c;
 
-    c->stack = mmap(NULL, GUARD_BYTES + STACK_BYTES, PROT_NONE,
-                    MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
-    CHECK(c->stack != MAP_FAILED);
-    CHECK(mprotect(c->stack + GUARD_BYTES, STACK_BYTES, PROT_READ | PROT_WRITE) == 0);
+    if (stack == MAP_FAILED) {
+        return NULL;
+    }
+    if (mprotect(stack + GUARD_BYTES, size, PROT_READ | PROT_WRITE) != 0) {
+        munmap(stack, GUARD_BYTES + size);
+        return NULL;
+    }
+    c = mem_zero(sizeof(*c));
+    c->stack = stack;
+    c->size = size;
     CHECK(getcontext(&c->initial) == 0);
     c->initial.uc_stack.ss_sp = c->stack + GUARD_BYTES;
-    c->initial.uc_stack.ss_size = STACK_BYTES;
+    c->initial.uc_stack.ss_size = c->size;
     c->initial.uc_link = &c->outside;
     c->returned = true;
     return c;
@@ -72,8 +82,8 @@ struct coroutine *coroutine_open(void)
 
 void coroutine_abandon(struct coroutine *c)
 {
-    UNPOISON_STACK(c->stack + GUARD_BYTES, STACK_BYTES);
-    munmap(c->stack, GUARD_BYTES + STACK_BYTES);
+    UNPOISON_STACK(c->stack + GUARD_BYTES, c->size);
+    munmap(c->stack, GUARD_BYTES + c->size);
     free(c);
 }
 
@@ -88,7 +98,7 @@ void coroutine_close(struct coroutine *c)
 bool coroutine_resume(struct coroutine *c)
 {
     CHECK(!c->returned);
-    LEAVE_STACK(&c->saved[0], c->stack + GUARD_BYTES, STACK_BYTES);
+    LEAVE_STACK(&c->saved[0], c->stack + GUARD_BYTES, c->size);
     CHECK(swapcontext(&c->outside, &c->inside) == 0);
     ENTER_STACK(c->saved[0], NULL, NULL);
     return c->returned;

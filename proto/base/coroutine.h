@@ -1,16 +1,18 @@
 /* Coroutines: a function on its own stack that can yield at any call depth and resume
  * later.
  *
- * Single-threaded and never nested. Nothing can fail; as elsewhere, the process aborts if
- * memory for the stack is unavailable. */
+ * Single-threaded and never nested. Only opening can fail. */
 #ifndef KVD_BASE_COROUTINE_H
 #define KVD_BASE_COROUTINE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct coroutine;
 
-struct coroutine *coroutine_open(void);
+/* stack_bytes is a multiple of 64 KiB. Only the used part takes memory, but all of it
+ * counts toward a limit on the address space. NULL: the system refused it. */
+struct coroutine *coroutine_open(size_t stack_bytes);
 
 /* The coroutine must be idle. Accepts NULL. */
 void coroutine_close(struct coroutine *coroutine);

@@ -3,7 +3,8 @@
  *
  * wire_accept starts a call with its metadata; wire_take and wire_take_end deliver
  * messages. The server's replies are queued as for HTTP/2, and stay there until
- * wire_drop. Finally wire_outcome returns the status and wire_forget frees the call.
+ * wire_drop. They are read in runs, so a shared piece must consist of whole protobuf
+ * fields. Finally wire_outcome returns the status and wire_forget frees the call.
  * Invalid metadata and oversized messages are reported in that status. */
 #include "api/status.h"
 #include "base/check.h"
@@ -77,7 +78,7 @@ bool wire_next(struct wire_call *call, size_t *size)
 
 struct slice wire_unread(const struct wire_call *call)
 {
-    return buf_slice(&call->out);
+    return splices_front(&call->splices, &call->out).bytes;
 }
 
 void wire_drop(struct wire_call *call, size_t len)
@@ -98,7 +99,7 @@ bool wire_outcome(const struct wire_call *call, int *grpc_code, const char **tex
 
 void wire_forget(struct wire_call *call)
 {
-    if (call->ending && buf_len(&call->out) == 0) {
+    if (call->ending && wire_queued(call) == 0) {
         call->output = OUTPUT_ENDED;
     }
     buf_wipe(&call->request.token);

@@ -19,6 +19,8 @@
 #define OUTPUT_LOW      65536
 #define OUTPUT_KEEP     4096 /* bytes of memory kept for the next message */
 #define NO_COPY_MIN     2048 /* a shorter DATA frame is copied through nghttp2 */
+#define SHRINK_ABOVE    (128 * KIB)
+#define SHRINK_SHARE    8
 #define FRAME_HEAD      9
 #define STATUS_TEXT_MAX 1024 /* a longer grpc-message is cut */
 
@@ -141,11 +143,24 @@ static void note_drained(struct wire_call *call)
     }
 }
 
+/* Only unsent bytes are charged, and a client may leave the last few unread. */
+static void shrink(struct buf *out)
+{
+    struct buf rest = BUF_INIT(out->max);
+
+    if (out->room > SHRINK_ABOVE && buf_len(out) < out->room / SHRINK_SHARE) {
+        CHECK(buf_append(&rest, buf_slice(out).ptr, buf_len(out)) == 0);
+        buf_close(out);
+        *out = rest;
+    }
+}
+
 void output_remove(struct wire_call *call, size_t len)
 {
     splices_consume(&call->splices, &call->out, len);
     if (!call->secret) { /* else it is wiped when the call is gone */
         buf_trim(&call->out, OUTPUT_KEEP);
+        shrink(&call->out);
     }
 }
 
@@ -389,11 +404,10 @@ uint8_t *wire_message_part(struct wire_call *call, size_t len)
     return queue(call, len);
 }
 
-/* An in-process client reads the queue as one run, so it gets a copy. */
 bool wire_message_piece(struct wire_call *call, struct piece piece)
 {
-    if (call->ending || (call->wire->ng == NULL && call->wire->relay == NULL)) {
-        return output_add(call, piece.bytes) == 0;
+    if (call->ending) {
+        return false;
     }
     splices_add(&call->splices, &call->out, piece);
     note_queued(call, piece.bytes.len);

@@ -5,6 +5,7 @@
  * on any other wire. Output stays charged to its call until the framer reports it as
  * taken. A call lives until the framer reports it closed; commands that arrive later are
  * ignored there. The only failure is one that the framer reports. */
+#include <malloc.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -13,6 +14,11 @@
 #include "wire/session.h"
 
 #define COMMANDS_KEEP 1024 /* bytes of memory kept for the next commands */
+#define HELD_SHARE    8    /* a smaller part of a shared block is copied */
+
+/* The most output of one call that the framer has at a time, because it may be a copy.
+ * It suffices for the last responses to a client that has ended its side. */
+#define RELAYED_MAX LIMIT_LAST_BYTES
 
 struct relay {
     struct wire_call **calls; /* by slot; NULL: free, or ignored */
@@ -95,6 +101,11 @@ static void begin_call(struct wire *wire, struct record record, struct slice pay
     wire->events.called(wire->owner, call, &call->request.md);
 }
 
+static bool has_unrelayed(const struct wire_call *call)
+{
+    return wire_queued(call) > call->relayed;
+}
+
 static void take_for_call(struct wire_call *call, struct record record,
                           struct slice payload)
 {
@@ -107,6 +118,9 @@ static void take_for_call(struct wire_call *call, struct record record,
         CHECK(record.value <= call->relayed);
         call->relayed -= record.value;
         output_released(call, record.value);
+        if (has_unrelayed(call) && call->relayed <= RELAYED_MAX / 2) {
+            relay_mark(call);
+        }
     } else {
         CHECK(record.kind == RECORD_CLOSED);
         call->output = record.value ? OUTPUT_NONE : OUTPUT_ENDED;
@@ -241,7 +255,6 @@ static bool collect_commands(struct buf *commands, struct collection *to)
 static bool collect_run(struct wire_call *call, struct collection *to)
 {
     struct piece run = splices_front(&call->splices, &call->out);
-    bool copies = run.shared == NULL || to->splices == NULL;
     struct record record = {RECORD_OUTPUT, call->id, call->secret, 0};
 
     if (!has_room(to, 0)) {
@@ -250,7 +263,9 @@ static bool collect_run(struct wire_call *call, struct collection *to)
     run.bytes.len = u64_min(run.bytes.len, to->end - collection_len(to));
     run.bytes.len = u64_min(run.bytes.len, LIMIT_FLUSH_BYTES / 2);
     record.len = (uint32_t)run.bytes.len;
-    if (!copies) {
+    /* Only the run is charged, but a hold keeps its whole block. */
+    if (run.shared != NULL && to->splices != NULL &&
+        run.bytes.len >= malloc_usable_size(run.shared) / HELD_SHARE) {
         CHECK(buf_append(to->out, &record, sizeof(record)) == 0);
         splices_add(to->splices, to->out, run);
     } else if (has_room(to, record.len)) {
@@ -290,7 +305,10 @@ static bool collect_call(struct wire_call *call, struct collection *to)
                                             (uint32_t)call->consumed, 0});
         call->consumed = 0;
     }
-    while (wire_queued(call) > call->relayed) {
+    while (has_unrelayed(call)) {
+        if (call->relayed >= RELAYED_MAX) {
+            return true; /* RECORD_TAKEN marks the call again */
+        }
         if (!collect_run(call, to)) {
             return false;
         }

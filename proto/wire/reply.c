@@ -15,6 +15,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "wire/percent.h"
+#include "wire/retry_info.h"
 
 #define FIELD_OVERHEAD 32 /* RFC 9113, section 6.5.2 */
 
@@ -106,6 +107,8 @@ int reply_add(struct reply *reply, struct slice name, struct slice value, size_t
         int ms = parse_number(value, 9);
 
         reply->retry_ms = ms > 0 ? ms : 0;
+    } else if (is(name, "grpc-status-details-bin") && reply->retry_ms == 0) {
+        reply->retry_ms = retry_info_ms(value);
     } else if (is(name, "grpc-message")) {
         size_t room = value.len < REPLY_TEXT_MAX ? value.len + 1 : REPLY_TEXT_MAX;
 

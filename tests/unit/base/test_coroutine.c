@@ -31,8 +31,8 @@ static void run(void *owner)
 
 Test(coroutine, resumes_where_it_yielded)
 {
-    struct counter one = {.coroutine = coroutine_open()};
-    struct counter other = {.coroutine = coroutine_open()};
+    struct counter one = {.coroutine = coroutine_open(1 << 20)};
+    struct counter other = {.coroutine = coroutine_open(1 << 20)};
 
     for (int round = 0; round < 3; round++) {
         cr_assert_not(coroutine_run(one.coroutine, run, &one));
@@ -62,9 +62,14 @@ static void nothing(void *owner)
     (*(int *)owner)++;
 }
 
+Test(coroutine, a_stack_that_cannot_be_mapped_is_reported)
+{
+    cr_expect_null(coroutine_open((size_t)1 << (8 * sizeof(size_t) - 3)));
+}
+
 Test(coroutine, may_return_without_yielding)
 {
-    struct coroutine *coroutine = coroutine_open();
+    struct coroutine *coroutine = coroutine_open(1 << 20);
     int n = 0;
 
     cr_expect(coroutine_run(coroutine, nothing, &n));

@@ -36,7 +36,9 @@ struct seen {
     struct seen_pair before[N_KEYS]; /* at the revision before the one being written */
     int64_t rev;
     int n_values;
-    size_t value_len; /* values are padded to it; 0: not */
+    size_t value_len;        /* values are padded to it; 0: not */
+    bool is_short_of_memory; /* pulls may find a revision too large */
+    size_t n_too_large;
 };
 
 static struct seen s;
@@ -296,6 +298,25 @@ static inline Mvccpb__Event *event_of(const struct watch_event *bytes)
     return event;
 }
 
+/* The blocks hold the same bytes as a response that is written from the events. */
+static inline void check_blocks(const struct watch_batch *batch)
+{
+    uint8_t *written = mem_alloc(batch->bytes);
+    uint8_t *at = written;
+
+    for (size_t i = 0; i < batch->n; i++) {
+        at = watch_write_event(&batch->events[i], at);
+    }
+    for (size_t done = 0; batch->blocks != NULL && done < batch->bytes;) {
+        struct piece piece = watch_blocks_take(batch->blocks, batch->bytes - done);
+
+        cr_assert(slice_eq(piece.bytes, slice_of(written + done, piece.bytes.len)));
+        done += piece.bytes.len;
+        shared_drop(piece.shared);
+    }
+    free(written);
+}
+
 /* Each event of a batch must be the next one of the list that the watch wants, and the
  * batch must end with the revision. */
 static inline void spy_check(struct spy *spy, const struct watch_batch *batch)
@@ -319,6 +340,7 @@ static inline void spy_check(struct spy *spy, const struct watch_batch *batch)
         mvccpb__event__free_unpacked(event, NULL);
     }
     cr_assert_eq(bytes, batch->bytes);
+    check_blocks(batch);
     while (spy->at < s.n && !spy_wants(spy, &s.events[spy->at])) {
         spy->at++;
     }
@@ -365,7 +387,9 @@ static inline bool spy_pull(struct spy *spy)
         spy_close(spy);
         return false;
     case WATCH_TOO_LARGE:
-        cr_assert_fail("too large");
+        cr_assert(s.is_short_of_memory, "too large");
+        s.n_too_large++;
+        return true;
     }
     return false;
 }

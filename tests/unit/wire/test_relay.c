@@ -293,6 +293,32 @@ Test(relay, output_stays_charged_until_the_framer_has_sent_it)
     cr_assert_eq(memory.unsent.held, 0);
 }
 
+Test(relay, the_framer_gets_a_long_queue_in_parts_and_then_its_end)
+{
+    struct exchange *exchange = &exchanges[0];
+    size_t relayed = 0;
+
+    begin(exchange, NULL);
+    settle();
+    for (int i = 0; i < 24; i++) {
+        uint8_t *room = memset(wire_message_begin(latest, MIB), i, MIB);
+
+        exchange->sent = hash(exchange->sent, slice_of(room, MIB));
+    }
+    wire_finish(latest, GRPC_OK, NULL);
+
+    while (server_collects()) {
+    }
+    for (size_t i = 0; i < n_commands; i++) {
+        relayed += commands[i].piece.bytes.len;
+    }
+    cr_assert_lt(relayed, LIMIT_LAST_BYTES + MIB);
+
+    settle();
+    cr_assert_eq(exchange->echoed, exchange->sent);
+    cr_assert_eq(exchange->code, GRPC_OK);
+}
+
 Test(relay, a_paused_call_receives_only_one_window)
 {
     begin(&exchanges[0], NULL);

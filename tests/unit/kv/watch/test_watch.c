@@ -385,6 +385,23 @@ static void shrink_ring(void)
     ring_open(&s.fx.kv->watches.ring, 4096);
 }
 
+/* Sometimes a revision does not fit, or is interrupted after a few rows. */
+static void pull_under_pressure(struct spy *spy)
+{
+    s.is_short_of_memory = draw(4) == 0;
+    watch_set_batch_max(s.fx.kv, s.is_short_of_memory ? KIB + draw(100) : 0);
+    if (draw(4) == 0) {
+        s.fx.kv->watches.reading.rows_left = 9 + draw(4);
+    }
+    spy_pull(spy);
+    while (watch_unfinished(s.fx.kv) == &spy->watch) { /* others would wait for it */
+        watch_begin_turn(s.fx.kv);
+        spy_pull(spy);
+    }
+    s.is_short_of_memory = false;
+    watch_set_batch_max(s.fx.kv, 0);
+}
+
 Test(watch, tells_what_the_list_says, .timeout = 300)
 {
     static struct spy spies[N_SPIES];
@@ -405,7 +422,7 @@ Test(watch, tells_what_the_list_says, .timeout = 300)
             write_at_random();
             watch_begin_turn(s.fx.kv);
             for (int k = 0; k < 6; k++) {
-                spy_pull(&spies[draw(N_SPIES)]);
+                pull_under_pressure(&spies[draw(N_SPIES)]);
             }
             if (draw(20) == 0 && spy != &spies[0]) {
                 told += spy->n_told;
@@ -432,4 +449,5 @@ Test(watch, tells_what_the_list_says, .timeout = 300)
     }
     cr_assert_gt(told, 1000);
     cr_assert_gt(n_compacted, 0);
+    cr_assert_gt(s.n_too_large, 0);
 }

@@ -1,0 +1,183 @@
+#!/usr/bin/python3
+"""A member stays within a memory limit, and a failed allocation fails only its call.
+
+The limit is one on the address space. It is stricter than a cgroup's, and needs no privileges.
+"""
+
+import contextlib
+import pathlib
+import socket
+import subprocess
+import tempfile
+import unittest
+from typing import Any, Iterator
+
+import hostile
+import report
+from api import Api
+from client import Failed
+from cluster import WRAPPER, Cluster, Member, eventually, is_kvd
+from transports import (DELETE, GRPC, HOST, PUT, RANGE, TXN, WATCH, Http1, Http2, Transport,
+                        frames)
+
+MIB = 1 << 20
+PATIENCE_SECONDS = 300
+KEYS = 120
+ALL = {"key": b"k/", "range_end": b"k0"}
+THREADS = {"--io-threads": "2", "--io-inline=false": None}
+
+# Preloaded, this refuses stacks while the file that the variable NO_STACKS names exists.
+FAILING_MMAP = """
+#define _GNU_SOURCE
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+void *mmap(void *at, size_t len, int protection, int flags, int fd, off_t offset)
+{
+    if ((flags & MAP_STACK) != 0 && access(getenv("NO_STACKS"), F_OK) == 0) {
+        errno = ENOMEM;
+        return MAP_FAILED;
+    }
+    return mmap64(at, len, protection, flags, fd, offset);
+}
+"""
+
+
+def value_of(number: int) -> bytes:
+    return b"%09d," % number * 100000
+
+
+def peak_mib(member: Member, name: str) -> int:
+    status = pathlib.Path("/proc/%d/status" % member.process.pid).read_text()
+    return int(status.split(name + ":")[1].split()[0]) // 1024
+
+
+@unittest.skipUnless(is_kvd(), "kvd's own promises")
+class MemoryLimit(unittest.TestCase):
+    def start(self, options: dict[str, Any], *wrapper: str) -> None:
+        self.cluster = self.enterContext(Cluster(self.id().rsplit(".", 1)[1], 1, options))
+        self.member = self.cluster.members[0]
+        self.member.wrapper = WRAPPER + list(wrapper)
+        self.cluster.start_and_wait()
+        self.api = self.connect()
+
+    def connect(self) -> Api:
+        return self.enterContext(Api(self.member.endpoint, PATIENCE_SECONDS))
+
+    def send(self, requests: bytes) -> socket.socket:
+        peer = self.enterContext(
+            socket.create_connection((HOST, self.member.client_port), PATIENCE_SECONDS))
+        peer.sendall(requests)
+        return peer
+
+    def read_at_once(self, key: bytes, size: int) -> None:
+        """600 calls, which all wait for the disk if the key is not cached."""
+        body = GRPC.encode(RANGE, key=key)
+        peer = self.send(Http2().opening() + b"".join(
+            GRPC.request(RANGE, body, "", 2 * number + 1) for number in range(600)))
+        received = ended = 0
+        with contextlib.closing(frames(peer)) as arriving:
+            while ended < 600:
+                kind, flags, _, payload = next(arriving)
+                received += len(payload) * (kind == hostile.DATA)
+                ended += kind == hostile.HEADERS and flags & hostile.END_STREAM
+        self.assertGreater(received, 600 * size)
+
+    def watch(self, **fields: Any) -> Any:
+        stream = self.connect().stream(WATCH)
+        self.addCleanup(stream.cancel)
+        stream.send(create_request=dict(fields, prev_kv=True))
+        self.assertTrue(stream.read(PATIENCE_SECONDS).created)
+        return stream
+
+    def stalled_watch(self, transport: Transport) -> socket.socket:
+        body = transport.encode(WATCH, create_request=dict(ALL, prev_kv=True))
+        return self.send(b"".join(transport.requests(WATCH, body, "")))
+
+    def events_of(self, stream: Any) -> Iterator[Any]:
+        """Those of one revision."""
+        while True:
+            response = stream.read(PATIENCE_SECONDS)
+            self.assertIsNotNone(response, stream.error)
+            self.assertFalse(response.canceled, response.cancel_reason)
+            yield from response.events
+            if not response.fragment:
+                return
+
+    def assert_all_values(self, pairs: Any) -> None:
+        self.assertEqual([pair.value == value_of(number) for number, pair in enumerate(pairs)],
+                         [True] * KEYS)
+
+    def read_watch_and_delete(self, options: dict[str, Any]) -> None:
+        self.start(options, "prlimit", "--as=%d" % (512 * MIB))
+        self.api.call(PUT, key=b"config", value=b"c" * 70000)
+        for number in range(KEYS + 20):
+            self.api.call(PUT, key=b"%s/%03d" % (b"k" if number < KEYS else b"l", number),
+                          value=value_of(number))
+        self.read_at_once(b"config", 70000)
+        self.assert_all_values(self.api.call(RANGE, **ALL).kvs)
+
+        stalled = [self.stalled_watch(transport) for transport in (Http1(), GRPC, GRPC, GRPC)]
+        eventually("the watches exist", lambda: len(stalled) == self.member.metric(
+            "etcd_debugging_mvcc_watcher_total"))
+        revision = self.api.call(DELETE, key=b"k/", range_end=b"l0").header.revision
+        eventually("a response waits", lambda: self.member.metric(
+            "kvd_client_memory_unsent_bytes") > 100 * MIB, PATIENCE_SECONDS)
+        waiting = [self.watch(start_revision=revision, fragment=fragment, **ALL)
+                   for fragment in (False, True)]
+        self.assertEqual(self.api.call(RANGE, key=b"config").count, 1)
+        for peer in stalled:
+            peer.close()
+        for stream in waiting:
+            self.assert_all_values(event.prev_kv for event in self.events_of(stream))
+
+        too_wide = self.watch(key=b"k/", range_end=b"l0", start_revision=revision)
+        self.assertIn("too large", too_wide.read(PATIENCE_SECONDS).cancel_reason)
+        self.assert_all_values(self.api.call(RANGE, revision=revision - 1, **ALL).kvs)
+        eventually("all memory is released",
+                   lambda: self.member.metric("kvd_client_memory_unsent_bytes") == 0)
+        print("peak: %d MiB resident, %d MiB of address space" % (
+            peak_mib(self.member, "VmHWM"), peak_mib(self.member, "VmPeak")))
+
+    def test_large_reads_watches_and_deletes_fit_without_threads(self) -> None:
+        self.read_watch_and_delete({"--io-threads": "0"})
+
+    def test_large_reads_watches_and_deletes_fit_with_threads(self) -> None:
+        self.read_watch_and_delete(THREADS)
+
+    def test_a_call_that_gets_no_stack_fails_alone(self) -> None:
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-o", folder / "mmap.so", "-"],
+                       input=FAILING_MMAP, text=True, check=True)
+        self.start({}, "env", "LD_PRELOAD=%s/mmap.so" % folder, "NO_STACKS=%s/flag" % folder)
+        for number in range(3):
+            self.api.call(PUT, key=b"k/%d" % number, value=value_of(number))
+        long_read = {"success": [{"request_range": dict(ALL, sort_target="VALUE")}] * 2}
+
+        (folder / "flag").touch()
+        for method, fields, error in ((RANGE, ALL, "too many requests"),
+                                      (TXN, long_read, "too many requests"),
+                                      (DELETE, dict(ALL, prev_kv=True), "the write was applied")):
+            with self.subTest(method), self.assertRaisesRegex(Failed, error):
+                self.api.call(method, **fields)
+        (folder / "flag").unlink()
+
+        self.assertEqual(self.api.call(RANGE, **ALL).count, 0)
+        self.assertTrue(self.api.call(RANGE, revision=4, **ALL).kvs[2].value == value_of(2))
+
+    def test_the_deepest_response_fits_its_stack(self) -> None:
+        self.start({})
+        for number in range(3):
+            self.api.call(PUT, key=b"k/%d" % number, value=value_of(number))
+        request = hostile.field(2, hostile.field(1, b"\x0a\x02k/\x12\x02k0"))
+        for _ in range(63):
+            request = hostile.field(2, hostile.field(4, request))
+
+        reply = self.api.channel.unary_unary("/" + TXN)(request, timeout=PATIENCE_SECONDS)
+
+        self.assertTrue(value_of(2) in reply)
+
+
+if __name__ == "__main__":
+    report.main()
