@@ -16,12 +16,18 @@
 
 /* ---- coverage ---- */
 
+/* Several endpoints can lead to one member. */
 static size_t count_responses(const struct sources *sources)
 {
     size_t n = 0;
 
     for (size_t i = 0; i < sources->n; i++) {
-        n += sources->items[i].rc == 0;
+        bool is_new = sources->items[i].rc == 0;
+
+        for (size_t k = 0; k < i; k++) {
+            is_new = is_new && sources->items[k].id != sources->items[i].id;
+        }
+        n += is_new;
     }
     return n;
 }
@@ -75,13 +81,15 @@ static void print_backups(struct printer *p, const struct sources *sources)
 static void print_text(struct printer *p, const struct sources *sources,
                        const struct findings *findings)
 {
+    size_t n_problems = findings_count_problems(findings);
+
     for (size_t i = 0; i < findings->n; i++) {
         const struct finding *finding = &findings->items[i];
 
         const char *end = strchr(".?!", finding->text[strlen(finding->text) - 1]);
 
-        fprintf(p->out, "%s%s %s\n", finding->text, end != NULL ? "" : ".",
-                finding_advice(finding->kind));
+        fprintf(p->out, "%s%s%s %s\n", i < n_problems ? "" : "Warning: ", finding->text,
+                end != NULL ? "" : ".", finding_advice(finding->kind));
     }
     if (findings->n == 0 && sources->members != NULL) {
         fprintf(p->out, "No problems found: %zu of %zu members responded.\n",
@@ -94,14 +102,12 @@ static void print_text(struct printer *p, const struct sources *sources,
     print_without_report(sources);
 }
 
-static void print_json(struct printer *p, const struct sources *sources,
-                       const struct findings *findings)
+static void write_findings(struct json *j, const char *name,
+                           const struct findings *findings, size_t first, size_t end)
 {
-    struct json *j = &p->json;
-
-    json_name(j, "findings");
+    json_name(j, name);
     json_open_array(j);
-    for (size_t i = 0; i < findings->n; i++) {
+    for (size_t i = first; i < end; i++) {
         json_open_object(j);
         json_name(j, "kind");
         json_text(j, slice_str(finding_name(findings->items[i].kind)));
@@ -112,6 +118,16 @@ static void print_json(struct printer *p, const struct sources *sources,
         json_close_object(j);
     }
     json_close_array(j);
+}
+
+static void print_json(struct printer *p, const struct sources *sources,
+                       const struct findings *findings)
+{
+    size_t n_problems = findings_count_problems(findings);
+    struct json *j = &p->json;
+
+    write_findings(j, "findings", findings, 0, n_problems);
+    write_findings(j, "warnings", findings, n_problems, findings->n);
     json_name(j, "without_report");
     json_open_array(j);
     for (size_t i = 0; i < sources->n; i++) {
@@ -131,6 +147,7 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     struct findings findings = {0};
     struct sources sources;
     struct err why;
+    size_t n;
     enum exit_code code = EXIT_OK;
 
     (void)values;
@@ -141,7 +158,8 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     }
     sources_open(&sources, session, checkup_collect, NULL);
     checkup_evaluate(&sources, wall_clock_ms(), &findings);
-    if (releases_judge(&sources, &findings, &why) != 0 && findings.n == 0) {
+    if (releases_judge(&sources, &findings, &why) != 0 &&
+        findings_count_problems(&findings) == 0) {
         fprintf(stderr, "not all configuration releases were checked: %s\n", why.text);
     }
     findings_sort(&findings);
@@ -151,9 +169,10 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     } else {
         print_text(p, &sources, &findings);
     }
-    if (findings.n > 0) {
+    n = findings_count_problems(&findings);
+    if (n > 0) {
         code = command_fail(err, sources.members != NULL ? EXIT_ERROR : EXIT_CONNECTION,
-                            "%zu problem%s found", findings.n, findings.n > 1 ? "s" : "");
+                            "%zu problem%s found", n, n > 1 ? "s" : "");
     }
     findings_close(&findings);
     sources_close(&sources);
@@ -172,7 +191,8 @@ const struct command command_doctor = {
         "Prints one line per finding, most severe first, with a recommended\n"
         "action. It changes nothing.\n\n"
         "Exits with code 0 if no problem was found, 2 if no member responded, and\n"
-        "1 otherwise.\n\n"
+        "1 otherwise. A warning, as for a cluster of two voters, does not change\n"
+        "the exit code.\n\n"
         "Example:\n"
         "  kvctl doctor --endpoints 10.0.0.1:2379\n",
     .output = OUTPUT_NO_TABLE,

@@ -137,24 +137,31 @@ static enum exit_code run_status(struct session *session, const void *values,
     return EXIT_OK;
 }
 
+struct finish_options {
+    bool require_complete;
+};
+
 /* Finish succeeds with the version that all members support, which may be the old one. */
-static void warn_if_unfinished(struct session *session, uint32_t version)
+static int check_finished(struct session *session, uint32_t version, struct err *err)
 {
     Kvd__V1__UpgradeStatusRequest request = KVD__V1__UPGRADE_STATUS_REQUEST__INIT;
     const Kvd__V1__UpgradeStatusResponse *res;
-    struct err err;
+    int rc = session_call(session, &client_upgrade_status, &request.base, &res, err);
 
-    if (session_call(session, &client_upgrade_status, &request.base, &res, &err) != 0) {
-        fputs("warning: cannot confirm that all members are upgraded; run kvctl upgrade "
-              "status\n",
-              stderr);
-    } else if (is_begun(res, version)) {
-        fprintf(stderr,
-                "warning: the upgrade is not finalized, because a member supports only "
-                "version %" PRIu32 "; find it with kvctl upgrade status, upgrade it, and "
-                "run this command again\n",
-                version);
+    if (rc != 0) {
+        return err_set(
+            err, rc,
+            "cannot confirm that all members are upgraded; run kvctl upgrade status");
     }
+    if (is_begun(res, version)) {
+        return err_set(err, ERR_REFUSED,
+                       "the upgrade is not finalized, because a member supports only "
+                       "version %" PRIu32
+                       "; find it with kvctl upgrade status, upgrade it, and "
+                       "run this command again",
+                       version);
+    }
+    return 0;
 }
 
 static enum exit_code run_finish(struct session *session, const void *values,
@@ -163,9 +170,10 @@ static enum exit_code run_finish(struct session *session, const void *values,
     Kvd__V1__UpgradeFinishRequest request = KVD__V1__UPGRADE_FINISH_REQUEST__INIT;
     const Kvd__V1__UpgradeFinishResponse *res;
     struct printer *p = &session->printer;
+    const struct finish_options *options = values;
+    struct err why;
     int rc = session_call(session, &client_upgrade_finish, &request.base, &res, err);
 
-    (void)values;
     (void)args;
     (void)n_args;
     if (rc != 0) {
@@ -177,7 +185,13 @@ static enum exit_code run_finish(struct session *session, const void *values,
     } else {
         fprintf(p->out, "cluster version: %" PRIu32 "\n", res->version);
     }
-    warn_if_unfinished(session, res->version);
+    rc = check_finished(session, res->version, &why);
+    if (rc != 0 && options->require_complete) {
+        return command_fail(err, EXIT_ERROR, "%s", why.text);
+    }
+    if (rc != 0) {
+        fprintf(stderr, "warning: %s\n", why.text);
+    }
     return EXIT_OK;
 }
 
@@ -195,6 +209,12 @@ const struct command command_upgrade_status = {
     .run = run_status,
 };
 
+static const struct option_spec finish_specs[] = {
+    {"require-complete", 0, OPTION_FLAG,
+     offsetof(struct finish_options, require_complete), NULL,
+     "exit with code 1, instead of warning, if a member is not upgraded yet"},
+};
+
 const struct command command_upgrade_finish = {
     .name = "upgrade finish",
     .args = "",
@@ -205,5 +225,8 @@ const struct command command_upgrade_finish = {
                "afterward.\n\n"
                "Example:\n"
                "  kvctl upgrade finish\n",
+    .specs = finish_specs,
+    .n_specs = ARRAY_LEN(finish_specs),
+    .options_size = sizeof(struct finish_options),
     .run = run_finish,
 };

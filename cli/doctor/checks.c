@@ -399,6 +399,93 @@ static void check_unstarted(const struct checks *checks)
     }
 }
 
+static bool was_queried(const struct sources *sources, uint64_t id)
+{
+    for (size_t i = 0; i < sources->n; i++) {
+        if (sources->items[i].expected == id) {
+            return true;
+        }
+    }
+    return responds(sources, id);
+}
+
+/* What the source reports about another member, or NULL. */
+static const Kvd__V1__PeerReport *peer_report(const struct checks *checks,
+                                              const struct source *source, uint64_t id)
+{
+    const Kvd__V1__ReportResponse *report = checkup_of(source)->report;
+
+    for (size_t i = 0; report != NULL && i < report->n_peers; i++) {
+        if (report->peers[i]->id == id && !sources_is_foreign(checks->sources, source)) {
+            return report->peers[i];
+        }
+    }
+    return NULL;
+}
+
+static void check_reported_state(const struct checks *checks, const char *name,
+                                 const Kvd__V1__PeerReport *peer)
+{
+    if (peer->disk_full) {
+        findings_add(checks->out, FINDING_DISK_FULL,
+                     mem_printf("the disk of %s is full: it accepts no writes", name));
+    } else if (peer->disk_stalled) {
+        findings_add(checks->out, FINDING_LAGGING,
+                     mem_printf("%s cannot serve: its disk has stalled", name));
+    } else if (peer->needs_state) {
+        findings_add(checks->out, FINDING_NOT_READY,
+                     mem_printf("%s is not ready: it needs a snapshot", name));
+    }
+}
+
+/* A member that kvctl did not query, as with --fixed-endpoints, is judged by what the
+ * others report. */
+static void check_unqueried(const struct checks *checks,
+                            const Etcdserverpb__Member *member)
+{
+    const char *cut_off = NULL; /* a member that cannot reach it */
+    bool reached = false;
+
+    for (size_t i = 0; i < checks->sources->n; i++) {
+        const struct source *source = &checks->sources->items[i];
+        const Kvd__V1__PeerReport *peer = peer_report(checks, source, member->id);
+
+        if (peer != NULL && peer->reachable) {
+            reached = true;
+            check_reported_state(checks, member->name, peer);
+        } else if (peer != NULL) {
+            cut_off = source->name;
+        }
+    }
+    if (cut_off != NULL) {
+        findings_add(checks->out, reached ? FINDING_APART : FINDING_MEMBER,
+                     mem_printf("%s cannot be reached by %s", member->name, cut_off));
+    } else if (!reached) {
+        findings_add(checks->out, FINDING_UNCHECKED,
+                     mem_printf("%s was not queried, and may be down", member->name));
+    }
+}
+
+static void check_members(const struct checks *checks)
+{
+    const Etcdserverpb__MemberListResponse *list = checks->sources->members;
+    size_t n_voters = 0;
+
+    for (size_t i = 0; list != NULL && i < list->n_members; i++) {
+        const Etcdserverpb__Member *member = list->members[i];
+
+        n_voters += !member->islearner;
+        if (member->name[0] != '\0' && !was_queried(checks->sources, member->id)) {
+            check_unqueried(checks, member);
+        }
+    }
+    if (n_voters == 2) {
+        findings_add(checks->out, FINDING_TWO_VOTERS,
+                     mem_strdup("the cluster has two voters and tolerates no failure: "
+                                "writes stop if either one is down"));
+    }
+}
+
 static int compare_clocks(const void *a, const void *b)
 {
     int64_t x = *(const int64_t *)a;
@@ -453,9 +540,22 @@ struct stalls {
     Kvd__V1__NoteKind kind;
 };
 
-static bool is_recent(const Kvd__V1__NotesResponse *notes, const Kvd__V1__Note *note)
+/* The time since at_ms, corrected for the clock changes from note `next` on. */
+static int64_t age_since(const Kvd__V1__NotesResponse *notes, int64_t at_ms, size_t next)
 {
-    return notes->wall_ms - note->at_ms < DAY_MS;
+    int64_t age_ms = notes->wall_ms - at_ms;
+
+    for (size_t i = next; i < notes->n_notes; i++) {
+        if (notes->notes[i]->kind == KVD__V1__NOTE_KIND__NOTE_CLOCK_SET) {
+            age_ms -= notes->notes[i]->lasted_ms;
+        }
+    }
+    return i64_max(age_ms, 0);
+}
+
+static int64_t age_of(const Kvd__V1__NotesResponse *notes, size_t at)
+{
+    return age_since(notes, notes->notes[at]->at_ms, at + 1);
 }
 
 /* "once", "3 times" */
@@ -471,7 +571,7 @@ static void check_stalls(const struct checks *checks, const struct source *sourc
                          const struct stalls *stalls)
 {
     const Kvd__V1__NotesResponse *notes = checkup_of(source)->notes;
-    const Kvd__V1__Note *last = NULL;
+    size_t last = 0;
     char many[TIMES_TEXT];
     char span[HISTORY_SPAN_MAX];
     char ago[HISTORY_SPAN_MAX];
@@ -479,8 +579,8 @@ static void check_stalls(const struct checks *checks, const struct source *sourc
 
     for (size_t i = 0; i < notes->n_notes; i++) {
         if (notes->notes[i]->kind == stalls->kind && notes->notes[i]->lasted_ms > 0 &&
-            is_recent(notes, notes->notes[i])) {
-            last = notes->notes[i];
+            age_of(notes, i) < DAY_MS) {
+            last = i;
             n++;
         }
     }
@@ -488,8 +588,8 @@ static void check_stalls(const struct checks *checks, const struct source *sourc
         findings_add(checks->out, FINDING_STALLS,
                      mem_printf("%s%s %s in the last day, most recently %s ago for %s",
                                 source->name, stalls->what, times(n, many),
-                                history_span_text(notes->wall_ms - last->at_ms, ago),
-                                history_span_text(last->lasted_ms, span)));
+                                history_span_text(age_of(notes, last), ago),
+                                history_span_text(notes->notes[last]->lasted_ms, span)));
     }
 }
 
@@ -497,7 +597,7 @@ static void check_stalls(const struct checks *checks, const struct source *sourc
 static void check_kills(const struct checks *checks, const struct source *source)
 {
     const Kvd__V1__NotesResponse *notes = checkup_of(source)->notes;
-    const Kvd__V1__Note *last = NULL;
+    size_t last = 0;
     char many[TIMES_TEXT];
     char ago[HISTORY_SPAN_MAX];
     size_t n = 0;
@@ -505,8 +605,8 @@ static void check_kills(const struct checks *checks, const struct source *source
     for (size_t i = 1; i < notes->n_notes; i++) {
         if (notes->notes[i]->kind == KVD__V1__NOTE_KIND__NOTE_STARTED &&
             notes->notes[i - 1]->kind != KVD__V1__NOTE_KIND__NOTE_STOPPED &&
-            is_recent(notes, notes->notes[i])) {
-            last = notes->notes[i];
+            age_of(notes, i) < DAY_MS) {
+            last = i;
             n++;
         }
     }
@@ -516,7 +616,7 @@ static void check_kills(const struct checks *checks, const struct source *source
             mem_printf("%s was killed, or its host failed, %s in the last day; it "
                        "last restarted %s ago",
                        source->name, times(n, many),
-                       history_span_text(notes->wall_ms - last->at_ms, ago)));
+                       history_span_text(age_of(notes, last), ago)));
     }
 }
 
@@ -561,10 +661,10 @@ static void check_backups(const struct checks *checks)
         if (notes == NULL || notes->reach_ms == 0) {
             continue;
         }
-        known_ms = i64_max(known_ms, notes->wall_ms - notes->reach_ms);
+        known_ms = i64_max(known_ms, age_since(notes, notes->reach_ms, 1));
         for (size_t k = 0; k < notes->n_notes; k++) {
             if (notes->notes[k]->kind == KVD__V1__NOTE_KIND__NOTE_BACKUP) {
-                age_ms = i64_min(age_ms, notes->wall_ms - notes->notes[k]->at_ms);
+                age_ms = i64_min(age_ms, age_of(notes, k));
             }
         }
     }
@@ -654,6 +754,7 @@ void checkup_evaluate(const struct sources *sources, int64_t now_ms, struct find
         check_source(&checks, &sources->items[i]);
     }
     check_unstarted(&checks);
+    check_members(&checks);
     check_clocks(&checks);
     check_backups(&checks);
     check_versions(&checks);

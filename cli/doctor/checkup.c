@@ -5,8 +5,6 @@
 #include "api/status.h"
 #include "cli/lib/refusal.h"
 
-#define NOTES_MS (7 * INT64_C(86400000))
-
 /* Returns the response, or NULL. */
 static const void *ask(struct source *source, const struct client_method *method,
                        const ProtobufCMessage *request)
@@ -30,7 +28,7 @@ static void ask_all(struct source *source, struct checkup *checkup)
         return;
     }
     checkup->ahead_ms = checkup->report->wall_ms - source->responded_ms;
-    notes.since_ms = checkup->report->wall_ms - NOTES_MS;
+    /* All of them: after a clock change, a time limit would leave holes. */
     checkup->notes = ask(source, &client_notes, &notes.base);
     if (checkup->status != NULL && checkup->status->leader != 0) {
         checkup->upgrade = ask(source, &client_upgrade_status, &upgrade.base);

@@ -49,6 +49,17 @@ static int64_t ahead_of(const struct history_source *sources, size_t n, uint64_t
     return 0;
 }
 
+/* Returns whether the member's last entry before this start was not a clean stop. */
+static bool was_killed(const struct history_source *source, size_t start)
+{
+    for (size_t i = start; i-- > 0;) {
+        if (source->notes[i]->index == 0) {
+            return source->notes[i]->kind != KVD__V1__NOTE_KIND__NOTE_STOPPED;
+        }
+    }
+    return false;
+}
+
 /* Adds a member's entries, newest first, correcting each for the later clock changes. */
 static void add_source(struct event_history *history,
                        const struct history_source *sources, size_t n,
@@ -61,8 +72,13 @@ static void add_source(struct event_history *history,
         int64_t at_ms = note->at_ms - ahead_of(sources, n, note->clock, common);
 
         at_ms += note->clock == source->id ? set_since : 0;
-        history->notes[history->n++] =
-            (struct history_event){.at_ms = at_ms, .from = source->id, .note = note};
+        history->notes[history->n++] = (struct history_event){
+            .at_ms = at_ms,
+            .from = source->id,
+            .note = note,
+            .after_kill =
+                note->kind == KVD__V1__NOTE_KIND__NOTE_STARTED && was_killed(source, i),
+        };
         if (note->kind == KVD__V1__NOTE_KIND__NOTE_CLOCK_SET) {
             set_since += note->lasted_ms;
         }
@@ -259,19 +275,6 @@ static bool ends_later(const struct reporter *reporter, size_t i)
     return false;
 }
 
-/* Returns whether the member's last entry before this start was not a clean stop. */
-static bool was_killed(const struct reporter *reporter, size_t start)
-{
-    const struct history_event *notes = reporter->history->notes;
-
-    for (size_t i = start; i-- > 0;) {
-        if (notes[i].from == notes[start].from && notes[i].note->index == 0) {
-            return notes[i].note->kind != KVD__V1__NOTE_KIND__NOTE_STOPPED;
-        }
-    }
-    return false;
-}
-
 /* Reports an event at its start time, although a stall is recorded at its end. Frees
  * text. */
 static void emit(struct reporter *reporter, const struct history_event *note, char *text)
@@ -323,9 +326,8 @@ static void report_event(struct reporter *reporter, size_t i)
     case KVD__V1__NOTE_KIND__NOTE_STARTED:
         emit(reporter, item,
              mem_printf("%s was started%s", from,
-                        was_killed(reporter, i)
-                            ? " after it was killed or its host failed"
-                            : ""));
+                        item->after_kill ? " after it was killed or its host failed"
+                                         : ""));
         break;
     case KVD__V1__NOTE_KIND__NOTE_STOPPED:
         emit(reporter, item, mem_printf("%s was stopped", from));

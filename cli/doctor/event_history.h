@@ -23,6 +23,7 @@ struct history_event {
     int64_t at_ms; /* by the clock of the majority */
     uint64_t from; /* the member that recorded it */
     const Kvd__V1__Note *note;
+    bool after_kill; /* a start that follows no clean stop */
 };
 
 struct event_history {

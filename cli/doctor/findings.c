@@ -19,7 +19,9 @@ static const struct {
     [FINDING_OTHER_CLUSTER] =
         {"other-cluster",
          "Remove it from --endpoints. If it should be a member, save its data, which "
-         "the others lack, and start it with an empty --data-dir."},
+         "the others lack, and start it with an empty --data-dir, --rejoin and this "
+         "cluster's --initial-cluster; if kvctl member list omits it, run kvctl member "
+         "add first."},
     [FINDING_NO_LEADER] =
         {"no-leader", "A majority of the members must be running and connected: start "
                       "the missing members. If they are permanently lost, run kvctl "
@@ -45,9 +47,9 @@ static const struct {
     [FINDING_MEMBER] =
         {"member-unreachable",
          "Check that the member is running, then check its server log and any firewall."},
-    [FINDING_UNSTARTED] =
-        {"member-unstarted",
-         "Start the member and check its server log, or run kvctl member remove."},
+    [FINDING_UNSTARTED] = {"member-unstarted",
+                           "Start the member and check its server log, or run kvctl "
+                           "member remove with its ID."},
     [FINDING_APART] =
         {"members-apart",
          "Members must be able to reach each other's peer URLs: check the network and "
@@ -65,7 +67,8 @@ static const struct {
                          "Hosts that start now reject it: revert the change with kvctl "
                          "undo, or activate an intact release."},
     [FINDING_OPEN] = {"open-to-all",
-                      "Enable authentication (kvctl auth enable), or require client "
+                      "Add the user root and enable authentication (kvctl user add root, "
+                      "kvctl auth enable), or require client "
                       "certificates (--trusted-ca-file)."},
     [FINDING_CERTIFICATE] =
         {"certificate-expires",
@@ -118,6 +121,9 @@ static const struct {
     [FINDING_UPGRADE] =
         {"upgrade-unfinished",
          "After you have verified the new version, run kvctl upgrade finish."},
+    [FINDING_TWO_VOTERS] = {"two-voters", "Add a third voter with kvctl member add, or "
+                                          "promote a learner with kvctl member promote."},
+    [FINDING_UNCHECKED] = {"member-unchecked", "Add its client URL to --endpoints."},
 };
 
 void findings_add(struct findings *findings, enum finding_kind kind, char *text)
@@ -155,6 +161,16 @@ void findings_close(struct findings *findings)
     }
     free(findings->items);
     *findings = (struct findings){0};
+}
+
+size_t findings_count_problems(const struct findings *findings)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < findings->n; i++) {
+        n += findings->items[i].kind < FINDING_TWO_VOTERS;
+    }
+    return n;
 }
 
 const char *finding_name(enum finding_kind kind)

@@ -41,6 +41,8 @@ enum finding_kind {
     FINDING_BACKUP,
     FINDING_VERSIONS,
     FINDING_UPGRADE,
+    FINDING_TWO_VOTERS, /* warnings from here on */
+    FINDING_UNCHECKED,
     FINDING_NKINDS,
 };
 
@@ -58,6 +60,10 @@ struct findings {
 void findings_add(struct findings *findings, enum finding_kind kind, char *text);
 void findings_sort(struct findings *findings);
 void findings_close(struct findings *findings);
+
+/* The number of findings that are not warnings. They sort first, and only they affect the
+ * exit code. */
+size_t findings_count_problems(const struct findings *findings);
 
 const char *finding_name(enum finding_kind kind);   /* stable, e.g. "clock-off" */
 const char *finding_advice(enum finding_kind kind); /* a full sentence */

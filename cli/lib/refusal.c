@@ -185,7 +185,11 @@ int refusal_explain(struct err *err, const char *method, int grpc_code, const ch
         [REFUSAL_NO_LEADER] = "a majority of the members must be running and connected",
         [REFUSAL_TOKEN_KEYS_UNAVAILABLE] = "see token-issuers-failed in the server log",
         [REFUSAL_UNHEALTHY] =
-            "nothing was changed: members must have been connected for 5 seconds",
+            ("nothing was changed: members must have been connected for 5 seconds; "
+             "start any that are down, wait, and repeat the command"),
+        [REFUSAL_NOT_ENOUGH_STARTED] = ("nothing was changed: start the member that was "
+                                        "added last, wait until it has "
+                                        "joined, and repeat the command"),
         [REFUSAL_USER_EMPTY] =
             "authentication is enabled; specify a user (kvctl: --user)",
         [REFUSAL_NO_SPACE] = ("free space with kvctl del and kvctl compaction, or raise "

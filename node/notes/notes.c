@@ -146,12 +146,24 @@ static void visit_record(void *owner, struct slice record)
     }
 }
 
-static int by_time(const void *a, const void *b)
+/* Merges the notes before and from position `middle` by time. Each part keeps the order
+ * in which it was recorded, because the wall clock may have been set back. */
+static void merge_by_time(struct notes_query *query, size_t middle)
 {
-    const Kvd__V1__Note *x = *(Kvd__V1__Note *const *)a;
-    const Kvd__V1__Note *y = *(Kvd__V1__Note *const *)b;
+    Kvd__V1__Note **found = query->found;
+    Kvd__V1__Note **first;
+    size_t next = middle;
 
-    return (x->at_ms > y->at_ms) - (x->at_ms < y->at_ms);
+    if (middle == 0 || middle == query->n) {
+        return;
+    }
+    first = mem_dup(found, middle * sizeof(*found));
+    for (size_t i = 0, out = 0; i < middle; out++) {
+        found[out] = next < query->n && found[next]->at_ms < first[i]->at_ms
+                         ? found[next++]
+                         : first[i++];
+    }
+    free(first);
 }
 
 /* If nothing has been dropped, the notes reach back to the first recorded start. */
@@ -159,15 +171,14 @@ static void run_query(struct notes *notes, struct notes_query *query)
 {
     for (size_t i = 0; i < NOTES_NKINDS && notes->rc == 0; i++) {
         struct search search = {.query = query};
+        size_t n_before = query->n;
         bool wrapped;
 
         notes->rc = journal_read(&notes->journals[i], visit_record, &search, &wrapped);
         if (i == NOTES_MEMBER || (i == NOTES_LOST && wrapped)) {
             query->reach_ms = search.first_ms;
         }
-    }
-    if (query->n > 0) {
-        qsort(query->found, query->n, sizeof(query->found[0]), by_time);
+        merge_by_time(query, n_before);
     }
 }
 

@@ -111,6 +111,25 @@ class Doctor(DoctorTest):
         cluster.wait_ready()
         self.finds(1, "m2 was killed, or its host failed, once", [first.endpoint])
 
+    def test_a_member_that_is_down_is_found_with_fixed_endpoints(self):
+        first, _, third = self.start("fixed").start_and_wait().members
+        endpoints = [first.endpoint, first.client_url]
+        eventually("the members are connected", lambda: "be reached" not in self.ask(
+            endpoints, "--fixed-endpoints")[1])
+        third.pause()
+        eventually("m1 notices", lambda: "be reached" in self.ask(
+            endpoints, "--fixed-endpoints")[1], pause=0.2)
+        third.kill()
+        self.finds(1, "m3 cannot be reached by m1", endpoints, "--fixed-endpoints")
+
+    def test_two_voters_are_a_warning(self):
+        cluster = self.start("pair", size=2).start_and_wait()
+        endpoints = [cluster.members[0].endpoint]
+        eventually("both have announced themselves",
+                   lambda: "never joined" not in self.ask(endpoints)[1])
+        self.finds(0, "Warning: the cluster has two voters and tolerates no failure", endpoints)
+        self.assertNotIn("No problems found", self.ask(endpoints)[1])
+
     def test_two_clusters(self):
         one = self.start("one", size=1).start_and_wait().members[0]
         two = self.start("two", size=1).start_and_wait().members[0]

@@ -234,6 +234,45 @@ Test(checks, a_missing_backup_is_reported)
     cr_expect_eq(findings.n, 0);
 }
 
+Test(checks, ages_are_corrected_for_clock_changes)
+{
+    Kvd__V1__NotesResponse notes = KVD__V1__NOTES_RESPONSE__INIT;
+    Kvd__V1__Note start = KVD__V1__NOTE__INIT;
+    Kvd__V1__Note step = KVD__V1__NOTE__INIT;
+
+    start.kind = KVD__V1__NOTE_KIND__NOTE_STARTED;
+    start.at_ms = NOW - 30 * DAY - 60000;
+    step.kind = KVD__V1__NOTE_KIND__NOTE_CLOCK_SET;
+    step.at_ms = NOW;
+    step.lasted_ms = 30 * DAY;
+    notes.wall_ms = NOW;
+    notes.reach_ms = start.at_ms;
+    notes.notes = (Kvd__V1__Note *[]){&start, &start, &step};
+    notes.n_notes = 3;
+    checkups[1].notes = &notes;
+    check(FINDING_KILLED, "it last restarted 60 s ago");
+}
+
+Test(checks, a_member_that_was_not_queried_is_judged_by_the_others)
+{
+    Etcdserverpb__Member fourth = ETCDSERVERPB__MEMBER__INIT;
+    Kvd__V1__PeerReport peer = KVD__V1__PEER_REPORT__INIT;
+
+    fourth.id = peer.id = 4;
+    fourth.name = (char *)"m4";
+    members.members = (Etcdserverpb__Member *[]){&fourth};
+    members.n_members = 1;
+    check(FINDING_UNCHECKED, "m4 was not queried");
+    cr_expect_eq(findings_count_problems(&findings), 0);
+    reports[0].peers = (Kvd__V1__PeerReport *[]){&peer};
+    reports[0].n_peers = 1;
+    check(FINDING_MEMBER, "m4 cannot be reached by m1");
+    cr_expect_eq(findings_count_problems(&findings), 1);
+    peer.reachable = true;
+    peer.disk_full = true;
+    check(FINDING_DISK_FULL, "the disk of m4 is full");
+}
+
 Test(checks, automatic_backups_are_checked)
 {
     Kvd__V1__NotesResponse notes = KVD__V1__NOTES_RESPONSE__INIT;

@@ -160,6 +160,22 @@ Test(notes, a_torn_write_loses_only_the_torn_notes)
     cr_expect_eq(question.found[1]->at_ms, 30);
 }
 
+Test(notes, keep_their_order_when_the_clock_is_set_back)
+{
+    add(NOTES_MEMBER, KVD__V1__NOTE_KIND__NOTE_STARTED, "", 5000);
+    add(NOTES_MEMBER, KVD__V1__NOTE_KIND__NOTE_CLOCK_SET, "", 20);
+    add(NOTES_MEMBER, KVD__V1__NOTE_KIND__NOTE_STOPPED, "", 30);
+    add_lost("a", 6000);
+    add_lost("a", 25);
+    turn_after(2000);
+    ask("a", true);
+
+    cr_assert_eq(question.n, 5);
+    cr_expect_eq(question.found[0]->kind, KVD__V1__NOTE_KIND__NOTE_STARTED);
+    cr_expect_eq(question.found[2]->kind, KVD__V1__NOTE_KIND__NOTE_STOPPED);
+    cr_expect_eq(question.found[4]->at_ms, 25);
+}
+
 Test(notes, are_buffered_while_the_disk_is_full)
 {
     add_lost("a", 20);
