@@ -19,6 +19,9 @@ static void begin_run(struct archiver *archiver)
 void archiver_skip(struct archiver *archiver, uint64_t index)
 {
     begin_run(archiver);
+    if (index != archiver->archived) {
+        archiver->stamp_ms = 0;
+    }
     archiver->archived = index;
     archiver->follow.next = index + 1;
 }
@@ -132,6 +135,7 @@ static int write_new(struct archiver *archiver, size_t at, uint64_t first, uint6
     archiver->pieces[keep] = piece;
     archiver->n = keep + 1;
     archiver->archived = last;
+    archiver->stamp_ms = archiver->read_ms;
     if (run.len >= RUN_BYTES) {
         begin_run(archiver);
     }
@@ -143,7 +147,7 @@ static int write_new(struct archiver *archiver, size_t at, uint64_t first, uint6
 static void add(struct archiver *archiver, const struct raftlog_entry *entry)
 {
     archive_add(&archiver->run, entry); /* fits: a run ends before the limit */
-    archiver->stamp_ms = entry->wall_ms;
+    archiver->read_ms = entry->wall_ms;
     if (entry->wall_ms > archiver->at_ms) {
         archiver->at_ms = entry->wall_ms;
     }

@@ -39,6 +39,7 @@ struct archiver {
     int64_t at_ms;                /* the latest such timestamp */
     struct raftlog_follow follow; /* private from here on */
     int64_t revision;             /* of the last mark */
+    int64_t read_ms;              /* timestamp of the last entry in `run` */
     sigset_t mask;
     struct buf run; /* entries of the pieces, then new entries */
     struct archiver_piece pieces[ARCHIVER_PIECES];

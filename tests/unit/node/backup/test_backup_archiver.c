@@ -137,6 +137,32 @@ Test(backup_archiver, entries_missing_from_the_log_are_a_gap)
     cr_assert_eq(n_archives(), 1);
 }
 
+static void append_stamped(uint64_t index)
+{
+    const struct raftlog_entry entry = {.index = index,
+                                        .term = 1,
+                                        .wall_ms = (int64_t)index * 1000,
+                                        .type = RAFTLOG_NOOP};
+
+    store_append(rig.store, &entry);
+}
+
+/* A wrong one would look like a rollback. */
+Test(backup_archiver, the_timestamp_is_that_of_the_last_archived_entry)
+{
+    for (uint64_t index = 1; index <= 20; index++) {
+        append_stamped(index);
+    }
+    rig_append_stored(&rig, 21, 21, 1);
+    cr_assert_eq(take(10), 0);
+    cr_expect_eq(archiver.stamp_ms, 10000);
+    archiver.options.pipe = "exit 3";
+    cr_assert_eq(take(15), ERR_IO);
+    cr_expect_eq(archiver.stamp_ms, 10000);
+    archiver_skip(&archiver, 18);
+    cr_expect_eq(archiver.stamp_ms, 0);
+}
+
 Test(backup_archiver, a_failed_write_is_retried)
 {
     rig_append_stored(&rig, 1, 20, 1);
