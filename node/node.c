@@ -15,8 +15,10 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/rare_path.h"
+#include "base/remedy.h"
 #include "node/config/config_check.h"
 #include "node/config/config_tls.h"
+#include "node/datadir/contents.h"
 #include "node/datadir/replaced.h"
 #include "node/frames.h"
 #include "node/listen.h"
@@ -25,6 +27,7 @@
 #include "node/node_parts.h"
 #include "node/pages/pages.h"
 #include "node/peer/roster.h"
+#include "node/rejoin.h"
 
 static const unsigned node_next[NODE_NSTATES] = {
     [NODE_STARTING] = 1u << NODE_SERVING | 1u << NODE_STOPPING,
@@ -299,7 +302,11 @@ static int open_database(struct node *node, struct err *err)
     struct err why;
     int rc = kv_open(&node->kv, &options, &why);
 
-    if (rc != ERR_CORRUPT || node->members.n == 1) {
+    if (rc == ERR_CORRUPT && node->members.n == 1) {
+        node->damaged = true;
+        return err_set(err, rc, "%s; " DAMAGE_REMEDY, why.text);
+    }
+    if (rc != ERR_CORRUPT) {
         return rc != 0 ? err_set(err, rc, "%s", why.text) : 0;
     }
     log_error("database-damaged",
@@ -328,6 +335,7 @@ static int open_directory(struct node *node, struct err *err)
 
     roster_render(&node->members, members);
     rc = datadir_open(&node->dir, &options, err);
+    node->damaged = rc == ERR_CORRUPT;
     if (rc != 0) {
         return rc;
     }
@@ -374,6 +382,10 @@ static int open_log(struct node *node, struct err *err)
     }
     rc = rc == 0 ? raftlog_open(&node->log, &options, err) : rc;
     buf_close(&alone);
+    node->damaged = rc == ERR_CORRUPT;
+    if (rc == 0 && node->config->force_new_cluster) {
+        rc = force_new_cluster_commit(node, err);
+    }
     return rc == 0 ? commit_mark_open(&node->commit_mark, node->env, &node->dir,
                                       node->log, err)
                    : rc;
@@ -435,31 +447,30 @@ static int find_members(struct node *node, struct err *err)
     struct identity id;
     int rc = replaced_check(disk, config->data_dir, err);
 
-    node->retired = rc != 0;
-    if (node->retired && !config->rejoin) {
+    node->retired = rc == ERR_STALE || rc == ERR_NOT_FOUND || rc == ERR_CORRUPT;
+    if (rc != 0 && (!node->retired || !config->rejoin || config->force_new_cluster)) {
         return rc;
     }
     rc = node->retired ? ERR_NOT_FOUND : identity_load(&id, disk, config->data_dir, err);
     if (rc == 0) {
         return roster_load(&node->members, &id, config, disk, err);
     }
-    if (rc == ERR_NOT_FOUND) {
-        rc = config_check_cluster(config, err);
+    if (!node->retired && contents_has_run(disk, config->data_dir)) {
+        node->damaged = identity_is_damaged(disk, config->data_dir, err);
+        rc = node->damaged ? ERR_CORRUPT : rc;
     }
-    node->joins = rc == 0 && (config->rejoin || !config->cluster_new);
-    return rc == 0 && !node->joins ? membership_init(&node->members, config, err) : rc;
-}
-
-static int begin_joining(struct node *node, struct err *err)
-{
-    const struct config *config = node->config;
-    struct disk *disk = node->env->disk;
-    int rc = node->retired ? replaced_set_aside(disk, config->data_dir, err) : 0;
-
-    if (rc == 0) {
-        rc = datadir_judge_new(disk, config->data_dir, err);
+    if (rc != ERR_NOT_FOUND) {
+        return rc;
     }
-    return rc == 0 ? join_begin(&node->join, config, node->env, config->rejoin, err) : rc;
+    node->joins = config->rejoin || !config->cluster_new;
+    if (node->joins && config->force_new_cluster) {
+        return force_new_cluster_no_data(config->data_dir, err);
+    }
+    if (node->joins) {
+        return rejoin_check_config(node, err);
+    }
+    rc = config_check_cluster(config, err);
+    return rc == 0 ? membership_init(&node->members, config, err) : rc;
 }
 
 /* This member knows who it is, and can be made. */
@@ -514,6 +525,9 @@ int node_begin(struct node **out, const struct config *config, struct env *env,
     probes_init(&node->probes);
     calls_init(&node->calls, config, env_mono_ms(env)); /* connections charge its pools */
     rc = find_members(node, err);
+    if (rc != 0 && rejoin_after_damage(node, err)) {
+        rc = 0;
+    }
     if (rc == 0 && (node->joins || node->members.n > 1)) {
         rc = config_check_peers(config, err);
     }
@@ -530,10 +544,10 @@ int node_begin(struct node **out, const struct config *config, struct env *env,
         rc = audit_open(&node->audit, config, env, &node->metrics, err);
         err_prefix(rc != 0 ? err : NULL, rc, "--audit-log");
     }
-    if (rc == 0) {
-        rc = node->joins ? begin_joining(node, err) : open_or_probe(node, err);
+    if (rc == 0 && !node->damaged) {
+        rc = node->joins ? rejoin_begin(node, err) : open_or_probe(node, err);
     }
-    if (rc != 0) {
+    if (rc != 0 && (node->joins || !rejoin_after_damage(node, err))) {
         goto fail;
     }
     conns_accept(node->conns);
@@ -547,12 +561,17 @@ fail:
 
 int node_load(struct node *node, struct err *err)
 {
-    int rc;
+    int rc = 0;
 
     if (node->force_err.code != 0) {
         return err_set(err, node->force_err.code, "%s", node->force_err.text);
     }
-    rc = node->joined ? open_directory(node, err) : 0;
+    if (node->damaged) {
+        rc = replaced_set_aside_damaged(node->env->disk, node->config->data_dir, err);
+    }
+    if (rc == 0 && node->joined) {
+        rc = open_directory(node, err);
+    }
     return rc == 0 ? open_database(node, err) : rc;
 }
 

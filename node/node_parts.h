@@ -65,6 +65,7 @@ struct node {
     struct membership members;
     struct members_view following;
     bool retired; /* the data directory: it is set aside, since --rejoin was given */
+    bool damaged; /* its data cannot be opened: rejoin.h */
     bool joins;   /* it asks who it is, before there is an identity */
     bool joined;  /* it was told, in this start */
     _Atomic(unsigned) read_percent; /* of the state, at the start */

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/minmax.h"
 #include "base/rare_path.h"
+#include "base/remedy.h"
 #include "raftlog/core.h"
 
 static bool gap(const struct raftlog *log)
@@ -169,7 +170,7 @@ int install_open(struct raftlog *log, const struct raftlog_options *options,
         return err_set(err, ERR_CORRUPT,
                        "%s/log ends at index %" PRIu64
                        ", but the database has applied %" PRIu64
-                       ": the log lost entries; re-seed this member from the others",
+                       ": the log lost entries; " DAMAGE_REMEDY,
                        options->dir, last, options->applied);
     }
     term = options->applied > 0 ? store_term_of(log->store, options->applied) : 0;
@@ -177,7 +178,7 @@ int install_open(struct raftlog *log, const struct raftlog_options *options,
         return err_set(err, ERR_CORRUPT,
                        "%s/log has term %" PRIu64 " at index %" PRIu64
                        ", but the database has term %" PRIu64
-                       " there: they do not belong together; re-seed this member",
+                       " there: they do not belong together; " DAMAGE_REMEDY,
                        options->dir, term, options->applied, options->applied_term);
     }
     return 0;

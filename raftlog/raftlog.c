@@ -82,7 +82,9 @@ static void load_configurations(struct raftlog *log)
     }
 }
 
-/* The log goes on in a new term, with a configuration of this member only. */
+/* The log goes on in a new term, with a configuration of this member only. That entry is
+ * the last: a crash can keep any prefix, and the member must not lead without the
+ * command. */
 static int continue_alone(struct raftlog *log, const struct raftlog_options *options,
                           struct err *err)
 {
@@ -101,19 +103,23 @@ static int continue_alone(struct raftlog *log, const struct raftlog_options *opt
         store_get(log->store, entry.index, &entry);
     }
     store_set_vote(log->store, store_term(log->store) + 1, log->id);
-    bytes = member_encode(&self, 1);
     entry.index++;
     entry.term = store_term(log->store);
     entry.wall_ms = env_wall_ms(log->env); /* the new history begins now */
+    entry.type = RAFTLOG_NOOP;
+    entry.payload = slice_of(NULL, 0);
+    store_append(log->store, &entry);
+    entry.index++;
+    entry.type = RAFTLOG_COMMAND;
+    entry.payload = options->alone;
+    store_append(log->store, &entry);
+    bytes = member_encode(&self, 1);
+    entry.index++;
     entry.type = RAFTLOG_CHANGE;
     entry.payload = slice_of(bytes.base, bytes.len);
     store_append(log->store, &entry);
     configuration_append(log, entry.index, entry.payload);
     raft_free(bytes.base);
-    entry.index++;
-    entry.type = RAFTLOG_COMMAND;
-    entry.payload = options->alone;
-    store_append(log->store, &entry);
     return 0;
 }
 

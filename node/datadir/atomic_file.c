@@ -59,10 +59,8 @@ int atomic_file_read(struct disk *disk, const char *dir, const char *name,
                      "read %s: not a file that kvd wrote, detected at offset %d", path,
                      SMALLFILE_MAX - 1);
     } else if (memchr(text, '\0', (size_t)len) != NULL) {
-        rc = err_set(err, ERR_CORRUPT,
-                     "%s is damaged, detected at offset %zu; restore the file from a "
-                     "copy or re-seed this member",
-                     path, strnlen(text, (size_t)len));
+        rc = err_set(err, ERR_CORRUPT, "%s is damaged, detected at offset %zu", path,
+                     strnlen(text, (size_t)len));
     } else {
         text[len] = '\0';
         rc = 0;

@@ -3,6 +3,7 @@
  * such as etcd's, is rejected before any file in it is written. */
 #include "node/datadir/auto_tls.h"
 
+#include "node/datadir/contents.h"
 #include "node/datadir/datadir.h"
 #include "node/datadir/identity.h"
 #include "node/datadir/replaced.h"
@@ -17,6 +18,7 @@ int auto_tls_prepare(const struct config *config, struct disk *disk, struct err 
     }
     /* Opening the directory reports a retired member or a damaged identity. */
     if (replaced_check(disk, config->data_dir, NULL) != 0 ||
+        contents_has_run(disk, config->data_dir) ||
         identity_load(&identity, disk, config->data_dir, NULL) != ERR_NOT_FOUND) {
         return 0;
     }

@@ -126,6 +126,45 @@ bool contents_has_member(struct disk *disk, const char *dir)
     return found;
 }
 
+static bool find_run(void *owner, const char *name)
+{
+    bool *found = owner;
+
+    *found = *found || strcmp(name, "vote") == 0 || strcmp(name, "STARTS") == 0;
+    return !*found;
+}
+
+bool contents_has_run(struct disk *disk, const char *dir)
+{
+    bool found = false;
+
+    disk->ops->list(disk, dir, find_run, &found);
+    return found;
+}
+
+static bool find_restoring(void *owner, const char *name)
+{
+    bool *found = owner;
+
+    *found =
+        *found || strcmp(name, "RESTORING") == 0 || strcmp(name, "RESTORING.tmp") == 0;
+    return !*found;
+}
+
+int contents_check_restored(struct disk *disk, const char *dir, struct err *err)
+{
+    bool found = false;
+
+    disk->ops->list(disk, dir, find_restoring, &found);
+    if (!found || contents_has_run(disk, dir)) {
+        return 0;
+    }
+    return err_set(err, ERR_INVALID,
+                   "%s holds an unfinished restore; unless it is still running, repeat "
+                   "the same snapshot restore command, then start kvd",
+                   dir);
+}
+
 static bool is_other(const char *name)
 {
     return !contents_is_own(name) && !datadir_ignores(name) && !replaced_is(name) &&
@@ -187,6 +226,10 @@ int contents_judge_new(struct disk *disk, const char *dir, struct err *err)
                        "%s contains etcd data (%s), which kvd cannot open; choose an "
                        "empty --data-dir, and migrate the data with an etcd snapshot",
                        dir, census.etcd);
+    }
+    rc = contents_check_restored(disk, dir, err);
+    if (rc != 0) {
+        return rc;
     }
     if (census.own[0] != '\0') {
         return err_set(err, ERR_INVALID,

@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/remedy.h"
 #include "node/datadir/atomic_file.h"
 #include "node/datadir/contents.h"
 #include "node/datadir/replaced.h"
@@ -42,25 +43,28 @@ static int64_t space_near(struct disk *disk, const char *path)
     return space;
 }
 
-int datadir_judge_new(struct disk *disk, const char *path, struct err *err)
+int datadir_check_space(struct disk *disk, const char *path, struct err *err)
 {
-    int rc = contents_judge_new(disk, path, err);
-    int64_t space;
+    int64_t space = space_near(disk, path);
 
-    if (rc != 0) {
-        return rc;
-    }
-    space = space_near(disk, path);
     if (space < 0) {
         return atomic_file_error(err, (int)space, "inspect", path);
     }
     if ((uint64_t)space < DISK_SPACE_MIN) {
         return err_set(err, ERR_FULL,
                        "%s: %" PRId64 " MiB are free, a new member needs %llu; free some "
-                       "space or choose another --data-dir",
-                       path, (int64_t)(space / (int64_t)MIB), DISK_SPACE_MIN / MIB);
+                       "space or choose another --data-dir%s",
+                       path, (int64_t)(space / (int64_t)MIB), DISK_SPACE_MIN / MIB,
+                       replaced_space_hint(disk, path));
     }
     return 0;
+}
+
+int datadir_judge_new(struct disk *disk, const char *path, struct err *err)
+{
+    int rc = contents_judge_new(disk, path, err);
+
+    return rc == 0 ? datadir_check_space(disk, path, err) : rc;
 }
 
 /* The directory has an identity: is it the one this member was told? */
@@ -123,17 +127,17 @@ int datadir_make(struct disk *disk, const char *path, struct err *err)
     return rc;
 }
 
-static int take_lock(struct datadir *dir, struct err *err)
+int datadir_lock(struct disk *disk, const char *dir, struct disk_file **lock,
+                 struct err *err)
 {
-    struct disk *disk = dir->env->disk;
-    char *path = mem_printf("%s/LOCK", dir->path);
-    int rc = disk->ops->lock(disk, path, &dir->lock);
+    char *path = mem_printf("%s/LOCK", dir);
+    int rc = disk->ops->lock(disk, path, lock);
 
     if (rc == -EWOULDBLOCK) {
         rc = err_set(
             err, ERR_BUSY,
             "%s is in use by another kvd; stop that process or choose another --data-dir",
-            dir->path);
+            dir);
     } else if (rc < 0) {
         rc = atomic_file_error(err, rc, "lock", path);
     }
@@ -182,8 +186,7 @@ static int require(struct datadir *dir, const char *name, struct err *err)
     }
     return err_set(
         err, ERR_CORRUPT,
-        "%s/%s is missing: part of the data directory was removed; restore the whole "
-        "directory, or remove this member from the cluster and add it again",
+        "%s/%s is missing: part of the data directory was removed; " DAMAGE_REMEDY,
         dir->path, name);
 }
 
@@ -228,7 +231,7 @@ int datadir_open(struct datadir *out, const struct datadir_options *o, struct er
         rc = datadir_make(disk, o->path, err);
     }
     if (rc == 0) {
-        rc = take_lock(&dir, err);
+        rc = datadir_lock(disk, dir.path, &dir.lock, err);
     }
     if (rc == 0 && fresh) {
         rc = make_identity(&dir, o, err);

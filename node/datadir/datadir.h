@@ -49,11 +49,19 @@ struct datadir_options {
  * and hidden names as .nfs... and .snapshot. */
 bool datadir_ignores(const char *name);
 
+/* ERR_FULL if the disk has too little free space for a new member. */
+int datadir_check_space(struct disk *disk, const char *path, struct err *err);
+
 /* There is no IDENTITY: may a new member be made there? */
 int datadir_judge_new(struct disk *disk, const char *path, struct err *err);
 
 /* Makes it, and the directories above it that are missing, durably. */
 int datadir_make(struct disk *disk, const char *path, struct err *err);
+
+/* Takes the lock that a running member holds; closing *lock releases it. ERR_BUSY if the
+ * directory is in use. */
+int datadir_lock(struct disk *disk, const char *dir, struct disk_file **lock,
+                 struct err *err);
 
 /* ERR_STALE for one that was retired, ERR_INVALID for somebody else's directory, ERR_BUSY
  * when it is in use, ERR_VERSION for a newer format, ERR_CORRUPT, ERR_FULL, ERR_IO; each

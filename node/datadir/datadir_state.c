@@ -14,10 +14,12 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/remedy.h"
 #include "node/datadir/atomic_file.h"
 #include "node/datadir/contents.h"
 #include "node/datadir/datadir.h"
 #include "node/datadir/discard.h"
+#include "node/datadir/replaced.h"
 
 #define FIRST_STATE 1
 
@@ -49,9 +51,10 @@ int datadir_room(struct disk *disk, const char *dir, const char *what, uint64_t 
     if ((uint64_t)space < size + STATE_SPACE_RESERVE) {
         return err_set(err, ERR_FULL,
                        "%s: %" PRIu64 " MiB are free, %s needs %" PRIu64
-                       " and %llu must stay free; free some space",
+                       " and %llu must stay free; free some space%s",
                        dir, (uint64_t)(space / (int64_t)MIB), what,
-                       (uint64_t)(size / MIB + 1), STATE_SPACE_RESERVE / MIB);
+                       (uint64_t)(size / MIB + 1), STATE_SPACE_RESERVE / MIB,
+                       replaced_space_hint(disk, dir));
     }
     return 0;
 }
@@ -279,8 +282,7 @@ static int state_is_lost(struct datadir *dir, const char *name, struct err *err)
     if (!dir->has_others || (dir->current.number != 0 && !dir->current.sealed)) {
         return err_set(
             err, ERR_CORRUPT,
-            "%s/%s is missing: part of the data directory was removed; restore the whole "
-            "directory, or remove this member from the cluster and add it again",
+            "%s/%s is missing: part of the data directory was removed; " DAMAGE_REMEDY,
             dir->path, name);
     }
     rc = clear_away(dir, err);

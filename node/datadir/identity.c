@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/failpoint.h"
 #include "base/mem.h"
+#include "base/remedy.h"
 #include "node/datadir/atomic_file.h"
 
 /* ---- ids ---- */
@@ -92,11 +93,8 @@ static int damaged(const char *dir, const char *name, const char *text, const ch
     while (text[at] != '\0' && text[at] == again[at]) {
         at++;
     }
-    return err_set(
-        err, ERR_CORRUPT,
-        "%s/%s is damaged, detected at offset %zu; restore the file from a copy or "
-        "re-seed this member with an empty data directory under a new member id",
-        dir, name, at);
+    return err_set(err, ERR_CORRUPT, "%s/%s is damaged, detected at offset %zu", dir,
+                   name, at);
 }
 
 static int parse_identity(struct identity *out, const char *text, const char *dir,
@@ -147,17 +145,36 @@ static int parse_pins(struct identity *out, const char *text, const char *dir,
     return strcmp(text, again) == 0 ? 0 : damaged(dir, "PEERS", text, again, err);
 }
 
+static int add_remedy(struct err *err, int rc, const char *remedy)
+{
+    char damage[ERR_TEXT_MAX];
+
+    if (rc != ERR_CORRUPT || err == NULL) {
+        return rc;
+    }
+    snprintf(damage, sizeof(damage), "%s", err->text);
+    return err_set(err, rc, "%s; %s", damage, remedy);
+}
+
+static int load_identity(struct identity *out, struct disk *disk, const char *dir,
+                         struct err *err)
+{
+    char text[SMALLFILE_MAX];
+    int rc = atomic_file_read(disk, dir, "IDENTITY", text, err);
+
+    if (rc == 0) {
+        rc = parse_identity(out, text, dir, err);
+    }
+    return add_remedy(err, rc, DAMAGE_REMEDY);
+}
+
 int identity_load(struct identity *out, struct disk *disk, const char *dir,
                   struct err *err)
 {
     struct identity id = {0};
     char text[SMALLFILE_MAX];
-    int rc;
+    int rc = load_identity(&id, disk, dir, err);
 
-    rc = atomic_file_read(disk, dir, "IDENTITY", text, err);
-    if (rc == 0) {
-        rc = parse_identity(&id, text, dir, err);
-    }
     if (rc != 0) {
         return rc;
     }
@@ -170,7 +187,18 @@ int identity_load(struct identity *out, struct disk *disk, const char *dir,
     if (rc == 0) {
         *out = id;
     }
-    return rc;
+    return add_remedy(err, rc, "remove the file and kvd recreates it");
+}
+
+bool identity_is_damaged(struct disk *disk, const char *dir, struct err *err)
+{
+    struct identity id = {0};
+    int rc = load_identity(&id, disk, dir, err);
+
+    if (rc == ERR_NOT_FOUND) {
+        rc = err_set(err, ERR_CORRUPT, "%s/IDENTITY is missing; " DAMAGE_REMEDY, dir);
+    }
+    return rc == ERR_CORRUPT;
 }
 
 int identity_save(const struct identity *id, struct disk *disk, const char *dir,

@@ -48,6 +48,9 @@ uint64_t identity_cluster_id(const uint64_t *members, size_t n);
 int identity_load(struct identity *out, struct disk *disk, const char *dir,
                   struct err *err);
 
+/* Whether IDENTITY itself, unlike PEERS, is damaged or missing. If so, sets err. */
+bool identity_is_damaged(struct disk *disk, const char *dir, struct err *err);
+
 /* Writes DIR/IDENTITY. */
 int identity_save(const struct identity *id, struct disk *disk, const char *dir,
                   struct err *err);

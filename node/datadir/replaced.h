@@ -1,7 +1,8 @@
 /* Retires a data directory that the other members have shown to be stale; its RETIRED
  * file gives the reason. With --rejoin its contents are moved to DIR/replaced-<n> and
  * kept until the replacement member has caught up. Those of a diverged member go to
- * DIR/replaced-diverged-<n> and are kept until the operator deletes them. */
+ * DIR/replaced-diverged-<n> and are kept until the operator deletes them. Damaged files
+ * go to DIR/replaced-damaged-<n>, of which the newest is kept. */
 #ifndef KVD_NODE_DATADIR_REPLACED_H
 #define KVD_NODE_DATADIR_REPLACED_H
 
@@ -23,7 +24,16 @@ int replaced_check(struct disk *disk, const char *dir, struct err *err);
 /* Moves the member's own files aside. Resumes after a crash. */
 int replaced_set_aside(struct disk *disk, const char *dir, struct err *err);
 
-/* Deletes what was moved aside. May be slow. */
+/* Likewise, for a directory that is not retired yet. */
+int replaced_set_aside_damaged(struct disk *disk, const char *dir, struct err *err);
+
+/* The path of the directory that last received files, which the caller frees; or NULL. */
+char *replaced_newest(struct disk *disk, const char *dir);
+
+/* Advice to append to an error about a full disk, or "". */
+const char *replaced_space_hint(struct disk *disk, const char *dir);
+
+/* Deletes what was moved aside and need not be kept. May be slow. */
 void replaced_remove(struct disk *disk, const char *dir);
 
 /* Whether this is the name of a directory that was moved aside. */

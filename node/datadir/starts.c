@@ -44,6 +44,16 @@ static int parse(struct starts *out, const char *text, const char *dir, struct e
     return 0;
 }
 
+int starts_explain_damage(const char *dir, struct err *err)
+{
+    return err_set(err, ERR_CORRUPT,
+                   "%s/" NAME
+                   " is damaged; the other members need it to distinguish this data "
+                   "directory from an old copy; start this member with --rejoin, or "
+                   "remove the file if this is the only member",
+                   dir);
+}
+
 int starts_add(struct starts *out, struct disk *disk, const char *dir, uint64_t id,
                struct err *err)
 {
@@ -52,12 +62,7 @@ int starts_add(struct starts *out, struct disk *disk, const char *dir, uint64_t 
     int rc = twin_file_read(disk, dir, NAME, text, err);
 
     if (rc == ERR_CORRUPT) {
-        return err_set(err, rc,
-                       "%s/" NAME
-                       " is damaged; the other members need it to distinguish this data "
-                       "directory from an old copy; start this member with --rejoin, or "
-                       "remove the file if this is the only member",
-                       dir);
+        return starts_explain_damage(dir, err);
     }
     rc = rc == 0 ? parse(&starts, text, dir, err) : rc == ERR_NOT_FOUND ? 0 : rc;
     if (rc != 0) {

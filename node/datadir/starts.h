@@ -30,6 +30,9 @@ struct starts {
 int starts_add(struct starts *out, struct disk *disk, const char *dir, uint64_t id,
                struct err *err);
 
+/* Returns ERR_CORRUPT, with the advice for a damaged list. */
+int starts_explain_damage(const char *dir, struct err *err);
+
 /* Whether the start is among `count` starts, given the IDs of the last n. Also true if it
  * is too old to check. */
 bool starts_include(const uint64_t *ids, size_t n, uint64_t count, struct start start);

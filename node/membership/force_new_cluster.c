@@ -17,23 +17,33 @@ static void drop_other_members(struct node *node)
 
     CHECK(self != NULL);
     membership_add(&next, self->id, self->name, &self->peer_urls);
-    node->members.cluster_id = node->dir.identity.cluster_id;
     membership_replace(&node->members, &next);
     peers_follow(node->peers);
 }
 
+int force_new_cluster_no_data(const char *dir, struct err *err)
+{
+    return err_set(err, ERR_INVALID,
+                   "--force-new-cluster: %s has no data; specify the data directory of a "
+                   "surviving member",
+                   dir);
+}
+
 int force_new_cluster_begin(struct node *node, struct err *err)
+{
+    if (!node->dir.identity.complete) {
+        return force_new_cluster_no_data(node->dir.path, err);
+    }
+    drop_other_members(node);
+    return 0;
+}
+
+int force_new_cluster_commit(struct node *node, struct err *err)
 {
     struct identity *identity = &node->dir.identity;
     uint64_t old_id = identity->cluster_id;
     int rc;
 
-    if (!identity->complete) {
-        return err_set(err, ERR_INVALID,
-                       "--force-new-cluster: %s has no data; specify the data directory "
-                       "of a surviving member",
-                       node->dir.path);
-    }
     do {
         identity->cluster_id = env_random_u64(node->env);
     } while (identity->cluster_id == 0 || identity->cluster_id == old_id);
@@ -44,7 +54,7 @@ int force_new_cluster_begin(struct node *node, struct err *err)
     }
     log_warn("cluster-forced", "creating a new single-member cluster from this member",
              LOG_HEX("old_cluster", old_id), LOG_HEX("cluster", identity->cluster_id));
-    drop_other_members(node);
+    node->members.cluster_id = identity->cluster_id;
     return 0;
 }
 

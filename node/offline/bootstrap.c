@@ -165,7 +165,7 @@ static int check_others(struct bootstrap *bootstrap)
         .stop = on_stop,
         .reload = on_hangup,
     };
-    int rc = join_begin(&bootstrap->join, bootstrap->config, bootstrap->env, false,
+    int rc = join_begin(&bootstrap->join, bootstrap->config, bootstrap->env, false, NULL,
                         &bootstrap->err);
 
     if (rc != 0) {

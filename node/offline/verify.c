@@ -13,15 +13,29 @@
 
 #include "base/mem.h"
 #include "kv/kv.h"
+#include "node/datadir/contents.h"
 #include "node/datadir/current.h"
 #include "node/datadir/identity.h"
 #include "node/datadir/replaced.h"
+#include "node/datadir/twin_file.h"
+#include "node/peer/rollback_check.h"
+#include "node/peer/roster.h"
 #include "raftlog/raftlog.h"
+
+/* With several failures, the last of these applies. */
+enum remedy {
+    REMEDY_NONE,
+    REMEDY_START,  /* the member rebuilds its database */
+    REMEDY_REMOVE, /* a file that the member recreates */
+    REMEDY_REJOIN,
+    REMEDY_STATED, /* by the line of a retired or unfinished directory */
+};
 
 struct verify {
     struct env env; /* only its disk is set */
     const char *dir;
     enum verify_result result;
+    enum remedy remedy;
     struct identity identity;
     struct current current;
     struct kv_contents state;
@@ -52,7 +66,8 @@ static void on_progress(void *owner, unsigned percent)
     }
 }
 
-static void print_failure(struct verify *verify, const char *part, const struct err *err)
+static void print_failure(struct verify *verify, const char *part, const struct err *err,
+                          enum remedy remedy)
 {
     bool damaged =
         err->code == ERR_CORRUPT || err->code == ERR_STALE || err->code == ERR_NOT_FOUND;
@@ -61,6 +76,9 @@ static void print_failure(struct verify *verify, const char *part, const struct 
     printf("%-9s %s %s\n", part, damaged ? "DAMAGED" : "NOT READ", err->text);
     verify->result =
         damaged || verify->result == VERIFY_DAMAGED ? VERIFY_DAMAGED : VERIFY_IMPOSSIBLE;
+    if (damaged && remedy > verify->remedy) {
+        verify->remedy = remedy;
+    }
 }
 
 /* ---- checks ---- */
@@ -94,13 +112,44 @@ static void check_identity(struct verify *verify)
     struct disk *disk = verify->env.disk;
     struct err err = {0};
 
-    if (identity_load(&verify->identity, disk, verify->dir, &err) != 0 ||
-        replaced_check(disk, verify->dir, &err) != 0) {
-        print_failure(verify, "identity", &err);
+    if (replaced_check(disk, verify->dir, &err) != 0) {
+        print_failure(verify, "identity", &err, REMEDY_STATED);
+        return;
+    }
+    if (identity_is_damaged(disk, verify->dir, &err)) {
+        bool restoring = contents_check_restored(disk, verify->dir, &err) != 0;
+
+        err.code = ERR_CORRUPT;
+        print_failure(verify, "identity", &err,
+                      restoring ? REMEDY_STATED : REMEDY_REJOIN);
+        return;
+    }
+    if (identity_load(&verify->identity, disk, verify->dir, &err) != 0) {
+        print_failure(verify, "identity", &err, REMEDY_REMOVE);
         return;
     }
     printf("%-9s ok: member %016" PRIx64 " of cluster %016" PRIx64 "\n", "identity",
            verify->identity.member_id, verify->identity.cluster_id);
+}
+
+/* Prints only failures. Both files may be missing. */
+static void check_starts(struct verify *verify)
+{
+    struct rollback_check peers;
+    char text[SMALLFILE_MAX];
+    struct err err = {0};
+    int rc = twin_file_read(verify->env.disk, verify->dir, "STARTS", text, &err);
+
+    if (rc == ERR_CORRUPT) {
+        starts_explain_damage(verify->dir, &err);
+    }
+    if (rc != 0 && rc != ERR_NOT_FOUND) {
+        print_failure(verify, "starts", &err, REMEDY_REJOIN);
+    }
+    if (rollback_check_open(&peers, &verify->env, &verify->identity, verify->dir, &err) !=
+        0) {
+        print_failure(verify, "starts", &err, REMEDY_REMOVE);
+    }
 }
 
 static void check_state(struct verify *verify)
@@ -111,14 +160,18 @@ static void check_state(struct verify *verify)
     char *path;
 
     if (current_load(&verify->current, verify->env.disk, verify->dir, &err) != 0) {
-        print_failure(verify, "database", &err);
+        print_failure(verify, "database", &err, REMEDY_REJOIN);
         return;
     }
     path = mem_printf("%s/state-%u.db", verify->dir, verify->current.number);
     how.path = path;
     if (kv_verify(&how, &verify->state, &err) != 0) {
         err_prefix(&err, err.code, "%s", path);
-        print_failure(verify, "database", &err);
+        /* A CURRENT that was written manually may name the wrong file. */
+        print_failure(verify, "database", &err,
+                      err.code == ERR_NOT_FOUND && !verify->current.sealed
+                          ? REMEDY_REJOIN
+                          : REMEDY_START);
     } else {
         clear_progress(verify);
         verify->has_state = true;
@@ -165,7 +218,8 @@ static void check_consistency(struct verify *verify)
         printf("%-9s ok: log and database are consistent\n", "together");
         return;
     }
-    print_failure(verify, "together", &err);
+    print_failure(verify, "together", &err,
+                  log->begin > state->applied_index ? REMEDY_START : REMEDY_REJOIN);
 }
 
 static void check_log(struct verify *verify)
@@ -175,7 +229,7 @@ static void check_log(struct verify *verify)
 
     if (raftlog_verify(&verify->env, verify->dir, verify->state.applied_index, log,
                        &err) != 0) {
-        print_failure(verify, "log", &err);
+        print_failure(verify, "log", &err, REMEDY_REJOIN);
         return;
     }
     printf("%-9s ok: entries %" PRIu64 " to %" PRIu64 " in %zu files, term %" PRIu64
@@ -190,15 +244,42 @@ static void check_log(struct verify *verify)
 
 /* ---- the command ---- */
 
+static bool is_only_member(const struct verify *verify)
+{
+    struct membership members = {0};
+    bool alone =
+        roster_read(&members, verify->env.disk, verify->dir, NULL) == 0 && members.n == 1;
+
+    membership_close(&members);
+    return alone;
+}
+
 static void print_remedy(const struct verify *verify)
 {
-    if (verify->result == VERIFY_DAMAGED) {
-        puts("\nIf other members are healthy and only the database is damaged, start "
-             "this member:\n"
-             "it fetches a snapshot from them. For other damage, start it with --rejoin, "
+    static const char *const texts[] = {
+        [REMEDY_REMOVE] = "Remove the file as described above, then verify again.",
+        [REMEDY_REJOIN] =
+            ("If the other members have a quorum, start this member with --rejoin, "
              "which\n"
-             "moves these files aside. If this is the only member, restore a backup\n"
-             "(kvctl snapshot restore).");
+             "moves these files aside. Otherwise see kvctl member survivors --help. If "
+             "this\n"
+             "is the only member, restore a backup (kvctl snapshot restore)."),
+        [REMEDY_STATED] = "Follow the advice in the identity line.",
+    };
+
+    if ((verify->remedy == REMEDY_START || verify->remedy == REMEDY_REJOIN) &&
+        is_only_member(verify)) {
+        puts("\nThis is the only member. Unless a line above describes a repair, move "
+             "the data\n"
+             "directory away and restore a backup (kvctl snapshot restore).");
+    } else if (verify->remedy == REMEDY_START) {
+        printf("\nIf the other members are healthy, move %s/state-*.db* elsewhere\n"
+               "and start this member: it rebuilds its database. If this is the only "
+               "member,\n"
+               "restore a backup (kvctl snapshot restore).\n",
+               verify->dir);
+    } else if (verify->remedy != REMEDY_NONE) {
+        printf("\n%s\n", texts[verify->remedy]);
     }
 }
 
@@ -214,6 +295,7 @@ enum verify_result verify_run(struct disk *disk, const char *dir)
         return VERIFY_IMPOSSIBLE;
     }
     check_identity(&verify);
+    check_starts(&verify);
     check_state(&verify);
     check_log(&verify);
     print_remedy(&verify);

@@ -23,26 +23,59 @@
 /* ---- members to ask ---- */
 
 /* Returns the URL at this position among the other members' URLs, or NULL. */
-static const struct config_url *url_of(const struct config *config, size_t number)
+static const struct config_url *url_of(const struct join *join, size_t number)
 {
-    for (size_t i = 0; i < config->n_peers; i++) {
-        const struct config_peer *peer = &config->peers[i];
+    const struct config *config = join->config;
+    size_t n = config->n_peers + (join->has_contact ? 0 : join->saved.n);
 
-        if (strcmp(peer->name, config->name) == 0) {
+    for (size_t i = 0; i < n; i++) {
+        bool is_saved = i >= config->n_peers;
+        const struct member *saved =
+            is_saved ? &join->saved.items[i - config->n_peers] : NULL;
+        const char *name = is_saved ? saved->name : config->peers[i].name;
+        const struct config_urls *urls =
+            is_saved ? &saved->peer_urls : &config->peers[i].urls;
+
+        if (strcmp(name, config->name) == 0) {
             continue;
         }
-        if (number < peer->urls.n) {
-            return &peer->urls.items[number];
+        if (number < urls->n) {
+            return &urls->items[number];
         }
-        number -= peer->urls.n;
+        number -= urls->n;
     }
     return NULL;
 }
 
-int join_begin(struct join *join, const struct config *config, struct env *env,
-               bool replaces, struct err *err)
+static size_t count_configured_urls(const struct config *config)
 {
-    if (url_of(config, 0) == NULL) {
+    size_t n = 0;
+
+    for (size_t i = 0; i < config->n_peers; i++) {
+        n += strcmp(config->peers[i].name, config->name) != 0 ? config->peers[i].urls.n
+                                                              : 0;
+    }
+    return n;
+}
+
+int join_begin(struct join *join, const struct config *config, struct env *env,
+               bool replaces, struct membership *saved, struct err *err)
+{
+    *join = (struct join){
+        .env = env,
+        .config = config,
+        .epoch = env_random_u64(env),
+        .replaces = replaces,
+        .pause_ms = PAUSE_FIRST_MS,
+        .in = BUF_INIT(LIMIT_PEER_HELLO),
+    };
+    arena_init(&join->arena, 4 * LIMIT_PEER_HELLO);
+    if (saved != NULL) {
+        join->saved = *saved;
+        saved->n = 0;
+    }
+    if (url_of(join, 0) == NULL) {
+        join_close(join);
         return err_set(
             err, ERR_INVALID,
             "%s has no data, and --initial-cluster lists no other member to join "
@@ -53,15 +86,6 @@ int join_begin(struct join *join, const struct config *config, struct env *env,
                      : ", or start a new cluster with "
                        "--initial-cluster-state=new");
     }
-    *join = (struct join){
-        .env = env,
-        .config = config,
-        .epoch = env_random_u64(env),
-        .replaces = replaces,
-        .pause_ms = PAUSE_FIRST_MS,
-        .in = BUF_INIT(LIMIT_PEER_HELLO),
-    };
-    arena_init(&join->arena, 4 * LIMIT_PEER_HELLO);
     return 0;
 }
 
@@ -106,7 +130,7 @@ static const struct stream_events events = {
 static void ask(struct join *join, uint64_t now_ms)
 {
     struct net *net = join->env->net;
-    const struct config_url *url = url_of(join->config, join->next);
+    const struct config_url *url = url_of(join, join->next);
 
     join->opened = false;
     join->ended = false;
@@ -162,7 +186,8 @@ static int read_response(struct join *join, struct err *err)
     if (rc > 0) {
         const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
 
-        join->responder = url_of(join->config, join->next)->text;
+        join->responder = url_of(join, join->next)->text;
+        join->has_contact |= join->next < count_configured_urls(join->config);
         rc = hello_refusal(hello, err);
         rc = rc == 0 ? take_members(join, hello, err) : rc;
         rc = rc == 0 ? 1 : rc;
@@ -204,7 +229,7 @@ static void ask_next(struct join *join, uint64_t now_ms)
     disconnect(join);
     join->next++;
     join->due_ms = now_ms;
-    if (url_of(join->config, join->next) == NULL) {
+    if (url_of(join, join->next) == NULL) {
         join->next = 0;
         join->n_rounds++;
         join->due_ms = now_ms + join->pause_ms;
@@ -228,9 +253,9 @@ bool join_continue(struct join *join, uint64_t now_ms)
         rc = read_response(join, &err);
         if (rc == 0 && (join->ended || now_ms >= join->due_ms)) {
             rc = err_set(&err, ERR_NETWORK, "%s is not responding%s%s",
-                         url_of(join->config, join->next)->text,
+                         url_of(join, join->next)->text,
                          join->opened ? "" : ": is kvd running there?",
-                         join->replaces && join->responder == NULL
+                         join->replaces && join->responder == NULL && join->saved.n == 0
                              ? " (a cluster that has never run needs kvd bootstrap)"
                              : "");
         }
@@ -273,6 +298,7 @@ void join_close(struct join *join)
         buf_close(&join->in);
         arena_close(&join->arena);
         membership_close(&join->found);
+        membership_close(&join->saved);
         *join = (struct join){0};
     }
 }

@@ -22,9 +22,11 @@ struct join {
     const struct config *config;
     uint64_t epoch;        /* random; identifies retries */
     bool replaces;         /* replaces a member that lost its data */
-    size_t next;           /* next URL of --initial-cluster to ask */
+    size_t next;           /* next URL to ask */
     size_t n_rounds;       /* finished passes over all URLs */
     const char *responder; /* the URL that last responded; NULL: none */
+    bool has_contact;      /* a member of --initial-cluster has responded */
+    struct membership saved;
     struct stream *stream;
     bool opened;
     bool ended;
@@ -38,9 +40,11 @@ struct join {
 };
 
 /* Returns ERR_INVALID if there is no other member to ask. A zeroed join is a finished
- * one. */
+ * one. `saved` is an earlier member list, or NULL, and is left empty. Its members are
+ * asked only until one of --initial-cluster responds, which may belong to another
+ * cluster. */
 int join_begin(struct join *join, const struct config *config, struct env *env,
-               bool replaces, struct err *err);
+               bool replaces, struct membership *saved, struct err *err);
 
 /* Returns true once the response has arrived. */
 bool join_continue(struct join *join, uint64_t now_ms);

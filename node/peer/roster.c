@@ -144,6 +144,17 @@ static int load(struct membership *out, struct disk *disk, const char *dir,
     return rc != 0 ? err_set(err, ERR_CORRUPT, "%s/MEMBERS is damaged", dir) : 0;
 }
 
+int roster_read(struct membership *out, struct disk *disk, const char *dir,
+                struct err *err)
+{
+    int rc = load(out, disk, dir, err);
+
+    if (rc != 0) {
+        membership_close(out);
+    }
+    return rc;
+}
+
 bool roster_exists(struct disk *disk, const char *dir)
 {
     char text[SMALLFILE_MAX];
@@ -233,13 +244,12 @@ int roster_load(struct membership *out, const struct identity *id,
                 const struct config *config, struct disk *disk, struct err *err)
 {
     struct membership m = {0};
-    int rc = load(&m, disk, config->data_dir, err);
+    int rc = roster_read(&m, disk, config->data_dir, err);
     bool damaged = rc == ERR_CORRUPT;
 
     if (damaged) {
         log_warn("members-damaged", "the MEMBERS file is damaged; recreating it",
                  LOG_TEXT("damage", err->text));
-        membership_close(&m);
     }
     if (damaged || (rc == ERR_NOT_FOUND && is_founder(id))) {
         membership_add(&m, id->member_id, config->name, &config->advertise_peer);

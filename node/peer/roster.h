@@ -34,6 +34,10 @@ void roster_set(struct roster *roster, const struct membership *m);
 void roster_turn(struct roster *roster, uint64_t now_ms);
 bool roster_idle(const struct roster *roster);
 
+/* Adds the file's members to an empty list, which stays empty on failure. */
+int roster_read(struct membership *out, struct disk *disk, const char *dir,
+                struct err *err);
+
 /* Whether the file exists, so that --initial-cluster is no longer needed. */
 bool roster_exists(struct disk *disk, const char *dir);
 

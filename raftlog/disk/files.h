@@ -8,12 +8,10 @@
 
 #include "base/env.h"
 #include "base/err.h"
+#include "base/remedy.h"
 
 /* What to do about damage. */
-#define FILES_REMEDY                                                                     \
-    "this member cannot continue with these files: remove it from the cluster, move "    \
-    "its data directory away and add it again (if it is the only member, restore a "     \
-    "backup)"
+#define FILES_REMEDY DAMAGE_REMEDY
 
 /* How many syncs there were and how long they took. */
 struct files_tally {

@@ -225,7 +225,7 @@ class Backup(unittest.TestCase):
                     if "RESTORING" in found:
                         cluster.start()
                         self.assertEqual(member.process.wait(30), 1)
-                        self.assertIn("a name that kvd uses, but no IDENTITY", member.log_tail())
+                        self.assertIn("repeat the same snapshot restore", member.log_tail())
                     restore(cluster, path)
                 cluster.start_and_wait()
                 self.assertEqual(len(member.client.everything().kvs), 20)

@@ -3,7 +3,9 @@
 
 import glob
 import os
+import pathlib
 import shutil
+import struct
 import subprocess
 import unittest
 
@@ -12,6 +14,7 @@ import ports
 import report
 from client import etcdrpc
 from cluster import Cluster, eventually, is_kvd
+from support.failpoints import Breakable
 
 
 def force(cluster, member):
@@ -34,6 +37,22 @@ def save_database(member):
         shutil.copy(saved, path)
 
     return restore
+
+
+def lose_last_forced_entry(member):
+    """Cuts the Raft log before the last entry that --force-new-cluster appended. The member
+    then led in the next term. raftlog/disk/record.h has the layout."""
+    with open(max(glob.glob(os.path.join(member.data_dir, "log", "*.log"))), "r+b") as file:
+        data = file.read()
+        last_of_term = {}
+        end = 32
+        while any(data[end:end + 48]):
+            length, _, term = struct.unpack_from("<IQQ", data, end + 4)
+            last_of_term[term] = end
+            end += 48 + (length + 7) // 8 * 8
+        start = last_of_term[max(last_of_term) - 1]
+        file.seek(start)
+        file.write(bytes(end - start))
 
 
 @unittest.skipUnless(is_kvd(), "etcd does it another way")
@@ -127,10 +146,36 @@ class QuorumLoss(unittest.TestCase):
             restore()
             os.remove(os.path.join(member.data_dir, "RETIRED"))
 
+            identity = pathlib.Path(member.data_dir, "IDENTITY")
+            before = identity.read_bytes()
+
             forced = force(cluster, member)
 
             self.assertEqual(forced.returncode, 1, forced.stderr[-2000:])
             self.assertIn("removes this member", forced.stderr)
+            self.assertEqual(identity.read_bytes(), before)
+
+    def test_a_power_cut_never_leaves_a_leader_without_the_advance(self):
+        with Breakable("lost-power") as cluster:
+            member = cluster.start_and_wait().members[0]
+            cluster.wait_writable(member)
+            for each in cluster.members:
+                each.kill()
+            cluster.arm(member, "log-written=crash@1")
+            cluster.extra["--force-new-cluster"] = None
+            cluster.start(member)
+            self.assertNotEqual(member.process.wait(60), 0)
+            del cluster.extra["--force-new-cluster"]
+            cluster.arm(member, "")
+            lose_last_forced_entry(member)
+
+            logged = len(member.log_text())
+            cluster.start(member)
+            eventually("it has no quorum", lambda: "majority-missing" in member.log_text()[logged:])
+            member.terminate()
+            self.assertEqual(force(cluster, member).returncode, 0)
+            cluster.start(member)
+            self.assertGreater(cluster.wait_writable(member), 10 ** 9)
 
     def test_an_empty_directory_creates_no_cluster(self):
         with Cluster("lost-all", size=1) as cluster:

@@ -1,8 +1,10 @@
 #include "node/datadir/replaced.h"
 
 #include <criterion/criterion.h>
+#include <errno.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "node/datadir/atomic_file.h"
 #include "tests/unit/node/small_env.h"
 
@@ -90,4 +92,52 @@ Test(replaced, the_contents_are_set_aside_and_removed_later)
     cr_expect_not(exists("replaced-1"));
     cr_expect_not(exists("replaced-2"));
     cr_expect(exists("IDENTITY"));
+}
+
+static int (*real_rename)(struct disk *disk, const char *from, const char *to);
+static int renames_left;
+
+static int rename_until_failure(struct disk *self, const char *from, const char *to)
+{
+    return renames_left-- > 0 ? real_rename(self, from, to) : -EIO;
+}
+
+Test(replaced, an_interrupted_move_resumes_in_the_same_directory)
+{
+    static const char *const names[] = {"IDENTITY", "MEMBERS", "vote", "state-1.db"};
+    struct disk_ops ops = *disk->ops;
+    struct disk failing = {.ops = &ops};
+    int attempts = 0;
+
+    real_rename = ops.rename;
+    ops.rename = rename_until_failure;
+    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+        make(names[i]);
+    }
+    replaced_retire(disk, small.dir, ERR_CORRUPT, "why", &err);
+    do {
+        cr_assert_eq(replaced_check(disk, small.dir, &err), ERR_CORRUPT);
+        cr_assert_lt(attempts++, 10);
+        renames_left = 1;
+    } while (replaced_set_aside(&failing, small.dir, &err) != 0);
+
+    cr_expect_gt(attempts, 2);
+    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+        char path[64];
+
+        snprintf(path, sizeof(path), "replaced-diverged-1/%s", names[i]);
+        cr_expect(exists(path), "%s", path);
+    }
+}
+
+Test(replaced, a_directory_in_use_is_not_touched)
+{
+    struct disk_file *lock;
+
+    make("IDENTITY");
+    cr_assert_eq(disk->ops->lock(disk, path_of("LOCK"), &lock), 0);
+    cr_expect_eq(replaced_set_aside_damaged(disk, small.dir, &err), ERR_BUSY);
+    cr_expect(exists("IDENTITY"));
+    cr_expect_not(exists("RETIRED"));
+    disk->ops->close(lock);
 }

@@ -1,0 +1,113 @@
+#include "node/rejoin.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "node/config/config_check.h"
+#include "node/config/config_tls.h"
+#include "node/datadir/replaced.h"
+#include "node/node_parts.h"
+
+/* --initial-cluster can be outdated, or list only the member that founded the cluster.
+ * Leaves the list empty if none was saved. */
+static void recall_members(const struct node *node, struct membership *out)
+{
+    struct disk *disk = node->env->disk;
+    const char *dir = node->config->data_dir;
+    char *aside;
+
+    if (!node->config->rejoin || roster_read(out, disk, dir, NULL) == 0) {
+        return;
+    }
+    aside = replaced_newest(disk, dir);
+    if (aside != NULL) {
+        (void)roster_read(out, disk, aside, NULL);
+    }
+    free(aside);
+}
+
+int rejoin_check_config(const struct node *node, struct err *err)
+{
+    struct membership saved = {0};
+    bool has_others;
+
+    recall_members(node, &saved);
+    has_others = saved.n > 1;
+    membership_close(&saved);
+    return has_others ? 0 : config_check_cluster(node->config, err);
+}
+
+static int ask_members(struct node *node, struct err *err)
+{
+    struct membership saved = {0};
+
+    recall_members(node, &saved);
+    return join_begin(&node->join, node->config, node->env, node->config->rejoin, &saved,
+                      err);
+}
+
+int rejoin_begin(struct node *node, struct err *err)
+{
+    const struct config *config = node->config;
+    struct disk *disk = node->env->disk;
+    int rc = node->retired ? replaced_set_aside(disk, config->data_dir, err) : 0;
+
+    if (rc == 0) {
+        rc = datadir_judge_new(disk, config->data_dir, err);
+    }
+    return rc == 0 ? ask_members(node, err) : rc;
+}
+
+/* ---- damage ---- */
+
+static bool was_only_member(const struct node *node)
+{
+    struct membership saved = {0};
+    bool alone =
+        roster_read(&saved, node->env->disk, node->config->data_dir, NULL) == 0 &&
+        saved.n == 1;
+
+    membership_close(&saved);
+    return alone;
+}
+
+static void close_data(struct node *node)
+{
+    kv_close(node->kv);
+    node->kv = NULL;
+    node->read_percent = 0;
+    if (node->dir.path != NULL) {
+        datadir_close(&node->dir);
+    }
+    membership_close(&node->members);
+    if (node->peers != NULL) {
+        peers_follow(node->peers);
+    }
+}
+
+bool rejoin_after_damage(struct node *node, struct err *err)
+{
+    const struct config *config = node->config;
+    struct err why;
+
+    if (!node->damaged || !config->rejoin || config->force_new_cluster || node->joined) {
+        return false;
+    }
+    if (was_only_member(node) || ask_members(node, NULL) != 0) {
+        err_prefix(err, err->code, "no other member is known, so --rejoin cannot help");
+        return false;
+    }
+    log_error("data-damaged",
+              "this member's data is damaged; rejoining the cluster as a new member. The "
+              "files stay in place until a quorum of the other members agrees",
+              LOG_TEXT("damage", err->text));
+    if (rejoin_check_config(node, &why) != 0 || config_check_peers(config, &why) != 0 ||
+        datadir_check_space(node->env->disk, config->data_dir, &why) != 0) {
+        *err = why;
+        err_prefix(err, err->code, "cannot rejoin");
+        return false;
+    }
+    close_data(node);
+    node->joins = true;
+    return true;
+}

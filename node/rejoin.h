@@ -1,0 +1,25 @@
+/* Starts a member that has no usable data by joining the cluster.
+ *
+ * With --rejoin, that includes a member whose identity, vote, Raft log, CURRENT or STARTS
+ * is damaged or lost. Its files stay in place until the other members have committed its
+ * replacement. Without a quorum they may be the best copy of the data, and the operator
+ * can still repair them. I/O and permission errors are not damage, and neither is a
+ * damaged file that the member can do without. */
+#ifndef KVD_NODE_REJOIN_H
+#define KVD_NODE_REJOIN_H
+
+#include <stdbool.h>
+
+#include "base/err.h"
+
+struct node;
+
+/* For a directory that is empty or retired. */
+int rejoin_check_config(const struct node *node, struct err *err);
+int rejoin_begin(struct node *node, struct err *err);
+
+/* Call when a step of the startup has failed with err. Returns true if the member now
+ * waits to join, and must be loaded again afterward. Otherwise err says why it exits. */
+bool rejoin_after_damage(struct node *node, struct err *err);
+
+#endif
