@@ -99,6 +99,9 @@ static int make_one(struct disk *disk, const char *path, const char *parent,
     int rc = disk->ops->mkdir(disk, path);
 
     if (rc == -EEXIST) {
+        /* Its creator may have been killed before the sync. Errors are ignored, because
+         * this user need not be able to read the parent. */
+        (void)disk->ops->sync_dir(disk, parent);
         return 0;
     }
     if (rc == 0) {
@@ -176,6 +179,16 @@ static int make_identity(struct datadir *dir, const struct datadir_options *o,
     return rc != 0 ? rc : identity_save(id, dir->env->disk, dir->path, err);
 }
 
+/* An earlier process may have been killed between a rename and its sync. This one must
+ * not build on a name that a power cut can still undo. */
+static int sync_entries(const struct datadir *dir, struct err *err)
+{
+    struct disk *disk = dir->env->disk;
+    int rc = disk->ops->sync_dir(disk, dir->path);
+
+    return rc < 0 ? atomic_file_error(err, rc, "sync", dir->path) : 0;
+}
+
 /* A file that a complete directory must have. */
 static int require(struct datadir *dir, const char *name, struct err *err)
 {
@@ -235,6 +248,9 @@ int datadir_open(struct datadir *out, const struct datadir_options *o, struct er
     }
     if (rc == 0 && fresh) {
         rc = make_identity(&dir, o, err);
+    }
+    if (rc == 0 && !fresh) {
+        rc = sync_entries(&dir, err);
     }
     if (rc == 0 && dir.identity.complete) {
         rc = require(&dir, "vote", err);

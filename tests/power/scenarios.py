@@ -108,7 +108,7 @@ def crashes(run: Recording) -> None:
     """kvd is killed before directory syncs, and the next run finds the unsynced entries."""
     member, = run.cluster(1, SHORT_LOG)
     run.configure(member)
-    for sync in [2] + [run.random.randint(1, 12) for _ in range(6)]:
+    for sync in [1] + [run.random.randint(1, 12) for _ in range(6)]:
         doomed = run.bed.start(member, POWER_KILL_AT=str(sync))
         doomed.may_exit = True
         for path in ("maintenance/status", "maintenance/defragment"):
