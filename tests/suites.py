@@ -46,6 +46,7 @@ CHAOS_SHORT = "power-cut-all,kill-all,cut-leader,lose-state,disk-full+crash-at,"
 CHAOS_DELAY = "delay-transfer,delay-transfer,delay-replace"
 CHAOS_MINUTES = "60"
 CLIENT_FAULTS = {"check": {}, "soak": {"FAULTS": "500"}}  # by default, each kind once
+POWER_STATES = {"check": {}, "soak": {"STATES": "2000"}}
 LIVES = {"check": "1", "soak": "50"}  # of a store
 QUEUE_FAULTS = {"check": "5", "soak": "100"}
 
@@ -128,7 +129,8 @@ SECOND_STAGE = (
     "cluster/lease_bounds", "cluster/quorum_loss", "cluster/revocation", "cluster/rollback_check",
     "cluster/stages", "cluster/state_streaming",
     "cli/etcd_names", "cli/formats", "cli/hosts", "cli/inheritance", "cli/precedence",
-    "cli/rollouts",
+    "cli/rollouts", "cli/ambiguity", "cli/once_per",
+    "cluster/ipv6", "cluster/memory_limit", "cluster/remedies", "cluster/slow_clients",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
@@ -228,6 +230,12 @@ def chaos(effort):
             script("chaos/plants", "tests/chaos/test_plants.py", 900, alone=True),
         ]
     return found
+
+
+def power(effort):
+    """Starts members on the directories that a power cut could have left."""
+    return [script("power/cuts", "tests/power/test_cuts.py", 900 if effort == "check" else 3600,
+                   variables=POWER_STATES[effort], long=True)]
 
 
 def units(effort):
@@ -441,9 +449,9 @@ def targets(chosen):
 
 def all_suites(effort):
     """Everything, in the order in which it should start."""
-    servers = compatibility(effort) + chaos(effort) + clusters(effort) + clients(effort) + \
-        tracing(effort) + newest(effort) + kubernetes(effort) + systems(effort) + \
-        documentation(effort) + endurance(effort) + packages(effort)
+    servers = compatibility(effort) + chaos(effort) + power(effort) + clusters(effort) + \
+        clients(effort) + tracing(effort) + newest(effort) + kubernetes(effort) + \
+        systems(effort) + documentation(effort) + endurance(effort) + packages(effort)
     servers += sanitized(servers, effort) + thread_sanitized(servers, effort)
     for suite in servers:
         suite.members = True
