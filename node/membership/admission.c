@@ -197,6 +197,13 @@ static int request_replacement(struct node *node, const struct kv_member *former
                        "lost its data",
                        former->name, former->id);
     }
+    /* A command proposed without a quorum could be committed after the operator has
+     * repaired the former member, and would then remove the voter that restored it. */
+    if (!is_current(node, hello)) {
+        return err_set(err, ERR_REFUSED,
+                       "member %s is being replaced by this one once a quorum responds",
+                       former->name);
+    }
     rc = config_urls_add_all(&urls, hello->peer_urls, hello->n_peer_urls, err);
     if (rc == 0 && !admission->own.under_way) {
         admission->status = API_OK;

@@ -224,6 +224,22 @@ class Rejoin(RemedyTest):
         self.serves(member)
         self.assertEqual(kept(member), [])
 
+    def test_a_rejoin_without_a_quorum_does_not_remove_the_repaired_member_later(self) -> None:
+        first, second, member = self.open(Cluster("remedies-repaired"))
+        before = member_id(member)
+        second.kill()
+        member.kill()
+        os.rename(member.data_dir + "/vote", member.data_dir + ".vote")
+        self.start(member, REJOIN)
+        eventually("it is refused", lambda: "being replaced" in member.log_text())
+        member.terminate()
+        self.assertNotIn("member-replaced", first.log_text())
+
+        os.rename(member.data_dir + ".vote", member.data_dir + "/vote")
+        self.start(member, REJOIN)
+        self.serves(member)
+        self.assertEqual(member_id(member), before)
+
     def test_disk_errors_are_not_damage(self) -> None:
         cluster = Breakable("remedies-errors")
         member = self.open(cluster)[2]
