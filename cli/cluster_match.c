@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "cli/lib/refusal.h"
+#include "cli/lib/tls_explain.h"
 #include "rpc.pb-c.h"
 
 struct side {
@@ -74,27 +75,29 @@ static bool is_advertised(const Etcdserverpb__MemberListResponse *list,
     return false;
 }
 
-/* A remote cluster may advertise 127.0.0.1:2379, so a local address counts only if the
- * cluster itself was reached at one that it advertises. */
-static bool lists_all(struct side *known, const struct side *other)
+/* A cluster behind a tunnel or load balancer may advertise names, such as kvd-0.kvd, that
+ * lead to another cluster from here. *is_direct is set if it was reached at an address
+ * that it advertises. A local address counts only if that one is local too. */
+static bool lists_all(struct side *known, const struct side *other, bool *is_direct)
 {
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     const Etcdserverpb__MemberListResponse *list;
     char text[ENDPOINT_TEXT_MAX];
     struct endpoint used;
-    bool runs_here;
 
     if (client_call(known->client, &client_member_list, &request.base,
                     &known->session.arena, &list, &(struct err){0}) != 0) {
         return false;
     }
     client_endpoint(known->client, text);
-    runs_here = endpoint_parse(text, &used, NULL) == 0 && is_local(&used) &&
-                is_advertised(list, &used);
+    if (endpoint_parse(text, &used, NULL) != 0) {
+        return false;
+    }
+    *is_direct = is_advertised(list, &used);
     for (size_t i = 0; i < other->session.n_endpoints; i++) {
         const struct endpoint *ep = &other->session.endpoints[i];
 
-        if (!is_advertised(list, ep) || (is_local(ep) && !runs_here)) {
+        if (!is_advertised(list, ep) || (is_local(ep) && !is_local(&used))) {
             return false;
         }
     }
@@ -162,6 +165,15 @@ static struct settings without_certificate(const struct settings *other,
     return set;
 }
 
+/* A server that requires a client certificate answers no anonymous request. Has it shown
+ * that the known cluster's CA vouches for it? */
+static bool has_same_ca(const struct settings *known, const struct settings *other,
+                        const struct err *failure)
+{
+    return strstr(failure->text, TLS_TEXT_WANTS_CERT) != NULL && known->cacert != NULL &&
+           strcmp(known->cacert, other->cacert) == 0 && !other->insecure_skip_tls_verify;
+}
+
 enum cluster_match cluster_match(const struct settings *known,
                                  const struct settings *other, struct err *why)
 {
@@ -173,8 +185,14 @@ enum cluster_match cluster_match(const struct settings *known,
     session_open(&theirs.session);
     if (side_open(&ours, known, true, why) == 0 &&
         side_open(&theirs, &anonymous, false, why) == 0) {
-        match = lists_all(&ours, &theirs) ? CLUSTER_SAME
-                                          : compare_identities(&ours, &theirs, why);
+        bool is_direct = false;
+        bool listed = lists_all(&ours, &theirs, &is_direct);
+
+        match =
+            listed && is_direct ? CLUSTER_SAME : compare_identities(&ours, &theirs, why);
+        if (listed && match == CLUSTER_UNPROVEN && has_same_ca(known, &anonymous, why)) {
+            match = CLUSTER_SAME;
+        }
     }
     side_close(&theirs);
     side_close(&ours);

@@ -192,7 +192,6 @@ int tls_explain_verify(int ok, X509_STORE_CTX *store)
 #define PLAIN_TEXT "the server does not use TLS on this port; use http:// or another port"
 #define OLD_SERVER "the server supports neither TLS 1.2 nor TLS 1.3"
 #define NO_HTTP2   "the server does not offer HTTP/2 (ALPN); is this the client port?"
-#define WANTS_CERT "the server requires a client certificate (kvctl: --cert and --key)"
 
 /* An alert of TLS is a reason, too, from SSL_AD_REASON_OFFSET on. */
 #define ALERT(name) (SSL_AD_REASON_OFFSET + SSL_AD_##name)
@@ -209,7 +208,7 @@ static const struct {
     {SSL_R_UNSUPPORTED_PROTOCOL, OLD_SERVER, OLD_SERVER},
     {ALERT(PROTOCOL_VERSION), OLD_SERVER, OLD_SERVER},
     {ALERT(NO_APPLICATION_PROTOCOL), NO_HTTP2, NO_HTTP2},
-    {ALERT(CERTIFICATE_REQUIRED), WANTS_CERT,
+    {ALERT(CERTIFICATE_REQUIRED), TLS_TEXT_WANTS_CERT,
      "the server does not accept the client's certificate %s: it was issued by another "
      "CA"},
     {ALERT(HANDSHAKE_FAILURE),
@@ -217,20 +216,20 @@ static const struct {
      "certificate (kvctl: --cert and --key)",
      "the server rejected the handshake: no cipher in common, or it does not accept "
      "the client's certificate %s"},
-    {ALERT(BAD_CERTIFICATE), WANTS_CERT,
+    {ALERT(BAD_CERTIFICATE), TLS_TEXT_WANTS_CERT,
      "the server does not accept the client's certificate %s: check that the server "
      "trusts its CA and that it permits client authentication"},
-    {ALERT(UNKNOWN_CA), WANTS_CERT,
+    {ALERT(UNKNOWN_CA), TLS_TEXT_WANTS_CERT,
      "the server does not trust the CA of the client's certificate %s"},
-    {ALERT(CERTIFICATE_EXPIRED), WANTS_CERT,
+    {ALERT(CERTIFICATE_EXPIRED), TLS_TEXT_WANTS_CERT,
      "the server reports that the client's certificate %s has expired or is not valid "
      "yet"},
-    {ALERT(CERTIFICATE_REVOKED), WANTS_CERT,
+    {ALERT(CERTIFICATE_REVOKED), TLS_TEXT_WANTS_CERT,
      "the server reports that the client's certificate %s has been revoked"},
-    {ALERT(UNSUPPORTED_CERTIFICATE), WANTS_CERT,
+    {ALERT(UNSUPPORTED_CERTIFICATE), TLS_TEXT_WANTS_CERT,
      "the server reports that the client's certificate %s does not permit client "
      "authentication"},
-    {ALERT(CERTIFICATE_UNKNOWN), WANTS_CERT,
+    {ALERT(CERTIFICATE_UNKNOWN), TLS_TEXT_WANTS_CERT,
      "the server does not accept the client's certificate %s"},
     {ALERT(ACCESS_DENIED), "the server rejected this client",
      "the server rejected the client's certificate %s"},

@@ -171,9 +171,14 @@ class Ambiguity(unittest.TestCase):
                           self.alias(second)):
             self.assertEqual(self.must(under(
                 f"KVCTL_ENDPOINTS={endpoints} kvctl --context shared lock a", NAME)), "shared")
-        self.assertEqual(self.must(under(
-            f"KVCTL_ENDPOINTS={self.members[3].client_url} kvctl --context safe lock a", NAME)),
-            "safe")
+        for option in ("", "--fixed-endpoints --endpoints https://" + self.alias(self.members[2])):
+            self.assertEqual(self.must(under(
+                f"KVCTL_ENDPOINTS={self.members[3].client_url} kvctl --context safe {option} "
+                "lock a", NAME)), "safe")
+
+    def test_a_common_ca_alone_proves_nothing(self) -> None:
+        self.refused(under(f"KVCTL_ENDPOINTS=https://{self.alias(self.members[3])} "
+                           "kvctl --context safe lock a", NAME), "requires a client certificate")
 
     def test_what_cannot_be_compared_is_refused(self) -> None:
         for variable in ("KVCTL_ENDPOINTS=unix://%s/none" % self.home, "KVCTL_CONTEXT=deleted",
@@ -215,6 +220,16 @@ class Ambiguity(unittest.TestCase):
             self.assertEqual(self.must(under(
                 f"KVCTL_ENDPOINTS={self.alias(far)} KVCTL_USER=root:{PASSWORD} {parent} "
                 f"--user root --password {PASSWORD} lock a", NAME)), "there")
+
+    def test_a_name_that_a_remote_cluster_advertises_may_lead_elsewhere(self) -> None:
+        """As kvd-0.kvd does in two Kubernetes clusters. The number stands for such a name: it
+        resolves to 127.0.0.1."""
+        name = self.work.replace("127.0.0.1", "2130706433")
+        with Cluster("ambiguity-remote", size=1,
+                     options={"--advertise-client-urls": "http://" + name}) as remote:
+            tunnel = remote.start_and_wait().members[0].endpoint
+            self.refused(under(f"KVCTL_ENDPOINTS={name} kvctl --endpoints {tunnel} "
+                               "--fixed-endpoints lock a", "kvctl del /name"), " names")
 
     @contextlib.contextmanager
     def recorder(self) -> Iterator[tuple[str, list[bytes]]]:
