@@ -1,5 +1,5 @@
-/* Creates and verifies one backup from a snapshot. Runs in a separate low-priority
- * process and blocks on disks and commands for as long as they take. */
+/* Creates and verifies one backup from a snapshot. Runs in a separate process and
+ * blocks on disks and commands for as long as they take. */
 #ifndef KVD_NODE_BACKUP_BACKUP_MAKE_H
 #define KVD_NODE_BACKUP_BACKUP_MAKE_H
 

@@ -13,13 +13,13 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -49,9 +49,8 @@
 #define RETRY_MIN   1000
 #define RETRY_MAX   600000
 #define MADE_FILE   "BACKUPS" /* in the data directory: the backup directory's path */
-#define NICE        10
 #define END_SECONDS 5
-#define IDLE_CLASS  (3 << 13) /* ioprio_set: use only idle disk time */
+#define IO_PRIORITY (2 << 13 | 7) /* ioprio_set: the lowest best-effort level */
 
 /* The child's result, in shared memory. */
 struct outcome {
@@ -564,8 +563,9 @@ static _Noreturn void run_child(const struct process *process, const char *copy)
     struct outcome *outcome = process->outcome;
 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + NICE);
-    syscall(SYS_ioprio_set, 1, 0, IDLE_CLASS);
+    /* Yields to the member, but cannot be starved by a busy processor or disk. */
+    sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){0});
+    syscall(SYS_ioprio_set, 1, 0, IO_PRIORITY);
     outcome->rc = check_space(process, how.about.size, &outcome->err);
     if (outcome->rc == 0) {
         outcome->rc = backup_make(&how, &outcome->record, &outcome->err);

@@ -131,6 +131,16 @@ class Archive(unittest.TestCase):
             self.assertEqual(member.terminate(), 0)
             timing.limit("a put and stopping", time.monotonic() - began, 3)
 
+    def test_a_backup_has_the_priority_of_its_member(self):
+        with Cluster("archive-priority", size=1) as cluster:
+            seen = os.path.join(cluster.folder, "nice")
+            schedule(cluster, pipe="nice >>%s; cat" % seen)
+            member = cluster.start_and_wait().members[0]
+            eventually("it has a backup", lambda: "completed" in shown(member))
+            with open(seen, encoding="ascii") as file:
+                self.assertEqual(set(map(int, file)),
+                                 {os.getpriority(os.PRIO_PROCESS, member.process.pid)})
+
     def test_a_crash_at_any_step_leaves_only_complete_files(self):
         for point in CUTS:
             with Cluster("archive-cut", size=1, server=FAILING) as cluster:
