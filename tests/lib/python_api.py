@@ -54,7 +54,9 @@ class Case(unittest.TestCase):
 class OneMember(Case):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster("python-api", 1, {"--max-response-bytes": str(8 << 20)})
+        # Subclasses run at the same time, so each needs its own directory.
+        cls.cluster = Cluster("python-api-" + cls.__name__, 1,
+                              {"--max-response-bytes": str(8 << 20)})
         cls.addClassCleanup(cls.cluster.close)
         cls.member = cls.cluster.start_and_wait().members[0]
         cls.endpoints = cls.member.endpoint
