@@ -12,6 +12,7 @@ import unittest.mock
 import support  # noqa: F401
 import packages
 import kvctl
+from api import Api
 from cluster import eventually
 from python_api import LONG, SECONDS, Case, OneMember
 import kvd
@@ -38,6 +39,18 @@ class Balancer(packages.ReplyDropper):
                     target.sendall(chunk)
         except OSError:
             pass  # the test has ended
+
+
+async def fail_over(client, times):
+    """The old connections work, so a cancellation would arrive."""
+    cluster = client._cluster
+    for _ in range(times):
+        attempt = unittest.mock.Mock(turn=cluster.turn)
+        for link in cluster.links._open:
+            cluster.links.retire(link)
+        cluster.leave(attempt, not_responding())
+        await client.get("key")
+        await asyncio.sleep(0.1)
 
 
 class Application(OneMember):
@@ -83,13 +96,7 @@ class Application(OneMember):
                     waits.append(asyncio.create_task(client.lock("flat", shared=shared, ttl=600)))
                     await asyncio.to_thread(self.await_queue, "flat", len(waits) + 1)
                 tokens = sorted(kv.create_revision for kv in await client.get_prefix("flat/"))
-                for _ in range(20):  # the old connections work, so a cancellation would arrive
-                    attempt = unittest.mock.Mock(turn=cluster.turn)
-                    for link in cluster.links._open:
-                        cluster.links.retire(link)
-                    cluster.leave(attempt, not_responding())
-                    await client.get("key")
-                    await asyncio.sleep(0.1)
+                await fail_over(client, 20)
                 self.assertLess(sum(link.users > 1 for link in cluster.links._open), 8)
                 await held.release()
                 first = await waits[0]
@@ -98,6 +105,47 @@ class Application(OneMember):
                                  tokens[1:])
 
         asyncio.run(asyncio.wait_for(test(), 2 * SECONDS))
+
+    def test_a_position_beyond_what_inspect_lists_is_kept(self):
+        """Long values cut the list short, as more than 1,000 waiters do."""
+        async def test():
+            async with kvd.aio.Client(self.endpoints, timeout=SECONDS) as client:
+                async def join(joining):
+                    waits.append(asyncio.create_task(joining))
+                    await asyncio.to_thread(self.await_queue, "long", len(waits))
+
+                waits = []
+                for value in [bytes(800000)] * 4 + ["removed", "last"]:
+                    await join(client.campaign("long", value, ttl=600))
+                for shared in (False, True):
+                    await join(client.lock("long", shared=shared, ttl=600))
+                kvs = sorted(await client.get_prefix("long/"), key=lambda kv: kv.create_revision)
+                await fail_over(client, 12)
+                self.assertLess(sum(link.users > 1 for link in client._cluster.links._open), 8)
+                await client.delete(kvs.pop(4).key)
+                with self.assertRaises(kvd.LockLost):
+                    await waits.pop(4)
+                for wait, kv in zip(waits, kvs):
+                    async with await wait as held:
+                        self.assertEqual(held.token, kv.create_revision)
+
+        asyncio.run(asyncio.wait_for(test(), 2 * SECONDS))
+
+    def test_a_child_can_connect_once_its_parent_has_closed_its_client(self):
+        self.run_program("""if True:
+            import os, sys, time, kvd
+            kvd._fork._CLOSING_SECONDS = 60
+            for _ in range(3):
+                with kvd.Client(sys.argv[1]) as client:
+                    renewer = client.lease(600)._core._tenure._renewer
+                    client.watch("key")
+                    renewer._loop.call_soon_threadsafe(renewer._open)
+                    while not renewer._line:
+                        time.sleep(0.01)
+                if os.fork() == 0:
+                    os._exit(kvd.Client(sys.argv[1]).put("key", "") and 0)
+                assert os.wait()[1] == 0
+        """)
 
     def test_finalizers_and_exit_handlers_release(self):
         for ending in ("gc.set_threshold(20); [Job(str(n)) for n in range(20)]; gc.collect()",
@@ -185,6 +233,41 @@ class Network(Case):
             held.release()
             self.assertEqual(waiter.result().token, token)
         self.assertIn("failed over", "".join(logs.output))
+
+    def test_a_session_closes_the_dropped_connection_of_a_released_lock(self):
+        member = self.own_cluster("unanswered", 1, UNDISCOVERABLE).members[0]
+        balancer = Balancer(member)
+        self.addCleanup(balancer.close)
+        client, held = self.client(balancer.endpoint), self.client(member.endpoint).lock("job")
+        session = client.session(600)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            waiter = pool.submit(session.lock, "job")
+            eventually("it waits", lambda: member.client.prefix(b"job/").kvs[1:], SECONDS)
+            balancer.forget()
+            held.release()
+        lock = waiter.result()
+        self.assertTrue(lock._core._calls)
+        with unittest.mock.patch("kvd._lock._UNANSWERED_SECONDS", 0.2):
+            lock.release()
+            eventually("the call ends", lambda: not lock._core._calls, SECONDS)
+        # The request of that call arrives after all.
+        with Api(member.endpoint) as api:
+            self.assertTrue(api.call("kvd.v1.Lock/Acquire", name=b"job", lease=session.id,
+                                     hold=lock._core._hold).acquired)
+        eventually("it is undone", lambda: not member.client.prefix(b"job/").kvs, SECONDS)
+        session.check()
+
+    def test_a_registration_writes_the_value_of_a_failed_update_later(self):
+        member = self.own_cluster("update", 1).members[0]
+        client = self.client(member.endpoint)
+        registration = client.register("key", "old", ttl=600)
+        eventually("it watches", lambda: client._core._services.watcher.cursors, SECONDS)
+        member.pause()
+        self.addCleanup(member.resume)
+        with unittest.mock.patch.object(client._core._cluster, "timeout", 0.2):
+            self.assertRaises(kvd.Unavailable, registration.update, "new")
+        member.resume()
+        eventually("it is written", lambda: client.get("key").value == b"new", SECONDS)
 
     def test_a_renewal_does_not_wait_for_a_login_on_a_paused_member(self):
         cluster = self.own_cluster("expired", 3, {"--bcrypt-cost": "4", "--auth-token-ttl": "1"})

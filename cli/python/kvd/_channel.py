@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import queue
 import threading
-from typing import Any, Callable, Iterator, Optional, Sequence
+from typing import Any, Callable, Optional, Sequence
 
 import grpc
 import grpc.aio
@@ -23,15 +23,6 @@ Options = Sequence[tuple[str, int | str]]
 Receiver = Callable[[bytes | Failure], None]
 
 _READ_AHEAD = 32  # responses that a thread may pass to a busy event loop
-
-
-@contextlib.contextmanager
-def _active() -> Iterator[None]:
-    _fork.begin(activity := object())
-    try:
-        yield
-    finally:
-        _fork.end(activity)
 
 
 class Stream(abc.ABC):
@@ -52,7 +43,7 @@ class Channel(abc.ABC):
     def __init__(self, target: str, credentials: Optional[grpc.ChannelCredentials],
                  options: Options) -> None:
         self._loop = asyncio.get_running_loop()
-        with _active():
+        with _fork.active():
             self._channel = self.library.secure_channel(target, credentials, options) \
                 if credentials else self.library.insecure_channel(target, options)
 
@@ -196,5 +187,5 @@ class ThreadChannel(Channel):
         return _ThreadStream(self._channel.stream_stream(method), metadata, receive)
 
     async def close(self) -> None:
-        with _active():
+        with _fork.active():
             self._channel.close()

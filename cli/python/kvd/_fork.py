@@ -4,21 +4,24 @@ gRPC prepares for a fork only if no thread is inside it. Otherwise the child sha
 poller, and crashes or hangs at random.
 """
 
+import contextlib
 import ctypes
 import math
 import os
 import time
 import weakref
-from typing import Optional
+from typing import Iterator, Optional
 
 from ._errors import Error
 
 _SETTLE_SECONDS = 0.2  # for gRPC's own threads to finish the work of a call
+_CLOSING_SECONDS = 2.0  # for which a fork waits for the streams that are being closed
 
 _clusters: weakref.WeakSet[object] = weakref.WeakSet()
 _activities: set[object] = set()  # for which a thread may be inside gRPC
 _last_activity = -math.inf
 _settled = -math.inf  # the last activity that a fork has waited for
+_closing = -math.inf
 _used_aio = False
 _obstacle = ""
 
@@ -33,8 +36,26 @@ def end(activity: object) -> None:
     _activities.remove(activity)
 
 
+@contextlib.contextmanager
+def active() -> Iterator[None]:
+    begin(activity := object())
+    try:
+        yield
+    finally:
+        end(activity)
+
+
+def note_closing() -> None:
+    """Other threads are about to end streams, which may be the last activities."""
+    global _closing
+    _closing = time.monotonic()
+
+
 def _before_fork() -> None:
     global _settled
+    deadline = _closing + _CLOSING_SECONDS
+    while _activities and not _used_aio and time.monotonic() < deadline:
+        time.sleep(0.005)
     if not _activities and not _used_aio:
         _settled = _last_activity
         time.sleep(max(_settled + _SETTLE_SECONDS - time.monotonic(), 0))
@@ -49,7 +70,7 @@ def _in_child() -> None:
     if _used_aio:
         _obstacle = "after its parent had used kvd.aio"
     elif _activities or _settled != _last_activity:
-        _obstacle = "while its parent had a call, lock or watch in progress"
+        _obstacle = "while its parent had a call, lease, lock or watch in progress"
 
 
 os.register_at_fork(before=_before_fork, after_in_child=_in_child)

@@ -21,7 +21,7 @@ from ._cluster import CLEANUP_SECONDS, outcome
 from ._errors import Deadlock, Error, LockBusy, LockLost, Rejected, Unavailable, UnknownOutcome
 from ._failure import Code, Failure, Kind
 from ._feeds import INSPECT
-from ._keys import TXN, Compare, Delete, Keys, Put, key_range, txn_request
+from ._keys import RANGE, TXN, Compare, Delete, Keys, KeyValue, Put, key_range, kvs_of, txn_request
 from ._lease import Lease, Losable
 from ._links import Lane, Link
 from ._services import Services
@@ -37,6 +37,7 @@ _EXCLUSIVE, _SHARED, _SLOTS = range(3)
 _WAIT_MAX = 1e9  # seconds; longer waits are unlimited
 _STARTING_SECONDS = 0.05  # after which an unanswered request counts as a waiter
 _OPEN_CALLS_MAX = 2  # of one waiter; after further failovers it watches the queue
+_UNANSWERED_SECONDS = 10.0  # after a release, until its remaining Acquire calls are canceled
 _GUARD_SECONDS = 0.1  # a shorter hold is not watched
 
 
@@ -209,11 +210,11 @@ class Hold(Keys, Losable):
         return await self._cluster.retry(operation, deadline, Lane.UPKEEP,
                                          max(self._lease.ttl / 6, CLEANUP_SECONDS / 2))
 
-    async def _inspect(self, deadline: Optional[float] = None) -> Message:
+    async def _read(self, method: str, request: bytes, wait_until: float = 0) -> Message:
         try:
             return await self._cluster.retry(
-                lambda attempt: attempt.call(INSPECT, encode((1, self.name))),
-                deadline or self._cluster.deadline(None), check=self.check)
+                lambda attempt: attempt.call(method, request),
+                max(wait_until, now()) + self._cluster.timeout, check=self.check)
         except Unavailable:
             self.check()
             raise
@@ -222,31 +223,49 @@ class Hold(Keys, Losable):
         """Whether this LockHold is its position in the queue."""
         raise NotImplementedError
 
+    def _is_own_key(self, kv: KeyValue) -> bool:
+        raise NotImplementedError
+
+    def _stem(self) -> bytes:
+        """The key of an exclusive hold. The keys of other holds begin with it."""
+        return b"%s/%x" % (self.name, self.lease)
+
+    async def _locate(self, response: Message, wait_until: float) -> tuple[bytes, int]:
+        """Returns its key, which is empty if it is not in the queue, and the number of listed
+        entries before it. Inspect lists only the beginning of a long queue."""
+        queue, stem = response.binaries(2), self._stem()
+        for place, entry in enumerate(queue):
+            if stem in entry and self._is_own(Message(entry)):
+                return Message(entry).binary(1), place
+        if response.integer(4) + response.integer(5) > len(queue):
+            for kv in kvs_of(await self._read(RANGE, key_range(stem, True), wait_until)):
+                if self._is_own_key(kv):
+                    return kv.key, len(queue)
+        return b"", 0
+
     async def _await_turn(self, wait_until: float) -> Optional[Message]:
-        """Returns the response that shows the grant; None at the deadline, or if it has never been
-        in the queue. Reads the queue again only when a key that can block it is removed."""
+        """Returns the response that shows the grant. Returns None at the deadline, if it has never
+        been in the queue, and if it may share the lock with more holders than Inspect lists. Reads
+        the queue again only when a key that can block it is removed."""
         def removes(event: Event) -> bool:
             return event.kv.key in leases and leases[event.kv.key] != event.kv.lease
 
-        stem = b"%s/%x" % (self.name, self.lease)
         while True:
-            response = await self._inspect(max(wait_until, now()) + self._cluster.timeout)
-            queue = response.binaries(2)
-            place = next((place for place, entry in enumerate(queue)
-                          if stem in entry and self._is_own(Message(entry))), None)
-            if place is None and self._queued and now() < wait_until:
+            response = await self._read(INSPECT, encode((1, self.name)), wait_until)
+            key, place = await self._locate(response, wait_until)
+            if not key and self._queued and now() < wait_until:
                 self._lose("it was removed from the queue, or its lease ended")
             self.check()
-            if place is None:
+            if not key:
                 return None
-            own, self._queued = Message(queue[place]), True
-            if own.integer(3):
+            queue, exclusive, self._queued = response.binaries(2), key == self._stem(), True
+            if place < len(queue) and Message(queue[place]).integer(3):
                 return response
-            if now() >= wait_until:
+            if now() >= wait_until or not exclusive and Message(queue[-1]).integer(3):
                 return None
-            start = max(place - 1, 0) if own.integer(4) == _EXCLUSIVE else 0
-            leases = dict(await decode_each(queue[start:place + 1],
+            leases = dict(await decode_each(queue[max(place - 1, 0) if exclusive else 0:place],
                                             lambda entry: (entry.binary(1), entry.integer(6))))
+            leases[key] = self.lease
             await next_event(self._services.watcher, key_range(self.name + b"/", True), response,
                              self, removes, wait_until)
 
@@ -333,6 +352,11 @@ class Lock(Hold):
 
     def _is_own(self, entry: Message) -> bool:
         return entry.integer(6) == self.lease and self._hold in entry.texts(9)
+
+    def _is_own_key(self, kv: KeyValue) -> bool:
+        with contextlib.suppress(ValueError):  # another program has written the value
+            return kv.lease == self.lease and self._hold in Message(kv.value).texts(3)
+        return False
 
     async def _wait(self, request: bytes, wait_until: float,
                     started: Callable[[], None]) -> Message:
@@ -434,15 +458,17 @@ class Lock(Hold):
 
     async def _withdraw(self) -> None:
         """A request can be applied after the release: as long as its call is open, and at any
-        time if that call was interrupted."""
-        pause = _GUARD_SECONDS
+        time if that call was interrupted. A call on a dropped connection would never end, so it
+        is treated as interrupted after a while."""
+        pause, limit = _GUARD_SECONDS, now() + _UNANSWERED_SECONDS
         try:
             while True:
                 calls = list(self._calls)
                 released = await self._release_again()
-                if not calls:
+                if not calls or now() >= limit:
+                    self._in_doubt |= bool(calls)
                     break
-                await first(calls, now() + pause)
+                await first(calls, min(now() + pause, limit))
                 pause = min(pause * 2, self._lease.ttl)
         except Error as error:
             return await self._abandon_session(error)
@@ -451,15 +477,10 @@ class Lock(Hold):
 
     async def _patrol(self, released: Message) -> None:
         """Releases the hold again whenever it may have reappeared in a key of the session."""
-        def has_hold(event: Event) -> bool:
-            with contextlib.suppress(ValueError):  # another program has written the value
-                return self._hold in Message(event.kv.value).texts(3)
-            return False
-
-        request = key_range(b"%s/%x" % (self.name, self.lease), True)
         try:
             while True:
-                await next_event(self._services.watcher, request, released, self._lease, has_hold)
+                await next_event(self._services.watcher, key_range(self._stem(), True), released,
+                                 self._lease, lambda event: self._is_own_key(event.kv))
                 released = await self._release_again()
         except Error as error:
             await self._abandon_session(error)
@@ -536,7 +557,8 @@ class Leadership(Hold):
         """The candidate writes its key itself. The Campaign RPC would give up its position in the
         queue when the connection breaks."""
         async def join(started: Callable[[], None]) -> None:
-            await self._inspect()  # first, because etcd, which ignores fences, rejects it
+            # First, because etcd, which ignores fences, rejects it.
+            await self._read(INSPECT, encode((1, self.name)))
             await self._enqueue(value)
             started()
             self._queued = True
@@ -549,7 +571,7 @@ class Leadership(Hold):
         return self
 
     async def _enqueue(self, value: bytes) -> None:
-        self._key = b"%s/%x" % (self.name, self.lease)
+        self._key = self._stem()
         try:
             response = await write(self._cluster, TXN, txn_request(
                 [Compare(self._key, "create_revision", "==", 0)],
@@ -565,3 +587,6 @@ class Leadership(Hold):
 
     def _is_own(self, entry: Message) -> bool:
         return (entry.binary(1), entry.integer(2)) == (self._key, self.token)
+
+    def _is_own_key(self, kv: KeyValue) -> bool:
+        return (kv.key, kv.create_revision) == (self._key, self.token)

@@ -63,6 +63,11 @@ class Registration:
             if self._value is new:
                 self._value = old
             raise
+        except (Error, asyncio.CancelledError):
+            if self._task and not self._closing:  # it would wait for a change of the key
+                self._task.cancel()
+                self._task = self._cluster.spawn(self._keep(None))
+            raise
 
     async def close(self) -> None:
         """Deletes the key, unless another lease owns it; further calls do nothing. Raises

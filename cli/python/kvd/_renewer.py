@@ -12,7 +12,7 @@ import math
 import threading
 from typing import Any, Callable, Coroutine, Optional
 
-from . import _log
+from . import _fork, _log
 from ._attempt import PATIENCE, PROBE_SECONDS, Attempt, not_responding
 from ._channel import ThreadChannel
 from ._cluster import Cluster
@@ -105,6 +105,8 @@ class Renewer:
 
     def remove(self, tenure: Tenure) -> None:
         """For any thread."""
+        if self._tasks and len(self._tenures) == 1:
+            _fork.note_closing()
         post(self._loop, self._remove, tenure)
 
     # Everything below runs on the renewal thread.
@@ -195,6 +197,7 @@ class Renewer:
     async def _serve(self, member: Member) -> None:
         line = _Line(Link(member, Lane.RENEWALS, self.cluster.tls, ThreadChannel))
         attempt, probe = self._attempt(line), self._spawn(self._probe(line))
+        _fork.begin(line)
         try:
             await self.cluster.login.run(attempt, lambda: self._exchange(line, attempt))
         except Failure as failure:
@@ -205,6 +208,7 @@ class Renewer:
             probe.cancel()
             self._abandon(line)
             await line.link.close()
+            _fork.end(line)
 
     def _abandon(self, line: _Line) -> None:
         """Its unanswered renewals are due again. A search that is under way continues."""
