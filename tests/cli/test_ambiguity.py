@@ -51,7 +51,8 @@ class Ambiguity(unittest.TestCase):
             "ambiguity-safe", size=2, options={"--bcrypt-cost": "4"}))
         cls.members = shared.start_and_wait().members + safe.start_and_wait().members
         cls.shared, cls.safe = cls.members[0].endpoint, cls.members[2].client_url
-        cls.work = work.start_and_wait().members[0].endpoint
+        cls.members += work.start_and_wait().members
+        cls.work = cls.members[4].endpoint
         os.symlink(safe.pki, cls.home + "/pki")
         os.mkdir(cls.home + "/bin")
         for name in ("kvctl", "etcdctl"):
@@ -176,9 +177,20 @@ class Ambiguity(unittest.TestCase):
                 f"KVCTL_ENDPOINTS={self.members[3].client_url} kvctl --context safe {option} "
                 "lock a", NAME)), "safe")
 
-    def test_a_common_ca_alone_proves_nothing(self) -> None:
-        self.refused(under(f"KVCTL_ENDPOINTS=https://{self.alias(self.members[3])} "
-                           "kvctl --context safe lock a", NAME), "requires a client certificate")
+    def test_a_server_that_wants_a_certificate_must_be_listed_and_share_the_ca(self) -> None:
+        alias = "https://" + self.alias(self.members[2])
+        for parent in (f"KVCTL_ENDPOINTS={alias} kvctl --context safe",
+                       f"cp pki/ca.crt other.crt; KVCTL_CACERT=$HOME/other.crt "
+                       f"KVCTL_ENDPOINTS={self.members[3].client_url} kvctl --context safe "
+                       f"--fixed-endpoints --endpoints {alias}"):
+            self.refused(under(parent + " lock a", NAME), "requires a client certificate")
+
+    def test_each_choice_keeps_its_own_credentials(self) -> None:
+        parent = (f"KVCTL_ENDPOINTS={self.members[3].client_url} KVCTL_USER=bob:wrong "
+                  "KVCTL_CACERT=$HOME/pki/ca.crt kvctl --context safe lock a")
+        self.assertEqual(self.must(under(parent, NAME)), "safe")
+        done = self.shell(under("KVCTL_NESTED_CLUSTER=exported " + parent, NAME))
+        self.assertIn("requires a client certificate", done.stderr)
 
     def test_what_cannot_be_compared_is_refused(self) -> None:
         for variable in ("KVCTL_ENDPOINTS=unix://%s/none" % self.home, "KVCTL_CONTEXT=deleted",
@@ -207,7 +219,7 @@ class Ambiguity(unittest.TestCase):
             there.start_and_wait()
             self.assertEqual(near.client.status().header.cluster_id,
                              far.client.status().header.cluster_id)
-            near.client.put(b"/name", b"here")  # as many revisions as the first lock takes
+            theirs = near.client.put(b"/name", b"here")  # as many revisions as a lock takes
             parent = f"kvctl --endpoints {far.endpoint} --fixed-endpoints "
             self.refused(under(f"KVCTL_ENDPOINTS={near.endpoint} {parent} lock a", NAME), " names")
             far.client.put(b"/name", b"there")
@@ -220,16 +232,26 @@ class Ambiguity(unittest.TestCase):
             self.assertEqual(self.must(under(
                 f"KVCTL_ENDPOINTS={self.alias(far)} KVCTL_USER=root:{PASSWORD} {parent} "
                 f"--user root --password {PASSWORD} lock a", NAME)), "there")
+            # Neither a twin that is ahead passes, nor another cluster at the same revision.
+            ours = max(self.members[4].client.put(b"/filler", b"") for _ in range(20))
+            self.must(f"for i in $(seq {ours + 1 - theirs}); do kvctl put /filler 1 "
+                      f"--endpoints {near.endpoint} {LOGIN}; done")
+            for enclosing in (f"{parent} {LOGIN}", "kvctl --context work"):
+                self.refused(under(f"KVCTL_ENDPOINTS={near.endpoint} {enclosing} lock a", NAME),
+                             " names")
 
     def test_a_name_that_a_remote_cluster_advertises_may_lead_elsewhere(self) -> None:
         """As kvd-0.kvd does in two Kubernetes clusters. The number stands for such a name: it
         resolves to 127.0.0.1."""
-        name = self.work.replace("127.0.0.1", "2130706433")
-        with Cluster("ambiguity-remote", size=1,
-                     options={"--advertise-client-urls": "http://" + name}) as remote:
-            tunnel = remote.start_and_wait().members[0].endpoint
-            self.refused(under(f"KVCTL_ENDPOINTS={name} kvctl --endpoints {tunnel} "
-                               "--fixed-endpoints lock a", "kvctl del /name"), " names")
+        with Cluster("ambiguity-remote", size=1) as remote:
+            tunnel = remote.members[0].endpoint
+            name, own = (each.replace("127.0.0.1", "2130706433") for each in (self.work, tunnel))
+            remote.extra["--advertise-client-urls"] = ",".join(
+                "http://" + each for each in (own, name, self.work))
+            remote.start_and_wait()
+            for exported, enclosing in ((name, tunnel), (self.work, own)):
+                self.refused(under(f"KVCTL_ENDPOINTS={exported} kvctl --endpoints {enclosing} "
+                                   "--fixed-endpoints lock a", "kvctl del /name"), " names")
 
     @contextlib.contextmanager
     def recorder(self) -> Iterator[tuple[str, list[bytes]]]:
