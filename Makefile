@@ -479,8 +479,9 @@ compat: all released $(CHAOS_BIN) ## test rolling upgrades and downgrades with e
 	@tests/run --soak --built compat
 
 interop: all $(B)/fail/kvd ## test with Patroni, Kubernetes, Go, Java, a browser and latest etcd
+	@deploy/deps frameworks
 	@tests/run --soak --built interop/examples lib/go lib/python interop/patroni interop/console \
-		interop/feed_recipes kubernetes systems tracing newest govet
+		interop/feed_recipes kubernetes systems frameworks tracing newest govet
 
 cost: $(B)/rel/sim ## compare instruction counts with the baseline [RECORD=1 updates it]
 	@tests/cost/run $(if $(RECORD),--record)

@@ -311,6 +311,16 @@ def systems(effort):
             for name in ("dex", "go_micro", "vault", "vitess")] if effort == "soak" else []
 
 
+def frameworks(effort):
+    """The examples for application frameworks, and gevent. All fetch their dependencies."""
+    if effort != "soak":
+        return []
+    command = [PYTHON, path("tests/interop/frameworks.py")]
+    return [Suite("frameworks/" + name.lower(), command + [name], 1800)
+            for name in ("Gunicorn", "FastAPI", "SpringBoot", "ShedLock")] + \
+        [script("frameworks/gevent", "tests/lib/gevent_check.py", 900)]
+
+
 def released():
     """Commits of the released versions; make compat builds them."""
     with open(path("tests/compat/released"), encoding="ascii") as file:
@@ -452,6 +462,7 @@ def all_suites(effort):
     servers = compatibility(effort) + chaos(effort) + power(effort) + clusters(effort) + \
         clients(effort) + tracing(effort) + newest(effort) + kubernetes(effort) + \
         systems(effort) + documentation(effort) + endurance(effort) + packages(effort)
+    servers += frameworks(effort)
     servers += sanitized(servers, effort) + thread_sanitized(servers, effort)
     for suite in servers:
         suite.members = True

@@ -1,0 +1,62 @@
+"""A FastAPI application: live configuration, a job that runs in one process of all hosts, and a
+fenced write.
+
+    ENDPOINTS=127.0.0.1:2379 python3 -m uvicorn fastapi_app:app --workers 3
+"""
+
+import asyncio
+import contextlib
+import logging
+import os
+from typing import AsyncIterator
+
+from fastapi import FastAPI, Request, Response
+
+import kvd
+
+
+async def work(leader: kvd.aio.Leadership) -> None:
+    while True:  # canceled when the leadership is lost
+        await asyncio.sleep(1)
+        await leader.put("/last-run", str(os.getpid()))  # fenced
+
+
+async def schedule(client: kvd.aio.Client) -> None:
+    while True:
+        try:
+            await client.lead("scheduler", str(os.getpid()), work, ttl=10)
+        except Exception:  # or else this process would never run the job again
+            logging.exception("the job failed")
+            await asyncio.sleep(1)
+
+
+@contextlib.asynccontextmanager
+async def lifespan(app: FastAPI) -> AsyncIterator[None]:
+    async with kvd.aio.Client(os.environ["ENDPOINTS"]) as client, client.view("/config/") as view:
+        app.state.client, app.state.settings = client, view
+        scheduler = asyncio.create_task(schedule(client))
+        yield
+        scheduler.cancel()  # a leader resigns, so that its successor need not wait for the TTL
+        await asyncio.wait([scheduler])
+
+
+app = FastAPI()
+app.router.lifespan_context = lifespan  # since FastAPI 0.93: FastAPI(lifespan=lifespan)
+
+
+@app.get("/")
+async def greet() -> Response:
+    greeting = app.state.settings.get("/config/greeting")  # from memory
+    return Response(greeting.value if greeting else "hello", media_type="text/plain",
+                    headers={"X-Worker": str(os.getpid())})
+
+
+@app.put("/")
+async def write(request: Request) -> Response:
+    response = Response("nothing was written", 409)
+    with contextlib.suppress(kvd.LockBusy, kvd.LockLost):
+        async with app.state.client.lock("jobs", wait=10, ttl=10) as lock:
+            value = await request.body()  # the work, which may take long
+            await lock.put("/result", value)  # fenced
+            response = Response("written")
+    return response

@@ -1,0 +1,325 @@
+#!/usr/bin/python3
+"""Takes the gunicorn, FastAPI and Spring Boot examples through kills of the cluster's leader.
+
+Part of make interop. It installs Debian packages and runs Maven; a dependency that cannot be
+fetched fails the tests that need it.
+"""
+
+import http.client
+import itertools
+import os
+import re
+import shutil
+import signal
+import subprocess
+import unittest
+from typing import Callable, TypeVar
+
+import support  # noqa: F401
+import kvctl
+import ports
+import report
+from cluster import ROOT, WRAPPER, Cluster, Member, environment, eventually
+from support.process import Running
+import kvd
+
+SECONDS = 120
+BUILD_SECONDS = 900
+TTL_SECONDS = 10  # of the examples' locks
+EXAMPLES = os.path.join(ROOT, "examples")
+
+T = TypeVar("T")
+
+
+def wait(what: str, condition: Callable[[], T]) -> T:
+    return eventually(what, condition, SECONDS, 0.1)
+
+
+def parent_of(pid: int) -> int | None:
+    """None if the process has exited."""
+    try:
+        with open("/proc/%d/stat" % pid, "rb") as file:
+            state, parent = file.read().rsplit(b")", 1)[1].split()[:2]
+    except (FileNotFoundError, ProcessLookupError):
+        return None
+    return None if state == b"Z" else int(parent)
+
+
+def kill_with_workers(running: Running) -> None:
+    if running.process.poll() is None:
+        running.signal(signal.SIGSTOP)  # or else it replaces its workers
+        for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+            if parent_of(pid) == running.process.pid:
+                os.kill(pid, signal.SIGKILL)
+    running.stop()
+
+
+def build_spring_boot(name: str, *options: str) -> str:
+    """Builds a copy of the sources, and returns the path of the jar."""
+    folder = os.path.join(ROOT, "build", "examples", name)
+    shutil.rmtree(folder, ignore_errors=True)
+    shutil.copytree(os.path.join(EXAMPLES, "spring-boot"), folder,
+                    ignore=shutil.ignore_patterns("target"))
+    subprocess.run(["mvn", "-q", "-B", "package", *options], cwd=folder, check=True,
+                   timeout=BUILD_SECONDS)
+    return os.path.join(folder, "target", "app.jar")
+
+
+class Case(unittest.TestCase):
+    def setUp(self) -> None:
+        self.cluster = Cluster("frameworks-" + self.id().split(".", 1)[1])
+        self.addCleanup(self.cluster.close)
+        self.members = self.cluster.start_and_wait().members
+        # A client starts with the first endpoint, so the first kill also breaks its connection.
+        ordered = [self.cluster.leader(), *self.cluster.followers()]
+        self.endpoints = ",".join(member.client_url for member in ordered)
+        self.client = kvd.Client(self.endpoints, timeout=SECONDS)
+        self.addCleanup(self.client.close)
+
+    def start(self, *command: str, **variables: str) -> Running:
+        """Starts a program. Its output is saved beside the members' logs."""
+        running = Running([*WRAPPER, *command], stderr=subprocess.STDOUT,
+                          env=dict(environment(), ENDPOINTS=self.endpoints, **variables))
+
+        def stop() -> None:
+            kill_with_workers(running)
+            with open(os.path.join(self.cluster.folder, "applications.log"), "ab") as log:
+                log.write(running.out)
+
+        self.addCleanup(stop)
+        return running
+
+    def start_java(self, jar: str, port: int) -> Running:
+        return self.start("java", "-XX:TieredStopAtLevel=1", "-jar", jar, "--server.port=%d" % port,
+                          CONFIG_DIR=os.path.join(self.cluster.folder, "conf"))
+
+    def kill_leader(self) -> Member:
+        killed = self.cluster.leader()
+        killed.kill()
+        self.cluster.wait_writable(self.cluster.running()[0])
+        return killed
+
+    def restart(self, *members: Member) -> None:
+        self.cluster.start(*members)
+        self.cluster.wait_ready()
+
+
+class WebApplication(Case):
+    """All examples serve a greeting on GET /, and make a fenced write on PUT /."""
+
+    port: int
+    workers: int
+
+    def publish(self, greeting: str) -> None:
+        raise NotImplementedError
+
+    def connect(self) -> http.client.HTTPConnection:
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=SECONDS)
+        self.addCleanup(connection.close)
+        return connection
+
+    def await_greeting(self, greeting: str) -> set[int]:
+        """Waits until every worker has served it, and returns their process IDs."""
+        served: set[int] = set()
+
+        def all_served() -> bool:
+            connections = [self.connect() for _ in range(2 * self.workers)]
+            for connection in connections:  # at once, or one worker may accept them all
+                connection.request("GET", "/", headers={"Connection": "close"})
+            for connection in connections:
+                with connection.getresponse() as response:
+                    if response.read().decode() == greeting:
+                        served.add(int(response.headers["X-Worker"]))
+            return len(served) >= self.workers
+
+        wait("all workers serve " + greeting, all_served)
+        return served
+
+    def change_greeting(self, greeting: str) -> set[int]:
+        self.publish(greeting)
+        return self.await_greeting(greeting)
+
+    def begin_write(self, value: bytes) -> tuple[int, Callable[[], int]]:
+        """Withholds the request's body, so that the application waits with the lock. Returns the
+        fencing token, and a function that sends the body and returns the HTTP status."""
+        wait("the lock is free", lambda: not self.client.get_prefix("jobs/"))
+        connection = self.connect()
+        connection.request("PUT", "/", headers={"Content-Length": str(len(value))})
+        holder, = wait("the application has the lock", lambda: self.client.get_prefix("jobs/"))
+
+        def finish() -> int:
+            connection.send(value)
+            return connection.getresponse().status
+
+        return holder.create_revision, finish
+
+    def outlast_ttl(self) -> None:
+        """Returns when a lease that is not renewed from now on has expired."""
+        lease = kvctl.must(self.members, "lease", "grant", str(TTL_SECONDS + 1)).split()[1]
+        kvctl.must(self.members, "put", "/timer", "running", "--lease", lease)
+        wait("the lease expires", lambda: self.client.get("/timer") is None)
+
+    def check_configuration_and_fencing(self) -> None:
+        workers = self.change_greeting("before")
+        self.assertEqual(self.begin_write(b"before")[1](), 200)
+
+        _, finish = self.begin_write(b"held")
+        killed = self.kill_leader()
+        self.assertEqual(self.change_greeting("after"), workers)
+        self.outlast_ttl()
+        self.assertEqual(finish(), 200, "the lock did not survive the kill")
+        self.assertEqual(self.client.get("/result").value, b"held")
+        self.restart(killed)
+
+        token, finish = self.begin_write(b"stale")
+        self.kill_leader()
+        self.assertEqual(self.change_greeting("again"), workers)
+        kvctl.must(self.members, "lock", "release", "jobs", "--token", str(token), "--reason",
+                   "test", "--yes")
+        with self.client.lock("jobs", wait=SECONDS) as successor:
+            successor.put("/result", "successor")
+            self.assertEqual(finish(), 409)
+        self.assertEqual(self.client.get("/result").value, b"successor")
+        self.assertEqual(self.begin_write(b"after")[1](), 200)
+        self.assertEqual(self.client.get("/result").value, b"after")
+
+
+class PythonApplication(WebApplication):
+    workers = 3
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        subprocess.run([os.path.join(ROOT, "deploy/deps"), "frameworks"], check=True)
+
+    def start_python(self, *arguments: str) -> Running:
+        path = os.path.join(EXAMPLES, "python") + ":" + os.path.join(ROOT, "cli", "python")
+        return self.start("/usr/bin/python3", "-m", *arguments, PYTHONPATH=path)
+
+    def publish(self, greeting: str) -> None:
+        self.client.put("/config/greeting", greeting)
+
+    def check_job(self) -> None:
+        """One worker runs the job until it exits or is paused, and then exactly one other."""
+        runs = self.client.watch("/last-run")
+        history: list[int] = []
+
+        def await_runs() -> int:
+            """Waits for three more runs, and returns the process that made the last one."""
+            now = self.client.put("/now", "")
+            for _ in range(3):
+                while (run := runs.next(SECONDS).kv).mod_revision < now:
+                    history.append(int(run.value))
+                history.append(int(run.value))
+            return history[-1]
+
+        wait("all workers campaign",
+             lambda: len(self.client.get_prefix("scheduler/")) == self.workers)
+        first = await_runs()
+        self.kill_leader()
+        self.outlast_ttl()
+        self.assertEqual(await_runs(), first)
+
+        os.kill(first, signal.SIGSTOP)
+        wait("another worker leads", lambda: int(self.client.leader("scheduler").value) != first)
+        os.kill(first, signal.SIGCONT)
+        second = await_runs()
+        wait("the paused worker campaigns again",
+             lambda: b"%d" % first in [kv.value for kv in self.client.get_prefix("scheduler/")])
+
+        os.kill(second, signal.SIGTERM)
+        wait("the leader exits", lambda: parent_of(second) is None)
+        self.assertNotEqual(int(self.client.leader("scheduler").value), second, "it did not resign")
+        third = await_runs()
+        self.assertEqual([pid for pid, _ in itertools.groupby(history)], [first, second, third])
+
+
+class Gunicorn(PythonApplication):
+    def setUp(self) -> None:
+        super().setUp()
+        self.port = ports.take()
+        self.server = self.start_python("gunicorn", "-c", "python:gunicorn_app", "--bind",
+                                        "127.0.0.1:%d" % self.port)
+
+    def test_configuration_and_fencing(self) -> None:
+        self.check_configuration_and_fencing()
+
+    def test_one_worker_runs_the_job(self) -> None:
+        self.check_job()
+
+    def test_a_worker_that_is_forked_during_an_outage_waits_for_the_cluster(self) -> None:
+        before = self.change_greeting("before")
+        for member in self.members:
+            member.kill()
+        os.kill(min(before), signal.SIGKILL)
+        with self.assertRaises(subprocess.TimeoutExpired):
+            self.server.process.wait(20)  # longer than the timeout of the example's client
+        self.workers -= 1
+        self.await_greeting("before")
+        self.restart(*self.members)
+        self.workers += 1
+        self.assertEqual(before - self.change_greeting("after"), {min(before)})
+
+
+class FastAPI(PythonApplication):
+    def setUp(self) -> None:
+        super().setUp()
+        self.port = ports.take()
+        self.start_python("uvicorn", "fastapi_app:app", "--workers", str(self.workers), "--port",
+                          str(self.port), "--no-access-log")
+
+    def test_configuration_and_fencing(self) -> None:
+        self.check_configuration_and_fencing()
+
+    def test_one_worker_runs_the_job(self) -> None:
+        self.check_job()
+
+
+class SpringBoot(WebApplication):
+    workers = 1
+
+    def publish(self, greeting: str) -> None:
+        source = os.path.join(self.cluster.folder, "source")
+        os.makedirs(source, exist_ok=True)
+        with open(os.path.join(source, "greeting"), "w", encoding="ascii") as file:
+            print(greeting, file=file)
+        kvctl.must(self.members, "import", source, "--prefix", "/app", "--release")
+
+    def test_configuration_and_fencing(self) -> None:
+        self.port = ports.take()
+        self.start_java(build_spring_boot("spring-boot"), self.port)
+        self.await_greeting("hello")
+        self.publish("first")
+        self.start(os.path.join(EXAMPLES, "spring-boot", "reload.sh"),
+                   os.path.join(self.cluster.folder, "conf"), str(self.port),
+                   KVCTL_ENDPOINTS=self.endpoints,
+                   PATH=os.path.dirname(kvctl.KVCTL) + ":" + os.environ["PATH"])
+        self.await_greeting("first")
+        self.check_configuration_and_fencing()
+
+
+class ShedLock(Case):
+    def test_one_instance_at_a_time_runs_the_job(self) -> None:
+        jar = build_spring_boot("shedlock", "-Pshedlock")
+        instances = [self.start_java(jar, ports.take()) for _ in range(2)]
+        for instance in instances:
+            instance.wait_line("Started Application", SECONDS)
+
+        def runs(*chosen: Running) -> list[tuple[int, int]]:
+            return sorted((int(start), int(end)) for instance in chosen for start, end in
+                          re.findall(rb"job ran from (\d+) to (\d+)\n", instance.out))
+
+        def await_runs() -> None:
+            count = len(runs(*instances))
+            wait("the job runs", lambda: len(runs(*instances)) >= count + 4)
+
+        await_runs()
+        self.kill_leader()
+        await_runs()
+        max(instances, key=lambda instance: runs(instance)[-1:]).stop()
+        await_runs()
+        for (_, end), (start, _) in itertools.pairwise(runs(*instances)):
+            self.assertLessEqual(end, start, "two runs overlapped")
+
+
+if __name__ == "__main__":
+    report.main()
