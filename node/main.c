@@ -41,6 +41,7 @@
 #include "node/os/env_uv.h"
 #include "node/os/hardening.h"
 #include "node/os/heap_trim.h"
+#include "node/os/memory_limit.h"
 #include "node/os/notify.h"
 #include "node/os/resident.h"
 #include "node/peer/roster.h"
@@ -318,7 +319,7 @@ static void raise_file_limit(void)
  * takes about an eighth of what it is allotted here. */
 static void fit_to_memory(struct config *config)
 {
-    uint64_t limit = cgroup_memory_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
+    uint64_t limit = memory_limit_prepare();
     uint64_t n_calls = limit / (32 * KIB);
 
     /* A watch event holds a value and its predecessor. */
