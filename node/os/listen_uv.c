@@ -29,6 +29,7 @@
 #include "node/os/unix_socket.h"
 
 #define REST_MS        200   /* without descriptors, until the next attempt */
+#define CLOSING_MS     2     /* the same, while I/O threads are closing sockets */
 #define REST_LOG_MS    60000 /* the trouble is logged at most so often */
 #define LISTEN_WAITING 4096  /* connections that wait in the kernel */
 #define ADDRESSES_MAX  8     /* of one host */
@@ -75,12 +76,17 @@ static void listener_watch(struct listener *listener)
 
 /* ---- accepting ---- */
 
+static void listener_wait(struct listener *listener, uint64_t until_ms)
+{
+    listener->rest_until_ms = until_ms;
+    listener_watch(listener);
+}
+
 static void listener_rest(struct listener *listener, const char *why)
 {
     uint64_t now_ms = now_of();
 
-    listener->rest_until_ms = now_ms + REST_MS;
-    listener_watch(listener);
+    listener_wait(listener, now_ms + REST_MS);
     if (listener->rest_logged_ms == 0 ||
         now_ms - listener->rest_logged_ms >= REST_LOG_MS) {
         listener->rest_logged_ms = now_ms;
@@ -102,7 +108,11 @@ static bool accept_one(struct listener *listener, int from)
 
     if (listener->net->n_streams >= listener->net->net.n_streams_max &&
         !stream_uv_make_room(listener->net)) {
-        listener_rest(listener, strerror(EMFILE));
+        if (listener->net->n_in_use < listener->net->net.n_streams_max) {
+            listener_wait(listener, now_of() + CLOSING_MS);
+        } else {
+            listener_rest(listener, strerror(EMFILE));
+        }
         return false;
     }
     fd = accept4(from, (struct sockaddr *)&peer, &peer_len, SOCK_NONBLOCK | SOCK_CLOEXEC);

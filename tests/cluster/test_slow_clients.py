@@ -3,6 +3,7 @@
 off a slow reader nor keep new clients out."""
 
 import base64
+import contextlib
 import json
 import socket
 import tempfile
@@ -63,7 +64,8 @@ class ClosedConnections(unittest.TestCase):
         member.wrapper = WRAPPER + ["prlimit", "--nofile=400"]
         cluster.start_and_wait()
         for _ in range(280):
-            self.connect(member, 1)
+            with contextlib.suppress(ConnectionResetError):  # beyond the limit
+                self.connect(member, 1)
         eventually("the limit is reached", lambda: "connections-exhausted" in member.log_text())
 
         member.pause()
