@@ -324,8 +324,12 @@ static int use_lists(struct load *load, struct err *err)
 {
     const struct tls_context_file *file = &load->files[TLS_FILE_CRL];
     struct tls_end first = TLS_NO_END;
-    int rc = tls_crl_prepare(load->out->crls, load->out->cas,
-                             sk_X509_value(load->chain, 0), err);
+    X509 *own = sk_X509_value(load->chain, 0);
+    /* A CA that partitions its CRL may keep servers and clients apart. */
+    bool may_be_apart = load->side != NET_TLS_PEER &&
+                        X509_get_ext_by_NID(own, NID_crl_distribution_points, -1) >= 0;
+    int rc =
+        tls_crl_prepare(load->out->crls, load->out->cas, may_be_apart ? NULL : own, err);
 
     if (rc != 0) {
         return err_prefix(err, rc, "--%s=%s", file->option, file->path);

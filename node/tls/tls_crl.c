@@ -333,23 +333,37 @@ static bool are_of_one_list(const struct edition *a, const struct edition *b)
             have_same_extension(a->crl, b->crl, NID_authority_key_identifier));
 }
 
-/* The number decides before the date, because a CA's clock can step back. If the order
- * is unknown, both editions apply. */
+static int compare_dates(const struct edition *a, const struct edition *b)
+{
+    return ASN1_TIME_compare(X509_CRL_get0_lastUpdate(a->crl),
+                             X509_CRL_get0_lastUpdate(b->crl));
+}
+
+/* A CA's clock can step back, and its counter can be reset. Unless number and date agree
+ * on the order, both editions apply. */
 static bool supersedes(const struct edition *a, const struct edition *b)
 {
-    int order = 0;
+    int by_number, by_date;
 
     if ((a->number == NULL) != (b->number == NULL) || !are_of_one_list(a, b)) {
         return false;
     }
-    if (a->number != NULL) {
-        order = ASN1_INTEGER_cmp(a->number, b->number);
+    by_number = a->number != NULL ? ASN1_INTEGER_cmp(a->number, b->number) : 0;
+    by_date = compare_dates(a, b);
+    return by_number >= 0 && by_date >= 0 && (by_number > 0 || by_date > 0);
+}
+
+/* Whether a trusted CA of the same name has issued a later CRL, as after a new key. */
+static bool is_left_over(const struct edition *old, const struct edition *all, int n)
+{
+    for (int i = 0; i < n; i++) {
+        if (all[i].signer != NULL && X509_CRL_cmp(all[i].crl, old->crl) == 0 &&
+            have_same_extension(all[i].crl, old->crl, NID_issuing_distribution_point) &&
+            compare_dates(&all[i], old) > 0) {
+            return true;
+        }
     }
-    if (order == 0) {
-        order = ASN1_TIME_compare(X509_CRL_get0_lastUpdate(a->crl),
-                                  X509_CRL_get0_lastUpdate(b->crl));
-    }
-    return order > 0;
+    return false;
 }
 
 static void remove_superseded(STACK_OF(X509_CRL) * crls, struct edition *editions)
@@ -412,16 +426,20 @@ int tls_crl_prepare(STACK_OF(X509_CRL) * crls, STACK_OF(X509) * cas, X509 *own,
             .signer = find_signer(crl, cas),
             .number = X509_CRL_get_ext_d2i(crl, NID_crl_number, NULL, NULL),
         };
-        if (why == NULL && editions[i].signer == NULL) {
-            why = check_unverified(crl, cas);
-        }
         if (why != NULL) {
             rc = reject(crl, why, err);
         }
     }
+    for (int i = 0; rc == 0 && i < n; i++) {
+        if (editions[i].signer == NULL && !is_left_over(&editions[i], editions, n)) {
+            const char *why = check_unverified(editions[i].crl, cas);
+
+            rc = why != NULL ? reject(editions[i].crl, why, err) : 0;
+        }
+    }
     if (rc == 0) {
         remove_superseded(crls, editions);
-        rc = check_own(crls, cas, own, err);
+        rc = own != NULL ? check_own(crls, cas, own, err) : 0;
     }
     for (int i = 0; i < n; i++) {
         ASN1_INTEGER_free(editions[i].number);

@@ -8,8 +8,8 @@
 #include "base/err.h"
 
 /* Removes the editions that a later one supersedes. Fails if kvd cannot apply a CRL, or
- * if those of the CA that issued own, this member's certificate, do not cover it. err
- * names the CRL's issuer, but not the file. */
+ * if those of the CA that issued own, this member's certificate, do not cover it. own
+ * may be NULL. err names the CRL's issuer, but not the file. */
 int tls_crl_prepare(STACK_OF(X509_CRL) * crls, STACK_OF(X509) * cas, X509 *own,
                     struct err *err);
 

@@ -194,7 +194,7 @@ Test(tls_crl_kinds, unsupported_kinds_reject_the_file_alone_or_beside_a_complete
     expect_revoked(true, false);
 }
 
-Test(tls_crl_kinds, the_number_decides_before_the_date_in_any_order)
+Test(tls_crl_kinds, an_edition_is_superseded_only_if_number_and_date_agree)
 {
     static const long dates_s[] = {-3 * CERT_DAY, -600, 600};
 
@@ -205,9 +205,9 @@ Test(tls_crl_kinds, the_number_decides_before_the_date_in_any_order)
             .revoked = second.cert, .number = 256, .date_s = dates_s[i % 3]};
 
         PUBLISH(older, newer);
-        expect_revoked(false, true);
+        expect_revoked(older.date_s > newer.date_s, true);
         PUBLISH(newer, older);
-        expect_revoked(false, true);
+        expect_revoked(older.date_s > newer.date_s, true);
     }
     PUBLISH({.revoked = second.cert, .date_s = 600}, {.revoked = first.cert});
     expect_revoked(false, true);
@@ -252,6 +252,21 @@ Test(tls_crl_kinds, partitions_must_cover_the_member_and_admit_only_what_they_co
     save_key(rig.paths[1], &own);
     cr_assert_eq(status_of(&first, NULL), X509_V_OK);
     cr_assert_eq(status_of(&second, NULL), X509_V_ERR_DIFFERENT_CRL_SCOPE);
+    issued_free(&own);
+}
+
+Test(tls_crl_kinds, clients_may_have_another_partition_than_the_member)
+{
+    struct issued own = issue(&(struct wish){.name = "m1", .by = &rig.ca});
+    struct tls_context context;
+
+    amend(&own, NID_crl_distribution_points, "URI:a");
+    save_cert(rig.paths[0], &own);
+    save_key(rig.paths[1], &own);
+    PUBLISH({.extension = SCOPE, .value = PARTITION_B});
+    context = load(NET_TLS_CLIENT);
+    tls_context_close(&context);
+    cr_assert_lt(tls_context_load(&context, &rig.config, NET_TLS_PEER, &err), 0);
     issued_free(&own);
 }
 
@@ -304,6 +319,9 @@ Test(tls_crl_kinds, a_crl_counts_only_for_the_key_that_signed_it)
     struct issued namesake = issue(&(struct wish){.name = "authority"});
     struct issued stranger = issue(&(struct wish){.name = "stranger"});
 
+    PUBLISH({.by = &namesake, .revoked = second.cert, .date_s = -600},
+            {.revoked = first.cert});
+    expect_revoked(true, false);
     PUBLISH({.revoked = first.cert, .number = 1},
             {.by = &namesake, .revoked = second.cert, .number = 2});
     expect_rejected("not signed by the trusted CA");
