@@ -256,12 +256,15 @@ static bool needs_measuring(const struct range_scan *scan)
             scan->n * scan->base.kv->value_max > reply_room(&scan->reply));
 }
 
+static size_t outside_bytes(const struct range_scan *scan)
+{
+    return scan->n * sizeof(struct match) + scan->held +
+           scan->listing.n * sizeof(struct record_id);
+}
+
 static bool is_too_large(const struct range_scan *scan)
 {
-    size_t bytes = scan->n * sizeof(struct match) + scan->held +
-                   scan->listing.n * sizeof(struct record_id);
-
-    return bytes >
+    return outside_bytes(scan) >
            (scan->reply.is_recorded ? LIMIT_RESPONSE_BYTES : reply_room(&scan->reply));
 }
 
@@ -496,6 +499,7 @@ static bool run_short_page(struct range_scan *scan)
     cold_begin(scan->base.kv);
     ends = run_page(scan, &page);
     scan->base.awaits = cold_end(scan->base.kv);
+    scan->base.outside_bytes = outside_bytes(scan);
     return ends;
 }
 
@@ -615,6 +619,17 @@ const struct kv_listing *kv_listing_of(const Etcdserverpb__RangeResponse *respon
     return ((const struct response *)response)->listing;
 }
 
+static bool await_page(const struct range_scan *scan, struct scan_reader *reader)
+{
+    bool continues;
+
+    CHECK(reader != NULL); /* an endless page is never used up */
+    reader->range_bytes = outside_bytes(scan);
+    continues = scan_reader_yield(reader);
+    reader->range_bytes = 0;
+    return continues;
+}
+
 Etcdserverpb__RangeResponse *range_run(struct kv *kv,
                                        const Etcdserverpb__RangeRequest *req,
                                        int64_t view, struct reply *reply,
@@ -629,7 +644,7 @@ Etcdserverpb__RangeResponse *range_run(struct kv *kv,
     }
     scan = scan_begin(kv, req, view, *reply, reader != NULL);
     while (!run_page(&scan, reader != NULL ? &reader->page : &endless) &&
-           scan_reader_yield(reader)) {
+           await_page(&scan, reader)) {
     }
     scan_end(&scan, &res);
     *reply = scan.reply;

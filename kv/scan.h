@@ -12,7 +12,7 @@ struct kv_scan {
     uint64_t awaits; /* pages that are being read: cold_end */
     int (*step)(struct kv_scan *scan, enum api_status *status, ProtobufCMessage **out);
     void (*close)(struct kv_scan *scan);
-    size_t stack_bytes; /* memory that it needs outside its arena */
+    size_t outside_bytes; /* memory that it needs outside its arena */
 };
 
 /* What one step of a read may still do. */
@@ -40,6 +40,7 @@ static inline void scan_page_take(struct scan_page *page, size_t bytes)
 struct scan_reader {
     struct scan_page page;
     struct coroutine *stack; /* NULL: it is abandoned when its first page is used up */
+    size_t range_bytes;      /* that the paused range holds outside the arena */
     bool abandoned;          /* all parts return at once, and their results are void */
 };
 

@@ -415,7 +415,7 @@ static int txn_step(struct kv_scan *base, enum api_status *status, ProtobufCMess
         kv_pin(kv, &scan->pin);
     }
     if (scan->reader.stack == NULL) {
-        scan->reader.stack = coroutine_open(base->stack_bytes);
+        scan->reader.stack = coroutine_open(STACK_BYTES);
     }
     if (scan->reader.stack == NULL) {
         *status = API_TOO_MANY_REQUESTS;
@@ -426,6 +426,7 @@ static int txn_step(struct kv_scan *base, enum api_status *status, ProtobufCMess
                           ? !coroutine_resume(scan->reader.stack)
                           : !coroutine_run(scan->reader.stack, read_all, scan);
     base->awaits = cold_end(kv);
+    base->outside_bytes = STACK_BYTES + scan->reader.range_bytes;
     if (scan->is_paused) {
         return 0;
     }
@@ -460,7 +461,7 @@ enum api_status kv_txn_read(struct kv *kv, const Etcdserverpb__TxnRequest *req,
     }
     *scan = (struct txn_scan){
         .base = {.kv = kv,
-                 .stack_bytes = STACK_BYTES,
+                 .outside_bytes = STACK_BYTES,
                  .step = txn_step,
                  .close = txn_close},
         .req = req,

@@ -9,13 +9,15 @@
 #include "node/rpc/calls.h"
 #include "node/rpc/large_reply.h"
 
+#define OTHER_BYTES (128 * MIB) /* of the memory limit: code, SQLite, recent writes */
+
 static size_t built_bytes(const struct call *call)
 {
     size_t bytes = arena_used_since(&call->arena, call->unbuilt) + call->charge.ahead;
     bool in_parts = call->large != NULL || call->charge.ahead > 0 || bytes >= LARGE_REPLY;
 
     return bytes + (in_parts ? LARGE_REPLY_SENDER : 0) +
-           (call->scan != NULL ? call->scan->stack_bytes : 0);
+           (call->scan != NULL ? call->scan->outside_bytes : 0);
 }
 
 static size_t rest_of(size_t max, size_t used)
@@ -57,9 +59,31 @@ static bool may_be_oversized(struct call *call)
     const struct calls *calls = &call->node->calls;
 
     return call_account(call)->oversized == 0 &&
-           calls->memory.unsent.excess <= reply_memory_events_max(call) &&
            calls->accounts.n_oversized < LIMIT_OVERSIZED &&
            flow_user_unsent(call->flow) <= calls->memory.unsent.max;
+}
+
+/* What all oversized replies and large watch responses may hold. Under a tight memory
+ * limit, of which one response may take a quarter, there is no room for two. */
+static size_t beyond_pool_max(const struct call *call)
+{
+    const struct config *config = call->node->config;
+    size_t one = reply_memory_events_max(call);
+    uint64_t limit = 4 * u64_min(config->response_memory_bytes, 16 * GIB);
+    size_t left = rest_of(limit, config->read_cache_bytes +
+                                     call->node->calls.memory.unsent.max + OTHER_BYTES);
+
+    return limit == 0 ? LIMIT_OVERSIZED * one
+                      : u64_min(u64_max(left, one), LIMIT_OVERSIZED * one);
+}
+
+static bool fits_beyond_pool(const struct call *call, size_t bytes)
+{
+    const struct calls *calls = &call->node->calls;
+    size_t others =
+        calls->memory.unsent.excess + calls->accounts.oversized - call->charge.oversized;
+
+    return u64_min(bytes, calls->response_max) <= rest_of(beyond_pool_max(call), others);
 }
 
 static bool try_charge(struct call *call, size_t bytes)
@@ -68,7 +92,8 @@ static bool try_charge(struct call *call, size_t bytes)
 
     if (!is_oversized && (bytes <= call->charge.pooled || fits(call, bytes))) {
         set_charge(call, u64_max(bytes, call->charge.pooled), 0, false);
-    } else if (is_oversized || may_be_oversized(call)) {
+    } else if ((is_oversized || may_be_oversized(call)) &&
+               fits_beyond_pool(call, bytes)) {
         set_charge(call, 0, u64_max(bytes, 1), false);
     } else {
         return false;
@@ -130,13 +155,22 @@ static size_t user_headroom(const struct call *call, size_t largest)
                    flow_user_unsent(call->flow) + account->oversized);
 }
 
+static size_t member_headroom(const struct call *call)
+{
+    const struct calls *calls = &call->node->calls;
+
+    return rest_of(calls->memory.unsent.max + beyond_pool_max(call),
+                   calls->memory.unsent.held + calls->accounts.oversized);
+}
+
 size_t reply_memory_for_write(struct call *call)
 {
     const struct calls *calls = &call->node->calls;
     size_t for_all =
         rest_of(calls->memory.unsent.max + LIMIT_OVERSIZED * calls->response_max,
                 calls->accounts.oversized);
-    size_t room = u64_min(user_headroom(call, calls->response_max), for_all);
+    size_t room = u64_min(user_headroom(call, calls->response_max),
+                          u64_min(for_all, member_headroom(call)));
 
     return u64_min(u64_max(room, LIMIT_CLIENT_SMALL), calls->response_max);
 }
@@ -159,11 +193,8 @@ size_t reply_memory_events_max(const struct call *call)
 
 size_t reply_memory_for_events(const struct call *call)
 {
-    const struct calls *calls = &call->node->calls;
     size_t max = reply_memory_events_max(call);
-    size_t for_all = rest_of(calls->memory.unsent.max + LIMIT_OVERSIZED * max,
-                             calls->memory.unsent.held + calls->accounts.oversized);
-    size_t room = u64_min(user_headroom(call, max), for_all);
+    size_t room = u64_min(user_headroom(call, max), member_headroom(call));
 
     return u64_min(u64_max(room, LIMIT_WATCH_RING), max);
 }

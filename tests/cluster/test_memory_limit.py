@@ -20,6 +20,7 @@ from cluster import WRAPPER, Cluster, Member, eventually, is_kvd
 from transports import (DELETE, GRPC, HOST, PUT, RANGE, TXN, WATCH, Http1, Http2, Transport,
                         frames)
 
+AUTH = "etcdserverpb.Auth/"
 MIB = 1 << 20
 PATIENCE_SECONDS = 300
 KEYS = 120
@@ -145,6 +146,36 @@ class MemoryLimit(unittest.TestCase):
 
     def test_large_reads_watches_and_deletes_fit_with_threads(self) -> None:
         self.read_watch_and_delete(THREADS)
+
+    def log_in(self, *users: str) -> list[str]:
+        """Enables authentication, and returns a token for each user."""
+        self.api.call(AUTH + "RoleAdd", name="root")
+        for user in users:
+            self.api.call(AUTH + "UserAdd", name=user, password="secret")
+            self.api.call(AUTH + "UserGrantRole", user=user, role="root")
+        self.api.call(AUTH + "AuthEnable")
+        return [self.api.call(AUTH + "Authenticate", name=user, password="secret").token
+                for user in users]
+
+    def test_watches_and_oversized_reads_of_several_users_share_one_budget(self) -> None:
+        self.start({"--bcrypt-cost": "4"}, "prlimit", "--as=%d" % (512 * MIB))
+        for number in range(KEYS):
+            self.api.call(PUT, key=b"k/%03d" % number, value=value_of(number))
+        self.api.call(RANGE, **ALL)  # fills the read cache
+        root, anna, bert = self.log_in("root", "anna", "bert")
+        revision = self.api.call(DELETE, metadata=(("token", root),), **ALL).header.revision
+        body = GRPC.encode(WATCH, create_request=dict(ALL, prev_kv=True, start_revision=revision))
+        self.send(b"".join(GRPC.requests(WATCH, body, root)))
+        eventually("a response waits", lambda: self.member.metric(
+            "kvd_client_memory_unsent_bytes") > 100 * MIB, PATIENCE_SECONDS)
+
+        by_value = dict(ALL, sort_target="VALUE", revision=revision - 1)
+        read = self.connect().begin(RANGE, metadata=(("token", anna),), **by_value)
+        txn = self.connect().begin(TXN, metadata=(("token", bert),),
+                                   success=[{"request_range": by_value}])
+
+        self.assert_all_values(read.wait(PATIENCE_SECONDS).kvs)
+        self.assert_all_values(txn.wait(PATIENCE_SECONDS).responses[0].response_range.kvs)
 
     def test_a_call_that_gets_no_stack_fails_alone(self) -> None:
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
