@@ -6,20 +6,26 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 	"log"
+	"log/slog"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc"
 
 	"kvd.invalid/kvd.git/cli/go/kvd"
@@ -31,6 +37,7 @@ type command struct {
 	Op, Key, Value, Lock, Owner, Session string
 	Shared                               bool
 	Count                                int
+	Revision, Period                     int64
 	Slots                                *int
 	Wait                                 *float64
 	TTL, Timeout                         float64
@@ -48,6 +55,14 @@ var (
 	leaders  = map[string]*kvd.Leadership{}
 	observed func() (kvd.Leader, error, bool)
 	many     []*kvd.Lock
+
+	etcd         *clientv3.Client
+	watch        iter.Seq2[*clientv3.Event, error]
+	view         *kvd.View
+	registration *kvd.Registration
+	steps        = make(chan string, 100)
+	finish       = make(chan error, 1)
+	logs         logBuffer
 )
 
 func seconds(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }
@@ -179,7 +194,175 @@ func runSessions(ctx context.Context, client *kvd.Client, c command) (any, error
 	case "contend":
 		return contend(ctx, client, c)
 	}
+	return runWatches(ctx, client, c)
+}
+
+func runWatches(ctx context.Context, client *kvd.Client, c command) (any, error) {
+	switch c.Op {
+	case "watch":
+		opts := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithPrevKV(),
+			clientv3.WithRev(c.Revision), clientv3.WithLimit(int64(c.Count))}
+		watch = client.Watch(context.Background(), c.Key, opts...)
+		return nil, nil
+	case "events": // revision, key, value and previous value
+		var events [][]any
+		for event, err := range watch {
+			if err != nil {
+				return nil, err
+			}
+			previous := cmp.Or(event.PrevKv, &mvccpb.KeyValue{})
+			events = append(events, []any{event.Kv.ModRevision, string(event.Kv.Key), string(event.Kv.Value),
+				string(previous.Value)})
+			if len(events) == c.Count {
+				break
+			}
+		}
+		return events, nil
+	case "view":
+		var err error
+		view, err = client.View(ctx, c.Key)
+		return nil, err
+	case "await-view": // returns the states that it has seen, until the key has the value
+		var states []map[string]string
+		for snapshot, err := range view.Changes(ctx) {
+			if err != nil {
+				return nil, err
+			}
+			state := map[string]string{}
+			for key, value := range snapshot {
+				state[key] = string(value)
+			}
+			if states = append(states, state); state[c.Key] == c.Value {
+				break
+			}
+		}
+		return states, nil
+	case "view-state":
+		value, _ := view.Get(c.Key)
+		return []any{view.Connected(), len(view.Snapshot()), string(value)}, nil
+	case "close-view":
+		return nil, view.Close()
+	}
+	return runRecipes(ctx, client, c)
+}
+
+func runRecipes(ctx context.Context, client *kvd.Client, c command) (_ any, err error) {
+	switch c.Op {
+	case "register":
+		registration, err = client.Register(ctx, c.Key, c.Value, kvd.TTL(seconds(c.TTL)))
+		return nil, err
+	case "update":
+		return nil, registration.Update(ctx, c.Value)
+	case "registered":
+		return registration.Registered(), nil
+	case "unregister":
+		return nil, registration.Close()
+	case "lead":
+		go func() {
+			steps <- fmt.Sprint("returned ", client.Election(c.Key).Lead(context.Background(), c.Value, lead,
+				kvd.TTL(seconds(c.TTL))))
+		}()
+		return nil, nil
+	case "finish":
+		finish <- errors.New(c.Value)
+		return nil, nil
+	case "step":
+		select {
+		case step := <-steps:
+			return step, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	case "once": // counts the jobs that concurrent calls without a deadline start
+		var started atomic.Int32
+		err = parallel(max(c.Count, 1), func(int) error {
+			called := false
+			ran, err := client.OncePer(context.Background(), c.Key, time.Duration(c.Period)*time.Second,
+				func(ctx context.Context, lock *kvd.Lock) error {
+					called = true
+					started.Add(1)
+					_, err := lock.Put(ctx, c.Value, "ran")
+					return err
+				})
+			if ran != called {
+				return errors.New("the result of OncePer is wrong")
+			}
+			return err
+		})
+		return started.Load(), err
+	case "enqueue": // a waiter in the background, whose step is its token
+		go func() {
+			lock, err := acquire(context.Background(), client, c)
+			if err != nil {
+				steps <- err.Error()
+				return
+			}
+			steps <- fmt.Sprint(lock.Token())
+			must(lock.Unlock())
+		}()
+		return nil, nil
+	case "close-randomly":
+		for i := 0; i < c.Count && err == nil; i++ {
+			err = closeRandomly(ctx, client, c.Key)
+		}
+		return nil, err
+	case "close-client":
+		return nil, client.Close()
+	case "goroutines":
+		return runtime.NumGoroutine(), nil
+	case "logs":
+		logs.Lock()
+		defer logs.Unlock()
+		return logs.text.String(), nil
+	}
 	return runElections(ctx, client.Election(c.Key), c)
+}
+
+// lead takes a while to end after a loss.
+func lead(ctx context.Context, _ *kvd.Leadership) error {
+	steps <- "start"
+	select {
+	case err := <-finish:
+		return err
+	case <-ctx.Done():
+		time.Sleep(300 * time.Millisecond)
+		steps <- "end"
+		return ctx.Err()
+	}
+}
+
+// closeRandomly closes another client while it queues for a held lock and registers a key there.
+func closeRandomly(ctx context.Context, observer *kvd.Client, name string) error {
+	client, ttl := kvd.New(etcd), kvd.TTL(time.Hour)
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	calls.Go(func() { _, _ = client.Lock(ctx, name, ttl) })
+	calls.Go(func() { _ = client.Election(name).Lead(ctx, "", lead, ttl) })
+	calls.Go(func() { _, _ = client.Register(ctx, name+"/registered", "", ttl) })
+	calls.Go(func() {
+		if session, err := client.NewSession(ctx, ttl); err == nil {
+			_, _ = session.Lock(ctx, name)
+		}
+	})
+	time.Sleep(rand.N(time.Millisecond << rand.N(8)))
+	must(client.Close())
+	res, err := observer.Get(ctx, name+"/", clientv3.WithPrefix())
+	if err == nil && res.Count != 1 {
+		return fmt.Errorf("Close has left %v", res.Kvs)
+	}
+	return err
+}
+
+// logBuffer collects the output of slog and of the etcd client.
+type logBuffer struct {
+	sync.Mutex
+	text strings.Builder
+}
+
+func (b *logBuffer) Write(line []byte) (int, error) {
+	b.Lock()
+	defer b.Unlock()
+	return b.text.Write(line)
 }
 
 func runElections(ctx context.Context, election *kvd.Election, c command) (any, error) {
@@ -265,10 +448,14 @@ func contend(ctx context.Context, client *kvd.Client, c command) (map[string]int
 }
 
 func classify(err error) string {
+	if errors.Is(err, kvd.ErrRestored) { // it is also an ErrCompacted
+		return "restored"
+	}
 	for kind, name := range map[error]string{
 		kvd.ErrLockBusy: "busy", kvd.ErrLockLost: "lost", kvd.ErrUnknownOutcome: "unknown",
 		kvd.ErrReplyLost: "applied", context.DeadlineExceeded: "timeout",
 		kvd.ErrDeadlock: "deadlock", kvd.ErrNoLeader: "none",
+		kvd.ErrCompacted: "compacted", kvd.ErrClosed: "closed",
 	} {
 		if errors.Is(err, kind) {
 			return name
@@ -285,8 +472,12 @@ func must(err error) {
 
 func main() {
 	endpoints, user, pki := os.Args[1], os.Args[2], os.Args[3]
+	slog.SetDefault(slog.New(slog.NewTextHandler(&logs, nil)))
+	log.SetOutput(os.Stderr)
+	logger := zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(zap.NewProductionEncoderConfig()),
+		zapcore.AddSync(&logs), zap.WarnLevel))
 	config := clientv3.Config{Endpoints: strings.Split(endpoints, ","), Username: user,
-		Password: user, Logger: zap.NewNop()}
+		Password: user, Logger: logger, MaxCallSendMsgSize: 16 << 20}
 	if os.Getenv("BLOCKING_DIAL") != "" {
 		config.DialOptions = []grpc.DialOption{grpc.WithBlock()}
 	}
@@ -296,7 +487,7 @@ func main() {
 			CertFile: pki + "/root.crt", KeyFile: pki + "/root.key"}.ClientConfig()
 		must(err)
 	}
-	etcd, err := clientv3.New(config)
+	etcd, err = clientv3.New(config)
 	must(err)
 	defer etcd.Close()
 	client := kvd.New(etcd)

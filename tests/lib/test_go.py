@@ -12,6 +12,7 @@ import package_faults
 import report
 from cluster import ROOT
 from go_manual import Manual  # noqa: F401
+from go_recipes import Recipes, Recovery, Watches  # noqa: F401
 from go_sessions import Elections, ManyLocks, Sessions  # noqa: F401
 
 

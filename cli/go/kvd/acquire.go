@@ -141,8 +141,8 @@ type acquireCall struct {
 }
 
 // attempt returns the operation to retry. When the client moves to another member, the request is
-// repeated there. The earlier call ends with its connection. It is not canceled, because a kvd 0.3.0
-// member that is only slow would then release the hold.
+// repeated there. The earlier call ends with its connection. It is not canceled, because a member
+// that is only slow would then remove the hold.
 func (h *hold) attempt(res *acquireResponse) func(*attempt) error {
 	return func(a *attempt) (err error) {
 		h.lock.history = a.client.history()
@@ -188,9 +188,11 @@ func (h *hold) ask(a *attempt) *acquireCall {
 	h.open++
 	h.mu.Unlock()
 	go func() {
+		// clientv3 would repeat the call on a closed connection 100 times, and log each attempt.
+		ctx, cancel := either(h.lock.session.calls, a.link.closed)
+		defer cancel()
 		var reached peer.Peer // stays empty if the request was not sent
-		call.err = a.link.invoke(h.lock.session.calls, "/kvd.v1.Lock/Acquire", &req, &call.res,
-			grpc.Peer(&reached))
+		call.err = a.link.invoke(ctx, "/kvd.v1.Lock/Acquire", &req, &call.res, grpc.Peer(&reached))
 		h.mu.Lock()
 		h.open--
 		h.mayHold = h.mayHold || call.err != nil || call.res.Acquired

@@ -166,7 +166,7 @@ func (l *Leadership) enter(ctx context.Context, value string) error {
 			Then(clientv3.OpPut(l.key, value, clientv3.WithLease(l.Lease()))).
 			Else(clientv3.OpGet(l.key, clientv3.WithKeysOnly())).Commit()
 		switch {
-		case errors.Is(err, ErrUnknownOutcome):
+		case wasInterrupted(err):
 			if !sleep(ctx, watchPause) {
 				return fmt.Errorf("kvd: %w", ctx.Err()) // revoking the lease undoes the write
 			}

@@ -62,6 +62,8 @@ var kinds = map[string]kind{
 	"kvd: the reply is larger":                                 kindApplied, // from earlier kvd versions
 }
 
+const overLimit = "grpc: received message larger"
+
 // failure is an error that the package detects itself.
 type failure struct {
 	kind    kind
@@ -110,7 +112,7 @@ func classify(err error) kind {
 	case codes.NotFound, codes.OutOfRange, codes.FailedPrecondition:
 		return kindResult
 	case codes.ResourceExhausted:
-		if strings.HasPrefix(s.Message(), "grpc: received message larger") {
+		if strings.HasPrefix(s.Message(), overLimit) {
 			return kindTooLarge
 		}
 	}
@@ -126,6 +128,17 @@ func isDeadlock(err error) bool {
 // isTooLarge reports whether the response to a read exceeded a limit.
 func isTooLarge(err error) bool {
 	return classify(err) == kindApplied || strings.HasPrefix(statusOf(err).Message(), "kvd: the response exceeds")
+}
+
+// isFull reports whether a quota has rejected a write.
+func isFull(err error) bool {
+	return slices.ContainsFunc([]string{"etcdserver: mvcc: database space exceeded", "kvd: prefix quota exceeded",
+		"kvd: prefix is throttled"}, func(text string) bool { return strings.HasPrefix(statusOf(err).Message(), text) })
+}
+
+// wasInterrupted reports whether a write has an unknown outcome, and could succeed if it is repeated.
+func wasInterrupted(err error) bool {
+	return errors.Is(err, ErrUnknownOutcome) && !strings.Contains(err.Error(), overLimit)
 }
 
 func isReadOnly(err error) bool {

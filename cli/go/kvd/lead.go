@@ -4,28 +4,35 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 )
 
 // Lead campaigns, and calls work while this candidate leads. It accepts the option TTL. The context of
 // work ends with the leadership and with ctx. After a loss, Lead waits until work has returned, drops
 // its result and campaigns again. If work returns while still leading, Lead resigns and returns that
-// result. An outage does not end it, but a rejection, closing the client and the end of ctx do.
+// result. An outage or a full quota does not end it, but another rejection, closing the client and the
+// end of ctx do.
 func (e *Election) Lead(ctx context.Context, value string, work func(context.Context, *Leadership) error, opts ...LockOption) error {
 	if _, err := parseOptions("Lead", opts, optionTTL); err != nil {
 		return err
 	}
-	for {
+	for wasFull := false; ; {
 		leadership, err := e.Campaign(ctx, value, opts...)
-		lost := errors.Is(err, ErrLockLost)
-		if err == nil {
+		lost, full, pause := errors.Is(err, ErrLockLost), isFull(err), watchPause
+		if full {
+			if pause = pollPause; !wasFull {
+				logLater(slog.LevelWarn, "kvd: campaign rejected; retrying", "name", e.name, "reason", err.Error())
+			}
+		} else if err == nil {
 			lost, err = leadership.run(ctx, func(ctx context.Context) error { return work(ctx, leadership) })
 		}
+		wasFull = full
 		switch {
-		case !lost:
+		case !lost && !full:
 			return err
 		case e.client.open.Err() != nil:
 			return ErrClosed
-		case !sleep(ctx, watchPause):
+		case !sleep(ctx, pause):
 			return fmt.Errorf("kvd: %w", ctx.Err())
 		}
 	}

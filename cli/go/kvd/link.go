@@ -37,6 +37,7 @@ type link struct {
 	conn    *grpc.ClientConn
 	dialErr error
 	close   context.CancelFunc
+	closed  context.Context // ends after the connection, so that the member sees no cancellation
 
 	users     int  // guarded by Client.mu, like the following fields
 	abandoned int  // open calls that no user waits for
@@ -55,13 +56,17 @@ func (c *Client) use(m *member, ln lane) *link {
 	}
 	l := &link{member: m, lane: ln, dialed: make(chan struct{}), users: 1}
 	open, cancel := context.WithCancel(context.Background())
-	l.close = cancel
+	closed, markClosed := context.WithCancel(context.Background())
+	l.close, l.closed = cancel, closed
 	m.links = append(m.links, l)
 	auth := &memberAuth{client: c, logins: m.logins}
 	if ln == laneRenewals { // a renewal never waits for the login of another connection
 		auth.logins = newLogins()
 	}
-	go c.dial(open, l, auth)
+	go func() {
+		c.dial(open, l, auth)
+		markClosed()
+	}()
 	if ln.waits() {
 		l.users++
 		go c.keepProbing(l)
@@ -111,6 +116,7 @@ func (c *Client) dial(open context.Context, l *link, auth *memberAuth) {
 	l.conn, l.dialErr = dialer.Dial(l.member.endpoint)
 	if l.dialErr != nil {
 		close(l.dialed)
+		<-open.Done()
 		return
 	}
 	auth.Auth = clientv3.NewAuthFromAuthClient(pb.NewAuthClient(l.conn), c.etcd)

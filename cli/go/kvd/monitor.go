@@ -35,9 +35,8 @@ func (l *Lock) follow(ctx context.Context, check func(context.Context)) {
 // fence costs a Raft entry. So it is checked only in a new history, or if the key cannot be read.
 func (l *Lock) monitor() {
 	l.follow(l.held, func(ctx context.Context) {
-		history := l.client.history()
-		kv, err := l.checkKey(ctx)
-		if err != nil || kv != nil && history != l.history {
+		kv, err := l.checkKey(ctx) // this read may be the first to notice a restore
+		if history := l.client.history(); err != nil || kv != nil && history != l.history {
 			l.checkFence(ctx)
 			l.history = history
 		}

@@ -10,13 +10,15 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
+const claimLimit = 30 * time.Second // or else an outage would end with the jobs of all its periods
+
 // OncePer calls job under the lock with this name, unless a client has started it in the current period
 // or holds the lock. Periods are counted from the Unix epoch by this host's clock, and recorded in the
 // key name + ".period" before the job starts, as by "kvctl lock --once-per". A job that fails is not
 // repeated in its period. It accepts the options TTL and Owner.
 //
-// The context of job ends with the lock and with ctx. If the job ran, err is its result, or else an
-// ErrLockLost if the lock was lost meanwhile.
+// It fails if it cannot record the period within 30 seconds. The context of job ends only with the lock
+// and with ctx. If the job ran, err is its result, or else an ErrLockLost if the lock was lost meanwhile.
 func (c *Client) OncePer(ctx context.Context, name string, period time.Duration, job func(context.Context, *Lock) error, opts ...LockOption) (ran bool, err error) {
 	if period < time.Second || period%time.Second != 0 {
 		return false, fmt.Errorf("kvd: the period must be a whole number of seconds and at least 1s, not %v", period)
@@ -26,10 +28,12 @@ func (c *Client) OncePer(ctx context.Context, name string, period time.Duration,
 	}
 	seconds := int64(period / time.Second)
 	key, start := name+".period", time.Now().Unix()/seconds*seconds
-	if due, err := isDue(ctx, clientv3.NewKVFromKVClient(newKV(c, nil), c.etcd), key, start, seconds); !due {
+	claiming, cancel := context.WithTimeout(ctx, claimLimit)
+	defer cancel()
+	if due, err := isDue(claiming, clientv3.NewKVFromKVClient(newKV(c, nil), c.etcd), key, start, seconds); !due {
 		return false, err
 	}
-	lock, err := c.TryLock(ctx, name, opts...)
+	lock, err := c.TryLock(claiming, name, opts...)
 	if errors.Is(err, ErrLockBusy) {
 		return false, nil
 	} else if err != nil {
@@ -37,10 +41,12 @@ func (c *Client) OncePer(ctx context.Context, name string, period time.Duration,
 	}
 	_, err = lock.run(ctx, func(ctx context.Context) error {
 		keys := lock.fenced()
-		if due, err := isDue(ctx, keys, key, start, seconds); !due {
+		claiming, cancel := either(claiming, ctx)
+		defer cancel()
+		if due, err := isDue(claiming, keys, key, start, seconds); !due {
 			return err
 		}
-		if _, err := keys.Put(ctx, key, strconv.FormatInt(start, 10)); err != nil {
+		if _, err := keys.Put(claiming, key, strconv.FormatInt(start, 10)); err != nil {
 			return err
 		}
 		ran = true

@@ -131,7 +131,7 @@ func (r *Registration) write(ctx context.Context) error {
 		settled, err := r.tryWrite(ctx)
 		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
 			r.session.lose("its lease has expired or was revoked")
-		} else if settled || err != nil && !errors.Is(err, ErrUnknownOutcome) {
+		} else if settled || err != nil && !wasInterrupted(err) {
 			return r.interrupted(err)
 		}
 		if !sleep(ctx, firstPause) {
@@ -175,8 +175,13 @@ func (r *Registration) tryWrite(ctx context.Context) (settled bool, err error) {
 		if r.owner.Store(s); string(found.Kvs[0].Value) == value {
 			return true, nil
 		}
-	} else if r.owner.Store(nil); lease != 0 && lease != r.previous {
-		return true, nil
+	} else {
+		if r.owner.Swap(nil) == s {
+			logLater(slog.LevelWarn, "kvd: registered key was deleted or overwritten", "key", r.key)
+		}
+		if lease != 0 && lease != r.previous {
+			return true, nil
+		}
 	}
 	res, err := keys.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.key), "=", revision)).
 		Then(clientv3.OpPut(r.key, value, clientv3.WithLease(s.Lease()))).Commit()

@@ -1,0 +1,363 @@
+"""Watches, views, registrations, the leader loop, OncePer and the logs of the Go package, and what
+they do after failovers and restores (see test_go.py)."""
+
+import contextlib
+import os
+import random
+import re
+import shutil
+import socket
+import subprocess
+import time
+import unittest
+from typing import Any
+
+import packages
+import kvctl
+from cluster import Cluster, Member, eventually
+from go_sessions import Base, setUpModule  # noqa: F401
+
+LONG = os.environ.get("LONG")
+SECONDS = 90
+PERIOD = 365 * 86400  # seconds; the longest that kvctl accepts
+TOO_LARGE = "v" * (4 << 20)
+
+
+class Cutter(packages.ReplyDropper):
+    """cut() makes the client fail over, although its other connections still work."""
+
+    def __init__(self, member: Member) -> None:
+        super().__init__(member, "cut-here")
+
+    def cut(self, driver: Any) -> None:
+        self.seen.clear()
+        driver("get", "cut-here")
+
+    def forward(self, source: socket.socket, target: socket.socket, requests: bool) -> None:
+        with contextlib.suppress(OSError):
+            while chunk := source.recv(65536):
+                if requests and self.marker in chunk and not self.seen.is_set():
+                    self.seen.set()
+                    break
+                target.sendall(chunk)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_RDWR)
+
+
+class Case(Base):
+    def kvctl(self, *words: str) -> str:
+        return str(kvctl.must(self.members, "--command-timeout=60s", *words))
+
+    def await_log(self, driver: Any, pattern: str) -> None:
+        eventually(pattern, lambda: re.search(pattern, driver("logs")), SECONDS, 0.1)
+
+
+class Watches(Case):
+    def test_a_watch_and_a_view_follow_the_history_through_failovers(self) -> None:
+        follower, others, watcher = self.follower_first()
+        viewer = self.driver([follower.endpoint])  # it has to discover the others
+        writer = self.driver([one.endpoint for one in others])
+        state: dict[str, str] = {}
+        events: list[list[Any]] = []
+        states = [dict(state)]
+
+        def write(key: str, value: str) -> None:
+            revision = writer("put", key, value=value)
+            events.append([revision, key, value, state.get(key, "")])
+            state[key] = value
+            states.append(dict(state))
+
+        watcher("watch", "w/")
+        viewer("view", "w/")
+        write("w/0", "before the first loop")
+        self.assertEqual(watcher("events", count=1), events)
+        watcher.send("events", count=94)
+        viewer.send("await-view", "w/end", value="end", timeout=140)
+        self.addCleanup(follower.resume)
+        for number in range(90):
+            if number == 45:
+                follower.pause()
+            write("w/%d" % random.randrange(3), str(number))
+        write("w/3", "last")
+        write("w/end", "end")
+        seen = [states.index(one) for one in viewer.receive()]
+        self.assertEqual((seen, seen[-1]), (sorted(seen), len(states) - 1))
+        self.assertEqual(viewer("view-state", "w/3")[1:], [5, "last"])
+
+        kvctl.must(others, "--command-timeout=60s", "del", "w/", "--prefix")
+        revision = others[0].client.range(b"w/").header.revision
+        events += [[revision, key, "", value] for key, value in sorted(state.items())]
+        self.assertEqual(watcher.receive(), events[1:95])  # it stops within the last revision
+        self.assertEqual(watcher("events", count=3), events[95:])
+        self.assertLessEqual({len(one) for one in viewer("await-view", "w/end")}, {0, 5})
+        self.await_log(watcher, 'level=INFO msg="kvd: failed over" from=' + follower.endpoint)
+        viewer("close-view")
+        self.assertEqual((viewer("await-view", "w/end"), viewer("view-state")[0]), (None, False))
+
+    def test_a_watch_begins_at_a_revision_and_ends_with_the_reason(self) -> None:
+        driver = self.driver()
+        first = driver("put", "r", value="1")
+        driver("watch", "r", revision=first + 2)
+        revisions = [driver("put", "r", value=value) for value in "234"]
+        self.assertEqual([event[0] for event in driver("events", count=2)], revisions[1:])
+        driver("watch", "r", revision=first)
+        self.assertEqual(driver("events", count=1), [[first, "r", "1", ""]])
+        self.kvctl("compaction", str(revisions[-1]))
+        for error, options in (("compacted", {"revision": first}),
+                               ("rejected: .*negative", {"revision": -1}),
+                               ("rejected: .*accepts only", {"count": 1})):
+            driver("watch", "r", **options)
+            with self.fails(error):
+                driver("events")
+        driver("watch", "r")
+        driver("view", "r")
+        driver("close-client")
+        for op in ("events", "await-view"):
+            with self.fails("closed"):
+                driver(op, "r")
+
+    def test_a_view_loads_several_pages(self) -> None:
+        driver = self.driver()
+        driver("session", session="s", ttl=600)
+        driver("hold-many", "pages-", count=200, session="s")
+        driver("view", "pages-")
+        self.assertEqual(driver("view-state")[1], 200)
+
+
+class Recipes(Case):
+    def test_a_registration_heals_and_leaves_another_lease_alone(self) -> None:
+        first, second, store = self.driver(), self.driver(), self.members[0].client
+
+        def await_key(value: bytes, driver: Any) -> Any:
+            return eventually("the key is back", lambda: store.get(b"service").value == value
+                              and driver("registered") and store.get(b"service"), SECONDS)
+
+        first("register", "service", value="1", ttl=600)
+        self.assertTrue(first("registered"))
+        store.delete(b"service")
+        await_key(b"1", first)
+        self.await_log(first, 'level=WARN msg="kvd: registered key was deleted.* key=service')
+        first("update", value="2")
+        store.put(b"service", b"without a lease")
+        lease = await_key(b"2", first).lease
+        self.kvctl("lease", "revoke", "%x" % lease)
+        found = await_key(b"2", first)
+        self.assertNotIn(found.lease, (0, lease))
+        self.await_log(first, 'level=WARN msg="kvd: lease lost" lease=%x' % lease)
+
+        second("register", "service", value="other", ttl=600)
+        second("update", value="3")
+        self.assertEqual((second("registered"), store.get(b"service")), (False, found))
+        first("unregister")
+        await_key(b"3", second)
+        self.assertFalse(first("registered"))
+        with self.fails("closed"):
+            first("update", value="late")
+        second("close-client")
+        self.assertIsNone(store.get(b"service"))
+        with self.fails("rejected: .*key is not provided"):
+            first("register", "")
+
+    def test_a_value_that_is_too_large_is_not_sent_again(self) -> None:
+        driver = self.driver()
+        driver("register", "large", value="small", ttl=600)
+        for op in ("update", "campaign"):
+            with self.fails("(rejected|unknown): .*larger than max"):
+                driver(op, "large", value=TOO_LARGE, timeout=30)
+        self.members[0].client.delete(b"large")
+        eventually("the old value is back", lambda: driver("get", "large") == "small", SECONDS)
+
+    def test_a_leader_loop_campaigns_again_only_after_a_loss(self) -> None:
+        driver = self.driver()
+        driver("lead", "loop", value="me", ttl=600)
+        self.assertEqual(driver("step"), "start")
+        self.force_release("loop", self.await_queue("loop", 1)[0].token)
+        self.assertEqual([driver("step"), driver("step")], ["end", "start"])
+        self.await_log(driver, 'level=WARN msg="kvd: lock lost" name=loop')
+        driver("finish", value="failed")
+        self.assertEqual((driver("step"), self.count("loop/")), ("returned failed", 0))
+        driver("lead", "")
+        self.assertIn("needs a name", driver("step"))
+        driver("lead", "loop", ttl=600)
+        self.assertEqual(driver("step"), "start")
+        driver("close-client")
+        self.assertEqual([driver("step"), driver("step")],
+                         ["end", "returned kvd: the client is closed"])
+
+    def test_a_job_starts_once_per_period_in_go_and_kvctl(self) -> None:
+        driver, start = self.driver(), int(time.time()) // PERIOD * PERIOD
+        words = ("lock", "job", "--once-per", "%ds" % PERIOD, "--", "echo", "ran")
+
+        def once(**options: Any) -> Any:
+            return driver("once", "job", **{"period": PERIOD, "value": "job-result", **options})
+
+        driver("lock", "job", lock="a")
+        self.assertEqual((once(), driver("get", "job.period")), (0, None))
+        driver("unlock", lock="a")
+        self.assertEqual((self.kvctl(*words), once()), ("ran\n", 0))
+        driver("delete", "job.period")
+        self.assertEqual((once(), self.kvctl(*words)), (1, ""))
+        for _ in range(5):
+            driver("put", "job.period", value=str(start - PERIOD))
+            with subprocess.Popen(kvctl.command(self.members, "--command-timeout=60s", *words),
+                                  stdout=subprocess.PIPE, text=True) as other:
+                self.assertEqual(once(count=8) + other.communicate()[0].count("ran"), 1)
+            self.assertEqual(driver("get", "job.period"), str(start))
+
+        driver("delete", "job.period")
+        with self.fails("rejected: .*key is not provided"):  # a failed job has used its period
+            once(value="")
+        self.assertEqual(once(), 0)
+        driver("put", "job.period", value=str(start + PERIOD))
+        self.assertEqual(once(), 0)
+        for record in (str(start + PERIOD + 1), "-1", ""):
+            driver("put", "job.period", value=record)
+            with self.fails("rejected: .*job.period"):
+                once()
+        with self.fails("rejected: .*at least 1s"):
+            once(period=0)
+        self.assertEqual(self.count("job/"), 0)
+
+    @unittest.skipUnless(LONG, "for make soak")
+    def test_a_job_does_not_wait_for_the_end_of_an_outage(self) -> None:
+        with self.fails("timeout"):
+            self.driver([packages.DEAD])("once", "outage", period=PERIOD)
+
+    def test_closing_a_client_at_any_moment_leaves_nothing(self) -> None:
+        driver = self.driver([one.endpoint for one in self.members])
+        driver("lock", "closing", lock="a", ttl=600)
+        driver("close-randomly", "closing", count=300 if LONG else 40, timeout=140)
+
+
+class Recovery(Case):
+    """Each test has a member of its own, which clients cannot discover behind a proxy."""
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        pass
+
+    def setUp(self) -> None:
+        self.cluster = Cluster("go-recovery", 1, {"--advertise-client-urls": "http://0.0.0.0:1",
+                                                  "--bcrypt-cost": "4"})
+        self.addCleanup(self.cluster.close)
+        self.members = self.cluster.start_and_wait().members
+        self.member = self.members[0]
+        packages.await_request_ids(self.members)
+
+    def restart(self, data_dir: str) -> None:
+        self.member.kill()
+        shutil.rmtree(self.member.data_dir)
+        os.rename(data_dir, self.member.data_dir)
+        self.cluster.start_and_wait()
+
+    def test_failovers_cost_no_position_event_socket_or_goroutine(self) -> None:
+        proxy = Cutter(self.member)
+        self.addCleanup(proxy.close)
+        driver = self.driver([proxy.endpoint])
+        driver("lock", "flat", lock="a", ttl=600)
+        driver("session", session="s", ttl=600)
+        for length, options in enumerate(({"ttl": 600}, {"session": "s"}), 2):
+            driver("enqueue", "flat", **options)
+            queue = self.await_queue("flat", length)
+        driver("register", "registered", ttl=600)
+        driver("view", "key")
+
+        def usage() -> tuple[int, int]:
+            return len(os.listdir("/proc/%d/fd" % driver.process.pid)), driver("goroutines")
+
+        def fail_over(numbers: range) -> None:
+            for number in numbers:
+                proxy.cut(driver)
+                driver("put", "key", value=str(number))
+                driver("await-view", "key", value=str(number))
+
+        fail_over(range(3))
+        sockets, goroutines = usage()
+        fail_over(range(3, 53))
+        eventually("it has no more sockets", lambda: usage()[0] <= sockets + 3, SECONDS)
+        eventually("it has no more goroutines", lambda: usage()[1] <= goroutines + 40, SECONDS)
+        driver("unlock", lock="a")
+        self.assertEqual([driver("step"), driver("step")], [str(one.token) for one in queue[1:]])
+        self.await_queue("flat", 0)
+        self.assertEqual(self.member.client.get(b"registered").version, 1)
+        self.assertLess(driver("logs").count("Lock/Acquire"), 50 * 2 * 20)  # warnings of clientv3
+
+    def test_a_restore_makes_a_holder_a_waiter_and_undoes_no_registration_or_value(self) -> None:
+        first, driver, backup = self.driver(), self.driver(), self.cluster.folder + "/backup"
+        first("lock", "job", lock="a", ttl=600)
+        driver("campaign", "office", value="old", lock="leader", ttl=600)
+        driver("put", "key", value="saved")
+        driver.send("lock", "job", lock="a", ttl=600)
+        self.await_queue("job", 2)
+        self.kvctl("snapshot", "save", backup)
+        first("unlock", lock="a")
+        driver.receive()
+        driver("proclaim", value="new", lock="leader")
+        driver("register", "registered", value="up", ttl=600)
+        driver("put", "key", value="lost")
+        driver("view", "key")
+        driver("watch", "key")
+        self.kvctl("snapshot", "restore", backup, "--name", self.member.name, "--data-dir",
+                   backup + ".data", "--initial-cluster", self.cluster.initial_cluster(),
+                   "--initial-advertise-peer-urls", self.member.peer_url)
+        self.restart(backup + ".data")
+
+        self.assertTrue(driver("lost", lock="a"))
+        with self.fails("restored"):
+            driver("events")
+        driver("await-view", "key", value="saved")
+        eventually("the key is back", lambda: driver("get", "registered") == "up", SECONDS)
+        eventually("the value is back", lambda: driver("leader", "office")["Value"] == "new",
+                   SECONDS)
+        driver("resign", lock="leader")
+
+    def test_a_watch_notices_a_rollback_that_has_caught_up(self) -> None:
+        driver, copy = self.driver(), self.cluster.folder + "/copy"
+        self.member.kill()
+        shutil.copytree(self.member.data_dir, copy)
+        self.cluster.start_and_wait()
+        driver("watch", "key")
+        revision = driver("put", "key", value="lost")
+        self.assertEqual(driver("events", count=1), [[revision, "key", "lost", ""]])
+        self.restart(copy)
+        for value in "abc":
+            driver("put", "key", value=value)
+        with self.fails("restored"):
+            driver("events", count=1)
+
+    def test_a_full_quota_ends_neither_a_lock_nor_a_leader_loop(self) -> None:
+        driver = self.driver()
+        driver("lock", "held", lock="a", ttl=600)
+        self.kvctl("quota", "set", "loop/", "--keys", "1")
+        driver("put", "loop/other")
+        driver("lead", "loop", ttl=600)
+        self.await_log(driver, 'level=WARN msg="kvd: campaign rejected.* name=loop')
+        driver("delete", "loop/other")
+        self.assertEqual(driver("step"), "start")
+
+        for number in range(3):
+            driver("put", "fill/%d" % number, value="v" * 1_000_000)
+        self.member.kill()  # the new term makes the holder check its fence
+        self.member.start(dict(self.member.options_used, **{"--quota-backend-bytes": str(1 << 20)}))
+        with self.fails("rejected: .*space exceeded"):
+            driver("put", "fill/more")
+        self.assertFalse(driver("lost", lock="a", timeout=1))
+        driver("unlock", lock="a")
+
+    def test_a_view_and_a_registration_outlast_a_missing_permission(self) -> None:
+        grant = "role grant-permission app readwrite v --prefix"
+        for words in ("user add root:root", "user grant-role root root", "user add app:app",
+                      "role add app", grant, "user grant-role app app", "auth enable"):
+            self.kvctl(*words.split())
+        driver = self.driver(user="app")
+        driver("view", "v")
+        driver("register", "v", value="up", ttl=600)
+        self.assertTrue(eventually("it is connected", lambda: driver("view-state")[0], SECONDS))
+        for words in ("role revoke-permission app v --prefix", "del v", "put v2 new"):
+            self.kvctl("--user", "root:root", *words.split())
+        for subject in ("view", "registration"):
+            self.await_log(driver, 'level=WARN msg="kvd: %s rejected' % subject)
+        self.assertFalse(driver("view-state")[0])
+        self.kvctl("--user", "root:root", *grant.split())
+        driver("await-view", "v2", value="new")
+        driver("await-view", "v", value="up")
