@@ -3,6 +3,7 @@
 import os
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
 import unittest
@@ -19,6 +20,7 @@ MAIN = """package main
 
 import (
     "context"
+    "log"
     "os"
     "time"
 
@@ -35,6 +37,9 @@ func main() {
     }
     if err == nil {
         err = transfer(context.Background(), kvd.New(etcd), "alice", "bob")
+    }
+    if err == nil {
+        _, err = report(context.Background(), kvd.New(etcd))
     }
     if err != nil {
         panic(err)
@@ -65,7 +70,8 @@ def build(folder: str) -> None:
         os.mkdir(module)
         for words in (["mod", "init", "app"], ["get", "kvd.invalid/kvd.git/cli/go/kvd"]):
             subprocess.run(["go", *words], cwd=module, env=environment, check=True)
-    functions = "".join(examples("Connect") + examples("Locks and sessions"))
+    functions = "".join(text for heading in ("Connect", "Locks and sessions", "Watches",
+                                             "Scheduled jobs") for text in examples(heading))
     for name, text in dict(PROGRAMS, locks=MAIN % functions).items():
         program = os.path.join(folder, name)
         with open(program + ".go", "w", encoding="utf-8") as file:
@@ -114,10 +120,11 @@ class Manual(unittest.TestCase):
 
         self.assertEqual(self.start("locks", "", members).wait(SECONDS), 0)
         self.assertEqual(store.get(b"app/version").value, b"42")
+        self.assertTrue(store.get(b"report/latest"))
         first = self.start("worker", "first", members)
         wait("the first worker leads", lambda: works(b"first"))
         self.start("worker", "second", members)
-        self.start("registry", "web-1", members)
+        registry = self.start("registry", "web-1", members)
         self.start("config", "services/", members)
         wait("the service is found", lambda: self.has_printed("config", "web-1"))
         wait("the second worker waits", lambda: store.prefix(b"worker/").count == 2)
@@ -137,6 +144,8 @@ class Manual(unittest.TestCase):
             kvctl.must([leader], "--command-timeout=60s", "lease", "revoke", "%x" % lease)
         wait("the second worker takes over", lambda: works(b"second"))
         wait("the service registers again", lambda: store.get(b"services/web-1"))
+        registry.send_signal(signal.SIGINT)
+        self.assertEqual((registry.wait(SECONDS), store.get(b"services/web-1")), (0, None))
 
     def test_each_program_has_fewer_than_30_lines(self) -> None:
         for name, text in PROGRAMS.items():
