@@ -3,9 +3,11 @@ their loss and leaves nothing behind."""
 
 import asyncio
 import concurrent.futures
+import gc
 import logging
 import os
 import shutil
+import subprocess
 import threading
 import unittest.mock
 
@@ -26,19 +28,21 @@ class Balancer(packages.ReplyDropper):
     """One address for a member. forget() silences the connections that are open."""
 
     def __init__(self, member):
-        self.silent = set()
+        self.silent, self.open = set(), set()
         super().__init__(member, "")
 
     def forget(self):
         self.silent = set(self.sockets)
 
     def forward(self, source, target, requests):
+        self.open.update([source] if requests else [])
         try:
             while chunk := source.recv(65536):
                 if source not in self.silent:
                     target.sendall(chunk)
         except OSError:
-            pass  # the test has ended
+            pass  # the connection or the test has ended
+        self.open.discard(source)
 
 
 async def fail_over(client, times):
@@ -234,6 +238,24 @@ class Network(Case):
             self.assertEqual(waiter.result().token, token)
         self.assertIn("failed over", "".join(logs.output))
 
+    def test_an_asyncio_client_closes_connections_without_the_garbage_collector(self):
+        async def test():
+            async with kvd.aio.Client(balancer.endpoint, timeout=SECONDS) as client:
+                watch = await client.watch("key")
+                for _ in range(2):
+                    await client.put("key", "")
+                    await watch.next(SECONDS)
+                    balancer.forget()
+                await watch.close()
+            await asyncio.to_thread(eventually, "all close", lambda: not balancer.open, SECONDS)
+
+        balancer = Balancer(self.own_cluster("collector", 1, UNDISCOVERABLE).members[0])
+        self.addCleanup(balancer.close)
+        packages.await_request_ids([balancer.member])
+        gc.disable()
+        self.addCleanup(gc.enable)
+        asyncio.run(test())
+
     def test_a_session_closes_the_dropped_connection_of_a_released_lock(self):
         member = self.own_cluster("unanswered", 1, UNDISCOVERABLE).members[0]
         balancer = Balancer(member)
@@ -282,6 +304,25 @@ class Network(Case):
         sent = tenure.sent
         eventually("it is renewed", lambda: tenure.sent > sent or lease.lost.is_set(), SECONDS)
         lease.check()
+
+    def test_a_rejected_token_keeps_the_renewals_on_their_connection(self):
+        member = self.own_cluster("relogin", 1, {"--bcrypt-cost": "4"}).members[0]
+        for words in ("user add root:root", "user grant-role root root", "user add app:app",
+                      "auth enable"):
+            kvctl.must([member], *words.split())
+        tenure = self.client(member.endpoint, user="app", password="app").lease(600)._core._tenure
+        renewer = tenure._renewer
+        with unittest.mock.patch("kvd._renewer.PATIENCE", SECONDS):
+            sent = tenure.sent
+            renewer._loop.call_soon_threadsafe(renewer._open)
+            line = eventually("it stands", lambda: tenure.sent > sent and renewer._line, SECONDS)
+            for _ in range(3):
+                sent = tenure.sent
+                subprocess.run(kvctl.command([member], "--user", "root:root", "user", "passwd",
+                                             "app", "--interactive=false"), input=b"app\n",
+                               env=kvctl.environment(), stdout=subprocess.DEVNULL, check=True)
+                eventually("it is renewed", lambda: tenure.sent > sent, SECONDS)
+            self.assertIs(renewer._line, line)
 
     def test_a_view_outlasts_a_missing_permission(self):
         member = self.own_cluster("permission", 1, {"--bcrypt-cost": "4"}).members[0]

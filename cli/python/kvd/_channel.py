@@ -6,7 +6,6 @@ run event loops: grpc.aio logs errors when two loops of a process use it, and ha
 
 import abc
 import asyncio
-import contextlib
 import queue
 import threading
 from typing import Any, Callable, Optional, Sequence
@@ -77,7 +76,14 @@ class Channel(abc.ABC):
         ...
 
 
+def _detach(error: BaseException) -> None:
+    """A call of grpc.aio keeps its connection open until it is freed, even if the channel is
+    closed. Its errors are reference cycles, so they must not refer to it."""
+    error.__traceback__ = error.__context__ = None
+
+
 def _failure(error: BaseException) -> Failure:
+    _detach(error)
     if isinstance(error, grpc.RpcError):
         return Failure(error.code(), error.details())
     return Failure(Code.CANCELLED, None)
@@ -89,18 +95,20 @@ def _ended() -> Failure:
 
 class _AioStream(Stream):
     def __init__(self, call: Any, receive: Receiver) -> None:
-        self._call = call
         self._requests: asyncio.Queue[bytes] = asyncio.Queue()
-        self._tasks = [asyncio.create_task(self._write()), asyncio.create_task(self._read(receive))]
+        self._running = [call, asyncio.create_task(self._write(call)),
+                         asyncio.create_task(self._read(call, receive))]
 
-    async def _write(self) -> None:
-        with contextlib.suppress(Exception):  # the reader gets the status
-            while True:
-                await self._call.write(await self._requests.get())
-
-    async def _read(self, receive: Receiver) -> None:
+    async def _write(self, call: Any) -> None:
         try:
-            while (response := await self._call.read()) is not grpc.aio.EOF:
+            while True:
+                await call.write(await self._requests.get())
+        except Exception as error:  # the reader gets the status
+            _detach(error)
+
+    async def _read(self, call: Any, receive: Receiver) -> None:
+        try:
+            while (response := await call.read()) is not grpc.aio.EOF:
                 receive(response)
             receive(_ended())
         except (grpc.RpcError, asyncio.CancelledError) as error:
@@ -110,8 +118,8 @@ class _AioStream(Stream):
         self._requests.put_nowait(request)
 
     def cancel(self) -> None:
-        for one in (self._call, *self._tasks):
-            one.cancel()
+        while self._running:
+            self._running.pop(0).cancel()
 
 
 class AioChannel(Channel):

@@ -27,6 +27,7 @@ from ._wire import Message, encode
 _KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 _MARGIN_MAX = 2.0  # seconds by which a loss is reported before the lease can expire
 _WINDOW = 128  # renewals that are sent and not answered
+_REJECTIONS_MAX = 2  # in a row: the stream's token, and one that another call has fetched
 _OPEN_SECONDS = 5.0  # a lease that ends sooner, and before its first renewal, needs no stream
 _SEARCH_PAUSE = 0.1  # between two searches, for a member that ends each stream
 
@@ -166,13 +167,16 @@ class Renewer:
     def _seek(self) -> None:
         if self._search or not self._tenures:
             return
-        if self._timer:
-            self._timer.cancel()
         if now() < self._searched + _SEARCH_PAUSE:
-            self._timer = later(self._searched + _SEARCH_PAUSE, self._seek)
+            self._seek_at(self._searched + _SEARCH_PAUSE)
         else:
             self._searched = now()
             self._search = Search(self.cluster.members, self._serve, self._spawn)
+
+    def _seek_at(self, deadline: float) -> None:
+        if self._timer:
+            self._timer.cancel()
+        self._timer = later(deadline, self._seek)
 
     def _stand(self, line: Optional[_Line]) -> None:
         """Makes this the only stream."""
@@ -196,10 +200,10 @@ class Renewer:
 
     async def _serve(self, member: Member) -> None:
         line = _Line(Link(member, Lane.RENEWALS, self.cluster.tls, ThreadChannel))
-        attempt, probe = self._attempt(line), self._spawn(self._probe(line))
+        probe = self._spawn(self._probe(line))
         _fork.begin(line)
         try:
-            await self.cluster.login.run(attempt, lambda: self._exchange(line, attempt))
+            await self._log_in_and_exchange(line)
         except Failure as failure:
             self._note(line, failure)
             if failure.is_denied() and line.sent:
@@ -209,6 +213,23 @@ class Renewer:
             self._abandon(line)
             await line.link.close()
             _fork.end(line)
+
+    async def _log_in_and_exchange(self, line: _Line) -> None:
+        """A token that has ended costs a new stream, but no new connection. A search begins only
+        if the login is slow."""
+        login, attempt, rejections = self.cluster.login, self._attempt(line), 0
+        while True:
+            heard = line.heard
+            await login.ensure(attempt)
+            try:
+                return await self._exchange(line, attempt)
+            except Failure as failure:
+                rejections = rejections + 1 if line.heard == heard else 1
+                if not login.discard(attempt, failure) or rejections > _REJECTIONS_MAX:
+                    raise
+            attempt.extend()
+            if self._line is line:
+                self._seek_at(now() + min(self._most_urgent().ttl / 10, PATIENCE))
 
     def _abandon(self, line: _Line) -> None:
         """Its unanswered renewals are due again. A search that is under way continues."""
@@ -232,11 +253,12 @@ class Renewer:
             line.sent.append((now(), tenure))
             stream.send(encode((1, tenure.id)))
 
-        self._abandon(line)  # after a login, it competes like a new one
+        unanswered = [tenure for _, tenure in line.sent]  # by the previous stream
+        line.sent.clear()
         stream = line.link.channel().stream(_KEEP_ALIVE, attempt.metadata(), receive)
         try:
-            if self._tenures:
-                send(self._most_urgent())
+            for tenure in unanswered or ([self._most_urgent()] if self._tenures else []):
+                send(tenure)
             while self._tenures:
                 while inbox:
                     await self._answered(line, attempt, inbox.popleft())
