@@ -55,8 +55,12 @@ static const char *port_text(const struct source *source, char text[2 * PORT_SER
         return wants_tls(source) ? NULL
                                  : "the port uses TLS: use https:// in the endpoint";
     case PORT_PLAIN:
-        return wants_tls(source)
-                   ? "the port does not use TLS: use http:// in the endpoint"
+        if (wants_tls(source)) {
+            return "the port does not use TLS: use http:// in the endpoint";
+        }
+        /* A member that is still starting serves HTTP, and keeps gRPC waiting. */
+        return handshake_failure_in(source->err.text) == HANDSHAKE_TIMEOUT
+                   ? NULL
                    : "this is a peer port, not a client port";
     case PORT_PEER:
         return "this is a peer port (--listen-peer-urls), not a client port";
@@ -149,7 +153,7 @@ static void check_response(const struct checks *checks, const struct source *sou
     }
     if (port == NULL && handshake == HANDSHAKE_TIMEOUT) {
         port = "the server accepts connections but does not respond: it is suspended, "
-               "overloaded or waiting to join a cluster";
+               "overloaded, loading its data or waiting to join a cluster";
     }
     if (port == NULL && handshake == HANDSHAKE_TLS) {
         findings_add(checks->out, FINDING_TLS, mem_printf("%s", source->err.text));
