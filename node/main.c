@@ -45,6 +45,7 @@
 #include "node/os/notify.h"
 #include "node/os/resident.h"
 #include "node/peer/roster.h"
+#include "node/rejoin.h"
 #include "node/rpc/call_trace.h"
 #include "node/tls/tls.h"
 
@@ -118,6 +119,10 @@ static void on_loaded(struct env_job *job)
     struct daemon *daemon = container_of(job, struct daemon, load);
 
     if (daemon->load_rc != 0 || node_finish(daemon->node, &daemon->load_err) != 0) {
+        if (rejoin_after_damage(daemon->node, &daemon->load_err)) {
+            daemon->load.run = NULL; /* loads again once it has joined */
+            return;
+        }
         cannot_start(&daemon->load_err);
         /* Nobody was served, and nothing is left to hand over. */
         log_output_exit(EXIT_FAILURE);
