@@ -8,7 +8,6 @@
 
 #include "base/mem.h"
 #include "cli/lib/refusal.h"
-#include "cli/lib/tls_explain.h"
 #include "rpc.pb-c.h"
 
 struct side {

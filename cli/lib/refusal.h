@@ -46,6 +46,9 @@ bool refusal_names_option(const char *message);
 #define HANDSHAKE_TEXT_HTTP2   "HTTP/2 handshake"
 #define HANDSHAKE_TEXT_TIMEOUT "no answer in time"
 
+#define TLS_TEXT_WANTS_CERT                                                              \
+    "the server requires a client certificate (kvctl: --cert and --key)"
+
 /* How an endpoint failed after it had accepted the connection. */
 enum handshake_failure {
     HANDSHAKE_NONE,    /* the error is not from a handshake */

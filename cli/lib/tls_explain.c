@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "cli/lib/refusal.h"
 
 #define NAME_TEXT  120
 #define NAMES_TEXT 240

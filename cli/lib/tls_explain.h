@@ -8,9 +8,6 @@
 #include "base/err.h"
 #include "cli/lib/endpoint.h"
 
-#define TLS_TEXT_WANTS_CERT                                                              \
-    "the server requires a client certificate (kvctl: --cert and --key)"
-
 /* Of one connection: what a sentence needs, and why the server's certificate is refused.
  */
 struct tls_judgement {
