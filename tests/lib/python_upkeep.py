@@ -156,12 +156,15 @@ class Application(OneMember):
                        "job = Job('global')",
                        # As in Python 3.12.1, no thread can start at exit.
                        "atexit.register(client.lock('final/exit', ttl=600).release);"
+                       "atexit.register(setattr, threading.Thread, 'start', refuse)",
+                       "client.register('final/key', '', ttl=600); atexit.register(client.close);"
                        "atexit.register(setattr, threading.Thread, 'start', refuse)"):
             ended = self.run_program("""if True:
-                import atexit, gc, signal, sys, threading, kvd
+                import atexit, gc, logging, signal, sys, threading, kvd
                 signal.alarm(120)
                 client = kvd.Client(sys.argv[1])
                 def refuse(thread):
+                    logging.getLogger("asyncio").disabled = True  # a background task may fail now
                     raise RuntimeError("can't create new thread at interpreter shutdown")
                 class Job:
                     def __init__(self, name):

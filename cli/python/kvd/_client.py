@@ -41,10 +41,15 @@ class _Blocking:
         """Also works in a finalizer and at exit."""
         _fork.check(self._core._cluster.pid)
         if not is_exiting():
-            give_up(start)
-        elif call := getattr(self._core, "_last_call", lambda: None)():
-            self._core._given_up = True
-            last_call(self._core._cluster, *call)
+            return give_up(start)
+        for owner in self._owners():
+            if call := getattr(owner, "_last_call", lambda: None)():
+                owner._given_up = True
+                last_call(self._core._cluster, *call)
+
+    def _owners(self) -> list[Any]:
+        """What to give up while the interpreter exits."""
+        return [self._core]
 
     def _run(self, start: Callable[[], Awaitable[T]]) -> T:
         _fork.check(self._core._cluster.pid)
@@ -269,6 +274,10 @@ class Client(Keys):
         """Ends all calls. Waiters and candidates leave their queues, and registered keys are
         deleted. Locks and leases that were not given up are lost, and then expire."""
         self.__exit__(None, None, None)
+
+    def _owners(self) -> list[Any]:
+        self._core._cluster.closed = True  # or else a leader loop would campaign again
+        return list(self._core._services.withdrawals.values())
 
     def lead(self, name: str | bytes, value: str | bytes, function: Callable[[Leadership], T],
              ttl: int = 30) -> T:

@@ -128,7 +128,7 @@ class Hold(Keys, Losable):
     async def _acquire(self, ttl: int, on_lost: Optional[Callable[[Any], object]],
                        join: Callable[[Callable[[], None]], Awaitable[None]]) -> None:
         try:
-            with self._services.on_close(self._leave_queue):
+            with self._services.on_close(self, self._leave_queue):
                 async with self._services.admission() as (deadline, started):
                     if not self._in_session:
                         await self._lease._grant(ttl, deadline)

@@ -35,6 +35,7 @@ class Registration:
         self._lease = Lease(services.leases)
         self._previous = self._lease  # a lost lease that may still own the key
         self._present = False
+        self._given_up = False  # at exit, without the event loop
         self._mutex = Gate(1)  # an older value must not overwrite a newer one
         self._task: Optional[asyncio.Task[None]] = None
         self._closing: Optional[asyncio.Task[Optional[Error]]] = None
@@ -96,7 +97,7 @@ class Registration:
         return self._closing
 
     async def _start(self) -> None:
-        self._services.withdrawals[self._withdraw] = None
+        self._services.withdrawals[self._withdraw] = self
         try:
             self._task = self._cluster.spawn(self._keep(await self._repair()))
             self._check_open()
@@ -108,12 +109,12 @@ class Registration:
             raise
 
     def _check_open(self) -> None:
-        if self._closing:
+        if self._closing or self._given_up:
             raise Unavailable(CLOSED if self._cluster.closed else "the registration is closed")
 
     async def _keep(self, header: Optional[Message]) -> None:
         reported = ""
-        while not self._closing:
+        while not self._closing and not self._given_up:
             try:
                 if header:
                     await next_event(self._services.watcher, key_range(self.key, False), header,
@@ -123,7 +124,7 @@ class Registration:
                 await asyncio.sleep(_PAUSE_SECONDS)
             except Error as error:
                 header = None
-                if reported != type(error).__name__ and not self._closing:
+                if reported != type(error).__name__ and not (self._closing or self._given_up):
                     reported = type(error).__name__
                     _log.warning(f"{self._label} cannot be registered; retrying: {error}")
                 await asyncio.sleep(_ERROR_SECONDS)

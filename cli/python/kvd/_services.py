@@ -18,7 +18,8 @@ class Services:
         self.cluster = cluster
         self.leases = Leases(cluster)
         self.watcher = Watcher(cluster)
-        self.withdrawals: dict[Callable[[], object], None] = {}  # each starts a cleanup
+        # Each starts the cleanup of its waiter, candidate or registration.
+        self.withdrawals: dict[Callable[[], object], object] = {}
         self._starting = Gate(_STARTING_MAX)
         self._progress = -math.inf  # when an acquisition last reached a member
 
@@ -34,8 +35,8 @@ class Services:
         await self.cluster.close()
 
     @contextlib.contextmanager
-    def on_close(self, withdraw: Callable[[], object]) -> Iterator[None]:
-        self.withdrawals[withdraw] = None
+    def on_close(self, owner: object, withdraw: Callable[[], object]) -> Iterator[None]:
+        self.withdrawals[withdraw] = owner
         try:
             yield
         finally:
