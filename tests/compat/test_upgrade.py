@@ -128,6 +128,8 @@ class Upgrade(unittest.TestCase):
             else:
                 self.assertIn("not finalized, because a member supports only version %d;"
                               % json.loads(ended.stdout)["version"], ended.stderr)
+            strict = kvctl.run([member], "upgrade", "finish", "--require-complete")
+            self.assertEqual(strict.returncode, 1 if ended.stderr else 0, strict.stderr)
         self.assertEqual(ended.stderr, "")
 
     def test_large_requests_need_version_6(self):
