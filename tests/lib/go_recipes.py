@@ -223,6 +223,29 @@ class Recipes(Case):
         with self.fails("timeout"):
             self.driver([packages.DEAD])("once", "outage", period=PERIOD)
 
+    def test_a_session_that_is_alone_follows_a_replaced_member(self) -> None:
+        with Cluster("go-replaced", 1, {"--strict-reconfig-check=false": None}) as cluster:
+            old, new = cluster.start_and_wait().members[0], cluster.new_member()
+            driver = self.driver([old.endpoint])
+            driver("session", session="s", ttl=600)
+            kvctl.must([old], "--command-timeout=60s", "member", "add", new.name, "--peer-urls",
+                       new.peer_url)
+            cluster.join(new)
+            cluster.wait_writable(new)
+
+            def lists() -> int:
+                return sum(map(int, re.findall(
+                    r'^grpc_server_handled_total{.*"OK".*"MemberList".*} (\d+)$',
+                    old.page("/metrics"), re.M)))
+
+            eventually("its URL is published", lambda: new.client_url in
+                       kvctl.must([old], "member", "list"), SECONDS)
+            before = lists()
+            eventually("the client reads the list", lambda: lists() > before + 1, SECONDS, 0.1)
+            kvctl.must([new], "--command-timeout=60s", "member", "remove", old.name)
+            old.kill()
+            driver("close", session="s")
+
     def test_closing_a_client_at_any_moment_leaves_nothing(self) -> None:
         driver = self.driver([one.endpoint for one in self.members])
         driver("lock", "closing", lock="a", ttl=600)
