@@ -331,19 +331,21 @@ func lead(ctx context.Context, _ *kvd.Leadership) error {
 	}
 }
 
-// closeRandomly closes another client while it queues for a held lock and registers a key there.
+// closeRandomly closes another client while it queues for a held lock or registers a key there.
 func closeRandomly(ctx context.Context, observer *kvd.Client, name string) error {
 	client, ttl := kvd.New(etcd), kvd.TTL(time.Hour)
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	calls.Go(func() { _, _ = client.Lock(ctx, name, ttl) })
-	calls.Go(func() { _ = client.Election(name).Lead(ctx, "", lead, ttl) })
-	calls.Go(func() { _, _ = client.Register(ctx, name+"/registered", "", ttl) })
-	calls.Go(func() {
-		if session, err := client.NewSession(ctx, ttl); err == nil {
-			_, _ = session.Lock(ctx, name)
-		}
-	})
+	calls.Go([]func(){
+		func() { _, _ = client.Lock(ctx, name, ttl) },
+		func() { _ = client.Election(name).Lead(ctx, "", lead, ttl) },
+		func() { _, _ = client.Register(ctx, name+"/registered", "", ttl) },
+		func() {
+			if session, err := client.NewSession(ctx, ttl); err == nil {
+				_, _ = session.Lock(ctx, name)
+			}
+		},
+	}[rand.N(4)])
 	time.Sleep(rand.N(time.Millisecond << rand.N(8)))
 	must(client.Close())
 	res, err := observer.Get(ctx, name+"/", clientv3.WithPrefix())

@@ -8,6 +8,7 @@ import re
 import shutil
 import socket
 import subprocess
+import threading
 import time
 import unittest
 from typing import Any
@@ -42,6 +43,22 @@ class Cutter(packages.ReplyDropper):
                 target.sendall(chunk)
         with contextlib.suppress(OSError):
             target.shutdown(socket.SHUT_RDWR)
+
+
+class Delayer(packages.ReplyDropper):
+    """Delays the requests with the marker until resume is set."""
+
+    def __init__(self, member: Member, marker: str) -> None:
+        self.resume = threading.Event()
+        super().__init__(member, marker)
+
+    def forward(self, source: socket.socket, target: socket.socket, requests: bool) -> None:
+        with contextlib.suppress(OSError):
+            while chunk := source.recv(65536):
+                if requests and self.marker in chunk:
+                    self.seen.set()
+                    self.resume.wait(SECONDS)
+                target.sendall(chunk)
 
 
 class Case(Base):
@@ -205,6 +222,16 @@ class Recipes(Case):
             self.assertEqual(driver("get", "job.period"), str(start))
 
         driver("delete", "job.period")
+        proxy = Delayer(self.members[0], "go-1")  # the ID of a hold
+        self.addCleanup(proxy.close)
+        slow = self.driver([proxy.endpoint])
+        slow.send("once", "job", period=PERIOD, value="job-result")
+        proxy.seen.wait(SECONDS)
+        started = once()  # between the other's first read and its lock
+        proxy.resume.set()
+        self.assertEqual(started + slow.receive(), 1)
+
+        driver("delete", "job.period")
         with self.fails("rejected: .*key is not provided"):  # a failed job has used its period
             once(value="")
         self.assertEqual(once(), 0)
@@ -249,7 +276,7 @@ class Recipes(Case):
     def test_closing_a_client_at_any_moment_leaves_nothing(self) -> None:
         driver = self.driver([one.endpoint for one in self.members])
         driver("lock", "closing", lock="a", ttl=600)
-        driver("close-randomly", "closing", count=300 if LONG else 40, timeout=140)
+        driver("close-randomly", "closing", count=500 if LONG else 60, timeout=140)
 
 
 class Recovery(Case):
