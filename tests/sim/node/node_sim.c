@@ -542,7 +542,8 @@ static void stop(struct run *run)
 /* Where members come and go: those who shall be there are, and nobody else. */
 static void check_membership(struct run *run)
 {
-    uint64_t end = sim_world_now(run->world) + AUDIT_LIMIT;
+    /* New members share one sender's rate, so their snapshots add up. */
+    uint64_t end = sim_world_now(run->world) + run->cluster.n_members * AUDIT_LIMIT;
 
     while (run->cluster.changes && !failed(run) &&
            member_admin_lacks(&run->admin) != NULL) {
