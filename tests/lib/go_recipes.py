@@ -6,6 +6,7 @@ import os
 import random
 import re
 import shutil
+import signal
 import socket
 import subprocess
 import threading
@@ -361,7 +362,7 @@ class Recovery(Case):
                    SECONDS)
         driver("resign", lock="leader")
 
-    def test_a_watch_notices_a_rollback_that_has_caught_up(self) -> None:
+    def test_a_watch_and_an_idle_view_notice_a_rollback_that_has_caught_up(self) -> None:
         driver, copy = self.driver(), self.cluster.folder + "/copy"
         self.member.kill()
         shutil.copytree(self.member.data_dir, copy)
@@ -369,11 +370,18 @@ class Recovery(Case):
         driver("watch", "key")
         revision = driver("put", "key", value="lost")
         self.assertEqual(driver("events", count=1), [[revision, "key", "lost", ""]])
+        self.kvctl("compaction", str(revision))
+        driver("view", "key")
+        time.sleep(5)  # for which the load counts as a contact
+        eventually("the view is connected", lambda: driver("view-state")[0], SECONDS)
+        driver.process.send_signal(signal.SIGSTOP)
         self.restart(copy)
         for value in "abc":
-            driver("put", "key", value=value)
+            self.kvctl("put", "other", value)
+        driver.process.send_signal(signal.SIGCONT)
         with self.fails("restored"):
             driver("events", count=1)
+        self.assertEqual(driver("await-view", "key")[-1], {})
 
     def test_a_full_quota_ends_neither_a_lock_nor_a_leader_loop(self) -> None:
         driver = self.driver()

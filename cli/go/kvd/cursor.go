@@ -89,6 +89,16 @@ func (cu *cursor) restored() error {
 	return fmt.Errorf("%w after revision %d was read", ErrRestored, cu.seen)
 }
 
+// streamStart is a revision that the cluster has reached, because a member reports no progress to a
+// watch that begins in the future. The events before the cursor are dropped.
+func (cu *cursor) streamStart(listed *timelinesResponse) int64 {
+	reached := max(cu.seen, 1)
+	if listed.Header != nil {
+		reached = max(reached, listed.Header.Revision)
+	}
+	return min(reached, cu.request.StartRevision)
+}
+
 func (cu *cursor) stream(a *attempt, deliver func([]*mvccpb.Event) bool) error {
 	listed, err := cu.checkHistory(a.ctx, a)
 	if err != nil {
@@ -102,7 +112,9 @@ func (cu *cursor) stream(a *attempt, deliver func([]*mvccpb.Event) bool) error {
 		return err
 	}
 	var busy atomic.Bool
-	go cu.client.sendRequests(ctx, stream, cu.request, &busy)
+	create := cu.request
+	create.StartRevision = cu.streamStart(listed)
+	go cu.client.sendRequests(ctx, stream, create, &busy)
 	for created, hasty := false, false; ; {
 		busy.Store(false)
 		res, err := stream.Recv()
@@ -124,6 +136,9 @@ func (cu *cursor) stream(a *attempt, deliver func([]*mvccpb.Event) bool) error {
 		}
 		reached := int64(0)
 		switch {
+		case res.CompactRevision > create.StartRevision && res.CompactRevision <= cu.request.StartRevision:
+			cu.seen = res.CompactRevision
+			return failure{kindAgain, "a revision before the watch was compacted"}
 		case res.CompactRevision > 0:
 			return fmt.Errorf("%w: revision %d was compacted; the oldest available revision is %d", ErrCompacted,
 				cu.request.StartRevision, res.CompactRevision)
