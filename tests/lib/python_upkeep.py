@@ -4,7 +4,9 @@ their loss and leaves nothing behind."""
 import asyncio
 import concurrent.futures
 import gc
+import heapq
 import logging
+import math
 import os
 import shutil
 import subprocess
@@ -20,6 +22,7 @@ from python_api import LONG, SECONDS, Case, OneMember
 import kvd
 from kvd._attempt import Attempt, not_responding
 from kvd._loops import CALLS
+from kvd._renewer import Renewer, _Line
 
 UNDISCOVERABLE = {"--advertise-client-urls": "http://0.0.0.0:1"}
 
@@ -203,6 +206,28 @@ class Application(OneMember):
             for wait in waits:
                 wait.result()
         self.assertLess(len(reads), 30)  # three for each candidate, and retries
+
+    def test_waiters_do_not_fill_a_slow_renewal_stream_before_a_holder(self):
+        def fill():
+            while due := renewer._take_due(line):
+                line.sent.append((0, due))
+            return [due.waiting for _, due in line.sent]
+
+        def queue(waiting, count):
+            for tenure in (unittest.mock.Mock(waiting=waiting, valid_until=1, reason="")
+                           for _ in range(count)):
+                heapq.heappush(renewer._due, (waiting, 1, id(tenure), tenure))
+
+        async def new_line():
+            return _Line(None)
+
+        renewer, line = Renewer(None), asyncio.run(new_line())
+        queue(True, 200)
+        self.assertEqual(fill(), [True] * 16)
+        queue(False, 1)
+        self.assertEqual(fill(), [True] * 16 + [False])
+        line.answers.extend([-math.inf] * 50 + [math.inf] * 50)  # only recent answers count
+        self.assertEqual(len(fill()), 50)
 
     def test_a_lock_is_kept_beside_many_waiters(self):
         self.run_program("""if True:

@@ -27,6 +27,8 @@ from ._wire import Message, encode
 _KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 _MARGIN_MAX = 2.0  # seconds by which a loss is reported before the lease can expire
 _WINDOW = 128  # renewals that are sent and not answered
+_WAITERS_WINDOW_MIN = 16
+_BACKLOG_SECONDS = 0.5  # for which the renewals of waiters may delay that of a holder
 _REJECTIONS_MAX = 2  # in a row: the stream's token, and one that another call has fetched
 _OPEN_SECONDS = 5.0  # a lease that ends sooner, and before its first renewal, needs no stream
 _SEARCH_PAUSE = 0.1  # between two searches, for a member that ends each stream
@@ -76,7 +78,16 @@ class _Line:
         self.task = asyncio.current_task()
         self.sent: collections.deque[tuple[float, Tenure]] = collections.deque()
         self.heard = -math.inf
+        self.answers: collections.deque[float] = collections.deque(maxlen=_WINDOW)  # their times
         self.wake = asyncio.Event()
+
+    def has_room(self, waiting: bool) -> bool:
+        """A holder's renewal cannot overtake those that were sent, so waiters get only as many
+        places as the stream has lately answered in a short time."""
+        while self.answers and self.answers[0] < now() - _BACKLOG_SECONDS:
+            self.answers.popleft()
+        window = max(len(self.answers), _WAITERS_WINDOW_MIN) if waiting else _WINDOW
+        return len(self.sent) < window
 
     def overdue(self) -> float:
         """When to look for another member; early enough to reach several within the TTL."""
@@ -150,8 +161,8 @@ class Renewer:
             self._line.wake.set()
         self._open()
 
-    def _take_due(self) -> Optional[Tenure]:
-        while self._due:
+    def _take_due(self, line: _Line) -> Optional[Tenure]:
+        while self._due and line.has_room(self._due[0][0]):
             _, valid_until, _, tenure = heapq.heappop(self._due)
             if valid_until == tenure.valid_until and not tenure.reason:
                 return tenure
@@ -262,7 +273,7 @@ class Renewer:
             while self._tenures:
                 while inbox:
                     await self._answered(line, attempt, inbox.popleft())
-                while self._line is line and len(line.sent) < _WINDOW and (due := self._take_due()):
+                while self._line is line and (due := self._take_due(line)):
                     send(due)
                 if line.sent and now() >= attempt.limit:
                     raise not_responding()
@@ -288,6 +299,7 @@ class Renewer:
         if self._line is not line and self._member and self.trouble:
             _log.info(f"lease renewals failed over to {member.address}{self.trouble}")
         line.heard = member.renewed = now()
+        line.answers.append(line.heard)
         self._member, self.trouble = member, ""
         self._stand(line)
         if response.integer(3) <= 0:
