@@ -261,7 +261,7 @@ Test(file_reload, a_trusted_ca_keeps_its_crl)
     save_cert(rig.paths[2], &rig.ca);
     cr_assert_eq(load_tls(), 0, "%s", err.text);
     save_crl(rig.paths[3], crl_of(&namesake, namesake.cert, CERT_DAY));
-    rejected("CN=authority would lose its CRL");
+    rejected("CN=authority is not signed by the trusted CA");
     issued_free(&namesake);
 }
 
