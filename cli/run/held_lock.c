@@ -89,7 +89,8 @@ static int64_t margin_ms(int64_t ttl_s)
 }
 
 /* That of the lock around us which has this very lock already, or one of our own. Who
- * only tries asks whether anybody has it, and that is so. */
+ * only tries asks whether anybody has it, and that is so. --once-per always joins,
+ * because its job would otherwise be skipped in every period. */
 static int open_lease(struct held_lock *tenure, struct outer_locks *outer)
 {
     struct kvd_lease_options options = {
@@ -102,7 +103,7 @@ static int open_lease(struct held_lock *tenure, struct outer_locks *outer)
     if (!tenure->options.election) {
         outer_locks_read(outer);
     }
-    if (tenure->wait_ms != 0) {
+    if (tenure->wait_ms != 0 || tenure->options.period != NULL) {
         options.id =
             outer_locks_find(outer, tenure->client, tenure->session->parent.cluster_id,
                              tenure->options.name);
@@ -183,7 +184,7 @@ static int acquire(struct held_lock *tenure)
     struct kvd_lock_options options = {
         .mode = tenure->options.mode,
         .slots = tenure->options.slots,
-        .wait_ms = wait_ms == 0                     ? KVD_TRY
+        .wait_ms = wait_ms == 0 && !tenure->joined  ? KVD_TRY
                    : wait_ms == TENURE_WAIT_FOREVER ? 0
                                                     : wait_ms,
         .lease = tenure->lease,

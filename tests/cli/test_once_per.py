@@ -106,6 +106,14 @@ class Rules(Case):
         self.expect_silence("a", self.host("a", START))
         self.assertEqual(self.runs(), [START])
 
+    def test_a_job_runs_once_inside_the_same_lock(self) -> None:
+        inner = ("kvctl", "lock", "svc", "--once-per", "8760h", "--", "sh", "-c", "echo 1 >>runs")
+        self.expect_error(self.spawn("a", "kvctl", "lock", "svc", "--shared", "--", *inner), ERROR,
+                          "would wait for itself")
+        for _ in range(2):
+            self.expect_silence("b", self.spawn("b", "kvctl", "lock", "svc", "--", *inner))
+            self.assertEqual((self.runs(), self.tokens()), ([1], []))
+
     def test_invalid_options(self) -> None:
         for options in (["--shared"], ["--slots", "2"], ["--once-per", "0"],
                         ["--once-per", "1500ms"], ["--once-per", "-5"], ["--once-per", "often"]):
