@@ -132,7 +132,17 @@ static void check_identity(struct verify *verify)
            verify->identity.member_id, verify->identity.cluster_id);
 }
 
-/* Prints only failures. Both files may be missing. */
+static bool is_only_member(const struct verify *verify)
+{
+    struct membership members = {0};
+    bool alone =
+        roster_read(&members, verify->env.disk, verify->dir, NULL) == 0 && members.n == 1;
+
+    membership_close(&members);
+    return alone;
+}
+
+/* Prints only failures. Both files may be missing, but kvd writes STARTS first. */
 static void check_starts(struct verify *verify)
 {
     struct rollback_check peers;
@@ -142,6 +152,14 @@ static void check_starts(struct verify *verify)
 
     if (rc == ERR_CORRUPT) {
         starts_explain_damage(verify->dir, &err);
+    } else if (rc == ERR_NOT_FOUND && !is_only_member(verify) &&
+               twin_file_read(verify->env.disk, verify->dir, "PEER_STARTS", text, &err) ==
+                   0) {
+        rc = err_set(&err, ERR_CORRUPT,
+                     "%s/STARTS is missing; the other members will reject this data "
+                     "directory as an old copy, so the next start exits even with "
+                     "--rejoin; then start with --rejoin again",
+                     verify->dir);
     }
     if (rc != 0 && rc != ERR_NOT_FOUND) {
         print_failure(verify, "starts", &err, REMEDY_REJOIN);
@@ -149,6 +167,31 @@ static void check_starts(struct verify *verify)
     if (rollback_check_open(&peers, &verify->env, &verify->identity, verify->dir, &err) !=
         0) {
         print_failure(verify, "starts", &err, REMEDY_REMOVE);
+    }
+}
+
+static bool find_database(void *owner, const char *name)
+{
+    bool *found = owner;
+    int end = 0;
+
+    *found = *found ||
+             (sscanf(name, "state-%*u.db%n", &end) == 0 && end > 0 && name[end] == '\0');
+    return !*found;
+}
+
+/* Prints the repair that kvd prints, if there is a database to name. */
+static void explain_missing_current(const struct verify *verify, struct err *err)
+{
+    struct disk *disk = verify->env.disk;
+    bool found = false;
+
+    disk->ops->list(disk, verify->dir, find_database, &found);
+    if (found) {
+        err_set(err, ERR_CORRUPT,
+                "%s/CURRENT is missing; write the name of the existing "
+                "state-<n>.db into it, followed by a newline",
+                verify->dir);
     }
 }
 
@@ -160,6 +203,9 @@ static void check_state(struct verify *verify)
     char *path;
 
     if (current_load(&verify->current, verify->env.disk, verify->dir, &err) != 0) {
+        if (err.code == ERR_NOT_FOUND) {
+            explain_missing_current(verify, &err);
+        }
         print_failure(verify, "database", &err, REMEDY_REJOIN);
         return;
     }
@@ -243,16 +289,6 @@ static void check_log(struct verify *verify)
 }
 
 /* ---- the command ---- */
-
-static bool is_only_member(const struct verify *verify)
-{
-    struct membership members = {0};
-    bool alone =
-        roster_read(&members, verify->env.disk, verify->dir, NULL) == 0 && members.n == 1;
-
-    membership_close(&members);
-    return alone;
-}
 
 static void print_remedy(const struct verify *verify)
 {

@@ -197,6 +197,14 @@ static int check_anchor(struct recovery *r, struct err *err)
     return 0;
 }
 
+static int vote_is_lost(const struct recovery *r, struct err *err)
+{
+    return err_set(err, ERR_CORRUPT,
+                   "%s is missing, but %s has entries; a member that lost its vote "
+                   "could vote twice: " FILES_REMEDY,
+                   r->vote->path, r->log_dir);
+}
+
 /* The vote file is made last: with it there must be segments, without it only the empty
  * first one of a start that did not finish. */
 static int look(struct recovery *r, bool *found, struct err *err)
@@ -217,15 +225,15 @@ static int look(struct recovery *r, bool *found, struct err *err)
     if (r->names.n == 0) {
         return 0;
     }
+    if (!*found && r->names.firsts[0] > 1) { /* a compacted log needs its anchor */
+        return vote_is_lost(r, err);
+    }
     rc = read_segments(r, err);
     if (rc == 0) {
         rc = check_anchor(r, err);
     }
     if (rc == 0 && !*found && layout_last(r->layout) > 0) {
-        return err_set(err, ERR_CORRUPT,
-                       "%s is missing, but %s has entries; a member that lost its vote "
-                       "could vote twice: " FILES_REMEDY,
-                       r->vote->path, r->log_dir);
+        return vote_is_lost(r, err);
     }
     return rc;
 }

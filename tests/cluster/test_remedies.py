@@ -166,6 +166,21 @@ class DamagedFiles(RemedyTest):
                 eventually("only the newest files are kept", lambda: len(kept(member)) == 1)
                 self.assertEqual(files_of(kept(member)[0]), files, name)
 
+    def test_verify_reports_a_missing_starts_file(self) -> None:
+        member = self.open(Cluster("remedies-starts"))[2]
+        self.cluster.wait_writable(member)
+        eventually("it has met a peer", lambda: os.path.exists(member.data_dir + "/PEER_STARTS"))
+        member.terminate()
+        remove("STARTS")(member.data_dir)
+        code, advice = verify(member)
+        self.assertEqual(code, 1, advice)
+        self.assertRegex(advice, "STARTS is missing.*next start exits.*with --rejoin again")
+        self.start(member, REJOIN)
+        self.assertEqual(member.process.wait(60), 1, member.log_tail())
+        self.assertIn("old copy", member.log_tail())
+        self.follow(member, advice)
+        self.serves(member)
+
     def test_current_can_be_written_manually(self) -> None:
         member = self.open(Cluster("remedies-current", size=1))[0]
         member.terminate()

@@ -117,6 +117,22 @@ class Verify(unittest.TestCase):
         self.check(folder, DAMAGED, r'database +DAMAGED .*row \d+ \(key "k\d+", revision \d+\)',
                    "log +ok")
 
+    def test_a_missing_current_file_has_a_repair(self):
+        folder, database, _ = self.damaged("current")
+        os.remove(folder + "/CURRENT")
+        self.check(folder, DAMAGED, "CURRENT is missing; write the name of the existing state-")
+        with open(folder + "/CURRENT", "w", encoding="ascii") as file:
+            print(os.path.basename(database), file=file)
+        self.check(folder, SOUND)
+
+    def test_a_missing_vote_is_named_also_if_the_log_is_compacted(self):
+        folder, _, segment = self.damaged("no-vote")
+        os.remove(folder + "/vote")
+        self.check(folder, DAMAGED, "vote is missing")
+        # The name of a segment is the index of its first entry.
+        os.rename(segment, segment.removesuffix("01.log") + "09.log")
+        self.check(folder, DAMAGED, "vote is missing")
+
     def test_a_missing_row(self):
         folder, database, _ = self.damaged("row")
         change(database, "DELETE FROM history WHERE seq = (SELECT max(seq) - 9 FROM history)")
