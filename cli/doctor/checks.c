@@ -21,7 +21,7 @@
 #define FILES_LEFT_MIN 500
 #define DISK_FREE_MIN  (256 * MIB)
 #define BACKUP_DAYS    2
-#define CERT_DAYS      30
+#define CERT_DAYS      30 /* also in the advice */
 #define DAY_MS         INT64_C(86400000)
 #define MINUTE_MS      60000
 
@@ -110,6 +110,37 @@ static bool is_duplicate(const struct checks *checks, const struct source *sourc
     return false;
 }
 
+/* Returns another member of the source's cluster that has a leader, or NULL. */
+static const struct source *find_with_leader(const struct sources *sources,
+                                             const struct source *source)
+{
+    for (size_t i = 0; i < sources->n && !sources_is_foreign(sources, source); i++) {
+        const struct source *other = &sources->items[i];
+        const Etcdserverpb__StatusResponse *status = checkup_of(other)->status;
+
+        if (other != source && status != NULL && status->leader != 0 &&
+            !sources_is_foreign(sources, other)) {
+            return other;
+        }
+    }
+    return NULL;
+}
+
+static void report_no_leader(const struct checks *checks, const struct source *source)
+{
+    const struct source *other = find_with_leader(checks->sources, source);
+
+    if (other != NULL) {
+        findings_add(
+            checks->out, FINDING_CUT_OFF,
+            mem_printf("%s has no leader, but %s has one", source->name, other->name));
+    } else {
+        findings_add(
+            checks->out, FINDING_NO_LEADER,
+            mem_printf("%s has no leader: writes are unavailable", source->name));
+    }
+}
+
 /* Returns whether the error says that the member cannot serve. It comes from the member's
  * status or, with authentication, from the login that precedes every request. */
 static bool check_unavailable(const struct checks *checks, const struct source *source,
@@ -124,9 +155,7 @@ static bool check_unavailable(const struct checks *checks, const struct source *
             checks->out, FINDING_LAGGING,
             mem_printf("%s cannot serve: it has stopped applying changes", source->name));
     } else if (refusal == REFUSAL_NO_LEADER) {
-        findings_add(
-            checks->out, FINDING_NO_LEADER,
-            mem_printf("%s has no leader: writes are unavailable", source->name));
+        report_no_leader(checks, source);
     } else {
         return false;
     }

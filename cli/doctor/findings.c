@@ -26,6 +26,10 @@ static const struct {
         {"no-leader", "A majority of the members must be running and connected: start "
                       "the missing members. If they are permanently lost, run kvctl "
                       "member survivors."},
+    [FINDING_CUT_OFF] =
+        {"no-leader",
+         "Clients can use the other members. Check this member's server log, its "
+         "connection to them, and that its peer certificate is valid and not revoked."},
     [FINDING_CORRUPT] =
         {"alarm-corrupt",
          "If the alarm was activated manually, run kvctl alarm disarm. Otherwise an "
@@ -52,8 +56,8 @@ static const struct {
                            "member remove with its ID."},
     [FINDING_APART] =
         {"members-apart",
-         "Members must be able to reach each other's peer URLs: check the network and "
-         "any firewall."},
+         "Members must be able to reach each other's peer URLs: check the network, "
+         "any firewall, and the server logs for rejected peer certificates."},
     [FINDING_NOT_READY] =
         {"member-not-ready",
          "Wait if the member has just started; otherwise check its server log."},
@@ -72,7 +76,8 @@ static const struct {
                       "certificates (--trusted-ca-file)."},
     [FINDING_CERTIFICATE] =
         {"certificate-expires",
-         "Renew the certificate or CRL. kvd reloads the files without a restart."},
+         "Replace the certificate or CRL with one that is valid for more than 30 days. "
+         "kvd reloads the files without a restart."},
     [FINDING_ISSUER] = {"issuer-fails",
                         "Fix the file or keys_command: until then the member may accept "
                         "removed OIDC keys and reject new ones."},

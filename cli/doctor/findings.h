@@ -12,6 +12,7 @@ enum finding_kind {
     FINDING_LOGIN,
     FINDING_OTHER_CLUSTER,
     FINDING_NO_LEADER,
+    FINDING_CUT_OFF, /* has no leader, although another member has one */
     FINDING_CORRUPT,
     FINDING_READ_ONLY,
     FINDING_NOSPACE,

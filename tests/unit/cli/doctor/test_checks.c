@@ -112,6 +112,27 @@ Test(checks, a_members_report_causes_findings)
     check(FINDING_VERSIONS, "m1 runs kvd 0.2.0, m3 runs kvd 0.3.0");
 }
 
+Test(checks, writes_are_unavailable_only_if_no_member_has_a_leader)
+{
+    statuses[2].leader = 0;
+    check(FINDING_CUT_OFF, "m3 has no leader, but m1 has one");
+    checkups[0].status = NULL;
+    checkups[1].status = NULL;
+    check(FINDING_NO_LEADER, "m3 has no leader: writes are unavailable");
+}
+
+Test(checks, the_certificate_advice_names_a_lifetime_that_clears_the_finding)
+{
+    reports[1].cert_option = (char *)"--client-crl-file";
+    reports[1].cert_expires_ms = NOW + 30 * DAY - 1;
+    check(FINDING_CERTIFICATE, "expires in 29 days");
+    cr_expect_not_null(strstr(finding_advice(FINDING_CERTIFICATE), "more than 30 days"));
+    reports[1].cert_expires_ms = NOW + 30 * DAY + 1;
+    findings_close(&findings);
+    checkup_evaluate(&sources, NOW, &findings);
+    cr_expect_eq(findings.n, 0);
+}
+
 Test(checks, the_quota_is_checked_for_kvd_and_etcd)
 {
     reports[1].quota_bytes = 1000000000;
