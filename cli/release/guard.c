@@ -305,7 +305,7 @@ static int check_release(struct prefix *p, struct slice release, struct slice ke
     int rc = read_release(p, release, BEFORE, &before, err);
 
     if (rc == 0 && before.files == 0 && is_stray(p, &before)) {
-        warn(p->name, key, "is in a release that does not exist",
+        warn(p->name, key, "is in a new release that has no manifest",
              "import DIR --release --prefix", "");
     }
     if (rc != 0 || before.files == 0 ||

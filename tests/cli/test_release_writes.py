@@ -118,7 +118,7 @@ class Layout(Case):
         self.release("v1")
         self.write(".env", b"A=1\n")
         for prefix, warning in ((APP, "do not receive"), (APP + "/env", "do not receive"),
-                                (APP + "/releases/v9", "does not exist")):
+                                (APP + "/releases/v9", "new release that has no manifest")):
             load = ["load", self.path(".env"), "--prefix", prefix]
             for args in (load + ["--dry-run"], load):
                 self.assertRegex(self.expect(OK, *args).stderr.decode(), "^warning: .*" + warning)
