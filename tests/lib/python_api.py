@@ -98,12 +98,29 @@ class Blocking(OneMember):
             self.assertFalse(feed.connected)
 
     def test_a_watch_of_an_idle_cluster_stays_connected(self):
+        member = self.own_cluster("idle").members[0]  # on which no lease expires
+        client = self.client(member.endpoint)
+        watcher = client._core._services.watcher
+        revision = client.put("idle", "old")
+        view, watch = client.view("idle"), client.watch("idle")
+        eventually("both are created", lambda: watcher._exchange and
+                   len(watcher._exchange._created) == 2, SECONDS)
+        eventually("progress arrives", lambda: watcher._exchange and
+                   watcher._exchange._attempt.progressed, SECONDS)
+        eventually("both are connected", lambda: view.connected and watch.connected, SECONDS)
+        self.assertEqual(client.put("idle", "new"), revision + 1)
+        self.assertEqual(watch.next(SECONDS).kv.value, b"new")
+
+    def test_a_watch_outlasts_the_compaction_of_the_revision_before_it(self):
         client = self.client()
-        watch, watcher = client.watch("idle"), client._core._services.watcher
-        eventually("the watch is created", lambda: watcher._exchange._created, SECONDS)
-        heard = watcher.heard
-        eventually("the member responds again", lambda: watcher.heard > heard, SECONDS)
-        eventually("the watch is connected", lambda: watch.connected, SECONDS)
+        client.put("edge", "old")
+        with client.watch("other") as other:  # its stream knows no later revision
+            client.put("other", "")
+            other.next(SECONDS)
+            revision = client.put("edge", "new")
+            self.member.client.compact(revision)
+            watch = client.watch("edge", start_revision=revision)
+            self.assertEqual(watch.next(SECONDS).kv.value, b"new")
 
     def test_a_loss_callback_may_be_a_coroutine_function(self):
         client, told = self.client(), threading.Event()

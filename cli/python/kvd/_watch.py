@@ -73,9 +73,9 @@ class _Timelines:
 
 
 class Cursor:
-    """The events of a range after a revision that was read in that cluster. The stream
-    always continues after the revision seen: a watch that begins in the future would stop the
-    progress responses of all others."""
+    """The events of a range after a revision that was read in that cluster. Its watch
+    begins at a revision that the cluster has reached, and the earlier events are dropped: a watch
+    that begins in the future would stop all progress responses on the stream."""
 
     def __init__(self, watcher: "Watcher", request: bytes, cluster_id: int, revision: int,
                  start: int = 0) -> None:
@@ -258,7 +258,8 @@ class _Exchange:
             return self._end_restored(cursor)
         cursor.id = self._ids = self._ids + 1
         self._creating.append((cursor.id, cursor))
-        request = cursor.request + encode((3, cursor.seen + 1), (7, cursor.id))
+        start = min(max(cursor.seen, self._timelines.revision, 1), cursor.next)
+        request = cursor.request + encode((3, start), (7, cursor.id))
         self._stream.send(encode((1, request)))
 
     async def _handle(self, encoded: bytes | Failure) -> None:
@@ -309,8 +310,8 @@ class _Exchange:
     def _on_canceled(self, cursor: Cursor, response: Message) -> None:
         self._created.pop(cursor.id, None)
         oldest = response.integer(5)
-        if cursor.seen + 1 < oldest <= cursor.next:  # it needs none of the compacted events
-            cursor.seen, cursor.id = oldest - 1, 0
+        if cursor.seen < oldest <= cursor.next:  # it needs none of the compacted events
+            cursor.seen, cursor.id = oldest, 0
             return self.waiting.append(cursor)
         if oldest:
             return cursor.end(Compacted(f"the events from revision {cursor.next} on were "
