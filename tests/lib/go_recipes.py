@@ -162,6 +162,7 @@ class Recipes(Case):
         found = await_key(b"2", first)
         self.assertNotIn(found.lease, (0, lease))
         self.await_log(first, 'level=WARN msg="kvd: lease lost" lease=%x' % lease)
+        self.assertNotIn("the lock was lost", first("logs"))
 
         second("register", "service", value="other", ttl=600)
         second("update", value="3")
@@ -332,6 +333,8 @@ class Recovery(Case):
         self.await_queue("flat", 0)
         self.assertEqual(self.member.client.get(b"registered").version, 1)
         self.assertLess(driver("logs").count("Lock/Acquire"), 50 * 2 * 20)  # warnings of clientv3
+        self.await_log(driver, 'level=INFO msg="kvd: reconnected" to=' + proxy.endpoint)
+        self.assertNotIn("failed over", driver("logs"))
 
     def test_a_restore_makes_a_holder_a_waiter_and_undoes_no_registration_or_value(self) -> None:
         first, driver, backup = self.driver(), self.driver(), self.cluster.folder + "/backup"

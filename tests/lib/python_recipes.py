@@ -64,6 +64,14 @@ class Recipes(OneMember):
         self.assertRaisesRegex(kvd.Unavailable, "closed", client.lead, "l", "me",
                                lambda _: client.close())
 
+    def test_a_removed_candidate_loses_a_queue_position_and_no_leadership(self):
+        client = self.client()
+        with client.campaign("q", "first"), concurrent.futures.ThreadPoolExecutor() as pool:
+            candidate = pool.submit(client.campaign, "q", "second", wait=SECONDS)
+            self.await_queue("q", 2)
+            client.delete(max(client.get_prefix("q/"), key=lambda kv: kv.create_revision).key)
+            self.assertRaisesRegex(kvd.LockLost, "^the queue position for ", candidate.result)
+
     def test_an_asyncio_leader_is_canceled_and_ends_before_its_successor_starts(self):
         async def test():
             steps = asyncio.Queue()
@@ -110,6 +118,10 @@ class Recipes(OneMember):
         for record in (str(start + PERIOD + 1), "-1", ""):
             client.put("job.period", record)
             self.assertRaisesRegex(kvd.Error, "job.period", job)
-        self.assertRaises(ValueError, client.once_per, "job", 0.5, runs.put)
+        client.delete("job.period")
+        self.assertTrue(client.once_per("job", float(PERIOD), runs.put))
+        self.assertEqual(client.get("job.period").value, b"%d" % start)
+        for period in (0.0, 0.5, 1.5, float("inf"), float("nan"), "1"):
+            self.assertRaises(ValueError, client.once_per, "job", period, runs.put)
         self.assertRaises(TypeError, client.once_per, "job", 1, asyncio.sleep)
         self.assertEqual(client.get_prefix("job/"), [])

@@ -264,7 +264,8 @@ class Network(Case):
             eventually("it is renewed", lambda: tenure.sent > sent, SECONDS)
             held.release()
             self.assertEqual(waiter.result().token, token)
-        self.assertIn("failed over", "".join(logs.output))
+        self.assertIn("reconnected to " + balancer.endpoint, "".join(logs.output))
+        self.assertNotIn("failed over", "".join(logs.output))
 
     def test_an_asyncio_client_closes_connections_without_the_garbage_collector(self):
         async def test():

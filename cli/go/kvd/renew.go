@@ -46,9 +46,11 @@ func (s *Session) keepAlive(sent time.Time) {
 }
 
 func (s *Session) lose(reason string) {
-	err := s.lost(reason)
-	s.cancel(err)
-	logLater(slog.LevelWarn, "kvd: lease lost", "lease", fmt.Sprintf("%x", s.lease), "reason", err.Error())
+	s.cancel(s.lost(reason))
+	if s.lock != "" {
+		reason = s.lock + ": " + reason
+	}
+	logLater(slog.LevelWarn, "kvd: lease lost", "lease", fmt.Sprintf("%x", s.lease), "reason", reason)
 }
 
 // renew returns when the acknowledged request was sent, because the lease lasts for its TTL from

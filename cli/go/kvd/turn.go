@@ -77,7 +77,11 @@ func (c *Client) endOutage() {
 	o := c.outage
 	c.outage, o.winner = nil, c.current
 	o.end()
-	logLater(slog.LevelInfo, "kvd: failed over", "from", o.from, "to", c.current.endpoint, "reason", o.reason)
+	if to := c.current.endpoint; to == o.from {
+		logLater(slog.LevelInfo, "kvd: reconnected", "to", to, "reason", o.reason)
+	} else {
+		logLater(slog.LevelInfo, "kvd: failed over", "from", o.from, "to", to, "reason", o.reason)
+	}
 }
 
 // leave ends a turn, unless another call has ended it already.

@@ -299,13 +299,13 @@ class Client(Keys):
                 with contextlib.suppress(Error):  # it expires
                     leadership.resign()
 
-    def once_per(self, name: str | bytes, seconds: int, function: Callable[[Lock], object],
+    def once_per(self, name: str | bytes, seconds: float, function: Callable[[Lock], object],
                  ttl: int = 30) -> bool:
         """Calls function(lock) under the lock, unless a client has started it in this period or
         holds the lock. Returns whether it was called. Periods are multiples of seconds in Unix
         time, and the key NAME.period records the last one, as for kvctl lock --once-per."""
         async def claim() -> Optional[Lock]:
-            core = await self._core._claim_period(name, start, seconds, ttl)
+            core = await self._core._claim_period(name, start, int(seconds), ttl)
             return core and Lock(core, self._callbacks)
 
         _check_blocking(function)

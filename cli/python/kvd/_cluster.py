@@ -291,7 +291,8 @@ class Cluster:
 
     def _move_to(self, link: Link) -> None:
         """The listeners are called one by one, so that they do not crowd out other calls."""
-        _log.info(f"failed over to {link.member.address} after an error from {self._cause}")
+        verb = "reconnected" if link.member is self.members.current else "failed over"
+        _log.info(f"{verb} to {link.member.address} after an error from {self._cause}")
         if self._search:
             self._search.stop()
         self._search, self._cause, self._trouble = None, "", ""

@@ -82,6 +82,7 @@ class Hold(Keys, Losable):
         self._in_session = session is not None
         self._key = b""
         self._queued = False  # it was seen in the queue
+        self._acquired = False
         self._resigned = False  # it was given up before any loss
         self._cleanup: Optional[asyncio.Task[None]] = None
         self._label = f"the {self._noun} {self.name.decode(errors='replace')!r}"
@@ -97,7 +98,11 @@ class Hold(Keys, Losable):
         """Raises LockLost if it can no longer be relied on."""
         _fork.check(self._cluster.pid)
         if reason := self._why_lost():
-            raise LockLost(f"{self._label} was lost: {reason}")
+            raise self._lost_error(reason)
+
+    def _lost_error(self, reason: str) -> LockLost:
+        subject = self._label if self._acquired else f"the queue position for {self._label}"
+        return LockLost(f"{subject} was lost: {reason}")
 
     def _why_lost(self) -> str:
         of_lease = self._lease._why_lost()
@@ -139,7 +144,7 @@ class Hold(Keys, Losable):
                     await join(started)
             self._lease._tenure.waiting = False
             self.check()
-            self._logs = True
+            self._acquired = self._logs = True
             self._report_to(on_lost)
         except BaseException as error:
             if not isinstance(error, GeneratorExit) and (cleanup := self._leave_queue()):
@@ -415,8 +420,7 @@ class Lock(Hold):
                 raise
             if error.code == Code.NOT_FOUND:
                 self._lease._lose("it has expired or was revoked")
-            raise LockLost(f"the position in the queue of {self._label} was lost: {error}") \
-                from None
+            raise self._lost_error(str(error)) from None
         if not response.integer(2):
             who = response.message(7).message(7)
             raise LockBusy(f"{self._label} is held by " + (
@@ -582,7 +586,7 @@ class Leadership(Hold):
             if error.code != Code.NOT_FOUND:
                 raise
             self._lease._lose("it has expired or was revoked")
-            raise LockLost(f"{self._label} was lost: {error}") from None
+            raise self._lost_error(str(error)) from None
         self.token = response.revision()
 
     def _is_own(self, entry: Message) -> bool:

@@ -43,10 +43,10 @@ def ends_loop(leadership: Leadership, error: Optional[BaseException]) -> bool:
     return False
 
 
-def period_start(seconds: int) -> int:
-    if not isinstance(seconds, int) or seconds < 1:
+def period_start(seconds: float) -> int:
+    if not isinstance(seconds, (int, float)) or seconds < 1 or seconds % 1 != 0:
         raise ValueError("the period must be a positive whole number of seconds")
-    return int(time.time()) // seconds * seconds
+    return int(time.time()) // int(seconds) * int(seconds)
 
 
 async def _is_recorded(keys: Keys, key: bytes, start: int, seconds: int) -> bool:

@@ -297,7 +297,8 @@ class Renewer:
             return
         sent, tenure = line.sent.popleft()
         if self._line is not line and self._member and self.trouble:
-            _log.info(f"lease renewals failed over to {member.address}{self.trouble}")
+            verb = "reconnected" if member is self._member else "failed over"
+            _log.info(f"lease renewals {verb} to {member.address}{self.trouble}")
         line.heard = member.renewed = now()
         line.answers.append(line.heard)
         self._member, self.trouble = member, ""

@@ -174,12 +174,12 @@ class Client(Keys):
         with contextlib.suppress(Error):  # it expires
             await leadership.resign()
 
-    async def once_per(self, name: str | bytes, seconds: int, function: Callable[[Lock], object],
+    async def once_per(self, name: str | bytes, seconds: float, function: Callable[[Lock], object],
                        ttl: int = 30) -> bool:
         """Calls function(lock) under the lock, unless a client has started it in this period or
         holds the lock. Returns whether it was called. Periods are multiples of seconds in Unix
         time, and the key NAME.period records the last one, as for kvctl lock --once-per."""
-        lock = await self._claim_period(name, period_start(seconds), seconds, ttl)
+        lock = await self._claim_period(name, period_start(seconds), int(seconds), ttl)
         if lock is None:
             return False
         async with lock:
