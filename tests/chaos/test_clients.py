@@ -7,6 +7,7 @@ A fault hits a member that a client uses, and lasts until every client has acted
     SEED=7 FAULTS=100    the order of faults and changes; by default each kind of fault once
     PLAN=pause:standby:finish,restore    these faults instead: KIND[:TARGET[:ACTION]]
     CLIENTS=lock,watch   only these rows
+    BALANCED=1           this share of the clients, by default 0.25, is behind a load balancer
     COMPACT=0            no compaction
     IO_THREADS=2         I/O threads serve all clients
     BUILD=DIR            the directory of kvd, kvctl and libkvd.so; SERVER and KVCTL override it
@@ -30,6 +31,7 @@ import secure
 from cluster import ROOT
 from fleet import faults
 from fleet.checks import Violation
+from fleet.closing import Closers
 from fleet.followers import Mirror, Rollout, Watchers
 from fleet.locks import Contest, Listeners
 from fleet.row import Row, edit, recipe
@@ -41,7 +43,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 FLEET = os.path.join(HERE, "fleet")
 BUILD = os.environ.get("BUILD", os.path.join(ROOT, "build"))
 GO_HOLDER = os.path.join(ROOT, "build", "drivers", "holder-go")
-SETTINGS = ("SEED", "FAULTS", "PLAN", "CLIENTS", "COMPACT", "BUILD", "SERVER", "KVCTL",
+SETTINGS = ("SEED", "FAULTS", "PLAN", "CLIENTS", "BALANCED", "COMPACT", "BUILD", "SERVER", "KVCTL",
             *io_threads.SWITCHES)
 
 MIRROR = """source=(--from "$KVCTL_ENDPOINTS" --from-cacert "$KVCTL_CACERT"
@@ -51,16 +53,42 @@ unset KVCTL_USER KVCTL_PASSWORD
 KVCTL_ENDPOINTS=$STANDBY exec kvctl mirror "${source[@]}" """
 
 
+# Each call of a script looks up the members again.
+LOOK_UP = """[ -z "$DIRECTORY" ] || kvctl() { KVCTL_ENDPOINTS=$(<"$DIRECTORY") command kvctl "$@"; }
+"""
+
+
+def library_rows(name: str, program: str, hosts: int, needs: str = "",
+                 registers: bool = True) -> list[Row]:
+    """The same clients in each library, every one alone in its process."""
+    def contest(mode: str, size: int) -> Contest:
+        return Contest("%s-%s" % (name, mode), "%s %s $ROW" % (program, mode), hosts=size,
+                       library=True, needs=needs)
+
+    def registrations(mode: str) -> Row:
+        return Registrations("%s-%s" % (name, mode), "%s %s /$ROW/" % (program, mode),
+                             "/%s-%s/" % (name, mode), own_lease=True, heals=mode == "register",
+                             hosts=1, needs=needs)
+
+    campaign = contest("campaign", hosts)
+    return [
+        contest("lock", hosts), contest("session", 2), campaign,
+        Listeners(name + "-observe", "%s observe %s" % (program, campaign.name), campaign, hosts=1,
+                  needs=needs),
+        Watchers(name + "-watch", program + " watch /$ROW/key", hosts=1, needs=needs),
+        Watchers(name + "-view", program + " view /$ROW/", exact=False, hosts=1, needs=needs),
+        registrations("lease"), *([registrations("register")] if registers else []),
+        Closers(name + "-close", program + " close $ROW", needs=needs),
+    ]
+
+
 def rows() -> list[Row]:
     """Each command runs in bash, with the name of its row in $ROW and its own in $HOST."""
     elect, listen = recipe("Run a singleton service with failover").splitlines()
     cron = edit(recipe("Run a cron job on one host at a time"), r"^(\S+ ){5}", "")
     report = """sh -c 'echo start $HOST; sleep 0.5; echo end $HOST'"""
     singleton = Contest("elect", "exec " + edit(elect, r"-- .*", "-- job.sh"), lock="scheduler")
-    campaign = Contest("c-campaign", "exec library campaign $ROW", library=True)
-    go_campaign = Contest("go-campaign", "exec holder-go campaign", library=True, needs="go")
-    python = "PYTHONPATH=%s/cli/python exec holder.py " % ROOT
-    py_campaign = Contest("py-campaign", python + "aio-campaign", library=True, hosts=2)
+    python = "PYTHONPATH=%s/cli/python exec " % ROOT
     return [
         Contest("lock", "exec kvctl lock $ROW --owner $HOST -- job.sh"),
         Contest("semaphore", "exec kvctl lock $ROW --owner $HOST --slots 2 -- job.sh", slots=2,
@@ -75,7 +103,7 @@ def rows() -> list[Row]:
         Mirror("mirror", MIRROR),
         Registrations("keep-alive", "exec kvctl lease keep-alive $LEASE", "/alive/",
                       own_lease=False),
-        Registrations("service", recipe("Service discovery") + "wait", "/services/web/",
+        Registrations("service", LOOK_UP + recipe("Service discovery") + "wait", "/services/web/",
                       own_lease=True, discovers=False),
         Watchers("consumer", edit(recipe("Service discovery", 1), r"\nkvctl watch",
                                   " >/dev/null\nexec kvctl watch"), key="/services/web/probe",
@@ -83,23 +111,12 @@ def rows() -> list[Row]:
         Scripts("cron", edit(cron, "/usr/local/bin/report", report), seconds=0.5),
         Scripts("deploy", recipe("Protect a deployment with a fenced lock"), seconds=5, hosts=1,
                 result=("/prod/state", "done")),
-        Contest("c-lock", "exec library lock $ROW", library=True),
-        campaign,
-        Listeners("c-observe", "exec library observe c-campaign", campaign),
-        Watchers("c-cache", "exec library cache /$ROW/", exact=False),
+        Closers("close", "exec close.sh"),
+        *library_rows("c", "exec library", hosts=3, registers=False),
         Rollout("c-config", "exec library config /$ROW"),
-        Contest("go", "exec holder-go lock", library=True, needs="go"),
-        Contest("go-session", "exec holder-go session", hosts=2, library=True, needs="go"),
-        go_campaign,
-        Listeners("go-observe", "exec holder-go observe go-campaign", go_campaign, needs="go"),
-        Contest("python", python + "lock", library=True),
-        Contest("py-session", python + "session", library=True, hosts=2),
-        py_campaign,
-        Listeners("py-observe", python + "observe py-campaign", py_campaign, hosts=1),
-        Watchers("py-watch", python + "watch /$ROW/key", hosts=1),
-        Watchers("py-view", python + "aio-view /$ROW/", exact=False, hosts=1),
-        Registrations("py-lease", python + "register /py-alive/", "/py-alive/", own_lease=True,
-                      hosts=1),
+        *library_rows("go", "GORACE=halt_on_error=1 exec holder-go", hosts=3, needs="go"),
+        *library_rows("py", python + "holder.py", hosts=3),
+        *library_rows("aio", python + "holder_aio.py", hosts=2),
     ]
 
 
@@ -129,14 +146,16 @@ def install(programs: str, with_go: bool) -> None:
     sources = {"kvd": os.environ.get("SERVER", BUILD + "/kvd"),
                "kvctl": os.environ.get("KVCTL", BUILD + "/kvctl"),
                "libkvd.so.0": BUILD + "/libkvd.so"}
-    sources.update({name: os.path.join(FLEET, name) for name in ("job.sh", "app.sh", "holder.py")})
+    sources.update({name: os.path.join(FLEET, name) for name in (
+        "job.sh", "app.sh", "close.sh", "holder.py", "holder_aio.py")})
     if with_go:
         sources["holder-go"] = GO_HOLDER
     for name, source in sources.items():
         shutil.copy(source, os.path.join(programs, name))
     subprocess.run(["cc", "-std=c11", "-D_DEFAULT_SOURCE", "-Wall", "-Wextra", "-Werror",
-                    "-I", ROOT + "/cli/lib", "-o", programs + "/library", FLEET + "/library.c",
-                    programs + "/libkvd.so.0", "-Wl,-rpath," + programs], check=True)
+                    "-pthread", "-I", ROOT + "/cli/lib", "-o", programs + "/library",
+                    FLEET + "/library.c", programs + "/libkvd.so.0", "-Wl,-rpath," + programs],
+                   check=True)
     with open(programs + "/hostname", "w", encoding="ascii") as file:
         file.write('#!/bin/sh\necho "$HOST"\n')
     os.chmod(programs + "/hostname", 0o755)
@@ -178,7 +197,7 @@ def main() -> int:
         if not chosen:
             raise world.Impossible("%s is not installed" % skipped[0].needs)
         if with_go and world.INSIDE not in os.environ:  # there is no network inside
-            subprocess.run(["go", "build", "-ldflags=-s -w", "-o", GO_HOLDER, FLEET + "/holder.go"],
+            subprocess.run(["go", "build", "-race", "-o", GO_HOLDER, FLEET + "/holder.go"],
                            cwd=os.path.join(ROOT, "cli", "go"), check=True)
         world.enter()
     except world.Impossible as error:

@@ -1,7 +1,7 @@
 """Time limits and the failure that every check raises."""
 
 import asyncio
-from typing import Callable
+from typing import Callable, Optional
 
 from pace import PACE
 
@@ -26,7 +26,7 @@ def require(condition: object, subject: str, text: str) -> None:
 
 async def until(subject: str, what: str, condition: Callable[[], object],
                 seconds: float = ACT_SECONDS, pause: float = POLL_SECONDS,
-                deadline: float = 0) -> None:
+                deadline: float = 0, detail: Optional[Callable[[], str]] = None) -> None:
     """Waits for a condition, which may be a coroutine function. Time in which the machine
     stalled does not count. deadline is for a period that has already begun."""
     deadline = deadline or PACE.clock() + seconds
@@ -35,5 +35,7 @@ async def until(subject: str, what: str, condition: Callable[[], object],
         result = condition()
         if await result if asyncio.iscoroutine(result) else result:
             return
-        require(not late, subject, "not within %.0f s: %s" % (seconds, what))
+        if late:
+            raise Violation(subject, "not within %.0f s: %s%s" % (
+                seconds, what, "; " + detail() if detail else ""))
         await asyncio.sleep(pause)

@@ -8,9 +8,11 @@ import shutil
 from typing import AsyncIterator, Awaitable, Callable
 
 import world
+from pace import PACE
 
+from . import network
 from .checks import SETUP_SECONDS, require, until
-from .site import DISK_BYTES, USER, Machine, Site
+from .site import DISK_BYTES, MEMBER_LIST_SECONDS, USER, Machine, Site
 
 FREE_BYTES = 8 << 20  # on a full disk: below the threshold of a member
 DROP_SECONDS = 1
@@ -86,7 +88,8 @@ async def learner(site: Site, victim: Machine) -> AsyncIterator[None]:
 
 @fault
 async def replace(site: Site, victim: Machine) -> AsyncIterator[None]:
-    """The member is replaced by one at another address while the clients work."""
+    """The member is replaced by one at another address while the clients work. Its address then
+    refuses connections."""
     new = site.spare
     site.start(new, joins=True)
     async with beside(site.kvctl("member", "replace", victim.name, "--name", new.name,
@@ -96,6 +99,26 @@ async def replace(site: Site, victim: Machine) -> AsyncIterator[None]:
                 lambda: not victim.running(), SETUP_SECONDS)
     victim.erase()
     site.voters = [one for one in site.voters if one is not victim] + [new]
+    new.known_from = PACE.clock() + MEMBER_LIST_SECONDS
+    site.pass_spare()
+
+
+@fault
+async def retire(site: Site, victim: Machine) -> AsyncIterator[None]:
+    """Like replace, but the old address is silent, as that of a deleted machine is."""
+    async with replace(site, victim):
+        victim.place.set_rules("retired", ["ip saddr %s drop" % world.HUB])
+        yield
+
+
+@fault
+async def drop(site: Site, victim: Machine) -> AsyncIterator[None]:
+    """Every established connection of a client goes silent. New ones work."""
+    addresses = [network.BALANCER] + [one.place.address for one in site.voters]
+    network.forget(one for one in network.connections()
+                   if one.address in addresses and os.getpid() not in one.pids)
+    yield
+    network.forget([])
 
 
 @fault
@@ -168,6 +191,8 @@ async def restore(site: Site, lose: Callable[[], Awaitable[None]]) -> None:
 MEMBER_FAULTS = {
     "isolate": isolate, "unreachable": unreachable, "pause": pause, "full": full, "kill": kill,
     "restart": restart, "learner": learner, "replace": replace, "drop-replies": drop_replies,
-    "permissions": permissions,
+    "permissions": permissions, "retire": retire, "drop": drop,
 }
-KINDS = (*MEMBER_FAULTS, "restore")
+# "retire" is a step of "replace-all".
+KINDS = (*(kind for kind in MEMBER_FAULTS if kind != "retire"),
+         "restore", "restore-waiter", "close", "replace-all")

@@ -188,7 +188,7 @@ class Rollout(Row):
         await self.await_rollout()
         self.acts += 1
 
-    async def before_backup(self) -> None:
+    async def before_backup(self, passes_lock: bool) -> None:
         host = self.stopping = self.hosts[-1]
         host.signal(signal.SIGTERM)
         await until(host.name, "exits after SIGTERM", lambda: host.process is None)

@@ -1,5 +1,5 @@
-// Uses the Go package (see locks.py). "lock", "session" and "campaign" hold $ROW again and again,
-// and "observe NAME" prints the key of each leader.
+// The clients that use the Go package: holder-go MODE NAME. main lists the modes, and locks.py,
+// followers.py, scripts.py and closing.py describe them.
 package main
 
 import (
@@ -7,8 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math/rand"
 	"os"
 	"os/signal"
+	"runtime"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -20,7 +23,7 @@ import (
 	"kvd.invalid/kvd.git/cli/go/kvd"
 )
 
-const finished, lost = 42, 122
+const compacted, finished, lost = 6, 42, 122
 
 var host, row, ttl = os.Getenv("HOST"), os.Getenv("ROW"), kvd.TTL(10 * time.Second)
 
@@ -108,32 +111,124 @@ func campaign(client *kvd.Client, signals chan os.Signal) error {
 	return errors.Join(err, leader.Resign())
 }
 
-func observe(election *kvd.Election) {
-	for leader, err := range election.Observe(context.Background()) {
-		if err != nil {
-			log.Fatal(err)
-		}
+func must(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func observe(client *kvd.Client, name string) {
+	for leader, err := range client.Election(name).Observe(context.Background()) {
+		must(err)
 		fmt.Println(leader.Key)
 	}
+}
+
+func watch(client *kvd.Client, key string) {
+	for event, err := range client.Watch(context.Background(), key) {
+		if errors.Is(err, kvd.ErrCompacted) || errors.Is(err, kvd.ErrRestored) {
+			log.Print(err)
+			os.Exit(compacted)
+		}
+		must(err)
+		fmt.Printf("%s\n", event.Kv.Value)
+	}
+}
+
+func view(client *kvd.Client, prefix string) {
+	view, err := client.View(context.Background(), prefix)
+	must(err)
+	for values, err := range view.Changes(context.Background()) {
+		must(err)
+		for _, value := range values {
+			fmt.Printf("%s\n", value)
+		}
+	}
+}
+
+func lease(client *kvd.Client, prefix string) {
+	for {
+		session, err := client.NewSession(context.Background(), ttl)
+		must(err)
+		_, err = client.Put(session.Context(), prefix+host, host, clientv3.WithLease(session.Lease()))
+		if err == nil {
+			<-session.Done()
+		}
+		log.Print(err, session.Close())
+	}
+}
+
+func register(client *kvd.Client, prefix string) {
+	_, err := client.Register(context.Background(), prefix+host, host, ttl)
+	must(err)
+	select {}
+}
+
+// closeClients ends each kind of request at random moments, and then closes the etcd client.
+func closeClients(_ *kvd.Client, name string) {
+	seed, err := strconv.ParseInt(os.Getenv("SEED"), 10, 64)
+	must(err)
+	choice, longTTL := rand.New(rand.NewSource(seed)), kvd.TTL(2*time.Minute)
+	for round := range 21 {
+		etcd := connect()
+		client, delay := kvd.New(etcd), time.Duration(choice.Int63n(int64(4*time.Millisecond)<<(round/3)))
+		ctx, cancel := context.WithCancel(context.Background())
+		time.AfterFunc(delay, cancel)
+		switch round % 3 {
+		case 0:
+			_, err = client.Lock(ctx, name, longTTL)
+		case 1:
+			_, err = client.Election(name).Campaign(ctx, host, longTTL)
+		default:
+			err = waitInClosingSession(ctx, client, name, longTTL)
+		}
+		if err == nil {
+			log.Fatal("acquired a lock that is taken")
+		}
+		must(etcd.Close())
+	}
+}
+
+func waitInClosingSession(ctx context.Context, client *kvd.Client, name string, ttl kvd.LockOption) error {
+	session, err := client.NewSession(ctx, ttl)
+	if err != nil {
+		return err
+	}
+	closed := make(chan error)
+	context.AfterFunc(ctx, func() { closed <- session.Close() })
+	_, err = session.Lock(context.Background(), name)
+	must(<-closed)
+	return err
+}
+
+// countGoroutines keeps the file that usage.py reads.
+func countGoroutines() {
+	for ; ; time.Sleep(500 * time.Millisecond) {
+		must(os.WriteFile("goroutines.new", []byte(strconv.Itoa(runtime.NumGoroutine())), 0o600))
+		must(os.Rename("goroutines.new", "goroutines"))
+	}
+}
+
+func connect() *clientv3.Client {
+	tls, err := transport.TLSInfo{TrustedCAFile: os.Getenv("KVCTL_CACERT"),
+		CertFile: os.Getenv("KVCTL_CERT"), KeyFile: os.Getenv("KVCTL_KEY")}.ClientConfig()
+	must(err)
+	etcd, err := clientv3.New(clientv3.Config{TLS: tls, Logger: zap.NewNop(),
+		Endpoints: strings.Split(os.Getenv("KVCTL_ENDPOINTS"), ","),
+		Username:  os.Getenv("KVCTL_USER"), Password: os.Getenv("KVCTL_PASSWORD")})
+	must(err)
+	return etcd
 }
 
 func main() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGUSR1)
-	tls, err := transport.TLSInfo{TrustedCAFile: os.Getenv("KVCTL_CACERT"),
-		CertFile: os.Getenv("KVCTL_CERT"), KeyFile: os.Getenv("KVCTL_KEY")}.ClientConfig()
-	if err != nil {
-		log.Fatal(err)
-	}
-	etcd, err := clientv3.New(clientv3.Config{TLS: tls, Logger: zap.NewNop(),
-		Endpoints: strings.Split(os.Getenv("KVCTL_ENDPOINTS"), ","),
-		Username:  os.Getenv("KVCTL_USER"), Password: os.Getenv("KVCTL_PASSWORD")})
-	if err != nil {
-		log.Fatal(err)
-	}
-	client := kvd.New(etcd)
-	if os.Args[1] == "observe" {
-		observe(client.Election(os.Args[2]))
+	client := kvd.New(connect())
+	go countGoroutines()
+	if run, found := map[string]func(*kvd.Client, string){"observe": observe, "watch": watch,
+		"view": view, "lease": lease, "register": register, "close": closeClients}[os.Args[1]]; found {
+		run(client, os.Args[2])
+		return
 	}
 	round := map[string]func(*kvd.Client, chan os.Signal) error{
 		"lock": hold, "session": inSession(), "campaign": campaign}[os.Args[1]]

@@ -1,12 +1,15 @@
 #!/usr/bin/python3
 """The clients that use the Python package: holder.py [MODE [NAME]].
 
-NAME defaults to $ROW. locks.py, followers.py and scripts.py describe the output.
+NAME defaults to $ROW. locks.py, followers.py, scripts.py and closing.py describe the modes.
 """
 
-import asyncio
+import concurrent.futures
 import contextlib
+import enum
+import logging
 import os
+import random
 import signal
 import sys
 import time
@@ -17,6 +20,9 @@ import kvd
 HOST = os.environ["HOST"]
 FINISHED, LOST, COMPACTED = 42, 122, 6
 TTL = 10
+CLOSE_TTL = 120
+CLOSE_LIMITS = (0.005, 0.01, 0.02, 0.04, 0.08, 0.3)  # seconds from a request to the close
+Request = enum.Enum("Request", "LOCK SESSION CAMPAIGN")
 OPTIONS: dict[str, Any] = {
     "endpoints": os.environ["KVCTL_ENDPOINTS"], "user": os.environ.get("KVCTL_USER"),
     "password": (lambda: os.environ["KVCTL_PASSWORD"]) if "KVCTL_USER" in os.environ else None,
@@ -90,29 +96,13 @@ def session(name: str) -> None:
         signal.sigwait([signal.SIGUSR1])
 
 
-async def lead(leader: kvd.aio.Leadership) -> None:
-    """Like work()."""
-    say("start", HOST, leader.token, os.getpid())
-    try:
-        await leader.proclaim(HOST + " leads")
-        while not leader.lost.is_set():
-            if signal.sigtimedwait([signal.SIGUSR1], 0):
-                await leader.put("/fenced/" + HOST, "last")
-                return
-            await asyncio.sleep(0.2)
-        await asyncio.sleep(0.5)
-        leader.check()
-    finally:
-        say("end", HOST)
-
-
-async def campaign(name: str) -> None:
-    async with kvd.aio.Client(**OPTIONS) as client:
-        while True:
-            with turn():
-                async with client.campaign(name, HOST, ttl=TTL) as leader:
-                    await lead(leader)
-            await asyncio.to_thread(signal.sigwait, [signal.SIGUSR1])
+def campaign(name: str) -> None:
+    client = kvd.Client(**OPTIONS)
+    while True:
+        with turn(), client.campaign(name, HOST, ttl=TTL) as leader:
+            leader.proclaim(HOST + " leads")
+            work(leader)
+        signal.sigwait([signal.SIGUSR1])
 
 
 def observe(name: str) -> None:
@@ -130,27 +120,59 @@ def watch(key: str) -> None:
         sys.exit(COMPACTED)
 
 
-async def view(prefix: str) -> None:
-    async with kvd.aio.Client(**OPTIONS) as client, client.view(prefix) as copy:
-        async for values in copy:
-            for value in values.values():
-                say(value.decode())
+def view(prefix: str) -> None:
+    for values in kvd.Client(**OPTIONS).view(prefix):
+        for value in values.values():
+            say(value.decode())
+
+
+def lease(prefix: str) -> None:
+    client = kvd.Client(**OPTIONS)
+    while True:
+        with contextlib.suppress(kvd.Unavailable, kvd.UnknownOutcome), client.lease(TTL) as held:
+            client.put(prefix + HOST, HOST, lease=held.id)
+            held.lost.wait()
 
 
 def register(prefix: str) -> None:
-    client = kvd.Client(**OPTIONS)
-    while True:
-        with contextlib.suppress(kvd.Unavailable, kvd.UnknownOutcome), client.lease(TTL) as lease:
-            client.put(prefix + HOST, HOST, lease=lease.id)
-            lease.lost.wait()
+    with kvd.Client(**OPTIONS).register(prefix + HOST, HOST, ttl=TTL):
+        signal.sigwait([signal.SIGUSR1])
 
 
-MODES: dict[str, Callable[[str], object]] = {
-    "lock": lock, "session": session, "observe": observe, "watch": watch, "register": register,
-    "aio-campaign": lambda name: asyncio.run(campaign(name)),
-    "aio-view": lambda prefix: asyncio.run(view(prefix))}
+def request(client: kvd.Client, kind: Request, name: str) -> None:
+    with contextlib.suppress(kvd.Error):
+        if kind is Request.LOCK:
+            client.lock(name, ttl=CLOSE_TTL)
+        elif kind is Request.SESSION:
+            client.session(CLOSE_TTL).lock(name)
+        else:
+            client.campaign(name, HOST, ttl=CLOSE_TTL)
+        raise AssertionError("acquired a lock that is taken")
+
+
+def close(name: str) -> None:
+    with concurrent.futures.ThreadPoolExecutor(1) as thread:
+        for limit in CLOSE_LIMITS:
+            for kind in Request:
+                client = kvd.Client(**OPTIONS)
+                waiter = thread.submit(request, client, kind, name)
+                time.sleep(random.uniform(0, limit))
+                client.close()
+                waiter.result()
+
+
+def start() -> list[str]:
+    """Returns the mode and the name."""
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+    logging.basicConfig(level=logging.INFO, format="%(message)s")
+    random.seed(os.environ.get("SEED"))
+    return sys.argv[1:] + ["lock", os.environ["ROW"]][len(sys.argv) - 1:]
+
+
+MODES: dict[str, Callable[[str], None]] = {
+    one.__name__: one
+    for one in (lock, session, campaign, observe, watch, view, lease, register, close)}
 
 if __name__ == "__main__":
-    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
-    mode, subject = sys.argv[1:] + ["lock", os.environ["ROW"]][len(sys.argv) - 1:]
+    mode, subject = start()
     MODES[mode](subject)

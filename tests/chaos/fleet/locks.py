@@ -63,7 +63,9 @@ class Contest(Row):
         self.crashed: list[Place] = []  # their jobs outlive kvctl for a moment
         self.leaders: list[Place] = []
         self.requeueing = False  # after a restore, waiters may replace their leases
-        self.unknown: Place  # the waiter that is not in the backup
+        self.passes_lock = False  # between the backup and the restore
+        self.unknown: Place  # the waiter, or the grant, that is not in the backup
+        self.finished: Place  # the holder in the backup, if the lock passes on
 
     # ---- safety ----
 
@@ -239,22 +241,35 @@ class Contest(Row):
                 await self.site.kvctl("lock", "release", self.lock, "--yes", "--reason", action,
                                       "--token", str(place.key.create_revision))
 
-    async def before_backup(self) -> None:
-        await self.end(self.queue[-1], "evict")
+    async def before_backup(self, passes_lock: bool) -> None:
+        self.passes_lock = passes_lock
+        if not passes_lock:
+            await self.end(self.queue[-1], "evict")
 
     async def change_after_backup(self) -> None:
-        """The lock does not pass on: the manual says to stop the holders in that case."""
-        await self.prepare()
-        self.unknown = self.queue[-1]
-        self.unknown.expected, self.unknown.removed = LOST, True
+        if self.passes_lock:
+            self.finished = self.queue[0]
+            await self.end(self.finished, "finish")
+            self.unknown = self.queue[self.slots - 1]
+        else:
+            await self.prepare()
+            self.unknown = self.queue[-1]
+            self.unknown.removed = True
+        self.unknown.expected = LOST
         self.requeueing = True
 
     async def recover(self) -> None:
         """Without a quorum, a client may have given up. Its key then expires."""
-        await asyncio.gather(
-            asyncio.sleep(RECONNECT_SECONDS),
-            until(self.unknown.host.name, "notices that the restored cluster lacks its request",
-                  lambda: self.has_left(self.unknown, may_return=True), pause=0.2))
+        if self.passes_lock:
+            noticed = until(self.unknown.host.name, "notices that it is a waiter again",
+                            lambda: self.unknown.result is not None)
+        else:
+            noticed = until(self.unknown.host.name,
+                            "notices that the restored cluster lacks its request",
+                            lambda: self.has_left(self.unknown, may_return=True), pause=0.2)
+        await asyncio.gather(asyncio.sleep(RECONNECT_SECONDS), noticed)
+        if self.passes_lock:  # nobody will release the hold that the restore has brought back
+            await self.site.call(lambda client: client.delete(self.finished.key.key))
         self.restoring = False
         await self.settle(TTL_SECONDS + ACT_SECONDS)
         self.requeueing = False

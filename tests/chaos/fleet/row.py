@@ -8,13 +8,16 @@ import subprocess
 import textwrap
 from typing import Optional
 
+import world
 from client import Client
 from cluster import ROOT
 from pace import PACE
 
+from . import network
 from .checks import Violation
 from .site import CLIENT_CERTIFICATES, PASSWORD, USER, Machine, Site
 
+BALANCED_SHARE = float(os.environ.get("BALANCED", "0.25"))  # of hosts
 DISCOVERY_SECONDS = 3  # from its start until a client knows the other members
 
 
@@ -65,6 +68,7 @@ class Host:
         self.folder = os.path.join(row.site.folder, "hosts", self.name)
         os.makedirs(self.folder)
         self.has_password = (number + row.parity) % 2 == 0
+        self.balanced = row.choice.random() < BALANCED_SHARE  # it has only the balancer's address
         self.output = row.shared_output or Lines(os.path.join(self.folder, "stdout"))
         self.errors = Lines(os.path.join(self.folder, "stderr"))
         self.process: Optional[subprocess.Popen[bytes]] = None
@@ -72,12 +76,13 @@ class Host:
         self.faults: list[list[float]] = []  # start and end of those that hit its member
 
     def endpoints(self) -> list[Machine]:
-        """One healthy member, or all machines in any order, often with a bad one first."""
+        """One healthy member, or the voters and the spare machine in any order, often with a bad
+        one first."""
         site, choice = self.row.site, self.row.choice
         if self.row.discovers and choice.random() < 0.4:
             self.discovers_until = PACE.clock() + DISCOVERY_SECONDS
             return [choice.choice(site.healthy)]
-        machines = choice.sample(site.machines, len(site.machines))
+        machines = choice.sample(site.voters + [site.spare], len(site.voters) + 1)
         if choice.random() < 0.6 and site.impaired:
             machines.sort(key=lambda one: one is not site.impaired[0])
         return machines
@@ -87,14 +92,20 @@ class Host:
         site, machines = self.row.site, self.endpoints()
         environment = site.environment(machines, CLIENT_CERTIFICATES[self.has_password])
         environment.update(variables, HOST=self.name, ROW=self.row.name)
+        if self.balanced:
+            environment.update(
+                KVCTL_ENDPOINTS="https://%s:%d" % (network.BALANCER, world.CLIENT_PORT))
+        else:
+            environment.update(DIRECTORY=site.directory)
         if self.has_password:
             environment.update(KVCTL_USER=USER, KVCTL_PASSWORD=PASSWORD)
         with open(self.output.path, "ab") as output, open(self.errors.path, "ab") as errors:
             self.process = subprocess.Popen(
                 ["bash", "-c", command or self.row.command], cwd=self.folder, env=environment,
-                stdin=subprocess.DEVNULL, stdout=output, stderr=errors, start_new_session=True)
+                stdin=subprocess.DEVNULL, stdout=output, stderr=errors, start_new_session=True,
+                group=network.BALANCED_GROUP if self.balanced else None)
         self.note("started with %s and a %s" % (
-            ",".join(one.name for one in machines),
+            "the balancer" if self.balanced else ",".join(one.name for one in machines),
             "password" if self.has_password else "certificate"))
 
     def signal(self, number: int) -> None:
@@ -171,8 +182,12 @@ class Row:
     async def change(self, step: Step) -> None:
         raise NotImplementedError
 
-    async def before_backup(self) -> None:
-        """Takes a host out, so that the backup has nothing that it publishes later."""
+    async def close_clients(self) -> None:
+        """Closes clients at random moments, while all members are healthy."""
+
+    async def before_backup(self, passes_lock: bool) -> None:
+        """Takes a host out, so that the backup has nothing that it publishes later. With
+        passes_lock, each lock gets a new holder after the backup instead."""
 
     async def change_after_backup(self) -> None:
         """Makes a change that the restore will undo."""

@@ -5,6 +5,7 @@ import collections
 import concurrent.futures
 import contextlib
 import dataclasses
+import itertools
 import math
 import os
 import random
@@ -12,21 +13,22 @@ import re
 import time
 from typing import Awaitable, Iterable, Optional
 
-import world
 from client import Failed
 from pace import PACE
 
-from . import faults
+from . import faults, network
 from .checks import POLL_SECONDS, TTL_SECONDS, Violation, require
 from .locks import KVCTL_ACTIONS
 from .row import Host, Row, Step
 from .site import Machine, Site
+from .usage import Usage
 
 TARGETS = ("standby", "holder", "any", "leader")
 # How long a fault lasts at least. It also lasts until every client has acted.
 HOLD_SECONDS = (3, 3, 4, 6, TTL_SECONDS + 1)
 QUIET_SECONDS = 1  # between faults, for what a returning member does
 EVIDENCE_LINES = 40
+REPLACE_ALL_ROUNDS = 4  # it waits a minute for the clients' member lists, so it is rarer
 
 
 @dataclasses.dataclass
@@ -51,16 +53,10 @@ def parse_plan(text: str) -> list[Fault]:
 def draw_plan(seed: int, count: int) -> list[Fault]:
     """Every kind once, in a random order, and then again."""
     choice = random.Random(seed)
-    kinds: list[str] = []
-    while len(kinds) < count:
-        kinds += choice.sample(faults.KINDS, len(faults.KINDS))
-    return [Fault(kind) for kind in kinds[:count]]
-
-
-def idle_ms(socket: str) -> int:
-    """The time since a socket last sent data, from its line in the output of ss."""
-    found = re.search(r"\blastsnd:(\d+)", socket)
-    return int(found[1]) if found else 0
+    rounds = ([kind for kind in choice.sample(faults.KINDS, len(faults.KINDS))
+               if kind != "replace-all" or number % REPLACE_ALL_ROUNDS == 0]
+              for number in itertools.count())
+    return [Fault(kind) for kind in itertools.islice(itertools.chain.from_iterable(rounds), count)]
 
 
 async def together(work: Iterable[Awaitable[object]]) -> None:
@@ -80,7 +76,7 @@ class Run:
 
     async def run(self, plan: list[Fault]) -> None:
         asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(32))
-        self.site = site = Site(self.folder, signed_tokens=self.choice.random() < 0.5)
+        self.site = site = Site(self.folder, self.choice.random() < 0.5, self.seed)
         PACE.measure(os.path.join(site.standby.disk, "beat"))
         tasks = [asyncio.create_task(site.keep_renewing())]
         try:
@@ -114,20 +110,42 @@ class Run:
 
     async def steps(self, plan: list[Fault]) -> None:
         await self.prepare()
+        self.usage = Usage(self.hosts())
         for number, fault in enumerate(plan, 1):
             began = time.monotonic()
             self.current = "fault %d of %d, %s" % (number, len(plan), fault.kind)
             self.site.keeps_history = number % 5 in (3, 4, 0)
-            await (self.restore() if fault.kind == "restore" else self.impair(fault))
+            await self.inject(fault)
             await self.prepare()
+            await self.usage.check()
             self.done[fault.kind] += 1
             print("%s: %.1f s" % (self.current, time.monotonic() - began), flush=True)
         self.current = "after the last fault"
-        if plan[-1].kind == "restore":
-            await together(row.change(Step(0)) for row in self.rows)
+        await together(row.change(Step(0)) for row in self.rows if not row.acts)
+        await together(row.close_clients() for row in self.rows if not row.acts)
         for row in self.rows:
             require(row.acts > 0, row.name, "never acted on a change")
         require(self.site.compactions or not self.compacts, "cluster", "was never compacted")
+
+    async def inject(self, fault: Fault) -> None:
+        if fault.kind.startswith("restore"):
+            await self.restore(passes_lock=fault.kind == "restore-waiter")
+        elif fault.kind == "close":
+            await together(row.close_clients() for row in self.rows)
+        elif fault.kind == "replace-all":
+            await self.replace_all()
+        else:
+            await self.impair(fault)
+
+    async def replace_all(self) -> None:
+        """Afterwards no member is at an address that a running client was started with."""
+        name = self.current
+        self.site.pass_spare()
+        for victim in list(self.site.voters):
+            await self.impair(Fault("retire"), victim)
+            await self.prepare()
+            self.current = name
+        await self.impair(Fault("restart"))
 
     async def prepare(self) -> None:
         quiet_until = PACE.clock() + QUIET_SECONDS
@@ -145,11 +163,9 @@ class Run:
         """The members that each client process is connected to, the last used one first."""
         members = {machine.place.address: machine for machine in self.site.voters}
         by_pid = collections.defaultdict(list)
-        lines = world.command("ss", "-HOtnpi", "state", "established").splitlines()
-        for line in sorted(lines, key=idle_ms):
-            address = re.findall(r"[\d.]+", line.split()[3])[0]  # may be mapped to IPv6
-            for pid in re.findall(r"pid=(\d+)", line) if address in members else ():
-                by_pid[int(pid)].append(members[address])
+        for one in network.connections():
+            for pid in one.pids if one.address in members else ():
+                by_pid[pid].append(members[one.address])
         return {host: by_pid[host.process.pid] for host in self.hosts() if host.process}
 
     async def aim(self, target: str, used: dict[Host, list[Machine]]) -> tuple[Machine, str]:
@@ -167,29 +183,33 @@ class Run:
         return machine, "%s, used by %s (%s)" % (
             "the leader" if machine is leader else "a follower", host.name, target)
 
-    async def impair(self, fault: Fault) -> None:
+    async def impair(self, fault: Fault, victim: Optional[Machine] = None) -> None:
         site = self.site
         target, hold = self.choice.choice(TARGETS), self.choice.choice(HOLD_SECONDS)
         used = await asyncio.to_thread(self.connections)
-        victim, why = await self.aim(fault.target or target, used)
+        aimed, why = await self.aim(fault.target or target, used)
+        victim, why = (victim, "in its turn") if victim else (aimed, why)
         self.current += " on %s, %s" % (victim.name, why)
+        await site.await_alternative(victim)
         site.note("fault", self.current)
         period = [PACE.clock(), math.inf]
-        for host, machines in used.items():
-            if victim in machines:
-                host.note("is connected to " + victim.name)
+        for host, machines in (await asyncio.to_thread(self.connections)).items():
+            if victim in machines or host.balanced or fault.kind == "drop":
+                host.note("may be affected")
                 host.faults.append(period)
         step = Step(hold, 0 if fault.kind == "drop-replies" else hold - 2, fault.action)
         site.impaired = [victim]
+        site.publish()
         async with faults.MEMBER_FAULTS[fault.kind](site, victim):
             await together([asyncio.sleep(hold), *(row.change(step) for row in self.rows)])
             site.note("fault", "healing")
         await site.await_serving(*site.voters)
         site.impaired = []
+        site.publish()
         period[1] = PACE.clock()
         site.note("fault", "healed")
 
-    async def restore(self) -> None:
+    async def restore(self, passes_lock: bool) -> None:
         async def lose() -> None:
             await together(row.change_after_backup() for row in self.rows)
             await self.await_discovery()
@@ -202,7 +222,7 @@ class Run:
             row.restoring = False
 
         self.site.note("fault", self.current)
-        await together(row.before_backup() for row in self.rows)
+        await together(row.before_backup(passes_lock) for row in self.rows)
         await faults.restore(self.site, lose)
         self.site.note("fault", "the restored cluster serves")
         await together(map(recover, self.rows))
@@ -226,6 +246,8 @@ class Run:
             for host, machines in self.connections().items() if host.row.name == row]
 
     def summary(self) -> str:
-        return "%d faults, %d compactions, %d certificate renewals; changes acted on: %s" % (
-            sum(self.done.values()), self.site.compactions, self.site.renewals,
-            ", ".join("%s %d" % (row.name, row.acts) for row in self.rows))
+        return ("%d faults, %d compactions, %d certificate renewals; largest growth of a client: "
+                "%s; changes acted on: %s" % (
+                    sum(self.done.values()), self.site.compactions, self.site.renewals,
+                    ", ".join("%d %s" % (count, name) for name, count in self.usage.growth.items()),
+                    ", ".join("%s %d" % (row.name, row.acts) for row in self.rows)))

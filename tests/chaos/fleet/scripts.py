@@ -14,13 +14,15 @@ NOT_FOUND = 4  # exit code
 
 class Registrations(Row):
     """Each host keeps the key PREFIX/HOST alive, which must never vanish. With own_lease the
-    command creates the lease and the key; otherwise it gets the lease in $LEASE."""
+    command creates the lease and the key; otherwise it gets the lease in $LEASE. With heals it
+    also brings back a deleted key."""
 
-    def __init__(self, name: str, command: str, prefix: str, own_lease: bool,
+    def __init__(self, name: str, command: str, prefix: str, own_lease: bool, heals: bool = False,
                  **options: Any) -> None:
         super().__init__(name, command, **options)
         self.prefix = prefix
         self.own_lease = own_lease
+        self.heals = heals
         self.registered: dict[Host, Any] = {}
         self.revoked: Optional[Host] = None
         self.backed_up = 0  # the lease of the first host
@@ -73,7 +75,19 @@ class Registrations(Row):
         await asyncio.gather(*map(self.await_renewal, self.hosts))
         if revokes:
             await self.revoke(self.choice.choice(self.hosts))
+        elif self.heals and self.choice.random() < 0.3:
+            await self.delete(self.choice.choice(self.hosts))
         self.acts += 1
+
+    async def delete(self, host: Host) -> None:
+        """Deletes only the version that it knows, because the call may be repeated."""
+        host.note("test: delete")
+        old = self.registered[host]
+        same = etcdrpc.Compare(key=old.key, target=etcdrpc.Compare.MOD,
+                               mod_revision=old.mod_revision)
+        request = etcdrpc.RequestOp(request_delete_range=etcdrpc.DeleteRangeRequest(key=old.key))
+        await self.site.call(lambda client: client.txn([same], [request], []))
+        await self.await_reaction(host)
 
     async def revoke(self, host: Host) -> None:
         host.note("test: revoke")

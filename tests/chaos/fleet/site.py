@@ -1,8 +1,8 @@
 """The cluster under test, and its operator.
 
-Four machines have a network namespace and a tmpfs each; three of them are voters. Time is
-compressed: the history is compacted every two seconds, auth tokens last seconds, and the
-certificates of members and clients expire unless they are renewed.
+Eight machines have a network namespace and a tmpfs each. Three of them are voters, and each new
+member takes the next one in turn. Time is compressed: the history is compacted every two seconds,
+auth tokens last seconds, and all certificates of members and clients expire unless renewed.
 
 The operator has a long-lived certificate and uses only members that no fault affects, so what it
 reads is the truth that clients are compared with.
@@ -10,7 +10,9 @@ reads is the truth that clients are compared with.
 
 import asyncio
 import contextlib
+import math
 import os
+import random
 import shutil
 import subprocess
 import threading
@@ -23,9 +25,12 @@ import world
 from client import Failed, op_put, value_is
 from pace import PACE
 
+from . import network
 from .checks import SETUP_SECONDS, require, until
 
-MACHINES = 4
+MACHINES = 8
+VOTERS = 3
+MEMBER_LIST_SECONDS = 62  # every client fetches the member list once a minute
 STANDBY = "m9"  # the target of the mirror: a cluster of one member
 DISK_BYTES = 512 << 20
 COMPACT_SECONDS = 2
@@ -51,6 +56,7 @@ class Machine(secure.SecureMember):
         self.wrapper = self.place.inside(PRIORITY + self.wrapper)
         self.files = self.pki
         self.calling = threading.Lock()
+        self.known_from = -math.inf  # the time at which all clients have learned of this member
         self.disk = os.path.join(folder, name)
         self.data_dir = os.path.join(self.disk, "data")
         os.mkdir(self.disk)
@@ -74,8 +80,9 @@ class Machine(secure.SecureMember):
 
 
 class Site:
-    def __init__(self, folder: str, signed_tokens: bool) -> None:
+    def __init__(self, folder: str, signed_tokens: bool, seed: int) -> None:
         self.folder = folder
+        self.choice = random.Random("%d site" % seed)
         self.programs = os.path.join(folder, "bin")
         self.pki = os.path.join(folder, "pki")
         self.signed_tokens = signed_tokens
@@ -92,12 +99,30 @@ class Site:
         server = os.path.join(self.programs, "kvd")
         self.machines = [Machine("m%d" % (i + 1), folder, server) for i in range(MACHINES)]
         self.standby = Machine(STANDBY, folder, server)
-        self.voters = self.machines[:-1]
+        self.voters = self.machines[:VOTERS]
+        self.spare = self.machines[VOTERS]
         self.impaired: list[Machine] = []  # by the current fault
+        self.directory = os.path.join(folder, "endpoints")  # for scripts, like a DNS record
+        self.publish()
 
-    @property
-    def spare(self) -> Machine:
-        return next(one for one in self.machines if one not in self.voters)
+    def pass_spare(self) -> None:
+        after = self.machines.index(self.spare) + 1
+        self.spare = next(one for one in self.machines[after:] + self.machines
+                          if one not in self.voters)
+
+    def publish(self) -> None:
+        """Updates the load balancer and the directory. The directory has the bad member too."""
+        network.balance(self.choice.choice(self.healthy).place.address,
+                        (one.place.address for one in self.machines))
+        listed = self.choice.sample(self.voters + [self.spare], VOTERS + 1)
+        with open(self.directory + ".new", "w", encoding="ascii") as file:
+            file.write(",".join(one.client_url for one in listed))
+        os.rename(self.directory + ".new", self.directory)
+
+    async def await_alternative(self, victim: Machine) -> None:
+        """Waits until every client has had the time to learn of another voter."""
+        known_from = min(one.known_from for one in self.voters if one is not victim)
+        await asyncio.sleep(max(known_from - PACE.clock(), 0))
 
     @property
     def healthy(self) -> list[Machine]:
@@ -115,7 +140,7 @@ class Site:
                        cwd=self.pki, env=environment, check=True, capture_output=True)
 
     def create_certificates(self) -> None:
-        hosts = ",".join("10.99.0.%d" % number for number in range(1, 10))
+        hosts = ",".join("10.99.0.%d" % number for number in range(1, 11))
         secure.cert("init", self.pki, "--members", "own", "--hosts", hosts, days=-2)
         for name in CLIENT_CERTIFICATES:
             secure.cert("client", self.pki, name)
@@ -155,6 +180,8 @@ class Site:
         if self.signed_tokens:
             options["--auth-token"] = "jwt,sign-method=HS256,priv-key=%s/token.key,ttl=%ds" % (
                 self.pki, TOKEN_SECONDS)
+        if joins:
+            machine.place.set_rules("retired")
         machine.start(options)
 
     async def open(self) -> None:
