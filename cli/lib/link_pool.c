@@ -55,6 +55,7 @@ struct pooled {
     bool superseded; /* another member serves the client now */
     bool identified; /* it was asked for the timelines */
     bool discovers;  /* the member list follows the running query */
+    bool may_log_in; /* once for each refresh, if its token is rejected */
 };
 
 struct link_pool {
@@ -465,13 +466,31 @@ static void on_refresh(struct io_task *task)
     if (one != NULL) {
         one->identified = false;
         one->discovers = !pool->options->fixed;
+        one->may_log_in = true;
     }
     pool->long_running = true;
     refresh_later(pool, REFRESH_AGAIN_MS);
 }
 
+/* A client that only watches or waits makes no other call that would replace its token.
+ */
+static void repeat_after_login(struct pooled *one)
+{
+    struct member_query *query = &one->query;
+
+    if (query->state != QUERY_FAILED || !query->needs_login || !one->may_log_in) {
+        return;
+    }
+    one->may_log_in = false;
+    one->identified &= query->step != QUERY_TIMELINES;
+    one->discovers |= query->step == QUERY_MEMBERS;
+    if (one->login.state == LOGIN_DONE) {
+        one->login.state = LOGIN_NONE;
+    }
+}
+
 /* Keeps the origin and the member list current. Nothing waits for these queries, and
- * their failures are left to the next call. */
+ * their other failures are left to the next call. */
 static void tend_queries(struct link_pool *pool, struct pooled *one)
 {
     struct member_query *query = &one->query;
@@ -482,6 +501,7 @@ static void tend_queries(struct link_pool *pool, struct pooled *one)
     }
     if (query->state == QUERY_DONE && query->step == QUERY_MEMBERS) {
         member_query_learn(query, &pool->servers, link_endpoint(one->link));
+        io_trace(pool->io, "%s: listed the members", link_endpoint(one->link)->text);
     } else if (query->state == QUERY_DONE && !accept_cluster(pool, one, &why)) {
         io_trace(pool->io, "%s: %s", link_endpoint(one->link)->text, why.err.text);
         leave(pool, one, true);
@@ -627,6 +647,7 @@ static void tend_used(struct link_pool *pool, struct pooled *one, int64_t now_ms
         leave(pool, one, false);
         return;
     }
+    repeat_after_login(one);
     tend_login(pool, one, now_ms);
     if (one->login.state == LOGIN_FAILED) {
         leave(pool, one, one->login.passing);

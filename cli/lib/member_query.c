@@ -35,6 +35,7 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
     enum verdict verdict = failover_judge(&attempt, end);
 
     query->passing = verdict != VERDICT_REFUSED && verdict != VERDICT_BROKEN;
+    query->needs_login = verdict == VERDICT_LOGIN;
     query->state = verdict == VERDICT_DONE ? QUERY_DONE : QUERY_FAILED;
     query->grpc_code = end->answered ? end->grpc_code : 0;
     if (!end->answered) {

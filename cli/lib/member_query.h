@@ -24,8 +24,9 @@ struct member_query {
 
     struct position at; /* for QUERY_DONE: the header of the response */
 
-    struct err err; /* for QUERY_FAILED, like the next two */
-    bool passing;   /* the member cannot serve now, but may later */
+    struct err err;   /* for QUERY_FAILED, like the next three */
+    bool passing;     /* the member cannot serve now, but may later */
+    bool needs_login; /* the token was rejected */
     int grpc_code;
 
     bool has_login; /* private from here on */

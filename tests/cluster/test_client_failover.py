@@ -6,6 +6,7 @@ Locks have a long TTL wherever a renewal must not be what detects the fault.
 
 import os
 import shutil
+import subprocess
 import time
 import unittest
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -14,7 +15,7 @@ from typing import Any, Callable, Dict, Optional
 import kvctl
 import libkvd
 import report
-from cluster import SERVER, Cluster, Member, eventually, reference_etcd
+from cluster import SERVER, Cluster, Member, environment, eventually, reference_etcd
 from relay import Relay, RelayedCluster, RelayedMember
 from secure import SecureCluster
 
@@ -192,6 +193,21 @@ class Authentication(Base):
                    lambda: client.put("key") or client.traced("invalid auth token"), pause=3)
 
         self.assertEqual(client.traced(": connected"), 1)
+
+    def test_an_idle_client_learns_the_members_after_its_token_has_ended(self) -> None:
+        members = self.cluster(3, {"--bcrypt-cost": "4"}).members
+        for words in ("user add root:root", "user grant-role root root", "auth enable"):
+            kvctl.must(members, *words.split())
+        client = self.client(members[0].endpoint, user="root", password="root")
+        client.put("key")
+
+        subprocess.run(kvctl.command(members, "--user", "root:root", "user", "passwd", "root",
+                                     "--interactive=false"),
+                       input=b"root\n", env=environment(), capture_output=True, check=True)
+
+        eventually("the members are listed", lambda: client.traced("listed the members"), SECONDS)
+        members[0].kill()
+        client.get("key")
 
 
 class OtherClusters(Base):
