@@ -18,7 +18,7 @@ type lane int
 
 const (
 	laneCalls    lane = iota // the application's reads and writes
-	laneRenewals             // nothing else
+	laneRenewals             // and the greeting of a search, but nothing else
 	laneUpkeep               // releases and checks of held locks; the only lane that works after Close
 	laneWaits                // Acquire calls, and the watch stream of the locks and elections
 	laneWatches              // the streams of Watch and View, whose responses can be large

@@ -122,10 +122,14 @@ func (c *Client) sendScouts(o *outage, round int) (searching bool) {
 	if o.searching = c.outage == o && c.retries.Load() > 0; !o.searching {
 		return false
 	}
+	ln := laneUpkeep
+	if c.upkeep.leases > 0 {
+		ln = laneRenewals // a waiting renewal then needs no second handshake
+	}
 	for _, m := range c.members.candidates(c.etcd.Endpoints(), round, time.Now()) {
 		if !o.scouted[m] {
 			o.scouted[m] = true
-			go c.scout(o, c.use(m, laneUpkeep))
+			go c.scout(o, c.use(m, ln))
 		}
 	}
 	return true
