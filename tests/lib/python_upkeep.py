@@ -267,6 +267,23 @@ class Network(Case):
         self.assertIn("reconnected to " + balancer.endpoint, "".join(logs.output))
         self.assertNotIn("failed over", "".join(logs.output))
 
+    def test_successful_renewals_do_not_keep_a_waiter_on_a_dropped_connection(self):
+        member = self.own_cluster("renewing", 1, UNDISCOVERABLE).members[0]
+        balancer = Balancer(member)
+        self.addCleanup(balancer.close)
+        held = self.client(member.endpoint).lock("renewing", ttl=600)
+        client = self.client(balancer.endpoint)
+        # Every timeout then counts as one that follows a renewal.
+        with unittest.mock.patch.multiple("kvd._cluster", _BACKLOG_SECONDS=math.inf,
+                                          _TRIES_PER_MEMBER=1000), \
+                concurrent.futures.ThreadPoolExecutor() as pool:
+            client._core._cluster.members.current.renewed = 0
+            waiter = pool.submit(client.lock, "renewing", ttl=600, wait=SECONDS)
+            eventually("it waits", lambda: member.client.prefix(b"renewing/").kvs[1:])
+            balancer.forget()
+            held.release()
+            waiter.result().release()
+
     def test_an_asyncio_client_closes_connections_without_the_garbage_collector(self):
         async def test():
             async with kvd.aio.Client(balancer.endpoint, timeout=SECONDS) as client:

@@ -38,6 +38,7 @@ _NOTIFY_SECONDS = 0.005
 _CHECK_SECONDS = 1.0  # between the checks of a call that waits for a search
 _PAUSE_FIRST, _PAUSE_MAX = 0.01, 0.5
 _TRIES_PER_MEMBER = 3  # after refusals that the same member may overcome
+_FEW_WAITERS = 16
 _CALLS_MAX = {Lane.CALLS: 64, Lane.UPKEEP: 14}
 
 
@@ -186,11 +187,14 @@ class Cluster:
         timed_out = failure.code == Code.DEADLINE_EXCEEDED
         self.login.discard(attempt, failure)
         # A member that has just renewed a lease works, so the delay is in this process or on this
-        # connection. A failover would wake all its waiters, and cause more timeouts.
+        # connection. A failover would wake all its waiters, and cause more timeouts. A few waiters
+        # do move, because nothing else gets them off a dropped connection.
         if timed_out and now() - member.renewed < _BACKLOG_SECONDS and not had_enough:
             if link.lane is not Lane.WAITS:
                 self.links.retire(link)
-            return False
+                return False
+            if len(self._listeners) > _FEW_WAITERS:
+                return False
         if failure.of_connection and not timed_out:
             # The handshake may have failed only because the connection has an expired certificate.
             if link.is_outdated():
@@ -304,17 +308,19 @@ class Cluster:
             asyncio.get_running_loop().call_later(position * _NOTIFY_SECONDS, listener)
 
     async def _probe(self, link: Link) -> None:
-        failures = 0
+        """The pause counts from the start of a failed probe, so a timeout is confirmed at once."""
+        failures, due = 0, now() + PROBE_SECONDS
         while True:
-            await asyncio.sleep(PROBE_SECONDS)
+            await asyncio.sleep(due - now())
             self.links.retire(link, users_max=1)
             if link.retired:
                 break
             attempt = Attempt(self.members, link, PATIENCE, turn=self.turn)
+            due = attempt.began + PROBE_SECONDS
             with contextlib.suppress(Error):  # a rejection is for the other calls to report
                 try:
                     await self.login.run(attempt, attempt.probe)
-                    failures = 0
+                    failures, due = 0, now() + PROBE_SECONDS
                 except Failure as failure:
                     failures += 1
                     if not link.retired and self._moves_on(attempt, failure, failures):
