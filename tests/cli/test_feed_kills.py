@@ -19,7 +19,7 @@ from collections import Counter
 from support import cli_relay
 import report
 from client import Client, Failed, etcdrpc, op_delete, op_put
-from cluster import WRAPPER, environment, eventually
+from cluster import WRAPPER, Member, environment, eventually
 from feed import COPY_INDEX, STORE, deduplicate, field, read_records
 from secure import SecureCluster, cert
 
@@ -158,10 +158,16 @@ class Kills(unittest.TestCase):
                 ops = [op_delete(group, group[:-1] + b"0")]
             changes -= self.commit(ops)[1]
 
+    def leader(self) -> Member:
+        """Status needs a token, which a client lacks until a write goes to its member."""
+        for member in self.store.running():
+            member.client.metadata = None
+            eventually("root signs in", lambda: not member.client.sign_in("root", "secret"))
+        return self.store.leader()
+
     def inject(self, fault: str, consumers: list[Consumer]) -> None:
         if fault in ("leader", "member"):
-            member = self.store.leader() if fault == "leader" else self.random.choice(
-                self.store.members)
+            member = self.leader() if fault == "leader" else self.random.choice(self.store.members)
             member.kill()
             self.write(CHANGES_PER_FAULT // 2)
             self.store.start(member)
@@ -189,8 +195,7 @@ class Kills(unittest.TestCase):
             self.inject(fault, consumers)
             self.write(CHANGES_PER_FAULT)
         end = self.commit([op_put(b"/app/end", b"")])[0]
-        client = self.store.leader().client
-        eventually("root signs in", lambda: not client.sign_in("root", "secret"))
+        client = self.leader().client
         for consumer in consumers:
             eventually("the last change arrives",
                        lambda: consumer.has_seen(b'"revision":%d,' % end), 200, 0.2)
