@@ -208,6 +208,20 @@ void io_set_current(struct io *io, const struct endpoint *ep)
     pthread_mutex_unlock(&io->lock);
 }
 
+const struct tls *io_tls_for(const struct io *io, const struct endpoint *ep)
+{
+    struct tls *tls = io->options.tls;
+    struct err err;
+
+    if (tls == NULL || !client_tls_wanted(tls_options_of(tls), ep)) {
+        return NULL;
+    }
+    if (tls_renew(tls, &err) != 0) {
+        io_trace(io, "%s; using the previously loaded TLS files", err.text);
+    }
+    return tls;
+}
+
 bool io_has_login(const struct io *io)
 {
     return io->options.credentials.user != NULL ||

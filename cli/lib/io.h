@@ -63,6 +63,10 @@ struct io_failure {
     bool final;     /* the credentials were refused */
 };
 
+/* The code of the whole is that of the last failure, unless an earlier one will pass. */
+void io_failure_add(struct io_failure *all, const struct endpoint *ep,
+                    const struct io_failure *why);
+
 /* Who needs a link, embedded in the user's struct. Exactly one of the two is called,
  * later, never from inside io_want. */
 struct io_want {

@@ -13,7 +13,6 @@
 #include "cli/lib/link_pool.h"
 
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -263,21 +262,6 @@ static void fail_round(struct link_pool *pool)
     }
 }
 
-/* Returns the TLS settings with the files as they are now, or NULL for plain text. */
-static const struct tls *tls_for(const struct link_pool *pool, const struct endpoint *ep)
-{
-    struct tls *tls = pool->options->tls;
-    struct err err;
-
-    if (tls == NULL || !client_tls_wanted(tls_options_of(tls), ep)) {
-        return NULL;
-    }
-    if (tls_renew(tls, &err) != 0) {
-        io_trace(pool->io, "%s; using the previously loaded TLS files", err.text);
-    }
-    return tls;
-}
-
 /* A further link goes to the member in use, whatever its rank. */
 static void dial_next(struct link_pool *pool, int64_t now_ms)
 {
@@ -287,8 +271,9 @@ static void dial_next(struct link_pool *pool, int64_t now_ms)
     struct pooled *one = mem_zero(sizeof(*one));
 
     io_trace(pool->io, "%s: connecting", ep->text);
-    one->link = link_open(ep, tls_for(pool, ep), now_ms + pool->options->dial_timeout_ms,
-                          pool->options->ping_ms);
+    one->link =
+        link_open(ep, io_tls_for(pool->io, ep), now_ms + pool->options->dial_timeout_ms,
+                  pool->options->ping_ms);
     list_add_tail(&pool->links, &one->in_pool);
     pool->round_began = true;
     pool->dialed_ms = now_ms;
@@ -304,31 +289,13 @@ static int64_t dial_due_ms(const struct link_pool *pool)
     return count(pool, ROLE_JOINING) == 0 ? 0 : pool->dialed_ms + STAGGER_MS;
 }
 
-static void append_text(struct err *all, const char *text)
-{
-    size_t len = strlen(all->text);
-
-    snprintf(all->text + len, sizeof(all->text) - len, "%s", text);
-}
-
-/* Drops a link that did not become ready. The round's code is that of the last failure,
- * unless an earlier one will pass. */
+/* Drops a link that did not become ready. */
 static void reject(struct link_pool *pool, struct pooled *one, struct io_failure why)
 {
     const struct endpoint *ep = link_endpoint(one->link);
-    struct io_failure *all = &pool->failure;
 
     io_trace(pool->io, "%s: %s", ep->text, why.err.text);
-    append_text(&all->err, all->err.text[0] != '\0' ? "; " : "");
-    append_text(&all->err, ep->text);
-    append_text(&all->err, ": ");
-    append_text(&all->err, why.err.text);
-    if (!all->final && (why.final || why.passing || !all->passing)) {
-        all->err.code = why.err.code;
-        all->grpc_code = why.grpc_code;
-        all->passing = why.passing;
-        all->final = why.final;
-    }
+    io_failure_add(&pool->failure, ep, &why);
     pool->n_not_refused += why.passing || why.err.code != ERR_REFUSED;
     if (why.final) {
         failover_end_round(&pool->servers);

@@ -36,4 +36,7 @@ size_t link_pool_list(const struct link_pool *pool, struct link *out[POOL_LINKS_
 struct link_pool *io_pool(const struct io *io);
 void io_set_current(struct io *io, const struct endpoint *ep);
 
+/* Returns the TLS settings with the files as they are now, or NULL for plain text. */
+const struct tls *io_tls_for(const struct io *io, const struct endpoint *ep);
+
 #endif

@@ -189,7 +189,8 @@ func closeClients(_ *kvd.Client, name string) {
 	}
 }
 
-func waitInClosingSession(ctx context.Context, client *kvd.Client, name string, ttl kvd.LockOption) error {
+func waitInClosingSession(ctx context.Context, client *kvd.Client, name string,
+	ttl kvd.LockOption) error {
 	session, err := client.NewSession(ctx, ttl)
 	if err != nil {
 		return err
