@@ -10,6 +10,8 @@ from .row import Host
 # interrupted lock requests, and those of a search for a member; Python serves each with threads.
 # A leak of one per failover passes these limits within a long run.
 SLACK = {"sockets": 12, "threads": 20, "goroutines": 60}
+# grpcio keeps dialing a silent address for 20 s, even if its channel has been closed.
+CLOSE_SECONDS = 30
 
 
 def measure(host: Host) -> dict[str, int]:
@@ -42,6 +44,6 @@ class Usage:
                 return all(count <= SLACK[name] for name, count in grown.items())
 
             await until(host.name, "is back near its first counts of %s" % first, is_flat,
-                        detail=lambda: "it has grown by %s" % grown)
+                        CLOSE_SECONDS, detail=lambda: "it has grown by %s" % grown)
             for name, count in grown.items():
                 self.growth[name] = max(self.growth[name], count)
