@@ -67,8 +67,9 @@ struct process {
     struct archiver archiver;  /* opened with the directory */
     struct backup_order order; /* the latest */
     struct backup_report report;
-    uint64_t base_index; /* older snapshots do not lead to the current archive */
-    uint64_t timeline;   /* the newest one that was checked against the directory */
+    uint64_t base_index;  /* older snapshots do not lead to the current archive */
+    uint64_t found_index; /* the last entry in the directory when it was opened */
+    uint64_t timeline;    /* the newest one that was checked against the directory */
     uint32_t n_requests;
     int64_t step_ms; /* next step; monotonic, like the times below */
     int64_t until_ms;
@@ -231,6 +232,7 @@ static void resume_archive(struct process *process, const struct backup_folder *
 
     process->report.news.newest = (struct backup_record){0};
     process->base_index = reach.index;
+    process->found_index = backup_folder_end(folder).index;
     if (folder->n_states > 0) {
         const struct backup_file *newest = &folder->states[folder->n_states - 1];
 
@@ -664,7 +666,9 @@ static void schedule_backup(struct process *process)
         }
         return;
     }
-    if (now_ms < process->retry_ms || !is_due(process, now_ms)) {
+    /* After a crash, a backup of the old state could end before the archive begins. */
+    if (process->order.mark.index < process->found_index || now_ms < process->retry_ms ||
+        !is_due(process, now_ms)) {
         return;
     }
     if (process->retry_ms == 0) { /* spread members that started together */
