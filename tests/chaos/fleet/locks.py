@@ -113,6 +113,8 @@ class Contest(Row):
                         "gave up the lock" if place.pid else "left the queue", code))
             require(code == place.expected, name,
                     "reported code %d instead of %s" % (code, place.expected))
+        if place.pid and self.restoring and not os.path.exists("/proc/%d" % place.pid):
+            place.ended = True  # the outage has used up its grace period, so kvctl killed it
         if place.pid and not place.ended:
             require(code == -signal.SIGKILL, name, "reported its result before its job had ended")
             self.crashed.append(place)
