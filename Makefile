@@ -118,7 +118,7 @@ FUZZ_CERTS := certs
 FUZZ_NODE  := calls fetch peers
 FUZZ_REST  := $(filter-out $(FUZZ_CLI) $(FUZZ_TEXTS) $(FUZZ_CERTS) $(FUZZ_NODE),$(FUZZ_SRC:tests/fuzz/fuzz_%.c=%))
 CLI_TEXTS  := $(addprefix cli/,print/json.c lib/endpoint.c lease_id.c option.c print/quote.c)
-CLI_CERTS  := cli/cmd/cert.c cli/lib/tls_explain.c
+CLI_CERTS  := node/pki/cert.c cli/lib/tls_explain.c
 SIM_MEMBER := tests/sim/node/node_cluster.c tests/sim/node/node_damage.c tests/checkers/cluster_track.c
 
 # A source that is added or removed changes its library, although no object is newer.

@@ -32,6 +32,7 @@
 #include "node/peer/peer.h"
 #include "node/peer/rollback_check.h"
 #include "node/peer/state_check.h"
+#include "node/pki/trust_view.h"
 #include "node/propose/proposals.h"
 #include "node/publish.h"
 #include "node/reseed.h"
@@ -100,6 +101,7 @@ struct node {
     struct defrag defrag;
     struct quota_notice quota_notice;
     struct reconfigure reconfigure;
+    struct trust_view trust;
     struct authn authn;
     struct audit audit;
     struct calls calls;

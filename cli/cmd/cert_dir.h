@@ -9,7 +9,7 @@
 #include "base/arena.h"
 #include "base/err.h"
 #include "base/limits.h"
-#include "cli/cmd/cert.h"
+#include "node/pki/cert.h"
 
 #define CERT_NAME_MAX 64 /* common name length; RFC 5280, appendix A.1 */
 #define CERT_CA_NAME  "ca"

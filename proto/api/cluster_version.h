@@ -25,9 +25,12 @@ enum cluster_version {
     /* Apply: after a loss of history, the revision advances to a number of at most 14
      * digits. */
     CLUSTER_VERSION_7 = 7,
+    /* State: the CA, listed keys and invitations of a managed cluster. Peer protocol: the
+     * transfer of CA keys. */
+    CLUSTER_VERSION_8 = 8,
 
     CLUSTER_VERSION_FIRST = CLUSTER_VERSION_4,
-    CLUSTER_VERSION_MAX = CLUSTER_VERSION_7,
+    CLUSTER_VERSION_MAX = CLUSTER_VERSION_8,
 };
 
 /* The read-only state is stored as a NOSPACE alarm for this member ID. From version 6 on,

@@ -13,6 +13,7 @@
 #include <sys/types.h>
 
 #include "base/err.h"
+#include "base/key_id.h"
 #include "base/shared.h"
 #include "base/slice.h"
 
@@ -125,6 +126,11 @@ struct stream_events {
 
 struct net;
 
+struct net_key {
+    uint8_t id[KEY_ID_SIZE]; /* SHA-256 of the DER SubjectPublicKeyInfo */
+    bool enrolling; /* negotiated ENROLL_ALPN: the certificate has not been verified */
+};
+
 /* How a stream is secured, which follows from who is expected at its other end. Only the
  * net of node/tls/tls.h knows more than NET_PLAIN. */
 enum net_security {
@@ -181,6 +187,9 @@ struct net_ops {
     /* The other side is a process of root or of this user on this machine. NULL: this net
      * cannot tell. */
     bool (*peer_is_privileged)(struct stream *stream);
+    /* The key that the other side has proven to own, or NULL. NULL: this net has no
+     * certificates. */
+    const struct net_key *(*peer_key)(struct stream *stream);
 };
 
 struct net {
@@ -202,6 +211,12 @@ static inline bool net_write_pieces(const struct net *net, struct stream *stream
 static inline const char *net_peer_name(const struct net *net, struct stream *stream)
 {
     return net->ops->peer_name != NULL ? net->ops->peer_name(stream) : NULL;
+}
+
+static inline const struct net_key *net_peer_key(const struct net *net,
+                                                 struct stream *stream)
+{
+    return net->ops->peer_key != NULL ? net->ops->peer_key(stream) : NULL;
 }
 
 static inline bool net_peer_is_privileged(const struct net *net, struct stream *stream)

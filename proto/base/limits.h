@@ -252,6 +252,14 @@
 #define LIMIT_AUDIT_BYTES  (1 * MIB) /* of lines that wait for the disk; twice */
 #define LIMIT_AUDIT_VALUE  128       /* bytes of a key or a name in a line */
 
+/* Managed certificates. */
+#define LIMIT_USER_KEYS      20000
+#define LIMIT_INVITATIONS    1000 /* unexpired */
+#define LIMIT_INVITATION_S   (30 * 86400)
+#define LIMIT_ENDORSEMENTS   64 /* in one chain; the oldest are dropped */
+#define LIMIT_LIFETIME_MIN_S 10 /* of issued certificates */
+#define LIMIT_LIFETIME_MAX_S (3650 * 86400)
+
 /* Failpoints, in the build for tests that has them. */
 #define LIMIT_FAILPOINTS     64        /* armed at a time */
 #define LIMIT_FAILPOINT_TEXT (8 * KIB) /* of the file that arms them */

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "cli/cmd/cert.h"
+#include "node/pki/cert.h"
 
 static struct err err;
 

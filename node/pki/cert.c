@@ -1,7 +1,7 @@
 /* Certificates by OpenSSL. Happy path: a key is made, the certificate is filled in row by
  * row, signed by the CA's key, or by its own when it is the CA. What fails here is that
  * OpenSSL has no memory or no randomness. */
-#include "cli/cmd/cert.h"
+#include "node/pki/cert.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
@@ -10,6 +10,7 @@
 #include <openssl/evp.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -20,10 +21,19 @@
 #define SERIAL_BITS 127
 #define HOST_MAX    253
 #define LABEL_MAX   63
+#define BACKDATE_S  3600 /* tolerates clock skew */
+/* A larger key would let a client make each verification slow. */
+#define PUBLIC_KEY_MAX    1200
+#define SECURITY_BITS_MIN 112
 
 struct cert {
     X509 *x509;
-    EVP_PKEY *key;
+    EVP_PKEY *key; /* private; may be NULL */
+    uint8_t *der;  /* the rest is set by encode() */
+    size_t der_len;
+    uint8_t *public_key;
+    size_t public_key_len;
+    uint8_t key_id[KEY_ID_SIZE];
 };
 
 /* What a certificate is good for. */
@@ -45,6 +55,31 @@ static int openssl_failed(const char *what, struct err *err)
     ERR_error_string_n(ERR_get_error(), why, sizeof(why));
     ERR_clear_error();
     return err_set(err, ERR_IO, "%s: %s", what, why);
+}
+
+void cert_hash(struct slice bytes, uint8_t id[KEY_ID_SIZE])
+{
+    CHECK(EVP_Digest(bytes.ptr, bytes.len, id, NULL, EVP_sha256(), NULL) == 1);
+}
+
+/* Completes a certificate that has been signed or parsed. */
+static bool encode(struct cert *cert)
+{
+    int der_len = i2d_X509(cert->x509, &cert->der);
+    int key_len = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert->x509), &cert->public_key);
+
+    if (der_len <= 0 || key_len <= 0) {
+        return false;
+    }
+    cert->der_len = (size_t)der_len;
+    cert->public_key_len = (size_t)key_len;
+    cert_hash(cert_public_key(cert), cert->key_id);
+    return true;
+}
+
+static bool sign(struct cert *cert, const struct cert *ca)
+{
+    return X509_sign(cert->x509, ca->key, EVP_sha256()) != 0 && encode(cert);
 }
 
 /* ---- hosts ---- */
@@ -159,33 +194,116 @@ static bool set_name(X509 *x509, const char *name)
                                       (const unsigned char *)name, -1, -1, 0) == 1;
 }
 
-static bool fill(struct cert *cert, const struct cert_order *order, X509 *issuer)
+static bool fill(X509 *x509, const struct cert_order *order, EVP_PKEY *key, X509 *issuer)
 {
-    X509 *x509 = cert->x509;
-
     return X509_set_version(x509, X509_VERSION_3) == 1 && set_serial(x509) &&
            set_name(x509, order->name) &&
            X509_set_issuer_name(x509, X509_get_subject_name(issuer)) == 1 &&
            ASN1_TIME_set(X509_getm_notBefore(x509), order->from_s) != NULL &&
            ASN1_TIME_set(X509_getm_notAfter(x509), order->until_s) != NULL &&
-           X509_set_pubkey(x509, cert->key) == 1 && add_extensions(x509, issuer, order);
+           X509_set_pubkey(x509, key) == 1 && add_extensions(x509, issuer, order);
 }
 
-int cert_make(const struct cert_order *order, const struct cert *ca, struct cert **out,
-              struct err *err)
+/* Takes over the key, which may be NULL after a failure. Self-signed if ca is NULL. */
+static int certify(const struct cert_order *order, EVP_PKEY *key, const struct cert *ca,
+                   struct cert **out, struct err *err)
 {
     struct cert *cert = mem_zero(sizeof(*cert));
+    const struct cert *issuer = ca != NULL ? ca : cert;
 
     cert->x509 = X509_new();
-    cert->key = EVP_EC_gen("P-256");
-    if (cert->x509 == NULL || cert->key == NULL ||
-        !fill(cert, order, ca != NULL ? ca->x509 : cert->x509) ||
-        X509_sign(cert->x509, ca != NULL ? ca->key : cert->key, EVP_sha256()) == 0) {
+    cert->key = key;
+    if (cert->x509 == NULL || key == NULL ||
+        !fill(cert->x509, order, key, issuer->x509) || !sign(cert, issuer)) {
         cert_free(cert);
         return openssl_failed("creating a certificate", err);
     }
     *out = cert;
     return 0;
+}
+
+int cert_make(const struct cert_order *order, const struct cert *ca, struct cert **out,
+              struct err *err)
+{
+    return certify(order, EVP_EC_gen("P-256"), ca, out, err);
+}
+
+static const struct cert_order carrier = {
+    .use = CERT_CLIENT, .name = "kvd key", .until_s = CERT_NO_EXPIRY_S};
+
+int cert_new_key(struct cert **out, struct err *err)
+{
+    return cert_make(&carrier, NULL, out, err);
+}
+
+int cert_new_ca(struct cert **out, struct err *err)
+{
+    struct cert *key = NULL;
+    char name[32];
+    /* Valid since 1970, so that no clock can reject it. */
+    struct cert_order order = {.use = CERT_CA, .name = name, .until_s = CERT_NO_EXPIRY_S};
+    int rc = cert_new_key(&key, err);
+
+    if (key == NULL) {
+        return rc;
+    }
+    snprintf(name, sizeof(name), "kvd CA %02x%02x%02x%02x%02x%02x", key->key_id[0],
+             key->key_id[1], key->key_id[2], key->key_id[3], key->key_id[4],
+             key->key_id[5]);
+    rc = certify(&order, key->key, NULL, out, err);
+    key->key = NULL;
+    cert_free(key);
+    return rc;
+}
+
+/* Accepts only the encoding that a certificate will have, so that a key has one ID. */
+static EVP_PKEY *parse_public_key(struct slice der)
+{
+    const uint8_t *at = der.ptr;
+    uint8_t *again = NULL;
+    EVP_PKEY *key = der.len > 0 && der.len <= PUBLIC_KEY_MAX
+                        ? d2i_PUBKEY(NULL, &at, (long)der.len)
+                        : NULL;
+    bool ok = key != NULL && EVP_PKEY_can_sign(key) == 1 &&
+              EVP_PKEY_get_security_bits(key) >= SECURITY_BITS_MIN &&
+              i2d_PUBKEY(key, &again) == (int)der.len &&
+              memcmp(again, der.ptr, der.len) == 0;
+
+    OPENSSL_free(again);
+    ERR_clear_error();
+    if (!ok) {
+        EVP_PKEY_free(key);
+        return NULL;
+    }
+    return key;
+}
+
+int cert_issue(const struct cert_order *order, struct slice public_key,
+               const struct cert *ca, struct cert **out, struct err *err)
+{
+    EVP_PKEY *key = parse_public_key(public_key);
+    int rc;
+
+    if (key == NULL) {
+        return err_set(err, ERR_INVALID, "the public key is malformed or too weak");
+    }
+    rc = certify(order, key, ca, out, err);
+    if (rc == 0) {
+        EVP_PKEY_free((*out)->key);
+        (*out)->key = NULL;
+    }
+    return rc;
+}
+
+void cert_order_validity(struct cert_order *order, int64_t now_s, uint32_t lifetime_s)
+{
+    order->from_s = now_s - BACKDATE_S;
+    order->until_s = now_s + lifetime_s;
+}
+
+int64_t cert_renewal_s(const struct cert *cert, uint32_t lifetime_s)
+{
+    return cert_until_s(cert) - lifetime_s / 3;
 }
 
 /* ---- renewing ---- */
@@ -249,7 +367,7 @@ int cert_renew(const struct cert *old, const struct cert *ca, int64_t from_s,
     }
     if (cert->x509 == NULL || cert->key == NULL ||
         !fill_again(cert, old, ca != NULL ? ca->x509 : cert->x509, from_s, until_s) ||
-        X509_sign(cert->x509, ca != NULL ? ca->key : cert->key, EVP_sha256()) == 0) {
+        !sign(cert, ca != NULL ? ca : cert)) {
         cert_free(cert);
         return openssl_failed("renewing a certificate", err);
     }
@@ -269,26 +387,33 @@ static int no_password(char *out, int size, int writing, void *unused)
     return -1;
 }
 
-int cert_parse(struct slice cert_pem, struct slice key_pem, struct cert **out,
-               struct err *err)
+static EVP_PKEY *parse_private_key(struct slice pem)
+{
+    BIO *bio = BIO_new_mem_buf(pem.ptr, (int)pem.len);
+    EVP_PKEY *key =
+        bio != NULL ? PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL) : NULL;
+
+    BIO_free(bio);
+    ERR_clear_error();
+    return key;
+}
+
+/* Takes over x509, which may be NULL. key_pem is NULL if there is no private key. */
+static int pair(X509 *x509, const struct slice *key_pem, struct cert **out,
+                struct err *err)
 {
     struct cert *cert = mem_zero(sizeof(*cert));
-    BIO *first = BIO_new_mem_buf(cert_pem.ptr, (int)cert_pem.len);
-    BIO *second = BIO_new_mem_buf(key_pem.ptr, (int)key_pem.len);
     const char *wrong = NULL;
 
-    cert->x509 = first != NULL ? PEM_read_bio_X509(first, NULL, NULL, NULL) : NULL;
-    cert->key =
-        second != NULL ? PEM_read_bio_PrivateKey(second, NULL, no_password, NULL) : NULL;
-    if (cert->x509 == NULL) {
+    cert->x509 = x509;
+    cert->key = key_pem != NULL ? parse_private_key(*key_pem) : NULL;
+    if (x509 == NULL || !encode(cert)) {
         wrong = "no PEM certificate found";
-    } else if (cert->key == NULL) {
+    } else if (key_pem != NULL && cert->key == NULL) {
         wrong = "no unencrypted PEM private key found";
-    } else if (X509_check_private_key(cert->x509, cert->key) != 1) {
+    } else if (key_pem != NULL && X509_check_private_key(x509, cert->key) != 1) {
         wrong = "the private key does not match the certificate";
     }
-    BIO_free(first);
-    BIO_free(second);
     ERR_clear_error();
     if (wrong != NULL) {
         cert_free(cert);
@@ -298,13 +423,83 @@ int cert_parse(struct slice cert_pem, struct slice key_pem, struct cert **out,
     return 0;
 }
 
+static X509 *parse_certificate(struct slice pem)
+{
+    BIO *bio = BIO_new_mem_buf(pem.ptr, (int)pem.len);
+    X509 *x509 = bio != NULL ? PEM_read_bio_X509(bio, NULL, no_password, NULL) : NULL;
+
+    BIO_free(bio);
+    return x509;
+}
+
+int cert_parse(struct slice cert_pem, struct slice key_pem, struct cert **out,
+               struct err *err)
+{
+    return pair(parse_certificate(cert_pem), &key_pem, out, err);
+}
+
+int cert_parse_public(struct slice cert_pem, struct cert **out, struct err *err)
+{
+    return pair(parse_certificate(cert_pem), NULL, out, err);
+}
+
+int cert_parse_der(struct slice der, struct slice key_pem, struct cert **out,
+                   struct err *err)
+{
+    const uint8_t *at = der.ptr;
+    X509 *x509 = der.len > 0 ? d2i_X509(NULL, &at, (long)der.len) : NULL;
+
+    if (x509 == NULL) {
+        ERR_clear_error();
+        return err_set(err, ERR_INVALID, "the certificate is malformed");
+    }
+    return pair(x509, key_pem.len > 0 ? &key_pem : NULL, out, err);
+}
+
+int cert_parse_key(struct slice key_pem, struct cert **out, struct err *err)
+{
+    EVP_PKEY *key = parse_private_key(key_pem);
+
+    if (key == NULL) {
+        return err_set(err, ERR_INVALID, "no unencrypted PEM private key found");
+    }
+    return certify(&carrier, key, NULL, out, err);
+}
+
 void cert_free(struct cert *cert)
 {
     if (cert != NULL) {
         X509_free(cert->x509);
         EVP_PKEY_free(cert->key);
+        OPENSSL_free(cert->der);
+        OPENSSL_free(cert->public_key);
         free(cert);
     }
+}
+
+struct slice cert_der(const struct cert *cert)
+{
+    return (struct slice){cert->der, cert->der_len};
+}
+
+struct slice cert_public_key(const struct cert *cert)
+{
+    return (struct slice){cert->public_key, cert->public_key_len};
+}
+
+const uint8_t *cert_key_id(const struct cert *cert)
+{
+    return cert->key_id;
+}
+
+X509 *cert_x509(const struct cert *cert)
+{
+    return cert->x509;
+}
+
+EVP_PKEY *cert_private_key(const struct cert *cert)
+{
+    return cert->key;
 }
 
 bool cert_is_ca(const struct cert *cert)
@@ -314,7 +509,7 @@ bool cert_is_ca(const struct cert *cert)
 
 bool cert_is_from(const struct cert *cert, const struct cert *ca)
 {
-    bool is = X509_verify(cert->x509, ca->key) == 1;
+    bool is = X509_verify(cert->x509, X509_get0_pubkey(ca->x509)) == 1;
 
     ERR_clear_error();
     return is;

@@ -1,0 +1,36 @@
+/* The client of kvd.v1.Trust.Enroll. */
+#ifndef KVD_CLI_TRUST_ENROLL_H
+#define KVD_CLI_TRUST_ENROLL_H
+
+#include <stdint.h>
+
+#include "api/status.h"
+#include "base/arena.h"
+#include "cli/trust/token.h"
+#include "node/pki/cert.h"
+#include "trust.pb-c.h"
+
+struct enroll_call {
+    const struct token *token; /* only the endpoints and CA IDs are used */
+    const struct cert *caller; /* with the private key */
+    const Kvd__V1__EnrollRequest *request;
+    uint64_t timeout_ms;
+};
+
+struct enroll_result {
+    Kvd__V1__EnrollResponse *response; /* in the arena */
+    enum api_status refusal;           /* API_OK unless a member rejected the request */
+    bool may_have_applied;             /* after a failure: the outcome is unknown */
+};
+
+/* Sends the request only to a server with a serverAuth certificate under one of the CAs.
+ * Tries the endpoints until one gives a final response or the time is up. err names the
+ * cause: an unreachable endpoint, another CA, an older kvd, or the member's error. */
+int enroll_call(const struct enroll_call *call, struct arena *arena,
+                struct enroll_result *result, struct err *err);
+
+/* Fails if this machine's clock is so far from the response's that either side would
+ * reject the other's certificates. */
+int enroll_check_clock(const Kvd__V1__EnrollResponse *response, struct err *err);
+
+#endif
