@@ -114,6 +114,7 @@ struct node {
     struct backups backups;
     size_t n_backups;     /* under way: rpc_snapshot.c */
     size_t n_backup_jobs; /* of them */
+    size_t n_dial_backs;  /* in progress: dial_back.c */
     struct conns *conns;
     struct metrics metrics;
     struct self_notes self_notes;

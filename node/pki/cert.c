@@ -278,6 +278,15 @@ static EVP_PKEY *parse_public_key(struct slice der)
     return key;
 }
 
+bool cert_public_key_valid(struct slice public_key)
+{
+    EVP_PKEY *key = parse_public_key(public_key);
+    bool valid = key != NULL;
+
+    EVP_PKEY_free(key);
+    return valid;
+}
+
 int cert_issue(const struct cert_order *order, struct slice public_key,
                const struct cert *ca, struct cert **out, struct err *err)
 {

@@ -75,6 +75,9 @@ int cert_parse_der(struct slice der, struct slice key_pem, struct cert **out,
 int cert_issue(const struct cert_order *order, struct slice public_key,
                const struct cert *ca, struct cert **out, struct err *err);
 
+/* Whether cert_issue accepts the key. */
+bool cert_public_key_valid(struct slice public_key);
+
 /* Sets the order's validity: backdated for clock skew, and ending after the lifetime. */
 void cert_order_validity(struct cert_order *order, int64_t now_s, uint32_t lifetime_s);
 

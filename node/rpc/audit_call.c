@@ -18,6 +18,7 @@ struct about {
     char *text;
     size_t len;
     bool full;
+    bool has_ids; /* its bytes fields are IDs of keys or invitations */
 };
 
 static void add(struct about *about, const char *piece)
@@ -88,11 +89,32 @@ static const char *number_text(const ProtobufCFieldDescriptor *field, int64_t va
                                char text[24])
 {
     size_t len = strlen(field->name);
-    bool is_id = len >= 2 && strcmp(field->name + len - 2, "ID") == 0;
+    bool is_id = (len >= 2 && strcmp(field->name + len - 2, "ID") == 0) ||
+                 strcmp(field->name, "replace") == 0;
 
     CHECK(field->type == PROTOBUF_C_TYPE_INT64 || field->type == PROTOBUF_C_TYPE_UINT64);
     snprintf(text, 24, is_id ? "%016" PRIx64 : "%" PRId64, value);
     return text;
+}
+
+/* The first 8 bytes, which identify a listed key. */
+static const char *short_id_text(struct slice id, char text[24])
+{
+    text[0] = '\0';
+    for (size_t i = 0; i < id.len && i < 8; i++) {
+        snprintf(text + 2 * i, 3, "%02x", id.ptr[i]);
+    }
+    return text;
+}
+
+static void add_pair(struct about *about, const char *name, struct slice value)
+{
+    if (value.len > 0) {
+        add(about, about->len > 0 ? " " : "");
+        add(about, name);
+        add(about, "=");
+        add_bytes(about, value);
+    }
 }
 
 static void add_field(struct about *about, const ProtobufCFieldDescriptor *field,
@@ -103,6 +125,10 @@ static void add_field(struct about *about, const ProtobufCFieldDescriptor *field
 
     if (field->type == PROTOBUF_C_TYPE_BYTES) {
         value = api_slice(*(const ProtobufCBinaryData *)at);
+        value = about->has_ids ? slice_str(short_id_text(value, number)) : value;
+    } else if (field->type == PROTOBUF_C_TYPE_UINT32) {
+        snprintf(number, sizeof(number), "%" PRIu32, *(const uint32_t *)at);
+        value = slice_str(number);
     } else if (field->type == PROTOBUF_C_TYPE_STRING) {
         value = slice_str(*(const char *const *)at);
     } else if (field->type == PROTOBUF_C_TYPE_ENUM) {
@@ -115,20 +141,17 @@ static void add_field(struct about *about, const ProtobufCFieldDescriptor *field
     } else {
         value = slice_str(number_text(field, *(const int64_t *)at, number));
     }
-    if (value.len > 0) {
-        add(about, about->len > 0 ? " " : "");
-        add(about, field->name);
-        add(about, "=");
-        add_bytes(about, value);
-    }
+    add_pair(about, field->name, value);
 }
 
-/* Of a repeated one, which must be of texts, each value. */
+/* Of a repeated one, which must be of texts or bytes, each value. */
 static void add_values(struct about *about, const ProtobufCFieldDescriptor *field,
                        const ProtobufCMessage *message)
 {
     const char *start = (const char *)message;
-    const char *const *texts;
+    bool is_bytes = field->type == PROTOBUF_C_TYPE_BYTES;
+    size_t size = is_bytes ? sizeof(ProtobufCBinaryData) : sizeof(char *);
+    const char *items;
     size_t n;
 
     if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 &&
@@ -139,11 +162,11 @@ static void add_values(struct about *about, const ProtobufCFieldDescriptor *fiel
         add_field(about, field, start + field->offset);
         return;
     }
-    CHECK(field->type == PROTOBUF_C_TYPE_STRING);
-    texts = *(const char *const *const *)(start + field->offset);
+    CHECK(is_bytes || field->type == PROTOBUF_C_TYPE_STRING);
+    items = *(const char *const *)(start + field->offset);
     n = *(const size_t *)(start + field->quantifier_offset);
     for (size_t i = 0; i < n && !about->full; i++) {
-        add_field(about, field, &texts[i]);
+        add_field(about, field, items + i * size);
     }
 }
 
@@ -206,7 +229,8 @@ static void add_message(struct about *about, const ProtobufCMessage *message,
 void audit_about(enum rpc_id method, const ProtobufCMessage *request,
                  char out[AUDIT_ABOUT_MAX])
 {
-    struct about about = {.text = out};
+    struct about about = {
+        .text = out, .has_ids = method >= RPC_Trust_Enroll && method <= RPC_Trust_Adopt};
     const char *names = request != NULL ? rpc_get(method)->audited : "";
 
     if (names[0] != '\0') {

@@ -99,6 +99,9 @@ void rpc_get_lease_ownership(struct call *call);
 void rpc_upgrade_status(struct call *call);
 void rpc_upgrade_finish(struct call *call);
 
+/* rpc_trust.c */
+void rpc_trust_pending(struct call *call);
+
 /* rpc_diagnosis.c */
 void rpc_notes(struct call *call);
 void rpc_report(struct call *call);

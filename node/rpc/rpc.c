@@ -14,6 +14,7 @@
 #include "node/rpc/handlers.h"
 #include "reflection_alpha.pb-c.h"
 #include "sharing.pb-c.h"
+#include "trust.pb-c.h"
 #include "upgrade.pb-c.h"
 #include "v3election.pb-c.h"
 #include "v3lock.pb-c.h"

@@ -10,6 +10,7 @@
 #include "reflection_alpha.pb-c.h"
 #include "rpc.pb-c.h"
 #include "sharing.pb-c.h"
+#include "trust.pb-c.h"
 #include "upgrade.pb-c.h"
 #include "v3election.pb-c.h"
 #include "v3lock.pb-c.h"
@@ -27,6 +28,7 @@ static const ProtobufCServiceDescriptor *const services[] = {
     &kvd__v1__history__descriptor,
     &kvd__v1__sharing__descriptor,
     &kvd__v1__upgrade__descriptor,
+    &kvd__v1__trust__descriptor,
     &kvd__v1__diagnosis__descriptor,
     &grpc__health__v1__health__descriptor,
     &grpc__reflection__v1__server_reflection__descriptor,
@@ -74,6 +76,7 @@ Test(rpc, every_row_says_what_its_callers_need)
     static const enum rpc_id open[] = {RPC_Auth_AuthStatus,
                                        RPC_Auth_Authenticate,
                                        RPC_History_NewRequestID,
+                                       RPC_Trust_Enroll,
                                        RPC_Health_Check,
                                        RPC_Health_Watch,
                                        RPC_ServerReflection_ServerReflectionInfo,
