@@ -43,6 +43,7 @@ struct backup_summary {
     struct backup_gap gap;       /* in the archive; zero: none */
     uint64_t made;               /* since start, like failures */
     uint64_t failures;           /* of backups and archives */
+    uint64_t pruned;             /* backups deleted early for disk space */
     char trouble[ERR_TEXT_MAX];  /* the last error, until the next success */
 };
 

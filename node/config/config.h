@@ -126,6 +126,7 @@ struct config {
     char *backup_dir;         /* --backup-dir; NULL: no backups by itself */
     uint32_t backup_interval_ms;
     uint32_t backup_keep;
+    bool backup_prune;
     char *backup_pipe;      /* a command of the shell, or NULL */
     char *backup_pipe_back; /* the one that undoes it, or NULL */
     char *backup_sync;      /* the one that takes them elsewhere, or NULL */
