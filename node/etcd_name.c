@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "node/config/config_tls.h"
+#include "node/config/config_trust.h"
 #include "node/config/settings.h"
 #include "node/config/version.h"
 #include "node/datadir/atomic_file.h"
@@ -86,6 +87,11 @@ static void use_default_dir(struct config *config)
     config->data_dir = etcd_layout_default(config->name);
     forget_self_signed(&config->client_tls);
     forget_self_signed(&config->peer_tls);
+    if (config->settings->items[options_find("trust-dir")].text == NULL) {
+        free(config->trust_dir);
+        config->trust_dir = NULL;
+        config_trust_derive(config);
+    }
     config_tls_derive(config);
 }
 

@@ -102,6 +102,7 @@ struct node {
     struct quota_notice quota_notice;
     struct reconfigure reconfigure;
     struct trust_view trust;
+    struct trust_keeper *keeper; /* NULL without TLS */
     struct authn authn;
     struct audit audit;
     struct calls calls;

@@ -16,6 +16,7 @@
 #include "base/utf8.h"
 #include "node/config/config_deployment.h"
 #include "node/config/config_tls.h"
+#include "node/config/config_trust.h"
 #include "node/config/config_url.h"
 #include "node/config/config_value.h"
 #include "node/config/version.h"
@@ -61,6 +62,7 @@ void config_derive(struct config *config)
 
         config_urls_copy(&self->urls, &config->advertise_peer);
     }
+    config_trust_derive(config);
     config_tls_derive(config);
 }
 

@@ -40,6 +40,8 @@ static const char *const leftovers[] = {"LOCK", "IDENTITY.tmp", "MEMBERS", "MEMB
 
 /* The certificates of --auto-tls, which stay in use across --rejoin. */
 #define CERTIFICATES "fixtures"
+/* The default --trust-dir, likewise. */
+#define TRUST "trust"
 
 struct census {
     struct disk *disk;
@@ -168,7 +170,7 @@ int contents_check_restored(struct disk *disk, const char *dir, struct err *err)
 static bool is_other(const char *name)
 {
     return !contents_is_own(name) && !datadir_ignores(name) && !replaced_is(name) &&
-           strcmp(name, CERTIFICATES) != 0;
+           strcmp(name, CERTIFICATES) != 0 && strcmp(name, TRUST) != 0;
 }
 
 /* snap and wal: --data-dir names etcd's member directory itself, or its --wal-dir. */

@@ -2,6 +2,7 @@
  *
  *     member.key             the member's private key
  *     ca.key, next-ca.key    the private keys of the CAs, identified by their content
+ *     proposed-ca.key        that of a CA which the cluster has not accepted yet
  *     trust                  a kvd.command.TrustFile; a member that has it is managed
  *     ca.crt, member.crt     derived from the files above by trust_dir_refresh
  *
@@ -15,20 +16,39 @@
 
 #include "base/arena.h"
 #include "base/err.h"
+#include "base/limits.h"
 #include "base/slice.h"
 #include "command.pb-c.h"
+#include "node/config/config_trust.h"
+#include "node/pki/cert.h"
 
-#define TRUST_MEMBER_KEY  "member.key"
-#define TRUST_MEMBER_CERT "member.crt"
-#define TRUST_CA_KEY      "ca.key"
-#define TRUST_NEXT_CA_KEY "next-ca.key"
-#define TRUST_CA_CERT     "ca.crt"
-#define TRUST_FILE        "trust"
+#define TRUST_FILE_MEMORY (16 * MIB) /* enough for the arena of trust_dir_read */
+
+struct disk;
 
 /* Replaces one file, with mode 0600. If root calls it, the file gets the directory's
  * owner. */
 int trust_dir_put(const char *dir, const char *name, struct slice content,
                   struct err *err);
+
+int trust_dir_put_key(const char *dir, const char *name, const struct cert *key,
+                      struct err *err);
+
+/* Creates the directory if it is missing, and checks that files can be written to it. */
+int trust_dir_prepare(const char *dir, struct err *err);
+
+int trust_dir_member_key(const char *dir, struct cert **out, struct err *err);
+
+/* Pairs a CA's DER certificate with its key. Returns ERR_NOT_FOUND if no file has it. */
+int trust_dir_find_ca(const char *dir, struct slice der, struct cert **out,
+                      struct err *err);
+
+/* Moves the keys of the authority's CAs to ca.key and next-ca.key, which deletes their
+ * predecessors. A key that no file has is taken from ca or next_ca, unless that is NULL.
+ * Call it only for the authority in the trust file. */
+int trust_dir_place_keys(const char *dir, const Kvd__V1__Authority *authority,
+                         const struct cert *ca, const struct cert *next_ca,
+                         struct err *err);
 
 /* Returns ERR_NOT_FOUND if there is no trust file, or ERR_CORRUPT. */
 int trust_dir_read(const char *dir, struct arena *arena, Kvd__Command__TrustFile **out,
@@ -46,5 +66,12 @@ struct trust_subject {
  * due for renewal, from the wrong CA or lacks a host. */
 int trust_dir_refresh(const char *dir, const struct trust_subject *subject, int64_t now_s,
                       struct err *err);
+
+/* Whether the clock alone calls for a new member certificate. */
+bool trust_dir_is_due(const struct cert *cert, uint32_t lifetime_s, int64_t now_s);
+uint32_t trust_dir_lifetime_s(const Kvd__V1__Authority *authority);
+
+/* For tests only: replaces the real disk. */
+void trust_dir_set_disk(struct disk *disk);
 
 #endif

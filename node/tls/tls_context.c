@@ -566,6 +566,7 @@ int tls_context_load(struct tls_context *out, const struct config *config,
     int rc;
 
     made.self_signed = load.options->self_signed;
+    made.managed = load.options->managed;
     tls_context_files(config, side, load.files);
     memcpy(made.files, load.files, sizeof(made.files));
     rc = load_all(&load, err);

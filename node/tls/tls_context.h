@@ -30,6 +30,7 @@ struct tls_context {
     SSL_CTX *accepting;
     SSL_CTX *dialling; /* NULL for clients: they dial, not we */
     bool self_signed;  /* for peers, this also means that nobody is verified */
+    bool managed;      /* the files are those of the trust directory */
     struct tls_expiry expiries[TLS_TERMS_FILES]; /* the certificate's is first */
     size_t n_expiries;
     struct tls_context_file files[TLS_TERMS_FILES];

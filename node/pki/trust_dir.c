@@ -1,0 +1,524 @@
+/* Each file is written to a draft, synced and renamed. A CA's key is only ever renamed
+ * from one file to another, so it has one copy and disappears with its last name. */
+#include "node/pki/trust_dir.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "api/bytes.h"
+#include "api/decode.h"
+#include "base/buf.h"
+#include "base/crc.h"
+#include "base/disk_posix.h"
+#include "base/failpoint.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "node/pki/cert_names.h"
+
+#define DRAFT "draft.tmp"
+/* The trust file ends with a checksum in the form of a protobuf field: fixed32, 15. */
+#define SEAL_TAG  0x7d
+#define SEAL_SIZE 5
+
+static const char *const key_files[] = {TRUST_CA_KEY, TRUST_NEXT_CA_KEY,
+                                        TRUST_PROPOSED_CA_KEY};
+
+static struct disk *simulated;
+
+void trust_dir_set_disk(struct disk *disk)
+{
+    simulated = disk;
+}
+
+static struct disk *get_disk(void)
+{
+    return simulated != NULL ? simulated : disk_posix();
+}
+
+static int failed(struct err *err, int error, const char *verb, const char *path)
+{
+    int code = error == -ENOENT                       ? ERR_NOT_FOUND
+               : error == -ENOSPC || error == -EDQUOT ? ERR_FULL
+                                                      : ERR_IO;
+
+    return err_set(err, code, "cannot %s %s: %s", verb, path, strerror(-error));
+}
+
+/* ---- single files ---- */
+
+/* The directory's owner could replace the draft with a link to one of root's files. */
+static int give_to_owner(const char *dir, const char *path)
+{
+    struct stat owner, file;
+    int rc = 0;
+    int fd;
+
+    if (simulated != NULL || geteuid() != 0) {
+        return 0;
+    }
+    fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (fd < 0) {
+        return -errno;
+    }
+    if (stat(dir, &owner) != 0 || fstat(fd, &file) != 0) {
+        rc = -errno;
+    } else if (file.st_nlink != 1) {
+        rc = -EMLINK;
+    } else if (file.st_uid != owner.st_uid) {
+        rc = fchown(fd, owner.st_uid, owner.st_gid) == 0 && fsync(fd) == 0 ? 0 : -errno;
+    }
+    close(fd);
+    return rc;
+}
+
+static int write_draft(const char *dir, const char *draft, struct slice content)
+{
+    struct disk *disk = get_disk();
+    struct disk_file *file;
+    int rc = FAILPOINT_RC(TRUST_WRITE);
+
+    if (rc != 0) {
+        return rc;
+    }
+    disk->ops->unlink(disk, draft);
+    rc = disk->ops->open(disk, draft, DISK_CREATE | DISK_EXCLUSIVE, &file);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = give_to_owner(dir, draft);
+    if (rc == 0) {
+        rc = disk_write_all(disk, file, content.ptr, content.len, 0);
+    }
+    if (rc == 0) {
+        rc = disk->ops->sync(file);
+    }
+    disk->ops->close(file);
+    return rc;
+}
+
+static int move(const char *dir, const char *from, const char *to, struct err *err)
+{
+    struct disk *disk = get_disk();
+    char *old_path = mem_printf("%s/%s", dir, from);
+    char *new_path = mem_printf("%s/%s", dir, to);
+    int rc;
+
+    FAILPOINT(TRUST_RENAME);
+    rc = disk->ops->rename(disk, old_path, new_path);
+    if (rc == 0) {
+        FAILPOINT(TRUST_RENAMED);
+        rc = disk->ops->sync_dir(disk, dir);
+    }
+    if (rc != 0) {
+        rc = failed(err, rc, "write", new_path);
+    }
+    free(old_path);
+    free(new_path);
+    return rc;
+}
+
+int trust_dir_put(const char *dir, const char *name, struct slice content,
+                  struct err *err)
+{
+    char *draft = mem_printf("%s/" DRAFT, dir);
+    char *path = mem_printf("%s/%s", dir, name);
+    int rc = write_draft(dir, draft, content);
+
+    rc = rc == 0 ? move(dir, DRAFT, name, err) : failed(err, rc, "write", path);
+    if (rc != 0) {
+        get_disk()->ops->unlink(get_disk(), draft);
+    }
+    free(draft);
+    free(path);
+    return rc;
+}
+
+int trust_dir_put_key(const char *dir, const char *name, const struct cert *key,
+                      struct err *err)
+{
+    char *text = cert_key_text(key);
+    int rc = trust_dir_put(dir, name, slice_str(text), err);
+
+    cert_text_free(text);
+    return rc;
+}
+
+int trust_dir_prepare(const char *dir, struct err *err)
+{
+    struct disk *disk = get_disk();
+    char *draft = mem_printf("%s/" DRAFT, dir);
+    int rc = disk->ops->mkdir(disk, dir);
+
+    if (rc == 0) {
+        rc = disk_sync_entry(disk, dir);
+    }
+    if (rc == 0 || rc == -EEXIST) {
+        rc = write_draft(dir, draft, slice_str("\n"));
+        disk->ops->unlink(disk, draft);
+    }
+    free(draft);
+    return rc != 0 ? failed(err, rc, "write to", dir) : 0;
+}
+
+static int read_whole(struct disk *disk, struct disk_file *file, struct buf *out)
+{
+    int64_t size = disk->ops->size(file);
+    uint8_t *bytes = size >= 0 ? buf_reserve(out, (size_t)size + 1) : NULL;
+    ssize_t n;
+
+    if (bytes == NULL) {
+        return size < 0 ? (int)size : -EFBIG;
+    }
+    n = disk_read_all(disk, file, bytes, (size_t)size, 0);
+    if (n < 0) {
+        return (int)n;
+    }
+    buf_commit(out, (size_t)n);
+    return 0;
+}
+
+/* Close `out` in any case. */
+static int get(const char *dir, const char *name, struct buf *out, struct err *err)
+{
+    struct disk *disk = get_disk();
+    char *path = mem_printf("%s/%s", dir, name);
+    struct disk_file *file;
+    int rc = disk->ops->open(disk, path, DISK_READ_ONLY, &file);
+
+    *out = BUF_SECRET(LIMIT_TLS_FILE);
+    if (rc == 0) {
+        rc = read_whole(disk, file, out);
+        disk->ops->close(file);
+    }
+    if (rc != 0) {
+        rc = failed(err, rc, "read", path);
+    }
+    free(path);
+    return rc;
+}
+
+/* ---- the trust file ---- */
+
+static void make_seal(const uint8_t *bytes, size_t len, uint8_t seal[SEAL_SIZE])
+{
+    uint32_t crc = crc32c(0, bytes, len);
+
+    seal[0] = SEAL_TAG;
+    for (int i = 0; i < 4; i++) {
+        seal[1 + i] = (uint8_t)(crc >> (8 * i));
+    }
+}
+
+static Kvd__Command__TrustFile *decode(struct slice bytes, struct arena *arena)
+{
+    Kvd__Command__TrustFile *file;
+    uint8_t seal[SEAL_SIZE];
+
+    if (bytes.len < SEAL_SIZE) {
+        return NULL;
+    }
+    bytes.len -= SEAL_SIZE;
+    make_seal(bytes.ptr, bytes.len, seal);
+    if (memcmp(seal, bytes.ptr + bytes.len, SEAL_SIZE) != 0) {
+        return NULL;
+    }
+    file = (Kvd__Command__TrustFile *)api_decode_own(
+        &kvd__command__trust_file__descriptor, bytes, arena, NULL);
+    return file != NULL && file->peers != NULL && file->peers->authority != NULL ? file
+                                                                                 : NULL;
+}
+
+int trust_dir_read(const char *dir, struct arena *arena, Kvd__Command__TrustFile **out,
+                   struct err *err)
+{
+    struct buf content;
+    int rc = get(dir, TRUST_FILE, &content, err);
+
+    *out = rc == 0 ? decode(buf_slice(&content), arena) : NULL;
+    if (rc == 0 && *out == NULL) {
+        rc = err_set(err, ERR_CORRUPT,
+                     "%s/" TRUST_FILE " is damaged; copy that file from another member",
+                     dir);
+    }
+    buf_close(&content);
+    return rc;
+}
+
+int trust_dir_write(const char *dir, const Kvd__Command__TrustFile *file, struct err *err)
+{
+    size_t len = protobuf_c_message_get_packed_size(&file->base);
+    uint8_t *bytes = mem_alloc(len + SEAL_SIZE);
+    int rc;
+
+    protobuf_c_message_pack(&file->base, bytes);
+    make_seal(bytes, len, bytes + len);
+    rc = trust_dir_put(dir, TRUST_FILE, slice_of(bytes, len + SEAL_SIZE), err);
+    free(bytes);
+    return rc;
+}
+
+/* ---- keys ---- */
+
+int trust_dir_member_key(const char *dir, struct cert **out, struct err *err)
+{
+    struct buf pem;
+    int rc = get(dir, TRUST_MEMBER_KEY, &pem, err);
+
+    if (rc == 0 && cert_parse_key(buf_slice(&pem), out, err) != 0) {
+        rc = err_prefix(err, ERR_CORRUPT, "%s/" TRUST_MEMBER_KEY, dir);
+    }
+    buf_close(&pem);
+    return rc;
+}
+
+/* Sets *out to NULL if the file is missing or holds anything but this CA's key. */
+static int load_ca(const char *dir, const char *name, struct slice der, struct cert **out,
+                   struct err *err)
+{
+    struct buf pem;
+    int rc = get(dir, name, &pem, err);
+
+    *out = NULL;
+    if (rc == 0 && buf_len(&pem) > 0 && der.len > 0) {
+        (void)cert_parse_der(der, buf_slice(&pem), out, NULL);
+    }
+    buf_close(&pem);
+    return rc == ERR_NOT_FOUND ? 0 : rc;
+}
+
+static int find_ca(const char *dir, struct slice der, struct cert **out,
+                   const char **name, struct err *err)
+{
+    for (size_t i = 0; i < ARRAY_LEN(key_files); i++) {
+        int rc = load_ca(dir, key_files[i], der, out, err);
+
+        if (rc != 0 || *out != NULL) {
+            *name = key_files[i];
+            return rc;
+        }
+    }
+    return err_set(err, ERR_NOT_FOUND,
+                   "%s lacks the CA's private key; copy " TRUST_CA_KEY
+                   " and, if it exists, " TRUST_NEXT_CA_KEY " from another member",
+                   dir);
+}
+
+int trust_dir_find_ca(const char *dir, struct slice der, struct cert **out,
+                      struct err *err)
+{
+    const char *name;
+
+    return find_ca(dir, der, out, &name, err);
+}
+
+/* Brings a CA's key to its file, unless that would overwrite the other CA's. `known` is
+ * that key from memory, or NULL. */
+static int place_key(const char *dir, const char *place, struct slice der,
+                     struct slice other_der, const struct cert *known, struct err *err)
+{
+    struct cert *found = NULL;
+    struct cert *other = NULL;
+    const char *name = NULL;
+    int rc = find_ca(dir, der, &found, &name, err);
+
+    if (rc == ERR_NOT_FOUND || (rc == 0 && strcmp(name, place) != 0)) {
+        rc = load_ca(dir, place, other_der, &other, err);
+        if (rc == 0 && found != NULL && other == NULL) {
+            rc = move(dir, name, place, err);
+        } else if (rc == 0 && found == NULL && known != NULL) {
+            rc = trust_dir_put_key(dir, other == NULL ? place : TRUST_PROPOSED_CA_KEY,
+                                   known, err);
+        }
+    }
+    cert_free(found);
+    cert_free(other);
+    return rc;
+}
+
+int trust_dir_place_keys(const char *dir, const Kvd__V1__Authority *authority,
+                         const struct cert *ca, const struct cert *next_ca,
+                         struct err *err)
+{
+    struct slice der = api_slice(authority->ca);
+    struct slice next_der = api_slice(authority->next_ca);
+    int rc = place_key(dir, TRUST_CA_KEY, der, next_der, ca, err);
+
+    if (rc == 0 && next_der.len > 0) {
+        rc = place_key(dir, TRUST_NEXT_CA_KEY, next_der, der, next_ca, err);
+    }
+    return rc;
+}
+
+/* ---- ca.crt ---- */
+
+static int write_authorities(const char *dir, const struct cert *ca,
+                             const struct cert *next_ca, struct err *err)
+{
+    char *first = cert_text(ca);
+    char *second = next_ca != NULL ? cert_text(next_ca) : NULL;
+    char *text = mem_printf("%s%s", first, second != NULL ? second : "");
+    struct buf current;
+    int rc = 0;
+
+    if (get(dir, TRUST_CA_CERT, &current, NULL) != 0 ||
+        !slice_eq(buf_slice(&current), slice_str(text))) {
+        rc = trust_dir_put(dir, TRUST_CA_CERT, slice_str(text), err);
+    }
+    buf_close(&current);
+    free(text);
+    cert_text_free(first);
+    cert_text_free(second);
+    return rc;
+}
+
+/* ---- member.crt ---- */
+
+struct renewal {
+    const char *dir;
+    int64_t now_s;
+    uint32_t lifetime_s;
+    const struct cert *issuer; /* without its key */
+    struct cert *key;
+    struct cert *current; /* NULL if it is missing, damaged or for another key */
+    struct cert_names names;
+};
+
+/* A read error is not a missing file: a new certificate would lose the old one's hosts.
+ */
+static int load_current(struct renewal *renewal, struct err *err)
+{
+    struct cert *cert = NULL;
+    struct buf pem;
+    int rc = get(renewal->dir, TRUST_MEMBER_CERT, &pem, err);
+
+    if (rc == 0 && cert_parse_public(buf_slice(&pem), &cert, NULL) == 0 &&
+        slice_eq(cert_public_key(cert), cert_public_key(renewal->key))) {
+        renewal->current = cert;
+    } else {
+        cert_free(cert);
+    }
+    buf_close(&pem);
+    return rc == ERR_NOT_FOUND ? 0 : rc;
+}
+
+bool trust_dir_is_due(const struct cert *cert, uint32_t lifetime_s, int64_t now_s)
+{
+    struct cert_order fresh;
+
+    cert_order_validity(&fresh, now_s, lifetime_s);
+    /* The last case is an adopted certificate that outlasts the cluster's lifetime. */
+    return now_s >= cert_renewal_s(cert, lifetime_s) || now_s < cert_from_s(cert) ||
+           cert_until_s(cert) - fresh.until_s > now_s - fresh.from_s;
+}
+
+static int issue(const struct renewal *renewal, struct err *err)
+{
+    struct cert_order order = {
+        .use = CERT_MEMBER,
+        .name = renewal->names.name,
+        .hosts = (const char *const *)renewal->names.hosts,
+        .n_hosts = renewal->names.n_hosts,
+    };
+    struct cert *ca = NULL;
+    struct cert *cert = NULL;
+    int rc = trust_dir_find_ca(renewal->dir, cert_der(renewal->issuer), &ca, err);
+
+    cert_order_validity(&order, renewal->now_s, renewal->lifetime_s);
+    if (rc == 0) {
+        rc = cert_issue(&order, cert_public_key(renewal->key), ca, &cert, err);
+    }
+    if (rc == 0) {
+        char *text = cert_text(cert);
+
+        rc = trust_dir_put(renewal->dir, TRUST_MEMBER_CERT, slice_str(text), err);
+        cert_text_free(text);
+    }
+    cert_free(cert);
+    cert_free(ca);
+    return rc;
+}
+
+static int renew(struct renewal *renewal, const struct trust_subject *subject,
+                 struct err *err)
+{
+    bool due;
+    int rc = trust_dir_member_key(renewal->dir, &renewal->key, err);
+
+    if (rc == 0) {
+        rc = load_current(renewal, err);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    cert_names_init(&renewal->names, renewal->current, subject->name);
+    due = renewal->current == NULL || !cert_is_from(renewal->current, renewal->issuer) ||
+          trust_dir_is_due(renewal->current, renewal->lifetime_s, renewal->now_s);
+    for (size_t i = 0; i < subject->n_hosts; i++) {
+        due |= cert_names_add(&renewal->names, subject->hosts[i]);
+    }
+    return due ? issue(renewal, err) : 0;
+}
+
+/* ---- all of it ---- */
+
+uint32_t trust_dir_lifetime_s(const Kvd__V1__Authority *authority)
+{
+    return authority->lifetime_s != 0 ? authority->lifetime_s : CERT_LIFETIME_S;
+}
+
+static int derive(const char *dir, const Kvd__V1__Authority *authority,
+                  const struct trust_subject *subject, int64_t now_s, struct err *err)
+{
+    struct renewal renewal = {
+        .dir = dir, .now_s = now_s, .lifetime_s = trust_dir_lifetime_s(authority)};
+    struct cert *ca = NULL;
+    struct cert *next_ca = NULL;
+    int rc = cert_parse_der(api_slice(authority->ca), (struct slice){0}, &ca, err);
+
+    if (rc == 0 && authority->next_ca.len > 0) {
+        rc = cert_parse_der(api_slice(authority->next_ca), (struct slice){0}, &next_ca,
+                            err);
+    }
+    if (rc != 0) {
+        err_prefix(err, rc, "the CA in %s/" TRUST_FILE, dir);
+    } else {
+        rc = write_authorities(dir, ca, next_ca, err);
+    }
+    if (rc == 0) {
+        bool moved = authority->phase == KVD__V1__AUTHORITY__PHASE__MEMBERS;
+
+        renewal.issuer = moved && next_ca != NULL ? next_ca : ca;
+        rc = renew(&renewal, subject, err);
+    }
+    cert_names_close(&renewal.names);
+    cert_free(renewal.key);
+    cert_free(renewal.current);
+    cert_free(ca);
+    cert_free(next_ca);
+    return rc;
+}
+
+int trust_dir_refresh(const char *dir, const struct trust_subject *subject, int64_t now_s,
+                      struct err *err)
+{
+    struct arena arena = {.max = TRUST_FILE_MEMORY};
+    Kvd__Command__TrustFile *file;
+    int rc = trust_dir_read(dir, &arena, &file, err);
+
+    /* An interrupted call may have renamed a file without making that durable. */
+    if (rc == 0 && (rc = get_disk()->ops->sync_dir(get_disk(), dir)) != 0) {
+        rc = failed(err, rc, "sync", dir);
+    }
+    if (rc == 0) {
+        rc = trust_dir_place_keys(dir, file->peers->authority, NULL, NULL, err);
+    }
+    if (rc == 0) {
+        rc = derive(dir, file->peers->authority, subject, now_s, err);
+    }
+    arena_close(&arena);
+    return rc;
+}
