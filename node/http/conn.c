@@ -600,6 +600,11 @@ const char *conn_peer_name(const struct conn *conn)
     return net_peer_name(conn->conns->net, conn->stream);
 }
 
+const struct net_key *conn_peer_key(const struct conn *conn)
+{
+    return net_peer_key(conn->conns->net, conn->stream);
+}
+
 bool conn_peer_is_privileged(const struct conn *conn)
 {
     return net_peer_is_privileged(conn->conns->net, conn->stream);

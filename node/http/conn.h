@@ -64,6 +64,9 @@ const char *conn_address(const struct conn *conn);
 /* The common name in the client's verified certificate; NULL without one. */
 const char *conn_peer_name(const struct conn *conn);
 
+/* The key that the client has proven to own; NULL without a certificate. */
+const struct net_key *conn_peer_key(const struct conn *conn);
+
 /* The client runs on this machine as root or as the user of this process. */
 bool conn_peer_is_privileged(const struct conn *conn);
 

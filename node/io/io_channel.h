@@ -33,6 +33,7 @@ enum io_command {
 
 /* Each payload begins with a struct io_progress. */
 enum io_event {
+    IO_KEY,     /* then the struct net_key of the client's certificate */
     IO_NAMED,   /* then the name in the client's certificate */
     IO_BYTES,   /* then input */
     IO_RECORDS, /* then records of the framer, if any */

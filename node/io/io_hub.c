@@ -50,6 +50,8 @@ struct stream {
     bool framed;
     bool above_low; /* drained is due */
     char *name;     /* in the client's certificate */
+    bool has_key;
+    struct net_key key;
     char address[ADDRESS_TEXT_MAX];
 };
 
@@ -151,6 +153,11 @@ static const char *stream_peer_name(struct stream *s)
     return s->name;
 }
 
+static const struct net_key *stream_peer_key(struct stream *s)
+{
+    return s->has_key ? &s->key : NULL;
+}
+
 static bool stream_peer_is_privileged(struct stream *s)
 {
     const struct io_hub_hooks *hooks = s->hub->hooks;
@@ -234,6 +241,9 @@ static void on_event(void *owner, struct io_message message, struct slice payloa
             free(s->name);
             free(s);
         }
+    } else if (message.kind == IO_KEY) {
+        memcpy(&s->key, payload.ptr, sizeof(s->key));
+        s->has_key = true;
     } else if (message.kind == IO_NAMED) {
         s->name = mem_strdup((const char *)payload.ptr);
     } else if (message.kind == IO_BYTES) {
@@ -302,6 +312,7 @@ static const struct net_ops hub_ops = {
     .close = stream_close,
     .peer_address = stream_peer_address,
     .peer_name = stream_peer_name,
+    .peer_key = stream_peer_key,
     .peer_is_privileged = stream_peer_is_privileged,
 };
 

@@ -181,8 +181,12 @@ static void on_received(void *owner, struct slice bytes)
     }
     if (!conn->named) {
         const char *name = net_peer_name(conn->worker->env->net, conn->stream);
+        const struct net_key *key = net_peer_key(conn->worker->env->net, conn->stream);
 
         conn->named = true;
+        if (key != NULL) {
+            post(conn, IO_KEY, slice_of(key, sizeof(*key)), false);
+        }
         if (name != NULL) {
             post(conn, IO_NAMED, slice_of(name, strlen(name) + 1), false);
         }

@@ -90,6 +90,7 @@ static const struct net_ops tls_ops = {
     .close = tls_stream_close,
     .peer_address = tls_stream_peer_address,
     .peer_name = tls_stream_peer_name,
+    .peer_key = tls_stream_peer_key,
     .peer_is = tls_stream_peer_is,
     .peer_is_privileged = tls_stream_peer_is_privileged,
     .trouble = tls_stream_trouble,

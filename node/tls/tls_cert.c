@@ -30,6 +30,16 @@ char *tls_cert_name(const X509 *cert)
     return name;
 }
 
+bool tls_cert_key_id(const X509 *cert, uint8_t id[KEY_ID_SIZE])
+{
+    unsigned char *der = NULL;
+    int len = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(cert), &der);
+    bool ok = len > 0 && EVP_Digest(der, (size_t)len, id, NULL, EVP_sha256(), NULL) == 1;
+
+    OPENSSL_free(der);
+    return ok;
+}
+
 unsigned tls_cert_host_flags(void)
 {
     return X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;

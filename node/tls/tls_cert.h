@@ -6,9 +6,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/key_id.h"
+
 /* The common name of its subject; NULL without one, with several, or with one that is no
  * plain text. The caller frees it. */
 char *tls_cert_name(const X509 *cert);
+
+/* The SHA-256 of its DER SubjectPublicKeyInfo. Returns false if OpenSSL fails. */
+bool tls_cert_key_id(const X509 *cert, uint8_t id[KEY_ID_SIZE]);
 
 /* It is made out for the host, a DNS name or an IP address: by its alternative names, the
  * common name does not count. */

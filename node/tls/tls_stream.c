@@ -65,6 +65,8 @@ struct stream {
     bool closed;     /* meanwhile */
     char *name;      /* in the other side's certificate */
     const char *why; /* it broke; OpenSSL's text, or one of ours */
+    bool has_key;
+    struct net_key key; /* of the other side's certificate */
 };
 
 static void tls_move(struct stream *s, enum tls_state to)
@@ -299,7 +301,12 @@ static void shaken(struct stream *s)
         handshake_failed(s, X509_verify_cert_error_string(X509_V_ERR_CERT_HAS_EXPIRED));
         return;
     }
+    if (cert != NULL && !tls_cert_key_id(cert, s->key.id)) {
+        handshake_failed(s, "cannot read the certificate's public key");
+        return;
+    }
     tls_move(s, TLS_OPEN);
+    s->has_key = cert != NULL;
     s->usable = true;
     count(s, METRIC_TLS_HANDSHAKES);
     if (SSL_session_reused(s->ssl)) {
@@ -770,6 +777,11 @@ uint32_t tls_stream_round_trip_us(struct stream *s)
 const char *tls_stream_peer_name(struct stream *s)
 {
     return s->name;
+}
+
+const struct net_key *tls_stream_peer_key(struct stream *s)
+{
+    return s->has_key ? &s->key : NULL;
 }
 
 bool tls_stream_peer_is(struct stream *s, const char *host)

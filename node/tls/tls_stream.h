@@ -69,6 +69,7 @@ void tls_stream_close(struct stream *s, bool abort);
 const char *tls_stream_peer_address(struct stream *s);
 uint32_t tls_stream_round_trip_us(struct stream *s);
 const char *tls_stream_peer_name(struct stream *s);
+const struct net_key *tls_stream_peer_key(struct stream *s);
 bool tls_stream_peer_is(struct stream *s, const char *host);
 const char *tls_stream_trouble(struct stream *s);
 bool tls_stream_peer_is_privileged(struct stream *s);
