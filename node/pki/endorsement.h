@@ -11,9 +11,17 @@
 #include "base/arena.h"
 #include "node/pki/trust_view.h"
 
-/* Returns the length of the chain for key_id, in the arena, or 0 if signing fails. Call
- * it only for a key that the applied state lists as a member's: only such a key is
- * certain to be recorded as removed later. */
+/* A longer chain loses its oldest links, so that it fits into a handshake. */
+#define ENDORSEMENTS_MAX 64
+
+/* The member that is listed with this key, or NULL. */
+const Kvd__V1__TrustedMember *endorsement_find_listed(const Kvd__V1__PeerTrust *peers,
+                                                      const uint8_t *key_id);
+bool endorsement_is_removed(const Kvd__V1__PeerTrust *peers, const uint8_t *key_id);
+
+/* Returns the length of the chain for key_id, in the arena, or 0 if signing fails or the
+ * member's own key is not listed. Call it only for a key that the applied state lists as
+ * a member's: only such a key is certain to be recorded as removed later. */
 size_t endorsement_extend(const struct trust_view *view, const uint8_t *key_id,
                           struct arena *arena, Kvd__V1__Endorsement ***out);
 
