@@ -16,6 +16,7 @@ static bool concerns_one_member(enum refusal refusal)
         [REFUSAL_TOO_MANY_REQUESTS] = true, [REFUSAL_TOKEN_KEYS_UNAVAILABLE] = true,
         [REFUSAL_TOKEN_KEY] = true,         [REFUSAL_TOKEN_EARLY] = true,
         [REFUSAL_NO_SIGNING_KEY] = true,    [REFUSAL_STREAM_REFUSED] = true,
+        [REFUSAL_TRUST_NOT_READY] = true,
     };
 
     return rows[refusal];

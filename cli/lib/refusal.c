@@ -37,6 +37,8 @@ static const struct {
     {"kvd: this would be a deadlock", GRPC_FAILED_PRECONDITION, REFUSAL_DEADLOCK},
     {"kvd: prefix quota exceeded", GRPC_RESOURCE_EXHAUSTED, REFUSAL_PREFIX_QUOTA},
     {"kvd: prefix is throttled", GRPC_RESOURCE_EXHAUSTED, REFUSAL_PREFIX_THROTTLED},
+    {"kvd: the cluster cannot connect to the new member", GRPC_FAILED_PRECONDITION,
+     REFUSAL_ENROLL_UNREACHABLE},
     {"grpc: received message larger than max", GRPC_RESOURCE_EXHAUSTED,
      REFUSAL_MESSAGE_TOO_LARGE},
     {"grpc: error unmarshalling request", GRPC_INTERNAL, REFUSAL_INVALID_REQUEST},

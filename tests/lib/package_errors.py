@@ -23,6 +23,7 @@ EXCEPTIONS = {
     "AUTH_OLD_REVISION": "retried with a new ID",  # the fix is the client's to make
     "RESPONSE_TOO_LARGE": "applied",  # earlier kvd versions send it for a write
     "LEARNER_NOT_READY": "rejected",  # only of membership changes
+    "ENROLL_RATE": "rejected",  # only of Enroll, which the packages never call
 }
 LOGINS = ("INVALID_AUTH_TOKEN", "USER_EMPTY", "TOKEN_EXPIRED")
 

@@ -50,6 +50,7 @@ var kinds = map[string]kind{
 	"kvd: this member has stopped applying":                    kindElsewhere,
 	"kvd: the disk is full":                                    kindElsewhere,
 	"kvd: this member cannot load the keys":                    kindElsewhere,
+	"kvd: this member does not have the cluster's keys":        kindElsewhere,
 	"kvd: the token is signed with a key":                      kindElsewhere,
 	"kvd: the token is not valid yet":                          kindElsewhere,
 	"etcdserver: unhealthy cluster":                            kindElsewhere,

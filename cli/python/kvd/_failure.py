@@ -44,6 +44,7 @@ _KINDS = {
     "kvd: this member has stopped applying": Kind.ELSEWHERE,
     "kvd: the disk is full": Kind.ELSEWHERE,
     "kvd: this member cannot load the keys": Kind.ELSEWHERE,
+    "kvd: this member does not have the cluster's keys": Kind.ELSEWHERE,
     "kvd: the token is signed with a key": Kind.ELSEWHERE,
     "kvd: the token is not valid yet": Kind.ELSEWHERE,
     "etcdserver: unhealthy cluster": Kind.ELSEWHERE,
