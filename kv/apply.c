@@ -28,6 +28,7 @@
 #include "kv/lock/lock_apply.h"
 #include "kv/member_apply.h"
 #include "kv/quota/quota_check.h"
+#include "kv/trust/trust_apply.h"
 #include "kv/txn.h"
 #include "kv/work.h"
 #include "kv/write.h"
@@ -260,6 +261,13 @@ static const struct command_type {
     {KVD__COMMAND__COMMAND__REQUEST_SET_LEASE_OWNERSHIP, lease_ownership_apply},
     {KVD__COMMAND__COMMAND__REQUEST_ALARM, alarm_apply},
     {KVD__COMMAND__COMMAND__REQUEST_ADVANCE_REVISION, lineage_advance},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_FOUND, trust_apply},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_INVITE, trust_apply},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_ENROLL, trust_apply},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_REVOKE, trust_apply},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_ROTATE, trust_apply},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_FINISH, trust_apply},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_CONFIRM, trust_apply},
 };
 
 static const struct command_type *type_of(const Kvd__Command__Command *cmd)
@@ -429,6 +437,7 @@ static void apply_entry(void *arg)
     lineage_note(kv);
     lease_expire(kv);
     requests_evict_old(kv);
+    trust_prune(kv);
     if (entry->payload.len > 0 && FAILPOINT_RC(APPLY_LOSE) != 0) {
         return;
     }

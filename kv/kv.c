@@ -272,6 +272,7 @@ int kv_close_checked(struct kv *kv, struct err *err)
     quotas_close(&kv->quotas);
     requests_close(kv);
     auth_close(&kv->auth);
+    trust_store_close(&kv->trust);
     locks_close(&kv->locks);
     leases_close(&kv->leases);
     watches_close(kv);

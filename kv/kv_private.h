@@ -26,6 +26,7 @@
 #include "kv/sqlite/meta.h"
 #include "kv/sqlite/record_cache.h"
 #include "kv/sqlite/storage.h"
+#include "kv/trust/trust_store.h"
 #include "kv/watch/watches.h"
 
 struct kv {
@@ -94,6 +95,7 @@ struct kv {
     struct lineage lineage;
     struct requests requests;
     struct auth auth;
+    struct trust trust;
     struct compact compact;
     struct rescan rescan;
 

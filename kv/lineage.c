@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "kv/kv_private.h"
 #include "kv/sqlite/hash.h"
+#include "kv/trust/trust_apply.h"
 
 #define MICROSECONDS_PER_MS 1000
 
@@ -159,6 +160,9 @@ enum api_status lineage_advance(struct kv *kv, const Kvd__Command__Command *comm
     if (req->lost_history) {
         revision = past_lost_history(kv, revision);
         requests_expire_before(kv, kv->meta.applied_index);
+    }
+    if (req->lost_history && command->internal) { /* --force-new-cluster */
+        trust_history_lost(kv);
     }
     if (revision > kv->meta.revision) {
         begin_timeline(kv, kv->meta.revision);

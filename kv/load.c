@@ -325,10 +325,10 @@ static int load_parts(struct load *load, struct err *err)
     if ((rc = load_history(load, err)) != 0 ||
         (rc = lease_load(kv, load->leased, err)) != 0 ||
         (rc = members_open(kv, err)) != 0 || (rc = auth_load(kv, err)) != 0 ||
-        (rc = requests_load(kv, err)) != 0) {
+        (rc = requests_load(kv, err)) != 0 || (rc = trust_store_load(kv, err)) != 0) {
         return rc;
     }
-    if (load->sum + members_sum(kv) + requests_sum(kv) !=
+    if (load->sum + members_sum(kv) + requests_sum(kv) + kv->trust.sum !=
         kv->meta.state_sum - kv->meta.removed_sum) {
         return err_set(err, ERR_CORRUPT,
                        "the rows do not match the state hash; re-seed this member");

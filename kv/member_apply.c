@@ -13,6 +13,7 @@
 #include "kv/ages.h"
 #include "kv/alarm.h"
 #include "kv/kv_private.h"
+#include "kv/trust/trust_apply.h"
 
 /* ---- checks ---- */
 
@@ -24,7 +25,7 @@ static const char *address_of(const char *url)
     return scheme != NULL ? scheme + 3 : url;
 }
 
-static bool has_url(const struct kv_member *member, const char *url)
+bool members_has_url(const struct kv_member *member, const char *url)
 {
     for (size_t i = 0; i < member->n_peer_urls; i++) {
         if (strcmp(address_of(member->peer_urls[i]), address_of(url)) == 0) {
@@ -41,7 +42,7 @@ static bool urls_in_use(const struct kv *kv, uint64_t self, char *const *urls, s
         const struct kv_member *member = &kv->members.list[i];
 
         for (size_t k = 0; k < n; k++) {
-            if (member->id != self && has_url(member, urls[k])) {
+            if (member->id != self && members_has_url(member, urls[k])) {
                 return true;
             }
         }
@@ -86,6 +87,28 @@ static bool is_last_voter(const struct kv *kv, const struct kv_member *member)
     return !member->learner && count(kv, false) == 1;
 }
 
+enum api_status members_check_add(const struct kv *kv, const Kvd__Command__MemberAdd *req,
+                                  uint64_t replaced)
+{
+    const struct kv_member *old = replaced != 0 ? kv_member(kv, replaced) : NULL;
+    enum api_status status = check_new(kv, req->member, replaced);
+
+    if (status != API_OK) {
+        return status;
+    }
+    if (old != NULL && is_last_voter(kv, old)) {
+        return API_LAST_VOTER;
+    }
+    if (req->member->learner && req->max_learners != 0 &&
+        count(kv, true) - (old != NULL && old->learner) >= req->max_learners) {
+        return API_TOO_MANY_LEARNERS;
+    }
+    if (old == NULL && kv->members.n >= LIMIT_MEMBERS) {
+        return API_TOO_MANY_MEMBERS;
+    }
+    return API_OK;
+}
+
 /* ---- commands ---- */
 
 static void put_new(struct kv *kv, const Kvd__Command__Member *member)
@@ -103,25 +126,29 @@ static void put_removed(struct kv *kv, uint64_t id)
     row.id = id;
     row.removed = true;
     members_put(kv, &row);
+    trust_member_removed(kv, id);
+}
+
+void members_add(struct kv *kv, const Kvd__Command__Member *member, uint64_t replaced)
+{
+    put_new(kv, member);
+    if (replaced != 0) {
+        put_removed(kv, replaced);
+    }
 }
 
 static enum api_status add(struct kv *kv, const Kvd__Command__Command *command)
 {
     const Kvd__Command__MemberAdd *req = command->member_add;
-    enum api_status status = check_new(kv, req->member, 0);
+    enum api_status status = members_check_add(kv, req, 0);
 
-    if (status != API_OK) {
-        return status;
+    if (kv_trust_authority(kv) != NULL) {
+        return API_MEMBER_NEEDS_INVITATION;
     }
-    if (req->member->learner && req->max_learners != 0 &&
-        count(kv, true) >= req->max_learners) {
-        return API_TOO_MANY_LEARNERS;
+    if (status == API_OK) {
+        put_new(kv, req->member);
     }
-    if (kv->members.n >= LIMIT_MEMBERS) {
-        return API_TOO_MANY_MEMBERS;
-    }
-    put_new(kv, req->member);
-    return API_OK;
+    return status;
 }
 
 static enum api_status remove_member(struct kv *kv, const Kvd__Command__Command *command)
@@ -156,6 +183,7 @@ static enum api_status update(struct kv *kv, const Kvd__Command__Command *comman
     row = *members_row(kv, req->id);
     row.n_peer_urls = req->n_peer_urls;
     row.peer_urls = req->peer_urls;
+    trust_member_changes(kv, row.id, &row);
     members_put(kv, &row);
     return API_OK;
 }
@@ -184,6 +212,9 @@ static enum api_status replace(struct kv *kv, const Kvd__Command__Command *comma
     const struct kv_member *old = kv_member(kv, req->id);
     enum api_status status;
 
+    if (!command->internal && kv_trust_authority(kv) != NULL) {
+        return API_MEMBER_NEEDS_INVITATION;
+    }
     if (old == NULL) {
         return API_MEMBER_NOT_FOUND;
     }
@@ -194,6 +225,7 @@ static enum api_status replace(struct kv *kv, const Kvd__Command__Command *comma
     if (req->member->learner && is_last_voter(kv, old)) {
         return API_LAST_VOTER;
     }
+    trust_member_changes(kv, req->id, req->member); /* a rejoining member keeps its key */
     put_removed(kv, req->id);
     put_new(kv, req->member);
     return API_OK;
@@ -219,6 +251,7 @@ static enum api_status publish(struct kv *kv, const Kvd__Command__Command *comma
     row.n_peer_urls = req->n_peer_urls;
     row.peer_urls = req->peer_urls;
     row.learner = before != NULL && before->learner;
+    trust_member_changes(kv, row.id, &row);
     members_put(kv, &row);
     return API_OK;
 }

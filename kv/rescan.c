@@ -45,7 +45,7 @@ static bool reread_history(struct kv *kv)
                   LOG_INT("row", r->row));
     } else if (cursor.at_end) {
         r->row = 0;
-        good = r->sum + members_sum(kv) + requests_sum(kv) ==
+        good = r->sum + members_sum(kv) + requests_sum(kv) + kv->trust.sum ==
                kv->meta.state_sum - kv->meta.removed_sum;
         if (!good) {
             log_error("state-hash-wrong",

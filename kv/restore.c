@@ -15,6 +15,7 @@
 #include "kv/auth/auth_apply.h"
 #include "kv/kv_private.h"
 #include "kv/lease/lease_apply.h"
+#include "kv/trust/trust_apply.h"
 
 static void put_members(struct kv *kv, const struct kv_restore *how)
 {
@@ -65,6 +66,7 @@ int kv_restore(struct kv *kv, const struct kv_restore *how, struct err *err)
         ages_init_row(kv, false);
     }
     kv->meta.version = CLUSTER_VERSION_MAX;
+    trust_restored(kv);
     put_members(kv, how);
     advance_counters(kv, how);
     quotas_rewrite(kv);

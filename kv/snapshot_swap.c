@@ -33,6 +33,7 @@ static void take_state(struct kv *to, const struct kv *from)
     to->lineage = from->lineage;
     to->requests = from->requests;
     to->auth = from->auth;
+    to->trust = from->trust;
     to->compact = from->compact;
     to->rescan = from->rescan;
 }
@@ -45,6 +46,7 @@ static void keep_counts(struct kv *kv, const struct kv *old)
     kv->leases.n_revoked += old->leases.n_revoked;
     kv->checkpoints_before += old->storage->state.n_checkpoints;
     kv->members.changes += old->members.changes + 1;
+    kv->trust.revocations += old->trust.revocations + 1;
 }
 
 bool kv_can_replace(const struct kv *kv, const struct kv *fresh)

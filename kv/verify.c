@@ -145,10 +145,11 @@ static int check_all(struct verifier *verifier, struct err *err)
         (rc = check_pages(verifier, err)) != 0 ||
         (rc = check_history(verifier, err)) != 0 ||
         (rc = lease_load(kv, false, err)) != 0 || (rc = members_open(kv, err)) != 0 ||
-        (rc = auth_load(kv, err)) != 0 || (rc = requests_load(kv, err)) != 0) {
+        (rc = auth_load(kv, err)) != 0 || (rc = requests_load(kv, err)) != 0 ||
+        (rc = trust_store_load(kv, err)) != 0) {
         return rc;
     }
-    return verifier->sum + members_sum(kv) + requests_sum(kv) ==
+    return verifier->sum + members_sum(kv) + requests_sum(kv) + kv->trust.sum ==
                    kv->meta.state_sum - kv->meta.removed_sum
                ? 0
                : err_set(err, ERR_CORRUPT, "the rows do not match the state hash");
@@ -178,6 +179,7 @@ int kv_verify(const struct kv_verify *how, struct kv_contents *out, struct err *
     quotas_close(&kv->quotas);
     requests_close(kv);
     auth_close(&kv->auth);
+    trust_store_close(&kv->trust);
     leases_close(&kv->leases);
     index_close(&kv->index);
     free(kv->path);

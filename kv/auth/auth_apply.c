@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "kv/auth/auth_store.h"
 #include "kv/kv_private.h"
+#include "kv/trust/trust_apply.h"
 
 #define TOKEN_LETTERS_MIN 16
 #define TOKEN_LETTERS_MAX 64
@@ -192,6 +193,7 @@ static enum api_status user_delete(struct kv *kv, const Kvd__Command__Command *c
         return API_USER_NOT_FOUND;
     }
     auth_drop(kv, item);
+    trust_user_deleted(kv, name);
     kv->meta.auth_revision++;
     auth_tell(kv, KV_AUTH_USER_OUT, name, NULL);
     return API_OK;
@@ -424,6 +426,30 @@ static enum api_status authenticate(struct kv *kv, const Kvd__Command__Command *
 }
 
 /* ---- all of them ---- */
+
+enum api_status auth_enable_for_root(struct kv *kv)
+{
+    Authpb__UserAddOptions options = AUTHPB__USER_ADD_OPTIONS__INIT;
+    Etcdserverpb__AuthUserAddRequest user = ETCDSERVERPB__AUTH_USER_ADD_REQUEST__INIT;
+    Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
+    Etcdserverpb__AuthUserGrantRoleRequest grant =
+        ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
+    enum api_status status = API_OK;
+
+    options.no_password = true;
+    user.options = &options;
+    user.name = role.name = grant.user = grant.role = (char *)KV_AUTH_ROOT;
+    if (find_user(kv, KV_AUTH_ROOT) == NULL) {
+        status = user_add(kv, &(Kvd__Command__Command){.user_add = &user});
+    }
+    if (status == API_OK && find_role(kv, KV_AUTH_ROOT) == NULL) {
+        status = role_add(kv, &(Kvd__Command__Command){.role_add = &role});
+    }
+    if (status == API_OK) {
+        status = user_grant_role(kv, &(Kvd__Command__Command){.user_grant_role = &grant});
+    }
+    return status == API_OK ? enable(kv, NULL) : status;
+}
 
 static const struct auth_command {
     int request_case;

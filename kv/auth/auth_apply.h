@@ -16,6 +16,10 @@ enum api_status auth_apply(struct kv *kv, const Kvd__Command__Command *command,
  * cluster was raised to CLUSTER_VERSION_5. */
 void auth_void_tokens(struct kv *kv);
 
+/* Inside a batch: creates the role root and the user root, without a password, unless
+ * they exist, and enables authentication. */
+enum api_status auth_enable_for_root(struct kv *kv);
+
 /* Tells the observer, if there is one. */
 void auth_tell(struct kv *kv, enum kv_auth_event_kind kind, const char *user,
                const char *token);

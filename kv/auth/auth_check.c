@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "kv/kv_private.h"
+#include "kv/trust/trust_apply.h"
 
 #define MEMO_KEYS 8 /* leases with fewer keys are looked at each time */
 
@@ -278,7 +279,7 @@ enum rule_flags {
 };
 
 /* What takes a hold back, and what root asks for, is judged by what is granted now alone.
- * A renewal names users of its own. */
+ * A renewal names users of its own, and TrustEnroll and TrustConfirm name proven keys. */
 static const struct rule {
     int request_case;
     unsigned flags;
@@ -319,6 +320,13 @@ static const struct rule {
     {KVD__COMMAND__COMMAND__REQUEST_SET_LEASE_OWNERSHIP, 0, only_root},
     {KVD__COMMAND__COMMAND__REQUEST_ALARM, 0, only_root},
     {KVD__COMMAND__COMMAND__REQUEST_ADVANCE_REVISION, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_FOUND, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_INVITE, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_ENROLL, RULE_OPEN, NULL},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_REVOKE, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_ROTATE, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_FINISH, 0, only_root},
+    {KVD__COMMAND__COMMAND__REQUEST_TRUST_CONFIRM, RULE_OPEN, NULL},
 };
 
 static const struct rule *rule_of(const Kvd__Command__Command *command)
@@ -366,8 +374,12 @@ enum api_status auth_may_command(struct kv *kv, const Kvd__Command__Command *com
                                  struct auth_item **user)
 {
     const struct rule *rule = rule_of(command);
+    enum api_status status = trust_check_client(kv, command);
 
     *user = NULL;
+    if (status != API_OK) {
+        return status;
+    }
     if (!kv->meta.auth_enabled || command->internal ||
         (rule != NULL && rule->flags & RULE_OPEN)) {
         return API_OK;

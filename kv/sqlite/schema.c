@@ -9,7 +9,8 @@
  * history holds every change of a key in order; seq counts them without gaps, prev is the
  * seq of the key's version before. The value comes last, so that rows can be read without
  * fetching the pages of a long one. lease is a log of the leases (lease_store.c);
- * auth has a row for each user and role (auth_store.c). meta has one row: how far the log
+ * auth has a row for each user and role (auth_store.c) and, from format 8 on, negative
+ * rows for the trust state (trust_store.c). meta has one row: how far the log
  * was applied, what the store counts, and a checksum over it. request is created on first
  * use (request_table.c). */
 #include "kv/sqlite/schema.h"

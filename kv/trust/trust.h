@@ -21,7 +21,7 @@ const Kvd__V1__Authority *kv_trust_authority(const struct kv *kv);
 /* Changes whenever a key is no longer listed, and when the cluster becomes managed. */
 uint64_t kv_trust_revocations(const struct kv *kv);
 
-/* Each returns NULL if there is no such entry. */
+/* Each returns NULL if there is no such entry, or no authority. */
 const Kvd__V1__ListedKey *kv_trust_key(const struct kv *kv, const uint8_t *id);
 const Kvd__V1__ListedKey *kv_trust_member_key(const struct kv *kv, uint64_t member_id);
 const Kvd__V1__Invitation *kv_trust_invitation(const struct kv *kv, const uint8_t *id);
@@ -29,8 +29,8 @@ const Kvd__V1__Invitation *kv_trust_invitation(const struct kv *kv, const uint8_
 /* The value of Client.key for a key. */
 uint64_t kv_trust_short_id(const uint8_t *id);
 
-/* All entries, sorted by ID. The arrays are in the arena, and the entries are borrowed.
- */
+/* All entries, sorted by ID, including the users' keys that a restore kept. The arrays
+ * are in the arena, and the entries are borrowed. */
 size_t kv_trust_keys(const struct kv *kv, struct arena *arena, Kvd__V1__ListedKey ***out);
 size_t kv_trust_invitations(const struct kv *kv, struct arena *arena,
                             Kvd__V1__Invitation ***out);

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "kv/trust/trust.h"
 #include "node/node_parts.h"
 #include "node/propose/own_command.h"
 
@@ -80,8 +81,10 @@ static void append(struct buf *out, ProtobufCMessage *request)
 }
 
 struct removals {
+    const struct kv *kv;
     uint64_t self;
-    bool removes_self; /* the old cluster removed this member */
+    bool removes_self;     /* the old cluster removed this member */
+    struct buf successors; /* IDs of unapplied invitations that replace this member */
     struct buf *out;
 };
 
@@ -94,6 +97,30 @@ static void remove_other(struct removals *removals, uint64_t id)
     if (id != removals->self) {
         append(removals->out, &gone.base);
     }
+}
+
+static void note_invitation(struct removals *removals, const Kvd__V1__InviteRequest *req)
+{
+    if (req->replace == removals->self && req->id.len == KEY_ID_SIZE) {
+        CHECK(buf_append(&removals->successors, req->id.data, KEY_ID_SIZE) == 0);
+    }
+}
+
+static bool replaces_self(const struct removals *removals, ProtobufCBinaryData id)
+{
+    struct slice ids = buf_slice(&removals->successors);
+    const Kvd__V1__Invitation *invitation;
+
+    if (id.len != KEY_ID_SIZE) {
+        return false;
+    }
+    for (size_t at = 0; at < ids.len; at += KEY_ID_SIZE) {
+        if (memcmp(ids.ptr + at, id.data, KEY_ID_SIZE) == 0) {
+            return true;
+        }
+    }
+    invitation = kv_trust_invitation(removals->kv, id.data);
+    return invitation != NULL && invitation->replace == removals->self;
 }
 
 static void undo_additions(struct removals *removals,
@@ -111,6 +138,16 @@ static void undo_additions(struct removals *removals,
         break;
     case KVD__COMMAND__COMMAND__REQUEST_MEMBER_REMOVE:
         removals->removes_self |= command->member_remove->id == removals->self;
+        break;
+    case KVD__COMMAND__COMMAND__REQUEST_TRUST_INVITE:
+        note_invitation(removals, command->trust_invite);
+        break;
+    case KVD__COMMAND__COMMAND__REQUEST_TRUST_ENROLL:
+        if (command->trust_enroll->add != NULL) {
+            added = command->trust_enroll->add->member;
+            removals->removes_self |=
+                replaces_self(removals, command->trust_enroll->invitation);
+        }
         break;
     case KVD__COMMAND__COMMAND__REQUEST_PUBLISH: /* adds it before cluster version 5 */
         remove_other(removals, command->publish->member_id);
@@ -175,6 +212,8 @@ int force_new_cluster_command(const struct node *node, struct buf *out, struct e
     Kvd__V1__AdvanceRevisionRequest advance = KVD__V1__ADVANCE_REVISION_REQUEST__INIT;
     Kvd__Command__Raise raise;
     struct removals removals = {
+        .kv = node->kv,
+        .successors = BUF_INIT(SIZE_MAX),
         .self = node->members.self,
         .removes_self = kv_member_was_removed(node->kv, node->members.self),
         .out = out,
@@ -194,6 +233,7 @@ int force_new_cluster_command(const struct node *node, struct buf *out, struct e
         remove_other(&removals, members[i].id);
     }
     rc = scan_unapplied(node, &removals, err);
+    buf_close(&removals.successors);
     if (rc == 0 && removals.removes_self) {
         rc = err_set(
             err, ERR_INVALID,
