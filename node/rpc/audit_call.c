@@ -226,24 +226,30 @@ static void add_message(struct about *about, const ProtobufCMessage *message,
     }
 }
 
+/* Adds the audited fields and completes the text. */
+static void add_request(struct about *about, enum rpc_id method,
+                        const ProtobufCMessage *request)
+{
+    const char *names = request != NULL ? rpc_get(method)->audited : "";
+
+    about->has_ids = method >= RPC_Trust_Enroll && method <= RPC_Trust_Adopt;
+    if (names[0] != '\0') {
+        add_message(about, request, names);
+    }
+    if (about->full) {
+        while (about->len > 0 && (uint8_t)about->text[about->len - 1] >= 0x80) {
+            about->len--; /* of a character that may be half there */
+        }
+        memcpy(about->text + about->len, "...", 3);
+        about->len += 3;
+    }
+    about->text[about->len] = '\0';
+}
+
 void audit_about(enum rpc_id method, const ProtobufCMessage *request,
                  char out[AUDIT_ABOUT_MAX])
 {
-    struct about about = {
-        .text = out, .has_ids = method >= RPC_Trust_Enroll && method <= RPC_Trust_Adopt};
-    const char *names = request != NULL ? rpc_get(method)->audited : "";
-
-    if (names[0] != '\0') {
-        add_message(&about, request, names);
-    }
-    if (about.full) {
-        while (about.len > 0 && (uint8_t)out[about.len - 1] >= 0x80) {
-            about.len--; /* of a character that may be half there */
-        }
-        memcpy(out + about.len, "...", 3);
-        about.len += 3;
-    }
-    out[about.len] = '\0';
+    add_request(&(struct about){.text = out}, method, request);
 }
 
 /* ---- the call ---- */
@@ -255,11 +261,42 @@ static const char *user_of(struct call *call)
         (const Etcdserverpb__AuthenticateRequest *)call->request;
     struct kv_auth_user user;
 
+    if (call->method == RPC_Trust_Enroll) {
+        return call->user; /* the handler's: the certificate is not verified */
+    }
     if (call->method != RPC_Auth_Authenticate) {
         return call->user != NULL ? call->user : authz_user(call);
     }
     return req != NULL && kv_auth_find_user(call->node->kv, req->name, &user) ? req->name
                                                                               : NULL;
+}
+
+/* The keys and the invitation of an enrollment, which come first so that long texts
+ * cannot displace them. */
+static void describe_enrollment(struct call *call, char out[AUDIT_ABOUT_MAX])
+{
+    const Kvd__V1__EnrollRequest *req = (const Kvd__V1__EnrollRequest *)call->request;
+    const struct net_key *key = conn_peer_key(call->conn);
+    struct about about = {.text = out};
+    uint8_t id[KEY_ID_SIZE];
+    struct slice whole = slice_of(id, sizeof(id));
+    char text[24];
+
+    if (req == NULL || key == NULL) {
+        audit_about(call->method, call->request, out);
+        return;
+    }
+    memcpy(id, key->id, sizeof(id));
+    add_pair(&about, "key", slice_str(short_id_text(whole, text)));
+    cert_hash(api_slice(req->user_key), id);
+    if (memcmp(id, key->id, sizeof(id)) != 0) {
+        add_pair(&about, "user_key", slice_str(short_id_text(whole, text)));
+    }
+    if (req->secret.len > 0) {
+        cert_hash(api_slice(req->secret), id);
+        add_pair(&about, "invitation", slice_str(short_id_text(whole, text)));
+    }
+    add_request(&about, call->method, call->request);
 }
 
 void audit_call(struct call *call, int code, const char *error, bool refused)
@@ -276,7 +313,11 @@ void audit_call(struct call *call, int code, const char *error, bool refused)
     user = user_of(call);
     snprintf(method, sizeof(method), "%s/%s", rpc_service_name(call->method),
              rpc_get(call->method)->name);
-    audit_about(call->method, call->request, about);
+    if (call->method == RPC_Trust_Enroll) {
+        describe_enrollment(call, about);
+    } else {
+        audit_about(call->method, call->request, about);
+    }
     address_parse(&client, conn_address(call->conn), NULL);
     audit_note(audit, &(struct audit_record){
                           .texts = {[AUDIT_USER] = user,

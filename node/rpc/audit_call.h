@@ -1,5 +1,5 @@
 /* What the audit says of a call: who made it, from where, what it was about and how it
- * ended. Never a value, a password, a token or a hash. */
+ * ended. Never a value, a password, a token or a password hash. */
 #ifndef KVD_NODE_RPC_AUDIT_CALL_H
 #define KVD_NODE_RPC_AUDIT_CALL_H
 

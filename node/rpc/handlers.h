@@ -4,7 +4,10 @@
 
 #include <stdbool.h>
 
+#include "api/status.h"
+
 struct call;
+struct node;
 
 /* rpc.c */
 void rpc_propose(struct call *call);
@@ -101,6 +104,15 @@ void rpc_upgrade_finish(struct call *call);
 
 /* rpc_trust.c */
 void rpc_trust_pending(struct call *call);
+void rpc_trust_get_authority(struct call *call);
+void rpc_trust_invite(struct call *call);
+void rpc_trust_list(struct call *call);
+void rpc_trust_revoke(struct call *call);
+/* API_OK if the applied state is that of a managed cluster. */
+enum api_status rpc_trust_status(const struct node *node);
+
+/* rpc_enroll.c */
+void rpc_trust_enroll(struct call *call);
 
 /* rpc_diagnosis.c */
 void rpc_notes(struct call *call);

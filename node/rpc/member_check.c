@@ -4,6 +4,7 @@
  * new member does not vote until it has caught up. */
 #include "node/rpc/member_check.h"
 
+#include "kv/trust/trust.h"
 #include "node/config/config_tls.h"
 #include "node/node_parts.h"
 
@@ -15,26 +16,39 @@ struct voters {
     size_t connected;
 };
 
-static bool is_connected(const struct node *node, uint64_t id)
+static bool is_connected(const struct node *node, uint64_t id, uint64_t for_ms)
 {
     uint64_t since_ms = peers_up_since(node->peers, id);
 
     return id == node->members.self ||
-           (since_ms != 0 && since_ms + HEALTHY_MS <= env_mono_ms(node->env));
+           (since_ms != 0 && since_ms + for_ms <= env_mono_ms(node->env));
+}
+
+/* In a managed cluster, several members may have joined that have not started yet. They
+ * have no vote, and must not prevent further joins or each other's removal. */
+static bool awaits_first_start(const struct node *node, const struct kv_member *member)
+{
+    const struct raftlog_member *known =
+        raftlog_find_member(raftlog_configuration(node->log), member->id);
+
+    return kv_trust_authority(node->kv) != NULL && member->store_id == 0 &&
+           (known == NULL || known->role != RAFTLOG_VOTER);
 }
 
 /* Counts the voters except `id`, or all of them if id is 0. */
-static struct voters voters_without(const struct node *node, uint64_t id)
+static struct voters voters_without(const struct node *node, uint64_t id,
+                                    uint64_t connected_ms)
 {
     struct voters voters = {0};
     const struct kv_member *members;
     size_t n = kv_members(node->kv, &members);
 
     for (size_t i = 0; i < n; i++) {
-        if (!members[i].learner && members[i].id != id) {
+        if (!members[i].learner && members[i].id != id &&
+            !awaits_first_start(node, &members[i])) {
             voters.n++;
             voters.started += members[i].store_id != 0;
-            voters.connected += is_connected(node, members[i].id);
+            voters.connected += is_connected(node, members[i].id, connected_ms);
         }
     }
     return voters;
@@ -56,9 +70,10 @@ static bool skips_peer_listener(const struct config *config)
     return false;
 }
 
-enum api_status member_check_add(const struct node *node, bool learner)
+static enum api_status check_add(const struct node *node, bool learner,
+                                 uint64_t connected_ms)
 {
-    struct voters voters = voters_without(node, 0);
+    struct voters voters = voters_without(node, 0, connected_ms);
 
     if (skips_peer_listener(node->config)) {
         return API_PEERS_IN_CLEAR;
@@ -75,10 +90,18 @@ enum api_status member_check_add(const struct node *node, bool learner)
     return voters.connected < majority(voters.n + !learner) ? API_UNHEALTHY : API_OK;
 }
 
+enum api_status member_check_add(const struct node *node, bool learner)
+{
+    if (kv_trust_authority(node->kv) != NULL) {
+        return API_MEMBER_NEEDS_INVITATION;
+    }
+    return check_add(node, learner, HEALTHY_MS);
+}
+
 enum api_status member_check_remove(const struct node *node, uint64_t id)
 {
     const struct kv_member *member = kv_member(node->kv, id);
-    struct voters left = voters_without(node, id);
+    struct voters left = voters_without(node, id, HEALTHY_MS);
 
     if (!node->config->strict_reconfig || member == NULL || member->learner) {
         return API_OK;
@@ -94,9 +117,19 @@ enum api_status member_check_remove(const struct node *node, uint64_t id)
 
 enum api_status member_check_promote(const struct node *node)
 {
-    struct voters voters = voters_without(node, 0);
+    struct voters voters = voters_without(node, 0, HEALTHY_MS);
 
     return node->config->strict_reconfig && voters.started + 1 < majority(voters.n + 1)
                ? API_NOT_ENOUGH_STARTED
                : API_OK;
+}
+
+/* Members join within seconds of each other, so a new connection counts at once. */
+enum api_status member_check_enroll(const struct node *node, uint64_t replaced)
+{
+    if (kv_member(node->kv, replaced) == NULL) {
+        return check_add(node, false, 0);
+    }
+    return is_connected(node, replaced, 0) ? API_MEMBER_RUNNING
+                                           : member_check_remove(node, replaced);
 }

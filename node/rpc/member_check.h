@@ -10,10 +10,14 @@
 
 struct node;
 
-/* Returns API_OK, API_NOT_ENOUGH_STARTED or API_UNHEALTHY. An unknown ID passes here and
- * is rejected when the command is applied. */
+/* Each returns API_OK or the reason for refusing. An unknown ID passes here and is
+ * rejected when the command is applied. */
 enum api_status member_check_add(const struct node *node, bool learner);
 enum api_status member_check_remove(const struct node *node, uint64_t id);
 enum api_status member_check_promote(const struct node *node);
+
+/* For a member that joins with an invitation. The one that it replaces, if any,
+ * must be down. */
+enum api_status member_check_enroll(const struct node *node, uint64_t replaced);
 
 #endif

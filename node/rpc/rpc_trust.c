@@ -1,6 +1,140 @@
-/* The Trust service. */
-#include "node/rpc/calls.h"
+/* The Trust service's calls for listed clients: GetAuthority, Invite, List and Revoke.
+ * Changes go through the Raft log, where kv/trust checks them against the state. Nothing
+ * is proposed before cluster version 8, because an older kvd would exit on it. */
+#include "api/cluster_version.h"
+#include "kv/trust/trust.h"
+#include "node/node_parts.h"
+#include "node/rpc/enroll_reply.h"
+#include "node/rpc/enroll_request.h"
 #include "node/rpc/handlers.h"
+
+enum api_status rpc_trust_status(const struct node *node)
+{
+    if (kv_trust_authority(node->kv) != NULL) {
+        return API_OK;
+    }
+    if (node->trust.peers != NULL) {
+        return API_TRUST_NOT_READY; /* just created or restored */
+    }
+    return kv_cluster_version(node->kv) < CLUSTER_VERSION_8 ? API_TRUST_VERSION
+                                                            : API_TRUST_UNMANAGED;
+}
+
+void rpc_trust_get_authority(struct call *call)
+{
+    Kvd__V1__GetAuthorityResponse reply = KVD__V1__GET_AUTHORITY_RESPONSE__INIT;
+    const struct kv *kv = call->node->kv;
+    const struct net_key *key = call->from_gateway ? NULL : conn_peer_key(call->conn);
+    enum api_status status = rpc_trust_status(call->node);
+
+    reply.authority = (Kvd__V1__Authority *)kv_trust_authority(kv);
+    if (status == API_OK && key != NULL) {
+        reply.caller = (Kvd__V1__ListedKey *)kv_trust_key(kv, key->id);
+    }
+    call_answer(call, status == API_TRUST_UNMANAGED ? API_OK : status, &reply.base);
+}
+
+/* Returns false after ending the call. */
+static bool may_proceed(struct call *call, bool is_valid)
+{
+    enum api_status status = rpc_trust_status(call->node);
+
+    if (status == API_OK && !is_valid) {
+        status = API_TRUST_BAD_REQUEST;
+    }
+    if (status != API_OK) {
+        call_fail(call, status);
+    }
+    return status == API_OK;
+}
+
+/* ---- Invite ---- */
+
+static void invited(struct call *call, enum api_status status, ProtobufCMessage *response)
+{
+    Kvd__V1__InviteResponse *reply = (Kvd__V1__InviteResponse *)response;
+
+    if (status == API_OK) {
+        reply->n_endpoints = enroll_reply_endpoints(call, &reply->endpoints);
+    }
+    call_answer(call, status, response);
+}
+
+static void invite(struct call *call)
+{
+    const Kvd__V1__InviteRequest *req = (const Kvd__V1__InviteRequest *)call->request;
+    bool is_valid =
+        req->id.len == KEY_ID_SIZE && req->ttl_s <= LIMIT_INVITATION_S &&
+        (req->user[0] == '\0' || (req->replace == 0 && enroll_name_valid(req->user)));
+
+    if (may_proceed(call, is_valid)) {
+        call_propose(call, call->request, invited);
+    }
+}
+
+/* A lagging member must not report that a managed cluster is unmanaged. */
+static void start_when_managed(struct call *call, void (*start)(struct call *call))
+{
+    if (rpc_trust_status(call->node) == API_OK) {
+        start(call);
+    } else {
+        call_read_index(call, start);
+    }
+}
+
+void rpc_trust_invite(struct call *call)
+{
+    start_when_managed(call, invite);
+}
+
+/* ---- List ---- */
+
+static void list_entries(struct call *call)
+{
+    Kvd__V1__ListTrustResponse reply = KVD__V1__LIST_TRUST_RESPONSE__INIT;
+    const struct kv *kv = call->node->kv;
+
+    if (may_proceed(call, true)) {
+        reply.authority = (Kvd__V1__Authority *)kv_trust_authority(kv);
+        reply.n_keys = kv_trust_keys(kv, &call->arena, &reply.keys);
+        reply.n_invitations = kv_trust_invitations(kv, &call->arena, &reply.invitations);
+        call_reply(call, &reply.base);
+    }
+}
+
+void rpc_trust_list(struct call *call)
+{
+    call_read_index(call, list_entries);
+}
+
+/* ---- Revoke ---- */
+
+static bool are_ids(const ProtobufCBinaryData *ids, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (ids[i].len != KEY_ID_SIZE) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void revoke_entries(struct call *call)
+{
+    const Kvd__V1__RevokeTrustRequest *req =
+        (const Kvd__V1__RevokeTrustRequest *)call->request;
+
+    if (may_proceed(call, req->n_keys + req->n_invitations > 0 &&
+                              are_ids(req->keys, req->n_keys) &&
+                              are_ids(req->invitations, req->n_invitations))) {
+        rpc_propose(call);
+    }
+}
+
+void rpc_trust_revoke(struct call *call)
+{
+    start_when_managed(call, revoke_entries);
+}
 
 void rpc_trust_pending(struct call *call)
 {
