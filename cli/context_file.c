@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -332,6 +333,10 @@ int contexts_find(const struct contexts *contexts, const char *name, json_t **ou
 
 void contexts_close(struct contexts *contexts)
 {
+    if (contexts->locked) {
+        flock(contexts->lock, LOCK_UN); /* a forked child may share the descriptor */
+        close(contexts->lock);
+    }
     json_decref(contexts->root);
     free(contexts->path);
     *contexts = (struct contexts){0};

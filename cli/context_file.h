@@ -62,6 +62,8 @@ struct contexts {
     char *path; /* may be NULL */
     json_t *root;
     json_t *all; /* the object "contexts" of root */
+    bool locked; /* private, like lock */
+    int lock;
 };
 
 /* Reads and validates the file. A missing file has no contexts. Close after a failure

@@ -1,19 +1,12 @@
-/* kvctl context set, use, list, show and delete.
- *
- * A change locks the directory, reads the file and replaces it atomically, so concurrent
- * commands lose nothing. A file that cannot be parsed is never overwritten. */
-#include <errno.h>
-#include <fcntl.h>
+/* kvctl context set, use, list, show and delete. */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/admin/context_change.h"
 #include "cli/command.h"
 #include "cli/context.h"
-#include "cli/files/folder_swap.h"
 #include "cli/inherit.h"
 #include "cli/print/print_ops.h"
 #include "cli/print/rows.h"
@@ -23,69 +16,19 @@
 typedef enum exit_code (*change_cb)(struct session *session, struct contexts *contexts,
                                     const char *name, struct err *err);
 
-/* Creates the directories above path. Returns the innermost one, locked, or -1. */
-static int lock_directory(char *path)
-{
-    char *last = strrchr(path, '/');
-    int fd;
-
-    for (char *slash = path; (slash = strchr(slash + 1, '/')) != NULL;) {
-        *slash = '\0';
-        (void)mkdir(path, 0700); /* open() reports a failure */
-        *slash = '/';
-    }
-    if (last != NULL) {
-        last[1] = '\0';
-    }
-    fd = open(last != NULL ? path : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd >= 0 && flock(fd, LOCK_EX) != 0) {
-        close(fd);
-        return -1;
-    }
-    return fd;
-}
-
-/* Follows a symbolic link, as dotfile managers create them. */
-static int save(const struct contexts *contexts, struct err *err)
-{
-    char *target = realpath(contexts->path, NULL);
-    char *json = json_dumps(contexts->root, JSON_INDENT(2) | JSON_SORT_KEYS);
-    char *text = json != NULL ? mem_printf("%s\n", json) : NULL;
-    struct stat facts;
-    int rc;
-
-    if (text == NULL ||
-        (target != NULL && stat(target, &facts) == 0 && !S_ISREG(facts.st_mode))) {
-        rc = err_set(err, ERR_IO, "cannot store contexts in %s", contexts->path);
-    } else {
-        rc = file_replace(target != NULL ? target : contexts->path, text, 0600, err);
-    }
-    free(text);
-    free(json);
-    free(target);
-    return rc;
-}
-
 static enum exit_code change_file(struct session *session, change_cb change,
                                   const char *name, struct err *err)
 {
-    struct contexts contexts = {0};
-    char *directory = contexts_path();
-    int lock = directory != NULL ? lock_directory(directory) : -1;
-    enum exit_code code;
+    struct contexts contexts;
+    enum exit_code code = exit_code_of(contexts_open_locked(&contexts, true, err));
 
-    if (lock < 0) {
-        code = command_fail(err, EXIT_ERROR, "%s: %s; set KVCTL_CONTEXTS_FILE",
-                            directory != NULL ? directory : "HOME",
-                            directory != NULL ? strerror(errno) : "not set");
-    } else {
-        code = exit_code_of(contexts_open(&contexts, err));
-        code = code == EXIT_OK ? change(session, &contexts, name, err) : code;
-        code = code == EXIT_OK ? exit_code_of(save(&contexts, err)) : code;
-        close(lock);
+    if (code == EXIT_OK) {
+        code = change(session, &contexts, name, err);
+    }
+    if (code == EXIT_OK) {
+        code = exit_code_of(contexts_save(&contexts, err));
     }
     contexts_close(&contexts);
-    free(directory);
     return code;
 }
 

@@ -26,6 +26,7 @@ struct tls {
     char *paths[N_FILES]; /* NULL: not given */
     struct file_mark marks[N_FILES];
     SSL_CTX *context;
+    const char *protocol; /* for ALPN */
 };
 
 bool client_tls_wanted(const struct tls_options *options, const struct endpoint *ep)
@@ -199,12 +200,13 @@ static int load_key(struct tls *tls, SSL_CTX *context, struct err *err)
 
 static SSL_CTX *new_context(const struct tls *tls)
 {
-    static const uint8_t h2[] = {2, 'h', '2'};
+    char *alpn = mem_printf("%c%s", (int)strlen(tls->protocol), tls->protocol);
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
 
     CHECK(context != NULL);
     CHECK(SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) == 1);
-    CHECK(SSL_CTX_set_alpn_protos(context, h2, sizeof(h2)) == 0);
+    CHECK(SSL_CTX_set_alpn_protos(context, (uint8_t *)alpn, (unsigned)strlen(alpn)) == 0);
+    free(alpn);
     /* HTTP/2 knows by itself where streams end. */
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
                                      SSL_OP_IGNORE_UNEXPECTED_EOF);
@@ -258,6 +260,7 @@ int client_tls_open(const struct tls_options *options, struct tls **out, struct 
     /* A program may exit while the I/O thread runs: OpenSSL must not be gone by then. */
     OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL);
     tls = mem_zero(sizeof(*tls));
+    tls->protocol = "h2";
     tls->options = *options;
     tls->options.ca_file = tls->paths[CA] = copy_of(options->ca_file);
     tls->options.cert_file = tls->paths[CERT] = copy_of(options->cert_file);
@@ -269,6 +272,16 @@ int client_tls_open(const struct tls_options *options, struct tls **out, struct 
     }
     *out = tls;
     return 0;
+}
+
+struct tls *client_tls_open_custom(const char *protocol, SSL_CTX **context)
+{
+    struct tls *tls = mem_zero(sizeof(*tls));
+
+    OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL);
+    tls->protocol = protocol;
+    *context = tls->context = new_context(tls);
+    return tls;
 }
 
 void client_tls_close(struct tls *tls)
@@ -325,8 +338,10 @@ SSL *tls_session(const struct tls *tls, const struct endpoint *ep,
         expect_name(ssl, ep->name);
     }
     SSL_set_connect_state(ssl);
-    *judgement = (struct tls_judgement){
-        .ep = ep, .ca_file = tls->paths[CA], .cert_file = tls->paths[CERT]};
+    *judgement = (struct tls_judgement){.ep = ep,
+                                        .protocol = tls->protocol,
+                                        .ca_file = tls->paths[CA],
+                                        .cert_file = tls->paths[CERT]};
     SSL_set_app_data(ssl, judgement);
     return ssl;
 }

@@ -32,6 +32,10 @@ bool client_tls_wanted(const struct tls_options *options, const struct endpoint 
 int client_tls_open(const struct tls_options *options, struct tls **out, struct err *err);
 void client_tls_close(struct tls *tls);
 
+/* For HTTP/2 under another ALPN name, a static text. Reads no files and trusts no CA: the
+ * caller configures *context, which stays valid until client_tls_close. */
+struct tls *client_tls_open_custom(const char *protocol, SSL_CTX **context);
+
 /* Reads the files anew if they have changed. On failure what was read before stays. */
 int tls_renew(struct tls *tls, struct err *err);
 

@@ -192,7 +192,7 @@ int tls_explain_verify(int ok, X509_STORE_CTX *store)
 
 #define PLAIN_TEXT "the server does not use TLS on this port; use http:// or another port"
 #define OLD_SERVER "the server supports neither TLS 1.2 nor TLS 1.3"
-#define NO_HTTP2   "the server does not offer HTTP/2 (ALPN); is this the client port?"
+#define NO_HTTP2   TLS_TEXT_NO_PROTOCOL "; is this the client port?"
 
 /* An alert of TLS is a reason, too, from SSL_AD_REASON_OFFSET on. */
 #define ALERT(name) (SSL_AD_REASON_OFFSET + SSL_AD_##name)

@@ -8,10 +8,13 @@
 #include "base/err.h"
 #include "cli/lib/endpoint.h"
 
+#define TLS_TEXT_NO_PROTOCOL "the server does not offer HTTP/2 (ALPN)"
+
 /* Of one connection: what a sentence needs, and why the server's certificate is refused.
  */
 struct tls_judgement {
     const struct endpoint *ep;
+    const char *protocol;  /* for ALPN */
     const char *ca_file;   /* NULL: the system's CAs */
     const char *cert_file; /* NULL: the client has none */
     struct err refused;    /* code 0: it is not */

@@ -12,6 +12,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/slice.h"
 #include "cli/lib/socket.h"
 
 struct channel {
@@ -87,10 +88,9 @@ static int check_protocol(struct channel *channel, struct err *err)
     unsigned len;
 
     SSL_get0_alpn_selected(channel->ssl, &name, &len);
-    if (len != 2 || memcmp(name, "h2", 2) != 0) {
+    if (!slice_eq(slice_of(name, len), slice_str(channel->judgement.protocol))) {
         return err_set(err, ERR_NETWORK,
-                       "the server does not offer HTTP/2 (ALPN); is this the client "
-                       "port?");
+                       TLS_TEXT_NO_PROTOCOL "; is this the client port?");
     }
     return 0;
 }

@@ -2,6 +2,7 @@
 #ifndef KVD_CLI_TRUST_ENROLL_H
 #define KVD_CLI_TRUST_ENROLL_H
 
+#include <stdatomic.h>
 #include <stdint.h>
 
 #include "api/status.h"
@@ -10,11 +11,19 @@
 #include "node/pki/cert.h"
 #include "trust.pb-c.h"
 
+enum enroll_retry {
+    ENROLL_RETRY_ALL,       /* waits for members that are unreachable or busy */
+    ENROLL_RETRY_REACHABLE, /* waits only for those that respond */
+    ENROLL_RETRY_NONE,      /* one attempt per endpoint, which must have a leader */
+};
+
 struct enroll_call {
     const struct token *token; /* only the endpoints and CA IDs are used */
     const struct cert *caller; /* with the private key */
     const Kvd__V1__EnrollRequest *request;
     uint64_t timeout_ms;
+    enum enroll_retry retry;
+    const atomic_bool *canceled; /* may be NULL */
 };
 
 struct enroll_result {
@@ -25,12 +34,14 @@ struct enroll_result {
 
 /* Sends the request only to a server with a serverAuth certificate under one of the CAs.
  * Tries the endpoints until one gives a final response or the time is up. err names the
- * cause: an unreachable endpoint, another CA, an older kvd, or the member's error. */
+ * cause: an unreachable endpoint, another CA, an older kvd, or the member's error.
+ * Returns ERR_NETWORK, ERR_UNSUPPORTED, ERR_REFUSED or, if a check_only request reveals a
+ * skewed clock, ERR_STALE. */
 int enroll_call(const struct enroll_call *call, struct arena *arena,
                 struct enroll_result *result, struct err *err);
 
-/* Fails if this machine's clock is so far from the response's that either side would
- * reject the other's certificates. */
+/* Returns ERR_STALE if this machine's clock is so far from the response's that either
+ * side would reject the other's certificates. */
 int enroll_check_clock(const Kvd__V1__EnrollResponse *response, struct err *err);
 
 #endif

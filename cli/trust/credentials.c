@@ -1,0 +1,453 @@
+/* The files of a credentials directory. They are written in the order state, CA file,
+ * certificate, key. The need for a renewal is judged by their contents, so the next one
+ * completes an interrupted one. */
+#include "cli/trust/credentials.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "api/bytes.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "base/small_file.h"
+#include "cli/trust/credentials_contexts.h"
+#include "cli/trust/endpoint_list.h"
+#include "cli/trust/locked_dir.h"
+
+#define PEM_BEGIN    "-----BEGIN "
+#define STATE_FORMAT "{s:I, s:I, s:I, s:s, s:s}"
+
+/* ---- reading ---- */
+
+static int read_file(const char *dir, const char *name, struct buf *out, struct err *err)
+{
+    char *path = mem_printf("%s/%s", dir, name);
+    int rc;
+
+    *out = BUF_SECRET(LIMIT_TLS_FILE);
+    rc = small_file_read(path, out, err);
+    if (rc != 0 && access(path, F_OK) != 0 && errno == ENOENT) {
+        rc = err_set(err, ERR_NOT_FOUND, "%s does not exist", path);
+    }
+    free(path);
+    return rc;
+}
+
+static int read_key(const char *dir, const char *name, struct cert **out, struct err *err)
+{
+    struct buf text;
+    int rc = read_file(dir, name, &text, err);
+
+    if (rc == 0 && cert_parse_key(buf_slice(&text), out, err) != 0) {
+        rc = err_prefix(err, ERR_INVALID, "%s/%s", dir, name);
+    }
+    buf_close(&text);
+    return rc;
+}
+
+int credentials_load_key(const char *dir, struct cert **out, struct err *err)
+{
+    return read_key(dir, CREDENTIALS_KEY, out, err);
+}
+
+static int read_state(const char *dir, struct credentials_state *out, struct err *err)
+{
+    json_int_t generation, lifetime, members;
+    const char *endpoints, *login;
+    json_t *root = NULL;
+    struct buf text;
+    int rc = read_file(dir, CREDENTIALS_STATE, &text, err);
+
+    *out = (struct credentials_state){0};
+    if (rc == 0) {
+        root = json_loadb((const char *)buf_slice(&text).ptr, buf_len(&text), 0, NULL);
+        if (json_unpack(root, STATE_FORMAT, "generation", &generation, "lifetime",
+                        &lifetime, "members", &members, "endpoints", &endpoints, "login",
+                        &login) != 0) {
+            rc = err_set(err, ERR_INVALID, "%s/%s is damaged; run kvctl login again", dir,
+                         CREDENTIALS_STATE);
+        } else {
+            out->generation = (uint64_t)generation;
+            out->lifetime_s = (uint32_t)lifetime;
+            out->members_generation = (uint64_t)members;
+            snprintf(out->endpoints, sizeof(out->endpoints), "%s", endpoints);
+            snprintf(out->login, sizeof(out->login), "%s", login);
+        }
+    }
+    json_decref(root);
+    buf_close(&text);
+    return rc;
+}
+
+static void read_cas(struct slice text, struct stored_credentials *out)
+{
+    const uint8_t *end = text.ptr + text.len;
+    const uint8_t *at = text.ptr;
+    struct cert *ca;
+
+    while (out->trust.n_cas < ARRAY_LEN(out->trust.ca_ids) && at < end &&
+           (at = memmem(at, (size_t)(end - at), PEM_BEGIN, strlen(PEM_BEGIN))) != NULL &&
+           cert_parse_public(slice_of(at, (size_t)(end - at)), &ca, NULL) == 0) {
+        memcpy(out->trust.ca_ids[out->trust.n_cas++], cert_key_id(ca), KEY_ID_SIZE);
+        if (out->cert != NULL && cert_is_from(out->cert, ca)) {
+            memcpy(out->issuer, cert_key_id(ca), KEY_ID_SIZE);
+        }
+        cert_free(ca);
+        at += strlen(PEM_BEGIN);
+    }
+}
+
+int credentials_load(const char *dir, struct stored_credentials *out, struct err *err)
+{
+    struct buf text;
+    int rc;
+
+    *out = (struct stored_credentials){0};
+    rc = read_state(dir, &out->state, err);
+    if (rc != 0) {
+        return rc;
+    }
+    memcpy(out->trust.endpoints, out->state.endpoints, TOKEN_ENDPOINTS_MAX);
+    if (read_file(dir, CREDENTIALS_CERT, &text, NULL) == 0) {
+        (void)cert_parse_public(buf_slice(&text), &out->cert, NULL);
+    }
+    buf_close(&text);
+    if (read_file(dir, CREDENTIALS_CA, &text, NULL) == 0) {
+        read_cas(buf_slice(&text), out);
+    }
+    buf_close(&text);
+    return 0;
+}
+
+void credentials_close(struct stored_credentials *stored)
+{
+    cert_free(stored->cert);
+    stored->cert = NULL;
+}
+
+bool credentials_are_due(const struct stored_credentials *stored, int64_t now_s)
+{
+    return stored->cert == NULL || now_s < cert_from_s(stored->cert) ||
+           now_s >= cert_renewal_s(stored->cert, stored->state.lifetime_s);
+}
+
+static bool has_cas(const struct stored_credentials *stored,
+                    const Kvd__V1__Authority *authority)
+{
+    struct token wanted;
+
+    token_set_cas(&wanted, authority);
+    return wanted.n_cas == stored->trust.n_cas &&
+           memcmp(wanted.ca_ids, stored->trust.ca_ids, wanted.n_cas * KEY_ID_SIZE) == 0;
+}
+
+static bool has_issuer(const struct stored_credentials *stored,
+                       const Kvd__V1__Authority *authority)
+{
+    bool next = authority->phase >= KVD__V1__AUTHORITY__PHASE__USERS;
+
+    return slice_eq(slice_of(stored->issuer, KEY_ID_SIZE),
+                    api_slice(next ? authority->next_ca_id : authority->ca_id));
+}
+
+bool credentials_match(const struct stored_credentials *stored,
+                       const Kvd__V1__Authority *authority)
+{
+    return has_cas(stored, authority) && has_issuer(stored, authority);
+}
+
+/* ---- writing ---- */
+
+static int write_state(const struct locked_dir *dir,
+                       const struct credentials_state *state, struct err *err)
+{
+    json_t *root = json_pack(STATE_FORMAT, "generation", (json_int_t)state->generation,
+                             "lifetime", (json_int_t)state->lifetime_s, "members",
+                             (json_int_t)state->members_generation, "endpoints",
+                             state->endpoints, "login", state->login);
+    char *text = json_dumps(root, JSON_INDENT(2));
+    int rc = text != NULL ? locked_dir_put(dir, CREDENTIALS_STATE, text, err)
+                          : err_set(err, ERR_INVALID, "the endpoints are not UTF-8");
+
+    free(text);
+    json_decref(root);
+    return rc;
+}
+
+static int write_key(const struct locked_dir *dir, const char *name,
+                     const struct cert *key, struct err *err)
+{
+    char *text = cert_key_text(key);
+    int rc = locked_dir_put(dir, name, text, err);
+
+    cert_text_free(text);
+    return rc;
+}
+
+/* The PEM texts of a response. */
+struct issued {
+    char *cas;
+    char *cert;
+};
+
+static int parse_issued(const Kvd__V1__Authority *authority, struct slice der,
+                        const struct cert *key, struct issued *out, struct err *err)
+{
+    struct cert *cert = NULL;
+    bool is_signed = false;
+    bool valid = authority != NULL &&
+                 cert_parse_der(der, slice_str(""), &cert, NULL) == 0 &&
+                 memcmp(cert_key_id(cert), cert_key_id(key), KEY_ID_SIZE) == 0;
+
+    *out = (struct issued){mem_strdup(""), valid ? cert_text(cert) : NULL};
+    for (int i = 0; valid && i < (authority->next_ca.len > 0 ? 2 : 1); i++) {
+        struct cert *ca;
+
+        valid = cert_parse_der(api_slice(i == 0 ? authority->ca : authority->next_ca),
+                               slice_str(""), &ca, NULL) == 0;
+        if (valid) {
+            char *text = cert_text(ca);
+            char *all = mem_printf("%s%s", out->cas, text);
+
+            is_signed |= cert_is_from(cert, ca);
+            free(out->cas);
+            out->cas = all;
+            cert_text_free(text);
+            cert_free(ca);
+        }
+    }
+    cert_free(cert);
+    return valid && is_signed
+               ? 0
+               : err_set(err, ERR_CORRUPT,
+                         "the issued certificate is malformed, for another "
+                         "key, or not from the cluster's CA");
+}
+
+/* Writes the state, and those of the other files that are outdated. */
+static int store(const struct locked_dir *dir, struct stored_credentials *stored,
+                 const struct cert *key, const Kvd__V1__Authority *authority,
+                 struct slice der, struct err *err)
+{
+    struct credentials_state *state = &stored->state;
+    struct issued issued;
+    int rc = parse_issued(authority, der, key, &issued, err);
+
+    if (rc == 0 && (state->generation != authority->generation ||
+                    state->lifetime_s != authority->lifetime_s)) {
+        state->generation = authority->generation;
+        state->lifetime_s = authority->lifetime_s;
+        rc = write_state(dir, state, err);
+    }
+    if (rc == 0 && !has_cas(stored, authority)) {
+        rc = locked_dir_put(dir, CREDENTIALS_CA, issued.cas, err);
+    }
+    if (rc == 0 &&
+        (credentials_are_due(stored, time(NULL)) || !has_issuer(stored, authority) ||
+         memcmp(cert_key_id(stored->cert), cert_key_id(key), KEY_ID_SIZE) != 0)) {
+        rc = locked_dir_put(dir, CREDENTIALS_CERT, issued.cert, err);
+    }
+    free(issued.cas);
+    cert_text_free(issued.cert);
+    return rc;
+}
+
+static bool shares_a_ca(const struct stored_credentials *stored,
+                        const Kvd__V1__Authority *authority)
+{
+    struct token theirs;
+
+    token_set_cas(&theirs, authority);
+    for (size_t i = 0; i < theirs.n_cas; i++) {
+        if (token_has_ca(&stored->trust, theirs.ca_ids[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Generations of unrelated clusters cannot be compared; `any_cluster` allows for those.
+ */
+static int update(const char *path, const Kvd__V1__Authority *authority, struct slice der,
+                  bool any_cluster, struct err *err)
+{
+    struct stored_credentials stored = {0};
+    struct cert *key = NULL;
+    struct locked_dir dir;
+    int rc = locked_dir_open(&dir, path, err);
+
+    if (rc == 0) {
+        rc = credentials_load_key(path, &key, err);
+    }
+    if (rc == 0 && credentials_load(path, &stored, err) != 0 && !any_cluster) {
+        rc = ERR_INVALID;
+    }
+    if (rc == 0 &&
+        (authority == NULL || authority->generation >= stored.state.generation ||
+         (any_cluster &&
+          (!shares_a_ca(&stored, authority) || stored.cert == NULL ||
+           memcmp(cert_key_id(stored.cert), cert_key_id(key), KEY_ID_SIZE) != 0)))) {
+        rc = store(&dir, &stored, key, authority, der, err);
+    }
+    credentials_close(&stored);
+    cert_free(key);
+    locked_dir_close(&dir);
+    return rc;
+}
+
+int credentials_install(const char *dir, const Kvd__V1__Authority *authority,
+                        struct slice certificate_der, struct err *err)
+{
+    return update(dir, authority, certificate_der, true, err);
+}
+
+int credentials_renew(const char *dir, const Kvd__V1__EnrollResponse *response,
+                      struct err *err)
+{
+    return update(dir, response->authority, api_slice(response->certificate), false, err);
+}
+
+static int load_or_create_key(const char *path, const char *name, struct cert **out,
+                              struct err *err)
+{
+    struct locked_dir dir = {.fd = -1};
+    int rc = locked_dir_create(path, err);
+
+    if (rc == 0) {
+        rc = locked_dir_open(&dir, path, err);
+    }
+    if (rc == 0) {
+        rc = read_key(path, name, out, err);
+    }
+    if (rc == ERR_NOT_FOUND && (rc = cert_new_key(out, err)) == 0) {
+        rc = write_key(&dir, name, *out, err);
+        if (rc != 0) {
+            cert_free(*out);
+            *out = NULL;
+        }
+    }
+    locked_dir_close(&dir);
+    return rc;
+}
+
+int credentials_key(const char *dir, struct cert **out, struct err *err)
+{
+    return load_or_create_key(dir, CREDENTIALS_KEY, out, err);
+}
+
+/* ---- login ---- */
+
+static char *pending_name(const char *tag)
+{
+    return mem_printf(".login-%.16s.key", tag);
+}
+
+int credentials_login_key(const char *dir, const char *tag, struct cert **out,
+                          struct err *err)
+{
+    char *name = pending_name(tag);
+    struct credentials_state state;
+    int rc = read_key(dir, name, out, err);
+
+    if (rc != 0 && read_state(dir, &state, NULL) == 0 && strcmp(state.login, tag) == 0) {
+        rc = credentials_load_key(dir, out, err);
+    }
+    if (rc != 0) {
+        rc = load_or_create_key(dir, name, out, err);
+    }
+    free(name);
+    return rc;
+}
+
+void credentials_login_discard(const char *dir, const char *tag)
+{
+    char *name = pending_name(tag);
+    char *path = mem_printf("%s/%s", dir, name);
+
+    unlink(path);
+    free(path);
+    free(name);
+}
+
+int credentials_login(const char *dir, const char *tag, const struct cert *key,
+                      const Kvd__V1__EnrollResponse *response, const char *endpoints,
+                      struct err *err)
+{
+    struct stored_credentials fresh = {0};
+    struct locked_dir locked = {.fd = -1};
+    int rc = locked_dir_create(dir, err);
+
+    snprintf(fresh.state.login, sizeof(fresh.state.login), "%s", tag != NULL ? tag : "");
+    endpoint_list_add(fresh.state.endpoints, endpoints);
+    if (rc == 0) {
+        rc = locked_dir_open(&locked, dir, err);
+    }
+    if (rc == 0) {
+        rc = store(&locked, &fresh, key, response->authority,
+                   api_slice(response->certificate), err);
+    }
+    if (rc == 0) {
+        rc = write_key(&locked, CREDENTIALS_KEY, key, err);
+    }
+    if (rc == 0 && tag != NULL) {
+        credentials_login_discard(dir, tag);
+    }
+    locked_dir_close(&locked);
+    return rc;
+}
+
+/* ---- endpoints ---- */
+
+int credentials_set_endpoints(const char *dir, const char *endpoints, struct err *err)
+{
+    struct credentials_state state;
+    struct locked_dir locked;
+    int rc = locked_dir_open(&locked, dir, err);
+
+    if (rc == 0) {
+        rc = read_state(dir, &state, err);
+    }
+    if (rc == 0 && strcmp(state.endpoints, endpoints) != 0) {
+        state.endpoints[0] = '\0';
+        state.members_generation = 0;
+        endpoint_list_add(state.endpoints, endpoints);
+        rc = write_state(&locked, &state, err);
+    }
+    locked_dir_close(&locked);
+    return rc;
+}
+
+int credentials_follow(const char *dir, const char *members, uint64_t generation,
+                       bool complete, struct err *err)
+{
+    struct credentials_state state;
+    struct locked_dir locked;
+    bool changed;
+    int rc = read_state(dir, &state, err);
+
+    if (rc != 0 || generation < state.generation) {
+        return rc;
+    }
+    complete &= credentials_contexts_follow(dir, members);
+    rc = locked_dir_open(&locked, dir, err);
+    if (rc == 0) {
+        rc = read_state(dir, &state, err);
+    }
+    if (rc == 0 && generation >= state.generation) {
+        changed = endpoint_list_follow(state.endpoints, members);
+        if (complete && state.members_generation != generation) {
+            state.members_generation = generation;
+            changed = true;
+        }
+        if (changed) {
+            state.generation = generation;
+            rc = write_state(&locked, &state, err);
+        }
+    }
+    locked_dir_close(&locked);
+    return rc;
+}

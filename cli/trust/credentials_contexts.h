@@ -1,0 +1,15 @@
+/* The contexts that use a credentials directory; the rest is declared in credentials.h.
+ */
+#ifndef KVD_CLI_TRUST_CREDENTIALS_CONTEXTS_H
+#define KVD_CLI_TRUST_CREDENTIALS_CONTEXTS_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+bool credentials_context_uses(const json_t *context, const char *dir);
+
+/* Applies endpoint_list_follow to the contexts without fixed-endpoints. Never waits for
+ * another process. Returns false if it should be repeated. */
+bool credentials_contexts_follow(const char *dir, const char *members);
+
+#endif

@@ -1,0 +1,21 @@
+/* Comma-separated lists of endpoints, as tokens, contexts and credentials store them. */
+#ifndef KVD_CLI_TRUST_ENDPOINT_LIST_H
+#define KVD_CLI_TRUST_ENDPOINT_LIST_H
+
+#include <stdbool.h>
+
+#include "cli/trust/token.h"
+
+/* Appends the valid items of `more` that the list lacks, as far as they fit. */
+void endpoint_list_add(char list[TOKEN_ENDPOINTS_MAX], const char *more);
+
+/* Appends a member's client URL if another host can use it with TLS. */
+void endpoint_list_add_url(char list[TOKEN_ENDPOINTS_MAX], const char *url);
+
+bool endpoint_list_overlaps(const char *a, const char *b);
+
+/* Makes the list equal to `members`, keeping the order of the items that remain. A list
+ * that names no member, such as a load balancer's, stays. Returns whether it changed. */
+bool endpoint_list_follow(char list[TOKEN_ENDPOINTS_MAX], const char *members);
+
+#endif

@@ -1,0 +1,129 @@
+/* Root may work in another user's directory, so no change follows a symbolic link. */
+#include "cli/trust/locked_dir.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+
+#define PART          ".part"
+#define LOCK_TRIES    500
+#define LOCK_PAUSE_US 10000
+
+static int make_one(const char *path, struct err *err)
+{
+    char *copy;
+    int parent;
+
+    if (mkdir(path, 0700) != 0) {
+        int why = errno;
+
+        return access(path, F_OK) == 0
+                   ? 0
+                   : err_set(err, ERR_IO, "cannot create %s: %s", path, strerror(why));
+    }
+    copy = mem_strdup(path);
+    parent = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (parent >= 0) {
+        fsync(parent);
+        close(parent);
+    }
+    free(copy);
+    return 0;
+}
+
+int locked_dir_create(const char *path, struct err *err)
+{
+    char *copy = mem_printf("%s/", path);
+    int rc = 0;
+
+    for (char *slash = copy; rc == 0 && (slash = strchr(slash + 1, '/')) != NULL;) {
+        *slash = '\0';
+        rc = make_one(copy, err);
+        *slash = '/';
+    }
+    free(copy);
+    return rc;
+}
+
+int locked_dir_open(struct locked_dir *dir, const char *path, struct err *err)
+{
+    *dir = (struct locked_dir){path, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+    if (dir->fd < 0) {
+        return err_set(err, ERR_IO, "cannot open %s: %s", path, strerror(errno));
+    }
+    for (int i = 0; i < LOCK_TRIES; i++) {
+        if (flock(dir->fd, LOCK_EX | LOCK_NB) == 0) {
+            return 0;
+        }
+        usleep(LOCK_PAUSE_US);
+    }
+    locked_dir_close(dir);
+    return err_set(err, ERR_BUSY, "cannot lock %s: another process is changing it", path);
+}
+
+/* Unlocks explicitly, because a forked child may share the descriptor. */
+void locked_dir_close(struct locked_dir *dir)
+{
+    if (dir->fd >= 0) {
+        flock(dir->fd, LOCK_UN);
+        close(dir->fd);
+        dir->fd = -1;
+    }
+}
+
+/* Fails rather than take a file away from the application that reads it. */
+static int copy_attributes(const struct locked_dir *dir, int fd, const char *name)
+{
+    struct stat old;
+    struct stat now;
+
+    if (fstat(fd, &now) != 0) {
+        return -1;
+    }
+    if (fstatat(dir->fd, name, &old, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISREG(old.st_mode)) {
+        if (geteuid() != 0 || fstat(dir->fd, &old) != 0) {
+            old = now;
+        }
+        old.st_mode = 0600;
+    }
+    if ((old.st_uid != now.st_uid || old.st_gid != now.st_gid) &&
+        fchown(fd, old.st_uid, old.st_gid) != 0) {
+        return -1;
+    }
+    return fchmod(fd, old.st_mode & 0666);
+}
+
+static int cannot_write(const struct locked_dir *dir, const char *name, struct err *err)
+{
+    return err_set(err, ERR_IO, "cannot write %s/%s: %s", dir->path, name,
+                   strerror(errno));
+}
+
+int locked_dir_put(const struct locked_dir *dir, const char *name, const char *text,
+                   struct err *err)
+{
+    int rc = 0;
+    int fd;
+
+    unlinkat(dir->fd, PART, 0);
+    fd = openat(dir->fd, PART, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return cannot_write(dir, name, err);
+    }
+    if (dprintf(fd, "%s", text) < 0 || copy_attributes(dir, fd, name) != 0 ||
+        fsync(fd) != 0 || renameat(dir->fd, PART, dir->fd, name) != 0 ||
+        (fsync(dir->fd) != 0 && errno != EINVAL)) {
+        rc = cannot_write(dir, name, err);
+        unlinkat(dir->fd, PART, 0);
+    }
+    close(fd);
+    return rc;
+}
