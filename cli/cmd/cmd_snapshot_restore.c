@@ -20,6 +20,7 @@
 #include "cli/command.h"
 #include "cli/history/moment.h"
 #include "cli/print/print_ops.h"
+#include "cli/print/quote.h"
 #include "node/backup/backup_check.h"
 #include "node/backup/backup_folders.h"
 #include "node/backup/backup_pipe.h"
@@ -27,6 +28,7 @@
 #include "node/offline/restore.h"
 
 #define DAMAGED_MAX 32 /* files to skip before giving up */
+#define KEYS_SHOWN  100
 
 struct options {
     struct restore_options restore;
@@ -234,6 +236,27 @@ static void report_member(const struct options *options,
     }
 }
 
+static void report_keys(const struct restore_result *result)
+{
+    if (result->n_keys == 0) {
+        return;
+    }
+    fprintf(stderr, "These users' keys are valid again if the members kept their trust "
+                    "directories. Repeat any later kvctl cert revoke or user delete:\n");
+    for (size_t i = 0; i < result->n_keys && i < KEYS_SHOWN; i++) {
+        char *user = quote_unless_plain(slice_str(result->keys[i].user));
+        char *host = quote_unless_plain(slice_str(result->keys[i].host));
+
+        fprintf(stderr, "  %016" PRIx64 "  %s  %s\n", result->keys[i].id, user, host);
+        free(user);
+        free(host);
+    }
+    if (result->n_keys > KEYS_SHOWN) {
+        fprintf(stderr, "  and %zu more; see kvctl cert list\n",
+                result->n_keys - KEYS_SHOWN);
+    }
+}
+
 static void report(struct session *session, const struct options *options,
                    const struct backup_about *about, const struct restore_result *result)
 {
@@ -252,6 +275,7 @@ static void report(struct session *session, const struct options *options,
                 result->reached, taken, result->data_dir);
     }
     report_member(options, result);
+    report_keys(result);
 }
 
 /* --past, --bump-revision or a wrong clock can put a history ahead of the clock. This

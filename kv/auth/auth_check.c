@@ -374,11 +374,10 @@ enum api_status auth_may_command(struct kv *kv, const Kvd__Command__Command *com
                                  struct auth_item **user)
 {
     const struct rule *rule = rule_of(command);
-    enum api_status status = trust_check_client(kv, command);
 
     *user = NULL;
-    if (status != API_OK) {
-        return status;
+    if (command->client != NULL && !trust_admits(kv, command->client->key)) {
+        return API_KEY_UNLISTED;
     }
     if (!kv->meta.auth_enabled || command->internal ||
         (rule != NULL && rule->flags & RULE_OPEN)) {

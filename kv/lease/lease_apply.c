@@ -14,6 +14,7 @@
 #include "kv/auth/auth_check.h"
 #include "kv/kv.h"
 #include "kv/kv_private.h"
+#include "kv/trust/trust_apply.h"
 #include "kv/write.h"
 
 /* A lease that has more than this part of all keys finds them in the index; for fewer it
@@ -204,6 +205,9 @@ static bool may_renew(struct kv *kv, struct renewers *who, int64_t id)
 {
     struct auth_item *user = next_renewer(kv, who);
 
+    if (who->run < who->req->n_by && !trust_admits(kv, who->req->by[who->run]->key)) {
+        return false;
+    }
     return !kv->meta.auth_enabled ||
            (user != NULL && auth_may_lease(kv, user, KV_AUTH_WRITE, id));
 }

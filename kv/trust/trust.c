@@ -45,6 +45,15 @@ const Kvd__V1__Invitation *kv_trust_invitation(const struct kv *kv, const uint8_
     return item != NULL ? item->invitation : NULL;
 }
 
+uint64_t kv_trust_removed_member(const struct kv *kv, const uint8_t *key_id)
+{
+    const struct trust_item *item = trust_find(kv, TRUST_REMOVED_KEY, key_id);
+
+    return item != NULL && kv_member_was_removed(kv, item->key->member_id)
+               ? item->key->member_id
+               : 0;
+}
+
 uint64_t kv_trust_short_id(const uint8_t *id)
 {
     uint64_t short_id = 0;

@@ -26,6 +26,10 @@ const Kvd__V1__ListedKey *kv_trust_key(const struct kv *kv, const uint8_t *id);
 const Kvd__V1__ListedKey *kv_trust_member_key(const struct kv *kv, uint64_t member_id);
 const Kvd__V1__Invitation *kv_trust_invitation(const struct kv *kv, const uint8_t *id);
 
+/* The ID that this key's member had when it was removed. 0: the key is not removed, its
+ * member was skipped by a rotation, or the removal predates a restore. */
+uint64_t kv_trust_removed_member(const struct kv *kv, const uint8_t *key_id);
+
 /* The value of Client.key for a key. */
 uint64_t kv_trust_short_id(const uint8_t *id);
 

@@ -105,16 +105,8 @@ enum api_status trust_apply(struct kv *kv, const Kvd__Command__Command *command,
     UNREACHABLE();
 }
 
-/* Internal commands clean up after a client, and an enrollment names its own keys. */
-enum api_status trust_check_client(const struct kv *kv,
-                                   const Kvd__Command__Command *command)
+bool trust_admits(const struct kv *kv, uint64_t short_id)
 {
-    const Kvd__Command__Client *client = command->client;
-
-    if (client == NULL || client->key == 0 || kv_trust_authority(kv) == NULL ||
-        command->internal ||
-        command->request_case == KVD__COMMAND__COMMAND__REQUEST_TRUST_ENROLL) {
-        return API_OK;
-    }
-    return trust_lists_short(kv, client->key) ? API_OK : API_KEY_UNLISTED;
+    return short_id == 0 || kv_trust_authority(kv) == NULL ||
+           trust_lists_short(kv, short_id);
 }

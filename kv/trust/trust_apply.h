@@ -1,8 +1,9 @@
 /* What log entries do to the trust state. Everything here runs inside a batch, except for
- * trust_check_client. A command that is rejected changes nothing. */
+ * trust_admits. A command that is rejected changes nothing. */
 #ifndef KVD_KV_TRUST_TRUST_APPLY_H
 #define KVD_KV_TRUST_TRUST_APPLY_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "api/status.h"
@@ -15,9 +16,8 @@ struct kv;
 enum api_status trust_apply(struct kv *kv, const Kvd__Command__Command *command,
                             struct reply *reply, ProtobufCMessage **out);
 
-/* API_KEY_UNLISTED if the command came with a key that is no longer listed. */
-enum api_status trust_check_client(const struct kv *kv,
-                                   const Kvd__Command__Command *command);
+/* False if a client's key (Client.key) is no longer listed. */
+bool trust_admits(const struct kv *kv, uint64_t short_id);
 
 /* Before each entry: deletes the invitations that expired long ago. */
 void trust_prune(struct kv *kv);

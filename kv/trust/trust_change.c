@@ -25,11 +25,12 @@ void trust_next_generation(struct kv *kv)
 
 /* ---- deletions ---- */
 
-void trust_put_removed(struct kv *kv, ProtobufCBinaryData id)
+void trust_put_removed(struct kv *kv, ProtobufCBinaryData id, uint64_t member_id)
 {
     Kvd__V1__ListedKey removed = KVD__V1__LISTED_KEY__INIT;
 
     removed.id = id;
+    removed.member_id = member_id;
     trust_put(kv, TRUST_REMOVED_KEY, &removed.base);
 }
 
@@ -37,8 +38,9 @@ void trust_put_removed(struct kv *kv, ProtobufCBinaryData id)
 void trust_remove_member_key(struct kv *kv, const struct trust_item *item)
 {
     Kvd__V1__Authority authority = *kv_trust_authority(kv);
+    uint64_t id = item->key->member_id;
 
-    trust_put_removed(kv, item->key->id);
+    trust_put_removed(kv, item->key->id, kv_member_was_removed(kv, id) ? id : 0);
     trust_drop(kv, TRUST_MEMBER_KEY, item);
     authority.exposed = true;
     authority.next_exposed = authority.phase != PHASE_STABLE;

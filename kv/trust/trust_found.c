@@ -214,7 +214,7 @@ static void put_peers(struct kv *kv, const Kvd__V1__PeerTrust *peers, const uint
 
     for (size_t i = 0; i < peers->n_removed_keys; i++) {
         drop_kept(kv, peers->removed_keys[i]);
-        trust_put_removed(kv, peers->removed_keys[i]);
+        trust_put_removed(kv, peers->removed_keys[i], 0);
     }
     for (size_t i = 0; i < peers->n_members; i++) {
         const Kvd__V1__ListedKey *key = peers->members[i]->key;
@@ -223,7 +223,7 @@ static void put_peers(struct kv *kv, const Kvd__V1__PeerTrust *peers, const uint
         if (ids[i] != 0) {
             list_member(kv, key, ids[i], authority.phase);
         } else {
-            trust_put_removed(kv, key->id);
+            trust_put_removed(kv, key->id, 0);
             authority.exposed = authority.next_exposed = true;
         }
     }

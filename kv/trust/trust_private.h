@@ -45,7 +45,8 @@ void trust_put_authority(struct kv *kv, Kvd__V1__Authority authority);
 /* Gives the authority a new generation, after a change of the members' keys. */
 void trust_next_generation(struct kv *kv);
 
-void trust_put_removed(struct kv *kv, ProtobufCBinaryData id);
+/* member_id is for kv_trust_removed_member, or 0. */
+void trust_put_removed(struct kv *kv, ProtobufCBinaryData id, uint64_t member_id);
 
 /* Unlists a member's key for good. Call trust_drop_dependents afterwards. */
 void trust_remove_member_key(struct kv *kv, const struct trust_item *item);

@@ -19,7 +19,7 @@ enum trust_kind {
     TRUST_AUTHORITY = 0,   /* kvd.v1.Authority; at most one */
     TRUST_MEMBER_KEY = 1,  /* kvd.v1.ListedKey */
     TRUST_USER_KEY = 2,    /* kvd.v1.ListedKey */
-    TRUST_REMOVED_KEY = 3, /* kvd.v1.ListedKey with only an ID */
+    TRUST_REMOVED_KEY = 3, /* kvd.v1.ListedKey with only id and member_id */
     TRUST_INVITATION = 4,  /* kvd.v1.Invitation */
     TRUST_NKINDS = 5,
 };

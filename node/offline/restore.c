@@ -24,6 +24,7 @@
 #include "base/failpoint.h"
 #include "base/mem.h"
 #include "kv/kv.h"
+#include "kv/trust/trust.h"
 #include "node/config/config.h"
 #include "node/config/config_check.h"
 #include "node/config/config_value.h"
@@ -57,6 +58,7 @@ struct restore {
     char **made; /* the directories that this restore created, outermost first */
     size_t n_made;
     struct err fatal;
+    struct arena keys; /* of the result */
 };
 
 static struct disk *disk_of(const struct restore *restore)
@@ -372,9 +374,27 @@ static int convert_state(struct restore *restore, struct kv *kv,
     return rc == 0 ? change_state(restore, kv, members, err) : rc;
 }
 
+static void copy_keys(struct restore *restore, const struct kv *kv,
+                      struct restore_result *out)
+{
+    struct arena *arena = &restore->keys;
+    Kvd__V1__ListedKey **listed;
+    struct restore_key *keys;
+
+    arena_init(arena, SIZE_MAX);
+    out->n_keys = kv_trust_keys(kv, arena, &listed);
+    keys = arena_alloc(arena, out->n_keys * sizeof(keys[0]));
+    for (size_t i = 0; i < out->n_keys; i++) {
+        keys[i] = (struct restore_key){.id = kv_trust_short_id(listed[i]->id.data),
+                                       .user = arena_text(arena, listed[i]->user),
+                                       .host = arena_text(arena, listed[i]->name)};
+    }
+    out->keys = keys;
+}
+
 static int make_state(struct restore *restore, const struct backup_replay *replay,
                       struct backup_about *of, struct membership *members,
-                      int64_t *revision, struct err *err)
+                      struct restore_result *out, struct err *err)
 {
     const struct kv_options options = {.env = &restore->env,
                                        .path = restore->path,
@@ -387,7 +407,8 @@ static int make_state(struct restore *restore, const struct backup_replay *repla
         return rc;
     }
     rc = convert_state(restore, kv, replay, of, members, err);
-    *revision = kv_revision(kv);
+    out->revision = kv_revision(kv);
+    copy_keys(restore, kv, out);
     if (rc == 0) {
         rc = kv_close_checked(kv, err); /* only the database file is kept, not its WAL */
     } else {
@@ -470,7 +491,7 @@ int restore_finish(struct restore *restore, const struct backup_about *about,
     int rc;
 
     rc = truncate_or_sync(restore, about->size, err);
-    rc = rc == 0 ? make_state(restore, replay, &of, &members, &out->revision, err) : rc;
+    rc = rc == 0 ? make_state(restore, replay, &of, &members, out, err) : rc;
     if (replay != NULL && replay->trial) {
         return rc;
     }
@@ -534,6 +555,7 @@ void restore_close(struct restore *restore)
         disk_of(restore)->ops->close(restore->lock);
     }
     free(restore->path);
+    arena_close(&restore->keys);
     config_close(&restore->config);
     free(restore);
 }

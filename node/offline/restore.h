@@ -32,12 +32,21 @@ struct restore_options {
     uint64_t joins;      /* required ID of the new cluster, or 0 */
 };
 
+/* A user's key from the backup of a managed cluster. */
+struct restore_key {
+    uint64_t id; /* the first 8 bytes */
+    const char *user;
+    const char *host;
+};
+
 struct restore_result {
     const char *data_dir; /* lives until restore_close */
     const char *name;
     size_t n_members;
     int64_t reached;  /* revision of the old cluster */
     int64_t revision; /* first revision of the new cluster, if a bump was given */
+    const struct restore_key *keys; /* live until restore_close */
+    size_t n_keys;
 };
 
 /* Returns ERR_INVALID for an invalid option or a nonempty directory, ERR_BUSY, or

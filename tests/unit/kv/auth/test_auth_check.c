@@ -224,6 +224,13 @@ static const struct {
     {"set_quota", API_PERMISSION_DENIED, API_USER_EMPTY},
     {"delete_quota", API_PERMISSION_DENIED, API_USER_EMPTY},
     {"set_lease_ownership", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"trust_found", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"trust_enroll", API_OK, API_OK},
+    {"trust_invite", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"trust_revoke", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"trust_rotate", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"trust_finish", API_PERMISSION_DENIED, API_USER_EMPTY},
+    {"trust_confirm", API_OK, API_OK},
 };
 
 Test(auth_may, every_command_of_the_log_has_its_need)
