@@ -119,7 +119,7 @@ static const struct {
      "kvctl sets for the commands it runs.\n"},
 };
 
-static void print_options(FILE *out, const struct option_spec *specs, size_t n)
+void help_options(FILE *out, const struct option_spec *specs, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         char left[64];
@@ -216,7 +216,7 @@ void help_overview(FILE *out)
         print_command(out, commands[i]);
     }
     fputs("\nGlobal options:\n", out);
-    print_options(out, settings_specs, settings_n_specs);
+    help_options(out, settings_specs, settings_n_specs);
     fputs("\nMore help: kvctl help COMMAND, or\n", out);
     for (size_t i = 0; i < ARRAY_LEN(topics); i++) {
         fprintf(out, "  kvctl help %-12s %s\n", topics[i].name, topics[i].summary);
@@ -234,11 +234,11 @@ void help_command(FILE *out, const struct command *command)
     fill_text(out, command->details);
     if (command->n_specs > 0) {
         fputs("\nOptions:\n", out);
-        print_options(out, command->specs, command->n_specs);
+        help_options(out, command->specs, command->n_specs);
     }
     print_relatives(out, command->name);
     fputs("\nGlobal options:\n", out);
-    print_options(out, settings_specs, settings_n_specs);
+    help_options(out, settings_specs, settings_n_specs);
 }
 
 bool help_topic(FILE *out, const char *topic)

@@ -8,6 +8,7 @@
 
 void help_overview(FILE *out);
 void help_command(FILE *out, const struct command *command);
+void help_options(FILE *out, const struct option_spec *specs, size_t n);
 
 /* A topic that is not a command: "formats", "exit-codes". False when there is none. */
 /* The commands whose first word this is. False: there are none. */

@@ -15,6 +15,8 @@
 #include "cli/help.h"
 #include "cli/print/terminal.h"
 #include "cli/secret.h"
+#include "cli/setup/setup.h"
+#include "node/offline/setup_exec.h"
 
 static const char *etcd_name; /* "etcdctl", "etcdutl", or NULL when run as kvctl */
 
@@ -161,6 +163,9 @@ int main(int argc, char **argv)
     choose_locale();
     terminal_guard_stderr();
     signal(SIGPIPE, SIG_DFL);
+    if (argc >= 4 && strcmp(argv[1], SETUP_ARGUMENT) == 0) {
+        return setup_main((const char **)argv + 2, (size_t)argc - 2);
+    }
     etcd_name = etcd_names_find(argv[0]);
     session_open(&session);
     code = run(&session, (const char **)argv + 1, (size_t)argc - 1, &err);

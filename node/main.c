@@ -36,6 +36,7 @@
 #include "node/metrics/trace_exporter.h"
 #include "node/node.h"
 #include "node/offline/bootstrap.h"
+#include "node/offline/setup_exec.h"
 #include "node/offline/verify.h"
 #include "node/os/cgroup.h"
 #include "node/os/env_uv.h"
@@ -467,6 +468,9 @@ int main(int argc, char **argv)
     int status = EXIT_SUCCESS;
 
     hardening_begin();
+    if (!verifies && !bootstraps) {
+        setup_exec(argc, argv);
+    }
     if (backup_process_is(argc, argv)) {
         return failpoint_open(&err) == 0 ? backup_process_run() : EXIT_CONFIG;
     }

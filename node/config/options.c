@@ -209,7 +209,11 @@ void options_print_help(FILE *out)
     fputs(
         "kvd: a replicated, strongly consistent key-value store with the etcd v3 API\n\n"
         "Usage: kvd [options]\n"
-        "       kvd bootstrap [options]      initialize a member of a new cluster, once\n"
+        "       kvd init [options]           create a secure cluster; see kvd init "
+        "--help\n"
+        "       kvd join TOKEN [options]     add this machine to that cluster\n"
+        "       kvd bootstrap [options]      initialize a manually configured member, "
+        "once\n"
         "       kvd verify --data-dir DIR    check the files of a stopped member\n\n"
         "Without options, kvd runs a single-member cluster on 127.0.0.1:2379 and stores\n"
         "its data in default.kvd.\n\n"

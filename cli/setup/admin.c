@@ -1,0 +1,202 @@
+#include "cli/setup/admin.h"
+
+#include <errno.h>
+#include <pwd.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/context_file.h"
+#include "cli/files/folder_swap.h"
+#include "cli/lib/client.h"
+#include "cli/trust/credentials.h"
+#include "rpc.pb-c.h"
+
+#define CHECK_MS 2000
+
+const char *admin_context_name(struct installation *in)
+{
+    return in->record.context == 1
+               ? "kvd"
+               : installation_printf(in, "kvd-%d", (int)in->record.context);
+}
+
+static const char *directory(struct installation *in)
+{
+    char *dir = credentials_dir(admin_context_name(in));
+    const char *copy = arena_text(&in->arena, dir != NULL ? dir : "");
+
+    free(dir);
+    return copy;
+}
+
+/* cloud-init sets no HOME, and sudo may keep that of the user, who could not read files
+ * that root creates there. */
+static void use_own_home(void)
+{
+    const struct passwd *user = getpwuid(geteuid());
+    const char *home = getenv("HOME");
+    struct stat facts;
+
+    if (user != NULL && (home == NULL || stat(home, &facts) != 0 ||
+                         facts.st_uid != geteuid() || strcmp(home, "/") == 0)) {
+        setenv("HOME", user->pw_dir, 1);
+        unsetenv("XDG_CONFIG_HOME");
+    }
+}
+
+/* The file and the directories above it may not exist yet. */
+static int check_writable(struct installation *in, const char *file, struct err *err)
+{
+    char *path = arena_text(&in->arena, file);
+    char *slash;
+
+    while ((slash = strrchr(path, '/')) != NULL && slash != path) {
+        *slash = '\0';
+        if (access(installation_printf(in, "%s/.", path), W_OK) == 0) {
+            break;
+        }
+        if (errno != ENOENT) {
+            return err_set(err, ERR_IO, "cannot store a context in %s: %s", path,
+                           strerror(errno));
+        }
+    }
+    return 0;
+}
+
+int admin_open(struct installation *in, struct err *err)
+{
+    struct contexts contexts;
+    int rc;
+
+    if (in->packaged) {
+        use_own_home();
+    } else {
+        setenv("KVCTL_CONTEXTS_FILE",
+               installation_printf(in, "%s/contexts.json", in->root), 1);
+    }
+    rc = contexts_open(&contexts, err);
+    if (rc == 0 && contexts.path == NULL) {
+        rc = err_set(err, ERR_INVALID, "HOME is not set; set KVCTL_CONTEXTS_FILE");
+    }
+    if (rc == 0) {
+        rc = check_writable(in, contexts.path, err);
+    }
+    if (rc == 0 && !in->resumed) {
+        do {
+            in->record.context++;
+        } while (json_object_get(contexts.all, admin_context_name(in)) != NULL ||
+                 access(directory(in), F_OK) == 0);
+    }
+    contexts_close(&contexts);
+    return rc;
+}
+
+int admin_key(struct installation *in, struct cert **out, struct err *err)
+{
+    return credentials_key(directory(in), out, err);
+}
+
+void admin_forget_key(struct installation *in)
+{
+    folder_remove(directory(in));
+}
+
+int admin_install(struct installation *in, const Kvd__V1__Authority *authority,
+                  struct slice certificate, const char *endpoints, struct err *err)
+{
+    int rc = credentials_install(directory(in), authority, certificate, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    return credentials_add_context(admin_context_name(in), directory(in), endpoints, err);
+}
+
+static int ask_member(struct client *client, struct err *err)
+{
+    Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    Etcdserverpb__StatusResponse *status;
+    Etcdserverpb__RangeResponse *counted;
+    uint8_t key[] = {0};
+    struct arena arena;
+    int rc;
+
+    arena_init(&arena, 1 << 20);
+    range.key = (ProtobufCBinaryData){.data = key, .len = sizeof(key)};
+    range.count_only = true;
+    rc = client_call(client, &client_range, &range.base, &arena, &counted, err);
+    if (rc == 0) {
+        rc = client_call(client, &client_status, &request.base, &arena, &status, err);
+    }
+    if (rc == 0 && status->islearner) {
+        rc = err_set(err, ERR_BUSY, "it is still catching up");
+    }
+    arena_close(&arena);
+    return rc;
+}
+
+int admin_check_ready(struct installation *in, struct err *err)
+{
+    const struct setup_record *r = &in->record;
+    const char *url = installation_url(in, r->address, r->client_port);
+    struct endpoint endpoint;
+    struct client_options options = {.endpoints = &endpoint,
+                                     .n_endpoints = 1,
+                                     .fixed = true,
+                                     .dial_timeout_ms = CHECK_MS,
+                                     .command_timeout_ms = CHECK_MS};
+    struct contexts contexts;
+    struct client *client;
+    json_t *context;
+    int rc = contexts_open(&contexts, err);
+
+    if (rc != 0 || endpoint_parse(url, &endpoint, err) != 0 ||
+        contexts_find(&contexts, admin_context_name(in), &context, err) != 0) {
+        contexts_close(&contexts);
+        return err->code;
+    }
+    /* Behind NAT, a machine often cannot connect to its own public address. */
+    snprintf(endpoint.host, sizeof(endpoint.host), "%s", r->listen);
+    options.tls = (struct tls_options){.ca_file = context_stored(context, "cacert"),
+                                       .cert_file = context_stored(context, "cert"),
+                                       .key_file = context_stored(context, "key")};
+    rc = client_open(&options, &client, err);
+    if (rc == 0) {
+        rc = ask_member(client, err);
+        client_close(client);
+    }
+    contexts_close(&contexts);
+    return rc;
+}
+
+void admin_explain(struct installation *in)
+{
+    const char *name = admin_context_name(in);
+    const char *sudo = getenv("SUDO_USER");
+    struct contexts contexts;
+
+    if (contexts_open(&contexts, NULL) != 0) {
+        contexts_close(&contexts);
+        return;
+    }
+    if (in->packaged) {
+        printf("\nThe administrator's context \"%s\" is in %s.\n", name, contexts.path);
+    } else {
+        printf("\nTo use kvctl as the cluster's administrator:\n\n"
+               "  export KVCTL_CONTEXTS_FILE=%s\n",
+               installation_quote(in, contexts.path));
+    }
+    if (in->packaged && sudo != NULL && strcmp(sudo, "root") != 0) {
+        printf("It belongs to root, not to %s: run kvctl with sudo, or get your own "
+               "with\n\n  sudo kvctl invite --user root | kvctl login -\n",
+               sudo);
+    }
+    if (!context_same_text(contexts_current(&contexts), name)) {
+        printf("\nAnother context is current. To switch:\n\n  kvctl context use %s\n",
+               name);
+    }
+    contexts_close(&contexts);
+}

@@ -1,0 +1,30 @@
+/* The administrator's context that `kvd init` and `kvd join` create for their caller. */
+#ifndef KVD_CLI_SETUP_ADMIN_H
+#define KVD_CLI_SETUP_ADMIN_H
+
+#include "cli/setup/installation.h"
+
+#define ADMIN_USER "root"
+
+/* Selects the contexts file, and fails unless it is usable. For a new record, it also
+ * chooses an unused context name. */
+int admin_open(struct installation *in, struct err *err);
+
+/* "kvd" if the record's context is 1, otherwise "kvd-2" and so on. */
+const char *admin_context_name(struct installation *in);
+
+/* Loads the private key, or creates it durably. */
+int admin_key(struct installation *in, struct cert **out, struct err *err);
+void admin_forget_key(struct installation *in);
+
+/* Stores the certificate and adds the context. */
+int admin_install(struct installation *in, const Kvd__V1__Authority *authority,
+                  struct slice certificate, const char *endpoints, struct err *err);
+
+/* Succeeds if this member is a voter and serves a linearizable read with the context. */
+int admin_check_ready(struct installation *in, struct err *err);
+
+/* Prints how to use the context. */
+void admin_explain(struct installation *in);
+
+#endif

@@ -1,0 +1,293 @@
+/* kvd init: creates the CA, the first member and the administrator's key, all offline.
+ * The trust file holds what the member proposes at its first start, before it admits a
+ * client: root's key, two invitations and authentication. */
+#include <openssl/hmac.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/check.h"
+#include "base/limits.h"
+#include "base/small_file.h"
+#include "cli/setup/admin.h"
+#include "cli/setup/commands.h"
+#include "cli/setup/member_config.h"
+#include "cli/setup/network.h"
+#include "node/pki/trust_dir.h"
+
+#define N_INVITATIONS 2
+#define INVITATION_MS (INT64_C(3600) * 1000)
+
+struct keys {
+    struct cert *member;
+    struct cert *admin;
+    struct cert *ca;
+};
+
+static int64_t now_ms(void)
+{
+    return (int64_t)time(NULL) * 1000;
+}
+
+static ProtobufCBinaryData bytes_of(struct installation *in, const void *bytes,
+                                    size_t len)
+{
+    return (ProtobufCBinaryData){.data = memcpy(arena_alloc(&in->arena, len), bytes, len),
+                                 .len = len};
+}
+
+static ProtobufCBinaryData id_of(struct installation *in, const struct cert *key)
+{
+    return bytes_of(in, cert_key_id(key), KEY_ID_SIZE);
+}
+
+/* The secrets derive from the member's private key, so that a repeated command can print
+ * the same tokens although they are stored nowhere. */
+static void derive_secret(const struct cert *member, size_t number,
+                          uint8_t secret[TOKEN_SECRET_SIZE])
+{
+    char *key = cert_key_text(member);
+    char label[64];
+
+    snprintf(label, sizeof(label), "kvd init invitation %zu", number);
+    CHECK(HMAC(EVP_sha256(), key, (int)strlen(key), (const uint8_t *)label, strlen(label),
+               secret, NULL) != NULL);
+    cert_text_free(key);
+}
+
+/* ---- the trust file ---- */
+
+static int write_trust(struct installation *in, const struct keys *keys,
+                       Kvd__V1__Authority *authority, struct err *err)
+{
+    const struct setup_record *r = &in->record;
+    char *url = arena_text(&in->arena, installation_url(in, r->address, r->peer_port));
+    Kvd__Command__TrustFile file = KVD__COMMAND__TRUST_FILE__INIT;
+    Kvd__Command__TrustFound founding = KVD__COMMAND__TRUST_FOUND__INIT;
+    Kvd__V1__PeerTrust peers = KVD__V1__PEER_TRUST__INIT;
+    Kvd__V1__TrustedMember member = KVD__V1__TRUSTED_MEMBER__INIT;
+    Kvd__V1__ListedKey own = KVD__V1__LISTED_KEY__INIT;
+    Kvd__V1__ListedKey admin = KVD__V1__LISTED_KEY__INIT;
+    Kvd__V1__Invitation invitations[N_INVITATIONS];
+    Kvd__V1__Invitation *invitation_list[N_INVITATIONS];
+
+    own.id = id_of(in, keys->member);
+    own.name = arena_text(&in->arena, r->name);
+    own.created_ms = now_ms();
+    admin.id = id_of(in, keys->admin);
+    admin.user = arena_text(&in->arena, ADMIN_USER);
+    admin.name = own.name;
+    admin.created_ms = own.created_ms;
+    admin.owner = own.id;
+    for (size_t i = 0; i < N_INVITATIONS; i++) {
+        uint8_t secret[TOKEN_SECRET_SIZE], id[KEY_ID_SIZE];
+
+        derive_secret(keys->member, i, secret);
+        cert_hash(slice_of(secret, sizeof(secret)), id);
+        kvd__v1__invitation__init(&invitations[i]);
+        invitations[i].id = bytes_of(in, id, sizeof(id));
+        invitations[i].expires_ms = r->expires_ms;
+        invitations[i].created_by = admin.user;
+        invitation_list[i] = &invitations[i];
+    }
+    member.key = &own;
+    member.peer_urls = &url;
+    member.n_peer_urls = 1;
+    peers.authority = authority;
+    peers.members = (Kvd__V1__TrustedMember *[]){&member};
+    peers.n_members = 1;
+    founding.user_keys = (Kvd__V1__ListedKey *[]){&admin};
+    founding.n_user_keys = 1;
+    founding.invitations = invitation_list;
+    founding.n_invitations = N_INVITATIONS;
+    founding.enable_auth = true;
+    file.peers = &peers;
+    file.founding = &founding;
+    return installation_trust(in, &file, err);
+}
+
+static int read_trust(struct installation *in, Kvd__Command__TrustFile **out,
+                      struct err *err)
+{
+    int rc = trust_dir_read(in->trust_dir, &in->arena, out, err);
+
+    if (rc == 0 && ((*out)->peers == NULL || (*out)->peers->authority == NULL)) {
+        return err_set(err, ERR_CORRUPT, "%s/" TRUST_FILE " is damaged", in->trust_dir);
+    }
+    return rc;
+}
+
+/* An interrupted command's CA is kept, because the context may already trust it. */
+static int load_ca(struct installation *in, struct cert **out, struct err *err)
+{
+    const char *path = installation_printf(in, "%s/" TRUST_CA_KEY, in->trust_dir);
+    struct buf key = BUF_SECRET(64 * KIB);
+    Kvd__Command__TrustFile *file;
+    int rc = read_trust(in, &file, err);
+
+    if (rc == 0 && file->founding == NULL) {
+        return err_set(err, ERR_EXISTS,
+                       "member %s has already run, but %s is missing; restore that file. "
+                       "Nothing was changed",
+                       in->record.name, in->config_file);
+    }
+    if (rc == 0) {
+        rc = small_file_read(path, &key, err);
+    }
+    if (rc == 0) {
+        ProtobufCBinaryData der = file->peers->authority->ca;
+
+        rc = cert_parse_der(slice_of(der.data, der.len), buf_slice(&key), out, err);
+    }
+    buf_close(&key);
+    return rc;
+}
+
+static int create_ca(struct installation *in, struct cert **out, struct err *err)
+{
+    int rc = cert_new_ca(out, err);
+
+    if (rc == 0) {
+        char *key = cert_key_text(*out);
+
+        rc = trust_dir_put(in->trust_dir, TRUST_CA_KEY, slice_str(key), err);
+        cert_text_free(key);
+    }
+    return rc;
+}
+
+static int install_admin(struct installation *in, const struct keys *keys,
+                         const Kvd__V1__Authority *authority, struct err *err)
+{
+    const struct setup_record *r = &in->record;
+    struct cert_order order = {.use = CERT_CLIENT, .name = ADMIN_USER};
+    struct cert *cert;
+    int rc;
+
+    cert_order_validity(&order, time(NULL), authority->lifetime_s);
+    rc = cert_issue(&order, cert_public_key(keys->admin), keys->ca, &cert, err);
+    if (rc == 0) {
+        rc = admin_install(in, authority, cert_der(cert),
+                           installation_url(in, r->address, r->client_port), err);
+        cert_free(cert);
+    }
+    return rc;
+}
+
+static int create_cluster(struct installation *in, const struct keys *keys,
+                          struct err *err)
+{
+    struct setup_record *r = &in->record;
+    const char *self = installation_printf(
+        in, "%s=%s", r->name, installation_url(in, r->address, r->peer_port));
+    const struct member_config_cluster cluster = {
+        .members = &self, .n_members = 1, .bootstrap = true};
+    Kvd__V1__Authority authority = KVD__V1__AUTHORITY__INIT;
+
+    authority.generation = (uint64_t)now_ms();
+    authority.ca = bytes_of(in, cert_der(keys->ca).ptr, cert_der(keys->ca).len);
+    authority.ca_id = id_of(in, keys->ca);
+    authority.lifetime_s = (uint32_t)r->lifetime_s;
+    if (write_trust(in, keys, &authority, err) != 0 ||
+        install_admin(in, keys, &authority, err) != 0) {
+        return err->code;
+    }
+    return member_config_install(in, &cluster, err);
+}
+
+int setup_init(struct installation *in, struct err *err)
+{
+    struct setup_record *r = &in->record;
+    bool has_ca = installation_has(in, in->trust_dir, TRUST_FILE);
+    struct keys keys = {0};
+    int rc;
+
+    if (!in->resumed) {
+        r->invitation = "";
+        r->lifetime_s = in->options.lifetime_ms != 0 ? in->options.lifetime_ms / 1000
+                                                     : CERT_LIFETIME_S;
+        if (network_choose(in, NULL, err) != 0) {
+            return err->code;
+        }
+    }
+    r->expires_ms = now_ms() + INVITATION_MS;
+    if ((has_ca && load_ca(in, &keys.ca, err) != 0) ||
+        network_check_ports(in, err) != 0 || installation_prepare(in, err) != 0 ||
+        installation_save(in, err) != 0 || installation_key(in, &keys.member, err) != 0 ||
+        admin_key(in, &keys.admin, err) != 0 ||
+        (!has_ca && create_ca(in, &keys.ca, err) != 0)) {
+        rc = err->code;
+    } else {
+        rc = create_cluster(in, &keys, err);
+    }
+    cert_free(keys.member);
+    cert_free(keys.admin);
+    cert_free(keys.ca);
+    return rc;
+}
+
+int setup_init_verify(struct installation *in, struct err *err)
+{
+    if (!installation_has(in, in->data_dir, "IDENTITY")) {
+        return err_set(err, ERR_EXISTS,
+                       "member %s was already set up, but its data in %s is missing; kvd "
+                       "init never creates its cluster again. Start the member to rejoin "
+                       "the others or, if there are none, restore a backup",
+                       in->record.name, in->data_dir);
+    }
+    return 0;
+}
+
+/* ---- the result ---- */
+
+static void print_tokens(struct installation *in, const struct cert *member,
+                         const Kvd__V1__Authority *authority)
+{
+    const struct setup_record *r = &in->record;
+    struct token token = {.for_member = true, .n_cas = 1};
+
+    snprintf(token.endpoints, sizeof(token.endpoints), "%s",
+             installation_url(in, r->address, r->client_port));
+    memcpy(token.ca_ids[0], authority->ca_id.data, KEY_ID_SIZE);
+    printf(
+        "\nTo add two members, run one of these commands on each machine within %d "
+        "minutes.\nEach token works once and grants full access, so keep it secret.\n\n",
+        (int)((r->expires_ms - now_ms() + 30000) / 60000));
+    for (size_t i = 0; i < N_INVITATIONS; i++) {
+        char *text;
+
+        derive_secret(member, i, token.secret);
+        text = token_format(&token);
+        printf("  kvd join %s\n", text);
+        cert_text_free(text);
+    }
+    explicit_bzero(&token, sizeof(token));
+}
+
+int setup_init_explain(struct installation *in, struct err *err)
+{
+    Kvd__Command__TrustFile *file;
+    struct cert *member = NULL;
+
+    if (read_trust(in, &file, err) != 0 || installation_key(in, &member, err) != 0) {
+        return err->code;
+    }
+    if (now_ms() < in->record.expires_ms && file->peers->n_members == 1 &&
+        file->peers->authority->ca_id.len == KEY_ID_SIZE) {
+        print_tokens(in, member, file->peers->authority);
+    } else {
+        puts("\nTo add a member, get a token from kvctl invite.");
+    }
+    cert_free(member);
+    printf("\nSave a copy of the CA key %s/" TRUST_CA_KEY " in a safe place; backups do "
+           "not contain it.\n",
+           in->trust_dir);
+    if (!in->record.done) {
+        fflush(stdout);
+        fprintf(stderr,
+                "warning: the backups in %s are local and would be lost with this "
+                "machine; set backup-sync in %s to copy them elsewhere\n",
+                in->backup_dir, in->config_file);
+    }
+    return 0;
+}

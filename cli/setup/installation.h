@@ -1,0 +1,108 @@
+/* The member that `kvd init` or `kvd join` sets up: its options, paths and progress.
+ *
+ * Both commands take the same steps, and each step can be repeated:
+ *
+ *  1. Lock the trust directory and run all checks. A failure leaves only directories.
+ *  2. Save the record of the options and the private keys. From here on, a repeated
+ *     command sets up the same member.
+ *  3. Create the cluster or enroll, and write the trust files and the context.
+ *  4. Install kvd.yaml. The member cannot run earlier, and step 3 is never repeated
+ *     later, so a lost data directory is never bootstrapped again.
+ *  5. Start the service, print the result and mark the record as done. */
+#ifndef KVD_CLI_SETUP_INSTALLATION_H
+#define KVD_CLI_SETUP_INSTALLATION_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/arena.h"
+#include "base/err.h"
+#include "command.pb-c.h"
+#include "node/pki/cert.h"
+
+#define MEMBER_NAME_MAX 63
+
+/* NULL or 0: not given. */
+struct setup_options {
+    const char *dir;
+    const char *name;
+    const char *address; /* without a port, once it is parsed */
+    const char *listen;
+    int64_t client_port;
+    int64_t peer_port;
+    int64_t lifetime_ms;
+    int64_t timeout_ms;
+    bool help;
+};
+
+/* The file `setup` in the trust directory. */
+struct setup_record {
+    const char *command;    /* "init" or "join"; NULL: there is no record */
+    const char *invitation; /* join: its ID in hexadecimal; init: "" */
+    const char *name;
+    const char *address; /* an IP address without brackets, or a host name */
+    const char *listen;  /* an IP address */
+    int64_t client_port;
+    int64_t peer_port;
+    int64_t lifetime_s;
+    int64_t context;    /* see admin_context_name */
+    int64_t expires_ms; /* of the invitations of init */
+    bool done;
+};
+
+struct installation {
+    const char *command;
+    const char *server; /* the path of kvd */
+    struct setup_options options;
+    struct setup_record record;
+    struct arena arena; /* holds all strings */
+    bool packaged;      /* without --dir: systemd runs the member */
+    const char *user;   /* that runs the member, if packaged */
+    uid_t uid;
+    gid_t gid;
+    const char *root; /* the absolute path of --dir */
+    const char *config_file;
+    const char *data_dir;
+    const char *trust_dir;
+    const char *backup_dir;
+    const char *log_dir;
+    int lock;
+    bool resumed;    /* an earlier command has reached step 2 */
+    bool configured; /* ... and has completed step 4 */
+};
+
+/* Finds the paths, takes the lock and reads the record. Fails if the command would
+ * overwrite anything or contradicts the record. Close after a failure too. */
+int installation_open(struct installation *in, struct err *err);
+void installation_close(struct installation *in);
+
+/* Creates the member's directories, and fails unless they are writable. */
+int installation_prepare(const struct installation *in, struct err *err);
+
+int installation_save(const struct installation *in, struct err *err);
+
+/* Undoes step 2, when it is certain that no cluster knows the keys. */
+void installation_forget(const struct installation *in);
+
+/* Loads the member's private key, or creates it durably. */
+int installation_key(struct installation *in, struct cert **out, struct err *err);
+
+/* Writes the trust file, and derives the member's certificate from it. */
+int installation_trust(const struct installation *in, const Kvd__Command__TrustFile *file,
+                       struct err *err);
+
+bool installation_has(struct installation *in, const char *dir, const char *name);
+
+/* Results are in the arena. installation_quote quotes a word for the shell. */
+const char *installation_printf(struct installation *in, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+const char *installation_quote(struct installation *in, const char *word);
+const char *installation_url(struct installation *in, const char *host, int64_t port);
+
+bool member_name_valid(const char *name);
+
+/* This machine's host name, reduced to a valid member name. */
+const char *installation_host_name(struct installation *in);
+
+#endif

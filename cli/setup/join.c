@@ -1,0 +1,296 @@
+/* kvd join: redeems a member invitation. A first request changes nothing, and checks the
+ * token, the clock, the name and the network. The second adds the member, which first
+ * runs as a learner and so cannot affect the quorum. The cluster binds the invitation to
+ * the member's key, so both can be repeated. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/hex.h"
+#include "cli/setup/admin.h"
+#include "cli/setup/commands.h"
+#include "cli/setup/member_config.h"
+#include "cli/setup/network.h"
+#include "cli/trust/enroll.h"
+#include "node/pki/trust_dir.h"
+
+#define ENROLL_MS 15000 /* a membership change needs 5 seconds of good health */
+
+struct joiner {
+    struct installation *in;
+    const struct token *token;
+    struct cert *member;
+    struct cert *admin;
+    struct enroll_result result;
+};
+
+static const char *invitation_id(struct installation *in, const struct token *token)
+{
+    char hex[2 * KEY_ID_SIZE + 1];
+    uint8_t id[KEY_ID_SIZE];
+
+    cert_hash(slice_of(token->secret, sizeof(token->secret)), id);
+    hex_encode(id, sizeof(id), hex);
+    return arena_text(&in->arena, hex);
+}
+
+static ProtobufCBinaryData bytes_of(struct installation *in, struct slice bytes)
+{
+    return (ProtobufCBinaryData){
+        .data = memcpy(arena_alloc(&in->arena, bytes.len), bytes.ptr, bytes.len),
+        .len = bytes.len};
+}
+
+/* With a probe, the request changes nothing. */
+static int ask(struct joiner *j, const struct network_probe *probe, struct err *err)
+{
+    struct installation *in = j->in;
+    const struct setup_record *r = &in->record;
+    Kvd__V1__EnrollRequest request = KVD__V1__ENROLL_REQUEST__INIT;
+    Kvd__V1__JoinRequest join = KVD__V1__JOIN_REQUEST__INIT;
+    const struct enroll_call call = {.token = j->token,
+                                     .caller = j->member,
+                                     .request = &request,
+                                     .timeout_ms =
+                                         (uint64_t)(in->options.timeout_ms < ENROLL_MS
+                                                        ? in->options.timeout_ms
+                                                        : ENROLL_MS)};
+    int rc;
+
+    join.name = arena_text(&in->arena, r->name);
+    join.rename = in->options.name == NULL;
+    join.peer_url =
+        arena_text(&in->arena, installation_url(in, r->address, r->peer_port));
+    if (probe != NULL) {
+        join.probe = bytes_of(in, slice_of(probe->bytes, sizeof(probe->bytes)));
+    }
+    request.secret = bytes_of(in, slice_of(j->token->secret, TOKEN_SECRET_SIZE));
+    request.user_key = bytes_of(in, cert_public_key(j->admin));
+    request.host = arena_text(&in->arena, installation_host_name(in));
+    request.join = &join;
+    request.check_only = probe != NULL;
+    j->result = (struct enroll_result){0};
+    rc = enroll_call(&call, &in->arena, &j->result, err);
+    if (rc == 0 && j->result.response->join == NULL) {
+        return err_set(err, ERR_CORRUPT, "the cluster's response has no member list");
+    }
+    return rc;
+}
+
+static int check(struct joiner *j, struct err *err)
+{
+    struct network_probe probe;
+    int rc;
+
+    if (network_check_ports(j->in, err) != 0 || installation_prepare(j->in, err) != 0 ||
+        network_probe_start(j->in, &probe, err) != 0) {
+        return err->code;
+    }
+    rc = ask(j, &probe, err);
+    network_probe_stop(&probe);
+    if (rc != 0 || enroll_check_clock(j->result.response, err) != 0) {
+        return err->code;
+    }
+    return network_check_members(j->in, j->result.response->join, err);
+}
+
+/* Throwaway keys, so that a failed check leaves no files. */
+static int check_first(struct joiner *j, struct err *err)
+{
+    int rc = 0;
+
+    if (network_choose(j->in, j->token->endpoints, err) != 0 ||
+        cert_new_key(&j->member, err) != 0 || cert_new_key(&j->admin, err) != 0 ||
+        check(j, err) != 0) {
+        rc = err->code;
+    }
+    cert_free(j->member);
+    cert_free(j->admin);
+    j->member = NULL;
+    j->admin = NULL;
+    return rc;
+}
+
+/* ---- the response ---- */
+
+static int check_response(struct installation *in,
+                          const Kvd__V1__EnrollResponse *response, struct err *err)
+{
+    const char *url = installation_url(in, in->record.address, in->record.peer_port);
+    const Kvd__V1__JoinResponse *join = response->join;
+
+    if (response->authority == NULL || join->trust == NULL || join->ca_key.len == 0 ||
+        !member_name_valid(join->name)) {
+        return err_set(err, ERR_CORRUPT, "the cluster's response is incomplete");
+    }
+    for (size_t i = 0; i < join->n_members; i++) {
+        const Etcdserverpb__Member *m = join->members[i];
+
+        if (m->id == join->member_id && m->n_peerurls == 1 &&
+            strcmp(m->peerurls[0], url) == 0) {
+            return 0;
+        }
+    }
+    return err_set(err, ERR_REFUSED,
+                   "the cluster does not list member %s with the peer URL %s; see kvctl "
+                   "member list",
+                   join->name, url);
+}
+
+static int write_trust(struct installation *in, const Kvd__V1__JoinResponse *join,
+                       struct err *err)
+{
+    Kvd__Command__TrustFile file = KVD__COMMAND__TRUST_FILE__INIT;
+
+    file.peers = join->trust;
+    file.endorsements = join->endorsements;
+    file.n_endorsements = join->n_endorsements;
+    if (trust_dir_put(in->trust_dir, TRUST_CA_KEY,
+                      slice_of(join->ca_key.data, join->ca_key.len), err) != 0 ||
+        (join->next_ca_key.len > 0 &&
+         trust_dir_put(in->trust_dir, TRUST_NEXT_CA_KEY,
+                       slice_of(join->next_ca_key.data, join->next_ca_key.len),
+                       err) != 0)) {
+        return err->code;
+    }
+    return installation_trust(in, &file, err);
+}
+
+static const char *list_endpoints(struct installation *in,
+                                  const Kvd__V1__EnrollResponse *response)
+{
+    const char *own = installation_url(in, in->record.address, in->record.client_port);
+    const char *list = own;
+
+    for (size_t i = 0; i < response->n_endpoints; i++) {
+        if (strcmp(response->endpoints[i], own) != 0) {
+            list = installation_printf(in, "%s,%s", list, response->endpoints[i]);
+        }
+    }
+    return list;
+}
+
+/* The names in an adopted cluster need not be unique, and kvd skips its own name. */
+static const char *unique_name(struct installation *in, const Kvd__V1__JoinResponse *join,
+                               const Etcdserverpb__Member *member)
+{
+    bool usable = member_name_valid(member->name);
+
+    if (member->id == join->member_id) {
+        return join->name;
+    }
+    for (size_t i = 0; usable && i < join->n_members; i++) {
+        usable = join->members[i] == member ||
+                 strcmp(join->members[i]->name, member->name) != 0;
+    }
+    return usable ? member->name : installation_printf(in, "%016" PRIx64, member->id);
+}
+
+static int write_config(struct installation *in, const Kvd__V1__JoinResponse *join,
+                        struct err *err)
+{
+    const char **members = arena_alloc(&in->arena, join->n_members * sizeof(*members));
+    struct member_config_cluster cluster = {
+        .members = members, .settings = join->settings, .n_settings = join->n_settings};
+
+    for (size_t i = 0; i < join->n_members; i++) {
+        const Etcdserverpb__Member *m = join->members[i];
+
+        if (m->n_peerurls > 0) {
+            members[cluster.n_members++] = installation_printf(
+                in, "%s=%s", unique_name(in, join, m), m->peerurls[0]);
+        }
+    }
+    return member_config_install(in, &cluster, err);
+}
+
+static int install(struct installation *in, const Kvd__V1__EnrollResponse *response,
+                   struct err *err)
+{
+    const ProtobufCBinaryData *cert = &response->certificate;
+
+    if (check_response(in, response, err) != 0) {
+        return err->code;
+    }
+    in->record.name = response->join->name;
+    if (installation_save(in, err) != 0 || write_trust(in, response->join, err) != 0 ||
+        admin_install(in, response->authority, slice_of(cert->data, cert->len),
+                      list_endpoints(in, response), err) != 0) {
+        return err->code;
+    }
+    return write_config(in, response->join, err);
+}
+
+static int enroll(struct joiner *j, struct err *err)
+{
+    struct installation *in = j->in;
+
+    if (ask(j, NULL, err) == 0) {
+        return install(in, j->result.response, err) == 0
+                   ? 0
+                   : err_prefix(err, err->code,
+                                "member %s was added, but is not set up; repeat this "
+                                "command after correcting the error",
+                                in->record.name);
+    }
+    if (j->result.may_have_applied) {
+        return err_prefix(err, err->code,
+                          "the member may have been added; repeat this command");
+    }
+    if (!in->resumed) {
+        installation_forget(in);
+        admin_forget_key(in);
+    }
+    return err->code;
+}
+
+int setup_join(struct installation *in, const struct token *token, struct err *err)
+{
+    struct joiner j = {.in = in, .token = token};
+    int rc;
+
+    in->record.invitation = invitation_id(in, token);
+    if (!in->resumed && (check_first(&j, err) != 0 || installation_save(in, err) != 0)) {
+        return err->code;
+    }
+    if (installation_key(in, &j.member, err) != 0 || admin_key(in, &j.admin, err) != 0 ||
+        (in->resumed && check(&j, err) != 0)) {
+        rc = err->code;
+    } else {
+        rc = enroll(&j, err);
+    }
+    if (j.result.refusal == API_KEY_IN_USE) {
+        rc = err_set(err, ERR_REFUSED,
+                     "an interrupted kvd join has already added this member; repeat it "
+                     "with the same token. To start over instead, run kvctl member "
+                     "remove %s, and empty %s",
+                     in->record.name, in->trust_dir);
+    }
+    cert_free(j.member);
+    cert_free(j.admin);
+    return rc;
+}
+
+int setup_join_verify(struct installation *in, const struct token *token, struct err *err)
+{
+    if (strcmp(in->record.invitation, invitation_id(in, token)) != 0) {
+        return err_set(err, ERR_EXISTS,
+                       "%s already belongs to member %s, which joined with another "
+                       "token; nothing was changed, and this token was not used",
+                       in->trust_dir, in->record.name);
+    }
+    return 0;
+}
+
+void setup_join_explain(struct installation *in)
+{
+    Kvd__Command__TrustFile *file;
+
+    if (trust_dir_read(in->trust_dir, &in->arena, &file, NULL) == 0 &&
+        file->peers != NULL && file->peers->n_members == 2) {
+        fflush(stdout);
+        fputs("warning: two voters tolerate no failure: if either member stops, so does "
+              "the cluster; add a third member\n",
+              stderr);
+    }
+}

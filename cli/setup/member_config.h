@@ -1,0 +1,27 @@
+/* The kvd.yaml that `kvd init` and `kvd join` write. */
+#ifndef KVD_CLI_SETUP_MEMBER_CONFIG_H
+#define KVD_CLI_SETUP_MEMBER_CONFIG_H
+
+#include "cli/setup/installation.h"
+
+enum member_config_state {
+    MEMBER_CONFIG_REPLACEABLE, /* absent, or exactly as a kvd version shipped it */
+    MEMBER_CONFIG_OURS,        /* written by these commands, and possibly edited since */
+    MEMBER_CONFIG_OTHER,
+};
+
+enum member_config_state member_config_state(struct installation *in);
+
+struct member_config_cluster {
+    const char *const *members; /* NAME=URL, including this member */
+    size_t n_members;
+    Kvd__V1__Setting *const *settings;
+    size_t n_settings;
+    bool bootstrap; /* create the cluster, unless the data directory already has it */
+};
+
+/* Has kvd validate a draft, and then replaces the file atomically. */
+int member_config_install(struct installation *in,
+                          const struct member_config_cluster *cluster, struct err *err);
+
+#endif

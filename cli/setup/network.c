@@ -1,0 +1,491 @@
+#include "cli/setup/network.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netdb.h>
+#include <openssl/rand.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/address.h"
+#include "base/limits.h"
+#include "base/mem.h"
+#include "cli/lib/endpoint.h"
+
+#define CLIENT_PORT 2379
+#define PORT_MAX    65535
+#define CONNECT_MS  3000
+
+/* Debian's /etc/hosts maps the machine's own name to this address. */
+#define OWN_NAME_ADDRESS "127.0.1.1"
+
+/* ---- addresses ---- */
+
+static struct addrinfo *resolve(const char *host, int64_t port, int flags)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = flags};
+    struct addrinfo *found;
+    char service[8];
+
+    snprintf(service, sizeof(service), "%d", (int)port);
+    return getaddrinfo(host, service, &hints, &found) == 0 ? found : NULL;
+}
+
+static const char *text_of(struct installation *in, const struct sockaddr *address)
+{
+    char text[ADDRESS_TEXT_MAX];
+    struct address parsed;
+
+    address_format(text, address);
+    return address_parse(&parsed, text, NULL) == 0 ? arena_text(&in->arena, parsed.host)
+                                                   : "";
+}
+
+/* Returns the canonical text of an IP address, or NULL for anything else. */
+static const char *canonical_ip(struct installation *in, const char *host)
+{
+    struct sockaddr_in v4 = {.sin_family = AF_INET};
+    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6};
+
+    if (inet_pton(AF_INET, host, &v4.sin_addr) == 1) {
+        return text_of(in, (struct sockaddr *)&v4);
+    }
+    return inet_pton(AF_INET6, host, &v6.sin6_addr) == 1
+               ? text_of(in, (struct sockaddr *)&v6)
+               : NULL;
+}
+
+static bool is_loopback(const char *ip)
+{
+    return strncmp(ip, "127.", 4) == 0 || strcmp(ip, "::1") == 0;
+}
+
+static bool is_wildcard(const char *ip)
+{
+    return strcmp(ip, "0.0.0.0") == 0 || strcmp(ip, "::") == 0;
+}
+
+static bool is_link_local(const char *ip)
+{
+    return strncmp(ip, "fe80:", 5) == 0;
+}
+
+/* ---- options ---- */
+
+static const char *without_brackets(struct installation *in, const char *host)
+{
+    size_t len = strlen(host);
+
+    return len > 2 && host[0] == '[' && host[len - 1] == ']'
+               ? installation_printf(in, "%.*s", (int)len - 2, host + 1)
+               : host;
+}
+
+static int parse_address(struct installation *in, struct err *err)
+{
+    struct setup_options *o = &in->options;
+    const char *host = without_brackets(in, o->address);
+    const char *ip = canonical_ip(in, host);
+    struct address parsed;
+
+    if (ip == NULL && address_parse(&parsed, host, NULL) == 0 &&
+        !address_is_unix(&parsed)) {
+        int64_t port = strtol(parsed.port, NULL, 10);
+
+        if (port == 0 || (o->client_port != 0 && o->client_port != port)) {
+            return err_set(err, ERR_INVALID,
+                           "--address %s: the port must not be 0 or differ from "
+                           "--client-port",
+                           o->address);
+        }
+        o->client_port = port;
+        host = arena_text(&in->arena, parsed.host);
+        ip = canonical_ip(in, host);
+    }
+    if (ip != NULL ? is_wildcard(ip) || is_link_local(ip)
+                   : host[0] == '*' || host[strspn(host, "0123456789.")] == '\0' ||
+                         !cert_host_valid(host)) {
+        return err_set(err, ERR_INVALID,
+                       "--address %s: expected the IP address or host name at which "
+                       "other machines reach this one, optionally with :PORT",
+                       o->address);
+    }
+    o->address = ip != NULL ? ip : host;
+    return 0;
+}
+
+int network_parse_options(struct installation *in, struct err *err)
+{
+    struct setup_options *o = &in->options;
+    int64_t client_port, peer_port;
+
+    if (o->address != NULL && parse_address(in, err) != 0) {
+        return ERR_INVALID;
+    }
+    if (o->listen != NULL) {
+        o->listen = canonical_ip(in, without_brackets(in, o->listen));
+        if (o->listen == NULL) {
+            return err_set(err, ERR_INVALID, "--listen needs an IP address");
+        }
+    }
+    client_port = o->client_port != 0 ? o->client_port : CLIENT_PORT;
+    peer_port = o->peer_port != 0 ? o->peer_port : client_port % (PORT_MAX + 1) + 1;
+    if (client_port < 1 || client_port > PORT_MAX || peer_port < 1 ||
+        peer_port > PORT_MAX || client_port == peer_port) {
+        return err_set(err, ERR_INVALID,
+                       "--client-port and --peer-port must be different numbers from 1 "
+                       "to %d",
+                       PORT_MAX);
+    }
+    return 0;
+}
+
+/* ---- defaults ---- */
+
+/* Connecting a UDP socket only looks up the route. */
+static const char *source_toward(struct installation *in, const char *host, int64_t port)
+{
+    struct addrinfo *found = resolve(host, port, 0);
+    const char *source = NULL;
+
+    for (struct addrinfo *to = found; source == NULL && to != NULL; to = to->ai_next) {
+        struct sockaddr_storage own;
+        socklen_t len = sizeof(own);
+        int fd = socket(to->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+        if (fd >= 0 && connect(fd, to->ai_addr, to->ai_addrlen) == 0 &&
+            getsockname(fd, (struct sockaddr *)&own, &len) == 0) {
+            source = text_of(in, (struct sockaddr *)&own);
+        }
+        if (fd >= 0) {
+            close(fd);
+        }
+    }
+    if (found != NULL) {
+        freeaddrinfo(found);
+    }
+    return source != NULL && !is_link_local(source) ? source : NULL;
+}
+
+/* Counts the routable addresses of one family, and lists the first few. */
+static size_t list_addresses(struct installation *in, int family, const char **list)
+{
+    struct ifaddrs *all;
+    size_t n = 0;
+
+    *list = "";
+    if (getifaddrs(&all) != 0) {
+        return 0;
+    }
+    for (const struct ifaddrs *one = all; one != NULL; one = one->ifa_next) {
+        const char *ip = one->ifa_addr != NULL && one->ifa_addr->sa_family == family &&
+                                 (one->ifa_flags & IFF_UP) != 0
+                             ? text_of(in, one->ifa_addr)
+                             : NULL;
+
+        if (ip != NULL && !is_loopback(ip) && !is_link_local(ip) && ++n <= 8) {
+            *list = installation_printf(in, "%s%s%s", *list, n > 1 ? ", " : "", ip);
+        }
+    }
+    freeifaddrs(all);
+    return n;
+}
+
+/* The two destinations are reserved for documentation, so they use the default route. */
+static int choose_for_init(struct installation *in, struct err *err)
+{
+    const char *address = source_toward(in, "203.0.113.1", CLIENT_PORT);
+    const char *list;
+    size_t n;
+
+    if (address == NULL) {
+        address = source_toward(in, "2001:db8:ffff::1", CLIENT_PORT);
+    }
+    n = list_addresses(in, address && strchr(address, ':') ? AF_INET6 : AF_INET, &list);
+    if (address == NULL && n == 0) {
+        n = list_addresses(in, AF_INET6, &list);
+    }
+    if (address == NULL && n > 1) {
+        return err_set(err, ERR_INVALID,
+                       "this machine has no default route and several addresses (%s); "
+                       "choose one with --address",
+                       list);
+    }
+    if (n > 1) {
+        fprintf(stderr,
+                "warning: this machine has several addresses (%s); using %s, that of the "
+                "default route, because --address is not set\n",
+                list, address);
+    }
+    if (address == NULL) {
+        address = n == 1 ? list : "127.0.0.1";
+    }
+    in->record.address = address;
+    return 0;
+}
+
+static int choose_for_join(struct installation *in, const char *endpoints,
+                           struct err *err)
+{
+    struct endpoint *all = mem_alloc(LIMIT_ENDPOINTS * sizeof(*all));
+    int n = endpoint_parse_list(endpoints, all, LIMIT_ENDPOINTS, NULL);
+
+    for (int i = 0; in->record.address == NULL && i < n; i++) {
+        in->record.address = source_toward(in, all[i].host, CLIENT_PORT);
+    }
+    free(all);
+    if (in->record.address == NULL) {
+        return err_set(err, ERR_NETWORK,
+                       "this machine cannot resolve or has no route to the cluster at %s",
+                       endpoints);
+    }
+    return 0;
+}
+
+/* ---- listening ---- */
+
+/* Returns a listening socket, or a negative errno. */
+static int listen_on(const char *ip, int64_t port)
+{
+    struct addrinfo *at = resolve(ip, port, AI_NUMERICHOST);
+    const int on = 1;
+    int fd;
+
+    if (at == NULL) {
+        return -EADDRNOTAVAIL;
+    }
+    fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        fd = -errno;
+    } else if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
+               bind(fd, at->ai_addr, at->ai_addrlen) != 0 || listen(fd, 16) != 0) {
+        int error = errno;
+
+        close(fd);
+        fd = -error;
+    }
+    freeaddrinfo(at);
+    return fd;
+}
+
+static bool is_own(const char *ip)
+{
+    int fd = listen_on(ip, 0);
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    return fd >= 0;
+}
+
+/* kvd listens on IP addresses only. */
+static int choose_listen(struct installation *in, struct err *err)
+{
+    struct setup_record *r = &in->record;
+    struct addrinfo *found = resolve(r->address, 0, 0);
+    bool is_name = canonical_ip(in, r->address) == NULL;
+
+    if (found == NULL) {
+        return err_set(err, ERR_INVALID, "--address %s: cannot resolve this name",
+                       r->address);
+    }
+    for (struct addrinfo *at = found; r->listen == NULL && at != NULL; at = at->ai_next) {
+        const char *ip = text_of(in, at->ai_addr);
+
+        if (is_name && strcmp(ip, OWN_NAME_ADDRESS) == 0) {
+            r->listen = is_own("::") ? "::" : "0.0.0.0";
+        } else if (!is_link_local(ip) && is_own(ip)) {
+            r->listen = ip;
+        }
+    }
+    freeaddrinfo(found);
+    if (r->listen == NULL) {
+        return err_set(err, ERR_INVALID,
+                       "--address %s is not an address of this machine; correct it or, "
+                       "behind NAT, add --listen with the local IP address",
+                       r->address);
+    }
+    return 0;
+}
+
+int network_choose(struct installation *in, const char *endpoints, struct err *err)
+{
+    const struct setup_options *o = &in->options;
+    struct setup_record *r = &in->record;
+
+    r->address = o->address;
+    r->listen = o->listen;
+    r->client_port = o->client_port != 0 ? o->client_port : CLIENT_PORT;
+    r->peer_port = o->peer_port != 0 ? o->peer_port : r->client_port + 1;
+    if (r->address == NULL && (endpoints != NULL ? choose_for_join(in, endpoints, err)
+                                                 : choose_for_init(in, err)) != 0) {
+        return err->code;
+    }
+    if (r->listen == NULL && choose_listen(in, err) != 0) {
+        return err->code;
+    }
+    if (endpoints == NULL && is_loopback(r->listen)) {
+        fprintf(stderr,
+                "warning: %s is a loopback address, so other machines cannot join or "
+                "use this cluster\n",
+                r->address);
+    }
+    return 0;
+}
+
+static int open_port(struct installation *in, int64_t port, const char *option,
+                     struct err *err)
+{
+    int fd = listen_on(in->record.listen, port);
+
+    if (fd < 0) {
+        return err_set(err, ERR_NETWORK,
+                       "cannot listen on port %d of %s: %s; %schoose another --address "
+                       "or %s",
+                       (int)port, in->record.listen, strerror(-fd),
+                       fd == -EADDRINUSE ? "stop the program that uses it, or " : "",
+                       option);
+    }
+    return fd;
+}
+
+int network_check_ports(struct installation *in, struct err *err)
+{
+    int fd = open_port(in, in->record.client_port, "--client-port", err);
+
+    if (fd >= 0) {
+        close(fd);
+        fd = open_port(in, in->record.peer_port, "--peer-port", err);
+    }
+    if (fd < 0) {
+        return fd;
+    }
+    close(fd);
+    return 0;
+}
+
+static void *serve_probe(void *argument)
+{
+    const struct network_probe *probe = argument;
+
+    for (;;) {
+        int fd = accept4(probe->listener, NULL, NULL, SOCK_CLOEXEC);
+
+        if (fd >= 0) {
+            (void)send(fd, probe->bytes, sizeof(probe->bytes), MSG_NOSIGNAL);
+            close(fd);
+        } else if (errno != ECONNABORTED && errno != EINTR) {
+            return NULL;
+        }
+    }
+}
+
+int network_probe_start(struct installation *in, struct network_probe *probe,
+                        struct err *err)
+{
+    probe->listener = open_port(in, in->record.peer_port, "--peer-port", err);
+    if (probe->listener < 0) {
+        return probe->listener;
+    }
+    if (RAND_bytes(probe->bytes, sizeof(probe->bytes)) != 1 ||
+        pthread_create(&probe->thread, NULL, serve_probe, probe) != 0) {
+        close(probe->listener);
+        return err_set(err, ERR_IO, "cannot start a listener on the peer port");
+    }
+    return 0;
+}
+
+void network_probe_stop(struct network_probe *probe)
+{
+    shutdown(probe->listener, SHUT_RDWR); /* ends accept4 */
+    pthread_join(probe->thread, NULL);
+    close(probe->listener);
+}
+
+/* ---- reaching the members ---- */
+
+/* Returns 0 or an errno. */
+static int connect_to(const struct addrinfo *to)
+{
+    struct pollfd waited = {
+        .fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0),
+        .events = POLLOUT};
+    socklen_t len = sizeof(int);
+    int error = ETIMEDOUT;
+
+    if (waited.fd < 0) {
+        return errno;
+    }
+    if (connect(waited.fd, to->ai_addr, to->ai_addrlen) != 0 && errno != EINPROGRESS) {
+        error = errno;
+    } else if (poll(&waited, 1, CONNECT_MS) == 1) {
+        (void)getsockopt(waited.fd, SOL_SOCKET, SO_ERROR, &error, &len);
+    }
+    close(waited.fd);
+    return error;
+}
+
+/* Returns NULL if one of the URLs accepts a connection, and otherwise the reason. */
+static const char *reach(char *const *urls, size_t n)
+{
+    const char *why = "cannot resolve the name";
+
+    for (size_t i = 0; why != NULL && i < n; i++) {
+        struct endpoint ep;
+        struct addrinfo *found = endpoint_parse(urls[i], &ep, NULL) == 0 && ep.port[0]
+                                     ? resolve(ep.host, strtol(ep.port, NULL, 10), 0)
+                                     : NULL;
+
+        for (struct addrinfo *to = found; why != NULL && to != NULL; to = to->ai_next) {
+            int error = connect_to(to);
+
+            why = error != 0 ? strerror(error) : NULL;
+        }
+        if (found != NULL) {
+            freeaddrinfo(found);
+        }
+    }
+    return why;
+}
+
+int network_check_members(struct installation *in, const Kvd__V1__JoinResponse *join,
+                          struct err *err)
+{
+    const char *own = installation_url(in, in->record.address, in->record.peer_port);
+    size_t n_reached = 0;
+
+    for (size_t i = 0; i < join->n_members; i++) {
+        const Etcdserverpb__Member *m = join->members[i];
+        const char *why;
+
+        if (m->n_peerurls == 0 || strcmp(m->peerurls[0], own) == 0) {
+            continue;
+        }
+        why = reach(m->peerurls, m->n_peerurls);
+        if (why != NULL && reach(m->clienturls, m->n_clienturls) != NULL) {
+            fprintf(stderr,
+                    "warning: member %s is not running or is unreachable at %s: %s\n",
+                    m->name, m->peerurls[0], why);
+            continue;
+        }
+        /* The member may have started between the two attempts. */
+        if (why != NULL && (why = reach(m->peerurls, m->n_peerurls)) != NULL) {
+            return err_set(err, ERR_NETWORK,
+                           "member %s is running, but this machine cannot connect to its "
+                           "peer URL %s: %s; open that port in the firewall",
+                           m->name, m->peerurls[0], why);
+        }
+        n_reached++;
+    }
+    if (n_reached == 0) {
+        return err_set(err, ERR_NETWORK,
+                       "this machine cannot connect to any member's peer URL; open the "
+                       "peer port in the firewall");
+    }
+    return 0;
+}

@@ -1,0 +1,38 @@
+/* The new member's address and ports, and its reachability in both directions. */
+#ifndef KVD_CLI_SETUP_NETWORK_H
+#define KVD_CLI_SETUP_NETWORK_H
+
+#include <pthread.h>
+
+#include "cli/setup/installation.h"
+
+#define PROBE_SIZE 16
+
+/* Validates the options, and moves a port from --address to the port options. */
+int network_parse_options(struct installation *in, struct err *err);
+
+/* Fills in the record's address, listen address and ports from the options or their
+ * defaults. endpoints is the cluster's comma-separated list, or NULL for a new cluster.
+ * Sends no packet, except to resolve names. */
+int network_choose(struct installation *in, const char *endpoints, struct err *err);
+
+/* Fails unless the member could listen on both ports. */
+int network_check_ports(struct installation *in, struct err *err);
+
+/* Listens on the peer port, and sends random bytes to each connection. */
+struct network_probe {
+    uint8_t bytes[PROBE_SIZE];
+    int listener;
+    pthread_t thread;
+};
+
+int network_probe_start(struct installation *in, struct network_probe *probe,
+                        struct err *err);
+void network_probe_stop(struct network_probe *probe);
+
+/* Fails if this machine reaches a member's client port but not its peer port, or no peer
+ * port at all. Warns of members that appear to be down. */
+int network_check_members(struct installation *in, const Kvd__V1__JoinResponse *join,
+                          struct err *err);
+
+#endif

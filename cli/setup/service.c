@@ -1,0 +1,199 @@
+#include "cli/setup/service.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "cli/lib/socket.h"
+#include "cli/setup/admin.h"
+
+#define UNIT       "kvd.service"
+#define OUTPUT_MAX 8192
+#define POLL_MS    200
+#define USE_DIR    "or pass --dir DIR to set up a member that you start yourself"
+
+/* ---- child processes ---- */
+
+/* Such variables would override the configuration file, but only outside the unit. */
+static void drop_server_variables(void)
+{
+    char **kept = environ;
+
+    for (char **entry = environ; *entry != NULL; entry++) {
+        if (strncmp(*entry, "KVD_", 4) != 0 && strncmp(*entry, "ETCD_", 5) != 0) {
+            *kept++ = *entry;
+        }
+    }
+    *kept = NULL;
+}
+
+static void become(const struct installation *in, const char *const *argv, bool is_kvd,
+                   int output)
+{
+    dup2(output, STDOUT_FILENO);
+    dup2(output, STDERR_FILENO);
+    drop_server_variables();
+    if (!is_kvd) {
+        close(in->lock); /* systemctl can wait for long */
+    }
+    if (!is_kvd || !in->packaged ||
+        (chdir("/") == 0 && initgroups(in->user, in->gid) == 0 && setgid(in->gid) == 0 &&
+         setuid(in->uid) == 0)) {
+        execvp(argv[0], (char *const *)argv);
+    }
+    dprintf(STDERR_FILENO, "%s", strerror(errno));
+    _exit(127);
+}
+
+/* Keeps the beginning of the output, without the final newline. */
+static void read_output(int fd, char output[OUTPUT_MAX])
+{
+    char rest[512];
+    size_t len = 0;
+    ssize_t n;
+
+    while (len < OUTPUT_MAX - 1 &&
+           (n = read(fd, output + len, OUTPUT_MAX - 1 - len)) > 0) {
+        len += (size_t)n;
+    }
+    do {
+        n = read(fd, rest, sizeof(rest));
+    } while (n > 0);
+    output[len > 0 && output[len - 1] == '\n' ? len - 1 : len] = '\0';
+}
+
+static int run(const struct installation *in, const char *const *argv, bool is_kvd,
+               char output[OUTPUT_MAX], struct err *err)
+{
+    int ends[2];
+    int status;
+    pid_t pid;
+
+    output[0] = '\0';
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return err_set(err, ERR_IO, "cannot run %s: %s", argv[0], strerror(errno));
+    }
+    pid = fork();
+    if (pid == 0) {
+        become(in, argv, is_kvd, ends[1]);
+    }
+    close(ends[1]);
+    read_output(ends[0], output);
+    close(ends[0]);
+    if (pid < 0 || waitpid(pid, &status, 0) != pid) {
+        return err_set(err, ERR_IO, "cannot run %s: %s", argv[0], strerror(errno));
+    }
+    if (status != 0) {
+        return err_set(err, ERR_IO, "%s %s failed: %s", argv[0], argv[1],
+                       WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : output);
+    }
+    return 0;
+}
+
+int service_run_kvd(struct installation *in, const char *const *argv, struct err *err)
+{
+    char output[OUTPUT_MAX];
+
+    return run(in, argv, true, output, err);
+}
+
+/* ---- systemd ---- */
+
+static int systemctl(const struct installation *in, const char *verb, const char *option,
+                     char output[OUTPUT_MAX], struct err *err)
+{
+    const char *argv[] = {"systemctl", verb, option, UNIT, NULL};
+
+    return run(in, argv, false, output, err);
+}
+
+/* Returns the word that follows the label in the output of systemctl show, or "". */
+static const char *word_after(struct installation *in, const char *output,
+                              const char *label)
+{
+    const char *word = strstr(output, label);
+
+    if (word == NULL) {
+        return "";
+    }
+    word += strlen(label);
+    return installation_printf(in, "%.*s", (int)strcspn(word, " \n"), word);
+}
+
+int service_locate(struct installation *in, struct err *err)
+{
+    char output[OUTPUT_MAX];
+    const struct passwd *user;
+
+    if (geteuid() != 0) {
+        return err_set(err, ERR_REFUSED,
+                       "setting up the kvd service needs root; use sudo, " USE_DIR);
+    }
+    if (systemctl(in, "show", "--property=LoadState,User,ExecStart", output, NULL) != 0 ||
+        strcmp(word_after(in, output, "LoadState="), "loaded") != 0) {
+        return err_set(err, ERR_NOT_FOUND,
+                       "systemd is not running, or " UNIT " is missing or masked; "
+                       "install the kvd package, " USE_DIR);
+    }
+    in->config_file = word_after(in, output, " --config-file ");
+    in->user = word_after(in, output, "User=");
+    user = getpwnam(in->user);
+    if (in->config_file[0] != '/' || user == NULL) {
+        return err_set(err, ERR_INVALID,
+                       UNIT " needs an existing User and --config-file FILE, as in the "
+                            "kvd package; correct that, " USE_DIR);
+    }
+    in->uid = user->pw_uid;
+    in->gid = user->pw_gid;
+    in->data_dir = "/var/lib/kvd";
+    in->trust_dir = "/var/lib/kvd-trust";
+    in->backup_dir = "/var/backups/kvd";
+    in->log_dir = "/var/log/kvd";
+    return 0;
+}
+
+static bool has_failed(const struct installation *in)
+{
+    char output[OUTPUT_MAX];
+
+    return systemctl(in, "show", "--property=SubState", output, NULL) == 0 &&
+           (strstr(output, "=failed") != NULL || strstr(output, "=auto-restart") != NULL);
+}
+
+int service_start(struct installation *in, struct err *err)
+{
+    int64_t deadline_ms = clock_after(in->options.timeout_ms);
+    char output[OUTPUT_MAX];
+    struct err why;
+
+    /* Unlike start, restart also skips the delay after an earlier failure. */
+    const char *verb = has_failed(in) ? "restart" : "start";
+
+    (void)systemctl(in, "reset-failed", "--quiet", output, NULL);
+    if (systemctl(in, "enable", "--quiet", output, err) != 0 ||
+        systemctl(in, verb, "--no-block", output, err) != 0) {
+        return err->code;
+    }
+    while (admin_check_ready(in, &why) != 0) {
+        usleep(POLL_MS * 1000);
+        if (has_failed(in)) {
+            return err_set(err, ERR_IO,
+                           "member %s is set up, but " UNIT " failed; see journalctl -u "
+                           "kvd, and then repeat this command",
+                           in->record.name);
+        }
+        if (clock_ms() >= deadline_ms) {
+            return err_set(err, ERR_TIMEOUT,
+                           "member %s was started, but is not ready yet; see systemctl "
+                           "status kvd, and repeat this command to keep waiting: %s",
+                           in->record.name, why.text);
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,255 @@
+#include "cli/setup/setup.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/limits.h"
+#include "base/mem.h"
+#include "cli/help.h"
+#include "cli/print/fill.h"
+#include "cli/secret.h"
+#include "cli/setup/admin.h"
+#include "cli/setup/commands.h"
+#include "cli/setup/network.h"
+#include "cli/setup/service.h"
+
+#define EXIT_USAGE 2 /* as kvd's for an invalid configuration */
+#define TIMEOUT_MS (INT64_C(5) * 60 * 1000)
+
+#define AT(field) offsetof(struct setup_options, field)
+
+/* The last one is for init only. */
+static const struct option_spec specs[] = {
+    {"address", 0, OPTION_TEXT, AT(address), "HOST[:PORT]",
+     "IP address or host name at which clients and members reach this machine; PORT is "
+     "the client port"},
+    {"name", 0, OPTION_TEXT, AT(name), "NAME",
+     "name of the member (default: the host name, made unique)"},
+    {"dir", 0, OPTION_TEXT, AT(dir), "DIR",
+     "put all files below this directory, and do not start the member"},
+    {"client-port", 0, OPTION_NUMBER, AT(client_port), "PORT",
+     "port for clients (default: 2379)"},
+    {"peer-port", 0, OPTION_NUMBER, AT(peer_port), "PORT",
+     "port for other members (default: the client port plus 1)"},
+    {"listen", 0, OPTION_TEXT, AT(listen), "IP",
+     "local address to listen on if it differs from --address, as behind NAT"},
+    {"timeout", 0, OPTION_DURATION, AT(timeout_ms), "TIME",
+     "maximum time to wait for the member to become ready (default: 5m)"},
+    {"help", 'h', OPTION_FLAG, AT(help), NULL, "print this help and exit"},
+    {"cert-lifetime", 0, OPTION_DURATION, AT(lifetime_ms), "TIME",
+     "lifetime of the certificates of members and users, which are renewed "
+     "automatically (default: 8760h)"},
+};
+
+static const char init_help[] =
+    "kvd init: create a secure cluster with this machine as its first member\n\n"
+    "Usage: kvd init [OPTIONS]\n\n"
+    "Creates a CA, a kvd.yaml with mutual TLS, authentication and daily\n"
+    "backups, and an administrator's context for kvctl. Prints two commands\n"
+    "that add further members. The default address is that of the default\n"
+    "route.\n\n";
+
+static const char join_help[] =
+    "kvd join: add this machine to a cluster\n\n"
+    "Usage: kvd join [OPTIONS] TOKEN|FILE|-\n\n"
+    "The token comes from kvd init or kvctl invite. Pass it in a file or on\n"
+    "stdin to keep it out of the shell history and the process list. The\n"
+    "command checks the token, the clock and the network in both directions\n"
+    "before it adds the member. It then writes kvd.yaml and an administrator's\n"
+    "context for kvctl. The default address is the one that reaches the\n"
+    "cluster.\n\n";
+
+static const char common_help[] =
+    "Without --dir, the command needs root and the packaged systemd unit,\n"
+    "which it enables and starts. With --dir, start the member with\n"
+    "kvd --config-file DIR/kvd.yaml.\n\n"
+    "If the command is interrupted, repeat it. It never overwrites a member,\n"
+    "data or a modified kvd.yaml. The exit code is 2 for an invalid command\n"
+    "line and 1 for other failures.\n\n"
+    "Options:\n";
+
+static bool is_init(const struct installation *in)
+{
+    return strcmp(in->command, "init") == 0;
+}
+
+static size_t count_specs(const struct installation *in)
+{
+    return ARRAY_LEN(specs) - (is_init(in) ? 0 : 1);
+}
+
+static int check_options(struct installation *in, size_t n_args, struct err *err)
+{
+    const struct setup_options *o = &in->options;
+
+    if (n_args != (is_init(in) ? 0 : 1)) {
+        return err_set(err, ERR_INVALID, "expected %s; see kvd %s --help",
+                       is_init(in) ? "only options"
+                                   : "one token, the path of its file, or - for stdin",
+                       in->command);
+    }
+    if (o->name != NULL && !member_name_valid(o->name)) {
+        return err_set(err, ERR_INVALID,
+                       "--name must have 1 to %d letters, digits, dots, dashes or "
+                       "underscores, and begin with a letter or digit",
+                       MEMBER_NAME_MAX);
+    }
+    if (o->dir != NULL && o->dir[0] == '\0') {
+        return err_set(err, ERR_INVALID, "--dir is empty");
+    }
+    if (o->timeout_ms <= 0) {
+        return err_set(err, ERR_INVALID, "--timeout must be positive");
+    }
+    return network_parse_options(in, err);
+}
+
+/* In the options, 0 stands for an absent value. */
+static int check_numbers(const struct installation *in, uint64_t given, struct err *err)
+{
+    const struct setup_options *o = &in->options;
+
+    for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
+        size_t at = specs[i].offset;
+
+        if ((given >> i & 1) == 0) {
+            continue;
+        }
+        if ((at == AT(client_port) && o->client_port == 0) ||
+            (at == AT(peer_port) && o->peer_port == 0)) {
+            return err_set(err, ERR_INVALID, "--%s must not be 0", specs[i].name);
+        }
+        if (at == AT(lifetime_ms) && (o->lifetime_ms / 1000 < LIMIT_LIFETIME_MIN_S ||
+                                      o->lifetime_ms / 1000 > LIMIT_LIFETIME_MAX_S)) {
+            return err_set(err, ERR_INVALID, "--cert-lifetime must be from %ds to %dh",
+                           LIMIT_LIFETIME_MIN_S, LIMIT_LIFETIME_MAX_S / 3600);
+        }
+    }
+    return 0;
+}
+
+static void print_result(struct installation *in)
+{
+    const struct setup_record *r = &in->record;
+    const char *url = installation_url(in, r->address, r->client_port);
+
+    if (r->done) {
+        printf("Member %s is already set up in %s; nothing was changed.\n", r->name,
+               in->config_file);
+    } else if (in->packaged) {
+        printf("Member %s is running at %s.\n", r->name, url);
+    } else {
+        printf("Member %s is set up for %s.\n", r->name, url);
+    }
+    if (!in->packaged) {
+        printf("\nTo start it:\n\n  kvd --config-file %s\n",
+               installation_quote(in, in->config_file));
+    }
+    admin_explain(in);
+}
+
+static int set_up(struct installation *in, const struct token *token, struct err *err)
+{
+    if (installation_open(in, err) != 0 || admin_open(in, err) != 0) {
+        return err->code;
+    }
+    if (!in->resumed) {
+        in->record.command = in->command;
+        in->record.name =
+            in->options.name ? in->options.name : installation_host_name(in);
+    }
+    if (in->configured) {
+        return is_init(in) ? setup_init_verify(in, err)
+                           : setup_join_verify(in, token, err);
+    }
+    return is_init(in) ? setup_init(in, err) : setup_join(in, token, err);
+}
+
+static int finish(struct installation *in, struct err *err)
+{
+    if (in->packaged && !in->record.done && service_start(in, err) != 0) {
+        return err->code;
+    }
+    print_result(in);
+    if (!is_init(in)) {
+        setup_join_explain(in);
+    } else if (setup_init_explain(in, err) != 0) {
+        return err->code;
+    }
+    if (fflush(stdout) != 0 || ferror(stdout) != 0) {
+        return err_set(err, ERR_IO, "cannot print the result: %s; repeat this command",
+                       strerror(errno));
+    }
+    if (in->record.done) {
+        return 0;
+    }
+    in->record.done = true;
+    return installation_save(in, err);
+}
+
+static int read_token(const char *argument, const char **words, size_t n,
+                      struct token *token, struct err *err)
+{
+    if (token_read(argument, token, err) != 0) {
+        return err->code;
+    }
+    if (strcmp(argument, "-") != 0) {
+        secret_hide(argument, words, n);
+    }
+    if (!token->for_member) {
+        return err_set(err, ERR_INVALID,
+                       "this is a user's token; use it with kvctl login, or get a "
+                       "member's token from kvctl invite without --user");
+    }
+    return 0;
+}
+
+static int run(struct installation *in, const char **words, size_t n, struct err *err)
+{
+    uint64_t given = 0;
+    const struct option_group group = {
+        .specs = specs, .n = count_specs(in), .values = &in->options, .given = &given};
+    struct token token = {0};
+    const char **args;
+    size_t n_args;
+    bool failed;
+
+    if (option_parse(&group, 1, words, n, &in->arena, &args, &n_args, err) != 0) {
+        return EXIT_USAGE;
+    }
+    if (in->options.help) {
+        fill_text(stdout, is_init(in) ? init_help : join_help);
+        fill_text(stdout, common_help);
+        help_options(stdout, specs, count_specs(in));
+        return EXIT_SUCCESS;
+    }
+    if (check_numbers(in, given, err) != 0 || check_options(in, n_args, err) != 0) {
+        return EXIT_USAGE;
+    }
+    failed = (!is_init(in) && read_token(args[0], words, n, &token, err) != 0) ||
+             set_up(in, &token, err) != 0 || finish(in, err) != 0;
+    explicit_bzero(&token, sizeof(token));
+    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+}
+
+int setup_main(const char **words, size_t n)
+{
+    struct installation in = {.server = words[0],
+                              .command = strcmp(words[1], "init") == 0 ? "init" : "join",
+                              .options.timeout_ms = TIMEOUT_MS,
+                              .lock = -1};
+    struct err err = {0};
+    int code;
+
+    umask(022); /* the member's user must be able to read kvd.yaml */
+    signal(SIGCHLD, SIG_DFL);
+    arena_init(&in.arena, 256 * MIB);
+    code = run(&in, words + 2, n - 2, &err);
+    if (code != EXIT_SUCCESS) {
+        fprintf(stderr, "kvd %s: %s\n", in.command, err.text);
+    }
+    installation_close(&in);
+    return code;
+}
