@@ -247,6 +247,7 @@ void node_turn(struct node *node)
 
     proposals_answer(node->proposals, now_ms);
     more |= renewals_wait(&node->renewals, now_ms);
+    more |= key_gate_turn(node);
     more |= authz_put_out(node);
     availability_turn(node, now_ms);
     more |= lock_waiters_continue(&node->waits, now_ms);

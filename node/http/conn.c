@@ -36,6 +36,10 @@
 #define TURN_CALLS     2048 /* begun in a turn, after which input waits ... */
 #define SHORT_INPUT    1024 /* ... unless it is this short */
 
+#define ENROLL_BYTES       (8 * KIB) /* of a request, and of its headers */
+#define ENROLL_STREAMS     4
+#define ENROLL_LIFETIME_MS 60000
+
 static const unsigned conn_next[CONN_NSTATES] = {
     [CONN_SNIFFING] =
         1u << CONN_HTTP2 | 1u << CONN_HTTP1 | 1u << CONN_LEAVING | 1u << CONN_GONE,
@@ -91,7 +95,9 @@ static void on_called(void *owner, struct wire_call *call, const struct wire_met
     if (conn->conns->io_calls != NULL) {
         io_calls_begin(conn->conns->io_calls, call);
     }
-    conn_slot_busy(&conn->conns->slots, &conn->slot);
+    if (!conn->is_enrolling) { /* an open call must not protect those from eviction */
+        conn_slot_busy(conn->slots, &conn->slot);
+    }
     conn->conns->options.calls->begin(conn->conns->options.node, conn, call, md);
 }
 
@@ -121,7 +127,7 @@ static void on_call_closed(void *owner, struct wire_call *call, bool reset)
         io_calls_end(conn->conns->io_calls, call);
     }
     if (--conn->n_calls == 0) {
-        conn_slot_idle(&conn->conns->slots, &conn->slot);
+        conn_slot_idle(conn->slots, &conn->slot);
     }
     conn->conns->options.calls->closed(wire_get_owner(call), reset);
 }
@@ -226,18 +232,22 @@ static bool on_asked(void *owner, struct wire_call *call, struct slice head,
 {
     struct conn *conn = owner;
 
-    if (!webs_can_accept(&conn->webs)) {
+    if (conn->is_enrolling || !webs_can_accept(&conn->webs)) {
         return false;
     }
     webs_begin(&conn->webs, open_http1(conn), call, head, body_len);
     if (conn->n_calls == 0) {
-        conn_slot_idle(&conn->conns->slots, &conn->slot);
+        conn_slot_idle(conn->slots, &conn->slot);
     }
     return true;
 }
 
 static void become_http1(struct conn *conn, struct slice rest)
 {
+    if (conn->is_enrolling) {
+        conn_refuse(conn, "the ALPN protocol " ENROLL_ALPN " requires HTTP/2");
+        return;
+    }
     conn_move(conn, CONN_HTTP1);
     conn->http1 = open_http1(conn);
     http1_feed(conn->http1, slice_of(PREFACE, conn->n_sniffed), conn->since_ms);
@@ -254,6 +264,22 @@ static void keep_waiting(struct conn *conn, struct slice bytes)
     } else if (wire_is_web_request(buf_slice(&conn->early))) {
         become_http2(conn, buf_slice(&conn->early));
         buf_close(&conn->early);
+    }
+}
+
+/* With the first input, a TLS handshake is complete. */
+static void identify(struct conn *conn)
+{
+    const struct net_key *key = conn_peer_key(conn);
+
+    conn->is_enrolling = key != NULL && key->enrolling;
+    if (conn->is_enrolling) {
+        conn->limits.message_bytes = ENROLL_BYTES;
+        conn->limits.header_bytes = ENROLL_BYTES;
+        conn->limits.streams = ENROLL_STREAMS;
+    }
+    if (!conns_place(conn)) {
+        conn_move(conn, CONN_GONE);
     }
 }
 
@@ -338,6 +364,9 @@ static void on_received(void *owner, struct slice bytes)
         receive_records(conn, bytes);
         return;
     }
+    if (conn->state == CONN_SNIFFING && conn->n_received == 0) {
+        identify(conn);
+    }
     count_traffic(conn, bytes.len, 0);
     switch (conn->state) {
     case CONN_SNIFFING:
@@ -348,7 +377,7 @@ static void on_received(void *owner, struct slice bytes)
         break;
     case CONN_HTTP1:
         if (conn->n_calls == 0) {
-            conn_slot_idle(&conn->conns->slots, &conn->slot);
+            conn_slot_idle(conn->slots, &conn->slot);
         }
         http1_feed(conn->http1, bytes, conns_now_ms(conn->conns));
         break;
@@ -405,7 +434,9 @@ void conn_free(struct conn *conn, bool abort)
     conn_net(conn)->close(conn->stream, abort);
     buf_close(&conn->early);
     list_del(&conn->marked);
-    conn_slots_remove(&conn->conns->slots, &conn->slot);
+    list_del(&conn->link);
+    list_del(&conn->gate.link);
+    conn_slots_remove(conn->slots, &conn->slot);
     free(conn);
 }
 
@@ -504,7 +535,8 @@ bool conn_asks_for_page(const struct conn *conn)
 
 /* ---- beginning and end ---- */
 
-void conn_open(struct conns *conns, struct stream *stream, enum conn_use use)
+void conn_open(struct conns *conns, struct conn_slots *slots, struct stream *stream,
+               enum conn_use use)
 {
     struct conn *conn = mem_zero(sizeof(*conn));
 
@@ -518,7 +550,12 @@ void conn_open(struct conns *conns, struct stream *stream, enum conn_use use)
     list_init(&conn->marked);
     webs_init(&conn->webs, conns->options.env);
     conn->early = BUF_SECRET(2 * LIMIT_CLIENT_SMALL);
-    conn_slots_add(&conns->slots, &conn->slot, conn_address(conn));
+    conn->gate.conn = conn;
+    list_init(&conn->gate.link);
+    list_init(&conn->gate.calls);
+    list_add_tail(&conns->all, &conn->link);
+    conn->slots = slots;
+    conn_slots_add(slots, &conn->slot, conn_address(conn));
     metrics_add(conns->options.metrics, METRIC_CLIENT_CONNECTIONS, 1);
     conn_net(conn)->attach(stream, &stream_events, conn);
 }
@@ -541,6 +578,17 @@ void conn_evict(struct conn *conn)
     }
     conn_write(conn);
     conn_free(conn, false);
+}
+
+void conn_go_away(struct conn *conn)
+{
+    if (conn->state == CONN_HTTP2) {
+        wire_go_away(conn->wire);
+        wire_go_away_now(conn->wire);
+    } else if (conn->state == CONN_HTTP1) {
+        http1_finish(conn->http1);
+    }
+    conn_mark(conn);
 }
 
 /* ---- limits in time ---- */
@@ -572,7 +620,9 @@ void conn_tick(struct conn *conn, uint64_t now_ms)
         conn_move(conn, CONN_GONE);
         return;
     }
-    if (is_shaking_hands(conn) && now_ms - conn->since_ms >= LIMIT_HANDSHAKE_MS) {
+    if (conn->is_enrolling && now_ms >= conn->since_ms + ENROLL_LIFETIME_MS) {
+        conn_move(conn, CONN_GONE);
+    } else if (is_shaking_hands(conn) && now_ms - conn->since_ms >= LIMIT_HANDSHAKE_MS) {
         conn_move(conn, CONN_LEAVING);
     } else if (conn->state == CONN_HTTP1) {
         http1_tick(conn->http1, now_ms);
@@ -603,6 +653,16 @@ const char *conn_peer_name(const struct conn *conn)
 const struct net_key *conn_peer_key(const struct conn *conn)
 {
     return net_peer_key(conn->conns->net, conn->stream);
+}
+
+bool conn_is_enrolling(const struct conn *conn)
+{
+    return conn->is_enrolling;
+}
+
+struct conn_gate *conn_gate(struct conn *conn)
+{
+    return &conn->gate;
 }
 
 bool conn_peer_is_privileged(const struct conn *conn)

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "base/env.h"
+#include "base/list.h"
 #include "node/http/flow.h"
 #include "node/http/http1.h"
 #include "node/metrics/metrics.h"
@@ -57,6 +58,10 @@ int conns_listen(struct conns *conns, const char *address, enum net_security sec
 void conns_accept(struct conns *conns);
 void conns_answer(struct conns *conns);
 
+/* Sets slots aside for enrolling connections, once enough are free. Without them, such
+ * connections are rejected. May be called repeatedly. */
+void conns_reserve_for_enrollment(struct conns *conns);
+
 /* Output may be waiting on this connection: flush it at the end of the turn. */
 void conn_mark(struct conn *conn);
 const char *conn_address(const struct conn *conn);
@@ -66,6 +71,21 @@ const char *conn_peer_name(const struct conn *conn);
 
 /* The key that the client has proven to own; NULL without a certificate. */
 const struct net_key *conn_peer_key(const struct conn *conn);
+
+/* The client negotiated ENROLL_ALPN, so its certificate has not been verified. */
+bool conn_is_enrolling(const struct conn *conn);
+
+/* A connection's entry for node/rpc/key_gate.h. */
+struct conn_gate {
+    struct conn *conn;
+    struct list link;  /* unlinked when the connection is freed */
+    struct list calls; /* its open calls */
+};
+
+struct conn_gate *conn_gate(struct conn *conn);
+
+/* Accepts no further requests, and closes the connection after the open ones. */
+void conn_go_away(struct conn *conn);
 
 /* The client runs on this machine as root or as the user of this process. */
 bool conn_peer_is_privileged(const struct conn *conn);

@@ -28,7 +28,11 @@ struct conn {
     struct conns *conns;
     enum conn_use use;
     struct stream *stream;
+    struct list link;         /* in conns->all */
+    struct conn_slots *slots; /* the set that slot is in */
     struct conn_slot slot;
+    struct conn_gate gate;
+    bool is_enrolling;  /* known from the first input on */
     struct list marked; /* in conns->marked */
     enum conn_state state;
     struct buf early;    /* HTTP/2 input that is not processed yet */
@@ -52,7 +56,11 @@ struct conns {
     struct conns_options options;
     struct net *net;           /* of the connections */
     struct io_calls *io_calls; /* NULL without I/O threads */
-    struct conn_slots slots;   /* of all connections */
+    struct list all;
+    struct conn_slots slots;
+    /* Of enrolling connections, and of new ones that found no other free slot and may
+     * turn out to be enrolling. Zeroed unless the member is managed. */
+    struct conn_slots enroll_slots;
     struct list marked;
     struct listeners listeners;
     size_t n_begun; /* calls, since the last flush began */
@@ -69,8 +77,12 @@ static inline uint64_t conns_now_ms(const struct conns *conns)
     return env_mono_ms(conns->options.env);
 }
 
-/* Takes an accepted stream. A connection slot must be free. */
-void conn_open(struct conns *conns, struct stream *stream, enum conn_use use);
+/* Takes an accepted stream. One of the slots must be free. */
+void conn_open(struct conns *conns, struct conn_slots *slots, struct stream *stream,
+               enum conn_use use);
+
+/* Moves the connection to the slots of its kind. Returns false if they are all in use. */
+bool conns_place(struct conn *conn);
 
 /* The member serves calls from now on. */
 void conn_answer(struct conn *conn);

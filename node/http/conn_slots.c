@@ -34,15 +34,28 @@ struct slot_host {
     char name[];
 };
 
-void conn_slots_init(struct conn_slots *slots, const struct net *net, uint64_t now_ms)
+static void init(struct conn_slots *slots, size_t n_max, uint64_t now_ms)
 {
-    *slots = (struct conn_slots){.n_max = count_of(net), .now_ms = now_ms};
+    *slots = (struct conn_slots){.n_max = n_max, .now_ms = now_ms};
     list_init(&slots->all);
     list_init(&slots->idle);
     slots->by_count = mem_alloc((slots->n_max + 1) * sizeof(slots->by_count[0]));
     for (size_t i = 0; i <= slots->n_max; i++) {
         list_init(&slots->by_count[i]);
     }
+}
+
+void conn_slots_split(struct conn_slots *from, size_t n, struct conn_slots *share)
+{
+    CHECK(from->n + n <= from->n_max);
+    from->n_max -= n;
+    init(share, n, from->now_ms);
+    share->is_share = true;
+}
+
+void conn_slots_init(struct conn_slots *slots, const struct net *net, uint64_t now_ms)
+{
+    init(slots, count_of(net), now_ms);
     if (slots->n_max < LIMIT_CONNECTIONS_LOW) {
         log_warn("few-connections-possible",
                  "the open file limit is low and allows few client connections; raise it "
@@ -198,7 +211,8 @@ struct conn_slot *conn_slots_find_idle(struct conn_slots *slots, const char *add
         find_host(slots, slice_before_last(slice_str(address), ':'));
     struct conn_slot *longest;
 
-    if (!slots->logged || slots->now_ms - slots->logged_ms >= LOG_INTERVAL_MS) {
+    if (!slots->is_share &&
+        (!slots->logged || slots->now_ms - slots->logged_ms >= LOG_INTERVAL_MS)) {
         slots->logged = true;
         slots->logged_ms = slots->now_ms;
         log_exhausted(slots);

@@ -39,10 +39,14 @@ struct conn_slots {
     uint64_t now_ms;       /* at the last tick: exact enough */
     uint64_t logged_ms;    /* when exhaustion was last logged */
     bool logged;
+    bool is_share; /* of a larger set; its exhaustion is not logged */
 };
 
 /* Logs a warning if there are few slots. */
 void conn_slots_init(struct conn_slots *slots, const struct net *net, uint64_t now_ms);
+
+/* Moves n free slots from one set into a new one, which replaces a zeroed object. */
+void conn_slots_split(struct conn_slots *from, size_t n, struct conn_slots *share);
 void conn_slots_close(struct conn_slots *slots); /* all slots must be free */
 void conn_slots_tick(struct conn_slots *slots, uint64_t now_ms);
 

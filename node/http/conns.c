@@ -3,29 +3,39 @@
  *
  * Without a free slot, a new connection is reset before it receives any HTTP/2. gRPC
  * clients then try another member and back off. After a GOAWAY they would return at once.
+ *
+ * Enrolling connections have slots of their own and evict only each other. A connection's
+ * kind is known only after its handshake, so a managed member without a free ordinary
+ * slot lends it one of those until then.
  */
 #include <stdlib.h>
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "node/http/conn_private.h"
 #include "node/io/io_hub.h"
 
-#define IO_BATCH_BYTES (64 * KIB) /* an I/O thread gets so much before the flush ends */
+#define IO_BATCH_BYTES    (64 * KIB) /* an I/O thread gets so much before the flush ends */
+#define ENROLL_SLOTS_MAX  256
+#define ENROLL_SLOTS_PART 8 /* of all slots, if that is fewer */
 
 /* Evicts a connection if all slots are in use. False: there is no slot for stream. */
-static bool make_room(struct conns *conns, struct stream *stream)
+static bool make_room(struct conns *conns, struct conn_slots *slots,
+                      struct stream *stream)
 {
     struct conn_slot *idle;
-    struct flow *excess;
+    struct flow *excess = NULL;
 
-    if (conns->slots.n < conns->slots.n_max) {
+    if (slots->n < slots->n_max) {
         return true;
     }
     metrics_add(conns->options.metrics, METRIC_CLIENT_REFUSED, 1);
     limits_refuse(&conns->options.metrics->limits, LIMIT_KIND_CONNECTIONS);
-    idle = conn_slots_find_idle(&conns->slots, conns->net->ops->peer_address(stream));
-    excess = flow_find_excess(conns->options.accounts, conns->slots.n_max);
+    idle = conn_slots_find_idle(slots, conns->net->ops->peer_address(stream));
+    if (slots == &conns->slots) {
+        excess = flow_find_excess(conns->options.accounts, slots->n_max);
+    }
     if (idle != NULL || excess != NULL) {
         conn_evict(idle != NULL ? container_of(idle, struct conn, slot)
                                 : container_of(excess, struct conn, flow));
@@ -36,11 +46,42 @@ static bool make_room(struct conns *conns, struct stream *stream)
 static void on_accepted(void *owner, struct stream *stream, enum conn_use use)
 {
     struct conns *conns = owner;
+    struct conn_slots *slots = &conns->slots;
 
-    if (make_room(conns, stream)) {
-        conn_open(conns, stream, use);
+    if (slots->n == slots->n_max && conns->enroll_slots.n_max > 0) {
+        slots = &conns->enroll_slots;
+    }
+    if (make_room(conns, slots, stream)) {
+        conn_open(conns, slots, stream, use);
     } else {
         conns->net->ops->close(stream, true);
+    }
+}
+
+bool conns_place(struct conn *conn)
+{
+    struct conns *conns = conn->conns;
+    struct conn_slots *slots = conn->is_enrolling ? &conns->enroll_slots : &conns->slots;
+
+    if (slots == conn->slots) {
+        return true;
+    }
+    if (slots->n_max == 0 || !make_room(conns, slots, conn->stream)) {
+        return false;
+    }
+    conn_slots_remove(conn->slots, &conn->slot);
+    conn_slots_add(slots, &conn->slot, conn_address(conn));
+    conn->slots = slots;
+    return true;
+}
+
+void conns_reserve_for_enrollment(struct conns *conns)
+{
+    struct conn_slots *slots = &conns->slots;
+    size_t n = u64_min(ENROLL_SLOTS_MAX, slots->n_max / ENROLL_SLOTS_PART);
+
+    if (conns->enroll_slots.n_max == 0 && n > 0 && slots->n + n <= slots->n_max) {
+        conn_slots_split(slots, n, &conns->enroll_slots);
     }
 }
 
@@ -57,6 +98,7 @@ struct conns *conns_open(const struct conns_options *options)
     conns->listeners =
         (struct listeners){.net = conns->net, .accepted = on_accepted, .owner = conns};
     conn_slots_init(&conns->slots, conns->net, conns_now_ms(conns));
+    list_init(&conns->all);
     list_init(&conns->marked);
     conns->goodbye_ms = UINT64_MAX;
     buf_init(&conns->out, 2 * LIMIT_FLUSH_BYTES);
@@ -80,8 +122,8 @@ void conns_answer(struct conns *conns)
         return;
     }
     conns->answers = true;
-    LIST_FOREACH (item, &conns->slots.all) {
-        conn_answer(container_of(item, struct conn, slot.link));
+    LIST_FOREACH (item, &conns->all) {
+        conn_answer(container_of(item, struct conn, link));
     }
 }
 
@@ -89,8 +131,8 @@ void conns_answer(struct conns *conns)
 static void conns_press(struct conns *conns)
 {
     conns->goodbye_ms = UINT64_MAX;
-    LIST_FOREACH (item, &conns->slots.all) {
-        struct conn *conn = container_of(item, struct conn, slot.link);
+    LIST_FOREACH (item, &conns->all) {
+        struct conn *conn = container_of(item, struct conn, link);
 
         if (conn->state == CONN_HTTP2) {
             wire_go_away_now(conn->wire);
@@ -140,15 +182,16 @@ void conns_flush(struct conns *conns)
 void conns_tick(struct conns *conns, uint64_t now_ms)
 {
     conn_slots_tick(&conns->slots, now_ms);
-    LIST_FOREACH (item, &conns->slots.all) {
-        conn_tick(container_of(item, struct conn, slot.link), now_ms);
+    conn_slots_tick(&conns->enroll_slots, now_ms);
+    LIST_FOREACH (item, &conns->all) {
+        conn_tick(container_of(item, struct conn, link), now_ms);
     }
 }
 
 void conns_woke(struct conns *conns, uint64_t now_ms)
 {
-    LIST_FOREACH (item, &conns->slots.all) {
-        struct conn *conn = container_of(item, struct conn, slot.link);
+    LIST_FOREACH (item, &conns->all) {
+        struct conn *conn = container_of(item, struct conn, link);
 
         conn->since_ms = now_ms;
         flow_woke(&conn->flow, now_ms);
@@ -169,8 +212,8 @@ void conns_go_away(struct conns *conns)
     conns->going_away = true;
     conns->goodbye_ms = conns_now_ms(conns) + LIMIT_GOODBYE_MS;
     listeners_close(&conns->listeners);
-    LIST_FOREACH (item, &conns->slots.all) {
-        struct conn *conn = container_of(item, struct conn, slot.link);
+    LIST_FOREACH (item, &conns->all) {
+        struct conn *conn = container_of(item, struct conn, link);
 
         if (conn->state == CONN_HTTP2) {
             wire_go_away(conn->wire);
@@ -183,21 +226,22 @@ void conns_go_away(struct conns *conns)
 
 size_t conns_count(const struct conns *conns)
 {
-    return conns->slots.n;
+    return conns->slots.n + conns->enroll_slots.n;
 }
 
 size_t conns_count_max(const struct conns *conns)
 {
-    return conns->slots.n_max;
+    return conns->slots.n_max + conns->enroll_slots.n_max;
 }
 
 void conns_close(struct conns *conns)
 {
     listeners_close(&conns->listeners);
-    LIST_FOREACH_SAFE (item, &conns->slots.all) {
-        conn_free(container_of(item, struct conn, slot.link), false);
+    LIST_FOREACH_SAFE (item, &conns->all) {
+        conn_free(container_of(item, struct conn, link), false);
     }
     buf_close(&conns->out);
     conn_slots_close(&conns->slots);
+    conn_slots_close(&conns->enroll_slots);
     free(conns);
 }

@@ -172,6 +172,7 @@ static struct page_request request_of(const struct http1 *http1)
     return (struct page_request){
         .is_get = method == HTTP_GET || method == HTTP_HEAD || method == HTTP_OPTIONS,
         .target = http1->resolved.path,
+        .conn = http1->owner,
         .known = headers_get(&http1->headers, HEADER_IF_NONE_MATCH),
     };
 }

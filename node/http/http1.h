@@ -28,6 +28,7 @@ struct gateway_path;
 struct page_request {
     bool is_get; /* or HEAD or OPTIONS; another method is refused */
     struct slice target;
+    void *conn;         /* the owner that http1_open was given */
     struct slice known; /* If-None-Match: what the client has of it */
 };
 

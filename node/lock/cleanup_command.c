@@ -90,6 +90,9 @@ static struct cleanup *cleanup_new(const struct call *call,
     kvd__command__command__init(&cleanup->command);
     cleanup->command.client = &cleanup->client;
     cleanup->command.internal = claim->token != 0; /* the call had the permission */
+    if (cleanup->command.internal) {
+        cleanup->client.key = 0; /* a revoked key's waiter must leave the queue too */
+    }
     cleanup->op.command = &cleanup->command;
     cleanup->op.arena = arena;
     cleanup->op.done = on_done;

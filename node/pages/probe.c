@@ -2,11 +2,14 @@
 
 #include <stdlib.h>
 
+#include "base/address.h"
 #include "base/mem.h"
+#include "node/http/conn.h"
 #include "node/node_parts.h"
 #include "node/pages/console.h"
 #include "node/pages/pages.h"
 #include "node/pages/web_calls.h"
+#include "node/rpc/key_gate.h"
 
 struct health_probe {
     struct node *node;
@@ -109,15 +112,50 @@ static bool needs_read(struct node *node, const struct page_request *request)
 {
     struct health health;
 
+    if (key_gate_admit_page(node, request->conn) == API_KEY_UNLISTED) {
+        return true; /* this member may be lagging */
+    }
     node_get_health(node, &health);
     return page_needs_probe(request, &health);
+}
+
+static void reject_key(struct node *node, const struct conn *conn, struct page *out)
+{
+    const char *error = api_status_text(API_KEY_UNLISTED);
+    struct address client = {0};
+
+    page_render_error(403, error, out);
+    metrics_add(&node->metrics, METRIC_AUTH_REFUSED, 1);
+    if (!audit_wants(&node->audit)) {
+        return;
+    }
+    (void)address_parse(&client, conn_address(conn), NULL);
+    audit_note(&node->audit,
+               &(struct audit_record){
+                   .texts = {[AUDIT_CERTIFICATE] = conn_peer_name(conn),
+                             [AUDIT_CLIENT] = client.host,
+                             [AUDIT_METHOD] = "HTTP",
+                             [AUDIT_CODE] = grpc_code_name(GRPC_PERMISSION_DENIED),
+                             [AUDIT_ERROR] = error},
+                   .failed = true,
+                   .suspect = true,
+               });
 }
 
 static void render(struct node *node, const struct page_request *request, bool read_ok,
                    struct page *out)
 {
+    enum api_status status = key_gate_admit_page(node, request->conn);
     struct health health;
 
+    if (status == API_KEY_UNLISTED && read_ok) {
+        reject_key(node, request->conn, out);
+        return;
+    }
+    if (status != API_OK) { /* also if no quorum confirmed that the key is not listed */
+        page_render_error(503, api_status_text(API_TRUST_NOT_READY), out);
+        return;
+    }
     if (node->config->console && console_render(request, out)) {
         return;
     }

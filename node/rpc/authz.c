@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "kv/trust/trust.h"
 #include "node/http/conn.h"
 #include "node/node_parts.h"
 #include "node/rpc/dispatch.h"
@@ -15,12 +16,18 @@ static const struct kv *state_of(const struct call *call)
 
 /* ---- who ---- */
 
-/* The name in a certificate counts when the option says so. */
+/* The name in a certificate counts when the option says so, or the key is listed for it.
+ */
 static const char *peer_name_of(const struct call *call)
 {
-    bool counts = call->node->config->client_tls.client_cert_auth && !call->from_gateway;
-
-    return counts ? conn_peer_name(call->conn) : NULL;
+    if (call->from_gateway) {
+        return NULL;
+    }
+    if (kv_trust_authority(state_of(call)) != NULL) {
+        return key_gate_user(call->node, call->conn);
+    }
+    return call->node->config->client_tls.client_cert_auth ? conn_peer_name(call->conn)
+                                                           : NULL;
 }
 
 static enum authn_verdict find(struct call *call, struct who *out)
@@ -84,6 +91,11 @@ static bool is_void(struct call *call)
 
 enum api_status authz_stay(struct call *call)
 {
+    enum api_status status = key_gate_admit(call->node, call->conn);
+
+    if (status != API_OK) {
+        return status;
+    }
     if (is_void(call)) {
         return API_INVALID_AUTH_TOKEN;
     }
@@ -210,6 +222,20 @@ static bool waits_for_keys(struct call *call)
     return true;
 }
 
+/* A member that is behind may not know a key yet. */
+static bool passes_key_gate(struct call *call)
+{
+    enum api_status status = key_gate_admit(call->node, call->conn);
+
+    if (status == API_KEY_UNLISTED && !call->caught_up) {
+        call->caught_up = true;
+        call_read_index(call, authz_admit);
+    } else if (status != API_OK) {
+        key_gate_reject(call, status);
+    }
+    return status == API_OK;
+}
+
 void authz_admit(struct call *call)
 {
     enum rpc_need needs = rpc_get(call->method)->needs;
@@ -217,6 +243,9 @@ void authz_admit(struct call *call)
     enum api_status status;
     struct who who;
 
+    if (!passes_key_gate(call)) {
+        return;
+    }
     call->permitted = settles(needs);
     if (needs == RPC_NEEDS_NOTHING || !kv_auth_enabled(state_of(call))) {
         start(call);
@@ -321,14 +350,14 @@ static bool outlives_token(const struct call *call, enum authn_verdict verdict,
 
 enum api_status authz_message(struct call *call, const char **user)
 {
+    enum api_status status = key_gate_admit(call->node, call->conn);
     enum authn_verdict verdict;
-    enum api_status status;
     struct who who = {0};
 
     *user = NULL;
     call->auth_revision = 0;
-    if (!kv_auth_enabled(state_of(call))) {
-        return API_OK;
+    if (status != API_OK || !kv_auth_enabled(state_of(call))) {
+        return status;
     }
     verdict = find(call, &who);
     if (outlives_token(call, verdict, &who)) {
@@ -372,6 +401,7 @@ void authz_fill(const struct call *call, struct arena *arena,
     const char *name = call->from_gateway ? NULL : conn_peer_name(call->conn);
 
     kvd__command__client__init(client);
+    client->key = key_gate_short_id(call);
     client->address = arena_text(arena, conn_address(call->conn));
     if (!kv_auth_enabled(state_of(call)) || call->user == NULL) {
         client->certificate =

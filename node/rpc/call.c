@@ -202,6 +202,7 @@ static void call_begin(struct node *node, struct conn *conn, struct wire_call *s
     call->deadline_ms = UINT64_MAX;
     call->limit_ms = UINT64_MAX;
     list_add_tail(&node->calls.all, &call->place);
+    list_add_tail(&conn_gate(conn)->calls, &call->of_conn);
     wire_set_owner(stream, call);
     if (!dispatch_headers(call, metadata)) {
         return;
@@ -303,6 +304,7 @@ static void call_closed(struct call *call, bool reset)
         call->disconnected = !call->canceled;
         call_stop(call);
     }
+    list_del(&call->of_conn);
     call->stream = NULL;
     call->token = NULL;
     call->traceparent = NULL;
@@ -365,7 +367,8 @@ static bool is_about_users(enum api_status status)
     return api_status_code(status) == GRPC_UNAUTHENTICATED || status == API_USER_EMPTY ||
            status == API_PERMISSION_DENIED || status == API_TOKEN_NO_USER ||
            status == API_AUTH_FAILED || status == API_NO_PASSWORD_USER ||
-           status == API_TOKEN_KEYS_UNAVAILABLE;
+           status == API_TOKEN_KEYS_UNAVAILABLE || status == API_KEY_UNLISTED ||
+           status == API_ENROLL_CONNECTION;
 }
 
 static void log_rejection(struct call *call, enum limit_kind kind, enum api_status status)

@@ -287,6 +287,18 @@ void call_abort_read(struct call *call, enum api_status status)
     }
 }
 
+/* The key may have been revoked by an entry that this member has only just applied. */
+static void continue_if_listed(struct call *call)
+{
+    enum api_status status = key_gate_admit(call->node, call->conn);
+
+    if (status != API_OK && key_gate_may_reject(call)) {
+        key_gate_reject(call, status);
+    } else {
+        call_when_writable(call, call->opened);
+    }
+}
+
 /* After a leader change, asks the new leader within the same time limit. */
 void call_resume_read(struct call *call)
 {
@@ -298,10 +310,10 @@ void call_resume_read(struct call *call)
     call->limit_ms = UINT64_MAX;
     if (call->read_rc == 0) {
         call->times.ready_ms = call->node->turn_ms;
-        call_when_writable(call, call->opened);
+        continue_if_listed(call);
     } else if (authz_allows_unconfirmed(call)) {
         call->unconfirmed = true;
-        call_when_writable(call, call->opened);
+        continue_if_listed(call);
     } else {
         fail_read_index(call, API_NO_LEADER);
     }

@@ -23,6 +23,7 @@ void calls_init(struct calls *calls, const struct config *config, uint64_t now_m
     calls->memory.received.max = config->request_memory_bytes;
     calls->memory.unsent.max = LIMIT_CLIENT_UNSENT;
     accounts_init(&calls->accounts);
+    key_gate_init(&calls->key_gate);
     calls->response_max = config_response_max(config);
     calls->slow_ms = config->slow_ms != 0 ? config->slow_ms : UINT64_MAX;
 }
@@ -214,6 +215,7 @@ void calls_close(struct calls *calls)
 
     CHECK(calls->n == 0);
     accounts_close(&calls->accounts);
+    key_gate_close(&calls->key_gate);
     rate_close(&calls->rate);
     rate_close(&calls->user_rate);
     while ((call = calls_take_idle(calls)) != NULL) {

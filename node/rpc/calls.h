@@ -21,6 +21,7 @@
 #include "node/propose/proposals.h"
 #include "node/rpc/call.h"
 #include "node/rpc/call_stages.h"
+#include "node/rpc/key_gate.h"
 #include "node/rpc/reply_memory.h"
 #include "node/rpc/rpc.h"
 #include "node/rpc/slow_call.h"
@@ -89,6 +90,7 @@ struct call {
     struct list talking; /* in calls' list while there are any, or news of the end */
     bool half_closed;    /* bidirectional: the client's half is closed */
     struct list place;   /* ready, opened, scanning or waiting: one of calls' lists */
+    struct list of_conn; /* in the calls of its conn_gate */
     struct wheel_timer timer; /* the nearer one of the two */
     uint64_t deadline_ms;     /* the client's; UINT64_MAX: none */
     uint64_t limit_ms;        /* of a read gate, or a pause; UINT64_MAX: none */
@@ -137,6 +139,7 @@ struct calls {
     size_t n;                  /* in use */
     struct wire_memory memory; /* that clients make us hold */
     struct accounts accounts;
+    struct key_gate key_gate;
     size_t response_max; /* memory of one reply */
     uint64_t slow_ms;    /* what takes longer is told; UINT64_MAX: nothing is */
     struct slow_writes slow_writes;

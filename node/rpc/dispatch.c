@@ -68,6 +68,9 @@ bool dispatch_headers(struct call *call, const struct wire_metadata *metadata)
         call->secret = true;
         wire_keep_secret(call->stream);
     }
+    if (!key_gate_check_method(call)) {
+        return false;
+    }
     if (method->kind != RPC_BIDI && !dispatch_limit_address(call)) {
         return false;
     }

@@ -6,7 +6,8 @@
  *  2. dispatch_decode: memory is available and the message has the method's type.
  *  3. dispatch_start, in the loop iteration: the member is a voter with an intact
  *     database, and has a leader if the client requires one.
- *  4. admit (authz.h): authentication, and the permission in the method's row.
+ *  4. admit (authz.h): the client's key (key_gate.h), authentication, and the
+ *     permission in the method's row.
  *  5. The handler: request fields (kv_check_* in kv.h), the quota (quota.h), and
  *     read permissions.
  *  6. call_propose, for writes: the member accepts proposals (proposals.h). Key

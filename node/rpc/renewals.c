@@ -11,6 +11,7 @@
 #define COMMAND_EXTRA 128       /* bytes of a command beside its ids */
 #define NAME_EXTRA    128       /* bytes of a user beside its name, in memory ... */
 #define USER_BYTES    16        /* ... and in a command */
+#define KEY_BYTES     9
 #define ID_BYTES      8
 #define GATHER_MS     100 /* the longest that a renewal is held back */
 
@@ -216,45 +217,59 @@ void renewal_line_close(struct renewals *r, struct renewal_line *line)
     }
 }
 
-static bool is_last_user(const struct renew_batch *batch, const char *user)
+static bool is_known(struct renewer who)
+{
+    return who.user != NULL || who.key != 0;
+}
+
+static const char *name_of(struct renewer who)
+{
+    return who.user != NULL ? who.user : "";
+}
+
+static bool is_last_user(const struct renew_batch *batch, struct renewer who)
 {
     const Kvd__Command__LeaseRenew *renew = &batch->renew;
 
-    return renew->n_by > 0 && strcmp(renew->by[renew->n_by - 1]->user, user) == 0;
+    return renew->n_by > 0 && renew->by[renew->n_by - 1]->key == who.key &&
+           strcmp(renew->by[renew->n_by - 1]->user, name_of(who)) == 0;
 }
 
-static size_t cost_of(const struct renew_batch *batch, const char *user)
+static size_t cost_of(const struct renew_batch *batch, struct renewer who)
 {
-    return ID_BYTES +
-           (user != NULL && !is_last_user(batch, user) ? strlen(user) + USER_BYTES : 0);
+    if (!is_known(who) || is_last_user(batch, who)) {
+        return ID_BYTES;
+    }
+    return ID_BYTES + strlen(name_of(who)) + USER_BYTES + (who.key != 0 ? KEY_BYTES : 0);
 }
 
 /* In a command all ids have a user, or none. */
-static bool fits(const struct renewals *r, const char *user)
+static bool fits(const struct renewals *r, struct renewer who)
 {
     const struct renew_batch *batch = r->batch;
 
-    return batch->n == 0 || ((user != NULL) == (batch->renew.n_by > 0) &&
-                             batch->bytes + cost_of(batch, user) <= r->bytes_max);
+    return batch->n == 0 || (is_known(who) == (batch->renew.n_by > 0) &&
+                             batch->bytes + cost_of(batch, who) <= r->bytes_max);
 }
 
 /* Whose the next id is; those that come one after the other share a row. */
-static void add_user(struct renew_batch *batch, const char *user)
+static void add_user(struct renew_batch *batch, struct renewer who)
 {
     Kvd__Command__LeaseRenew *renew = &batch->renew;
     Kvd__Command__Renewer *by;
 
-    if (!is_last_user(batch, user)) {
+    if (!is_last_user(batch, who)) {
         by = arena_alloc(&batch->names, sizeof(*by));
         kvd__command__renewer__init(by);
-        by->user = arena_text(&batch->names, user);
+        by->user = arena_text(&batch->names, name_of(who));
+        by->key = who.key;
         renew->by[renew->n_by++] = by;
     }
     renew->by[renew->n_by - 1]->n++;
 }
 
 bool renewals_add(struct renewals *r, struct renewal_line *line, int64_t id,
-                  const char *user, int64_t revision)
+                  struct renewer who, int64_t revision)
 {
     struct renew_batch *batch;
     struct renewal *item;
@@ -263,16 +278,16 @@ bool renewals_add(struct renewals *r, struct renewal_line *line, int64_t id,
     if (r->n + line->n >= LIMIT_RENEWALS || line->n >= LIMIT_STREAM_RENEWALS) {
         return false;
     }
-    if (r->batch != NULL && !fits(r, user)) {
+    if (r->batch != NULL && !fits(r, who)) {
         submit(r);
     }
     if (r->batch == NULL) {
         r->batch = batch_new(r);
     }
     batch = r->batch;
-    batch->bytes += cost_of(batch, user);
-    if (user != NULL) {
-        add_user(batch, user);
+    batch->bytes += cost_of(batch, who);
+    if (is_known(who)) {
+        add_user(batch, who);
     }
     item = &batch->items[batch->n];
     *item = (struct renewal){.line = line, .batch = batch, .revision = revision};

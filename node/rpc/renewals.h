@@ -57,10 +57,14 @@ void renewal_line_init(struct renewal_line *line, const struct renewal_events *e
 /* Nobody waits any more for what is still on its way. */
 void renewal_line_close(struct renewals *r, struct renewal_line *line);
 
-/* A request of a user (NULL: auth is off), with what its answer is to be told with.
- * False: too many wait. */
+struct renewer {
+    const char *user; /* NULL: auth is off */
+    uint64_t key;     /* as Client.key */
+};
+
+/* A request, with what its answer is to be told with. False: too many wait. */
 bool renewals_add(struct renewals *r, struct renewal_line *line, int64_t id,
-                  const char *user, int64_t revision);
+                  struct renewer who, int64_t revision);
 
 /* Takes the answer to the oldest request off the line, when it is known. ttl: 0 when the
  * lease is gone, negative when its user may not renew it. */

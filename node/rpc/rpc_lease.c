@@ -127,9 +127,10 @@ static void refuse(struct call *call, int64_t id)
 {
     Etcdserverpb__LeaseKeepAliveRequest req =
         ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+    enum api_status status = key_gate_admit(call->node, call->conn);
 
     req.id = id;
-    call_fail_for(call, &req.base, API_PERMISSION_DENIED);
+    call_fail_for(call, &req.base, status != API_OK ? status : API_PERMISSION_DENIED);
 }
 
 /* As many as are known and the client takes. */
@@ -188,11 +189,11 @@ static void keep_alive_heard(struct call *call, const ProtobufCMessage *message)
     const Etcdserverpb__LeaseKeepAliveRequest *req =
         (const Etcdserverpb__LeaseKeepAliveRequest *)message;
     struct keeper *keeper = call->owner;
-    const char *user;
-    enum api_status status = authz_message(call, &user);
+    struct renewer who = {.key = key_gate_short_id(call)};
+    enum api_status status = authz_message(call, &who.user);
 
     if (status == API_OK && !renewals_add(&call->node->renewals, &keeper->line, req->id,
-                                          user, kv_revision(call->node->kv))) {
+                                          who, kv_revision(call->node->kv))) {
         limits_refuse(&call->node->metrics.limits, LIMIT_KIND_KEEP_ALIVES);
         status = API_TOO_MANY_REQUESTS;
     }

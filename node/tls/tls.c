@@ -131,9 +131,11 @@ static void pass_context(struct tls *tls)
     pthread_mutex_lock(&common->lock);
     if (tls->follows) {
         replace_context(&clients->terms.accepting, common->accepting);
+        clients->terms.managed = common->managed;
         clients->n_reads = common->n_reloads;
     } else {
         replace_context(&common->accepting, clients->terms.accepting);
+        common->managed = clients->terms.managed;
         common->n_reloads = clients->n_reads;
     }
     pthread_mutex_unlock(&common->lock);

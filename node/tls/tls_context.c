@@ -27,6 +27,7 @@
 #include "node/tls/tls_allowed.h"
 #include "node/tls/tls_cert.h"
 #include "node/tls/tls_crl.h"
+#include "node/tls/tls_enroll.h"
 #include "node/tls/tls_self_signed.h"
 #include "node/tls/tls_verify_cache.h"
 
@@ -67,8 +68,9 @@ void tls_context_files(const struct config *config, enum net_security side,
 
 /* As ALPN writes them: each behind its length, the preferred one first. Some clients of
  * gRPC offer HTTP/1.1 as well, and cannot use it. */
-#define FOR_CLIENTS "\x02h2\x08http/1.1"
-#define FOR_MEMBERS "\x08kvd-peer"
+#define FOR_CLIENTS    "\x02h2\x08http/1.1"
+#define FOR_MEMBERS    "\x08kvd-peer"
+#define FOR_ENROLLMENT "\x0a" ENROLL_ALPN
 
 static const struct slice protocols[] = {
     [NET_TLS_CLIENT] = {(const uint8_t *)FOR_CLIENTS, sizeof(FOR_CLIENTS) - 1},
@@ -399,7 +401,8 @@ static int on_verify(int ok, X509_STORE_CTX *store)
 static int on_protocols(SSL *ssl, const unsigned char **out, unsigned char *out_len,
                         const unsigned char *in, unsigned in_len, void *of_side)
 {
-    const struct slice *ours = of_side;
+    const struct slice enrollment = slice_str(FOR_ENROLLMENT);
+    const struct slice *ours = tls_is_enrolling(ssl) ? &enrollment : of_side;
     unsigned char *chosen = NULL;
 
     if (SSL_select_next_proto(&chosen, out_len, ours->ptr, (unsigned)ours->len, in,
@@ -486,6 +489,9 @@ static int make_accepting(struct load *load, struct err *err)
                                              sizeof(session_context) - 1) == 1);
         CHECK(SSL_CTX_set_num_tickets(ctx, 1) == 1); /* it may be shown more than once */
         tls_verify_cache_use(ctx);
+        if (load->options->managed) {
+            tls_enroll_allow(ctx);
+        }
     }
     if (load->store != NULL) {
         offer_authorities(ctx, load->store);

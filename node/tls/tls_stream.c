@@ -26,6 +26,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "node/tls/tls_cert.h"
+#include "node/tls/tls_enroll.h"
 #include "node/tls/tls_error.h"
 #include "node/tls/tls_verify_cache.h"
 
@@ -297,7 +298,8 @@ static void shaken(struct stream *s)
 {
     X509 *cert = SSL_get0_peer_certificate(s->ssl);
 
-    if (!still_valid(s)) {
+    s->key.enrolling = tls_is_enrolling(s->ssl);
+    if (!s->key.enrolling && !still_valid(s)) {
         handshake_failed(s, X509_verify_cert_error_string(X509_V_ERR_CERT_HAS_EXPIRED));
         return;
     }
@@ -312,7 +314,7 @@ static void shaken(struct stream *s)
     if (SSL_session_reused(s->ssl)) {
         count(s, METRIC_TLS_RESUMED);
     }
-    if (cert != NULL) {
+    if (cert != NULL && !s->key.enrolling) {
         s->name = tls_cert_name(cert);
         become_known(s);
     }
@@ -654,11 +656,13 @@ void tls_stream_judge_known(struct tls *tls)
     struct stream *s;
 
     for (int i = 0; i < LIMIT_TLS_JUDGED && (s = next_to_judge(tls)) != NULL; i++) {
-        const char *why =
-            tls_verify_again(tls_reload_get(&tls->sides, s->security)->accepting,
-                             SSL_get0_peer_certificate(s->ssl),
-                             SSL_get_peer_cert_chain(s->ssl), s->security);
+        const struct tls_context *now = tls_reload_get(&tls->sides, s->security);
+        const char *why = NULL;
 
+        if (!now->managed) { /* otherwise only the list of keys closes connections */
+            why = tls_verify_again(now->accepting, SSL_get0_peer_certificate(s->ssl),
+                                   SSL_get_peer_cert_chain(s->ssl), s->security);
+        }
         list_del(&s->known);
         s->terms = tls_reload_number(&tls->sides, s->security);
         if (why == NULL) {

@@ -17,6 +17,7 @@ struct tls_common {
     _Atomic uint64_t counts[METRIC_TLS_FAILURES - METRIC_TLS_HANDSHAKES + 1]; /* theirs */
     pthread_mutex_t lock;   /* of the rest */
     SSL_CTX *accepting;     /* clients; has a reference of its own */
+    bool managed;           /* as in the tls_context of accepting */
     struct log_limit quiet; /* about connections that failed */
 };
 

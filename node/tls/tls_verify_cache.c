@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "node/tls/tls_cert.h"
+#include "node/tls/tls_enroll.h"
 
 #define DIGEST_SIZE 32 /* SHA-256 */
 
@@ -39,6 +40,10 @@ static int verify(X509_STORE_CTX *store, void *all)
     struct known now, before;
     struct known *place;
 
+    if (tls_is_enrolling(
+            X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()))) {
+        return 1; /* neither verified nor remembered */
+    }
     CHECK(X509_digest(X509_STORE_CTX_get0_cert(store), EVP_sha256(), now.digest, NULL) ==
           1);
     place = place_of(all, now.digest);
