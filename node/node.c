@@ -172,10 +172,10 @@ static size_t on_found(void *owner, const Kvd__Peer__Hello *hello)
     return first;
 }
 
-static int on_asked(void *owner, const Kvd__Peer__Hello *hello, uint64_t *member,
-                    struct err *err)
+static int on_asked(void *owner, const Kvd__Peer__Hello *hello, const struct net_key *key,
+                    uint64_t *member, struct err *err)
 {
-    return admission_answer(owner, hello, member, err);
+    return admission_answer(owner, hello, key, member, err);
 }
 
 static void on_unknown(void *owner, const Kvd__Peer__Hello *hello)
@@ -246,7 +246,8 @@ static void open_network(struct node *node)
                  .versions = &node->versions,
                  .epoch = node->epoch,
                  .starts = &node->dir.starts,
-                 .log = &node->status},
+                 .log = &node->status,
+                 .trust = members_trust(node)},
         .metrics = &node->metrics,
         .events = &peers_events,
         .owner = node,
@@ -462,7 +463,7 @@ static int find_members(struct node *node, struct err *err)
     if (rc != ERR_NOT_FOUND) {
         return rc;
     }
-    node->joins = config->rejoin || !config->cluster_new;
+    node->joins = config->rejoin || !config->cluster_new || node->trust.peers != NULL;
     if (node->joins && config->force_new_cluster) {
         return force_new_cluster_no_data(config->data_dir, err);
     }
@@ -496,7 +497,8 @@ static int open_or_probe(struct node *node, struct err *err)
         node->members.n == 1) {
         return open_directory(node, err);
     }
-    node->quorum_probe = quorum_probe_new(node->env, config, &node->members);
+    node->quorum_probe =
+        quorum_probe_new(node->env, config, &node->members, &node->trust);
     return 0;
 }
 

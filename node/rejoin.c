@@ -1,12 +1,34 @@
 #include "node/rejoin.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/log.h"
 #include "node/config/config_check.h"
 #include "node/config/config_tls.h"
+#include "node/config/config_value.h"
 #include "node/datadir/replaced.h"
 #include "node/node_parts.h"
+#include "node/pki/endorsement.h"
+
+/* The IDs in a trust file can be 0, so the list is numbered. Only its URLs are used. */
+static void recall_trusted(const struct node *node, struct membership *out)
+{
+    const Kvd__V1__PeerTrust *peers = node->trust.peers;
+    const Kvd__V1__TrustedMember *self =
+        endorsement_find_listed(peers, cert_key_id(node->trust.own));
+
+    for (size_t i = 0; i < peers->n_members && out->n < LIMIT_MEMBERS; i++) {
+        const Kvd__V1__TrustedMember *member = peers->members[i];
+        struct config_urls urls = {0};
+
+        if (member != self && config_urls_add_all(&urls, member->peer_urls,
+                                                  member->n_peer_urls, NULL) == 0) {
+            membership_add(out, i + 1, "", &urls);
+        }
+        config_urls_close(&urls);
+    }
+}
 
 /* --initial-cluster can be outdated, or list only the member that founded the cluster.
  * Leaves the list empty if none was saved. */
@@ -16,6 +38,10 @@ static void recall_members(const struct node *node, struct membership *out)
     const char *dir = node->config->data_dir;
     char *aside;
 
+    if (node->trust.peers != NULL) {
+        recall_trusted(node, out);
+        return;
+    }
     if (!node->config->rejoin || roster_read(out, disk, dir, NULL) == 0) {
         return;
     }
@@ -26,24 +52,42 @@ static void recall_members(const struct node *node, struct membership *out)
     free(aside);
 }
 
+static bool configures_others(const struct config *config)
+{
+    for (size_t i = 0; i < config->n_peers; i++) {
+        if (strcmp(config->peers[i].name, config->name) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int rejoin_check_config(const struct node *node, struct err *err)
 {
     struct membership saved = {0};
     bool has_others;
 
     recall_members(node, &saved);
-    has_others = saved.n > 1;
+    has_others = saved.n > (node->trust.peers != NULL ? 0 : 1);
     membership_close(&saved);
+    if (node->trust.peers != NULL && !has_others && !configures_others(node->config)) {
+        return err_set(err, ERR_INVALID,
+                       "%s has no data, and the trust directory %s lists no other member "
+                       "to fetch it from; correct --data-dir, or restore a backup with "
+                       "kvctl snapshot restore. If kvd init was interrupted, repeat it",
+                       node->config->data_dir, node->config->trust_dir);
+    }
     return has_others ? 0 : config_check_cluster(node->config, err);
 }
 
 static int ask_members(struct node *node, struct err *err)
 {
     struct membership saved = {0};
+    bool replaces = node->config->rejoin || node->trust.peers != NULL;
 
     recall_members(node, &saved);
-    return join_begin(&node->join, node->config, node->env, node->config->rejoin, &saved,
-                      err);
+    return join_begin(&node->join, node->config, node->env, &node->trust, replaces,
+                      &saved, err);
 }
 
 int rejoin_begin(struct node *node, struct err *err)

@@ -4,7 +4,10 @@
  * is damaged or lost. Its files stay in place until the other members have committed its
  * replacement. Without a quorum they may be the best copy of the data, and the operator
  * can still repair them. I/O and permission errors are not damage, and neither is a
- * damaged file that the member can do without. */
+ * damaged file that the member can do without.
+ *
+ * A managed member with an empty data directory always joins, and also asks the members
+ * in its trust file. */
 #ifndef KVD_NODE_REJOIN_H
 #define KVD_NODE_REJOIN_H
 

@@ -98,6 +98,7 @@ void snapshot_install_init(struct snapshot_install *snapshot_install, struct nod
         .copy = &snapshot_install->copy,
         .metrics = &node->metrics,
         .rate = node->config->state_rate,
+        .trust = members_trust(node),
         .judge = check_can_send,
         .owner = node,
     };
@@ -120,6 +121,7 @@ void snapshot_install_init(struct snapshot_install *snapshot_install, struct nod
         .epoch = node->epoch,
         .starts = &node->dir.starts,
         .log = &node->status,
+        .trust = members_trust(node),
     };
     discards_init(&snapshot_install->discards, node->env);
     snapshot_source_init(&snapshot_install->copy, &copy);

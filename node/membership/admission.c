@@ -6,6 +6,7 @@
 #include "api/cluster_version.h"
 #include "base/log.h"
 #include "base/rare_path.h"
+#include "kv/trust/trust.h"
 #include "node/config/config_value.h"
 #include "node/node_parts.h"
 #include "node/peer/peer_handshake.h"
@@ -91,6 +92,40 @@ static int refuse_unknown(const struct node *node, const Kvd__Peer__Hello *hello
                    "this member was not added to the cluster; run: kvctl member add %s "
                    "--peer-urls %s",
                    hello->name, url);
+}
+
+/* After a restore, the state has no keys until the members have listed them again. */
+static bool has_key(const struct node *node, uint64_t id, const struct net_key *key)
+{
+    const struct peer_trust trust = {.view = &node->trust};
+    const struct member *member = membership_find(&node->members, id);
+    const Kvd__V1__ListedKey *listed;
+
+    if (key == NULL) {
+        return false;
+    }
+    if (kv_trust_authority(node->kv) == NULL) {
+        return member != NULL && peer_trust_is_at(&trust, key, &member->peer_urls);
+    }
+    listed = kv_trust_key(node->kv, key->id);
+    return listed != NULL && listed->member_id == id;
+}
+
+static int check_key(const struct node *node, const struct kv_member *member,
+                     const struct net_key *key, struct err *err)
+{
+    if (node->trust.peers == NULL && kv_trust_authority(node->kv) == NULL) {
+        return 0;
+    }
+    if (member != NULL && has_key(node, member->id, key)) {
+        return 0;
+    }
+    return err_set(
+        err, ERR_REFUSED,
+        "member %s does not list this key for a member with this name or peer "
+        "URL; use the --name, --initial-advertise-peer-urls and --trust-dir of "
+        "one member, or join with a token from kvctl invite",
+        node->config->name);
 }
 
 /* ---- checking that the state is current ---- */
@@ -236,8 +271,8 @@ static int refuse_before_version_5(struct node *node, const Kvd__Peer__Hello *he
     return err_set(err, ERR_REFUSED, "%s", api_status_text(API_MEMBERS_FIXED));
 }
 
-int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t *member,
-                     struct err *err)
+int admission_answer(struct node *node, const Kvd__Peer__Hello *hello,
+                     const struct net_key *key, uint64_t *member, struct err *err)
 {
     const struct kv_member *known;
 
@@ -250,6 +285,9 @@ int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t 
                        node->config->name);
     }
     known = find(node, hello);
+    if (check_key(node, known, key, err) != 0) {
+        return ERR_REFUSED;
+    }
     if (known == NULL) {
         return refuse_unknown(node, hello, err);
     }

@@ -6,13 +6,15 @@
  * a retry, after a linearizable read. For a rejoin, a command replaces the former member
  * with one under a new ID, so that the old votes cannot return; the requester retries
  * until that is applied. A request is rejected, with an explanation, if the member was
- * never added or the member to replace is running. */
+ * never added or the member to replace is running. In a managed cluster, the requester
+ * must also present that member's key. */
 #ifndef KVD_NODE_MEMBERSHIP_ADMISSION_H
 #define KVD_NODE_MEMBERSHIP_ADMISSION_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/env.h"
 #include "base/err.h"
 #include "base/limits.h"
 #include "node/pages/health.h"
@@ -38,8 +40,8 @@ struct admission {
 void admission_init(struct admission *admission);
 
 /* Returns 0 if the requester is *member. */
-int admission_answer(struct node *node, const Kvd__Peer__Hello *hello, uint64_t *member,
-                     struct err *err);
+int admission_answer(struct node *node, const Kvd__Peer__Hello *hello,
+                     const struct net_key *key, uint64_t *member, struct err *err);
 
 /* Close the proposals first. */
 void admission_close(struct admission *admission);

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/rare_path.h"
+#include "kv/trust/trust.h"
 #include "node/config/config_tls.h"
 #include "node/config/config_value.h"
 #include "node/datadir/replaced.h"
@@ -236,6 +237,28 @@ bool members_dismissed(const struct node *node, uint64_t id)
     return !raftlog_is_installing(node->log) && now->n > 0 &&
            now->index <= node->status.commit_index &&
            raftlog_find_member(now, id) == NULL && kv_member_was_removed(node->kv, id);
+}
+
+static bool is_leaving(void *owner, uint64_t id, const uint8_t *key_id)
+{
+    const struct node *node = owner;
+    struct raftlog_configuration committed;
+
+    if (!kv_member_was_removed(node->kv, id) ||
+        kv_trust_removed_member(node->kv, key_id) != id) {
+        return false;
+    }
+    committed = raftlog_committed_configuration(node->log);
+    return raftlog_find_member(&committed, id) != NULL ||
+           raftlog_find_member(raftlog_configuration(node->log), id) != NULL;
+}
+
+struct peer_trust members_trust(struct node *node)
+{
+    return (struct peer_trust){.view = &node->trust,
+                               .members = &node->members,
+                               .is_leaving = is_leaving,
+                               .owner = node};
 }
 
 /* A state that does not list this member yet predates it. Until then the member list from

@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "node/peer/peer_trust.h"
 #include "node/peer/roster.h"
 #include "peer.pb-c.h"
 #include "raftlog/raftlog.h"
@@ -50,6 +51,10 @@ void members_end(struct members_view *following);
 /* Whether the member's removal from the Raft configuration is committed, so that it can
  * be told to stop. Until then its vote may be needed. */
 bool members_dismissed(const struct node *node, uint64_t id);
+
+/* For checking the keys of peers. It accepts a removed member's key, for that member's ID
+ * only, until the removal from the Raft configuration is committed. */
+struct peer_trust members_trust(struct node *node);
 
 /* Records that this member was removed from the cluster, and stops it. */
 void members_leave(struct node *node);

@@ -26,6 +26,7 @@ struct quorum_probe {
     struct env *env;
     const struct config *config;
     const struct membership *members;
+    struct peer_trust trust;
     uint64_t deadline_ms;
     bool running[LIMIT_MEMBERS]; /* by position in members */
     struct request requests[LIMIT_MEMBERS * 2 * CONFIG_URLS_MAX];
@@ -42,7 +43,8 @@ static void on_opened(void *owner, int rc, bool refused)
         request->ended = true;
         return;
     }
-    hello_ask(request->probe->config, env_random_u64(env), false, &frame);
+    hello_ask(request->probe->config, &request->probe->trust, env_random_u64(env), false,
+              &frame);
     env->net->ops->write(request->stream, buf_slice(&frame));
     buf_close(&frame);
 }
@@ -92,6 +94,14 @@ static bool read_answer(struct quorum_probe *probe, struct request *request)
     bool answered =
         link_next(&request->in, &arena, &frame, &err) > 0 && frame.type == LINK_HELLO;
 
+    if (answered &&
+        peer_trust_check(&probe->trust, net_peer_key(probe->env->net, request->stream),
+                         (const Kvd__Peer__Hello *)frame.message, &err) != 0) {
+        log_warn("peer-wrong", "member failed the identity check and is assumed lost",
+                 LOG_TEXT("url", request->url->text), LOG_TEXT("detail", err.text));
+        arena_close(&arena);
+        return true;
+    }
     for (size_t i = 0; answered && i < members->n; i++) {
         const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
 
@@ -103,13 +113,15 @@ static bool read_answer(struct quorum_probe *probe, struct request *request)
 }
 
 struct quorum_probe *quorum_probe_new(struct env *env, const struct config *config,
-                                      const struct membership *members)
+                                      const struct membership *members,
+                                      const struct trust_view *view)
 {
     struct quorum_probe *probe = mem_zero(sizeof(*probe));
 
     probe->env = env;
     probe->config = config;
     probe->members = members;
+    probe->trust = (struct peer_trust){.view = view, .members = members};
     probe->deadline_ms = env_mono_ms(env) + ANSWER_MS;
     for (size_t i = 0; i < members->n; i++) {
         const struct member *member = &members->items[i];

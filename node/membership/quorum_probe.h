@@ -13,12 +13,14 @@
 #include "base/err.h"
 #include "node/config/config.h"
 #include "node/peer/membership.h"
+#include "node/pki/trust_view.h"
 
 struct quorum_probe;
 
 /* Starts connecting. The arguments must outlive the probe and stay unchanged. */
 struct quorum_probe *quorum_probe_new(struct env *env, const struct config *config,
-                                      const struct membership *members);
+                                      const struct membership *members,
+                                      const struct trust_view *view);
 
 /* Returns true once every request has been answered, has failed or has timed out. */
 bool quorum_probe_continue(struct quorum_probe *probe, uint64_t now_ms);

@@ -15,6 +15,7 @@
 #include "node/os/env_uv.h"
 #include "node/peer/join.h"
 #include "node/peer/roster.h"
+#include "node/pki/trust_dir.h"
 #include "node/tls/tls.h"
 
 #define EXIT_CONFIG 2
@@ -123,6 +124,37 @@ static int check_directory(const char *path, struct err *err)
     return rc == ERR_NOT_FOUND ? datadir_judge_new(disk_posix(), path, err) : rc;
 }
 
+/* Only `kvd init` bootstraps a managed member. The trust file shows whether its cluster
+ * has run. */
+static int check_trust(struct bootstrap *bootstrap)
+{
+    const char *dir = bootstrap->config->trust_dir;
+    struct arena arena = {.max = 64 * MIB};
+    Kvd__Command__TrustFile *file = NULL;
+    int rc = trust_dir_read(dir, &arena, &file, &bootstrap->err);
+    bool founds = rc == 0 && file->founding != NULL;
+
+    arena_close(&arena);
+    if (rc != 0) {
+        return rc;
+    }
+    if (!founds) {
+        return err_set(
+            &bootstrap->err, ERR_REFUSED,
+            "the trust directory %s belongs to an existing cluster; nothing "
+            "was changed. Start this member, which then rejoins. If no member "
+            "has its data any more, restore a backup with kvctl snapshot restore",
+            dir);
+    }
+    if (bootstrap->members.n > 1) {
+        return err_set(
+            &bootstrap->err, ERR_INVALID,
+            "a cluster with managed certificates starts with one member; list "
+            "only this one in --initial-cluster, and add others with kvd join");
+    }
+    return 0;
+}
+
 static int check_config(struct bootstrap *bootstrap)
 {
     const struct config *config = bootstrap->config;
@@ -145,6 +177,9 @@ static int open_network(struct bootstrap *bootstrap)
         return rc;
     }
     bootstrap->env = env_uv_env(bootstrap->uv);
+    if (bootstrap->config->peer_tls.managed) {
+        return 0; /* there is no other member to ask */
+    }
     rc = auto_tls_prepare(bootstrap->config, disk_posix(), &bootstrap->err);
     if (rc == 0 && tls_wanted(bootstrap->config)) {
         rc =
@@ -165,8 +200,8 @@ static int check_others(struct bootstrap *bootstrap)
         .stop = on_stop,
         .reload = on_hangup,
     };
-    int rc = join_begin(&bootstrap->join, bootstrap->config, bootstrap->env, false, NULL,
-                        &bootstrap->err);
+    int rc = join_begin(&bootstrap->join, bootstrap->config, bootstrap->env, NULL, false,
+                        NULL, &bootstrap->err);
 
     if (rc != 0) {
         return rc;
@@ -205,6 +240,9 @@ int bootstrap_run(const struct config *config)
     int status = rc != 0 ? EXIT_CONFIG : EXIT_FAILURE;
 
     rc = rc == 0 ? check_directory(config->data_dir, &bootstrap.err) : rc;
+    if (rc == 0 && config->peer_tls.managed) {
+        rc = check_trust(&bootstrap);
+    }
     rc = rc == 0 ? open_network(&bootstrap) : rc;
     rc = rc == 0 && bootstrap.members.n > 1 ? check_others(&bootstrap) : rc;
     rc = rc == 0 ? create_identity(&bootstrap) : rc;

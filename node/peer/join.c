@@ -59,11 +59,13 @@ static size_t count_configured_urls(const struct config *config)
 }
 
 int join_begin(struct join *join, const struct config *config, struct env *env,
-               bool replaces, struct membership *saved, struct err *err)
+               const struct trust_view *view, bool replaces, struct membership *saved,
+               struct err *err)
 {
     *join = (struct join){
         .env = env,
         .config = config,
+        .trust = {.view = view},
         .epoch = env_random_u64(env),
         .replaces = replaces,
         .pause_ms = PAUSE_FIRST_MS,
@@ -101,7 +103,7 @@ static void on_opened(void *owner, int rc, bool refused)
         join->ended = true;
         return;
     }
-    hello_ask(join->config, join->epoch, join->replaces, &frame);
+    hello_ask(join->config, &join->trust, join->epoch, join->replaces, &frame);
     net->ops->write(join->stream, buf_slice(&frame));
     buf_close(&frame);
     join->opened = true;
@@ -183,11 +185,18 @@ static int read_response(struct join *join, struct err *err)
     if (rc > 0 && frame.type != LINK_HELLO) {
         rc = err_set(err, ERR_CORRUPT, "the response is not a handshake");
     }
+    if (rc > 0 &&
+        peer_trust_check(&join->trust, net_peer_key(join->env->net, join->stream),
+                         (const Kvd__Peer__Hello *)frame.message, NULL) != 0) {
+        rc = err_set(err, ERR_NETWORK, "the server at %s does not have a member's key",
+                     url_of(join, join->next)->text);
+    }
     if (rc > 0) {
         const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
 
         join->responder = url_of(join, join->next)->text;
-        join->has_contact |= join->next < count_configured_urls(join->config);
+        join->has_contact |= !peer_trust_is_managed(&join->trust) &&
+                             join->next < count_configured_urls(join->config);
         rc = hello_refusal(hello, err);
         rc = rc == 0 ? take_members(join, hello, err) : rc;
         rc = rc == 0 ? 1 : rc;
@@ -241,6 +250,33 @@ static void ask_next(struct join *join, uint64_t now_ms)
     }
 }
 
+static const char *advice_for_silence(const struct join *join)
+{
+    if (!join->replaces || join->responder != NULL) {
+        return "";
+    }
+    if (peer_trust_is_managed(&join->trust)) {
+        return " (if no member has its data any more, restore a backup with kvctl "
+               "snapshot restore)";
+    }
+    return join->saved.n == 0 ? " (a cluster that has never run needs kvd bootstrap)"
+                              : "";
+}
+
+static int explain_silence(const struct join *join, struct err *err)
+{
+    const char *url = url_of(join, join->next)->text;
+    const char *why = net_trouble(join->env->net, join->stream);
+    const char *advice = peer_trust_advice(&join->trust, why);
+
+    if (advice[0] != '\0') {
+        return err_set(err, ERR_REFUSED, "%s: %s%s", url, why, advice);
+    }
+    return err_set(err, ERR_NETWORK, "%s is not responding%s%s", url,
+                   join->opened ? "" : ": is kvd running there?",
+                   advice_for_silence(join));
+}
+
 bool join_continue(struct join *join, uint64_t now_ms)
 {
     struct err err;
@@ -252,12 +288,7 @@ bool join_continue(struct join *join, uint64_t now_ms)
     if (join->stream != NULL) {
         rc = read_response(join, &err);
         if (rc == 0 && (join->ended || now_ms >= join->due_ms)) {
-            rc = err_set(&err, ERR_NETWORK, "%s is not responding%s%s",
-                         url_of(join, join->next)->text,
-                         join->opened ? "" : ": is kvd running there?",
-                         join->replaces && join->responder == NULL && join->saved.n == 0
-                             ? " (a cluster that has never run needs kvd bootstrap)"
-                             : "");
+            rc = explain_silence(join, &err);
         }
     }
     if (rc > 0) {

@@ -3,7 +3,8 @@
  * The other members in --initial-cluster are asked in turn. One that knows an added but
  * unstarted member with these peer URLs responds with its ID and the member list. If none
  * responds or all refuse, the reason is logged whenever it changes and the requests are
- * repeated, because `kvctl member add` may run at any time. */
+ * repeated, because `kvctl member add` may run at any time. A managed member ignores a
+ * response unless the responder has a member's key. */
 #ifndef KVD_NODE_PEER_JOIN_H
 #define KVD_NODE_PEER_JOIN_H
 
@@ -16,10 +17,12 @@
 #include "base/err.h"
 #include "node/config/config.h"
 #include "node/peer/membership.h"
+#include "node/peer/peer_trust.h"
 
 struct join {
     struct env *env; /* private from here on */
     const struct config *config;
+    struct peer_trust trust;
     uint64_t epoch;        /* random; identifies retries */
     bool replaces;         /* replaces a member that lost its data */
     size_t next;           /* next URL to ask */
@@ -42,9 +45,10 @@ struct join {
 /* Returns ERR_INVALID if there is no other member to ask. A zeroed join is a finished
  * one. `saved` is an earlier member list, or NULL, and is left empty. Its members are
  * asked only until one of --initial-cluster responds, which may belong to another
- * cluster. */
+ * cluster; a managed member keeps asking all. `view` may be NULL. */
 int join_begin(struct join *join, const struct config *config, struct env *env,
-               bool replaces, struct membership *saved, struct err *err);
+               const struct trust_view *view, bool replaces, struct membership *saved,
+               struct err *err);
 
 /* Returns true once the response has arrived. */
 bool join_continue(struct join *join, uint64_t now_ms);

@@ -262,6 +262,35 @@ uint64_t peers_up_since(const struct peers *peers, uint64_t member)
     return peer != NULL ? peer->up_since_ms : 0;
 }
 
+static const struct net_key *link_key(const struct peers *peers, uint64_t member)
+{
+    const struct net *net = peers->options.env->net;
+    const struct peer *peer = find(peers, member);
+    const struct net_key *in;
+    const struct net_key *out;
+
+    if (peer == NULL || peer->dial.state != DIAL_UP || peer->inlink == NULL) {
+        return NULL;
+    }
+    in = net_peer_key(net, peer->inlink->stream);
+    out = net_peer_key(net, peer->dial.stream);
+    return in != NULL && out != NULL && memcmp(in->id, out->id, KEY_ID_SIZE) == 0 ? in
+                                                                                  : NULL;
+}
+
+const uint8_t *peers_key(const struct peers *peers, uint64_t member)
+{
+    const struct net_key *key = link_key(peers, member);
+
+    return key != NULL ? key->id : NULL;
+}
+
+bool peers_is_listed(const struct peers *peers, uint64_t member)
+{
+    return peer_trust_is_listed(&peers->options.self.trust, link_key(peers, member),
+                                member);
+}
+
 uint32_t peers_round_trip_us(const struct peers *peers, uint64_t member)
 {
     const struct net *net = peers->options.env->net;

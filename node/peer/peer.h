@@ -54,8 +54,8 @@ struct peers_events {
      * first one for member_url. */
     size_t (*found)(void *owner, const Kvd__Peer__Hello *hello);
     /* Somebody without an identity asks who he is: 0 and his id, or why he is nobody. */
-    int (*asked)(void *owner, const Kvd__Peer__Hello *hello, uint64_t *member,
-                 struct err *err);
+    int (*asked)(void *owner, const Kvd__Peer__Hello *hello, const struct net_key *key,
+                 uint64_t *member, struct err *err);
     /* One whom this member does not know says that he is a member, and where he is found:
      * perhaps he came while this one was away. He is refused, and comes again. */
     void (*unknown)(void *owner, const Kvd__Peer__Hello *hello);
@@ -120,6 +120,12 @@ bool peers_speak(const struct peers *peers, uint64_t member, uint32_t version);
 
 /* env_mono_ms since when the link is up, 0 when it is down. */
 uint64_t peers_up_since(const struct peers *peers, uint64_t member);
+
+/* The ID of the key that the member presents on both connections of its link, or NULL. */
+const uint8_t *peers_key(const struct peers *peers, uint64_t member);
+
+/* Whether that key is listed: neither removed, nor accepted only by an endorsement. */
+bool peers_is_listed(const struct peers *peers, uint64_t member);
 
 /* As TCP measures it on the connection to that member; 0: not known. */
 uint32_t peers_round_trip_us(const struct peers *peers, uint64_t member);

@@ -53,6 +53,17 @@ static void begin(const struct hello_self *self, uint64_t to, enum hello_purpose
     hello->to = to;
     hello->epoch = self->epoch;
     hello->purpose = purpose;
+    peer_trust_show(&self->trust, hello);
+}
+
+static void show_refusal(const struct err *refusal, Kvd__Peer__Hello *hello)
+{
+    hello->refusal = (char *)refusal->text;
+    for (size_t i = 1; i < ARRAY_LEN(refusal_codes); i++) {
+        if (refusal->code == refusal_codes[i]) {
+            hello->refusal_kind = i;
+        }
+    }
 }
 
 void hello_encode(const struct hello_self *self, uint64_t to, enum hello_purpose purpose,
@@ -68,18 +79,25 @@ void hello_encode(const struct hello_self *self, uint64_t to, enum hello_purpose
         hello.peer_urls = urls;
     }
     if (refusal != NULL) {
-        hello.refusal = (char *)refusal->text;
-        for (size_t i = 1; i < ARRAY_LEN(refusal_codes); i++) {
-            hello.refusal_kind =
-                refusal->code == refusal_codes[i] ? i : hello.refusal_kind;
-        }
+        show_refusal(refusal, &hello);
     }
     show_past(self, &hello);
     CHECK(link_encode(out, LINK_HELLO, &hello.base) == 0);
 }
 
-void hello_ask(const struct config *config, uint64_t epoch, bool replaces,
-               struct buf *out)
+void hello_reject(const struct hello_self *self, const Kvd__Peer__Hello *request,
+                  const struct err *refusal, struct buf *out)
+{
+    Kvd__Peer__Hello hello;
+
+    begin(self, request->from, request->purpose, &hello);
+    hello.epoch = 0;
+    show_refusal(refusal, &hello);
+    CHECK(link_encode(out, LINK_HELLO, &hello.base) == 0);
+}
+
+void hello_ask(const struct config *config, const struct peer_trust *trust,
+               uint64_t epoch, bool replaces, struct buf *out)
 {
     Kvd__Peer__Hello hello = KVD__PEER__HELLO__INIT;
     char *urls[CONFIG_URLS_MAX];
@@ -93,6 +111,7 @@ void hello_ask(const struct config *config, uint64_t epoch, bool replaces,
     hello.peer_urls = urls;
     hello.name = config->name;
     hello.replaces = replaces;
+    peer_trust_show(trust, &hello);
     CHECK(link_encode(out, LINK_HELLO, &hello.base) == 0);
 }
 

@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "node/datadir/starts.h"
 #include "node/peer/membership.h"
+#include "node/peer/peer_trust.h"
 #include "peer.pb-c.h"
 #include "raftlog/raftlog.h"
 
@@ -26,6 +27,7 @@ struct hello_self {
     const struct config_urls *peer_urls; /* where it is found; NULL: it does not say */
     const struct starts *starts;         /* with this one; NULL: none are shown */
     const struct raftlog_status *log;    /* as of the last turn; with starts */
+    struct peer_trust trust;
 };
 
 /* What a connection is for, as the one who dials says. */
@@ -42,9 +44,14 @@ enum hello_purpose {
 void hello_encode(const struct hello_self *self, uint64_t to, enum hello_purpose purpose,
                   const struct err *refusal, struct buf *out);
 
-/* The same by a member that has no identity yet and asks for it: see join.h. */
-void hello_ask(const struct config *config, uint64_t epoch, bool replaces,
-               struct buf *out);
+/* A refusal for a peer that failed peer_trust_check. It contains only what a former
+ * member needs in order to verify it. */
+void hello_reject(const struct hello_self *self, const Kvd__Peer__Hello *request,
+                  const struct err *refusal, struct buf *out);
+
+/* The hello of a member that has no identity yet and asks for it: see join.h. */
+void hello_ask(const struct config *config, const struct peer_trust *trust,
+               uint64_t epoch, bool replaces, struct buf *out);
 
 /* Members as a message shows them, which borrows from the list. */
 struct shown_members {

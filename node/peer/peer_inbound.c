@@ -27,6 +27,11 @@ static struct net *inlink_net(const struct inlink *link)
     return link->peers->options.env->net;
 }
 
+static const struct net_key *inlink_key(const struct inlink *link)
+{
+    return net_peer_key(inlink_net(link), link->stream);
+}
+
 static void on_received(void *owner, struct slice bytes)
 {
     struct inlink *link = owner;
@@ -216,7 +221,8 @@ static int inlink_tell(struct inlink *link, const Kvd__Peer__Hello *hello)
         rc = check_certificate(link, &urls, &err);
     }
     if (rc == 0) {
-        rc = peers->options.events->asked(peers->options.owner, hello, &member, &err);
+        rc = peers->options.events->asked(peers->options.owner, hello, inlink_key(link),
+                                          &member, &err);
     }
     if (rc == 0) {
         hello_tell(&peers->options.self, member, &answer);
@@ -244,19 +250,48 @@ static void note_unknown(struct inlink *link, const Kvd__Peer__Hello *hello)
 }
 
 /* Whoever was removed shall know it, and ask no more. */
-static int judge_stranger(struct inlink *link, const Kvd__Peer__Hello *hello,
-                          struct err *err)
+static int check_removed(const struct peers *peers, const Kvd__Peer__Hello *hello,
+                         struct err *err)
 {
-    const struct peers *peers = link->peers;
-    const struct hello_self *self = &peers->options.self;
-
-    if (hello->cluster_id == self->members->cluster_id &&
+    if (hello->cluster_id == peers->options.self.members->cluster_id &&
         peers->options.events->was_removed(peers->options.owner, hello->from)) {
         return err_set(err, ERR_NOT_FOUND,
                        "member %016" PRIx64 " was removed from the cluster", hello->from);
     }
+    return 0;
+}
+
+static int judge_stranger(struct inlink *link, const Kvd__Peer__Hello *hello,
+                          struct err *err)
+{
+    int rc = check_removed(link->peers, hello, err);
+
+    if (rc != 0) {
+        return rc;
+    }
     note_unknown(link, hello);
-    return hello_judge(self, hello, 0, err);
+    return hello_judge(&link->peers->options.self, hello, 0, err);
+}
+
+/* Responds to a handshake that does not have a member's key. */
+static int check_key(struct inlink *link, const Kvd__Peer__Hello *hello, uint64_t now_ms)
+{
+    const struct hello_self *self = &link->peers->options.self;
+    struct buf answer = BUF_INIT(LIMIT_PEER_HELLO);
+    struct err err;
+
+    if (peer_trust_check(&self->trust, inlink_key(link), hello, &err) == 0) {
+        link->generation = peer_trust_generation(&self->trust);
+        return 0;
+    }
+    if (inlink_key(link) != NULL) {
+        (void)check_removed(link->peers, hello, &err); /* the more specific reason */
+        hello_reject(self, hello, &err, &answer);
+        inlink_net(link)->ops->write(link->stream, buf_slice(&answer));
+        buf_close(&answer);
+    }
+    say_refused(link, err.text, now_ms);
+    return err.code;
 }
 
 /* A second process with the same data directory, or a copy of it, must not take the place
@@ -381,7 +416,12 @@ static int inlink_step(struct inlink *link, uint64_t now_ms)
         return 0;
     }
     if (rc > 0 && link->peer == NULL && frame.type == LINK_HELLO) {
-        rc = inlink_greet(link, (const Kvd__Peer__Hello *)frame.message, now_ms);
+        const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
+
+        rc = check_key(link, hello, now_ms);
+        if (rc == 0) {
+            rc = inlink_greet(link, hello, now_ms);
+        }
         rc = rc == 0 ? 1 : rc;
     } else if (rc > 0 && link->peer != NULL && frame.type != LINK_HELLO) {
         FAILPOINT(PEER_RECEIVE);
@@ -444,6 +484,12 @@ void inlink_receive(struct inlink *link, uint64_t now_ms)
 {
     int rc = 0;
 
+    if (link->peer != NULL &&
+        !peer_trust_holds(&link->peers->options.self.trust, inlink_key(link),
+                          link->peer->id, link->generation)) {
+        inlink_close(link);
+        return;
+    }
     do {
         rc = inlink_waits(link) ? 0 : inlink_step(link, now_ms);
     } while (rc > 0);

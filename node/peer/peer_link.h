@@ -39,6 +39,7 @@ struct dial {
     size_t next_url;
     size_t n_refused;                  /* tries in a row that met nobody listening */
     struct rollback_baseline baseline; /* as of the last connection attempt */
+    uint64_t generation;               /* see peer_trust_generation */
 };
 
 /* One accepted connection. */
@@ -55,6 +56,7 @@ struct inlink {
     uint64_t due_ms; /* closed then: no hello came, or nothing at all */
     struct list place;
     struct rollback_baseline baseline; /* as of its acceptance */
+    uint64_t generation;               /* see peer_trust_generation */
 };
 
 struct peer {

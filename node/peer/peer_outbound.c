@@ -41,6 +41,16 @@ static struct net *dial_net(const struct dial *dial)
     return dial->peers->options.env->net;
 }
 
+static const struct peer_trust *dial_trust(const struct dial *dial)
+{
+    return &dial->peers->options.self.trust;
+}
+
+static const struct net_key *dial_key(const struct dial *dial)
+{
+    return net_peer_key(dial_net(dial), dial->stream);
+}
+
 /* Closes the stream and waits for the next try. */
 static void dial_give_up(struct dial *dial, uint64_t now_ms)
 {
@@ -76,10 +86,20 @@ static void on_opened(void *owner, int rc, bool refused)
     dial->n_refused = refused ? dial->n_refused + 1 : 0;
     if (rc != 0) {
         const char *why = net_trouble(dial_net(dial), dial->stream);
+        char detail[ERR_TEXT_MAX];
 
+        snprintf(detail, sizeof(detail), "%s%s", why != NULL ? why : url_of(dial)->text,
+                 peer_trust_advice(dial_trust(dial), why));
         peer_say(dial->peer, "peer-unreachable",
                  refused ? "member refuses connections" : "member is unreachable",
-                 why != NULL ? why : url_of(dial)->text);
+                 detail);
+        dial_give_up(dial, env_mono_ms(env));
+        return;
+    }
+    if (peer_trust_is_managed(dial_trust(dial)) && dial_key(dial) == NULL) {
+        peer_say(dial->peer, "peer-wrong",
+                 "a cluster with managed certificates needs https:// peer URLs",
+                 url_of(dial)->text);
         dial_give_up(dial, env_mono_ms(env));
         return;
     }
@@ -155,9 +175,14 @@ static int dial_greeted(struct dial *dial)
         rc = ERR_CORRUPT;
         peer_say(dial->peer, "peer-protocol", "member did not respond with a handshake",
                  "");
+    } else if ((rc = peer_trust_check(dial_trust(dial), dial_key(dial),
+                                      (const Kvd__Peer__Hello *)frame.message, &err)) !=
+               0) {
+        peer_say(dial->peer, "peer-wrong", "member failed the identity check", err.text);
     } else {
         const Kvd__Peer__Hello *hello = (const Kvd__Peer__Hello *)frame.message;
 
+        dial->generation = peer_trust_generation(dial_trust(dial));
         dial->peer->heard = true;
         if ((rc = hello_refusal(hello, &err)) != 0) {
             peer_say(dial->peer, "peer-refuses",
@@ -218,6 +243,12 @@ void dial_flush(struct dial *dial, uint64_t now_ms)
     }
     if (now_ms >= dial->due_ms) {
         peer_say(dial->peer, "peer-silent", "member is not responding", "");
+        dial_give_up(dial, now_ms);
+        return;
+    }
+    if ((dial->state == DIAL_MET || dial->state == DIAL_UP) &&
+        !peer_trust_holds(dial_trust(dial), dial_key(dial), dial->peer->id,
+                          dial->generation)) {
         dial_give_up(dial, now_ms);
         return;
     }

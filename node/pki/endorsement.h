@@ -12,7 +12,7 @@
 #include "node/pki/trust_view.h"
 
 /* A longer chain loses its oldest links, so that it fits into a handshake. */
-#define ENDORSEMENTS_MAX 64
+#define ENDORSEMENTS_MAX 48
 
 /* The member that is listed with this key, or NULL. */
 const Kvd__V1__TrustedMember *endorsement_find_listed(const Kvd__V1__PeerTrust *peers,

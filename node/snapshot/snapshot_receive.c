@@ -271,7 +271,12 @@ static int judge_hello(struct snapshot_receive *fetch, const Kvd__Peer__Hello *h
     const struct snapshot_receive_options *options = &fetch->options;
     int rc;
 
-    rc = hello_refusal(hello, err);
+    fetch->generation = peer_trust_generation(&options->self->trust);
+    rc = peer_trust_check(&options->self->trust,
+                          net_peer_key(net_of(fetch), fetch->stream), hello, err);
+    if (rc == 0) {
+        rc = hello_refusal(hello, err);
+    }
     if (rc == 0) {
         rc = hello_judge(options->self, hello, fetch->source, err);
     }
@@ -605,6 +610,14 @@ static bool is_stale(const struct snapshot_receive *fetch)
 /* Takes the steps that what came allows; ends what is late or broken. */
 static void advance(struct snapshot_receive *fetch, uint64_t now_ms)
 {
+    if ((fetch->state == FETCH_ASKING || fetch->state == FETCH_FETCHING) &&
+        !peer_trust_holds(&fetch->options.self->trust,
+                          net_peer_key(net_of(fetch), fetch->stream), fetch->source,
+                          fetch->generation)) {
+        say(fetch, "the snapshot sender's key is not listed", "");
+        leave_source(fetch, now_ms);
+        drop_fetched(fetch);
+    }
     if (fetch->state == FETCH_GREETING) {
         listen_for_hello(fetch, now_ms);
     }

@@ -82,6 +82,7 @@ struct snapshot_receive {
     size_t next;          /* place of the member that is asked next */
     size_t next_url;      /* of the source */
     unsigned failures;    /* in a row, with this source */
+    uint64_t generation;  /* see peer_trust_generation */
     struct stream *stream;
     bool ended;    /* the stream's last event came */
     bool paused;   /* reading: too much waits to be written */

@@ -56,6 +56,7 @@ struct serving {
     struct snapshot_send *server;
     struct list place;
     uint64_t member;
+    uint64_t generation; /* see peer_trust_generation */
     enum serving_state state;
     struct stream *stream; /* NULL once ended */
     bool broken;           /* by the other side, or the network */
@@ -457,6 +458,12 @@ static void serving_continue(struct serving *serving, uint64_t now_ms)
         serving_break(serving, "the connection closed", now_ms);
         return;
     }
+    if (!peer_trust_holds(&serving->server->options.trust,
+                          net_peer_key(env_of(serving)->net, serving->stream),
+                          serving->member, serving->generation)) {
+        serving_break(serving, "the receiver's key is not listed", now_ms);
+        return;
+    }
     if (serving->state == SERVING_LISTENING) {
         listen_to(serving, now_ms);
     }
@@ -531,6 +538,7 @@ void snapshot_send_accept(struct snapshot_send *server, uint64_t member,
     *serving = (struct serving){
         .server = server,
         .member = member,
+        .generation = peer_trust_generation(&server->options.trust),
         .state = SERVING_LISTENING,
         .stream = stream,
         .in = BUF_INIT(LIMIT_STATE_REQUEST),

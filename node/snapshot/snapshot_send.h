@@ -11,6 +11,7 @@
 #include "base/err.h"
 #include "base/list.h"
 #include "node/metrics/metrics.h"
+#include "node/peer/peer_trust.h"
 #include "node/snapshot/snapshot_source.h"
 
 struct snapshot_send_options {
@@ -18,6 +19,7 @@ struct snapshot_send_options {
     struct snapshot_source *copy;
     struct metrics *metrics;
     uint64_t rate; /* bytes a second, of all streams together */
+    struct peer_trust trust;
     /* Returns 1 if the local state may be sent, 0 if not yet, or else an error. begun:
      * the transfer is in progress. */
     int (*judge)(void *owner, bool begun, struct err *err);
