@@ -130,6 +130,7 @@ SECOND_STAGE = (
     "cluster/stages", "cluster/state_streaming",
     "cli/etcd_names", "cli/formats", "cli/hosts", "cli/inheritance", "cli/precedence",
     "cli/rollouts", "cli/ambiguity", "cli/once_per",
+    "cluster/backup_space",
     "cluster/ipv6", "cluster/memory_limit", "cluster/remedies", "cluster/slow_clients",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )

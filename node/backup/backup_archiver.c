@@ -97,6 +97,7 @@ static size_t first_to_merge(const struct archiver *archiver, size_t at)
 static int write_new(struct archiver *archiver, size_t at, uint64_t first, uint64_t hash,
                      struct err *err)
 {
+    const struct archiver_options *options = &archiver->options;
     size_t keep = first_to_merge(archiver, at);
     struct archiver_piece piece = {.at = at, .first = first};
     uint64_t last = archiver->follow.next - 1;
@@ -122,6 +123,10 @@ static int write_new(struct archiver *archiver, size_t at, uint64_t first, uint6
     if (keep < archiver->n) {
         piece.at = archiver->pieces[keep].at;
         piece.first = archiver->pieces[keep].first;
+    }
+    if (options->claim != NULL &&
+        (rc = options->claim(options->owner, run.len - piece.at, err)) != 0) {
+        return rc;
     }
     backup_name_write(&name, piece.name);
     rc = write_file(archiver, piece.name, &about,

@@ -23,6 +23,9 @@ struct archiver_options {
     const char *pipe; /* or NULL */
     uint64_t cluster;
     uint64_t member;
+    /* Is asked before each file is written; returns 0 or an error. May be NULL. */
+    int (*claim)(void *owner, size_t bytes, struct err *err);
+    void *owner;
 };
 
 /* A file that may be merged into a larger one. */

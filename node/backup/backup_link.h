@@ -35,8 +35,17 @@ struct backup_setup {
     uint64_t store;
     uint32_t interval_ms;
     uint32_t keep;
+    bool prune;
     enum log_level log_level;
     enum log_format log_format;
+};
+
+/* The disk space that backups must leave to the member. */
+struct backup_reserve {
+    int64_t free_bytes; /* stays free in any case */
+    int64_t
+        databases_bytes; /* for the database and a second one, whether or not it exists */
+    int64_t db_bytes;    /* the size of a backup */
 };
 
 /* From the member to the backup process. */
@@ -44,6 +53,7 @@ struct backup_order {
     struct archive_mark mark;
     struct backup_history history; /* as of the mark */
     int64_t complete_ms;           /* Unix time; includes all earlier commits */
+    struct backup_reserve reserve;
 
     uint32_t copied; /* the request that DATADIR_COPY fulfills */
     struct backup_about about;

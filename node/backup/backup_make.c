@@ -186,6 +186,18 @@ static int verify_state(struct job *job, struct err *err)
     return rc;
 }
 
+static int check_space(const struct backup_make *make, struct err *err)
+{
+    int64_t space = make->disk->ops->space(make->disk, make->folder);
+
+    return space < 0 || make->pipe != NULL || (uint64_t)space > make->about.size
+               ? 0
+               : err_set(err, ERR_FULL,
+                         "%s has %" PRId64 " MB free, but a backup needs %" PRIu64
+                         " MB: free disk space, or keep fewer with --backup-keep",
+                         make->folder, space / 1000000, make->about.size / 1000000 + 1);
+}
+
 static int write_and_verify(struct job *job, struct backup_record *out, struct err *err)
 {
     const struct backup_make *make = job->make;
@@ -242,7 +254,10 @@ int backup_make(const struct backup_make *make, struct backup_record *out,
     job.sha = EVP_MD_CTX_new();
     CHECK(job.sha != NULL && EVP_DigestInit_ex(job.sha, EVP_sha256(), NULL) == 1);
     sigemptyset(&job.mask);
-    rc = write_and_verify(&job, out, err);
+    rc = check_space(make, err);
+    if (rc == 0) {
+        rc = write_and_verify(&job, out, err);
+    }
     if (rc == 0) {
         rc = backup_record_save(out, make->disk, make->folder, text, err);
     }

@@ -35,8 +35,10 @@
 #include "node/backup/backup_archiver.h"
 #include "node/backup/backup_link.h"
 #include "node/backup/backup_make.h"
+#include "node/backup/backup_prune.h"
 #include "node/backup/backup_schedule.h"
 #include "node/backup/backup_series.h"
+#include "node/backup/backup_space.h"
 #include "node/backup/backup_sync.h"
 #include "node/datadir/atomic_file.h"
 #include "node/datadir/datadir.h"
@@ -76,7 +78,11 @@ struct process {
     int64_t check_ms; /* next check for a due backup */
     int64_t retry_ms; /* earliest next backup; 0: draw a start delay */
     struct backup_sync sync;
-    pid_t child; /* is creating a backup; 0 if none */
+    struct backup_space space;
+    bool starved;         /* the archive has stopped for lack of space */
+    struct err space_err; /* why a due backup cannot start; code 0: it can */
+    struct err abort_err; /* why the child was killed; code 0: it was not */
+    pid_t child;          /* is creating a backup; 0 if none */
     struct outcome *outcome;
     bool archive_failed;    /* and was logged */
     struct err archive_err; /* the reason */
@@ -158,61 +164,13 @@ static int lock_folder(struct process *process, struct err *err)
     return rc;
 }
 
-static void remove_file(struct process *process, const char *name)
+static int claim_for_archive(void *owner, size_t bytes, struct err *err)
 {
-    char *path = mem_printf("%s/%s", process->folder, name);
+    struct process *process = owner;
+    int rc = backup_space_claim(&process->space, (int64_t)bytes, BACKUP_CLAIM_OLDER, err);
 
-    process->disk->ops->unlink(process->disk, path);
-    free(path);
-}
-
-struct leftover {
-    const struct process *process;
-    char name[256]; /* "" if none was found */
-};
-
-static bool ends_with(const char *name, const char *end)
-{
-    size_t len = strlen(name);
-
-    return len > strlen(end) && strcmp(name + len - strlen(end), end) == 0;
-}
-
-/* Whether the backup that this verification record belongs to is missing. */
-static bool is_orphan(const struct process *process, const char *proof)
-{
-    char *path = mem_printf("%s/%.*s", process->folder,
-                            (int)(strlen(proof) - strlen(BACKUP_PROOF_SUFFIX)), proof);
-    bool orphan = access(path, F_OK) != 0 && errno == ENOENT;
-
-    free(path);
-    return orphan;
-}
-
-/* Finds a file that an earlier process left unfinished. */
-static bool find_leftover(void *owner, const char *name)
-{
-    struct leftover *leftover = owner;
-
-    if (ends_with(name, BACKUP_PART_SUFFIX) ||
-        (ends_with(name, BACKUP_PROOF_SUFFIX) && is_orphan(leftover->process, name))) {
-        snprintf(leftover->name, sizeof(leftover->name), "%s", name);
-    }
-    return leftover->name[0] == '\0';
-}
-
-static void remove_leftovers(struct process *process)
-{
-    struct leftover leftover;
-
-    do {
-        leftover = (struct leftover){.process = process};
-        process->disk->ops->list(process->disk, process->folder, find_leftover,
-                                 &leftover);
-        if (leftover.name[0] != '\0') {
-            remove_file(process, leftover.name);
-        }
-    } while (leftover.name[0] != '\0');
+    process->starved = rc != 0;
+    return rc;
 }
 
 /* Resumes the archive at the last entry that the newest snapshot leads to. */
@@ -225,6 +183,8 @@ static void resume_archive(struct process *process, const struct backup_folder *
         .pipe = or_null(process->setup.pipe),
         .cluster = process->setup.cluster,
         .member = process->setup.member,
+        .claim = claim_for_archive,
+        .owner = process,
     };
     struct backup_reach reach = {.index = process->order.mark.index,
                                  .revision = process->order.mark.revision};
@@ -263,7 +223,7 @@ static int open_folder(struct process *process, struct err *err)
     if (rc != 0) {
         return rc;
     }
-    remove_leftovers(process);
+    backup_prune_leftovers(process->folder);
     rc = backup_folder_read(&folder, process->folder, err);
     if (rc == 0) {
         resume_archive(process, &folder);
@@ -291,7 +251,7 @@ static void name_folder(struct process *process, const char *suffix)
     free(process->folder);
     process->folder = mem_printf("%s/%s-%016" PRIx64 "-%016" PRIx64 "%s", setup->dir,
                                  setup->name, setup->cluster, setup->store, suffix);
-    process->sync.folder = process->folder;
+    process->sync.folder = process->space.folder = process->folder;
 }
 
 /* The data directory records the suffix. */
@@ -370,6 +330,28 @@ static void close_gap(struct process *process, const struct err *err)
     process->retry_ms = 0;
 }
 
+/* If the end of the archive was deleted, only a new backup leads to later entries. */
+static void handle_cut(struct process *process)
+{
+    if (process->space.archive_cut && process->lock != NULL) {
+        archiver_skip(&process->archiver, process->archiver.archived);
+        process->base_index = process->archiver.archived;
+        process->report.news.archived_ms = 0;
+    }
+    process->space.archive_cut = false;
+}
+
+/* Claims the space to start a backup or to resume the archive. */
+static int claim_to_start(struct process *process, struct err *err)
+{
+    struct backup_space *space = &process->space;
+    int rc = backup_space_claim(space, backup_space_to_start(space), BACKUP_CLAIM_ARCHIVE,
+                                err);
+
+    handle_cut(process);
+    return rc;
+}
+
 static int archive(struct process *process, struct err *err)
 {
     const struct backup_order *order = &process->order;
@@ -383,6 +365,12 @@ static int archive(struct process *process, struct err *err)
     }
     if (rc == 0) {
         rc = check_series(process, err);
+    }
+    /* After a long stop the archive has a gap, and is useless without a new backup. */
+    if (rc == 0 && process->starved && process->child == 0 &&
+        process->report.wants == 0) {
+        rc = claim_to_start(process, err);
+        process->starved = rc != 0;
     }
     if (rc != 0) {
         return rc;
@@ -438,44 +426,10 @@ static void step(struct process *process)
 
 /* ---- backups ---- */
 
-/* Removes the files that no restore needs any more. The newest snapshot always stays. */
-static void retain(struct process *process)
+static void retain(const struct process *process)
 {
-    struct backup_folder folder;
-    struct err err;
-    uint64_t oldest = UINT64_MAX;
-    bool *retained;
-
-    if (backup_folder_read(&folder, process->folder, &err) != 0) {
-        backup_folder_close(&folder);
-        return;
-    }
-    retained = mem_zero((folder.n_states + 1) * sizeof(*retained));
-    backup_keep(&folder, process->setup.keep, process->setup.interval_ms, retained);
-    for (size_t i = 0; i < folder.n_states; i++) {
-        const struct backup_file *state = &folder.states[i];
-
-        if (retained[i]) {
-            oldest = u64_min(oldest, state->name.index);
-        } else {
-            char *proof = mem_printf("%s" BACKUP_PROOF_SUFFIX, state->text);
-
-            remove_file(process, state->text);
-            remove_file(process, proof);
-            free(proof);
-        }
-    }
-    /* A snapshot that outlived its archives in a power cut would look like a gap. */
-    if (process->disk->ops->sync_dir(process->disk, process->folder) != 0) {
-        oldest = UINT64_MAX;
-    }
-    for (size_t i = 0; i < folder.n_archives && oldest != UINT64_MAX; i++) {
-        if (folder.archives[i].name.index <= oldest) {
-            remove_file(process, folder.archives[i].text);
-        }
-    }
-    free(retained);
-    backup_folder_close(&folder);
+    backup_prune_expired(process->folder, process->setup.keep,
+                         process->setup.interval_ms);
 }
 
 /* Retention normally follows a good backup, which a full disk prevents. Only a lowered
@@ -524,6 +478,11 @@ static void record_outcome(struct process *process)
     retain(process);
 }
 
+static char *alias_path(const struct process *process)
+{
+    return mem_printf("%s/" BACKUP_COPY, process->setup.data_dir);
+}
+
 static void reap(struct process *process)
 {
     int status;
@@ -533,22 +492,19 @@ static void reap(struct process *process)
     }
     process->child = 0;
     if (!WIFEXITED(status) || WEXITSTATUS(status) != 0) {
-        process->outcome->rc =
-            err_set(&process->outcome->err, ERR_IO, "the backup process was terminated");
+        char *alias = alias_path(process);
+
+        unlink(alias);
+        free(alias);
+        backup_prune_leftovers(process->folder);
+        if (process->abort_err.code == 0) {
+            err_set(&process->abort_err, ERR_IO, "the backup process was terminated");
+        }
+        process->outcome->err = process->abort_err;
+        process->outcome->rc = process->abort_err.code;
     }
+    process->abort_err.code = 0;
     record_outcome(process);
-}
-
-static int check_space(const struct process *process, uint64_t size, struct err *err)
-{
-    int64_t space = process->disk->ops->space(process->disk, process->folder);
-
-    return space < 0 || process->setup.pipe[0] != '\0' || (uint64_t)space > size
-               ? 0
-               : err_set(err, ERR_FULL,
-                         "%s has %" PRId64 " MB free, but a backup needs %" PRIu64
-                         " MB: free disk space, or keep fewer with --backup-keep",
-                         process->folder, space / 1000000, size / 1000000 + 1);
 }
 
 /* Runs in the child. */
@@ -568,10 +524,7 @@ static _Noreturn void run_child(const struct process *process, const char *copy)
     /* Yields to the member, but cannot be starved by a busy processor or disk. */
     sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){0});
     syscall(SYS_ioprio_set, 1, 0, IO_PRIORITY);
-    outcome->rc = check_space(process, how.about.size, &outcome->err);
-    if (outcome->rc == 0) {
-        outcome->rc = backup_make(&how, &outcome->record, &outcome->err);
-    }
+    outcome->rc = backup_make(&how, &outcome->record, &outcome->err);
     unlink(copy);
     _exit(EXIT_SUCCESS);
 }
@@ -581,13 +534,18 @@ static _Noreturn void run_child(const struct process *process, const char *copy)
 static void start_child(struct process *process)
 {
     char *source = mem_printf("%s/" DATADIR_COPY, process->setup.data_dir);
-    char *alias = mem_printf("%s/" BACKUP_COPY, process->setup.data_dir);
+    char *alias = alias_path(process);
+    uint64_t size = process->setup.pipe[0] == '\0' ? process->order.about.size : 0;
     struct outcome *outcome = process->outcome;
 
     process->report.wants = 0;
     *outcome = (struct outcome){0};
     unlink(alias);
     outcome->rc = check_series(process, &outcome->err);
+    if (outcome->rc == 0) {
+        outcome->rc = backup_space_claim(&process->space, (int64_t)size,
+                                         BACKUP_CLAIM_OLDER, &outcome->err);
+    }
     if (outcome->rc != 0) {
         record_outcome(process);
     } else if (link(source, alias) != 0) {
@@ -632,7 +590,8 @@ static bool is_due(struct process *process, int64_t now_ms)
     struct backup_folder folder;
     struct err err;
     const struct backup_record *newest = &process->report.news.newest;
-    bool due = newest->taken_ms == 0 || newest->index < process->base_index;
+    bool due = newest->taken_ms == 0 || newest->index < process->base_index ||
+               process->space_err.code != 0 || backup_space_wants_backup(&process->space);
 
     if (due || now_ms < process->check_ms) {
         return due;
@@ -649,6 +608,22 @@ static bool is_due(struct process *process, int64_t now_ms)
     }
     backup_folder_close(&folder);
     return due;
+}
+
+/* A backup that waits for space is logged once, and starts soon after it fits. */
+static void request_backup(struct process *process, int64_t now_ms)
+{
+    bool waited = process->space_err.code != 0;
+
+    if (claim_to_start(process, &process->space_err) == 0) {
+        process->space_err.code = 0;
+        process->report.wants = ++process->n_requests;
+        return;
+    }
+    process->retry_ms = now_ms + RETRY_MIN;
+    if (!waited) {
+        fail(process, "cannot create a backup", &process->space_err);
+    }
 }
 
 static void schedule_backup(struct process *process)
@@ -675,7 +650,26 @@ static void schedule_backup(struct process *process)
         process->retry_ms = now_ms + (int64_t)(process->setup.store % (spread_ms + 1));
         return;
     }
-    process->report.wants = ++process->n_requests;
+    request_backup(process, now_ms);
+}
+
+/* Gives space back when the member lacks it: first the older backups, then the backup in
+ * progress, and last the end of the archive. */
+static void release_space(struct process *process)
+{
+    bool busy = process->child != 0 || process->report.wants != 0;
+    struct err err;
+    int rc = backup_space_release(&process->space,
+                                  busy ? BACKUP_CLAIM_OLDER : BACKUP_CLAIM_ARCHIVE, &err);
+
+    process->starved |= process->space.archive_cut;
+    handle_cut(process);
+    if (rc != 0 && process->child != 0) {
+        process->abort_err = err;
+        kill(process->child, SIGKILL);
+    } else if (rc != 0) {
+        process->report.wants = 0;
+    }
 }
 
 /* ---- off-site copies ---- */
@@ -716,11 +710,13 @@ static void send_report(const struct process *process)
 {
     struct backup_report report = process->report;
 
+    report.news.pruned = process->space.pruned;
     /* A good backup hides neither a failing archive nor a failed copy. */
     if (report.news.trouble[0] == '\0') {
         snprintf(report.news.trouble, ERR_TEXT_MAX, "%s",
-                 process->archive_failed ? process->archive_err.text
-                                         : process->sync.trouble.text);
+                 process->archive_failed        ? process->archive_err.text
+                 : process->space_err.code != 0 ? process->space_err.text
+                                                : process->sync.trouble.text);
     }
     send(BACKUP_LINK, &report, sizeof(report), MSG_DONTWAIT | MSG_NOSIGNAL);
 }
@@ -772,6 +768,8 @@ int backup_process_run(void)
     (void)log_targets_open_in_child(setup->log_outputs, NULL); /* or else stderr */
     process->disk = disk_posix();
     process->report.news.on = true;
+    process->space =
+        (struct backup_space){.setup = setup, .reserve = &process->order.reserve};
     find_folder(process);
     process->sync =
         (struct backup_sync){.command = or_null(setup->sync), .folder = process->folder};
@@ -782,7 +780,9 @@ int backup_process_run(void)
     while (!process->stopping) {
         receive_orders(process, process->report.wants != 0 ? 100 : STEP_MS / 2);
         limit_shutdown(process);
+        process->space.now_ms = clock_ms(CLOCK_MONOTONIC);
         step(process);
+        release_space(process);
         schedule_backup(process);
         retain_if_full(process);
         sync_off_site(process);

@@ -120,6 +120,11 @@ void backup_status_text(const struct backup_summary *news, int64_t now_ms,
     if (news->late) {
         len += (size_t)snprintf(out + len, BACKUP_STATUS_MAX - len, "; overdue");
     }
+    if (news->pruned > 0) {
+        len +=
+            (size_t)snprintf(out + len, BACKUP_STATUS_MAX - len,
+                             "; %" PRIu64 " deleted early for disk space", news->pruned);
+    }
     if (news->trouble[0] != '\0') {
         snprintf(out + len, BACKUP_STATUS_MAX - len, "; since then: %s", news->trouble);
     }

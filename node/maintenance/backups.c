@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/log_targets.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "node/node_parts.h"
 #include "node/os/spawn.h"
 
@@ -20,6 +21,11 @@
 #define RESTART_MS 10000 /* until the process is restarted */
 #define SILENT_MS  30000 /* it may be blocked on a hung directory */
 #define NO_LINK    0     /* never our socket: 0 is standard input */
+
+/* What the member may write before the backup process has freed space: this much, and a
+ * share of the database. */
+#define GROWTH_BYTES ((int64_t)(32 * MIB))
+#define GROWTH_SHARE 4
 
 /* ---- the process ---- */
 
@@ -39,6 +45,7 @@ static void write_setup(const struct node *node, struct backup_setup *setup)
         .store = node->dir.identity.store_id,
         .interval_ms = config->backup_interval_ms,
         .keep = config->backup_keep,
+        .prune = config->backup_prune,
         .log_level = config->log_level,
         .log_format = config->log_format,
     };
@@ -157,6 +164,7 @@ static void receive_reports(struct node *node, uint64_t now_ms)
         if (report.wants != backups->wants) {
             release_copy(node, now_ms);
             backups->wants = report.wants;
+            backups->copy_err.code = 0;
             backups->at_least = kv_applied_index(node->kv);
             backups->requested_ms = env_wall_ms(node->env);
         }
@@ -268,6 +276,30 @@ static size_t count_unstarted(const struct kv *kv)
     return count;
 }
 
+/* Backups never make the disk count as full (disk_health.c). With --backup-prune they
+ * also leave space for growth, and for a rewrite or a snapshot that is sent or received.
+ */
+static struct backup_reserve reserve_of(const struct node *node)
+{
+    const struct kv_stats *stats = &node->upkeep.stats;
+    int64_t due = i64_max(stats->db_bytes_due, 0);
+    const struct snapshot_receive *fetch = &node->snapshot_install.fetch;
+    bool waits = fetch->n_unfit > 0 && fetch->need.index != 0;
+    int64_t incoming = (int64_t)(waits ? fetch->unfit_bytes : fetch->begin.size);
+    struct backup_reserve reserve = {
+        .free_bytes = (int64_t)(STATE_SPACE_RESERVE + node->status.segment_bytes) + due +
+                      stats->refused_bytes,
+        .db_bytes = stats->db_bytes + due,
+    };
+
+    if (node->config->backup_prune) {
+        reserve.free_bytes += GROWTH_BYTES + reserve.db_bytes / GROWTH_SHARE;
+        reserve.databases_bytes =
+            stats->db_bytes_held + i64_max(reserve.db_bytes, incoming);
+    }
+    return reserve;
+}
+
 static void send_order(struct node *node, uint64_t now_ms, bool last)
 {
     const struct snapshot_source *copy = &node->snapshot_install.copy;
@@ -276,6 +308,7 @@ static void send_order(struct node *node, uint64_t now_ms, bool last)
         .mark = {.index = kv_applied_index(node->kv),
                  .revision = kv_applied_revision(node->kv),
                  .hash = kv_state_hash(node->kv)},
+        .reserve = reserve_of(node),
         .last = last,
     };
 

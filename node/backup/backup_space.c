@@ -1,0 +1,181 @@
+#include "node/backup/backup_space.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/disk_posix.h"
+#include "base/log.h"
+#include "base/minmax.h"
+#include "node/backup/backup_prune.h"
+#include "node/datadir/datadir.h"
+
+#define MARGIN    ((int64_t)(8 * MIB)) /* against stopping right after a start */
+#define UNSEEN_MS 5000 /* some file systems free the blocks of a deleted file later */
+#define CHECK_MS  1000
+#define PLENTY    (INT64_MAX / 2)
+
+/* ---- measuring ---- */
+
+static bool is_shared(const struct backup_space *space)
+{
+    struct stat data, backups;
+
+    return stat(space->setup->data_dir, &data) == 0 &&
+           stat(space->folder, &backups) == 0 && data.st_dev == backups.st_dev;
+}
+
+struct tally {
+    const char *dir;
+    int64_t bytes;
+};
+
+static bool add_database(void *owner, const char *name)
+{
+    struct tally *tally = owner;
+    const char *suffix = strrchr(name, '.');
+
+    if (strcmp(name, DATADIR_COPY) == 0 ||
+        (strncmp(name, "state-", strlen("state-")) == 0 && suffix != NULL &&
+         strcmp(suffix, ".db") == 0)) {
+        tally->bytes += backup_file_bytes(tally->dir, name);
+    }
+    return true;
+}
+
+static int64_t database_bytes(const char *data_dir)
+{
+    struct tally tally = {.dir = data_dir};
+    struct disk *disk = disk_posix();
+
+    disk->ops->list(disk, data_dir, add_database, &tally);
+    return tally.bytes;
+}
+
+/* Free space beyond the member's reserve. A rewrite or snapshot in progress uses that
+ * reserve, so it must not look like a shortage. Such a file grows or disappears at any
+ * moment, hence the larger of two measurements. */
+static int64_t measure_spare(const struct backup_space *space)
+{
+    const char *data_dir = space->setup->data_dir;
+    struct disk *disk = disk_posix();
+    int64_t used, available;
+
+    if (!is_shared(space)) {
+        return PLENTY;
+    }
+    used = database_bytes(data_dir);
+    available = disk->ops->space(disk, data_dir);
+    used = i64_max(used, database_bytes(data_dir));
+    if (available < 0) {
+        return PLENTY;
+    }
+    return available - space->reserve->free_bytes -
+           i64_max(space->reserve->databases_bytes - used, 0);
+}
+
+static int64_t spare(const struct backup_space *space)
+{
+    return measure_spare(space) + (space->now_ms < space->unseen_ms ? space->unseen : 0);
+}
+
+/* ---- deleting ---- */
+
+/* Tries to free `missing` bytes, and returns how many are still missing. */
+static int64_t prune(struct backup_space *space, int64_t missing, enum backup_claim scope)
+{
+    int64_t before = spare(space);
+    uint64_t count = 0;
+    int64_t older = backup_prune_oldest(space->folder, missing, &count);
+    int64_t archive = 0;
+
+    if (older < missing && scope == BACKUP_CLAIM_ARCHIVE) {
+        archive = backup_prune_archive(space->folder, missing - older);
+    }
+    if (count > 0) {
+        log_warn("backup-pruned",
+                 "deleted the oldest backups earlier than --backup-keep allows, because "
+                 "the data directory's file system is short of space",
+                 LOG_UINT("backups", count), LOG_INT("bytes", older),
+                 LOG_TEXT("folder", space->folder));
+    }
+    if (archive > 0) {
+        log_warn("archive-pruned",
+                 "deleted the end of the log archive for disk space; the latest writes "
+                 "cannot be restored from this member until its next backup",
+                 LOG_INT("bytes", archive), LOG_TEXT("folder", space->folder));
+    }
+    if (older + archive > 0) {
+        space->unseen = i64_max(before + older + archive - measure_spare(space), 0);
+        space->unseen_ms = space->now_ms + UNSEEN_MS;
+    }
+    space->pruned += count;
+    space->archive_cut |= archive > 0;
+    return missing - older - archive;
+}
+
+static int refuse(const struct backup_space *space, int64_t missing, struct err *err)
+{
+    return err_set(err, ERR_FULL,
+                   "backups share the data directory's file system, and the member needs "
+                   "the remaining space: free at least %" PRId64
+                   " MiB, or move --backup-dir to another disk%s",
+                   missing / (int64_t)MIB + 1,
+                   space->setup->prune ? "" : ", or set --backup-prune");
+}
+
+int backup_space_claim(struct backup_space *space, int64_t bytes, enum backup_claim scope,
+                       struct err *err)
+{
+    int64_t missing = bytes - spare(space);
+
+    if (missing > 0 && space->setup->prune) {
+        struct backup_prunable can = backup_prunable(space->folder);
+        int64_t at_most = can.older + (scope == BACKUP_CLAIM_ARCHIVE ? can.archive : 0);
+
+        missing = at_most >= missing ? prune(space, missing, scope) : missing - at_most;
+    }
+    return missing > 0 ? refuse(space, missing, err) : 0;
+}
+
+int backup_space_release(struct backup_space *space, enum backup_claim scope,
+                         struct err *err)
+{
+    int64_t missing = -spare(space);
+
+    if (missing > 0 && space->setup->prune) {
+        missing = prune(space, missing, scope);
+    }
+    return missing > 0 ? refuse(space, missing, err) : 0;
+}
+
+/* ---- the next backup ---- */
+
+/* A backup is written from a snapshot in the data directory, so it takes its size twice.
+ * Without --backup-prune, that snapshot may use the space of a rewrite. */
+int64_t backup_space_to_start(const struct backup_space *space)
+{
+    return MARGIN + (space->setup->prune ? 2 * space->reserve->db_bytes : 0);
+}
+
+bool backup_space_wants_backup(struct backup_space *space)
+{
+    int64_t cost = backup_space_to_start(space);
+    int64_t lead = 2 * MARGIN + space->reserve->db_bytes / 4;
+    struct backup_prunable can;
+    int64_t left;
+
+    if (!space->setup->prune || space->now_ms < space->check_ms) {
+        return false;
+    }
+    space->check_ms = space->now_ms + CHECK_MS;
+    left = spare(space);
+    if (left >= cost + lead) {
+        return false;
+    }
+    can = backup_prunable(space->folder);
+    left += can.older;
+    /* A backup that replaces only a short archive would gain too little. */
+    return left < cost + lead && left + can.archive >= cost &&
+           can.archive >= MARGIN + space->reserve->db_bytes / 2;
+}

@@ -1,0 +1,48 @@
+/* Keeps backups out of the disk space that the member needs, if both share a file system.
+ * The backup process claims space before it writes. With --backup-prune, a claim deletes
+ * the oldest backups, and as a last resort the end of the log archive. On separate file
+ * systems every claim succeeds and nothing is deleted. */
+#ifndef KVD_NODE_BACKUP_BACKUP_SPACE_H
+#define KVD_NODE_BACKUP_BACKUP_SPACE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/err.h"
+#include "node/backup/backup_link.h"
+
+struct backup_space {
+    const struct backup_setup *setup;
+    const struct backup_reserve *reserve; /* the member's latest */
+    const char *folder;
+    uint64_t pruned;   /* backups that were deleted */
+    bool archive_cut;  /* the end of the archive was deleted; the owner clears this */
+    int64_t now_ms;    /* monotonic; the owner updates it */
+    int64_t unseen;    /* private, as all below: freed, but not yet reported as free */
+    int64_t unseen_ms; /* until when that counts */
+    int64_t check_ms;  /* next check for an early backup */
+};
+
+enum backup_claim {
+    BACKUP_CLAIM_OLDER,   /* may delete all that precedes the newest snapshot */
+    BACKUP_CLAIM_ARCHIVE, /* and the archive after it, which must not be in use */
+};
+
+/* Returns 0 if `bytes` can be written, or else ERR_FULL. Deletes files only if that makes
+ * the claim succeed. */
+int backup_space_claim(struct backup_space *space, int64_t bytes, enum backup_claim scope,
+                       struct err *err);
+
+/* Deletes files until the member has its reserve. Returns ERR_FULL if it still lacks
+ * space. */
+int backup_space_release(struct backup_space *space, enum backup_claim scope,
+                         struct err *err);
+
+/* The bytes to claim before a backup is requested or a stopped archive resumes. */
+int64_t backup_space_to_start(const struct backup_space *space);
+
+/* Whether the archive is about to take the space for the next backup. That backup is then
+ * due at once, because it allows deleting the archive without losing the latest state. */
+bool backup_space_wants_backup(struct backup_space *space);
+
+#endif

@@ -1,0 +1,185 @@
+#!/usr/bin/python3
+"""Backups on the data directory's file system: a small tmpfs in a private mount namespace."""
+
+import contextlib
+import glob
+import os
+import shutil
+import subprocess
+import unittest
+
+import kvctl
+from cluster import Cluster, Member, eventually
+from support import archive
+from support.volumes import main, may_mount
+
+MIB = 1 << 20
+VALUE = os.urandom(MIB)
+SHORT = "the member needs the remaining space"
+
+
+def mount(*arguments: str) -> None:
+    subprocess.run(["mount", *arguments], check=True)
+
+
+@unittest.skipUnless(may_mount(), "mounting a small disk is not allowed here")
+class BackupSpace(unittest.TestCase):
+    def start(self, name: str, keys: int, *, prune: bool, interval: str = "1000h",
+              shared: bool = True, more: dict[str, str] = {}) -> Member:
+        """One member with a database of so many MiB."""
+        stack = contextlib.ExitStack()
+        self.addCleanup(stack.close)
+        self.cluster = stack.enter_context(Cluster("backup-space-" + name, size=1))
+        self.member = self.cluster.members[0]
+        self.disk = os.path.join(self.cluster.folder, "disk")
+        self.backups = os.path.join(self.disk if shared else self.cluster.folder, "backups")
+        os.mkdir(self.disk)
+        mount("-t", "tmpfs", "-o", "size=270m", "tmpfs", self.disk)
+        stack.callback(subprocess.run, ["umount", "--lazy", self.disk], check=True)
+        os.mkdir(self.backups)
+        self.member.data_dir = os.path.join(self.disk, "data")
+        self.cluster.start_and_wait()
+        self.fill_database(0, keys)
+        self.assertEqual(self.member.terminate(), 0)
+        self.cluster.extra.update({
+            "--backup-dir": self.backups, "--backup-interval": interval, "--backup-keep": "100",
+            "--backup-prune=%s" % str(prune).lower(): None, **more})
+        self.cluster.start_and_wait()
+        return self.member
+
+    def fill_database(self, first: int, end: int) -> int:
+        return max([self.member.client.put(b"key/%d" % n, VALUE) for n in range(first, end)])
+
+    def free_mib(self) -> float:
+        return shutil.disk_usage(self.disk).free / MIB
+
+    def leave_free(self, mib: int) -> None:
+        """As if another program had taken or released the rest."""
+        mount("-o", "remount,size=%d" % (shutil.disk_usage(self.disk).used + mib * MIB), self.disk)
+
+    def files(self, suffix: str) -> list[str]:
+        return sorted(glob.glob(os.path.join(self.backups, "*", "*" + suffix)))
+
+    def count(self, event: str) -> int:
+        return self.member.log_text().count(event)
+
+    def await_backups(self, count: int) -> None:
+        made = self.count("backup-made")
+        eventually("new backups", lambda: self.count("backup-made") >= made + count, 60)
+
+    def await_alert(self) -> None:
+        eventually("the alert", lambda: SHORT in archive.shown(self.member), 60)
+        self.assertIn("[!]backup", archive.shown(self.member))
+        self.assertIn(SHORT, self.member.log_text())
+        self.assertEqual(self.member.metric("kvd_backup_failing"), 1)
+        self.assertIn(SHORT, " ".join(kvctl.run([self.member], "doctor").stdout.split()))
+
+    def await_recovery(self) -> None:
+        revision = self.member.client.put(b"latest", b"x")
+        eventually("the archive is current", lambda: archive.reaches(self.backups, revision), 60)
+        eventually("the alert ends", lambda: self.member.metric("kvd_backup_failing") == 0, 60)
+
+    def check_restores(self) -> None:
+        copy = os.path.join(self.cluster.folder, "restored")
+        done = subprocess.run([kvctl.KVCTL, "snapshot", "restore", self.backups, "--data-dir", copy],
+                              capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        shutil.rmtree(copy)
+
+    def test_the_oldest_backups_give_way_and_the_newest_stays(self) -> None:
+        member = self.start("oldest", 8, prune=True, interval="1s")
+        self.await_backups(4)
+        oldest, *_, newest = self.files(".db")
+        self.leave_free(112)
+        eventually("the oldest is deleted", lambda: not os.path.exists(oldest), 60)
+        self.await_backups(1)
+        self.assertIn("deleted early for disk space", archive.shown(member))
+        self.assertGreater(member.metric("kvd_backups_pruned_total"), 0)
+
+        self.leave_free(58)
+        self.await_alert()
+        eventually("one backup is left", lambda: len(self.files(".db")) == 1, 60)
+        self.assertGreaterEqual(self.files(".db")[0], newest)
+        self.check_restores()
+        self.leave_free(200)
+        self.await_backups(1)
+        self.await_recovery()
+        self.assertEqual(self.count("disk-full"), 0)
+
+    def test_growing_data_takes_the_space_of_backups_and_can_be_rewritten(self) -> None:
+        member = self.start("growth", 12, prune=True, interval="1s")
+        self.await_backups(7)
+        for first in range(12, 44, 8):
+            eventually("space for growth", lambda: self.free_mib() > 96, 60)
+            self.fill_database(first, first + 8)
+        self.await_alert()
+        eventually("backups are deleted", lambda: self.count("backup-pruned"), 60)
+        eventually("space for a rewrite", lambda: kvctl.run([member], "defrag").returncode == 0, 60)
+        self.assertEqual(self.count("disk-full"), 0)
+        self.check_restores()
+
+    def test_a_long_archive_is_replaced_by_an_early_backup(self) -> None:
+        member = self.start("archive", 1, prune=True)
+        eventually("the first backup", lambda: self.files(".db"), 60)
+        self.leave_free(160)
+        for _ in range(100):
+            if self.files(".db.part") or self.count("backup-made") > 1:
+                break
+            for _ in range(4):
+                revision = member.client.put(b"key", VALUE[:MIB // 2])
+                member.client.compact(revision)
+            eventually("it is archived", lambda: archive.reaches(self.backups, revision), 60)
+        eventually("a second backup", lambda: self.count("backup-made") > 1, 60)
+        self.assertEqual(self.count("archive-pruned") + self.count("backup-failed"), 0)
+
+    def test_the_archive_goes_last_and_a_new_backup_follows(self) -> None:
+        self.start("cut", 1, prune=True)
+        eventually("the first backup", lambda: self.files(".db"), 60)
+        first = self.files(".db")
+        revision = self.fill_database(1, 6)
+        eventually("it is archived", lambda: archive.reaches(self.backups, revision), 60)
+        self.leave_free(70)
+        self.await_alert()
+        self.assertGreater(self.count("archive-pruned"), 0)
+        self.assertEqual(self.files(".db"), first)
+        self.assertFalse(archive.reaches(self.backups, revision))
+        self.check_restores()
+        self.leave_free(200)
+        self.await_recovery()
+        self.check_restores()
+
+    def test_by_default_backups_stop_and_none_is_deleted(self) -> None:
+        member = self.start("default", 1, prune=False, interval="1s")
+        self.await_backups(2)
+        kept = self.files(".db")
+        self.leave_free(55)
+        self.await_alert()
+        revision = member.client.put(b"unarchived", b"x")
+        eventually("the archive stops", lambda: self.count("cannot archive the Raft log"), 60)
+        self.assertFalse(archive.reaches(self.backups, revision))
+        self.assertLessEqual(set(kept), set(self.files(".db")))
+        self.assertEqual(self.count("disk-full"), 0)
+        self.leave_free(200)
+        self.await_recovery()
+
+    def test_a_backup_in_progress_is_abandoned_with_its_scratch_files(self) -> None:
+        member = self.start("abandon", 4, prune=True, interval="1s", more={
+            "--backup-pipe": "cat", "--backup-pipe-back": "while echo; do sleep 0.1; done"})
+        eventually("a backup is being verified", lambda: self.files(".db.piped.part"), 60)
+        self.leave_free(70)
+        self.await_alert()
+        eventually("its files are gone", lambda: not self.files(".db.piped.part") and
+                   not os.path.exists(member.data_dir + "/copy.db-backup"), 60)
+
+    def test_backups_on_another_file_system_are_not_deleted(self) -> None:
+        member = self.start("separate", 1, prune=True, interval="1s", shared=False)
+        self.await_backups(2)
+        kept = self.files(".db")
+        self.leave_free(80)
+        self.await_backups(2)
+        self.assertLessEqual(set(kept), set(self.files(".db")))
+        self.assertEqual(member.metric("kvd_backup_failing"), 0)
+
+
+if __name__ == "__main__":
+    main()
