@@ -22,7 +22,6 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -485,9 +484,9 @@ func main() {
 	}
 	var err error
 	if pki != "" {
-		config.TLS, err = transport.TLSInfo{TrustedCAFile: pki + "/ca.crt",
-			CertFile: pki + "/root.crt", KeyFile: pki + "/root.key"}.ClientConfig()
+		files, err := kvd.WithTLSFiles(pki+"/ca.crt", pki+"/root.crt", pki+"/root.key")
 		must(err)
+		config.DialOptions = append(config.DialOptions, files)
 	}
 	etcd, err = clientv3.New(config)
 	must(err)

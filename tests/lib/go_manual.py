@@ -24,8 +24,8 @@ import (
     "os"
     "time"
 
-    "go.etcd.io/etcd/client/pkg/v3/transport"
     clientv3 "go.etcd.io/etcd/client/v3"
+    "google.golang.org/grpc"
     "kvd.invalid/kvd.git/cli/go/kvd"
 )
 

@@ -6,6 +6,7 @@ TTL wherever a renewal must not be what detects the fault.
 
 import os
 import shutil
+import time
 
 import packages
 import kvctl
@@ -187,3 +188,36 @@ class Faults:
                           **{"--trusted-ca-file": os.path.join(renewed, "ca.crt")}))
         self.assertGreater(driver("put", "key", value="v", lock="a", timeout=SECONDS), token)
         driver("unlock", lock="a")
+
+    def test_no_handshake_fails_after_a_rotation_or_while_the_files_are_replaced(self):
+        cluster = self.cluster("rotation", 1, kind=secure.SecureCluster)
+        member, own = cluster.members[0], os.path.join(cluster.folder, "client")
+        old = shutil.copytree(cluster.pki, os.path.join(cluster.folder, "old"))
+        shutil.copytree(cluster.pki, own)
+        driver = Driver(self.command, [member.client_url], pki=own)
+        self.addCleanup(driver.close)
+        driver("put", "key", value="v")
+
+        def reconnect():
+            member.kill()
+            member.start(member.options_used)
+            eventually("the member is ready", lambda: "[-]" not in member.page("/readyz?verbose"))
+            time.sleep(0.2)  # Python checks the files of an idle connection at most every 0.1 s
+            self.assertEqual(driver("get", "key", timeout=SECONDS), "v")
+
+        member.kill()
+        shutil.rmtree(cluster.pki)
+        secure.cert("init", cluster.pki, "--members", member.name)
+        member.take_certificate(member.name)
+        shutil.copytree(cluster.pki, own, dirs_exist_ok=True)
+        reconnect()
+        old_ca, new_ca = (secure.read(folder + "/ca.crt") for folder in (old, own))
+        for name, content in (("ca.crt", b""), ("ca.crt", old_ca + new_ca[:200]),
+                              ("root.key", secure.read(old + "/root.key")), ("root.crt", None)):
+            os.unlink(os.path.join(own, name))
+            if content is not None:
+                with open(os.path.join(own, name), "wb") as file:
+                    file.write(content)
+            reconnect()
+            shutil.copy(os.path.join(cluster.pki, name), own)
+        self.assertNotRegex(member.log_text(), "tls-failed.*(certificate|unknown ca|decrypt)")

@@ -15,9 +15,11 @@ import grpc
 from ._channel import Channel, Options
 from ._failure import Code, Failure, Kind
 from ._members import Member
+from ._tasks import now
 from ._tls import Tls
 
 _WAITS_MAX = 16  # users of one connection; far below the server's default limit of open calls
+_FILES_SECONDS = 0.1  # between two checks of the TLS files of a connection that is often idle
 
 # No pings: when one times out, gRPC cancels the open calls.
 _CHANNEL_OPTIONS: Options = [
@@ -40,6 +42,7 @@ class Link:
         self.member = member
         self.lane = lane
         self._tls, self._files = tls, tls.contents()
+        self._checked = now()
         target, options = member.address, _CHANNEL_OPTIONS
         if member.path:
             target = "unix://" + urllib.parse.quote(os.fsencode(member.path))
@@ -64,6 +67,13 @@ class Link:
         """gRPC reconnects with the certificate that the channel was created with."""
         return self.member.secure and self._files != self._tls.contents()
 
+    def may_reconnect_outdated(self) -> bool:
+        """Only an open call notices a lost connection. Otherwise gRPC reconnects in the next."""
+        if self.users > (self.lane is Lane.WAITS) or now() < self._checked + _FILES_SECONDS:
+            return False
+        self._checked = now()
+        return self.is_outdated()
+
 
 class Links:
     def __init__(self, tls: Tls, transport: type[Channel],
@@ -76,15 +86,25 @@ class Links:
 
     def use(self, member: Member, lane: Lane) -> tuple[Link, bool]:
         """Returns a connection to release later, and whether it is new."""
-        link = next((link for link in self._open
-                     if link.member is member and link.lane is lane and not link.retired
-                     and (lane is not Lane.WAITS or link.users < _WAITS_MAX)), None)
+        while (link := self._find(member, lane)) and link.may_reconnect_outdated():
+            self._discard(link)
         new = link is None
         if link is None:
             link = Link(member, lane, self._tls, self._transport)
             self._open.append(link)
         link.users += 1
         return link, new
+
+    def _find(self, member: Member, lane: Lane) -> Optional[Link]:
+        return next((link for link in self._open
+                     if link.member is member and link.lane is lane and not link.retired
+                     and (lane is not Lane.WAITS or link.users < _WAITS_MAX)), None)
+
+    def _discard(self, link: Link) -> None:
+        """Retires the connection, and closes it if it has no users."""
+        link.users += 1
+        link.retired = True
+        self.release(link)
 
     def open(self, member: Member, lane: Lane) -> Link:
         """Returns a new connection to release later. It gets no other users before move_to()."""
@@ -115,9 +135,7 @@ class Links:
         new.retired = False
         for link in list(self._open):
             if link is not new and (link.member is not new.member or link.lane is not Lane.WAITS):
-                link.users += 1
-                link.retired = True
-                self.release(link)
+                self._discard(link)
 
     async def close(self) -> None:
         self.closed = True

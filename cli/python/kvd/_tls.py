@@ -27,9 +27,24 @@ class Tls:
         return [path.read_bytes() if path else None for path in self._paths]
 
     def contents(self) -> list[Optional[bytes]]:
-        with contextlib.suppress(OSError):  # a file is being replaced, or was a temporary one
-            self._contents = self._read()
+        """Keeps the previous contents while a file is missing or incomplete, or the certificate and
+        the key do not match."""
+        with contextlib.suppress(OSError):  # includes ssl.SSLError
+            contents = self._read()
+            if contents != self._contents:
+                self._parse()
+                if self._read() == contents:
+                    self._contents = contents
         return self._contents
+
+    def _parse(self) -> None:
+        ca, key, cert = self._paths
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.set_ciphers("DEFAULT:@SECLEVEL=0")  # gRPC decides which keys are strong enough
+        if ca:
+            context.load_verify_locations(ca)
+        if cert:
+            context.load_cert_chain(cert, key, lambda: b"")
 
     def diagnose(self, member: Member) -> str:
         """Repeats the handshake, and blocks meanwhile. Returns "" if TLS is not the problem."""
