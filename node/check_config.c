@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/disk_posix.h"
 #include "base/log_targets.h"
@@ -16,6 +17,7 @@
 #include "node/datadir/replaced.h"
 #include "node/metrics/collector.h"
 #include "node/peer/roster.h"
+#include "node/pki/trust_member.h"
 #include "node/tls/tls.h"
 
 /* A data directory in use decides who the member is, and whether it has peers. */
@@ -81,6 +83,12 @@ static int check_listeners(const struct config *config, struct err *err)
                                     &config->listen_client_http, err);
 }
 
+static int check_tls(const struct config *config, struct err *err)
+{
+    return config->peer_tls.managed ? trust_member_check(config, time(NULL), err)
+                                    : tls_check(config, err);
+}
+
 static int check_log_files(const struct config *config, struct err *err)
 {
     return log_targets_check_files(config->log_outputs, err);
@@ -141,7 +149,7 @@ static int check_tracing(const struct config *config, struct err *err)
 int check_config_run(const struct config *config, struct err *err)
 {
     static int (*const checks[])(const struct config *config, struct err *err) = {
-        check_member,    check_listeners, tls_check,     check_log_files,
+        check_member,    check_listeners, check_tls,     check_log_files,
         check_audit_log, check_tokens,    check_tracing,
     };
     int rc = 0;

@@ -1,5 +1,6 @@
 #include "node/frames.h"
 
+#include "node/maintenance/trust_keeper.h"
 #include "node/node_parts.h"
 
 void frames_dispatch(struct node *node, uint64_t from, const struct link_frame *frame)
@@ -31,7 +32,7 @@ void frames_dispatch(struct node *node, uint64_t from, const struct link_frame *
         reseed_heard(node, from, message);
     } else if (frame->type == LINK_MEMBERS) {
         members_receive_list(node, message);
-    } else {
+    } else if (!trust_keeper_receive(node, from, frame)) {
         raftlog_receive(node->log, from, frame);
     }
     rollback_check_receive(&node->rollback, from, frame);

@@ -26,6 +26,7 @@
 #include "node/config/config.h"
 #include "node/config/config_check.h"
 #include "node/config/config_tls.h"
+#include "node/config/config_trust.h"
 #include "node/config/discovery.h"
 #include "node/config/version.h"
 #include "node/datadir/auto_tls.h"
@@ -33,6 +34,7 @@
 #include "node/etcd_name.h"
 #include "node/io/io_threads.h"
 #include "node/maintenance/config_reload.h"
+#include "node/maintenance/trust_keeper.h"
 #include "node/metrics/trace_exporter.h"
 #include "node/node.h"
 #include "node/offline/bootstrap.h"
@@ -46,6 +48,7 @@
 #include "node/os/notify.h"
 #include "node/os/resident.h"
 #include "node/peer/roster.h"
+#include "node/pki/trust_member.h"
 #include "node/rejoin.h"
 #include "node/rpc/call_trace.h"
 #include "node/tls/tls.h"
@@ -337,14 +340,37 @@ static void fit_to_memory(struct config *config)
     }
 }
 
+/* A managed member renews its certificate first. If that fails, it starts all the same
+ * while the previous one is valid, and the keeper retries. */
+static int open_tls(struct daemon *daemon, struct err *err)
+{
+    const struct config *config = &daemon->config;
+    int64_t now_s = env_wall_ms(daemon->env) / 1000;
+    struct err why;
+    bool renewal_failed = false;
+    int rc;
+
+    if (config->peer_tls.managed) {
+        config_trust_warn(config);
+        if (trust_member_check(config, now_s, err) != 0) {
+            return err->code;
+        }
+        renewal_failed = trust_member_refresh(config, now_s, &why) != 0;
+    }
+    rc = tls_wanted(config) ? tls_open(&daemon->tls, config, daemon->env, err) : 0;
+    return rc != 0 && renewal_failed
+               ? err_set(err, rc, "cannot renew this member's certificate: %s", why.text)
+               : rc;
+}
+
 /* From here on the net of the environment knows TLS, where a URL asks for it. */
 static int put_on_tls(struct daemon *daemon, struct err *err)
 {
     int rc = auto_tls_prepare(&daemon->config, disk_posix(), err);
 
     config_warn(&daemon->config);
-    if (rc == 0 && tls_wanted(&daemon->config)) {
-        rc = tls_open(&daemon->tls, &daemon->config, daemon->env, err);
+    if (rc == 0) {
+        rc = open_tls(daemon, err);
     }
     if (daemon->tls != NULL) {
         daemon->env->net = tls_net(daemon->tls);
@@ -414,6 +440,7 @@ static int begin(struct daemon *daemon, struct err *err)
         node_metrics(daemon->node)->threads_owner = daemon;
         if (daemon->tls != NULL) {
             tls_measure(daemon->tls, node_metrics(daemon->node));
+            trust_keeper_start(daemon->node, daemon->tls);
         }
     }
     return rc;

@@ -22,6 +22,7 @@
 #include "node/datadir/replaced.h"
 #include "node/frames.h"
 #include "node/listen.h"
+#include "node/maintenance/trust_keeper.h"
 #include "node/membership/force_new_cluster.h"
 #include "node/membership/quorum_probe.h"
 #include "node/node_parts.h"
@@ -526,7 +527,10 @@ int node_begin(struct node **out, const struct config *config, struct env *env,
     };
     probes_init(&node->probes);
     calls_init(&node->calls, config, env_mono_ms(env)); /* connections charge its pools */
-    rc = find_members(node, err);
+    rc = trust_keeper_open(node, err);
+    if (rc == 0) {
+        rc = find_members(node, err);
+    }
     if (rc != 0 && rejoin_after_damage(node, err)) {
         rc = 0;
     }
@@ -587,6 +591,7 @@ void node_wait(struct node *node)
     if (node->quorum_probe != NULL && quorum_probe_continue(node->quorum_probe, now_ms)) {
         end_probing(node);
     }
+    trust_keeper_turn(node, now_ms);
     conns_tick(node->conns, now_ms);
     conns_flush(node->conns);
 }
@@ -653,6 +658,7 @@ struct metrics *node_metrics(struct node *node)
 void node_reopen_files(struct node *node)
 {
     audit_reopen(&node->audit);
+    trust_keeper_reload(node);
     issuers_reload_now(&node->authn.issuers);
     node->env->ops->wake(node->env);
 }
@@ -670,7 +676,7 @@ bool node_idle(const struct node *node)
            snapshot_install_idle(&node->snapshot_install) && node->n_backup_jobs == 0 &&
            backups_idle(&node->backups) && roster_idle(&node->following.roster) &&
            rollback_check_idle(&node->rollback) && audit_idle(&node->audit) &&
-           issuers_reload_idle(&node->authn.issuers) &&
+           issuers_reload_idle(&node->authn.issuers) && trust_keeper_idle(node) &&
            passwords_idle(&node->authn.passwords) && notes_idle(&node->self_notes.notes);
 }
 
@@ -713,6 +719,7 @@ int node_close_checked(struct node *node, struct err *err)
     join_close(&node->join);
     quorum_probe_free(node->quorum_probe);
     peers_close(node->peers);
+    trust_keeper_close(node);
     membership_close(&node->members);
     members_end(&node->following);
     if (node->dir.path != NULL) {

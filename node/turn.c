@@ -23,6 +23,7 @@
  * Frames that upkeep gathers leave with the next turn's output. */
 #include "base/check.h"
 #include "kv/pin.h"
+#include "node/maintenance/trust_keeper.h"
 #include "node/node_parts.h"
 #include "node/propose/cluster_clock.h"
 #include "node/rpc/authz.h"
@@ -164,6 +165,16 @@ static void watch_leader(struct node *node, uint64_t now_ms)
 
 /* ---- the turn ---- */
 
+static void submit_own_commands(struct node *node, uint64_t now_ms)
+{
+    if (node->status.needs_state == 0 && node->status.leader != 0) {
+        publisher_continue(&node->publisher, now_ms);
+        upgrade_continue(node, now_ms);
+        compactor_turn(node, now_ms);
+    }
+    trust_keeper_turn(node, now_ms); /* it renews without a leader too */
+}
+
 static void turn_log(struct node *node, uint64_t now_ms)
 {
     raftlog_turn(node->log);
@@ -189,6 +200,7 @@ static bool turn_state(struct node *node, uint64_t now_ms)
         return false;
     }
     snapshot_install_quiet(node, now_ms);
+    trust_keeper_follow(node);
     return !node->dead && upkeep_run(node, now_ms);
 }
 
@@ -222,11 +234,7 @@ void node_turn(struct node *node)
     peers_receive(node->peers, now_ms);
     calls_start(&node->calls);
     renewals_submit(&node->renewals, now_ms);
-    if (node->status.needs_state == 0 && node->status.leader != 0) {
-        publisher_continue(&node->publisher, now_ms);
-        upgrade_continue(node, now_ms);
-        compactor_turn(node, now_ms);
-    }
+    submit_own_commands(node, now_ms);
     proposals_propose(node->proposals, now_ms);
     cluster_clock_propose(node->log, node->kv);
     reconfigure_turn(node);
@@ -242,6 +250,7 @@ void node_turn(struct node *node)
     if (node->dead) {
         return;
     }
+    trust_keeper_follow(node);
     members_turn(node, now_ms);
     more |= reseed_turn(node, now_ms);
 
@@ -289,6 +298,7 @@ uint64_t node_deadline_ms(const struct node *node)
             ? publisher_deadline_ms(&node->publisher)
             : UINT64_MAX,
         upgrade_deadline_ms(node),
+        trust_keeper_deadline_ms(node),
         disk_health_deadline_ms(&node->disk_health),
         defrag_deadline_ms(node),
         upkeep_deadline_ms(&node->upkeep),

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/log.h"
 #include "base/mem.h"
 
 #define SUFFIX "-trust"
@@ -96,5 +97,16 @@ void config_trust_derive(struct config *config)
     if (has_trust_file(config->trust_dir)) {
         manage(&config->client_tls, config->trust_dir);
         manage(&config->peer_tls, config->trust_dir);
+    }
+}
+
+void config_trust_warn(const struct config *config)
+{
+    if (config->client_tls.ignores_crl || config->peer_tls.ignores_crl) {
+        log_warn(
+            "setting", "option has no effect",
+            LOG_TEXT("option", config->client_tls.ignores_crl ? "client-crl-file"
+                                                              : "peer-crl-file"),
+            LOG_TEXT("why", "a managed cluster revokes keys with kvctl cert revoke"));
     }
 }

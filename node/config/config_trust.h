@@ -21,4 +21,7 @@ void config_trust_derive(struct config *config);
  * lists of allowed names are borrowed from `given`. */
 struct config_tls config_trust_tls(const char *trust_dir, const struct config_tls *given);
 
+/* Logs the options that a managed member no longer follows. */
+void config_trust_warn(const struct config *config);
+
 #endif

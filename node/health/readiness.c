@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "kv/trust/trust.h"
 #include "node/node_parts.h"
 
 /* Election timeouts without a leader after which the member stops waiting for one. It
@@ -52,6 +53,14 @@ static bool is_announcement_blocked(const struct node *node)
            kv_applied_index(node->kv) >= node->status.commit_index;
 }
 
+/* A managed member admits no client before the state lists the keys. Waiting for the
+ * trust file too ensures that a cluster which has served is never founded again. */
+static bool awaits_trust(const struct node *node)
+{
+    return node->trust.peers != NULL &&
+           (kv_trust_authority(node->kv) == NULL || node->trust.founding);
+}
+
 /* ---- status reports ---- */
 
 bool readiness_describe(const struct node *node, char *text, size_t text_size)
@@ -66,6 +75,8 @@ bool readiness_describe(const struct node *node, char *text, size_t text_size)
                  peers_voters_here(node->peers), membership_voters(&node->members));
     } else if (node->status.leader == 0) {
         snprintf(text, text_size, "waiting for a leader");
+    } else if (publisher_done(&node->publisher) && awaits_trust(node)) {
+        snprintf(text, text_size, "recording the cluster's keys");
     } else if (!node->readiness.settled) {
         snprintf(text, text_size, "catching up: %" PRIu64 " entries left",
                  node->status.commit_index > applied ? node->status.commit_index - applied
@@ -99,7 +110,7 @@ void readiness_turn(struct node *node, uint64_t now_ms)
         return;
     }
     log_missing_majority(node, alone);
-    if (!readiness->settled && publisher_done(&node->publisher)) {
+    if (!readiness->settled && publisher_done(&node->publisher) && !awaits_trust(node)) {
         readiness->settled = true;
         snapshot_install_settled(node);
     }

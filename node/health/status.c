@@ -42,6 +42,8 @@ void node_describe(const struct node *node, char text[NODE_TEXT_MAX])
 
 void node_get_health(struct node *node, struct health *out)
 {
+    const struct err *renewal = &node->metrics.reload_errors[METRIC_RELOAD_MANAGED];
+
     if (is_loading(node)) {
         *out = (struct health){
             .no_state = true,
@@ -89,6 +91,8 @@ void node_get_health(struct node *node, struct health *out)
         .api_version = node->config->api_version,
         .n_issuers_failing = node->authn.issuers.n_failing,
         .n_key_commands = node->authn.issuers.n_runs,
+        .renewal_error = renewal->text,
+        .renewal_fails = renewal->code != 0,
         .backups = node->backups.news,
         .wall_ms = env_wall_ms(node->env),
     };

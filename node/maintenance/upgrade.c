@@ -85,6 +85,15 @@ static void propose(struct node *node, uint32_t version)
     own_command_submit(&upgrade->own, node->proposals, &upgrade->raise.base);
 }
 
+/* A managed cluster that was restored from an older backup serves no client, not even
+ * kvctl upgrade finish, until it can list its keys. */
+static uint64_t get_hold_ms(const struct node *node)
+{
+    return node->trust.peers != NULL && node->versions.cluster < CLUSTER_VERSION_8
+               ? 0
+               : node->config->upgrade_hold_ms;
+}
+
 static void track_hold(struct node *node, uint32_t version, uint64_t now_ms)
 {
     struct upgrade *upgrade = &node->upgrade;
@@ -96,8 +105,7 @@ static void track_hold(struct node *node, uint32_t version, uint64_t now_ms)
         log_info("cluster-version-held",
                  "all members support a new cluster version; it will be raised later, "
                  "and a downgrade is possible until then",
-                 LOG_UINT("version", version),
-                 LOG_UINT("in_ms", node->config->upgrade_hold_ms));
+                 LOG_UINT("version", version), LOG_UINT("in_ms", get_hold_ms(node)));
     }
 }
 
@@ -119,7 +127,7 @@ void upgrade_continue(struct node *node, uint64_t now_ms)
     }
     if (node->status.role == RAFTLOG_LEADER && !upgrade->own.under_way &&
         now_ms >= upgrade->retry_ms && version > node->versions.cluster &&
-        (is_new || now_ms >= upgrade->since_ms + node->config->upgrade_hold_ms)) {
+        (is_new || now_ms >= upgrade->since_ms + get_hold_ms(node))) {
         upgrade->is_new = is_new;
         propose(node, version);
     }
@@ -128,7 +136,7 @@ void upgrade_continue(struct node *node, uint64_t now_ms)
 uint64_t upgrade_deadline_ms(const struct node *node)
 {
     const struct upgrade *upgrade = &node->upgrade;
-    uint64_t due_ms = upgrade->since_ms + node->config->upgrade_hold_ms;
+    uint64_t due_ms = upgrade->since_ms + get_hold_ms(node);
 
     if (upgrade->since_ms == 0 || upgrade->own.under_way ||
         node->status.role != RAFTLOG_LEADER ||
@@ -141,7 +149,7 @@ uint64_t upgrade_deadline_ms(const struct node *node)
 uint64_t upgrade_hold_ms(const struct node *node, uint64_t now_ms)
 {
     uint64_t since_ms = node->upgrade.since_ms;
-    uint64_t due_ms = since_ms + node->config->upgrade_hold_ms;
+    uint64_t due_ms = since_ms + get_hold_ms(node);
 
     return since_ms != 0 && due_ms > now_ms ? due_ms - now_ms : 0;
 }

@@ -108,6 +108,7 @@ enum metric_reload {
     METRIC_RELOAD_CLIENT_TLS,
     METRIC_RELOAD_PEER_TLS,
     METRIC_RELOAD_CONFIG,
+    METRIC_RELOAD_MANAGED, /* the trust directory */
     METRIC_NRELOADS,
 };
 

@@ -134,6 +134,9 @@ static bool render_checks(enum health_page page, const struct health_query *quer
     }
     if (page == HEALTH_PAGE_READYZ && query->verbose && query->check.len == 0) {
         render_backup(health, out);
+        if (health->renewal_fails) { /* no check either: the certificate is still valid */
+            buf_printf(out, "[!]certificate renewal fails: %s\n", health->renewal_error);
+        }
     }
     buf_printf(out, well ? "ok\n" : "\n");
     return well;

@@ -55,6 +55,8 @@ struct health {
     const char *api_version;    /* --etcd-api-version */
     uint64_t n_issuers_failing; /* see issuers_reload.h */
     uint64_t n_key_commands;
+    bool renewal_fails; /* of a managed certificate */
+    const char *renewal_error;
     struct backup_summary backups;
     int64_t wall_ms; /* since 1970: now */
 };

@@ -20,6 +20,7 @@
 #include "node/pki/cert_names.h"
 
 #define DRAFT "draft.tmp"
+#define PROBE "probe.tmp"
 /* The trust file ends with a checksum in the form of a protobuf field: fixed32, 15. */
 #define SEAL_TAG  0x7d
 #define SEAL_SIZE 5
@@ -121,6 +122,14 @@ static int move(const char *dir, const char *from, const char *to, struct err *e
     return rc;
 }
 
+/* An interrupted call may have renamed a file without making that durable. */
+static int sync_names(const char *dir, struct err *err)
+{
+    int rc = get_disk()->ops->sync_dir(get_disk(), dir);
+
+    return rc != 0 && rc != -EROFS ? failed(err, rc, "sync", dir) : 0;
+}
+
 int trust_dir_put(const char *dir, const char *name, struct slice content,
                   struct err *err)
 {
@@ -150,7 +159,7 @@ int trust_dir_put_key(const char *dir, const char *name, const struct cert *key,
 int trust_dir_prepare(const char *dir, struct err *err)
 {
     struct disk *disk = get_disk();
-    char *draft = mem_printf("%s/" DRAFT, dir);
+    char *draft = mem_printf("%s/" PROBE, dir);
     int rc = disk->ops->mkdir(disk, dir);
 
     if (rc == 0) {
@@ -161,7 +170,8 @@ int trust_dir_prepare(const char *dir, struct err *err)
         disk->ops->unlink(disk, draft);
     }
     free(draft);
-    return rc != 0 ? failed(err, rc, "write to", dir) : 0;
+    /* Another thread may be probing too. */
+    return rc != 0 && rc != -EEXIST ? failed(err, rc, "write to", dir) : 0;
 }
 
 static int read_whole(struct disk *disk, struct disk_file *file, struct buf *out)
@@ -198,6 +208,22 @@ static int get(const char *dir, const char *name, struct buf *out, struct err *e
         rc = failed(err, rc, "read", path);
     }
     free(path);
+    return rc;
+}
+
+/* Leaves a file with this content alone, which also works on a full disk. */
+static int update(const char *dir, const char *name, struct slice content,
+                  struct err *err)
+{
+    struct buf current;
+    int rc = get(dir, name, &current, NULL);
+
+    if (rc != 0 || !slice_eq(buf_slice(&current), content)) {
+        rc = trust_dir_put(dir, name, content, err);
+    } else {
+        rc = sync_names(dir, err);
+    }
+    buf_close(&current);
     return rc;
 }
 
@@ -256,7 +282,7 @@ int trust_dir_write(const char *dir, const Kvd__Command__TrustFile *file, struct
 
     protobuf_c_message_pack(&file->base, bytes);
     make_seal(bytes, len, bytes + len);
-    rc = trust_dir_put(dir, TRUST_FILE, slice_of(bytes, len + SEAL_SIZE), err);
+    rc = update(dir, TRUST_FILE, slice_of(bytes, len + SEAL_SIZE), err);
     free(bytes);
     return rc;
 }
@@ -270,6 +296,18 @@ int trust_dir_member_key(const char *dir, struct cert **out, struct err *err)
 
     if (rc == 0 && cert_parse_key(buf_slice(&pem), out, err) != 0) {
         rc = err_prefix(err, ERR_CORRUPT, "%s/" TRUST_MEMBER_KEY, dir);
+    }
+    buf_close(&pem);
+    return rc;
+}
+
+int trust_dir_member_cert(const char *dir, struct cert **out, struct err *err)
+{
+    struct buf pem;
+    int rc = get(dir, TRUST_MEMBER_CERT, &pem, err);
+
+    if (rc == 0 && cert_parse_public(buf_slice(&pem), out, err) != 0) {
+        rc = err_prefix(err, ERR_CORRUPT, "%s/" TRUST_MEMBER_CERT, dir);
     }
     buf_close(&pem);
     return rc;
@@ -361,14 +399,8 @@ static int write_authorities(const char *dir, const struct cert *ca,
     char *first = cert_text(ca);
     char *second = next_ca != NULL ? cert_text(next_ca) : NULL;
     char *text = mem_printf("%s%s", first, second != NULL ? second : "");
-    struct buf current;
-    int rc = 0;
+    int rc = update(dir, TRUST_CA_CERT, slice_str(text), err);
 
-    if (get(dir, TRUST_CA_CERT, &current, NULL) != 0 ||
-        !slice_eq(buf_slice(&current), slice_str(text))) {
-        rc = trust_dir_put(dir, TRUST_CA_CERT, slice_str(text), err);
-    }
-    buf_close(&current);
     free(text);
     cert_text_free(first);
     cert_text_free(second);
@@ -392,17 +424,14 @@ struct renewal {
 static int load_current(struct renewal *renewal, struct err *err)
 {
     struct cert *cert = NULL;
-    struct buf pem;
-    int rc = get(renewal->dir, TRUST_MEMBER_CERT, &pem, err);
+    int rc = trust_dir_member_cert(renewal->dir, &cert, err);
 
-    if (rc == 0 && cert_parse_public(buf_slice(&pem), &cert, NULL) == 0 &&
-        slice_eq(cert_public_key(cert), cert_public_key(renewal->key))) {
+    if (rc == 0 && slice_eq(cert_public_key(cert), cert_public_key(renewal->key))) {
         renewal->current = cert;
     } else {
         cert_free(cert);
     }
-    buf_close(&pem);
-    return rc == ERR_NOT_FOUND ? 0 : rc;
+    return rc == ERR_NOT_FOUND || rc == ERR_CORRUPT ? 0 : rc;
 }
 
 bool trust_dir_is_due(const struct cert *cert, uint32_t lifetime_s, int64_t now_s)
@@ -470,6 +499,13 @@ uint32_t trust_dir_lifetime_s(const Kvd__V1__Authority *authority)
     return authority->lifetime_s != 0 ? authority->lifetime_s : CERT_LIFETIME_S;
 }
 
+struct slice trust_dir_issuer(const Kvd__V1__Authority *authority)
+{
+    return api_slice(authority->phase == KVD__V1__AUTHORITY__PHASE__MEMBERS
+                         ? authority->next_ca
+                         : authority->ca);
+}
+
 static int derive(const char *dir, const Kvd__V1__Authority *authority,
                   const struct trust_subject *subject, int64_t now_s, struct err *err)
 {
@@ -509,9 +545,8 @@ int trust_dir_refresh(const char *dir, const struct trust_subject *subject, int6
     Kvd__Command__TrustFile *file;
     int rc = trust_dir_read(dir, &arena, &file, err);
 
-    /* An interrupted call may have renamed a file without making that durable. */
-    if (rc == 0 && (rc = get_disk()->ops->sync_dir(get_disk(), dir)) != 0) {
-        rc = failed(err, rc, "sync", dir);
+    if (rc == 0) {
+        rc = sync_names(dir, err);
     }
     if (rc == 0) {
         rc = trust_dir_place_keys(dir, file->peers->authority, NULL, NULL, err);

@@ -38,6 +38,7 @@ int trust_dir_put_key(const char *dir, const char *name, const struct cert *key,
 int trust_dir_prepare(const char *dir, struct err *err);
 
 int trust_dir_member_key(const char *dir, struct cert **out, struct err *err);
+int trust_dir_member_cert(const char *dir, struct cert **out, struct err *err);
 
 /* Pairs a CA's DER certificate with its key. Returns ERR_NOT_FOUND if no file has it. */
 int trust_dir_find_ca(const char *dir, struct slice der, struct cert **out,
@@ -70,6 +71,9 @@ int trust_dir_refresh(const char *dir, const struct trust_subject *subject, int6
 /* Whether the clock alone calls for a new member certificate. */
 bool trust_dir_is_due(const struct cert *cert, uint32_t lifetime_s, int64_t now_s);
 uint32_t trust_dir_lifetime_s(const Kvd__V1__Authority *authority);
+
+/* The DER certificate of the CA that signs members' certificates. */
+struct slice trust_dir_issuer(const Kvd__V1__Authority *authority);
 
 /* For tests only: replaces the real disk. */
 void trust_dir_set_disk(struct disk *disk);

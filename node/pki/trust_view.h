@@ -20,6 +20,8 @@ struct trust_view {
     /* The CAs of peers->authority with their private keys; NULL until a key is stored. */
     const struct cert *ca;
     const struct cert *next_ca;
+    bool founding; /* the trust file still holds what `kvd init` left for the first start
+                    */
 };
 
 #endif

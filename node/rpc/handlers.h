@@ -103,13 +103,16 @@ void rpc_upgrade_status(struct call *call);
 void rpc_upgrade_finish(struct call *call);
 
 /* rpc_trust.c */
-void rpc_trust_pending(struct call *call);
 void rpc_trust_get_authority(struct call *call);
 void rpc_trust_invite(struct call *call);
 void rpc_trust_list(struct call *call);
 void rpc_trust_revoke(struct call *call);
 /* API_OK if the applied state is that of a managed cluster. */
 enum api_status rpc_trust_status(const struct node *node);
+
+/* node/maintenance/rpc_rotate.c and rpc_adopt.c */
+void rpc_trust_rotate(struct call *call);
+void rpc_trust_adopt(struct call *call);
 
 /* rpc_enroll.c */
 void rpc_trust_enroll(struct call *call);

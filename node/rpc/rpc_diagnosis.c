@@ -297,6 +297,7 @@ static void fill_reloads(struct call *call, Kvd__V1__ReportResponse *reply)
         [METRIC_RELOAD_CLIENT_TLS] = "client TLS files",
         [METRIC_RELOAD_PEER_TLS] = "peer TLS files",
         [METRIC_RELOAD_CONFIG] = "configuration",
+        [METRIC_RELOAD_MANAGED] = "managed certificate",
     };
 
     reply->reload_failures = arena_alloc(&call->arena, sizeof(names));

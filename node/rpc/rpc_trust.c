@@ -135,8 +135,3 @@ void rpc_trust_revoke(struct call *call)
 {
     start_when_managed(call, revoke_entries);
 }
-
-void rpc_trust_pending(struct call *call)
-{
-    call_fail(call, API_TRUST_VERSION);
-}

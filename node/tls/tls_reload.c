@@ -12,6 +12,13 @@
 
 /* ---- what runs out ---- */
 
+/* A managed certificate needs no attention while it is being renewed. */
+static size_t count_expiries(const struct tls_reload *sides,
+                             const struct tls_context *terms)
+{
+    return terms->managed ? sides->renewal_fails : terms->n_expiries;
+}
+
 static void show_expiries(struct tls_reload *sides)
 {
     struct metrics *metrics = sides->metrics;
@@ -23,7 +30,7 @@ static void show_expiries(struct tls_reload *sides)
     for (size_t i = 0; i < ARRAY_LEN(sides->items); i++) {
         const struct tls_context *terms = &sides->items[i].terms;
 
-        for (size_t k = 0; k < terms->n_expiries; k++) {
+        for (size_t k = 0; k < count_expiries(sides, terms); k++) {
             CHECK(metrics->n_expiries < METRIC_EXPIRIES_MAX);
             metrics->expiries[metrics->n_expiries++] = (struct metric_expiry){
                 terms->expiries[k].option, terms->expiries[k].end.at_s};
@@ -55,7 +62,7 @@ static void warn_expiries(struct tls_reload *sides, uint64_t now_ms)
     for (size_t i = 0; i < ARRAY_LEN(sides->items); i++) {
         const struct tls_context *terms = &sides->items[i].terms;
 
-        for (size_t k = 0; k < terms->n_expiries; k++) {
+        for (size_t k = 0; k < count_expiries(sides, terms); k++) {
             warn_expiry(&terms->expiries[k], now_s);
         }
     }
@@ -196,6 +203,34 @@ const struct tls_context *tls_reload_get(const struct tls_reload *sides,
     return &side->terms;
 }
 
+void tls_reload_install(struct tls_reload *sides, enum net_security security,
+                        struct tls_context *context)
+{
+    struct tls_reload_side *side = &sides->items[security == NET_TLS_PEER];
+
+    CHECK(side->used && !side->working && context->managed);
+    if (!side->terms.managed && sides->metrics != NULL) {
+        sides->metrics
+            ->reload_errors[security == NET_TLS_PEER ? METRIC_RELOAD_PEER_TLS
+                                                     : METRIC_RELOAD_CLIENT_TLS] =
+            (struct err){0};
+    }
+    tls_context_close(&side->terms);
+    side->terms = *context;
+    side->n_reads++;
+    *context = (struct tls_context){0};
+    show_expiries(sides);
+}
+
+void tls_reload_report_renewal(struct tls_reload *sides, const struct err *err)
+{
+    sides->renewal_fails = err->code != 0;
+    if (sides->metrics != NULL) {
+        sides->metrics->reload_errors[METRIC_RELOAD_MANAGED] = *err;
+    }
+    show_expiries(sides);
+}
+
 void tls_reload_tick(struct tls_reload *sides, uint64_t now_ms)
 {
     bool look = now_ms >= sides->look_ms;
@@ -207,7 +242,7 @@ void tls_reload_tick(struct tls_reload *sides, uint64_t now_ms)
         struct tls_reload_side *side = &sides->items[i];
 
         /* While a worker reads, what changes is seen at the next look. */
-        if (!side->used || side->working) {
+        if (!side->used || side->working || side->terms.managed) {
             continue;
         }
         renew_if_due(side, now_ms);

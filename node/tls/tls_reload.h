@@ -39,8 +39,9 @@ struct tls_reload {
     struct env *env;
     struct metrics *metrics; /* NULL until tls_reload_measure */
     struct tls_reload_side items[2];
-    uint64_t look_ms; /* at the files, next time */
-    uint64_t warn_ms; /* about what runs out, next time */
+    uint64_t look_ms;   /* at the files, next time */
+    uint64_t warn_ms;   /* about what runs out, next time */
+    bool renewal_fails; /* of a managed certificate */
 };
 
 /* config and env must outlive it. */
@@ -60,6 +61,11 @@ static inline uint64_t tls_reload_number(const struct tls_reload *sides,
 {
     return sides->items[security == NET_TLS_PEER].n_reads;
 }
+
+/* See tls_managed.h. */
+void tls_reload_install(struct tls_reload *sides, enum net_security security,
+                        struct tls_context *context);
+void tls_reload_report_renewal(struct tls_reload *sides, const struct err *err);
 
 void tls_reload_tick(struct tls_reload *sides, uint64_t now_ms);
 uint64_t tls_reload_deadline_ms(const struct tls_reload *sides);

@@ -1,0 +1,128 @@
+/* A member's part in a CA rotation: it fetches missing CA keys from the others, and
+ * confirms each step once its files are durable and TLS uses them. */
+#include <string.h>
+
+#include "api/bytes.h"
+#include "base/failpoint.h"
+#include "kv/trust/trust.h"
+#include "node/maintenance/trust_keeper_private.h"
+
+/* A state that is older than the trust file may still list a removed member. */
+static bool may_exchange_keys(const struct trust_keeper *keeper, uint64_t member)
+{
+    const struct node *node = keeper->node;
+    const Kvd__V1__Authority *authority = kv_trust_authority(node->kv);
+    const uint8_t *key_id = peers_key(node->peers, member);
+    const Kvd__V1__ListedKey *listed;
+
+    if (authority == NULL || key_id == NULL ||
+        authority->generation != keeper->file->peers->authority->generation) {
+        return false;
+    }
+    listed = kv_trust_member_key(node->kv, member);
+    return listed != NULL && keeper_is_id(listed->id, key_id) &&
+           peers_is_listed(node->peers, member);
+}
+
+static void send_key(struct trust_keeper *keeper, uint64_t to, const struct cert *ca)
+{
+    Kvd__Peer__CaKey frame = KVD__PEER__CA_KEY__INIT;
+    char *pem = cert_key_text(ca);
+
+    frame.ca_id = keeper_id_bytes(cert_key_id(ca));
+    frame.key = api_bytes(slice_str(pem));
+    peers_send_message(keeper->node->peers, to, LINK_CA_KEY, &frame.base);
+    cert_text_free(pem);
+}
+
+void keeper_receive_key(struct trust_keeper *keeper, uint64_t from,
+                        const Kvd__Peer__CaKey *frame)
+{
+    const Kvd__V1__Authority *authority = keeper->file->peers->authority;
+    struct slice id = api_slice(frame->ca_id);
+    const struct cert *known = keeper_find_ca(keeper, frame->ca_id);
+    struct slice der = {0};
+    struct cert *ca;
+
+    if (slice_eq(id, api_slice(authority->ca_id))) {
+        der = api_slice(authority->ca);
+    } else if (slice_eq(id, api_slice(authority->next_ca_id))) {
+        der = api_slice(authority->next_ca);
+    }
+    if (der.len > 0 && may_exchange_keys(keeper, from)) {
+        if (frame->key.len == 0 && known != NULL) {
+            send_key(keeper, from, known);
+        } else if (frame->key.len > 0 && known == NULL &&
+                   cert_parse_der(der, api_slice(frame->key), &ca, NULL) == 0) {
+            keeper_add_ca(keeper, ca);
+        }
+    }
+    if (frame->key.len > 0) {
+        explicit_bzero(frame->key.data, frame->key.len);
+    }
+}
+
+static void ask_for_key(struct trust_keeper *keeper, ProtobufCBinaryData ca_id)
+{
+    const struct node *node = keeper->node;
+    Kvd__Peer__CaKey frame = KVD__PEER__CA_KEY__INIT;
+
+    frame.ca_id = ca_id;
+    for (size_t i = 0; i < node->members.n; i++) {
+        uint64_t id = node->members.items[i].id;
+
+        if (id != node->members.self && may_exchange_keys(keeper, id)) {
+            peers_send_message(node->peers, id, LINK_CA_KEY, &frame.base);
+        }
+    }
+}
+
+static void fetch_keys(struct trust_keeper *keeper, uint64_t now_ms)
+{
+    const struct trust_view *view = &keeper->node->trust;
+    const Kvd__V1__Authority *authority = view->peers->authority;
+    bool lacks_next = view->next_ca == NULL && authority->next_ca.len > 0;
+
+    if (view->ca != NULL && !lacks_next) {
+        keeper->ask_ms = UINT64_MAX;
+    } else if (keeper->ask_ms == UINT64_MAX || now_ms >= keeper->ask_ms) {
+        keeper->ask_ms = now_ms + KEEPER_ASK_MS;
+        if (view->ca == NULL) {
+            ask_for_key(keeper, authority->ca_id);
+        }
+        if (lacks_next) {
+            ask_for_key(keeper, authority->next_ca_id);
+        }
+    }
+}
+
+static void confirm(struct trust_keeper *keeper, uint64_t now_ms)
+{
+    struct node *node = keeper->node;
+    struct arena *arena = &keeper->command.arena;
+    const Kvd__V1__ListedKey *own;
+    Kvd__Command__TrustConfirm *request;
+
+    if (!keeper_is_id(kv_trust_authority(node->kv)->next_ca_id, keeper->followed_id)) {
+        return;
+    }
+    own = kv_trust_key(node->kv, cert_key_id(keeper->own));
+    if (own == NULL || own->progress >= keeper->followed ||
+        !keeper_begin_command(keeper, now_ms)) {
+        return;
+    }
+    request = arena_alloc(arena, sizeof(*request));
+    kvd__command__trust_confirm__init(request);
+    request->key = keeper_id_bytes(cert_key_id(keeper->own));
+    request->next_ca_id =
+        api_bytes(arena_dup(arena, slice_of(keeper->followed_id, KEY_ID_SIZE)));
+    request->progress = keeper->followed;
+    FAILPOINT(TRUST_CONFIRM);
+    own_command_submit(&keeper->command, node->proposals, &request->base);
+}
+
+void keeper_rotate_turn(struct trust_keeper *keeper, uint64_t now_ms)
+{
+    fetch_keys(keeper, now_ms);
+    confirm(keeper, now_ms);
+}
