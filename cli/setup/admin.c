@@ -10,6 +10,7 @@
 #include "cli/context_file.h"
 #include "cli/files/folder_swap.h"
 #include "cli/lib/client.h"
+#include "cli/lib/refusal.h"
 #include "cli/trust/credentials.h"
 #include "rpc.pb-c.h"
 
@@ -114,7 +115,26 @@ int admin_install(struct installation *in, const Kvd__V1__Authority *authority,
     return credentials_add_context(admin_context_name(in), directory(in), endpoints, err);
 }
 
-static int ask_member(struct client *client, struct err *err)
+/* A joining member is promoted automatically, but is never reported as a learner. A
+ * redundant promotion waits until the vote is committed (node/rpc/member_wait.h). */
+static int await_vote(struct client *client, uint64_t id, struct arena *arena,
+                      struct err *err)
+{
+    Etcdserverpb__MemberPromoteRequest request =
+        ETCDSERVERPB__MEMBER_PROMOTE_REQUEST__INIT;
+    Etcdserverpb__MemberPromoteResponse *response;
+    int rc;
+
+    request.id = id;
+    rc =
+        client_call(client, &client_member_promote, &request.base, arena, &response, err);
+    if (rc == 0 || refusal_in(err->text) == REFUSAL_MEMBER_NOT_LEARNER) {
+        return 0;
+    }
+    return err_prefix(err, rc, "it does not vote yet");
+}
+
+static int ask_member(struct client *client, bool joins, struct err *err)
 {
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
@@ -131,8 +151,8 @@ static int ask_member(struct client *client, struct err *err)
     if (rc == 0) {
         rc = client_call(client, &client_status, &request.base, &arena, &status, err);
     }
-    if (rc == 0 && status->islearner) {
-        rc = err_set(err, ERR_BUSY, "it is still catching up");
+    if (rc == 0 && joins && status->header != NULL && !status->islearner) {
+        rc = await_vote(client, status->header->member_id, &arena, err);
     }
     arena_close(&arena);
     return rc;
@@ -165,7 +185,7 @@ int admin_check_ready(struct installation *in, struct err *err)
                                        .key_file = context_stored(context, "key")};
     rc = client_open(&options, &client, err);
     if (rc == 0) {
-        rc = ask_member(client, err);
+        rc = ask_member(client, strcmp(in->command, "join") == 0, err);
         client_close(client);
     }
     contexts_close(&contexts);

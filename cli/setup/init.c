@@ -6,9 +6,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/bytes.h"
 #include "base/check.h"
-#include "base/limits.h"
-#include "base/small_file.h"
 #include "cli/setup/admin.h"
 #include "cli/setup/commands.h"
 #include "cli/setup/member_config.h"
@@ -29,16 +28,9 @@ static int64_t now_ms(void)
     return (int64_t)time(NULL) * 1000;
 }
 
-static ProtobufCBinaryData bytes_of(struct installation *in, const void *bytes,
-                                    size_t len)
+static ProtobufCBinaryData id_of(const struct cert *key)
 {
-    return (ProtobufCBinaryData){.data = memcpy(arena_alloc(&in->arena, len), bytes, len),
-                                 .len = len};
-}
-
-static ProtobufCBinaryData id_of(struct installation *in, const struct cert *key)
-{
-    return bytes_of(in, cert_key_id(key), KEY_ID_SIZE);
+    return api_bytes(slice_of(cert_key_id(key), KEY_ID_SIZE));
 }
 
 /* The secrets derive from the member's private key, so that a repeated command can print
@@ -71,10 +63,10 @@ static int write_trust(struct installation *in, const struct keys *keys,
     Kvd__V1__Invitation invitations[N_INVITATIONS];
     Kvd__V1__Invitation *invitation_list[N_INVITATIONS];
 
-    own.id = id_of(in, keys->member);
+    own.id = id_of(keys->member);
     own.name = arena_text(&in->arena, r->name);
     own.created_ms = now_ms();
-    admin.id = id_of(in, keys->admin);
+    admin.id = id_of(keys->admin);
     admin.user = arena_text(&in->arena, ADMIN_USER);
     admin.name = own.name;
     admin.created_ms = own.created_ms;
@@ -85,7 +77,7 @@ static int write_trust(struct installation *in, const struct keys *keys,
         derive_secret(keys->member, i, secret);
         cert_hash(slice_of(secret, sizeof(secret)), id);
         kvd__v1__invitation__init(&invitations[i]);
-        invitations[i].id = bytes_of(in, id, sizeof(id));
+        invitations[i].id = api_bytes(arena_dup(&in->arena, slice_of(id, sizeof(id))));
         invitations[i].expires_ms = r->expires_ms;
         invitations[i].created_by = admin.user;
         invitation_list[i] = &invitations[i];
@@ -120,40 +112,26 @@ static int read_trust(struct installation *in, Kvd__Command__TrustFile **out,
 /* An interrupted command's CA is kept, because the context may already trust it. */
 static int load_ca(struct installation *in, struct cert **out, struct err *err)
 {
-    const char *path = installation_printf(in, "%s/" TRUST_CA_KEY, in->trust_dir);
-    struct buf key = BUF_SECRET(64 * KIB);
     Kvd__Command__TrustFile *file;
-    int rc = read_trust(in, &file, err);
 
-    if (rc == 0 && file->founding == NULL) {
+    if (read_trust(in, &file, err) != 0) {
+        return err->code;
+    }
+    if (file->founding == NULL) {
         return err_set(err, ERR_EXISTS,
                        "member %s has already run, but %s is missing; restore that file. "
                        "Nothing was changed",
                        in->record.name, in->config_file);
     }
-    if (rc == 0) {
-        rc = small_file_read(path, &key, err);
-    }
-    if (rc == 0) {
-        ProtobufCBinaryData der = file->peers->authority->ca;
-
-        rc = cert_parse_der(slice_of(der.data, der.len), buf_slice(&key), out, err);
-    }
-    buf_close(&key);
-    return rc;
+    return trust_dir_find_ca(in->trust_dir, api_slice(file->peers->authority->ca), out,
+                             err);
 }
 
 static int create_ca(struct installation *in, struct cert **out, struct err *err)
 {
     int rc = cert_new_ca(out, err);
 
-    if (rc == 0) {
-        char *key = cert_key_text(*out);
-
-        rc = trust_dir_put(in->trust_dir, TRUST_CA_KEY, slice_str(key), err);
-        cert_text_free(key);
-    }
-    return rc;
+    return rc != 0 ? rc : trust_dir_put_key(in->trust_dir, TRUST_CA_KEY, *out, err);
 }
 
 static int install_admin(struct installation *in, const struct keys *keys,
@@ -185,8 +163,8 @@ static int create_cluster(struct installation *in, const struct keys *keys,
     Kvd__V1__Authority authority = KVD__V1__AUTHORITY__INIT;
 
     authority.generation = (uint64_t)now_ms();
-    authority.ca = bytes_of(in, cert_der(keys->ca).ptr, cert_der(keys->ca).len);
-    authority.ca_id = id_of(in, keys->ca);
+    authority.ca = api_bytes(cert_der(keys->ca));
+    authority.ca_id = id_of(keys->ca);
     authority.lifetime_s = (uint32_t)r->lifetime_s;
     if (write_trust(in, keys, &authority, err) != 0 ||
         install_admin(in, keys, &authority, err) != 0) {
@@ -244,11 +222,11 @@ static void print_tokens(struct installation *in, const struct cert *member,
                          const Kvd__V1__Authority *authority)
 {
     const struct setup_record *r = &in->record;
-    struct token token = {.for_member = true, .n_cas = 1};
+    struct token token = {.for_member = true};
 
     snprintf(token.endpoints, sizeof(token.endpoints), "%s",
              installation_url(in, r->address, r->client_port));
-    memcpy(token.ca_ids[0], authority->ca_id.data, KEY_ID_SIZE);
+    token_set_cas(&token, authority);
     printf(
         "\nTo add two members, run one of these commands on each machine within %d "
         "minutes.\nEach token works once and grants full access, so keep it secret.\n\n",

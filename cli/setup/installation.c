@@ -406,9 +406,10 @@ int installation_open(struct installation *in, struct err *err)
     }
     if (in->configured && config == MEMBER_CONFIG_REPLACEABLE) {
         return err_set(err, ERR_EXISTS,
-                       "%s already belongs to member %s, whose %s is missing; restore "
-                       "that file. Nothing was changed",
-                       in->trust_dir, in->record.name, in->config_file);
+                       "%s already belongs to member %s, whose %s is missing; nothing "
+                       "was changed. Restore that file or, to discard the member and its "
+                       "data, empty that directory and %s",
+                       in->trust_dir, in->record.name, in->config_file, in->data_dir);
     }
     return in->configured ? 0 : check_unused(in, config, err);
 }
@@ -426,28 +427,13 @@ void installation_close(struct installation *in)
 
 int installation_key(struct installation *in, struct cert **out, struct err *err)
 {
-    struct buf stored = BUF_SECRET(FILE_BYTES_MAX);
-    const char *path = installation_printf(in, "%s/" TRUST_MEMBER_KEY, in->trust_dir);
-    int rc;
-
-    if (access(path, F_OK) == 0) {
-        rc = small_file_read(path, &stored, err);
-        if (rc == 0 && cert_parse_key(buf_slice(&stored), out, err) != 0) {
-            rc = err_prefix(err, err->code, "%s", path);
-        }
-        buf_close(&stored);
-    } else if (in->configured) {
-        rc = err_set(err, ERR_NOT_FOUND, "%s is missing", path);
-    } else {
-        rc = cert_new_key(out, err);
-        if (rc == 0) {
-            char *text = cert_key_text(*out);
-
-            rc = trust_dir_put(in->trust_dir, TRUST_MEMBER_KEY, slice_str(text), err);
-            cert_text_free(text);
-        }
+    if (in->configured || installation_has(in, in->trust_dir, TRUST_MEMBER_KEY)) {
+        return trust_dir_member_key(in->trust_dir, out, err);
     }
-    return rc;
+    if (cert_new_key(out, err) != 0) {
+        return err->code;
+    }
+    return trust_dir_put_key(in->trust_dir, TRUST_MEMBER_KEY, *out, err);
 }
 
 int installation_trust(const struct installation *in, const Kvd__Command__TrustFile *file,

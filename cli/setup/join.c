@@ -6,7 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "api/bytes.h"
 #include "base/hex.h"
+#include "base/minmax.h"
 #include "cli/setup/admin.h"
 #include "cli/setup/commands.h"
 #include "cli/setup/member_config.h"
@@ -14,7 +16,9 @@
 #include "cli/trust/enroll.h"
 #include "node/pki/trust_dir.h"
 
-#define ENROLL_MS 15000 /* a membership change needs 5 seconds of good health */
+/* Both requests wait for members that are starting or electing a leader. */
+#define CHECK_MS  15000
+#define ENROLL_MS 30000
 
 struct joiner {
     struct installation *in;
@@ -34,13 +38,6 @@ static const char *invitation_id(struct installation *in, const struct token *to
     return arena_text(&in->arena, hex);
 }
 
-static ProtobufCBinaryData bytes_of(struct installation *in, struct slice bytes)
-{
-    return (ProtobufCBinaryData){
-        .data = memcpy(arena_alloc(&in->arena, bytes.len), bytes.ptr, bytes.len),
-        .len = bytes.len};
-}
-
 /* With a probe, the request changes nothing. */
 static int ask(struct joiner *j, const struct network_probe *probe, struct err *err)
 {
@@ -48,13 +45,12 @@ static int ask(struct joiner *j, const struct network_probe *probe, struct err *
     const struct setup_record *r = &in->record;
     Kvd__V1__EnrollRequest request = KVD__V1__ENROLL_REQUEST__INIT;
     Kvd__V1__JoinRequest join = KVD__V1__JOIN_REQUEST__INIT;
-    const struct enroll_call call = {.token = j->token,
-                                     .caller = j->member,
-                                     .request = &request,
-                                     .timeout_ms =
-                                         (uint64_t)(in->options.timeout_ms < ENROLL_MS
-                                                        ? in->options.timeout_ms
-                                                        : ENROLL_MS)};
+    const struct enroll_call call = {
+        .token = j->token,
+        .caller = j->member,
+        .request = &request,
+        .timeout_ms = (uint64_t)i64_min(in->options.timeout_ms,
+                                        probe != NULL ? CHECK_MS : ENROLL_MS)};
     int rc;
 
     join.name = arena_text(&in->arena, r->name);
@@ -62,10 +58,10 @@ static int ask(struct joiner *j, const struct network_probe *probe, struct err *
     join.peer_url =
         arena_text(&in->arena, installation_url(in, r->address, r->peer_port));
     if (probe != NULL) {
-        join.probe = bytes_of(in, slice_of(probe->bytes, sizeof(probe->bytes)));
+        join.probe = api_bytes(slice_of(probe->bytes, sizeof(probe->bytes)));
     }
-    request.secret = bytes_of(in, slice_of(j->token->secret, TOKEN_SECRET_SIZE));
-    request.user_key = bytes_of(in, cert_public_key(j->admin));
+    request.secret = api_bytes(slice_of(j->token->secret, TOKEN_SECRET_SIZE));
+    request.user_key = api_bytes(cert_public_key(j->admin));
     request.host = arena_text(&in->arena, installation_host_name(in));
     request.join = &join;
     request.check_only = probe != NULL;
@@ -145,11 +141,9 @@ static int write_trust(struct installation *in, const Kvd__V1__JoinResponse *joi
     file.peers = join->trust;
     file.endorsements = join->endorsements;
     file.n_endorsements = join->n_endorsements;
-    if (trust_dir_put(in->trust_dir, TRUST_CA_KEY,
-                      slice_of(join->ca_key.data, join->ca_key.len), err) != 0 ||
+    if (trust_dir_put(in->trust_dir, TRUST_CA_KEY, api_slice(join->ca_key), err) != 0 ||
         (join->next_ca_key.len > 0 &&
-         trust_dir_put(in->trust_dir, TRUST_NEXT_CA_KEY,
-                       slice_of(join->next_ca_key.data, join->next_ca_key.len),
+         trust_dir_put(in->trust_dir, TRUST_NEXT_CA_KEY, api_slice(join->next_ca_key),
                        err) != 0)) {
         return err->code;
     }
@@ -207,14 +201,12 @@ static int write_config(struct installation *in, const Kvd__V1__JoinResponse *jo
 static int install(struct installation *in, const Kvd__V1__EnrollResponse *response,
                    struct err *err)
 {
-    const ProtobufCBinaryData *cert = &response->certificate;
-
     if (check_response(in, response, err) != 0) {
         return err->code;
     }
     in->record.name = response->join->name;
     if (installation_save(in, err) != 0 || write_trust(in, response->join, err) != 0 ||
-        admin_install(in, response->authority, slice_of(cert->data, cert->len),
+        admin_install(in, response->authority, api_slice(response->certificate),
                       list_endpoints(in, response), err) != 0) {
         return err->code;
     }

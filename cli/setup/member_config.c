@@ -24,6 +24,7 @@ static const char *const shipped[] = {
     "0683636348bcdfe207751f8ac77495210e56e6b63ca460b5c6dff1a2eac272a7", /* 0.2.0 */
     "76397928f2ca3cc3e209797b09bb9636f70de9b98fec342a397fb60191de12bc", /* 0.3.0, 0.4.0 */
     "c6309f94861b5bd86707f8368a5977a9f245a2f17ec61367cce4b90c15c50d90",
+    "8ae37074cf710ecf64885b0acdedc2e444698e66e6b43b58db21d831a7584eda",
 };
 
 static bool is_shipped(struct slice text)
@@ -160,6 +161,8 @@ static void write_operation(struct installation *in, FILE *out)
             "\n# Daily backups and the Raft log archive. Set backup-sync to copy them "
             "off this machine.\n"
             "backup-dir: %s\n\n"
+            "# Delete the oldest backups if the member needs their disk space.\n"
+            "backup-prune: true\n\n"
             "# Records denied requests and changes to users, roles and members.\n",
             scalar(in, in->backup_dir));
     write_path(in, out, "audit-log", in->log_dir, "audit.log");

@@ -216,8 +216,11 @@ class ManagedCluster(cluster.Cluster):
             raise
 
     def wait_voter(self, member: ManagedMember) -> None:
+        """A redundant promotion is refused only once the vote is committed."""
         self.wait_ready(member)
-        eventually("%s votes" % member.name, lambda: member.metric("etcd_server_is_learner") == 0)
+        member_id = "%x" % member.client.status().header.member_id
+        eventually("%s votes" % member.name, lambda: "can only promote a learner" in member.kvctl(
+            "member", "promote", member_id, check=False).stderr)
 
     def kvctl(self, *arguments: str, check: bool = True, stdin: str = "") -> Result:
         """As the administrator of the first member that runs."""
