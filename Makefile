@@ -362,7 +362,7 @@ INSTALLED := $(addprefix $(BINDIR)/,kvd kvctl) $(INCLUDEDIR)/kvd.h $(LIBDIR)/pkg
              $(INCLUDEDIR)/kvd/v1/*.proto $(addprefix $(ETCDDIR)/,etcd etcdctl etcdutl) \
              $(addprefix $(LIBDIR)/,libkvd.a libkvd.so $(SONAME) libkvd.so.$(VERSION)) \
              $(addprefix $(DATADIR)/,$(COMPLETIONS) $(patsubst deploy/prometheus/%,kvd/%,$(wildcard deploy/prometheus/*))) \
-             $(addprefix $(MANDIR)/,man1/kvctl.1 man1/kvctl-*.1 man5/kvd.yaml.5 man8/kvd.8) \
+             $(addprefix $(MANDIR)/,man1/kvctl.1 man1/kvctl-*.1 man5/kvd.yaml.5 man8/kvd.8 man8/kvd-*.8) \
              $(addprefix $(SYSTEMDIR)/,systemd/system/kvd.service systemd/system-preset/80-kvd.preset sysusers.d/kvd.conf) \
              $(SYSCONFDIR)/logrotate.d/kvd
 uninstall: ## remove the installed files, except a modified configuration

@@ -1,6 +1,9 @@
 # kvd configuration, in etcd's file format. See man kvd.yaml for all options.
 # Validate it with: kvd --check-config --config-file /etc/kvd/kvd.yaml
 #
+# To set up a secure cluster, leave this file unmodified and run kvd init or kvd join, which replace
+# it. The rest of this file is for a manual setup, such as one with an external CA.
+#
 # Unmodified, this file describes a single member that listens on loopback only. For a cluster, edit
 # the first two sections. Then create the cluster ONCE, on every member before you start any:
 #   runuser -u kvd -- kvd bootstrap --config-file /etc/kvd/kvd.yaml
