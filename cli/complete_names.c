@@ -208,6 +208,8 @@ static const struct {
 } rows[] = {
     {"FILE", "", "files", NULL},
     {"FILE|BACKUP_DIR", "", "files", NULL},
+    {"TOKEN|FILE|-", "", "files", NULL},
+    {"USER|ID...", "", "words", offer_users},
     {"BACKUP_DIR", "", "folders", NULL},
     {"DIR", "", "folders", NULL},
     {"KEY", "", "keys", offer_keys},

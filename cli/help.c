@@ -58,6 +58,8 @@ static const struct {
      "pass a client certificate with --cert and --key.\n"
      "--insecure-skip-tls-verify disables verification, which lets an attacker\n"
      "impersonate the server.\n\n"
+     "For a cluster from kvd init, kvctl login sets these options in a context\n"
+     "and renews the certificate. Otherwise:\n\n"
      "  kvctl cert init certs      # create a CA and certificates for a cluster\n"
      "  kvctl --endpoints https://127.0.0.1:2379 --cacert certs/ca.crt \\\n"
      "      --cert certs/root.crt --key certs/root.key get --prefix /app/\n\n"
@@ -65,8 +67,8 @@ static const struct {
      "KVCTL_KEY, or the same names with the prefix ETCDCTL_.\n"},
     {"contexts", "named clusters and the order of precedence",
      "A context stores the endpoints, TLS options and user of a cluster under\n"
-     "a name; see kvctl context set. For each setting, the first of these\n"
-     "sources that has it takes precedence:\n\n"
+     "a name; see kvctl login and kvctl context set. For each setting, the\n"
+     "first of these sources that has it takes precedence:\n\n"
      "  1. an option on the command line\n"
      "  2. the context that --context names\n"
      "  3. an environment variable such as KVCTL_ENDPOINTS\n"
@@ -191,7 +193,7 @@ static const char *title_above(const struct command *command)
         {&command_import, "Configuration files and releases"},
         {&command_mirror, "Migration and standby clusters"},
         {&command_context_set, "Contexts"},
-        {&command_cert_init, "Certificates and setup"},
+        {&command_invite, "Certificates and setup"},
     };
 
     for (size_t i = 0; i < ARRAY_LEN(parts); i++) {

@@ -9,6 +9,7 @@
 #include <sys/prctl.h>
 
 #include "base/mem.h"
+#include "cli/auto_renew.h"
 #include "cli/command_find.h"
 #include "cli/context.h"
 #include "cli/etcd_names.h"
@@ -105,6 +106,9 @@ static enum exit_code run_command(struct session *session, const struct command 
         session->printer.out = stdout;
     }
     secret_hide(session->settings.password, words, n); /* all of them were copied */
+    if (!command->offline) {
+        auto_renew_open(session);
+    }
     return etcd_name != NULL
                ? etcd_names_run(etcd_name, session, command, options, args, n_args, err)
                : command->run(session, options, args, n_args, err);
@@ -153,6 +157,16 @@ static void choose_locale(void)
     setlocale(LC_CTYPE, strcmp(nl_langinfo(CODESET), "UTF-8") == 0 ? "C.UTF-8" : "C");
 }
 
+/* Whether one more request is likely to be answered at once. A rejected login would be
+ * repeated. */
+static bool has_reached_cluster(const struct session *session, enum exit_code code,
+                                const struct err *err)
+{
+    return code == EXIT_OK || (session->kvd != NULL && session->settings.user == NULL &&
+                               code != EXIT_CONNECTION && code != EXIT_OUTCOME &&
+                               err->code != ERR_NETWORK && err->code != ERR_TIMEOUT);
+}
+
 int main(int argc, char **argv)
 {
     struct session session;
@@ -169,12 +183,16 @@ int main(int argc, char **argv)
     etcd_name = etcd_names_find(argv[0]);
     session_open(&session);
     code = run(&session, (const char **)argv + 1, (size_t)argc - 1, &err);
+    if (has_reached_cluster(&session, code, &err)) {
+        auto_renew_finish(&session);
+    }
     session_close(&session);
     if (fflush(stdout) != 0 || ferror(stdout) != 0) {
         err_set(&err, ERR_IO, "stdout: %s", strerror(errno));
         code = code == EXIT_OK ? EXIT_ERROR : code;
     }
     if (code != EXIT_OK && err.text[0] != '\0') { /* a child's code has no sentence */
+        secret_redact(err.text);
         exit_explain(err.text);
     }
     return (int)code;
@@ -277,6 +295,12 @@ const struct command *const commands[] = {
     &command_context_list,
     &command_context_show,
     &command_context_delete,
+    &command_invite,
+    &command_login,
+    &command_cert_list,
+    &command_cert_revoke,
+    &command_cert_rotate_ca,
+    &command_cert_adopt,
     &command_cert_init,
     &command_cert_member,
     &command_cert_client,

@@ -160,3 +160,21 @@ void secret_hide(const char *password, const char **words, size_t n)
         }
     }
 }
+
+void secret_redact(char *text)
+{
+    static const char alphabet[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
+    static const size_t shortest = 32; /* a key may have a similar name */
+
+    while ((text = strstr(text, SECRET_TOKEN_STEM)) != NULL) {
+        size_t len;
+
+        text += strlen(SECRET_TOKEN_STEM);
+        len = strspn(text, alphabet);
+        if (len >= shortest && text[0] >= '0' && text[0] <= '9' && text[1] == '_') {
+            memset(text + 2, '.', 3);
+            memmove(text + 5, text + len, strlen(text + len) + 1);
+        }
+    }
+}

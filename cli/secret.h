@@ -29,4 +29,9 @@ void secret_split(const char *text, struct arena *arena, const char **name,
  * everybody. password may be NULL. */
 void secret_hide(const char *password, const char **words, size_t n);
 
+#define SECRET_TOKEN_STEM "kvdt" /* of cli/trust/token.h; a digit and "_" follow */
+
+/* Removes the contents of any invitation token that a message quotes. */
+void secret_redact(char *text);
+
 #endif

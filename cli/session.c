@@ -8,6 +8,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cli/auto_renew.h"
 #include "cli/exit.h"
 #include "cli/lib/kvd_parts.h"
 #include "cli/secret.h"
@@ -76,6 +77,7 @@ void session_open(struct session *session)
 
 void session_take_password(struct session *session, const char *password)
 {
+    auto_renew_stop(session);
     kvd_close(session->kvd);
     session->kvd = NULL;
     session->settings.password = password;
@@ -84,6 +86,7 @@ void session_take_password(struct session *session, const char *password)
 
 void session_close(struct session *session)
 {
+    auto_renew_close(session);
     kvd_close(session->kvd);
     session->kvd = NULL;
     arena_close(&session->arena);
@@ -318,6 +321,7 @@ enum exit_code session_kvd(struct session *session, struct kvd_client **out,
             return session_kvd_exit_code(rc);
         }
         client_expect(kvd_inner(session->kvd), session->parent, report_unrelated);
+        auto_renew_start(session);
     }
     *out = session->kvd;
     return EXIT_OK;

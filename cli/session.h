@@ -54,8 +54,9 @@ struct session {
     struct arena arena;
     struct endpoint *endpoints; /* those of the settings */
     size_t n_endpoints;
-    struct kvd_client *kvd;   /* private: opened at first use */
-    const char *const *child; /* the command behind --, NULL-terminated; NULL: none */
+    struct kvd_client *kvd;     /* private: opened at first use */
+    struct auto_renew *renewal; /* private; see cli/auto_renew.h */
+    const char *const *child;   /* the command behind --, NULL-terminated; NULL: none */
 };
 
 void session_open(struct session *session);

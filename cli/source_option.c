@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cli/auto_renew.h"
 #include "cli/context.h"
 #include "cli/secret.h"
 
@@ -82,5 +83,9 @@ int source_option_open(struct session *source, const struct session *session,
         return rc;
     }
     rc = session_configure(source, err);
-    return rc != 0 ? err_prefix(err, rc, "--from") : 0;
+    if (rc != 0) {
+        return err_prefix(err, rc, "--from");
+    }
+    auto_renew_open(source);
+    return 0;
 }

@@ -14,7 +14,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "cli/files/folder_swap.h"
 
+#define ADOPTED "adopted"
 #define PEM_MAX 16384 /* of a certificate or a key */
 
 bool cert_name_valid(const char *name)
@@ -215,7 +217,8 @@ static int by_name(const void *a, const void *b)
 }
 
 /* NAME.crt with a key beside it; others may have put certificates there, too. */
-static bool is_pair(const struct cert_dir *dir, const char *file, char name[FILE_MAX])
+static bool is_pair(const struct cert_dir *dir, const char *file, bool needs_key,
+                    char name[FILE_MAX])
 {
     size_t len = strlen(file);
     struct stat st;
@@ -228,15 +231,15 @@ static bool is_pair(const struct cert_dir *dir, const char *file, char name[FILE
         return false;
     }
     strcat(name, ".key");
-    if (fstatat(dir->fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
+    if (needs_key && fstatat(dir->fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
         return false;
     }
     name[len - 4] = '\0';
     return true;
 }
 
-int cert_dir_names(const struct cert_dir *dir, struct arena *arena, const char ***out,
-                   size_t *n, struct err *err)
+static int list_names(const struct cert_dir *dir, bool needs_key, struct arena *arena,
+                      const char ***out, size_t *n, struct err *err)
 {
     DIR *list = opendir(dir->path);
     const char **names = NULL;
@@ -248,7 +251,7 @@ int cert_dir_names(const struct cert_dir *dir, struct arena *arena, const char *
     }
     *n = 0;
     while ((entry = readdir(list)) != NULL) {
-        if (is_pair(dir, entry->d_name, name)) {
+        if (is_pair(dir, entry->d_name, needs_key, name)) {
             names = mem_grow(names, (*n + 1) * sizeof(*names));
             names[(*n)++] = arena_text(arena, name);
         }
@@ -261,6 +264,40 @@ int cert_dir_names(const struct cert_dir *dir, struct arena *arena, const char *
     }
     free(names);
     return 0;
+}
+
+int cert_dir_names(const struct cert_dir *dir, struct arena *arena, const char ***out,
+                   size_t *n, struct err *err)
+{
+    return list_names(dir, true, arena, out, n, err);
+}
+
+int cert_dir_certificates(const struct cert_dir *dir, struct arena *arena,
+                          const char ***out, size_t *n, struct err *err)
+{
+    return list_names(dir, false, arena, out, n, err);
+}
+
+int cert_dir_mark_adopted(const struct cert_dir *dir, struct err *err)
+{
+    char *path = mem_printf("%s/" ADOPTED, dir->path);
+    int rc = file_replace(path, "A cluster manages this CA; see kvctl cert adopt.\n",
+                          0644, err);
+
+    free(path);
+    return rc;
+}
+
+int cert_dir_check_unadopted(const struct cert_dir *dir, struct err *err)
+{
+    if (faccessat(dir->fd, ADOPTED, F_OK, 0) != 0) {
+        return 0;
+    }
+    return err_set(err, ERR_REFUSED,
+                   "a cluster has adopted the CA in %s and would reject a new key from "
+                   "there; members renew their own certificates, and kvctl invite adds "
+                   "members and clients (for another cluster, delete %s/" ADOPTED ")",
+                   dir->path, dir->path);
 }
 
 static int cannot(const struct cert_dir *dir, const char *what, const char *file,

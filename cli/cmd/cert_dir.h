@@ -51,6 +51,15 @@ int cert_dir_replace(struct cert_dir *dir, const char *name, const struct cert *
 int cert_dir_names(const struct cert_dir *dir, struct arena *arena, const char ***out,
                    size_t *n, struct err *err);
 
+/* Returns the sorted names that have a certificate. */
+int cert_dir_certificates(const struct cert_dir *dir, struct arena *arena,
+                          const char ***out, size_t *n, struct err *err);
+
+/* Records that a cluster manages this CA. That cluster would reject any new key from
+ * here, so cert_dir_check_unadopted then returns ERR_REFUSED. */
+int cert_dir_mark_adopted(const struct cert_dir *dir, struct err *err);
+int cert_dir_check_unadopted(const struct cert_dir *dir, struct err *err);
+
 /* Reads the certificate and key. ERR_NOT_FOUND, ERR_INVALID, ERR_IO. */
 int cert_dir_load(const struct cert_dir *dir, const char *name, struct cert **out,
                   struct err *err);

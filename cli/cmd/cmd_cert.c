@@ -233,7 +233,8 @@ static enum exit_code make_one(const char *path, enum cert_use use, const char *
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    rc = cert_dir_load_ca(&dir, &ca, err);
+    rc = cert_dir_check_unadopted(&dir, err);
+    rc = rc == 0 ? cert_dir_load_ca(&dir, &ca, err) : rc;
     rc = rc == 0 ? issue(&dir, use, name, plan, ca, err) : rc;
     cert_free(ca);
     cert_dir_close(&dir, rc == 0);

@@ -1,5 +1,6 @@
-/* kvctl cert renew: reissues the certificates in a directory with new keys and the same
- * names. It contacts no server; members reload the files automatically. */
+/* kvctl cert renew: reissues the certificates in a directory of kvctl cert init with new
+ * keys and the same names. That contacts no server; members reload the files
+ * automatically. Files from kvctl login are renewed by their cluster instead. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -7,6 +8,8 @@
 #include "base/mem.h"
 #include "cli/cmd/cert_dir.h"
 #include "cli/command.h"
+#include "cli/trust/credentials.h"
+#include "cli/trust/renew_all.h"
 
 #define DAY_S 86400
 
@@ -132,6 +135,15 @@ static int renew_all(struct renewal *run, struct arena *arena, struct err *err)
     return rc;
 }
 
+static bool is_from_login(const char *dir)
+{
+    struct stored_credentials stored;
+    int rc = credentials_load(dir, &stored, NULL);
+
+    credentials_close(&stored);
+    return rc == 0 || rc == ERR_INVALID;
+}
+
 static enum exit_code run(struct session *session, const void *values, const char **args,
                           size_t n_args, struct err *err)
 {
@@ -147,11 +159,20 @@ static enum exit_code run(struct session *session, const void *values, const cha
         return command_fail(err, EXIT_ARGUMENTS, "--days must be from 1 to %d",
                             CERT_DAYS_MAX);
     }
+    if (n_args == 0 || is_from_login(args[0])) {
+        return options->days != 0
+                   ? command_fail(err, EXIT_ARGUMENTS,
+                                  "--days needs a directory from kvctl cert init")
+                   : exit_code_of(renew_all_credentials(session, args, n_args, err));
+    }
     rc = cert_dir_open(&dir, args[0], false, err);
     if (rc != 0) {
         return exit_code_of(rc);
     }
-    rc = cert_dir_load_ca(&dir, &renewal.ca, err);
+    rc = cert_dir_check_unadopted(&dir, err);
+    if (rc == 0) {
+        rc = cert_dir_load_ca(&dir, &renewal.ca, err);
+    }
     for (size_t i = 1; rc == 0 && i < n_args; i++) {
         rc = renew_named(&renewal, args[i], err);
     }
@@ -171,25 +192,32 @@ static const struct renew_options defaults;
 
 const struct command command_cert_renew = {
     .name = "cert renew",
-    .args = "DIR [NAME...]",
-    .summary = "renew certificates issued by kvctl cert",
-    .details = "Without NAME, renews the certificates that have less than a third of\n"
-               "their lifetime left, so it is safe to run daily. A renewed certificate\n"
-               "has the same names, hosts and key type, and a new key. The previous\n"
-               "files are kept as NAME.crt.old and NAME.key.old.\n\n"
-               "Members and clients reload certificate files automatically. If they use\n"
-               "copies, replace those with the new files. The CA is renewed only when\n"
-               "you name it (ca). It keeps its key, so the certificates that it signed\n"
-               "remain valid.\n\n"
-               "Examples:\n"
-               "  kvctl cert renew certs\n"
-               "  kvctl cert renew certs m1 --days 90\n",
+    .args = "[DIR [NAME...]]",
+    .summary = "renew certificates from kvctl login or kvctl cert init",
+    .details =
+        "Renews the certificates that have less than a third of their lifetime\n"
+        "left, so it is safe to run from a timer.\n\n"
+        "Without an argument, it asks the cluster of each context from kvctl\n"
+        "login, and also picks up a new CA. The arguments can instead be\n"
+        "directories from kvctl login --dir. Files keep their owner and mode.\n"
+        "The exit code is nonzero if any of them cannot be checked or renewed.\n\n"
+        "In a directory from kvctl cert init, it signs with the CA there, and\n"
+        "NAME selects certificates even if they are not due. A renewed certificate\n"
+        "has the same names, hosts and key type, and a new key. The previous\n"
+        "files are kept as NAME.crt.old and NAME.key.old.\n\n"
+        "Members and clients reload certificate files automatically. If they use\n"
+        "copies, replace those with the new files. The CA is renewed only when\n"
+        "you name it (ca). It keeps its key, so the certificates that it signed\n"
+        "remain valid.\n\n"
+        "Examples:\n"
+        "  kvctl cert renew\n"
+        "  kvctl cert renew certs\n"
+        "  kvctl cert renew certs m1 --days 90\n",
     .output = OUTPUT_TEXT,
     .specs = specs,
     .n_specs = ARRAY_LEN(specs),
     .defaults = &defaults,
     .options_size = sizeof(struct renew_options),
-    .args_min = 1,
     .args_max = 64,
     .offline = true,
     .run = run,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cli/command.h"
+#include "cli/doctor/certificates.h"
 #include "cli/doctor/checkup.h"
 #include "cli/doctor/releases.h"
 #include "cli/print/print_ops.h"
@@ -158,6 +159,7 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     }
     sources_open(&sources, session, checkup_collect, NULL);
     checkup_evaluate(&sources, wall_clock_ms(), &findings);
+    certificates_check(&sources, &findings);
     if (releases_judge(&sources, &findings, &why) != 0 &&
         findings_count_problems(&findings) == 0) {
         fprintf(stderr, "not all configuration releases were checked: %s\n", why.text);

@@ -2,8 +2,10 @@
  * output. Members are identified by name or ID. */
 #include <inttypes.h>
 
+#include "api/bytes.h"
 #include "api/status.h"
 #include "cli/admin/member.h"
+#include "cli/admin/trust.h"
 #include "cli/command.h"
 #include "cli/print/print_ops.h"
 #include "cli/requests.h"
@@ -80,12 +82,32 @@ static int find(struct session *session, const char **args, uint64_t *id, struct
     return rc;
 }
 
+/* Asks before the removal, which may lock out the caller. */
+static bool is_managed(struct session *session, uint64_t id)
+{
+    const Kvd__V1__ListedKey *caller =
+        session->settings.cert != NULL ? trust_caller(session) : NULL;
+    const Kvd__V1__ListedKey *key;
+    Kvd__V1__ListTrustResponse *list;
+
+    if (caller != NULL && caller->owner.len > 0 &&
+        trust_list(session, &list, &(struct err){0}) == 0 &&
+        (key = trust_member_key(list, id)) != NULL &&
+        slice_eq(api_slice(key->id), api_slice(caller->owner))) {
+        fputs("warning: your context belongs to this member and stops working with its "
+              "removal; continue on another member\n",
+              stderr);
+    }
+    return caller != NULL;
+}
+
 static enum exit_code run_remove(struct session *session, const void *values,
                                  const char **args, size_t n_args, struct err *err)
 {
     Etcdserverpb__MemberRemoveResponse *res;
     uint64_t id;
     int rc = find(session, args, &id, err);
+    bool managed = rc == 0 && is_managed(session, id);
 
     (void)values;
     (void)n_args;
@@ -99,6 +121,12 @@ static enum exit_code run_remove(struct session *session, const void *values,
     } else if (rc == ERR_NOT_FOUND && session->printer.etcd) {
         err_prefix(err, rc, "%s", api_status_text(API_MEMBER_NOT_FOUND));
     }
+    if (rc == 0 && managed) {
+        fflush(session->printer.out);
+        fputs("The removed member's keys are revoked, but its disk still holds the CA's "
+              "key. Unless you erase it, replace the CA with kvctl cert rotate-ca.\n",
+              stderr);
+    }
     return exit_code_of(rc);
 }
 
@@ -109,8 +137,8 @@ const struct command command_member_remove = {
     .details =
         "MEMBER is a name or ID from kvctl member list. A leader transfers\n"
         "leadership before it is removed. The removed member exits and cannot\n"
-        "rejoin; to reuse its machine, run kvctl member add and start with an\n"
-        "empty data directory.\n\n"
+        "rejoin; to reuse its machine, empty its directories and run kvctl invite\n"
+        "or, with an external CA, kvctl member add.\n\n"
         "Exit code 0 means that the removal is committed and the machine can be\n"
         "switched off. After a timeout, keep it running and repeat the command.\n\n"
         "Example:\n"

@@ -128,6 +128,11 @@ static const struct {
          "After you have verified the new version, run kvctl upgrade finish."},
     [FINDING_TWO_VOTERS] = {"two-voters", "Add a third voter with kvctl member add, or "
                                           "promote a learner with kvctl member promote."},
+    [FINDING_NO_KEY] =
+        {"member-without-key",
+         "Replace it with kvctl invite --replace and kvd join, or remove it."},
+    [FINDING_CA_EXPOSED] = {"ca-exposed", "Replace the CA with kvctl cert rotate-ca."},
+    [FINDING_ROTATION] = {"rotation-unfinished", "Run kvctl cert rotate-ca --finish."},
     [FINDING_UNCHECKED] = {"member-unchecked", "Add its client URL to --endpoints."},
 };
 

@@ -101,6 +101,22 @@ static void read_cas(struct slice text, struct stored_credentials *out)
     }
 }
 
+int credentials_read_cas(const char *path, struct token *out, struct err *err)
+{
+    struct stored_credentials stored = {0};
+    struct buf text = BUF_INIT(LIMIT_TLS_FILE);
+    int rc = small_file_read(path, &text, err);
+
+    read_cas(buf_slice(&text), &stored);
+    buf_close(&text);
+    memcpy(out->ca_ids, stored.trust.ca_ids, sizeof(out->ca_ids));
+    out->n_cas = stored.trust.n_cas;
+    if (rc == 0 && out->n_cas == 0) {
+        return err_set(err, ERR_INVALID, "%s contains no PEM certificate", path);
+    }
+    return rc == 0 ? 0 : ERR_INVALID;
+}
+
 int credentials_load(const char *dir, struct stored_credentials *out, struct err *err)
 {
     struct buf text;
@@ -161,6 +177,20 @@ bool credentials_match(const struct stored_credentials *stored,
 }
 
 /* ---- writing ---- */
+
+int credentials_check_writable(const char *dir, bool create, struct err *err)
+{
+    int rc = create ? locked_dir_create(dir, err) : 0;
+
+    if (rc == 0 && access(dir, W_OK) != 0) {
+        return err_set(
+            err, ERR_IO,
+            "the directory is not writable (%s); run kvctl cert renew as a user "
+            "who can write to it",
+            strerror(errno));
+    }
+    return rc;
+}
 
 static int write_state(const struct locked_dir *dir,
                        const struct credentials_state *state, struct err *err)
@@ -344,6 +374,19 @@ int credentials_key(const char *dir, struct cert **out, struct err *err)
 static char *pending_name(const char *tag)
 {
     return mem_printf(".login-%.16s.key", tag);
+}
+
+bool credentials_has_login(const char *dir, const char *tag)
+{
+    char *name = pending_name(tag);
+    char *path = mem_printf("%s/%s", dir, name);
+    struct credentials_state state;
+    bool found = access(path, F_OK) == 0 ||
+                 (read_state(dir, &state, NULL) == 0 && strcmp(state.login, tag) == 0);
+
+    free(path);
+    free(name);
+    return found;
 }
 
 int credentials_login_key(const char *dir, const char *tag, struct cert **out,

@@ -19,6 +19,9 @@
  * NULL if there is no home directory. */
 char *credentials_dir(const char *context);
 
+/* Likewise for any name in the directory of the contexts file. */
+char *credentials_beside_contexts(const char *name);
+
 /* Loads the directory's private key, or creates the directory and a key durably. */
 int credentials_key(const char *dir, struct cert **out, struct err *err);
 
@@ -38,6 +41,16 @@ int credentials_check_context(const char *context, const char *dir, struct err *
 int credentials_set_context(const char *context, const char *dir, const char *endpoints,
                             struct err *err);
 
+/* Like credentials_add_context, but changes only the file paths of an existing one. */
+int credentials_move_context(const char *context, const char *dir, const char *endpoints,
+                             struct err *err);
+
+/* Returns ERR_IO if this process cannot store files in the directory. */
+int credentials_check_writable(const char *dir, bool create, struct err *err);
+
+/* Pins the first two CAs of a PEM file. Returns ERR_INVALID if there is none. */
+int credentials_read_cas(const char *path, struct token *out, struct err *err);
+
 /* Returns the directory that kvctl renews this certificate file in, or NULL. The caller
  * frees it. cert_file may be NULL. */
 char *credentials_dir_of(const char *cert_file);
@@ -48,6 +61,9 @@ char *credentials_dir_of(const char *cert_file);
  * a new one, stored durably. */
 int credentials_login_key(const char *dir, const char *tag, struct cert **out,
                           struct err *err);
+
+/* Whether credentials_login_key would return an existing key. */
+bool credentials_has_login(const char *dir, const char *tag);
 
 /* Replaces all files, whichever cluster they were for. tag may be NULL if the key is not
  * from credentials_login_key. */

@@ -14,13 +14,21 @@
 #include "cli/trust/credentials.h"
 #include "cli/trust/endpoint_list.h"
 
-char *credentials_dir(const char *context)
+char *credentials_beside_contexts(const char *name)
 {
     char *file = contexts_path();
-    char *dir =
-        file != NULL ? mem_printf("%s/credentials/%s", dirname(file), context) : NULL;
+    char *path = file != NULL ? mem_printf("%s/%s", dirname(file), name) : NULL;
 
     free(file);
+    return path;
+}
+
+char *credentials_dir(const char *context)
+{
+    char *name = mem_printf("credentials/%s", context);
+    char *dir = credentials_beside_contexts(name);
+
+    free(name);
     return dir;
 }
 
@@ -122,19 +130,23 @@ int credentials_check_context(const char *context, const char *dir, struct err *
     return rc;
 }
 
-static int add(const char *name, const char *dir, const char *endpoints, bool replace,
-               struct err *err)
+enum existing { EXISTING_REFUSE, EXISTING_REPLACE, EXISTING_MOVE };
+
+static int add(const char *name, const char *dir, const char *endpoints,
+               enum existing existing, struct err *err)
 {
     json_t *context = new_context(dir, endpoints);
     struct contexts contexts;
     int rc = contexts_open_locked(&contexts, true, err);
+    json_t *old = rc == 0 ? json_object_get(contexts.all, name) : NULL;
 
     if (rc == 0) {
-        rc = check(&contexts, name, dir, context, replace, err);
+        rc = check(&contexts, name, dir, context, existing != EXISTING_REFUSE, err);
     }
-    if (rc == 0) {
-        const json_t *old = json_object_get(contexts.all, name);
-
+    if (rc == 0 && old != NULL && existing == EXISTING_MOVE) {
+        json_object_del(context, "endpoints");
+        json_object_update(old, context);
+    } else if (rc == 0) {
         if (credentials_context_uses(old, dir) &&
             json_is_true(json_object_get(old, "fixed-endpoints"))) {
             json_object_set_new(context, "fixed-endpoints", json_true());
@@ -143,6 +155,8 @@ static int add(const char *name, const char *dir, const char *endpoints, bool re
         if (contexts_current(&contexts) == NULL) {
             json_object_set_new(contexts.root, "current", json_string(name));
         }
+    }
+    if (rc == 0) {
         rc = contexts_save(&contexts, err);
     }
     contexts_close(&contexts);
@@ -153,13 +167,19 @@ static int add(const char *name, const char *dir, const char *endpoints, bool re
 int credentials_add_context(const char *context, const char *dir, const char *endpoints,
                             struct err *err)
 {
-    return add(context, dir, endpoints, false, err);
+    return add(context, dir, endpoints, EXISTING_REFUSE, err);
 }
 
 int credentials_set_context(const char *context, const char *dir, const char *endpoints,
                             struct err *err)
 {
-    return add(context, dir, endpoints, true, err);
+    return add(context, dir, endpoints, EXISTING_REPLACE, err);
+}
+
+int credentials_move_context(const char *context, const char *dir, const char *endpoints,
+                             struct err *err)
+{
+    return add(context, dir, endpoints, EXISTING_MOVE, err);
 }
 
 /* Changes the contexts in memory, and returns whether any changed. */

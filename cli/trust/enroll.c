@@ -311,21 +311,21 @@ static void run_without_sigpipe(struct enrollment *e)
 /* Endpoints that failed in the same way share one explanation. */
 static int explain_unreachable(const struct enrollment *e, struct err *err)
 {
-    char text[ERR_TEXT_MAX] = "";
+    struct err all = {0};
     int rc = ERR_NETWORK;
 
     for (size_t i = 0; i < e->n; i++) {
         const struct err *why = &e->targets[i].failure;
         bool last = i + 1 == e->n;
         bool shared = !last && strcmp(why->text, e->targets[i + 1].failure.text) == 0;
-        size_t len = strlen(text);
+        struct err before = all;
 
-        snprintf(text + len, sizeof(text) - len, "%s%s%s%s", e->targets[i].ep.text,
-                 shared ? ", " : ": ", shared ? "" : why->text,
-                 shared || last ? "" : "; ");
+        err_set(&all, rc, "%s%s%s%s%s", before.text, e->targets[i].ep.text,
+                shared ? ", " : ": ", shared ? "" : why->text,
+                shared || last ? "" : "; ");
         rc = why->code == ERR_UNSUPPORTED ? ERR_UNSUPPORTED : rc;
     }
-    return err_set(err, rc, "%s", text);
+    return err_set(err, rc, "%s", all.text);
 }
 
 static int conclude(struct enrollment *e, struct err *err)

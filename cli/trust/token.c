@@ -20,9 +20,10 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "cli/secret.h"
 #include "node/pki/cert.h"
 
-#define STEM          "kvdt"
+#define STEM          SECRET_TOKEN_STEM
 #define PREFIX        STEM "1_"
 #define HEADER_SIZE   3
 #define HEADER_CHARS  4
@@ -279,25 +280,6 @@ int token_read(const char *argument, struct token *out, struct err *err)
     }
     return err_set(err, ERR_INVALID, "cannot read the token from %s: %s", argument,
                    strerror(errno));
-}
-
-void token_redact(char *text)
-{
-    size_t at = 0;
-
-    while ((at = find_prefix(slice_str(text), at)) < strlen(text)) {
-        char *body = text + at + strlen(PREFIX);
-        size_t len = 0;
-
-        while (is_token_char((uint8_t)body[len])) {
-            len++;
-        }
-        if (len >= KEY_ID_SIZE) {
-            memset(body, '.', 3);
-            memmove(body + 3, body + len, strlen(body + len) + 1);
-        }
-        at += strlen(PREFIX);
-    }
 }
 
 /* ---- contents ---- */

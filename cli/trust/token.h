@@ -35,9 +35,6 @@ int token_parse(struct slice text, struct token *out, struct err *err);
 /* Parses a command's argument: a token, "-" for standard input, or the path of a file. */
 int token_read(const char *argument, struct token *out, struct err *err);
 
-/* Removes the contents of any token that a message quotes. */
-void token_redact(char *text);
-
 /* Pins the authority's CAs. n_cas is 0 if the authority is malformed. */
 void token_set_cas(struct token *token, const Kvd__V1__Authority *authority);
 bool token_has_ca(const struct token *token, const uint8_t id[KEY_ID_SIZE]);
