@@ -25,6 +25,7 @@ struct tls {
     struct tls_options options;
     char *paths[N_FILES]; /* NULL: not given */
     struct file_mark marks[N_FILES];
+    bool stale; /* the last load failed, perhaps for a reason that changed no file */
     SSL_CTX *context;
     const char *protocol; /* for ALPN */
 };
@@ -44,8 +45,7 @@ static int unusable(const char *path, const char *why, struct err *err)
     return err_set(err, ERR_INVALID, "TLS: %s %s", path, why);
 }
 
-/* The mark is taken first, so that a change during the read causes another one. A file
- * that cannot be read keeps its old mark, and tls_renew tries it again. */
+/* The mark is taken first, so that a change during the read causes another one. */
 static int read_file(const char *path, struct buf *bytes, struct file_mark *mark,
                      struct err *err)
 {
@@ -232,6 +232,7 @@ static int load(struct tls *tls, struct err *err)
         rc = rc == 0 ? load_key(tls, context, err) : rc;
     }
     ERR_clear_error();
+    tls->stale = rc != 0;
     if (rc != 0) {
         SSL_CTX_free(context);
         return rc;
@@ -298,7 +299,7 @@ void client_tls_close(struct tls *tls)
 
 int tls_renew(struct tls *tls, struct err *err)
 {
-    bool changed = false;
+    bool changed = tls->stale;
 
     for (int i = 0; i < N_FILES; i++) {
         struct file_mark mark = file_mark_at(tls->paths[i]);

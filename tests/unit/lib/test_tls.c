@@ -4,6 +4,7 @@
 #include <openssl/pem.h>
 #include <signal.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/cmd/cert_dir.h"
@@ -610,6 +611,29 @@ Test(tls, files_that_are_replaced_serve_the_next_connection)
     replace("mallory.crt", "alice.crt");
     cr_assert_eq(get(client, &res), ERR_NETWORK, "the key is another's: nothing changes");
     replace("mallory.key", "alice.key");
+    cr_assert_eq(get(client, &res), 0, "%s", err.text);
+
+    client_close(client);
+    script_stop(&server);
+}
+
+/* The key returns unchanged, so only the failed attempt shows that a reload is due. */
+Test(tls, a_new_ca_is_loaded_although_the_key_was_briefly_unreadable)
+{
+    struct tls_options options = {.ca_file = file("other.crt"),
+                                  .cert_file = file("alice.crt"),
+                                  .key_file = file("link.key")};
+    Etcdserverpb__RangeResponse *res;
+    struct client *client;
+
+    script_start_tls(&server, context_of(good, ca), NULL);
+    cr_assert_eq(symlink(file("alice.key"), options.key_file), 0);
+    cr_assert_eq(open_client("https://", "127.0.0.1", &options, &client), 0);
+    replace("other.crt", "ca.crt");
+    cr_assert_eq(unlink(options.key_file), 0);
+    cr_assert_eq(get(client, &res), ERR_NETWORK);
+
+    cr_assert_eq(symlink(file("alice.key"), options.key_file), 0);
     cr_assert_eq(get(client, &res), 0, "%s", err.text);
 
     client_close(client);
