@@ -112,7 +112,7 @@ CANARY_SRC := $(wildcard tests/canary/*.c)
 # A fuzz target links as a unit test of node does, with a simulated member where it needs
 # one, or with what it needs of kvctl.
 FUZZ_SRC   := $(wildcard tests/fuzz/fuzz_*.c)
-FUZZ_CLI   := template txn_text
+FUZZ_CLI   := invitation template txn_text
 FUZZ_TEXTS := texts
 FUZZ_CERTS := certs
 FUZZ_NODE  := calls fetch peers
@@ -352,6 +352,8 @@ install: all $(B)/man/man1/kvctl.1 ## install under PREFIX (default /usr/local),
 	install -D -m 644 -t $(DESTDIR)$(DATADIR)/kvd deploy/prometheus/*
 	install -d $(addprefix $(DESTDIR)$(SYSTEMDIR)/,systemd/system systemd/system-preset sysusers.d)
 	$(FILL) deploy/system/kvd.service.in >$(DESTDIR)$(SYSTEMDIR)/systemd/system/kvd.service
+	$(FILL) deploy/system/kvctl-renew.service.in >$(DESTDIR)$(SYSTEMDIR)/systemd/system/kvctl-renew.service
+	install -m 644 deploy/system/kvctl-renew.timer $(DESTDIR)$(SYSTEMDIR)/systemd/system
 	install -m 644 deploy/system/kvd.preset $(DESTDIR)$(SYSTEMDIR)/systemd/system-preset/80-kvd.preset
 	install -m 644 deploy/system/kvd.sysusers $(DESTDIR)$(SYSTEMDIR)/sysusers.d/kvd.conf
 	install -D -m 644 deploy/system/kvd.logrotate $(DESTDIR)$(SYSCONFDIR)/logrotate.d/kvd
@@ -364,6 +366,7 @@ INSTALLED := $(addprefix $(BINDIR)/,kvd kvctl) $(INCLUDEDIR)/kvd.h $(LIBDIR)/pkg
              $(addprefix $(DATADIR)/,$(COMPLETIONS) $(patsubst deploy/prometheus/%,kvd/%,$(wildcard deploy/prometheus/*))) \
              $(addprefix $(MANDIR)/,man1/kvctl.1 man1/kvctl-*.1 man5/kvd.yaml.5 man8/kvd.8 man8/kvd-*.8) \
              $(addprefix $(SYSTEMDIR)/,systemd/system/kvd.service systemd/system-preset/80-kvd.preset sysusers.d/kvd.conf) \
+             $(addprefix $(SYSTEMDIR)/systemd/system/kvctl-renew.,service timer) \
              $(SYSCONFDIR)/logrotate.d/kvd
 uninstall: ## remove the installed files, except a modified configuration
 	rm -f $(addprefix $(DESTDIR),$(INSTALLED))

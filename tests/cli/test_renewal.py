@@ -1,0 +1,198 @@
+"""Contexts from kvctl login follow expiry, CA rotations and the member list."""
+
+import concurrent.futures
+import json
+import os
+import shutil
+import subprocess
+import unittest
+from typing import Any
+
+import support  # noqa: F401
+from cluster import eventually
+from secure import KVCTL, read
+from support.logins import WAIT, count_cas, key_id, killed_at, listed, shorten
+from support.managed import ManagedCluster, User, run
+
+
+def directory(user: User) -> str:
+    return os.path.dirname(user.credentials()["cert"])
+
+
+def has_confirmed(cluster: ManagedCluster, user: User) -> bool:
+    return bool(listed(cluster)[key_id(user)].get("progress") == "presents")
+
+
+def use_until(what: str, user: User, condition: Any) -> None:
+    """On a loaded machine, a command may give up on its optional requests."""
+    eventually(what, lambda: user.kvctl("member", "list") and condition())
+
+
+class Renewal(unittest.TestCase):
+    def start(self, size: int = 1, **more: Any) -> ManagedCluster:
+        cluster = ManagedCluster("renewal", size=size, **more)
+        self.addCleanup(cluster.__exit__, None, None, None)
+        return cluster.start_and_wait()
+
+    def test_a_used_context_renews_with_the_same_key(self) -> None:
+        cluster = self.start()
+        member, user = cluster.members[0], cluster.login("app")
+        path, key = user.credentials()["cert"], key_id(user)
+        expected = user.kvctl("member", "list").stdout
+        expired = shorten(user, member)
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            for result in pool.map(
+                    lambda _: user.kvctl("member", "list", "--command-timeout", "30s"), range(4)):
+                self.assertEqual((result.stdout, result.stderr), (expected, ""))
+        self.assertNotEqual(read(path), expired)
+        due = shorten(user, member, days=100)
+        use_until("a renewal", user, lambda: read(path) != due)
+        self.assertEqual(key_id(user), key)
+
+        due = shorten(user, member, days=100)
+        os.chmod(directory(user), 0o500)
+        unprivileged = ["setpriv", "--bounding-set=-dac_override"] if os.geteuid() == 0 else []
+        result = run([*unprivileged, KVCTL, "member", "list"], user.environment)
+        os.chmod(directory(user), 0o700)
+        self.assertEqual(result.stdout, expected)
+        self.assertRegex(result.stderr, r"\Awarning: cannot renew .* not writable.*\n\Z")
+
+        member.kill()
+        result = user.kvctl("member", "list", check=False)
+        self.assertEqual(result.returncode, 2)
+        self.assertNotIn("warning", result.stderr)
+        self.assertEqual(user.kvctl("cert", "renew", check=False).returncode, 2)
+        self.assertEqual(read(path), due)
+
+    def test_the_timer_command_keeps_owner_and_mode(self) -> None:
+        cluster = self.start()
+        user = cluster.new_user()
+        files = os.path.join(user.dir, "files")
+        os.mkdir(files)
+        owner = 12345 if os.geteuid() == 0 else os.geteuid()
+        os.chown(files, owner, -1)
+        self.assertEqual(user.kvctl("cert", "renew").stdout, "")
+        user.kvctl("login", cluster.invite("--user", "app"), "--dir", files)
+        path = user.credentials()["cert"]
+        os.chmod(path, 0o640)
+        for caller, arguments in ((user, []), (cluster.new_user(), [files])):
+            shorten(user, cluster.members[0])
+            self.assertIn(": renewed", caller.kvctl("cert", "renew", *arguments).stdout)
+            renewed = os.stat(path)
+            self.assertEqual((renewed.st_uid, renewed.st_mode & 0o777), (owner, 0o640))
+            self.assertIn(": not due", caller.kvctl("cert", "renew", *arguments).stdout)
+            self.assertEqual(os.stat(path).st_ino, renewed.st_ino)
+        result = user.kvctl("cert", "renew", files, user.dir, check=False)
+        self.assertNotEqual(result.returncode, 0)
+        self.assertIn("1 of 2", result.stderr)
+
+    def test_a_rotation_waits_for_each_context(self) -> None:
+        cluster = self.start()
+        active, idle = cluster.login("active"), cluster.login("idle")
+        for _ in range(2):
+            self.assertIn("user idle", cluster.kvctl("cert", "rotate-ca", *WAIT).stderr)
+        self.assertIn("rotation is unfinished", cluster.kvctl("doctor", check=False).stdout)
+        use_until("the confirmation", active, lambda: has_confirmed(cluster, active))
+        self.assertEqual((count_cas(active), count_cas(idle)), (2, 1))
+        result = cluster.kvctl("cert", "rotate-ca", "--finish", *WAIT, check=False)
+        self.assertEqual(result.returncode, 1)
+        self.assertEqual([line.split()[1] for line in result.stderr.splitlines()
+                          if line.startswith("  user")], ["idle"])
+        self.assertIn("save ca.key",
+                      cluster.kvctl("cert", "rotate-ca", "--finish", "--force", *WAIT).stdout)
+        cluster.kvctl("cert", "rotate-ca", "--finish")
+        self.assertNotIn("rotation", cluster.kvctl("doctor", check=False).stdout)
+        use_until("the old CA is dropped", active, lambda: count_cas(active) == 1)
+        self.assertIn("another CA", idle.kvctl("cert", "renew", check=False).stderr)
+        idle.kvctl("login", cluster.invite("--user", "idle"))
+        idle.kvctl("member", "list")
+
+    def test_a_renewal_can_be_killed_at_each_step(self) -> None:
+        cluster = self.start()
+        user = cluster.login("app")
+        files, saved = directory(user), os.path.join(user.dir, "saved")
+        for finish, cas in (([], 2), (["--finish"], 1)):
+            shutil.copytree(files, saved, dirs_exist_ok=True)
+            cluster.kvctl("cert", "rotate-ca", *finish, *WAIT)
+            step, killed = 0, True
+            while killed:
+                step += 1
+                shutil.copytree(saved, files, dirs_exist_ok=True)
+                killed = killed_at(step, user, "cert", "renew")
+                if killed and not finish and step < 5:
+                    self.assertFalse(has_confirmed(cluster, user), "confirmed before it is stored")
+                if finish or step >= 5:
+                    use_until("the renewal", user, lambda: count_cas(user) == cas)
+                else:
+                    paths = user.credentials()
+                    user.kvctl("member", "list", "--cacert", os.path.join(saved, "ca.crt"),
+                               "--cert", paths["cert"], "--key", paths["key"])
+            self.assertGreater(step, 4)
+
+    def test_a_running_lock_renews_and_follows_a_rotation(self) -> None:
+        cluster = self.start(lifetime="60s")
+        user = cluster.new_user()
+        user.kvctl("login", cluster.invite("--user", "root"))
+        path = user.credentials()["cert"]
+        script = 'echo held; read line; "$0" put nested "$line"'
+        with subprocess.Popen([KVCTL, "lock", "job", "--", "sh", "-c", script, KVCTL], text=True,
+                              env=user.environment, stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE) as lock:
+            assert lock.stdout is not None
+            self.assertEqual(lock.stdout.readline(), "held\n")
+            expired = shorten(user, cluster.members[0])
+            eventually("a renewal", lambda: read(path) != expired)
+            cluster.kvctl("cert", "rotate-ca", *WAIT)
+            eventually("the confirmation", lambda: has_confirmed(cluster, user))
+            cluster.kvctl("cert", "rotate-ca", "--finish", *WAIT)
+            eventually("the old CA is dropped", lambda: count_cas(user) == 1)
+            self.assertEqual(lock.communicate("done\n", timeout=60)[0], "OK\n")
+        self.assertEqual(lock.returncode, 0)
+
+    def test_a_context_survives_the_replacement_of_all_members(self) -> None:
+        cluster = self.start()
+        first = cluster.members[0]
+        user, fixed = cluster.login("app"), cluster.login("app")
+        fixed.kvctl("context", "set", "app", "--fixed-endpoints")
+        second = cluster.add()
+        use_until("the new endpoint", user,
+                  lambda: second.client_url in user.credentials()["endpoints"])
+        fixed.kvctl("cert", "renew")
+        self.assertEqual(fixed.credentials()["endpoints"], first.client_url)
+        removal = eventually("the removal", lambda: second.kvctl("member", "remove", first.name))
+        self.assertIn("rotate-ca", removal.stderr)
+        use_until("the old endpoint is dropped", user,
+                  lambda: user.credentials()["endpoints"] == second.client_url)
+        warnings = json.loads(second.kvctl("doctor", "-w", "json", check=False).stdout)["warnings"]
+        self.assertIn("ca-exposed", [warning["kind"] for warning in warnings])
+        self.assertEqual(second.kvctl("cert", "rotate-ca", "--finish", check=False).returncode, 1)
+
+    def test_a_rotation_names_and_skips_a_failed_member(self) -> None:
+        cluster = self.start(size=3)
+        failed = cluster.followers()[-1]
+        failed.kill()
+
+        def names_only_it() -> bool:
+            result = cluster.kvctl("cert", "rotate-ca", "--wait", "1s", check=False)
+            return result.returncode == 1 and (
+                "new CA:\n  member %s\nError" % failed.name in result.stderr)
+
+        eventually("the others have the new CA", names_only_it)
+        result = cluster.kvctl("cert", "rotate-ca", "--finish", "--wait", "0s", check=False)
+        self.assertIn("--force", result.stderr)
+        for member in cluster.running():
+            member.kvctl("cert", "renew")
+        # A slow member cannot be skipped as well: too few voters would remain.
+        with subprocess.Popen([KVCTL, "cert", "rotate-ca", "--finish", "--force", "--wait", "3s"],
+                              env=cluster.running()[0].environment, text=True,
+                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as forced:
+            self.assertIn("invite --replace:\n  member " + failed.name, forced.communicate()[1])
+        cluster.kvctl("cert", "rotate-ca", "--finish", *WAIT)
+        for member in cluster.running():  # these had both CAs, and a certificate from the old one
+            use_until("the context recovers", member, lambda: count_cas(member) == 1)
+        findings = json.loads(cluster.kvctl("doctor", "-w", "json", check=False).stdout)["findings"]
+        self.assertIn("member-without-key", [finding["kind"] for finding in findings])
+
+
+if __name__ == "__main__":
+    unittest.main()

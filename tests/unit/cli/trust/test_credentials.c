@@ -1,0 +1,140 @@
+#include "cli/trust/credentials.h"
+
+#include <criterion/criterion.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "api/bytes.h"
+#include "cli/files/folder_swap.h"
+#include "cli/trust/endpoint_list.h"
+
+#define LIFETIME_S 9000
+
+static char dir[] = "/tmp/kvd-credentials-XXXXXX";
+static struct cert *key;
+static struct cert *cas[2];
+
+static void setup(void)
+{
+    cr_assert_not_null(mkdtemp(dir));
+    cr_assert_eq(credentials_key(dir, &key, NULL), 0);
+    cr_assert(cert_new_ca(&cas[0], NULL) == 0 && cert_new_ca(&cas[1], NULL) == 0);
+}
+
+static void teardown(void)
+{
+    cert_free(key);
+    cert_free(cas[0]);
+    cert_free(cas[1]);
+    folder_remove(dir);
+}
+
+TestSuite(credentials, .init = setup, .fini = teardown);
+
+/* next is NULL unless a rotation has reached the users. */
+static Kvd__V1__Authority authority_of(uint64_t generation, const struct cert *ca,
+                                       const struct cert *next)
+{
+    Kvd__V1__Authority authority = KVD__V1__AUTHORITY__INIT;
+
+    authority.generation = generation;
+    authority.lifetime_s = LIFETIME_S;
+    authority.ca = api_bytes(cert_der(ca));
+    authority.ca_id = api_bytes(slice_of(cert_key_id(ca), KEY_ID_SIZE));
+    if (next != NULL) {
+        authority.phase = KVD__V1__AUTHORITY__PHASE__USERS;
+        authority.next_ca = api_bytes(cert_der(next));
+        authority.next_ca_id = api_bytes(slice_of(cert_key_id(next), KEY_ID_SIZE));
+    }
+    return authority;
+}
+
+static int deliver(Kvd__V1__Authority *authority, const struct cert *subject,
+                   const struct cert *issuer, bool renewal)
+{
+    Kvd__V1__EnrollResponse response = KVD__V1__ENROLL_RESPONSE__INIT;
+    struct cert_order order = {.use = CERT_CLIENT, .name = "app"};
+    struct cert *cert;
+    int rc;
+
+    cert_order_validity(&order, time(NULL), LIFETIME_S);
+    cr_assert_eq(cert_issue(&order, cert_public_key(subject), issuer, &cert, NULL), 0);
+    response.authority = authority;
+    response.certificate = api_bytes(cert_der(cert));
+    rc = renewal ? credentials_renew(dir, &response, NULL)
+                 : credentials_install(dir, authority, cert_der(cert), NULL);
+    cert_free(cert);
+    return rc;
+}
+
+static bool stores(const Kvd__V1__Authority *authority)
+{
+    struct stored_credentials stored;
+    bool match;
+
+    cr_assert_eq(credentials_load(dir, &stored, NULL), 0);
+    match = credentials_match(&stored, authority) &&
+            stored.state.generation == authority->generation;
+    credentials_close(&stored);
+    return match;
+}
+
+Test(credentials, a_late_response_never_restores_an_old_ca)
+{
+    Kvd__V1__Authority old = authority_of(5, cas[0], NULL);
+    Kvd__V1__Authority both = authority_of(7, cas[0], cas[1]);
+    Kvd__V1__Authority last = authority_of(9, cas[1], NULL);
+
+    cr_assert(deliver(&old, key, cas[0], false) == 0 && stores(&old));
+    cr_assert(deliver(&both, key, cas[1], true) == 0 && stores(&both));
+    cr_assert(deliver(&old, key, cas[0], false) == 0 && stores(&both));
+    cr_assert(deliver(&last, key, cas[1], true) == 0 && stores(&last));
+    cr_assert(deliver(&both, key, cas[1], true) == 0 && stores(&last));
+    cr_assert(deliver(&old, key, cas[0], true) == 0 && stores(&last));
+}
+
+Test(credentials, a_new_cluster_may_have_a_lower_generation)
+{
+    Kvd__V1__Authority first = authority_of(9, cas[0], NULL);
+    Kvd__V1__Authority second = authority_of(1, cas[1], NULL);
+
+    cr_assert_eq(deliver(&first, key, cas[0], false), 0);
+    cr_assert(deliver(&second, key, cas[1], false) == 0 && stores(&second));
+}
+
+Test(credentials, an_unusable_certificate_changes_nothing)
+{
+    Kvd__V1__Authority old = authority_of(5, cas[0], NULL);
+    Kvd__V1__Authority next = authority_of(6, cas[1], NULL);
+
+    cr_assert_eq(deliver(&old, key, cas[0], false), 0);
+    cr_assert_eq(deliver(&next, cas[0], cas[1], true), ERR_CORRUPT);
+    cr_assert_eq(deliver(&next, key, cas[0], true), ERR_CORRUPT);
+    cr_assert_eq(deliver(NULL, key, cas[0], true), ERR_CORRUPT);
+    cr_assert(stores(&old));
+}
+
+Test(credentials, a_certificate_is_due_for_the_last_third_of_its_lifetime)
+{
+    Kvd__V1__Authority authority = authority_of(5, cas[0], NULL);
+    struct stored_credentials stored;
+
+    cr_assert_eq(deliver(&authority, key, cas[0], false), 0);
+    cr_assert_eq(credentials_load(dir, &stored, NULL), 0);
+    cr_assert_not(credentials_are_due(&stored, cert_until_s(stored.cert) - 3001));
+    cr_assert(credentials_are_due(&stored, cert_until_s(stored.cert) - 3000));
+    credentials_close(&stored);
+}
+
+Test(endpoint_list, only_a_list_that_names_a_member_follows)
+{
+    char list[TOKEN_ENDPOINTS_MAX] = "b:1, https://a:1";
+    char proxy[TOKEN_ENDPOINTS_MAX] = "https://proxy:1";
+
+    cr_assert(endpoint_list_follow(list, "https://c:1,https://b:1"));
+    cr_assert_str_eq(list, "b:1,https://c:1");
+    cr_assert_not(endpoint_list_follow(list, "https://c:1,https://b:1"));
+    cr_assert_not(endpoint_list_follow(list, ""));
+    cr_assert_not(endpoint_list_follow(proxy, "https://c:1,https://b:1"));
+}
