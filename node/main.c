@@ -186,7 +186,8 @@ static void end_forced(struct daemon *daemon)
     } else if (daemon->config.force_new_cluster) {
         log_warn("cluster-forced-done",
                  "this member is now a single-member cluster; start it without "
-                 "--force-new-cluster, then add new members with kvctl member add");
+                 "--force-new-cluster, then add new members with kvctl member add, or "
+                 "with kvctl invite if the cluster manages its certificates");
         daemon->stopping = true;
         node_stop(daemon->node);
     }

@@ -68,6 +68,7 @@ int join_begin(struct join *join, const struct config *config, struct env *env,
         .trust = {.view = view},
         .epoch = env_random_u64(env),
         .replaces = replaces,
+        .began_ms = env_mono_ms(env),
         .pause_ms = PAUSE_FIRST_MS,
         .in = BUF_INIT(LIMIT_PEER_HELLO),
     };
@@ -233,6 +234,12 @@ static void record_error(struct join *join, const struct err *err)
     }
 }
 
+/* If all members have lost their data, every request of a round times out. */
+static bool is_overdue(const struct join *join, uint64_t now_ms)
+{
+    return peer_trust_is_managed(&join->trust) && now_ms - join->began_ms >= RESPONSE_MS;
+}
+
 static void ask_next(struct join *join, uint64_t now_ms)
 {
     disconnect(join);
@@ -242,7 +249,7 @@ static void ask_next(struct join *join, uint64_t now_ms)
         join->next = 0;
         join->n_rounds++;
         join->due_ms = now_ms + join->pause_ms;
-        if (join->pause_ms > QUIET_MS) {
+        if (join->pause_ms > QUIET_MS || is_overdue(join, now_ms)) {
             log_reason(join);
         }
         join->pause_ms = u64_min(2 * join->pause_ms, PAUSE_MAX_MS);

@@ -35,6 +35,7 @@ struct join {
     bool ended;
     uint64_t due_ms; /* request timeout, or time of the next request */
     uint64_t pause_ms;
+    uint64_t began_ms;
     struct buf in;
     struct arena arena;
     struct err answer; /* the most informative error of this round */
