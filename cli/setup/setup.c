@@ -248,7 +248,7 @@ int setup_main(const char **words, size_t n)
     arena_init(&in.arena, 256 * MIB);
     code = run(&in, words + 2, n - 2, &err);
     if (code != EXIT_SUCCESS) {
-        token_redact(err.text);
+        secret_redact(err.text);
         fprintf(stderr, "kvd %s: %s\n", in.command, err.text);
     }
     installation_close(&in);
