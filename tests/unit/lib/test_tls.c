@@ -627,13 +627,13 @@ Test(tls, a_new_ca_is_loaded_although_the_key_was_briefly_unreadable)
     struct client *client;
 
     script_start_tls(&server, context_of(good, ca), NULL);
-    cr_assert_eq(symlink(file("alice.key"), options.key_file), 0);
+    cr_assert_eq(symlink("alice.key", options.key_file), 0);
     cr_assert_eq(open_client("https://", "127.0.0.1", &options, &client), 0);
     replace("other.crt", "ca.crt");
     cr_assert_eq(unlink(options.key_file), 0);
     cr_assert_eq(get(client, &res), ERR_NETWORK);
 
-    cr_assert_eq(symlink(file("alice.key"), options.key_file), 0);
+    cr_assert_eq(symlink("alice.key", options.key_file), 0);
     cr_assert_eq(get(client, &res), 0, "%s", err.text);
 
     client_close(client);
