@@ -16,7 +16,7 @@
 #include "cli/help.h"
 #include "cli/print/terminal.h"
 #include "cli/secret.h"
-#include "cli/setup/setup.h"
+#include "cli/setup_main.h"
 #include "node/offline/setup_exec.h"
 
 static const char *etcd_name; /* "etcdctl", "etcdutl", or NULL when run as kvctl */

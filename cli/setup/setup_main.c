@@ -1,4 +1,4 @@
-#include "cli/setup/setup.h"
+#include "cli/setup_main.h"
 
 #include <errno.h>
 #include <signal.h>
