@@ -1,4 +1,4 @@
-"""Runs the commands of a section of the manual against the setup of install.md.
+"""Runs the commands of a section of the manual against the setup of external-ca.md.
 
     @covers("membership.md", "Replace a member")
     def test_replace(self, site, steps):
@@ -55,8 +55,8 @@ def sections(page):
 
 
 def install_block(heading):
-    """The first code block under a heading of install.md."""
-    with open(os.path.join(cluster.ROOT, "docs", "install.md"), encoding="utf-8") as file:
+    """The first code block under a heading of external-ca.md."""
+    with open(os.path.join(cluster.ROOT, "docs", "external-ca.md"), encoding="utf-8") as file:
         return re.search(r"^## %s\n.*?```\w+\n(.*?)```" % re.escape(heading), file.read(),
                          re.MULTILINE | re.DOTALL)[1]
 

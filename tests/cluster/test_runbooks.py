@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The operating procedures of the manual, run as written in the setup of install.md, with 10,000
-keys. See runbook.py for how to add one."""
+"""The operating procedures of the manual, run as written in the setup of external-ca.md, with
+10,000 keys. See runbook.py for how to add one."""
 
 import glob
 import gzip
@@ -112,7 +112,7 @@ class Membership(unittest.TestCase):
         site.check(*site.members)
         self.assertEqual(first.terminate(), 0)
 
-    @covers("membership.md", "Add or remove a member")
+    @covers("external-ca.md", "Add or remove a member")
     def test_add_and_remove(self, site, steps):
         m1, m2, m3 = site.members
         start_as_printed(site, site.spare, steps.run("kvctl member add"))
@@ -121,7 +121,7 @@ class Membership(unittest.TestCase):
         self.assertEqual(m2.process.wait(60), 0)
         site.check(m1, m3, site.spare)
 
-    @covers("membership.md", "Replace a member")
+    @covers("external-ca.md", "Replace a member")
     def test_replace(self, site, steps):
         m1, m2, m3 = site.members
         m3.kill()

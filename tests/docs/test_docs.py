@@ -169,10 +169,10 @@ class Commands(unittest.TestCase):
 
 
 class Install(unittest.TestCase):
-    """The parts of docs/install.md that need no machines; tests/deb/page runs all of it."""
+    """The parts of docs/external-ca.md that need no machines."""
 
     def part(self, *numbers):
-        text = page("docs/install.md")
+        text = page("docs/external-ca.md")
         return "".join(re.split(r"^## ", text, flags=re.MULTILINE)[number] for number in numbers)
 
     def folder(self):
@@ -196,7 +196,7 @@ class Install(unittest.TestCase):
                           run(cluster.SERVER, "--check-config", "--config-file", path))
 
     def test_users_and_console(self):
-        text = self.part(5, 8).replace("add anna", "add anna:secret") \
+        text = self.part(5, 6).replace("add anna", "add anna:secret") \
             .replace("openssl pkcs12", "openssl pkcs12 -passout pass:secret")
         options = {"--client-cert-auth": None, "--bcrypt-cost": "4"}
         with secure.SecureCluster("docs-install", size=1, options=options) as members:
