@@ -10,6 +10,8 @@ A fault hits a member that a client uses, and lasts until every client has acted
     BALANCED=1           this share of the clients, by default 0.25, is behind a load balancer
     COMPACT=0            no compaction
     IO_THREADS=2         I/O threads serve all clients
+    MANAGED=1            managed certificates (fleet/managed.py); the faults repeat until there
+                         were RENEWALS=10 of certificates that last LIFETIME=60 s, and ROTATIONS=2
     BUILD=DIR            the directory of kvd, kvctl and libkvd.so; SERVER and KVCTL override it
 
 Needs root for network namespaces. A failed run keeps its files under build/chaos/.
@@ -23,6 +25,7 @@ import shutil
 import subprocess
 import sys
 import time
+from typing import Optional
 
 import support  # noqa: F401
 import world
@@ -34,6 +37,7 @@ from fleet.checks import Violation
 from fleet.closing import Closers
 from fleet.followers import Mirror, Rollout, Watchers
 from fleet.locks import Contest, Listeners
+from fleet.managed import Goal
 from fleet.row import Row, edit, recipe
 from fleet.run import Fault, Run, draw_plan, parse_plan
 from fleet.scripts import Registrations, Scripts
@@ -44,18 +48,26 @@ FLEET = os.path.join(HERE, "fleet")
 BUILD = os.environ.get("BUILD", os.path.join(ROOT, "build"))
 GO_HOLDER = os.path.join(ROOT, "build", "drivers", "holder-go")
 SETTINGS = ("SEED", "FAULTS", "PLAN", "CLIENTS", "BALANCED", "COMPACT", "BUILD", "SERVER", "KVCTL",
-            *io_threads.SWITCHES)
+            "MANAGED", "LIFETIME", "RENEWALS", "ROTATIONS", *io_threads.SWITCHES)
 
 MIRROR = """source=(--from "$KVCTL_ENDPOINTS" --from-cacert "$KVCTL_CACERT"
     --from-cert "$KVCTL_CERT" --from-key "$KVCTL_KEY" ${KVCTL_USER:+--from-user "$KVCTL_USER"})
 export KVCTL_FROM_PASSWORD=$KVCTL_PASSWORD
 unset KVCTL_USER KVCTL_PASSWORD
+[ -z "$STANDBY_PKI" ] || export KVCTL_CACERT=$STANDBY_PKI/ca.crt KVCTL_CERT=$STANDBY_PKI/root.crt \\
+    KVCTL_KEY=$STANDBY_PKI/root.key
 KVCTL_ENDPOINTS=$STANDBY exec kvctl mirror "${source[@]}" """
 
 
 # Each call of a script looks up the members again.
 LOOK_UP = """[ -z "$DIRECTORY" ] || kvctl() { KVCTL_ENDPOINTS=$(<"$DIRECTORY") command kvctl "$@"; }
 """
+
+
+def with_files(*chosen: Row) -> list[Row]:
+    for row in chosen:
+        row.reads_files = True
+    return list(chosen)
 
 
 def library_rows(name: str, program: str, hosts: int, needs: str = "",
@@ -71,7 +83,7 @@ def library_rows(name: str, program: str, hosts: int, needs: str = "",
                              hosts=1, needs=needs)
 
     campaign = contest("campaign", hosts)
-    return [
+    return with_files(
         contest("lock", hosts), contest("session", 2), campaign,
         Listeners(name + "-observe", "%s observe %s" % (program, campaign.name), campaign, hosts=1,
                   needs=needs),
@@ -79,7 +91,7 @@ def library_rows(name: str, program: str, hosts: int, needs: str = "",
         Watchers(name + "-view", program + " view /$ROW/", exact=False, hosts=1, needs=needs),
         registrations("lease"), *([registrations("register")] if registers else []),
         Closers(name + "-close", program + " close $ROW", needs=needs),
-    ]
+    )
 
 
 def rows() -> list[Row]:
@@ -100,7 +112,7 @@ def rows() -> list[Row]:
         Watchers("reread", "exec kvctl watch --prefix /$ROW/ --on-compacted reread", exact=False),
         Rollout("reload", "exec kvctl reload --prefix /$ROW --into conf --name $HOST --at-most 1 "
                 "--debounce 100ms --settle 500ms -- app.sh", at_most=1),
-        Mirror("mirror", MIRROR),
+        *with_files(Mirror("mirror", MIRROR)),
         Registrations("keep-alive", "exec kvctl lease keep-alive $LEASE", "/alive/",
                       own_lease=False),
         Registrations("service", LOOK_UP + recipe("Service discovery") + "wait", "/services/web/",
@@ -113,7 +125,7 @@ def rows() -> list[Row]:
                 result=("/prod/state", "done")),
         Closers("close", "exec close.sh"),
         *library_rows("c", "exec library", hosts=3, registers=False),
-        Rollout("c-config", "exec library config /$ROW"),
+        *with_files(Rollout("c-config", "exec library config /$ROW")),
         *library_rows("go", "GORACE=halt_on_error=1 exec holder-go", hosts=3, needs="go"),
         *library_rows("py", python + "holder.py", hosts=3),
         *library_rows("aio", python + "holder_aio.py", hosts=2),
@@ -138,6 +150,13 @@ def choose_plan(seed: int) -> list[Fault]:
     if not count.isdigit() or int(count) < 1:
         raise ValueError("FAULTS: %r is not a positive number" % count)
     return draw_plan(seed, int(count))
+
+
+def choose_goal() -> Optional[Goal]:
+    if os.environ.get("MANAGED") != "1":
+        return None
+    return Goal(*(int(os.environ.get(name, default)) for name, default in (
+        ("LIFETIME", 60), ("RENEWALS", 10), ("ROTATIONS", 2))))
 
 
 def install(programs: str, with_go: bool) -> None:
@@ -186,7 +205,7 @@ def report_failure(run: Run, violation: Violation) -> None:
 def main() -> int:
     try:
         seed = int(os.environ.setdefault("SEED", str(random.randrange(1000000))))
-        plan, chosen = choose_plan(seed), choose_rows()
+        plan, chosen, goal = choose_plan(seed), choose_rows(), choose_goal()
     except ValueError as error:
         print(error, file=sys.stderr)
         return 2
@@ -210,7 +229,7 @@ def main() -> int:
     folder = os.path.join(ROOT, "build", "chaos", "clients-%d-%s" % (seed, time.strftime("%H%M%S")))
     install(os.path.join(folder, "bin"), with_go)
     world.make_hub()
-    run = Run(folder, seed, chosen, compacts=os.environ.get("COMPACT") != "0")
+    run = Run(folder, seed, chosen, compacts=os.environ.get("COMPACT") != "0", goal=goal)
     with open(os.path.join(folder, "lock"), "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # for tests/chaos/clean
         try:

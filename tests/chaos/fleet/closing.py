@@ -12,6 +12,8 @@ class Closers(Row):
     outlasts the check, and closes its client each time: while it connects, logs in, creates its
     lease, joins the queue or waits. It must leave no key behind."""
 
+    runs_throughout = False
+
     def __init__(self, name: str, command: str, needs: str = "") -> None:
         super().__init__(name, command, hosts=1, needs=needs)
 

@@ -75,8 +75,7 @@ async def restart(site: Site, victim: Machine) -> AsyncIterator[None]:
 async def learner(site: Site, victim: Machine) -> AsyncIterator[None]:
     """One endpoint is a learner, and the clients of a restarting member come across it."""
     new = site.spare
-    await site.kvctl("member", "add", new.name, "--peer-urls", new.peer_url, "--learner")
-    site.start(new, joins=True)
+    await site.add_learner(new)
     await site.await_serving(new, serializable=True)
     site.impaired.insert(0, new)
     async with restart(site, victim):
@@ -91,9 +90,7 @@ async def replace(site: Site, victim: Machine) -> AsyncIterator[None]:
     """The member is replaced by one at another address while the clients work. Its address then
     refuses connections."""
     new = site.spare
-    site.start(new, joins=True)
-    async with beside(site.kvctl("member", "replace", victim.name, "--name", new.name,
-                                 "--peer-urls", new.peer_url)):
+    async with beside(site.replace(victim, new)):
         yield
     await until("cluster", victim.name + " exits after its removal",
                 lambda: not victim.running(), SETUP_SECONDS)

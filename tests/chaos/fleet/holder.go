@@ -16,9 +16,9 @@ import (
 	"syscall"
 	"time"
 
-	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"kvd.invalid/kvd.git/cli/go/kvd"
 )
@@ -211,10 +211,9 @@ func countGoroutines() {
 }
 
 func connect() *clientv3.Client {
-	tls, err := transport.TLSInfo{TrustedCAFile: os.Getenv("KVCTL_CACERT"),
-		CertFile: os.Getenv("KVCTL_CERT"), KeyFile: os.Getenv("KVCTL_KEY")}.ClientConfig()
+	files, err := kvd.WithTLSFiles(os.Getenv("KVCTL_CACERT"), os.Getenv("KVCTL_CERT"), os.Getenv("KVCTL_KEY"))
 	must(err)
-	etcd, err := clientv3.New(clientv3.Config{TLS: tls, Logger: zap.NewNop(),
+	etcd, err := clientv3.New(clientv3.Config{DialOptions: []grpc.DialOption{files}, Logger: zap.NewNop(),
 		Endpoints: strings.Split(os.Getenv("KVCTL_ENDPOINTS"), ","),
 		Username:  os.Getenv("KVCTL_USER"), Password: os.Getenv("KVCTL_PASSWORD")})
 	must(err)

@@ -15,7 +15,7 @@ from pace import PACE
 
 from . import network
 from .checks import Violation
-from .site import CLIENT_CERTIFICATES, PASSWORD, USER, Machine, Site
+from .site import PASSWORD, USER, Machine, Site
 
 BALANCED_SHARE = float(os.environ.get("BALANCED", "0.25"))  # of hosts
 DISCOVERY_SECONDS = 3  # from its start until a client knows the other members
@@ -90,7 +90,7 @@ class Host:
     def start(self, command: str = "", **variables: str) -> None:
         assert self.process is None, self.name
         site, machines = self.row.site, self.endpoints()
-        environment = site.environment(machines, CLIENT_CERTIFICATES[self.has_password])
+        environment = site.client_environment(machines, self)
         environment.update(variables, HOST=self.name, ROW=self.row.name)
         if self.balanced:
             environment.update(
@@ -122,6 +122,8 @@ class Row:
     done it. on_line() and on_exit() check safety all the time."""
 
     shares_output = False  # then the order of lines is the order of events on all hosts
+    reads_files = False  # it is given the paths of its certificates, and does not renew them
+    runs_throughout = True  # during every fault
 
     def __init__(self, name: str, command: str, hosts: int = 2, discovers: bool = True,
                  needs: str = "") -> None:
@@ -147,6 +149,7 @@ class Row:
         for host in self.hosts:
             for line in host.errors.take():
                 host.note("stderr: " + line)
+                self.site.check_error(host.name, line)
             for line in host.output.take():
                 self.site.note(self.name if self.shares_output else host.name, "> " + line)
                 self.on_line(host, line)

@@ -19,6 +19,7 @@ from pace import PACE
 from . import faults, network
 from .checks import POLL_SECONDS, TTL_SECONDS, Violation, require
 from .locks import KVCTL_ACTIONS
+from .managed import Goal, ManagedSite
 from .row import Host, Row, Step
 from .site import Machine, Site
 from .usage import Usage
@@ -64,7 +65,9 @@ async def together(work: Iterable[Awaitable[object]]) -> None:
 
 
 class Run:
-    def __init__(self, folder: str, seed: int, rows: list[Row], compacts: bool) -> None:
+    def __init__(self, folder: str, seed: int, rows: list[Row], compacts: bool,
+                 goal: Optional[Goal] = None) -> None:
+        self.goal = goal
         self.folder = folder
         self.seed = seed
         self.rows = rows
@@ -76,13 +79,15 @@ class Run:
 
     async def run(self, plan: list[Fault]) -> None:
         asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(32))
-        self.site = site = Site(self.folder, self.choice.random() < 0.5, self.seed)
+        settings = self.folder, self.choice.random() < 0.5, self.seed
+        self.site = site = ManagedSite(*settings, self.goal) if self.goal else Site(*settings)
         PACE.measure(os.path.join(site.standby.disk, "beat"))
         tasks = [asyncio.create_task(site.keep_renewing())]
         try:
             await site.open()
             for row in self.rows:
                 row.open(site, self.seed)
+            await site.admit(self.hosts())
             tasks += map(asyncio.create_task, [self.monitor(), self.steps(plan)])
             if self.compacts:
                 tasks.append(asyncio.create_task(site.keep_compacting()))
@@ -111,9 +116,11 @@ class Run:
     async def steps(self, plan: list[Fault]) -> None:
         await self.prepare()
         self.usage = Usage(self.hosts())
-        for number, fault in enumerate(plan, 1):
+        for number, fault in enumerate(itertools.cycle(plan), 1):
+            if number > len(plan) and not self.site.needs_more_time():
+                break
             began = time.monotonic()
-            self.current = "fault %d of %d, %s" % (number, len(plan), fault.kind)
+            self.current = "fault %d of %d, %s" % (number, max(number, len(plan)), fault.kind)
             self.site.keeps_history = number % 5 in (3, 4, 0)
             await self.inject(fault)
             await self.prepare()
@@ -246,8 +253,8 @@ class Run:
             for host, machines in self.connections().items() if host.row.name == row]
 
     def summary(self) -> str:
-        return ("%d faults, %d compactions, %d certificate renewals; largest growth of a client: "
+        return ("%d faults, %d compactions, %s; largest growth of a client: "
                 "%s; changes acted on: %s" % (
-                    sum(self.done.values()), self.site.compactions, self.site.renewals,
+                    sum(self.done.values()), self.site.compactions, self.site.describe_renewals(),
                     ", ".join("%d %s" % (count, name) for name, count in self.usage.growth.items()),
                     ", ".join("%s %d" % (row.name, row.acts) for row in self.rows)))

@@ -97,13 +97,16 @@ class Site:
         self.journal = open(os.path.join(folder, "journal"), "w", encoding="utf-8", buffering=1)
         self.create_certificates()
         server = os.path.join(self.programs, "kvd")
-        self.machines = [Machine("m%d" % (i + 1), folder, server) for i in range(MACHINES)]
+        self.machines = [self.new_machine("m%d" % (i + 1), server) for i in range(MACHINES)]
         self.standby = Machine(STANDBY, folder, server)
         self.voters = self.machines[:VOTERS]
         self.spare = self.machines[VOTERS]
         self.impaired: list[Machine] = []  # by the current fault
         self.directory = os.path.join(folder, "endpoints")  # for scripts, like a DNS record
         self.publish()
+
+    def new_machine(self, name: str, server: str) -> Machine:
+        return Machine(name, self.folder, server)
 
     def pass_spare(self) -> None:
         after = self.machines.index(self.spare) + 1
@@ -164,35 +167,66 @@ class Site:
             await asyncio.to_thread(self.renew_certificates)
             self.renewals += 1
 
+    def needs_more_time(self) -> bool:
+        """Whether the faults must continue after the end of the plan."""
+        return False
+
+    def describe_renewals(self) -> str:
+        return "%d certificate renewals" % self.renewals
+
+    def check_error(self, host: str, line: str) -> None:
+        """Sees each line that a client writes to stderr."""
+
     # ---- members ----
 
     @staticmethod
     def initial_cluster(members: list[Machine]) -> str:
         return ",".join("%s=%s" % (one.name, one.peer_url) for one in members)
 
+    def common_options(self) -> dict[str, Optional[str]]:
+        options = {"--strict-reconfig-check=false": None, "--bcrypt-cost": "4",
+                   "--auth-token-ttl": str(TOKEN_SECONDS)}
+        if self.signed_tokens:
+            options["--auth-token"] = "jwt,sign-method=HS256,priv-key=%s/token.key,ttl=%ds" % (
+                self.pki, TOKEN_SECONDS)
+        return options
+
     def start(self, machine: Machine, joins: bool = False) -> None:
         members = [machine] if machine is self.standby else \
             [one for one in self.machines if one is machine or one in self.voters]
         options = machine.options(self.initial_cluster(members), "fleet-%d" % self.restores)
         options.update({"--initial-cluster-state": "existing" if joins else "new",
-                        "--strict-reconfig-check=false": None, "--client-cert-auth": None,
-                        "--bcrypt-cost": "4", "--auth-token-ttl": str(TOKEN_SECONDS)})
-        if self.signed_tokens:
-            options["--auth-token"] = "jwt,sign-method=HS256,priv-key=%s/token.key,ttl=%ds" % (
-                self.pki, TOKEN_SECONDS)
+                        "--client-cert-auth": None, **self.common_options()})
         if joins:
             machine.place.set_rules("retired")
         machine.start(options)
+
+    async def add_learner(self, new: Machine) -> None:
+        await self.kvctl("member", "add", new.name, "--peer-urls", new.peer_url, "--learner")
+        self.start(new, joins=True)
+
+    async def replace(self, victim: Machine, new: Machine) -> None:
+        self.start(new, joins=True)
+        await self.kvctl("member", "replace", victim.name, "--name", new.name,
+                         "--peer-urls", new.peer_url)
 
     async def open(self) -> None:
         for machine in (*self.voters, self.standby):
             self.start(machine)
         await self.await_serving(*self.voters, self.standby)
-        for line in ("user add root --no-password", "user grant-role root root",
-                     "user add %s:%s" % (USER, PASSWORD), "role add apps",
-                     "role grant-permission apps readwrite --prefix ",
-                     "user grant-role %s apps" % USER, "auth enable"):
+        for line in ("user add root --no-password", "user grant-role root root"):
             await self.kvctl(*line.split(" "))
+        await self.add_user()
+        await self.kvctl("auth", "enable")
+
+    async def add_user(self) -> None:
+        for line in ("user add %s:%s" % (USER, PASSWORD), "role add apps",
+                     "role grant-permission apps readwrite --prefix ",
+                     "user grant-role %s apps" % USER):
+            await self.kvctl(*line.split(" "))
+
+    async def admit(self, hosts: list[Any]) -> None:
+        """Prepares the credentials of the clients."""
 
     async def await_serving(self, *machines: Machine, serializable: bool = False) -> None:
         for machine in machines:
@@ -214,18 +248,26 @@ class Site:
 
     # ---- the operator ----
 
-    def environment(self, machines: list[Machine], certificate: str) -> dict[str, str]:
-        return dict(cluster.environment(),
+    def with_endpoints(self, machines: list[Machine], variables: dict[str, str]) -> dict[str, str]:
+        return dict(cluster.environment(), **variables,
                     PATH=self.programs + os.pathsep + os.environ["PATH"],
-                    KVCTL_ENDPOINTS=",".join(one.client_url for one in machines),
-                    KVCTL_CACERT=os.path.join(self.pki, "ca.crt"),
-                    KVCTL_CERT=os.path.join(self.pki, certificate + ".crt"),
-                    KVCTL_KEY=os.path.join(self.pki, certificate + ".key"))
+                    KVCTL_ENDPOINTS=",".join(one.client_url for one in machines))
+
+    def files(self, certificate: str) -> dict[str, str]:
+        return {"KVCTL_CACERT": os.path.join(self.pki, "ca.crt"),
+                "KVCTL_CERT": os.path.join(self.pki, certificate + ".crt"),
+                "KVCTL_KEY": os.path.join(self.pki, certificate + ".key")}
+
+    def operator_environment(self) -> dict[str, str]:
+        return self.with_endpoints(self.healthy, self.files("root"))
+
+    def client_environment(self, machines: list[Machine], host: Any) -> dict[str, str]:
+        return self.with_endpoints(machines, self.files(CLIENT_CERTIFICATES[host.has_password]))
 
     async def kvctl(self, *words: str) -> str:
         done = await asyncio.to_thread(
             subprocess.run, ["kvctl", "--fixed-endpoints", "--command-timeout", "20s", *words],
-            env=self.environment(self.healthy, "root"), stdin=subprocess.DEVNULL, text=True,
+            env=self.operator_environment(), stdin=subprocess.DEVNULL, text=True,
             capture_output=True, timeout=2 * SETUP_SECONDS, check=False)
         require(done.returncode == 0, "cluster", "kvctl %s exited with code %d: %s" % (
             " ".join(words), done.returncode, done.stderr.strip()))
