@@ -3,6 +3,7 @@ their loss and leaves nothing behind."""
 
 import asyncio
 import concurrent.futures
+import contextlib
 import gc
 import heapq
 import logging
@@ -21,6 +22,8 @@ from cluster import eventually
 from python_api import LONG, SECONDS, Case, OneMember
 import kvd
 from kvd._attempt import Attempt, not_responding
+from kvd._channel import AioChannel, ThreadChannel
+from kvd._links import Lane, Links
 from kvd._loops import CALLS
 from kvd._renewer import Renewer, _Line
 
@@ -45,6 +48,27 @@ class Balancer(packages.ReplyDropper):
                     target.sendall(chunk)
         except OSError:
             pass  # the connection or the test has ended
+        self.open.discard(source)
+
+
+class LateGreeter(Balancer):
+    """Withholds the member's first frames until greet is set."""
+
+    SETTINGS_ACK = bytes([0, 0, 0, 4, 1, 0, 0, 0, 0])
+
+    def __init__(self, member):
+        self.greet, self.received = threading.Event(), b""
+        super().__init__(member)
+
+    def forward(self, source, target, requests):
+        if not requests:
+            self.greet.wait()
+            return super().forward(source, target, requests)
+        self.open.add(source)
+        with contextlib.suppress(OSError):
+            while chunk := source.recv(65536):
+                self.received += chunk
+                target.sendall(chunk)
         self.open.discard(source)
 
 
@@ -112,6 +136,32 @@ class Application(OneMember):
                                  tokens[1:])
 
         asyncio.run(asyncio.wait_for(test(), 2 * SECONDS))
+
+    def test_a_dial_that_is_abandoned_during_its_handshake_leaves_no_socket(self):
+        async def test(transport, proxy):
+            async def wait(what, condition):
+                await asyncio.to_thread(eventually, what, condition, SECONDS)
+
+            cluster, closing = kvd.aio.Client([proxy.endpoint])._cluster, []
+            links = Links(cluster.tls, transport,
+                          lambda task: closing.append(asyncio.create_task(task)))
+            link = links.open(cluster.members.current, Lane.CALLS)
+            call = link.channel().call("/etcdserverpb.Maintenance/Status", b"", None, ())
+            await wait("the client has connected", lambda: proxy.received)
+            call.cancel()
+            links.release(link)
+            await asyncio.wait(closing, timeout=0.2)
+            proxy.greet.set()
+            await wait("the handshake ends",
+                       lambda: proxy.SETTINGS_ACK in proxy.received or not proxy.open)
+            await asyncio.wait(closing, timeout=0.2)
+            closing[0].cancel()
+            await wait("the connection is closed", lambda: not proxy.open)
+
+        for transport in (AioChannel, ThreadChannel):
+            with contextlib.closing(LateGreeter(self.member)) as proxy, \
+                    unittest.mock.patch("kvd._links._HANDSHAKE_SECONDS", 600):
+                asyncio.run(test(transport, proxy))
 
     def test_a_position_beyond_what_inspect_lists_is_kept(self):
         """Long values cut the list short, as more than 1,000 waiters do."""

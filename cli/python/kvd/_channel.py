@@ -42,6 +42,7 @@ class Channel(abc.ABC):
     def __init__(self, target: str, credentials: Optional[grpc.ChannelCredentials],
                  options: Options) -> None:
         self._loop = asyncio.get_running_loop()
+        self.connecting = True  # until a call has a response or has failed
         with _fork.active():
             self._channel = self.library.secure_channel(target, credentials, options) \
                 if credentials else self.library.insecure_channel(target, options)
@@ -52,8 +53,19 @@ class Channel(abc.ABC):
         future: asyncio.Future[bytes] = self._loop.create_future()
         call = self._start(self._channel.unary_unary(method), future, request,
                            timeout=timeout, metadata=tuple(metadata))
-        future.add_done_callback(lambda _: future.cancelled() and call.cancel())
+        future.add_done_callback(lambda _: call.cancel() if future.cancelled() else self._heard())
         return future
+
+    def stream(self, method: str, metadata: Metadata, receive: Receiver) -> Stream:
+        def deliver(response: bytes | Failure) -> None:
+            if not isinstance(response, Failure) or response.code != Code.CANCELLED:
+                self._heard()
+            receive(response)
+
+        return self._open(self._channel.stream_stream(method), metadata, deliver)
+
+    def _heard(self) -> None:
+        self.connecting = False
 
     def call_now(self, method: str, request: bytes, timeout: float, metadata: Metadata) -> bytes:
         """Blocks, and needs neither the loop nor a thread. Not for grpc.aio."""
@@ -68,7 +80,7 @@ class Channel(abc.ABC):
         """Returns an object that can cancel the call."""
 
     @abc.abstractmethod
-    def stream(self, method: str, metadata: Metadata, receive: Receiver) -> Stream:
+    def _open(self, stub: Any, metadata: Metadata, receive: Receiver) -> Stream:
         ...
 
     @abc.abstractmethod
@@ -136,8 +148,8 @@ class AioChannel(Channel):
         call = stub(request, **options)
         return asyncio.create_task(finish())
 
-    def stream(self, method: str, metadata: Metadata, receive: Receiver) -> Stream:
-        return _AioStream(self._channel.stream_stream(method)(metadata=tuple(metadata)), receive)
+    def _open(self, stub: Any, metadata: Metadata, receive: Receiver) -> Stream:
+        return _AioStream(stub(metadata=tuple(metadata)), receive)
 
     async def close(self) -> None:
         await self._channel.close()
@@ -191,8 +203,8 @@ class ThreadChannel(Channel):
         call.add_done_callback(lambda done: post(self._loop, finish, done))
         return call
 
-    def stream(self, method: str, metadata: Metadata, receive: Receiver) -> Stream:
-        return _ThreadStream(self._channel.stream_stream(method), metadata, receive)
+    def _open(self, stub: Any, metadata: Metadata, receive: Receiver) -> Stream:
+        return _ThreadStream(stub, metadata, receive)
 
     async def close(self) -> None:
         with _fork.active():

@@ -5,6 +5,7 @@ separate connections. A connection is closed only when it has no users, because 
 its calls, and a member may release the hold of a canceled Acquire.
 """
 
+import asyncio
 import enum
 import os
 import urllib.parse
@@ -20,6 +21,7 @@ from ._tls import Tls
 
 _WAITS_MAX = 16  # users of one connection; far below the server's default limit of open calls
 _FILES_SECONDS = 0.1  # between two checks of the TLS files of a connection that is often idle
+_HANDSHAKE_SECONDS = 1.0  # less than a fork waits for connections to close
 
 # No pings: when one times out, gRPC cancels the open calls.
 _CHANNEL_OPTIONS: Options = [
@@ -62,6 +64,17 @@ class Link:
         channel, self._channel = self._channel, None
         if channel:
             await channel.close()
+
+    async def discard(self) -> None:
+        """Closes the connection, but lets an interrupted handshake finish first: grpcio 1.51 leaks
+        a socket that is closed between the handshake and the server's first frame."""
+        channel, self._channel = self._channel, None
+        if channel:
+            try:
+                if channel.connecting:
+                    await asyncio.sleep(_HANDSHAKE_SECONDS)
+            finally:
+                await channel.close()
 
     def is_outdated(self) -> bool:
         """gRPC reconnects with the certificate that the channel was created with."""
@@ -120,7 +133,7 @@ class Links:
         link.users -= 1
         if not link.users and link.retired and link in self._open:
             self._open.remove(link)
-            self._spawn(link.close())
+            self._spawn(link.discard())
 
     def retire(self, link: Link, users_max: Optional[int] = None) -> bool:
         """For a user of the connection. Returns whether this call retired it."""

@@ -222,8 +222,10 @@ class Renewer:
         finally:
             probe.cancel()
             self._abandon(line)
-            await line.link.close()
-            _fork.end(line)
+            try:
+                await line.link.discard()
+            finally:
+                _fork.end(line)
 
     async def _log_in_and_exchange(self, line: _Line) -> None:
         """A token that has ended costs a new stream, but no new connection. A search begins only
