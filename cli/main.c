@@ -185,6 +185,8 @@ int main(int argc, char **argv)
     code = run(&session, (const char **)argv + 1, (size_t)argc - 1, &err);
     if (has_reached_cluster(&session, code, &err)) {
         auto_renew_finish(&session);
+    } else {
+        auto_renew_explain(&session, &err);
     }
     session_close(&session);
     if (fflush(stdout) != 0 || ferror(stdout) != 0) {

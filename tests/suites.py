@@ -129,6 +129,7 @@ SECOND_STAGE = (
     "cluster/lease_bounds", "cluster/quorum_loss", "cluster/revocation", "cluster/rollback_check",
     "cluster/stages", "cluster/state_streaming",
     "cli/etcd_names", "cli/formats", "cli/hosts", "cli/inheritance", "cli/precedence",
+    "cli/login", "cli/renewal", "cli/cert_adopt",
     "cli/rollouts", "cli/ambiguity", "cli/once_per",
     "cluster/backup_space",
     "cluster/ipv6", "cluster/memory_limit", "cluster/remedies", "cluster/slow_clients",

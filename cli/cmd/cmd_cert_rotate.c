@@ -313,10 +313,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
     authority = r.list->authority;
     if (authority->phase == STABLE ? authority->exposed : authority->next_exposed) {
         fflush(session->printer.out);
-        fputs(
-            "warning: a member that had the new CA's key has been removed; rotate the CA "
-            "again after this rotation\n",
-            stderr);
+        fputs("warning: a member that had the new CA's key was removed or skipped; "
+              "rotate the CA "
+              "again after this rotation\n",
+              stderr);
     }
     return EXIT_OK;
 }

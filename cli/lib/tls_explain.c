@@ -111,8 +111,7 @@ static void explain_issuer(const X509 *cert, const struct tls_judgement *judgeme
 {
     char issuer[NAME_TEXT];
 
-    err_set(err, ERR_NETWORK,
-            "the server's certificate is from an unknown CA (%s), which %s%s",
+    err_set(err, ERR_NETWORK, TLS_TEXT_UNKNOWN_CA " (%s), which %s%s",
             name_text(X509_get_issuer_name(cert), issuer),
             judgement->ca_file != NULL ? "is not in "
                                        : "is not in the system trust store",

@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "cli/lib/endpoint.h"
 
+#define TLS_TEXT_UNKNOWN_CA  "the server's certificate is from an unknown CA"
 #define TLS_TEXT_NO_PROTOCOL "the server does not offer HTTP/2 (ALPN)"
 
 /* Of one connection: what a sentence needs, and why the server's certificate is refused.

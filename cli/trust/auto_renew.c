@@ -277,12 +277,23 @@ void auto_renew_finish(struct session *session)
     struct auto_renew *r = session->renewal;
     struct kvd_client *client;
 
-    if (r == NULL || session_kvd(session, &client, &(struct err){0}) != EXIT_OK) {
+    /* A lock that could not be released in time abandons the session's client. */
+    if (r == NULL || (r->running && session->kvd == NULL) ||
+        session_kvd(session, &client, &(struct err){0}) != EXIT_OK) {
         return;
     }
     auto_renew_stop(session);
     if (!r->checked) {
         check(r);
+    }
+}
+
+void auto_renew_explain(const struct session *session, const struct err *err)
+{
+    if (session->renewal != NULL && strstr(err->text, TLS_TEXT_UNKNOWN_CA) != NULL) {
+        fputs("If the cluster's CA has been replaced, run kvctl login again: with a new "
+              "token or, as root on a member, without one.\n",
+              stderr);
     }
 }
 

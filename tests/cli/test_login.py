@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 """kvctl invite, login, cert list and cert revoke against a managed member."""
 
 import json
@@ -108,7 +109,7 @@ class Login(unittest.TestCase):
     def test_a_conflict_or_skewed_clock_does_not_use_up_the_token(self) -> None:
         user = self.cluster.login("first")
         directory = os.path.dirname(user.credentials()["key"])
-        user.kvctl("context", "set", "second", "--endpoints", "127.0.0.1:1")
+        user.kvctl("context", "set", "second", "--endpoints", self.cluster.members[0].endpoint)
         token = self.cluster.invite("--user", "second")
         before = read(user.contexts_file), key_id(user)
         self.fails(user.kvctl("login", token, check=False), 4, "already exists")

@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 """Contexts from kvctl login follow expiry, CA rotations and the member list."""
 
 import concurrent.futures
@@ -104,6 +105,7 @@ class Renewal(unittest.TestCase):
         self.assertNotIn("rotation", cluster.kvctl("doctor", check=False).stdout)
         use_until("the old CA is dropped", active, lambda: count_cas(active) == 1)
         self.assertIn("another CA", idle.kvctl("cert", "renew", check=False).stderr)
+        self.assertIn("kvctl login again", idle.kvctl("member", "list", check=False).stderr)
         idle.kvctl("login", cluster.invite("--user", "idle"))
         idle.kvctl("member", "list")
 
@@ -119,14 +121,11 @@ class Renewal(unittest.TestCase):
                 step += 1
                 shutil.copytree(saved, files, dirs_exist_ok=True)
                 killed = killed_at(step, user, "cert", "renew")
-                if killed and not finish and step < 5:
+                if not finish and read(user.credentials()["cert"]) == read(saved + "/client.crt"):
                     self.assertFalse(has_confirmed(cluster, user), "confirmed before it is stored")
-                if finish or step >= 5:
-                    use_until("the renewal", user, lambda: count_cas(user) == cas)
-                else:
-                    paths = user.credentials()
-                    user.kvctl("member", "list", "--cacert", os.path.join(saved, "ca.crt"),
-                               "--cert", paths["cert"], "--key", paths["key"])
+                    user.kvctl("member", "list", "--insecure-skip-tls-verify")  # never renews
+                    continue
+                use_until("the renewal", user, lambda: count_cas(user) == cas)
             self.assertGreater(step, 4)
 
     def test_a_running_lock_renews_and_follows_a_rotation(self) -> None:
@@ -148,6 +147,17 @@ class Renewal(unittest.TestCase):
             eventually("the old CA is dropped", lambda: count_cas(user) == 1)
             self.assertEqual(lock.communicate("done\n", timeout=60)[0], "OK\n")
         self.assertEqual(lock.returncode, 0)
+
+    def test_a_lock_that_cannot_be_released_still_exits(self) -> None:
+        member = self.start().members[0]
+        command = [KVCTL, "lock", "job", "--", "sh", "-c", "echo held; read line"]
+        with subprocess.Popen(command, text=True, env=member.environment, stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE) as lock:
+            assert lock.stdout is not None
+            self.assertEqual(lock.stdout.readline(), "held\n")
+            member.pause()
+            errors = lock.communicate("done\n", timeout=120)[1]
+        self.assertIn(lock.returncode, (0, 122), errors)
 
     def test_a_context_survives_the_replacement_of_all_members(self) -> None:
         cluster = self.start()
@@ -183,11 +193,11 @@ class Renewal(unittest.TestCase):
         for member in cluster.running():
             member.kvctl("cert", "renew")
         # A slow member cannot be skipped as well: too few voters would remain.
-        with subprocess.Popen([KVCTL, "cert", "rotate-ca", "--finish", "--force", "--wait", "3s"],
-                              env=cluster.running()[0].environment, text=True,
-                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as forced:
-            self.assertIn("invite --replace:\n  member " + failed.name, forced.communicate()[1])
-        cluster.kvctl("cert", "rotate-ca", "--finish", *WAIT)
+        result = cluster.kvctl("cert", "rotate-ca", "--finish", "--force", "--wait", "2s",
+                               "--command-timeout", "30s", check=False)
+        self.assertIn("invite --replace:\n  member " + failed.name, result.stderr)
+        eventually("the rotation ends", lambda: json.loads(
+            cluster.kvctl("cert", "list", "-w", "json").stdout)["phase"] == "stable")
         for member in cluster.running():  # these had both CAs, and a certificate from the old one
             use_until("the context recovers", member, lambda: count_cas(member) == 1)
         findings = json.loads(cluster.kvctl("doctor", "-w", "json", check=False).stdout)["findings"]

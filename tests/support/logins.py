@@ -7,7 +7,7 @@ import os
 import subprocess
 from typing import Any
 
-from secure import KVCTL, read
+from secure import KVCTL, read, shifted
 from support.managed import ManagedMember, Result, User, run
 
 WAIT = ("--wait", "120s", "--command-timeout", "30s")  # for rotate-ca on a loaded machine
@@ -31,15 +31,21 @@ def count_cas(user: User) -> int:
     return int(read(user.credentials()["cacert"]).count(b"BEGIN CERTIFICATE"))
 
 
-def shorten(user: User, member: ManagedMember, days: int = 0) -> bytes:
+def shorten(user: User, member: ManagedMember, days: int = -1) -> bytes:
     """Replaces the user's certificate with one that ends in so many days, and returns it."""
-    path = user.credentials()["cert"]
-    text = openssl("x509", "-in", path, "-CA", os.path.join(member.trust_dir, "ca.crt"),
-                   "-CAkey", os.path.join(member.trust_dir, "ca.key"), "-set_serial", "1",
-                   "-days", str(days))
-    with open(path, "r+b") as file:
+    files = user.credentials()
+    path = files["cert"]
+    text = run(["openssl", "req", "-x509", "-config", os.devnull, "-key", files["key"],
+                "-subj", "/CN=" + json.loads(read(user.contexts_file))["current"],
+                "-CA", os.path.join(member.trust_dir, "ca.crt"),
+                "-CAkey", os.path.join(member.trust_dir, "ca.key"), "-days", str(days + 2)],
+               shifted(-2)).stdout.encode()
+    old = os.stat(path)
+    with open(path + ".new", "wb") as file:
         file.write(text)
-        file.truncate()
+        os.fchown(file.fileno(), old.st_uid, old.st_gid)
+        os.fchmod(file.fileno(), old.st_mode)
+    os.rename(path + ".new", path)
     return text
 
 

@@ -1,0 +1,72 @@
+#!/usr/bin/python3
+"""kvctl cert adopt, and the contexts that renew adopted keys."""
+
+import json
+import os
+import unittest
+
+import support  # noqa: F401
+from cluster import eventually
+from secure import SecureCluster, cert, read
+from support.logins import WAIT, key_id, listed
+from support.managed import User
+
+
+class Adopt(unittest.TestCase):
+    def test_adopted_keys_follow_a_rotation(self) -> None:
+        with SecureCluster("cert-adopt", 1, {"--client-cert-auth": None}) as cluster:
+            pki, url = cluster.pki, cluster.start_and_wait().members[0].client_url
+            admin, app = (User(os.path.join(cluster.folder, name)) for name in ("admin", "app"))
+            other = os.path.join(cluster.folder, "other")
+
+            def files(name: str, folder: str = pki) -> list[str]:
+                return ["--endpoints", url, "--cacert", pki + "/ca.crt",
+                        "--cert", "%s/%s.crt" % (folder, name),
+                        "--key", "%s/%s.key" % (folder, name)]
+
+            cert("client", pki, "app")
+            cert("init", other)
+            os.rename(pki + "/app.key", other + "/app.key")  # as if on the application's host
+            os.link(pki + "/app.crt", other + "/app.crt")
+            admin.kvctl("context", "set", "prod", *files("root"))
+            admin.kvctl("context", "use", "prod")
+            for name in ("root", "app"):
+                admin.kvctl("user", "add", name, "--no-password")
+            admin.kvctl("user", "grant-role", "root", "root")
+            admin.kvctl("auth", "enable")
+
+            result = app.kvctl("login", *files("app", other), check=False)
+            self.assertEqual(result.returncode, 1)
+            self.assertIn("does not accept enrollment", result.stderr)
+            result = admin.kvctl("cert", "adopt", pki, "--insecure-skip-tls-verify", check=False)
+            self.assertIn("only over TLS to a verified server", result.stderr)
+            checked = eventually("the cluster can be adopted",
+                                 lambda: admin.kvctl("cert", "adopt", pki, "--dry-run"))
+            self.assertIn("would list the key of user app", checked.stdout)
+            self.assertIn("cert adopt", admin.kvctl("cert", "list", check=False).stderr)
+
+            key = key_id(admin)
+            result = admin.kvctl("cert", "adopt", pki, "-w", "json")
+            self.assertEqual(json.loads(result.stdout)["context"], "prod")
+            self.assertIn("already adopted", admin.kvctl("cert", "adopt", pki).stdout)
+            self.assertIn("another CA", admin.kvctl("cert", "adopt", other, check=False).stderr)
+            self.assertEqual(key_id(admin), key)
+            before = read(pki + "/m1.key")
+            for command in (["renew", pki, "m1"], ["client", pki, "x"], ["member", pki, "m2"]):
+                result = admin.kvctl("cert", *command, check=False)
+                self.assertEqual(result.returncode, 1)
+                self.assertIn("kvctl invite", result.stderr)
+            self.assertEqual(read(pki + "/m1.key"), before)
+
+            app.kvctl("member", "list", *files("app", other))
+            app.kvctl("login", *files("app", other))
+            self.assertEqual(listed(admin)[key_id(app)]["user"], "app")
+            admin.kvctl("cert", "rotate-ca", *WAIT)
+            app.kvctl("cert", "renew")
+            admin.kvctl("cert", "rotate-ca", "--finish", *WAIT)
+            app.kvctl("member", "list")
+            admin.kvctl("put", "key", "value")
+
+
+if __name__ == "__main__":
+    unittest.main()
