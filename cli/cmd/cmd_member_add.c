@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "cli/admin/member.h"
+#include "cli/admin/trust.h"
 #include "cli/command.h"
 #include "cli/lib/refusal.h"
 #include "cli/lib/socket.h"
@@ -104,6 +105,28 @@ static int check_new(const Etcdserverpb__MemberListResponse *list, const char *n
     return 0;
 }
 
+/* A managed cluster adds no member in this way, so the advice of any other refusal would
+ * mislead. old_name is the member to replace, or NULL. */
+static int advise_invitation(struct session *session, const char *old_name, int rc,
+                             struct err *err)
+{
+    if (refusal_in(err->text) != REFUSAL_MEMBER_NEEDS_INVITATION &&
+        ((rc != ERR_REFUSED && rc != ERR_EXISTS && rc != ERR_INVALID) ||
+         trust_caller(session) == NULL)) {
+        return rc;
+    }
+    if (old_name == NULL) {
+        return err_set(err, ERR_REFUSED,
+                       "this cluster manages its certificates; run kvctl invite, and "
+                       "kvd join with that token on the new machine");
+    }
+    return err_set(err, ERR_REFUSED,
+                   "this cluster manages its certificates; stop the old member, run "
+                   "kvctl invite --replace %s, and kvd join with that token on the new "
+                   "machine",
+                   old_name);
+}
+
 /* ---- add ---- */
 
 static enum exit_code run_add(struct session *session, const void *values,
@@ -127,7 +150,7 @@ static enum exit_code run_add(struct session *session, const void *values,
         rc = add(session, options, options->learner, &res, err);
     }
     if (rc != 0) {
-        return exit_code_of(rc);
+        return exit_code_of(advise_invitation(session, NULL, rc, err));
     }
     if (print_etcd_member_add(&session->printer, args[0], options->peer_urls, res) ||
         member_print_list(session, res->header, res->members, res->n_members)) {
@@ -156,7 +179,7 @@ const struct command command_member_add = {
     .summary = "add a member and print its start command",
     .details = "The new member receives the data and is promoted to a voting member\n"
                "automatically when it has caught up. The quorum size does not change\n"
-               "until then.\n\n"
+               "until then. In a cluster from kvd init, use kvctl invite instead.\n\n"
                "Example:\n"
                "  kvctl member add m4 --peer-urls http://10.0.0.4:2380\n",
     .specs = add_specs,
@@ -319,17 +342,21 @@ static int replace(struct session *session, const struct add_options *options,
         return rc;
     }
     if (old != NULL && old == new) {
-        return err_set(err, ERR_INVALID,
-                       "%s already uses %s; to replace a disk on the same machine, start "
-                       "kvd there with --rejoin",
-                       old_name, options->peer_urls);
+        rc = err_set(err, ERR_INVALID,
+                     "%s already uses %s; to replace a disk on the same machine, start "
+                     "kvd there with --rejoin",
+                     old_name, options->peer_urls);
+    } else {
+        rc = new == NULL ? check_new(list, options->name, options->peer_urls, err)
+                         : check_resume(list, options, old, old_name, new, err);
     }
-    rc = new == NULL ? check_new(list, options->name, options->peer_urls, err)
-                     : check_resume(list, options, old, old_name, new, err);
     if (rc != 0) {
-        return rc;
+        return advise_invitation(session, old_name, rc, err);
     }
     rc = begin(session, options, &new, err);
+    if (rc != 0 && refusal_in(err->text) == REFUSAL_MEMBER_NEEDS_INVITATION) {
+        return advise_invitation(session, old_name, rc, err);
+    }
     if (rc == 0) {
         rc = await_start(session, new->id, err);
     }
@@ -386,7 +413,8 @@ const struct command command_member_replace = {
         "Replaces a failed or retired machine: adds the new member, prints its\n"
         "start command, waits until it has caught up, promotes it and removes the\n"
         "old member. After an interruption, repeat the command to resume. If only\n"
-        "the disk was lost, start kvd on the same machine with --rejoin instead.\n\n"
+        "the disk was lost, start kvd on the same machine with --rejoin instead.\n"
+        "In a cluster from kvd init, use kvctl invite --replace.\n\n"
         "Example:\n"
         "  kvctl member replace m3 --name m4 --peer-urls http://10.0.0.4:2380\n",
     .specs = replace_specs,
