@@ -6,7 +6,7 @@
 #include "node/node_parts.h"
 
 #define DIAL_BACKS_MAX 8
-#define TIMEOUT_MS     3000
+#define TIMEOUT_MS     5000 /* allows for two lost SYN packets */
 
 #define OTHER_SERVICE "another service responded, so the address or port is wrong"
 

@@ -280,6 +280,7 @@ static void dial(struct call *call)
 
     if (dial_back_open(&e->dial, call->node, join->peer_url + strlen("https://"),
                        join->probe.data)) {
+        slow_call_park(call);
         await_dial(call);
     } else {
         call_fail(call, API_ENROLL_RATE);
