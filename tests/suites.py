@@ -131,6 +131,7 @@ SECOND_STAGE = (
     "cli/etcd_names", "cli/formats", "cli/hosts", "cli/inheritance", "cli/precedence",
     "cli/login", "cli/renewal", "cli/cert_adopt",
     "cli/rollouts", "cli/ambiguity", "cli/once_per",
+    "cluster/enroll",
     "cluster/backup_space",
     "cluster/ipv6", "cluster/memory_limit", "cluster/remedies", "cluster/slow_clients",
     "interop/mirror", "lib/go", "lib/python", "lint",

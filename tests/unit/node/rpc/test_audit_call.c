@@ -126,6 +126,12 @@ static void fill_field(ProtobufCMessage *message, const ProtobufCFieldDescriptor
             texts[0] = field->name;
             *(size_t *)quantifier = 1;
             *(const char ***)at = texts;
+        } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
+            ProtobufCBinaryData *bytes = arena_alloc(arena, sizeof(*bytes));
+
+            *bytes = (ProtobufCBinaryData){strlen(field->name), (uint8_t *)field->name};
+            *(size_t *)quantifier = 1;
+            *(ProtobufCBinaryData **)at = bytes;
         }
     } else {
         if (field->type == PROTOBUF_C_TYPE_STRING) {
@@ -165,6 +171,7 @@ Test(audit_call, of_every_request_it_is_told_what_for_and_no_secret)
         for (size_t i = 0; i < sizeof(secrets) / sizeof(secrets[0]); i++) {
             cr_assert_null(strstr(about, secrets[i]), "%s: %s", method->name, about);
         }
+        cr_assert(strstr(about, "secret=") == NULL && strstr(about, "ca_key=") == NULL);
         if (method->start != NULL && type->n_fields > 0 &&
             method->needs != RPC_NEEDS_NOTHING && method->needs != RPC_NEEDS_LOGIN) {
             cr_assert_str_neq(about, "", "%s of %s needs a row in node/rpc/audit_call.c",
