@@ -17,7 +17,8 @@ CALLERS = ("no", "bad", "old", "chg", "nil", "rk", "wk", "rp", "wp", "rr", "root
 ROLES = {"rk": (0, KEY, b""), "wk": (1, KEY, b""), "rp": (0, PREFIX, END), "wp": (1, PREFIX, END),
          "rr": (2, b"/a/a", b"/a/z")}
 TTL_SECONDS = 3
-REFUSALS = {"user name is empty": "E", "invalid auth token": "T", "permission denied": "D"}
+REFUSALS = {"user name is empty": "E", "invalid auth token": "T", "permission denied": "D",
+            "Enroll needs a connection": "C"}
 
 
 def put(key=KEY, *more):
@@ -247,10 +248,10 @@ class Off(unittest.TestCase):
         with Cluster("rbac-off", size=1) as cluster:
             cluster.start_and_wait()
             caller = Caller(cluster.members[0].endpoint)
-            for row, _ in rows():
+            for row, cells in rows():
                 method = row.split(" ")[0]
                 reply, text = caller.ask(method, requests(1, "x", "x").get(row, b""))
-                self.assertEqual(verdict(method, reply, text), "+", row)
+                self.assertEqual(verdict(method, reply, text), cells["root"], row)
             caller.close()
 
 
