@@ -94,7 +94,8 @@ struct dir_scan {
 
 static bool classify_name(void *owner, const char *name)
 {
-    static const char *const harmless[] = {"LOCK", MARKER_TMP};
+    /* "trust" is the default --trust-dir. */
+    static const char *const harmless[] = {"LOCK", MARKER_TMP, "trust"};
     struct dir_scan *dir_scan = owner;
 
     if (strcmp(name, MARKER) == 0) {
