@@ -195,6 +195,9 @@ Test(trust, a_successor_takes_the_name_and_address_of_its_own_inviter)
     cr_expect_null(listed(ADMIN));
     cr_expect_eq(kv_trust_removed_member(fx.kv, id_of(1).data), 1);
     cr_expect(authority()->exposed);
+    use_key(21);
+    cr_assert_eq(invite(2, "", 0), API_OK);
+    cr_expect_eq(enroll(2, 1, 22, addition(5, 5)), API_KEY_IN_USE);
 }
 
 Test(trust, invitations_and_keys_have_limits)

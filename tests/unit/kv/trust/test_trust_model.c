@@ -6,7 +6,7 @@
 #define ROUNDS      12
 #define STEPS       500
 #define KEYS        96
-#define INVITATIONS 12
+#define INVITATIONS 24
 
 enum holder { FREE, USER, MEMBER, REMOVED };
 
@@ -161,18 +161,36 @@ static void list_user(int key, const char *user, int owner)
 /* Usually a key with this holder. */
 static int pick_key(enum holder holder)
 {
+    enum holder wanted = draw(5) == 0 ? (enum holder)draw(REMOVED + 1) : holder;
     int key = 1 + (int)draw(KEYS - 1);
 
-    for (int tries = draw(8) == 0 ? 0 : 200; tries > 0 && m.keys[key].holder != holder;
-         tries--) {
+    for (int tries = 200; tries > 0 && m.keys[key].holder != wanted; tries--) {
         key = 1 + (int)draw(KEYS - 1);
     }
     return key;
 }
 
+static bool is_open(const struct model_invitation *invitation, const char *user)
+{
+    return invitation->user != NULL && strcmp(invitation->user, user) == 0 &&
+           invitation->used_by == 0 && fx.wall_ms < invitation->expires_ms;
+}
+
 static int pick_invitation(void)
 {
     return 1 + (int)draw(INVITATIONS - 1);
+}
+
+/* Often an open invitation for this user. */
+static int pick_invitation_for(const char *user)
+{
+    int id = pick_invitation();
+
+    for (int tries = (int)draw(20); tries > 0 && !is_open(&m.invitations[id], user);
+         tries--) {
+        id = pick_invitation();
+    }
+    return id;
 }
 
 static uint64_t pick_member(void)
@@ -205,12 +223,6 @@ static void step_invite(void)
     }
 }
 
-static bool is_open(const struct model_invitation *invitation, const char *user)
-{
-    return invitation->user != NULL && strcmp(invitation->user, user) == 0 &&
-           invitation->used_by == 0 && fx.wall_ms < invitation->expires_ms;
-}
-
 static int pick_caller(const struct model_invitation *invitation)
 {
     return invitation->used_by != 0 && draw(2) == 0 ? invitation->used_by
@@ -219,7 +231,7 @@ static int pick_caller(const struct model_invitation *invitation)
 
 static void step_login(void)
 {
-    int id = pick_invitation();
+    int id = pick_invitation_for("ann");
     struct model_invitation *invitation = &m.invitations[id];
     int key = pick_caller(invitation);
     bool is_anns = m.keys[key].holder == USER && m.keys[key].owner == 0;
@@ -236,7 +248,7 @@ static void step_login(void)
 
 static void step_join(void)
 {
-    int id = pick_invitation();
+    int id = pick_invitation_for("");
     struct model_invitation *invitation = &m.invitations[id];
     int key = pick_caller(invitation);
     int admin = pick_key(invitation->used_by != 0 ? USER : FREE);
