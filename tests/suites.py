@@ -127,7 +127,7 @@ SECOND_STAGE = (
     "cluster/client_failover", "cluster/endpoint_errors", "cli/waits", "cli/release_writes",
     "cluster/bursts", "cluster/defrag", "cluster/file_reload", "cluster/issuers",
     "cluster/lease_bounds", "cluster/quorum_loss", "cluster/revocation", "cluster/rollback_check",
-    "cluster/stages", "cluster/state_streaming",
+    "cluster/managed_recovery", "cluster/stages", "cluster/state_streaming",
     "cli/etcd_names", "cli/formats", "cli/hosts", "cli/inheritance", "cli/precedence",
     "cli/login", "cli/renewal", "cli/cert_adopt",
     "cli/rollouts", "cli/ambiguity", "cli/once_per",

@@ -9,7 +9,7 @@ from typing import Callable
 
 import report
 from client import etcdrpc
-from cluster import eventually, is_kvd
+from cluster import is_kvd
 from support.managed import ManagedCluster, ManagedMember, Result, User, run
 
 
@@ -31,6 +31,13 @@ def save_database(member: ManagedMember) -> Callable[[], None]:
     return put_back
 
 
+def through(user: User, member: ManagedMember) -> list[str]:
+    """The options of kvctl for this user at one member."""
+    files = user.credentials()
+    return ["--endpoints", member.client_url,
+            *("--%s=%s" % (name, files[name]) for name in ("cacert", "cert", "key"))]
+
+
 def names(member: ManagedMember) -> list[str]:
     listed = member.client.call("Cluster/MemberList", etcdrpc.MemberListRequest())
     return sorted(one.name for one in listed.members)
@@ -39,34 +46,29 @@ def names(member: ManagedMember) -> list[str]:
 @unittest.skipUnless(is_kvd(), "SERVER is not kvd")
 class ManagedRecovery(unittest.TestCase):
     def assert_locked_out(self, user: User, member: ManagedMember) -> None:
-        ended = user.kvctl("get", "key", "--endpoints", member.client_url, check=False)
+        ended = user.kvctl("get", "key", *through(user, member), check=False)
         self.assertIn("revoked or not listed", ended.stderr)
 
     def assert_unknown(self, cluster: ManagedCluster, token: str) -> None:
         ended = cluster.new_user().kvctl("login", token, check=False)
         self.assertIn("does not know this token", ended.stderr)
 
-    def test_a_restore_keeps_users_but_no_invitation_or_removed_member(self) -> None:
+    def test_a_restore_keeps_users_but_no_invitation_or_omitted_member(self) -> None:
         with ManagedCluster("managed-restore") as cluster:
-            first, second, removed = cluster.start_and_wait().members
+            first, second, omitted = cluster.start_and_wait().members
             backup = os.path.join(cluster.folder, "backup.db")
             user = cluster.login("app")
             cluster.kvctl("user", "grant-role", "app", "root")
             token = cluster.invite("--user", "app")
-            cluster.kvctl("put", "key", "value")
-            first.kvctl("snapshot", "save", backup, "--endpoints", first.client_url)
-            removed.kill()
-            eventually("the member is removed", lambda: first.kvctl(
-                "member", "remove", removed.name, check=False).returncode == 0 or
-                removed.name not in names(first), pause=0.2)
-            for member in first, second:
-                eventually("%s knows that" % member.name,
-                           lambda m=member: removed.name not in names(m))
+            first.client.put(b"key", b"value")
+            first.kvctl("snapshot", "save", backup, *through(first, first))
+            omitted.kill()
 
             both = ",".join("%s=%s" % (one.name, one.peer_url) for one in (first, second))
             for member in first, second:
                 self.assertEqual(member.terminate(), 0)
                 shutil.rmtree(member.data_dir)
+                os.makedirs(os.path.join(member.data_dir, "trust"))  # the default is accepted
                 restored = member.kvctl(
                     "snapshot", "restore", backup, "--data-dir", member.data_dir,
                     "--name", member.name, "--initial-cluster", both,
@@ -78,7 +80,7 @@ class ManagedRecovery(unittest.TestCase):
 
             self.assertIn("value", user.kvctl("get", "key").stdout)
             self.assert_unknown(cluster, token)
-            self.assert_locked_out(removed, first)
+            self.assert_locked_out(omitted, first)
             added = cluster.add()
             self.assertEqual(added.client.get(b"key").value, b"value")
 
@@ -106,9 +108,7 @@ class ManagedRecovery(unittest.TestCase):
             self.assert_unknown(cluster, token)
             self.assert_locked_out(lost, survivor)
 
-            for directory in lost.data_dir, lost.trust_dir:
-                shutil.rmtree(directory)
-            os.remove(lost.config_file)
+            shutil.rmtree(lost.dir)
             cluster.enroll(lost, cluster.invite())
             cluster.start(lost)
             cluster.wait_voter(lost)
