@@ -46,6 +46,18 @@ static const char *fence_of(const struct command *command, const void *options)
                         : NULL;
 }
 
+static enum exit_code dispatch(struct session *session, const struct command *command,
+                               void *options, const char **args, size_t n_args,
+                               struct err *err)
+{
+    if (!command->offline) {
+        auto_renew_open(session);
+    }
+    return etcd_name != NULL
+               ? etcd_names_run(etcd_name, session, command, options, args, n_args, err)
+               : command->run(session, options, args, n_args, err);
+}
+
 static enum exit_code run_command(struct session *session, const struct command *command,
                                   const char **words, size_t n, struct err *err)
 {
@@ -106,12 +118,7 @@ static enum exit_code run_command(struct session *session, const struct command 
         session->printer.out = stdout;
     }
     secret_hide(session->settings.password, words, n); /* all of them were copied */
-    if (!command->offline) {
-        auto_renew_open(session);
-    }
-    return etcd_name != NULL
-               ? etcd_names_run(etcd_name, session, command, options, args, n_args, err)
-               : command->run(session, options, args, n_args, err);
+    return dispatch(session, command, options, args, n_args, err);
 }
 
 static enum exit_code run(struct session *session, const char **words, size_t n,

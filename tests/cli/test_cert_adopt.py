@@ -6,6 +6,7 @@ import os
 import unittest
 
 import support  # noqa: F401
+import report
 from cluster import eventually
 from secure import SecureCluster, cert, read
 from support.logins import WAIT, key_id, listed
@@ -69,4 +70,4 @@ class Adopt(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    report.main()

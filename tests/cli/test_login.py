@@ -12,6 +12,7 @@ import unittest
 from typing import Any, Optional
 
 import support  # noqa: F401
+import report
 from cluster import Cluster, eventually
 from secure import KVCTL, read
 from support.logins import key_id, killed_at, listed, openssl, with_clock
@@ -226,4 +227,4 @@ class Login(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    report.main()

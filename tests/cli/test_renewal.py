@@ -10,6 +10,7 @@ import unittest
 from typing import Any
 
 import support  # noqa: F401
+import report
 from cluster import eventually
 from secure import KVCTL, read
 from support.logins import WAIT, count_cas, key_id, killed_at, listed, shorten
@@ -205,4 +206,4 @@ class Renewal(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    report.main()
