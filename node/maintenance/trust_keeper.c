@@ -171,9 +171,20 @@ static bool take_own_key(struct trust_keeper *keeper)
     uint8_t id[KEY_ID_SIZE];
 
     if (listed == NULL || peers == NULL ||
-        tls_managed_current(keeper->tls, NET_TLS_CLIENT) == NULL ||
-        !tls_cert_key_id(sk_X509_value(peers->chain, 0), id) ||
+        tls_managed_current(keeper->tls, NET_TLS_CLIENT) == NULL) {
+        return false;
+    }
+    if (!tls_cert_key_id(sk_X509_value(peers->chain, 0), id) ||
         !keeper_is_id(listed->id, id)) {
+        if (!keeper->has_wrong_key) {
+            log_error(
+                "trust-key-unlisted",
+                "the cluster manages its certificates, and lists another key for this "
+                "member; restore its trust directory or its previous key and "
+                "certificate, or replace the member",
+                LOG_TEXT("trust_dir", node->config->trust_dir));
+        }
+        keeper->has_wrong_key = true;
         return false;
     }
     keeper->own = keeper_copy_presented(keeper, true);

@@ -195,6 +195,9 @@ void keeper_check_adoption(struct node *node, uint64_t from,
     struct check_job *work;
     struct err err = {0};
 
+    if (check->n_certificates >= LIMIT_USER_KEYS) {
+        return;
+    }
     report.id = check->id;
     if (check_options(node->config, &err) == 0 &&
         (keeper == NULL || keeper->tls == NULL || keeper->file != NULL ||

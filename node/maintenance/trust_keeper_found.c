@@ -7,7 +7,9 @@
 #include "kv/trust/trust.h"
 #include "node/maintenance/trust_keeper_private.h"
 
-#define OFFERS_MS 3000 /* to wait for members that are not running */
+#define OFFERS_MS    3000  /* to wait for members that are not running */
+#define CONNECTED_MS 30000 /* ... and for connected ones, which may have no trust file   \
+                            */
 
 static const struct keeper_offer *find_offer(const struct trust_keeper *keeper,
                                              uint64_t member)
@@ -22,8 +24,9 @@ static const struct keeper_offer *find_offer(const struct trust_keeper *keeper,
 
 static bool is_well_formed(const Kvd__V1__PeerTrust *peers)
 {
-    bool ok =
-        peers != NULL && peers->authority != NULL && peers->n_members <= LIMIT_MEMBERS;
+    bool ok = peers != NULL && peers->authority != NULL &&
+              peers->n_members <= LIMIT_MEMBERS &&
+              protobuf_c_message_get_packed_size(&peers->base) < TRUST_FILE_MEMORY / 16;
 
     for (size_t i = 0; ok && i < peers->n_members; i++) {
         ok = peers->members[i]->key != NULL &&
@@ -63,16 +66,16 @@ static void send_offer(struct trust_keeper *keeper)
     peers_send_all(keeper->node->peers, LINK_TRUST_OFFER, &offer.base);
 }
 
-/* Waits for connected members, and for a while for the others. */
 static bool has_offers(const struct trust_keeper *keeper, uint64_t now_ms)
 {
     const struct node *node = keeper->node;
 
     for (size_t i = 0; i < node->members.n; i++) {
         uint64_t id = node->members.items[i].id;
+        uint64_t wait_ms = peers_key(node->peers, id) != NULL ? CONNECTED_MS : OFFERS_MS;
 
         if (id != node->members.self && find_offer(keeper, id) == NULL &&
-            (now_ms < keeper->found_ms || peers_is_listed(node->peers, id))) {
+            now_ms < keeper->found_ms + wait_ms) {
             return false;
         }
     }
@@ -134,7 +137,7 @@ void keeper_found_turn(struct trust_keeper *keeper, uint64_t now_ms)
         return;
     }
     if (keeper->found_ms == 0) {
-        keeper->found_ms = now_ms + OFFERS_MS;
+        keeper->found_ms = now_ms;
     }
     if (has_offers(keeper, now_ms) && keeper_begin_command(keeper, now_ms)) {
         propose(keeper);

@@ -32,7 +32,8 @@ struct trust_keeper {
     struct cert *own;
     struct cert *cas[KEEPER_KEYS_MAX]; /* with their private keys */
     size_t n_cas;
-    bool changed; /* since the last job started */
+    bool changed;       /* since the last job started */
+    bool has_wrong_key; /* TLS does not use the key that an adoption listed */
 
     /* A CA that a call stores before it proposes it. */
     struct call *proposer;
@@ -52,7 +53,7 @@ struct trust_keeper {
     uint64_t command_ms; /* no command before this time */
     enum api_status logged_status;
     uint64_t ask_ms;   /* of the next frame to the others; UINT64_MAX: none is needed */
-    uint64_t found_ms; /* when to stop waiting for offers; 0: not waiting */
+    uint64_t found_ms; /* since when it waits for offers; 0: not yet */
     struct keeper_offer offers[LIMIT_MEMBERS];
     size_t n_offers;
 
