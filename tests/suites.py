@@ -132,6 +132,7 @@ SECOND_STAGE = (
     "cli/login", "cli/renewal", "cli/cert_adopt",
     "cli/rollouts", "cli/ambiguity", "cli/once_per",
     "cluster/enroll",
+    "cluster/adopt", "cluster/renewal", "cluster/rotation",
     "cluster/backup_space",
     "cluster/ipv6", "cluster/memory_limit", "cluster/remedies", "cluster/slow_clients",
     "interop/mirror", "lib/go", "lib/python", "lint",

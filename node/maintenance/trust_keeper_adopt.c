@@ -164,7 +164,9 @@ static void send_report(struct node *node, uint64_t to, Kvd__Peer__AdoptReport *
 {
     if (err->code != 0) {
         for (char *at = err->text; *at != '\0'; at++) { /* a path need not be UTF-8 */
-            *at = *at >= ' ' && *at <= '~' ? *at : '?';
+            if (*at < ' ' || *at > '~') {
+                *at = '?';
+            }
         }
         report->problem = err->text;
     }
