@@ -135,9 +135,16 @@ enum api_status key_gate_admit_page(struct node *node, struct conn *conn)
     return status;
 }
 
+/* The client cannot repeat the call, so a lock waiter gives up its place in the queue. */
+static void fail_for_good(struct call *call, enum api_status status)
+{
+    call->canceled = true;
+    call_fail(call, status);
+}
+
 void key_gate_reject(struct call *call, enum api_status status)
 {
-    call_fail(call, status);
+    fail_for_good(call, status);
     if (status == API_KEY_UNLISTED) {
         conn_go_away(call->conn); /* the client may reconnect with a new key */
     }
@@ -193,7 +200,7 @@ static void end_next(struct conn_gate *entry)
     call = container_of(entry->calls.next, struct call, of_conn);
     list_del(&call->of_conn);
     if (call->state != CALL_ENDED && key_gate_may_reject(call)) {
-        call_fail(call, API_KEY_UNLISTED);
+        fail_for_good(call, API_KEY_UNLISTED);
     }
 }
 
