@@ -109,6 +109,7 @@ REPEATED_ON_THREADS = {
              "Flow.test_a_stalled_stream_does_not_stop_the_renewals_of_its_connection", "Shares"),
     "large_replies": ("LargeReplies.test_replies_over_tls_are_whole_and_abandoned_ones_are_freed",),
     "revocation": ("Certificates",),
+    "listed_keys": ("ThreeMembers",),
     "console": ("Console.test_it_is_served_completely_and_cached",
                 "Console.test_a_page_of_the_same_origin_reads_and_no_other_does"),
 }

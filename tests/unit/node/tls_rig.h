@@ -32,6 +32,7 @@ struct echo {
     bool reset;
     char name[64];
     bool is_localhost;
+    struct net_key key; /* zeroed without one */
 };
 
 static struct {
@@ -87,7 +88,9 @@ static inline void rig_received(void *owner, struct slice bytes)
 {
     struct echo *echo = owner;
     const char *name = rig_net()->ops->peer_name(echo->stream);
+    const struct net_key *key = net_peer_key(rig_net(), echo->stream);
 
+    echo->key = key != NULL ? *key : (struct net_key){0};
     echo->n_received += bytes.len;
     snprintf(echo->name, sizeof(echo->name), "%s", name != NULL ? name : "");
     echo->is_localhost = rig_net()->ops->peer_is(echo->stream, "localhost");
