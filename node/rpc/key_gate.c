@@ -91,7 +91,8 @@ static enum api_status status_of(const struct node *node, const struct conn *con
     if (conn_is_enrolling(conn)) {
         return API_OK;
     }
-    if (kv_trust_authority(node->kv) == NULL) {
+    /* HTTP endpoints are served before the state is open. */
+    if (node->proposals == NULL || kv_trust_authority(node->kv) == NULL) {
         return node->trust.peers != NULL ? API_TRUST_NOT_READY : API_OK;
     }
     return conn_peer_key(conn) == NULL || find_listed(node, conn) != NULL
