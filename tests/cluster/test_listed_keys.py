@@ -350,6 +350,18 @@ class OneMember(Base):
             token = caller.call(AUTH + "Authenticate", name="operator", password="secret").token
             self.assertEqual(caller.call(RANGE, (("token", token),), key=b"intruder").count, 0)
 
+    def test_a_member_without_a_state_serves_only_probes_with_a_member_key(self) -> None:
+        self.cluster.start_and_wait()
+        joiner = self.cluster.new_member()
+        self.cluster.enroll(joiner, self.cluster.invite())
+        self.leader.kill()
+        self.cluster.start(joiner)
+        probe = self.sign("probe", os.path.join(joiner.trust_dir, "member.key"))
+        self.assertEqual(eventually("it responds", lambda: get(self.https(probe, joiner),
+                                                               "/version"))[0], 200)
+        status, text = get(self.https(self.sign("root"), joiner), "/version")
+        self.assertEqual((status, "does not have the cluster's keys" in text), (503, True))
+
     def test_dropping_the_old_ca_closes_no_connection(self) -> None:
         self.cluster.start_and_wait()
         identity = self.list_key(self.sign("root"))

@@ -37,7 +37,7 @@ class Key:
         self.id = hashlib.sha256(self.public).digest()
 
 
-def relay(listener: socket.socket, port: int, key: Key) -> None:
+def relay(listener: socket.socket, port: int, key: Key, source: str = "127.0.0.1") -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE  # the port is that of the test's own member
@@ -45,7 +45,7 @@ def relay(listener: socket.socket, port: int, key: Key) -> None:
     context.set_alpn_protocols(["kvd-enroll"])
     try:
         with listener, listener.accept()[0] as plain, context.wrap_socket(
-                socket.create_connection(("127.0.0.1", port), SECONDS)) as secure:
+                socket.create_connection(("127.0.0.1", port), SECONDS, (source, 0))) as secure:
             secure.setblocking(False)  # a readable socket may hold no application data
             while True:
                 if plain in select.select([plain, secure], [], [])[0]:
