@@ -46,6 +46,10 @@ CHAOS_SHORT = "power-cut-all,kill-all,cut-leader,lose-state,disk-full+crash-at,"
 CHAOS_DELAY = "delay-transfer,delay-transfer,delay-replace"
 CHAOS_MINUTES = "60"
 CLIENT_FAULTS = {"check": {}, "soak": {"FAULTS": "500"}}  # by default, each kind once
+MANAGED_FAULTS = {
+    "check": {"MANAGED": "1", "RENEWALS": "0", "ROTATIONS": "1", "PLAN": "kill,replace",
+              "CLIENTS": "lock,c-lock,py-watch"},
+    "soak": {"MANAGED": "1"}}
 POWER_STATES = {"check": {}, "soak": {"STATES": "2000"}}
 LIVES = {"check": "1", "soak": "50"}  # of a store
 QUEUE_FAULTS = {"check": "5", "soak": "100"}
@@ -227,6 +231,9 @@ def chaos(effort):
              # About 100 clients must fail over at once within their TTL, which takes two cores.
              script("chaos/clients", "tests/chaos/test_clients.py",
                     900 if effort == "check" else 10800, variables=CLIENT_FAULTS[effort], long=True,
+                    alone=True, needs=["build/libkvd.so", "build/libkvd.so.0"]),
+             script("chaos/managed", "tests/chaos/test_clients.py",
+                    900 if effort == "check" else 3600, variables=MANAGED_FAULTS[effort], long=True,
                     alone=True, needs=["build/libkvd.so", "build/libkvd.so.0"])]
     if effort == "soak":
         found += [

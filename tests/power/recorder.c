@@ -175,6 +175,43 @@ ssize_t pwrite(int fd, const void *data, size_t len, off_t offset)
     return write_at(SYS_pwrite64, fd, data, len, offset);
 }
 
+static int print_to(int fd, const char *format, va_list arguments)
+{
+    char *text;
+    int len = vasprintf(&text, format, arguments);
+
+    if (len >= 0) {
+        len = write(fd, text, (size_t)len) == len ? len : -1;
+        free(text);
+    }
+    return len;
+}
+
+int dprintf(int fd, const char *format, ...)
+{
+    va_list arguments;
+    int len;
+
+    va_start(arguments, format);
+    len = print_to(fd, format, arguments);
+    va_end(arguments);
+    return len;
+}
+
+/* dprintf with _FORTIFY_SOURCE. */
+int checked_dprintf(int fd, int flag, const char *format, ...) __asm__("__dprintf_chk");
+
+int checked_dprintf(int fd, int flag, const char *format, ...)
+{
+    va_list arguments;
+    int len;
+
+    va_start(arguments, format);
+    len = print_to(fd, format, arguments);
+    va_end(arguments);
+    return len;
+}
+
 int ftruncate(int fd, off_t size)
 {
     uint64_t inode = recorded_inode(fd);
@@ -330,12 +367,12 @@ int remove(const char *path)
     return rc != 0 && errno == EISDIR ? rmdir(path) : rc;
 }
 
-int rename(const char *from, const char *to)
+int renameat(int from_at, const char *from, int to_at, const char *to)
 {
-    struct entry source = entry_of(AT_FDCWD, from);
-    struct entry target = entry_of(AT_FDCWD, to);
+    struct entry source = entry_of(from_at, from);
+    struct entry target = entry_of(to_at, to);
     struct lock lock = lock_if(source.directory != 0);
-    int rc = renameat(AT_FDCWD, from, AT_FDCWD, to);
+    int rc = renameat2(from_at, from, to_at, to, 0);
     char names[2 * NAME_MAX + 2];
 
     if (rc == 0) {
@@ -344,6 +381,11 @@ int rename(const char *from, const char *to)
     }
     unlock(&lock);
     return rc;
+}
+
+int rename(const char *from, const char *to)
+{
+    return renameat(AT_FDCWD, from, AT_FDCWD, to);
 }
 
 /* ---- other calls ---- */

@@ -6,6 +6,7 @@ import ssl
 from typing import Callable
 
 import backup_files
+import managed
 from disk_model import Loss
 from recording import Recording, initial_cluster, new_url
 from testbed import Options, arguments, port_of
@@ -283,4 +284,5 @@ def restore_archive(run: Recording) -> None:
 SCENARIOS: dict[str, Callable[[Recording], None]] = {
     scenario.__name__: scenario for scenario in (
         backups, shared_backups, first_start, snapshots, membership, new_cluster, rejoin, writes,
-        rewrites, crashes, second_cut, forced_cluster, restore_snapshot, restore_archive)}
+        rewrites, crashes, second_cut, forced_cluster, restore_snapshot, restore_archive,
+        *managed.SCENARIOS)}

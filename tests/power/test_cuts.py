@@ -30,12 +30,13 @@ from typing import Any, Iterator, NamedTuple, Optional
 import support  # noqa: F401
 from disk_model import Disk, Loss, Promises, Tree, write_tree
 from journal import compile_recorder
+from managed import ManagedRecovery
 from recording import Recording
 from recovery import Recovery
 from scenarios import SCENARIOS
 from testbed import OUTPUT, RECORDER, Testbed, Violation
 
-STATES = int(os.environ.get("STATES", "140"))
+STATES = int(os.environ.get("STATES", "180"))
 SEED = os.environ.get("SEED", "1")
 JOBS = int(os.environ.get("JOBS", "4"))
 STATES_PER_ROUND = 40
@@ -49,6 +50,8 @@ DROPPED_SYNCS = {
     "the Raft log": ("rewrites", r"/m1/log/.*", "promise keys"),
     "the data directory's parent": ("first_start", r"/var/lib", "promise keys"),
     "the backup directory": ("backups", r"/backup", "promise facts backed-up"),
+    "the trust directory": ("managed_init", r"/m1/trust", "promise keys"),
+    "the trust directory's files": ("managed_init", r"/m1/trust/.*", "promise keys"),
 }
 
 
@@ -116,6 +119,11 @@ def keep(bed: Testbed, name: str) -> str:
     return kept
 
 
+def recover(bed: Testbed, promises: Promises, seed: int) -> None:
+    kind = ManagedRecovery if promises.get("facts", {}).get("managed") else Recovery
+    kind(bed, promises, seed).check()
+
+
 def check_state(bed: Testbed, tree: Tree, promises: Promises, seed: int,
                 name: str) -> Optional[str]:
     """Returns the failure, if any."""
@@ -123,7 +131,7 @@ def check_state(bed: Testbed, tree: Tree, promises: Promises, seed: int,
         os.remove(log)
     bed.replace_disk(tree)
     try:
-        Recovery(bed, promises, seed).check()
+        recover(bed, promises, seed)
         return None
     except Exception as error:
         kept = keep(bed, name)
@@ -162,7 +170,7 @@ def notices_dropped_sync(scenario: str, paths: str, promise: str) -> Result:
             if what.startswith(promise):
                 bed.replace_disk(disk.after(Loss("none", "none")))
                 try:
-                    Recovery(bed, disk.promises, 0).check()
+                    recover(bed, disk.promises, 0)
                 except Violation as error:
                     print("as expected without syncs of %s: %.160s" % (paths, error), flush=True)
                     return Result(passed=1)

@@ -174,11 +174,11 @@ class Testbed:
         finally:
             os.kill(pid, signal.SIGCONT)
 
-    def run(self, command: list[str]) -> "subprocess.CompletedProcess[str]":
+    def run(self, command: list[str], **variables: str) -> "subprocess.CompletedProcess[str]":
         """Runs kvd or kvctl to its end."""
         program = {"kvd": SERVER, "kvctl": KVCTL}[command[0]]
-        return subprocess.run(WRAPPER + [program] + command[1:], env=self.variables(), text=True,
-                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+        return subprocess.run(WRAPPER + [program] + command[1:], env=self.variables(**variables),
+                              text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, timeout=DEADLINE_SECONDS, check=False)
 
     def must(self, command: list[str]) -> str:

@@ -321,7 +321,7 @@ class ManagedSite(Site):
         for host in self.hosts:
             if host.row.runs_throughout:
                 changes[host.row.name] = max(changes.get(host.row.name, 0), self.changes[host.name])
-        return {name: count - self.goal.rotations for name, count in changes.items()}
+        return {name: max(count - self.goal.rotations, 0) for name, count in changes.items()}
 
     def needs_more_time(self) -> bool:
         self.check_members()
