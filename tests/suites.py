@@ -138,7 +138,7 @@ SECOND_STAGE = (
     "cli/rollouts", "cli/ambiguity", "cli/once_per",
     "cluster/enroll",
     "cluster/adopt", "cluster/renewal", "cluster/rotation",
-    "cluster/backup_space",
+    "cluster/backup_space", "cluster/listed_peers",
     "cluster/ipv6", "cluster/memory_limit", "cluster/remedies", "cluster/slow_clients",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
@@ -204,7 +204,7 @@ def clusters(effort):
                  "HAND_OVERS": HAND_OVERS[effort]}
     limits = {name: max(limit, 900)
               for name in ("cluster/containers", "cluster/drills", "cluster/recovery",
-                           "cluster/runbooks")}
+                           "cluster/runbooks", "cluster/listed_peers")}
     limits["cluster/store_life"] = 600 if effort == "check" else 7200
     found = [script(short(source), source, limits.get(short(source), limit), variables=variables,
                     alone=short(source) == "cluster/floods")

@@ -189,7 +189,7 @@ static int read_response(struct join *join, struct err *err)
     if (rc > 0 &&
         peer_trust_check(&join->trust, net_peer_key(join->env->net, join->stream),
                          (const Kvd__Peer__Hello *)frame.message, NULL) != 0) {
-        rc = err_set(err, ERR_NETWORK, "the server at %s does not have a member's key",
+        rc = err_set(err, ERR_REFUSED, "the server at %s does not have a member's key",
                      url_of(join, join->next)->text);
     }
     if (rc > 0) {

@@ -8,7 +8,7 @@ import unittest
 
 import report
 from cluster import eventually
-from secure import SecureMember, cert
+from secure import SecureMember, cert, read
 from support.archive import restore
 from support.managed import ManagedCluster, ManagedMember, Result, run
 
@@ -49,7 +49,8 @@ def lose_data(*members: ManagedMember) -> None:
     for member in members:
         member.kill()
     for member in members:
-        shutil.rmtree(member.data_dir)
+        if os.path.exists(member.data_dir):
+            shutil.rmtree(member.data_dir)
 
 
 def kvd(member: ManagedMember, *arguments: str) -> Result:
@@ -58,32 +59,39 @@ def kvd(member: ManagedMember, *arguments: str) -> Result:
 
 
 class Lagging(unittest.TestCase):
-    def catch_up(self, cluster: ManagedCluster, writes: int) -> ManagedMember:
-        """The second new member is admitted by the first, so its chain has several links."""
+    def catch_up(self, cluster: ManagedCluster, by_snapshot: bool) -> None:
+        """The second new member's chain has several links if the first one admits it."""
         first, second, lagging = cluster.start_and_wait().members
         lagging.terminate()
         cluster.wait_writable(first)
+        missed = first.client.status().raftIndex + 1
+        logged = len(lagging.log_text())
         fourth = cluster.add()
         remove(cluster, first, fourth)
         fifth = cluster.add()
         remove(cluster, second, fifth)
-        for i in range(writes):
-            cluster.wait_writable(fifth, b"key-%d" % i)
+
+        def is_truncated() -> bool:
+            fifth.client.put(b"key", b"value")
+            return all(one.metric("kvd_log_first_index") > missed for one in (fourth, fifth))
+
+        if by_snapshot:
+            eventually("the Raft logs are truncated", is_truncated, EXIT_SECONDS, pause=0)
 
         cluster.start(lagging)
         cluster.wait_ready(lagging)
         fourth.terminate()
         cluster.wait_writable(lagging)
         cluster.wait_equal()
-        return lagging
+        self.assertEqual("snapshot-installed" in lagging.log_text()[logged:], by_snapshot)
 
     def test_a_member_catches_up_by_log_after_all_others_were_replaced(self) -> None:
         with ManagedCluster("listed-log", options=ANY_TIME) as cluster:
-            self.assertNotIn("snapshot-installed", self.catch_up(cluster, 1).log_text())
+            self.catch_up(cluster, by_snapshot=False)
 
     def test_a_member_catches_up_by_snapshot_after_all_others_were_replaced(self) -> None:
         with ManagedCluster("listed-snapshot", options=SHORT_LOG) as cluster:
-            self.assertIn("snapshot-installed", self.catch_up(cluster, 60).log_text())
+            self.catch_up(cluster, by_snapshot=True)
 
 
 class Removal(unittest.TestCase):
@@ -115,13 +123,18 @@ class Removal(unittest.TestCase):
             cluster.wait_writable(second)
             self.assertEqual(member_ids(second), ids)
 
+    def new_impostor(self, cluster: ManagedCluster, source: ManagedMember) -> SecureMember:
+        """Has the source's certificate "member", and "fresh" from the cluster's CA key."""
+        impostor = SecureMember("impostor", cluster.folder)
+        self.addCleanup(impostor.close)
+        shutil.copytree(source.trust_dir, impostor.pki)
+        cert("member", impostor.pki, "fresh", "--hosts", "127.0.0.1")
+        return impostor
+
     def check_impostors(self, cluster: ManagedCluster, removed: ManagedMember,
                         absent: ManagedMember) -> None:
         """An unmanaged kvd poses as the absent member, with and without a copy of its data."""
-        impostor = SecureMember("impostor", cluster.folder)
-        self.addCleanup(impostor.close)
-        shutil.copytree(removed.trust_dir, impostor.pki)
-        cert("member", impostor.pki, "fresh", "--hosts", "127.0.0.1")
+        impostor = self.new_impostor(cluster, removed)
         for certificate, has_data, refusal in (
                 ("member", False, "key is no longer listed"),
                 ("fresh", False, "key is not listed for any member"),
@@ -139,16 +152,32 @@ class Removal(unittest.TestCase):
             impostor.kill()
             self.assertNotIn("peer-connected", impostor.log_text())
 
+    def test_responses_from_an_unlisted_key_count_for_no_join_and_no_quorum(self) -> None:
+        with ManagedCluster("listed-responses", size=2) as cluster:
+            first, second = cluster.start_and_wait().members
+            cluster.wait_writable(first)
+            first.terminate()
+            second.terminate()
+            impostor = self.new_impostor(cluster, second)
+            impostor.take_certificate("fresh")
+            impostor.peer_port, impostor.data_dir = second.peer_port, second.data_dir
+            options = impostor.options(cluster.initial_cluster(), cluster.token)
+            impostor.start({**options, "--name": second.name})
+            wait_logged(impostor, "member-opened")
+
+            os.rename(first.data_dir, first.data_dir + ".lost")
+            cluster.start(first)
+            wait_logged(first, "does not have a member's key")
+            lose_data(first)
+            os.rename(first.data_dir + ".lost", first.data_dir)
+            result = kvd(first, "--force-new-cluster")
+            self.assertEqual(result.returncode, 0, result.stderr)
+
     def test_a_member_cannot_rejoin_as_another_member(self) -> None:
         with ManagedCluster("listed-other") as cluster:
             first, second, third = cluster.start_and_wait().members
+            cluster.wait_writable(first)
             ids = member_ids(first)
-            lose_data(third)
-            third.start({"--config-file": third.config_file})
-            cluster.wait_voter(third)
-            self.assertEqual(len(member_ids(first) - ids), 1)
-            ids = member_ids(first)
-
             lose_data(third)
             shutil.rmtree(third.trust_dir)
             shutil.copytree(second.trust_dir, third.trust_dir)
@@ -156,6 +185,25 @@ class Removal(unittest.TestCase):
             cluster.start(third)
             wait_logged(third, "does not list this key for a member", logged)
             self.assertEqual(member_ids(first), ids)
+
+    def test_a_member_that_a_rotation_skipped_is_told_to_join_again(self) -> None:
+        with ManagedCluster("listed-skipped") as cluster:
+            first, _, skipped = cluster.start_and_wait().members
+            skipped.terminate()
+            cluster.wait_writable(first)
+            first.kvctl("cert", "rotate-ca", "--wait", "1s", check=False)  # cannot complete
+
+            def next_ca_is_distributed() -> bool:
+                return all(read(one.trust_dir + "/ca.crt").count(b"BEGIN") == 2
+                           for one in cluster.running())
+
+            eventually("the running members trust both CAs", next_ca_is_distributed)
+            # Repeated until the second member has followed; a majority is never skipped.
+            eventually("the rotation is complete", lambda: first.kvctl(
+                "cert", "rotate-ca", "--finish", "--force", "--wait", "1s"), EXIT_SECONDS)
+            cluster.start(skipped)
+            wait_logged(skipped, "needs a new invitation")
+            cluster.wait_writable(first)
 
 
 class LostData(unittest.TestCase):
