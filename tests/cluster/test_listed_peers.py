@@ -172,6 +172,7 @@ class Removal(unittest.TestCase):
             os.rename(first.data_dir + ".lost", first.data_dir)
             result = kvd(first, "--force-new-cluster")
             self.assertEqual(result.returncode, 0, result.stderr)
+            self.assertIn("failed the identity check and is assumed lost", result.stderr)
 
     def test_a_member_cannot_rejoin_as_another_member(self) -> None:
         with ManagedCluster("listed-other") as cluster:
