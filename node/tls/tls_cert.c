@@ -1,9 +1,13 @@
 #include "node/tls/tls_cert.h"
 
+#include <openssl/err.h>
+#include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <string.h>
 #include <time.h>
 
+#include "base/address.h"
+#include "base/check.h"
 #include "base/mem.h"
 
 char *tls_cert_name(const X509 *cert)
@@ -57,6 +61,21 @@ bool tls_cert_is_for(X509 *cert, const char *host)
     return X509_check_ip_asc(cert, host, 0) == 1 ||
            X509_check_host(cert, host, tls_cert_name_len(host), tls_cert_host_flags(),
                            NULL) == 1;
+}
+
+void tls_cert_expect_host(SSL *ssl, const char *address)
+{
+    X509_VERIFY_PARAM *param = SSL_get0_param(ssl);
+    struct address parsed;
+
+    CHECK(address_parse(&parsed, address, NULL) == 0);
+    parsed.name[tls_cert_name_len(parsed.name)] = '\0';
+    if (X509_VERIFY_PARAM_set1_ip_asc(param, parsed.name) != 1) {
+        X509_VERIFY_PARAM_set_hostflags(param, tls_cert_host_flags());
+        CHECK(X509_VERIFY_PARAM_set1_host(param, parsed.name, 0) == 1);
+        CHECK(SSL_set_tlsext_host_name(ssl, parsed.name) == 1);
+    }
+    ERR_clear_error();
 }
 
 int64_t tls_cert_seconds(const ASN1_TIME *time)

@@ -26,6 +26,9 @@ size_t tls_cert_name_len(const char *host);
 /* What X509_VERIFY_PARAM_set_hostflags takes, for the same rules. */
 unsigned tls_cert_host_flags(void);
 
+/* Makes a handshake require a certificate for the host of a valid address. */
+void tls_cert_expect_host(SSL *ssl, const char *address);
+
 /* Seconds since 1970; INT64_MAX for a time that no calendar has. */
 int64_t tls_cert_seconds(const ASN1_TIME *time);
 

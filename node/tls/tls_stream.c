@@ -20,7 +20,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/address.h"
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -565,22 +564,6 @@ struct stream *tls_stream_accepted(struct tls *tls, enum net_security security,
     return s;
 }
 
-/* The other side must show a certificate for the host that we meant. */
-static void expect_host(SSL *ssl, const char *address)
-{
-    X509_VERIFY_PARAM *param = SSL_get0_param(ssl);
-    struct address parsed;
-
-    CHECK(address_parse(&parsed, address, NULL) == 0);
-    parsed.name[tls_cert_name_len(parsed.name)] = '\0';
-    if (X509_VERIFY_PARAM_set1_ip_asc(param, parsed.name) != 1) {
-        X509_VERIFY_PARAM_set_hostflags(param, tls_cert_host_flags());
-        CHECK(X509_VERIFY_PARAM_set1_host(param, parsed.name, 0) == 1);
-        CHECK(SSL_set_tlsext_host_name(ssl, parsed.name) == 1);
-    }
-    ERR_clear_error();
-}
-
 struct stream *tls_stream_dial(struct tls *tls, const char *address,
                                enum net_security security,
                                const struct stream_events *events, void *owner)
@@ -596,7 +579,7 @@ struct stream *tls_stream_dial(struct tls *tls, const char *address,
         CHECK(terms != NULL);
         begin_tls(s, terms);
         SSL_set_connect_state(s->ssl);
-        expect_host(s->ssl, address);
+        tls_cert_expect_host(s->ssl, address);
         events = &below_events;
         owner = s;
     }

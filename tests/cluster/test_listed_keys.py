@@ -329,8 +329,8 @@ class OneMember(Base):
 
     def test_a_plaintext_listener_needs_a_password_from_the_first_request_on(self) -> None:
         endpoint = "127.0.0.1:%d" % ports.take()
-        self.cluster.extra = {"--bcrypt-cost": "4", "--listen-client-urls":
-                                "%s,http://%s" % (self.leader.client_url, endpoint)}
+        urls = "%s,http://%s" % (self.leader.client_url, endpoint)
+        self.cluster.extra = {"--bcrypt-cost": "4", "--listen-client-urls": urls}
         self.cluster.init()
         self.cluster.start(self.leader)
 
