@@ -16,7 +16,8 @@
 #include "node/http/conn_private.h"
 #include "node/io/io_hub.h"
 
-#define IO_BATCH_BYTES    (64 * KIB) /* an I/O thread gets so much before the flush ends */
+#define IO_BATCH_BYTES (64 * KIB) /* an I/O thread gets so much before the flush ends */
+
 #define ENROLL_SLOTS_MAX  256
 #define ENROLL_SLOTS_PART 8 /* of all slots, if that is fewer */
 
