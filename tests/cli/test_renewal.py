@@ -17,6 +17,10 @@ from support.logins import WAIT, count_cas, key_id, killed_at, listed, shorten
 from support.managed import ManagedCluster, User, run
 
 
+def setUpModule() -> None:
+    User.timeout = "30s"
+
+
 def directory(user: User) -> str:
     return os.path.dirname(user.credentials()["cert"])
 
@@ -43,8 +47,7 @@ class Renewal(unittest.TestCase):
         expected = user.kvctl("member", "list").stdout
         expired = shorten(user, member)
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
-            for result in pool.map(
-                    lambda _: user.kvctl("member", "list", "--command-timeout", "30s"), range(4)):
+            for result in pool.map(lambda _: user.kvctl("member", "list"), range(4)):
                 self.assertEqual((result.stdout, result.stderr), (expected, ""))
         self.assertNotEqual(read(path), expired)
         due = shorten(user, member, days=100)
@@ -195,7 +198,7 @@ class Renewal(unittest.TestCase):
             member.kvctl("cert", "renew")
         # A slow member cannot be skipped as well: too few voters would remain.
         result = cluster.kvctl("cert", "rotate-ca", "--finish", "--force", "--wait", "2s",
-                               "--command-timeout", "30s", check=False)
+                               check=False)
         self.assertIn("invite --replace:\n  member " + failed.name, result.stderr)
         eventually("the rotation ends", lambda: json.loads(
             cluster.kvctl("cert", "list", "-w", "json").stdout)["phase"] == "stable")

@@ -10,7 +10,7 @@ from typing import Any
 from secure import KVCTL, read, shifted
 from support.managed import ManagedMember, Result, User, run
 
-WAIT = ("--wait", "120s", "--command-timeout", "30s")  # for rotate-ca on a loaded machine
+WAIT = ("--wait", "50s")  # for rotate-ca on a loaded machine
 
 
 def openssl(*arguments: str) -> bytes:

@@ -45,6 +45,8 @@ def tokens_in(output: str) -> list[str]:
 class User:
     """The holder of a contexts file in `dir`."""
 
+    timeout = ""  # replaces kvctl's default timeouts, which a loaded machine can miss
+
     def __init__(self, directory: str) -> None:
         self.dir = directory
         self.contexts_file = os.path.join(directory, "contexts.json")
@@ -53,7 +55,8 @@ class User:
     def environment(self) -> dict[str, str]:
         """kvd looks for kvctl on the PATH if there is none in its own directory."""
         path = os.path.dirname(os.path.abspath(KVCTL)) + os.pathsep + os.environ["PATH"]
-        return dict(cluster.environment(), KVCTL_CONTEXTS_FILE=self.contexts_file, PATH=path)
+        return dict(cluster.environment(), KVCTL_CONTEXTS_FILE=self.contexts_file, PATH=path,
+                    KVCTL_DIAL_TIMEOUT=self.timeout, KVCTL_COMMAND_TIMEOUT=self.timeout)
 
     def kvctl(self, *arguments: str, check: bool = True, stdin: str = "") -> Result:
         return run([KVCTL, *arguments], self.environment, check, stdin)
