@@ -51,6 +51,10 @@ size_t spliced_write(struct net *net, struct stream *stream, struct buf *buf,
     } else if (len > 0) {
         net->ops->write(stream, buf_slice(buf));
     }
+    if (buf->secret) { /* wire has marked it for the reply of a secret call */
+        buf_wipe(buf);
+        buf->secret = false;
+    }
     buf_clear(buf);
     return len;
 }

@@ -239,7 +239,9 @@ static ssize_t source_read(nghttp2_session *ng, int32_t stream_id, uint8_t *to,
         return NGHTTP2_ERR_DEFERRED;
     }
     len = len < queued ? len : queued;
-    if (len >= NO_COPY_MIN &&
+    /* A secret bypasses nghttp2's buffer, and marks ours so that it is overwritten. */
+    call->wire->collection.out->secret |= call->secret;
+    if (len >= (call->secret ? 1 : NO_COPY_MIN) &&
         buf_reserve(call->wire->collection.out, FRAME_HEAD + len) != NULL) {
         *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
     } else {

@@ -260,6 +260,7 @@ static bool collect_run(struct wire_call *call, struct collection *to)
     if (!has_room(to, 0)) {
         return false;
     }
+    to->out->secret |= call->secret;
     run.bytes.len = u64_min(run.bytes.len, to->end - collection_len(to));
     run.bytes.len = u64_min(run.bytes.len, LIMIT_FLUSH_BYTES / 2);
     record.len = (uint32_t)run.bytes.len;

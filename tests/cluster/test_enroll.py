@@ -62,6 +62,19 @@ def sha256(data: bytes) -> bytes:
     return hashlib.sha256(data).digest()
 
 
+def in_memory(pid: int, needles: list[bytes]) -> bool:
+    with open("/proc/%d/maps" % pid, encoding="utf-8") as maps, \
+            open("/proc/%d/mem" % pid, "rb", 0) as memory:
+        for span, rights in (line.split()[:2] for line in maps):
+            start, end = (int(number, 16) for number in span.split("-"))
+            if rights.startswith("rw"):
+                memory.seek(start)
+                content = memory.read(end - start)
+                if any(needle in content for needle in needles):
+                    return True
+    return False
+
+
 def url(port: int) -> str:
     return "https://127.0.0.1:%d" % port
 
@@ -387,6 +400,20 @@ class OneMember(Base):
                 self.assertEqual(len(self.members()), 2)
                 self.assertEqual(self.listed()[key.id].member_id, member_id)
                 as_root(self.first, "etcdserverpb.Cluster/MemberRemove", ID=member_id)
+
+
+class Memory(Base):
+    def test_the_secret_and_the_sent_ca_key_are_erased_after_the_call(self) -> None:
+        for threads in ("0", "2"):
+            options = {"--io-threads": threads, "--io-inline=false": None, "--core-files": None}
+            with self.subTest(threads), ManagedCluster("enroll-memory", 1, options,
+                                                       BREAKABLE) as self.cluster:
+                self.first = self.cluster.start_and_wait().members[0]
+                secret, pid = self.invite(), self.first.process.pid
+                join = self.granted(ask(self.first, self.key(), **self.joining(secret))).join
+                eventually("the search works", lambda: in_memory(pid, [sha256(secret)]))
+                needles = [secret, join.ca_key.splitlines()[2]]
+                eventually("both are erased", lambda: not in_memory(pid, needles), pause=0.2)
 
 
 class ThreeMembers(Base):
