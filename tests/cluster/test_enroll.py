@@ -460,15 +460,12 @@ class ThreeMembers(Base):
         key, fields = self.key(), self.joining(self.invite())
         member_id = self.granted(ask(self.first, key, **fields)).join.member_id
         self.cluster.wait_ready()
-        self.arm(slow, "peer-receive=delay:30")
+        self.arm(slow, "log-write=delay:1000")
         self.addCleanup(self.cluster.wait_ready)
         self.addCleanup(self.arm, slow, "")
         user = self.key()
-        slow.pause()
-        self.addCleanup(slow.resume)
         secret = self.invite(user="app")
         as_root(self.first, "etcdserverpb.Cluster/MemberRemove", ID=member_id)
-        slow.resume()
         removed, invited = together(lambda: ask(slow, key, **fields),
                                     lambda: ask(slow, user, secret=secret))
         self.refused(removed, "revoked or not listed")
