@@ -31,6 +31,7 @@ class BackupSpace(unittest.TestCase):
         self.addCleanup(stack.close)
         self.cluster = stack.enter_context(Cluster("backup-space-" + name, size=1))
         self.member = self.cluster.members[0]
+        self.member.client.timeout = 60
         self.disk = os.path.join(self.cluster.folder, "disk")
         self.backups = os.path.join(self.disk if shared else self.cluster.folder, "backups")
         os.mkdir(self.disk)
@@ -81,8 +82,9 @@ class BackupSpace(unittest.TestCase):
 
     def check_restores(self) -> None:
         copy = os.path.join(self.cluster.folder, "restored")
-        done = subprocess.run([kvctl.KVCTL, "snapshot", "restore", self.backups, "--data-dir", copy],
-                              capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            [kvctl.KVCTL, "snapshot", "restore", self.backups, "--data-dir", copy],
+            capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 0, done.stderr)
         shutil.rmtree(copy)
 

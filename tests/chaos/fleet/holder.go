@@ -211,9 +211,11 @@ func countGoroutines() {
 }
 
 func connect() *clientv3.Client {
-	files, err := kvd.WithTLSFiles(os.Getenv("KVCTL_CACERT"), os.Getenv("KVCTL_CERT"), os.Getenv("KVCTL_KEY"))
+	files, err := kvd.WithTLSFiles(os.Getenv("KVCTL_CACERT"), os.Getenv("KVCTL_CERT"),
+		os.Getenv("KVCTL_KEY"))
 	must(err)
-	etcd, err := clientv3.New(clientv3.Config{DialOptions: []grpc.DialOption{files}, Logger: zap.NewNop(),
+	etcd, err := clientv3.New(clientv3.Config{DialOptions: []grpc.DialOption{files},
+		Logger:    zap.NewNop(),
 		Endpoints: strings.Split(os.Getenv("KVCTL_ENDPOINTS"), ","),
 		Username:  os.Getenv("KVCTL_USER"), Password: os.Getenv("KVCTL_PASSWORD")})
 	must(err)

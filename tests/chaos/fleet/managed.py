@@ -65,7 +65,8 @@ class Login:
 
     def load(self) -> None:
         """Finds the paths as an application's author does."""
-        self.context = dict(line.split(None, 1) for line in self.must("context", "show").splitlines())
+        shown = self.must("context", "show")
+        self.context = dict(line.split(None, 1) for line in shown.splitlines())
 
     def files(self) -> dict[str, str]:
         return {"KVCTL_" + name.upper(): self.context[name] for name in ("cacert", "cert", "key")}
@@ -180,7 +181,8 @@ class ManagedSite(Site):
         await self.set_up(first, "init", "--cert-lifetime", "%ds" % self.goal.lifetime_seconds)
         self.start(self.standby)
         await until("cluster", first.name + " is ready",
-                    lambda: first.administrator.kvctl("get", "ready").returncode == 0, SETUP_SECONDS)
+                    lambda: first.administrator.kvctl("get", "ready").returncode == 0,
+                    SETUP_SECONDS)
         await self.log_in("operator", "root", first.administrator)
         self.impaired = list(others)
         for machine in others:
@@ -247,8 +249,9 @@ class ManagedSite(Site):
             last = now
             for name, login in self.logins.items():
                 if login.certificate:
-                    previous, login.certificate = login.certificate, secure.read(login.context["cert"])
-                    self.changes[name] += previous != login.certificate
+                    certificate = secure.read(login.context["cert"])
+                    self.changes[name] += certificate != login.certificate
+                    login.certificate = certificate
             self.check_members()
             await asyncio.sleep(1)
 
@@ -307,7 +310,8 @@ class ManagedSite(Site):
     def check_members(self) -> None:
         for machine in self.managed(self.machines):
             for line in machine.log.take():
-                require('"tls-failed"' not in line, "cluster", "%s logged %s" % (machine.name, line))
+                require('"tls-failed"' not in line, "cluster",
+                        "%s logged %s" % (machine.name, line))
 
     def check_error(self, host: str, line: str) -> None:
         if TLS_FAILURE.search(line):
