@@ -228,7 +228,7 @@ def chaos(effort):
              script("chaos/queue", "tests/chaos/test_queue.py", 900 if effort == "check" else 3600,
                     variables={"FAULTS": QUEUE_FAULTS[effort]}, long=True,
                     needs=["build/libkvd.so", "build/libkvd.so.0"]),
-             # About 100 clients must fail over at once within their TTL, which takes two cores.
+             # Dozens of clients must fail over at once within their TTL, which takes two cores.
              script("chaos/clients", "tests/chaos/test_clients.py",
                     900 if effort == "check" else 10800, variables=CLIENT_FAULTS[effort], long=True,
                     alone=True, needs=["build/libkvd.so", "build/libkvd.so.0"]),

@@ -6,7 +6,7 @@ A fault hits a member that a client uses, and lasts until every client has acted
 
     SEED=7 FAULTS=100    the order of faults and changes; by default each kind of fault once
     PLAN=pause:standby:finish,restore    these faults instead: KIND[:TARGET[:ACTION]]
-    CLIENTS=lock,watch   only these rows
+    CLIENTS=lock,watch   only these rows, or all, in one cluster; by default all, in three clusters
     BALANCED=1           this share of the clients, by default 0.25, is behind a load balancer
     COMPACT=0            no compaction
     IO_THREADS=2         I/O threads serve all clients
@@ -32,7 +32,7 @@ import world
 import io_threads
 import secure
 from cluster import ROOT
-from fleet import faults
+from fleet import faults, groups
 from fleet.checks import Violation
 from fleet.closing import Closers
 from fleet.followers import Mirror, Rollout, Watchers
@@ -134,7 +134,8 @@ def rows() -> list[Row]:
 
 def choose_rows() -> list[Row]:
     known = {row.name: row for row in rows()}
-    names = os.environ.get("CLIENTS", ",".join(known)).split(",")
+    wanted = os.environ.get("CLIENTS", "all")
+    names = list(known) if wanted == "all" else wanted.split(",")
     for name in names:
         if name not in known:
             raise ValueError("CLIENTS: %r is not one of %s" % (name, " ".join(known)))
@@ -209,6 +210,8 @@ def main() -> int:
     except ValueError as error:
         print(error, file=sys.stderr)
         return 2
+    if "CLIENTS" not in os.environ:
+        return groups.run(__file__, [row.name for row in chosen], seed)
     skipped = [row for row in chosen if row.needs and not shutil.which(row.needs)]
     chosen = [row for row in chosen if row not in skipped]
     with_go = any(row.needs == "go" for row in chosen)

@@ -16,7 +16,7 @@ from typing import Awaitable, Iterable, Optional
 from client import Failed
 from pace import PACE
 
-from . import faults, network
+from . import faults, groups, network
 from .checks import POLL_SECONDS, TTL_SECONDS, Violation, require
 from .locks import KVCTL_ACTIONS
 from .managed import Goal, ManagedSite
@@ -191,6 +191,10 @@ class Run:
             "the leader" if machine is leader else "a follower", host.name, target)
 
     async def impair(self, fault: Fault, victim: Optional[Machine] = None) -> None:
+        async with groups.turn():
+            await self.impair_now(fault, victim)
+
+    async def impair_now(self, fault: Fault, victim: Optional[Machine]) -> None:
         site = self.site
         target, hold = self.choice.choice(TARGETS), self.choice.choice(HOLD_SECONDS)
         used = await asyncio.to_thread(self.connections)
