@@ -57,6 +57,8 @@ def run(script: str, names: list[str], seed: int) -> int:
             for line in process.stdout or ():
                 if found := re.fullmatch(r"(\d+) passed, (\d+) failed, (\d+) skipped\n", line):
                     passed, failed, skipped = map(int, found.groups())
+                elif line.startswith("skipped: "):
+                    print(line, end="", flush=True)
                 else:
                     print("group %d: %s" % (number + 1, line), end="", flush=True)
         return [passed, failed or int(process.returncode != 0), skipped]
