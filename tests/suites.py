@@ -36,6 +36,7 @@ LONG = {"check": "", "soak": "1"}  # tests that take long where they add little
 KILLS = {"check": "30", "soak": "150"}
 DRILLS = {"check": "4", "soak": "50"}  # of disaster recovery
 MICROSECOND_RELEASE = "643fac5d"  # 0.3.0; some drills begin with a cluster that it restored
+UNMANAGED_RELEASE = "d1731806"  # 0.4.0, the last without kvd init and kvd join
 LEADERS = {"check": "3", "soak": "50"}  # killed, stopped and moved
 FLOOD_SECONDS = {"check": "0.2", "soak": "10"}  # of each kind
 PEER_FRAMES = {"check": "500", "soak": "100000"}  # malformed, on a connection each
@@ -140,6 +141,7 @@ SECOND_STAGE = (
     "cluster/adopt", "cluster/renewal", "cluster/rotation",
     "cluster/backup_space", "cluster/listed_peers",
     "cluster/ipv6", "cluster/memory_limit", "cluster/remedies", "cluster/slow_clients",
+    "cluster/setup", "cluster/setup_machine",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 
@@ -212,6 +214,9 @@ def clusters(effort):
     drills, = [suite for suite in found if suite.name == "cluster/drills"]
     drills.variables = dict(variables, RELEASED=path("build/released", MICROSECOND_RELEASE))
     drills.needs = ["released-" + MICROSECOND_RELEASE]
+    setup, = [suite for suite in found if suite.name == "cluster/setup"]
+    setup.variables = dict(variables, RELEASED=path("build/released", UNMANAGED_RELEASE))
+    setup.needs = ["released-" + UNMANAGED_RELEASE]
     threads = dict(variables, IO_THREADS="2", IO_INLINE="false", VERIFY_THREADS="1")
     return found + [
         Suite("cluster/io_threads_" + name,

@@ -327,10 +327,12 @@ static int check_repetition(struct installation *in, struct err *err)
                        "%s already belongs to member %s, from %s; nothing was changed",
                        in->trust_dir, in->record.name, earlier);
     }
-    return err_set(err, ERR_EXISTS,
-                   "an earlier %s was interrupted; repeat it. To start over instead, "
-                   "empty %s and %s, and remove member %s if a cluster lists it",
-                   earlier, in->trust_dir, in->data_dir, in->record.name);
+    return err_set(
+        err, ERR_EXISTS,
+        "an earlier %s was interrupted; repeat it. To start over instead, "
+        "empty %s and %s, and remove the unstarted member at %s if a cluster lists it",
+        earlier, in->trust_dir, in->data_dir,
+        installation_url(in, in->record.address, in->record.peer_port));
 }
 
 /* The data directory is also the home directory of the user kvd, or a mount point. */

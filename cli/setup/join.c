@@ -254,9 +254,16 @@ int setup_join(struct installation *in, const struct token *token, struct err *e
     if (j.result.refusal == API_KEY_IN_USE) {
         rc = err_set(err, ERR_REFUSED,
                      "an interrupted kvd join has already added this member; repeat it "
-                     "with the same token. To start over instead, run kvctl member "
-                     "remove %s, and empty %s",
-                     in->record.name, in->trust_dir);
+                     "with the same token. To start over instead, remove the unstarted "
+                     "member at %s from the cluster, and empty %s",
+                     installation_url(in, in->record.address, in->record.peer_port),
+                     in->trust_dir);
+    }
+    if (j.result.refusal == API_KEY_UNLISTED) {
+        rc = err_set(err, ERR_REFUSED,
+                     "the member that an interrupted kvd join added has been removed; "
+                     "empty %s, and use a new token",
+                     in->trust_dir);
     }
     cert_free(j.member);
     cert_free(j.admin);

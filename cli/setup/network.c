@@ -329,7 +329,7 @@ int network_choose(struct installation *in, const char *endpoints, struct err *e
     if (r->listen == NULL && choose_listen(in, err) != 0) {
         return err->code;
     }
-    if (endpoints == NULL && is_loopback(r->listen)) {
+    if (endpoints == NULL && r->listen != NULL && is_loopback(r->listen)) {
         fprintf(stderr,
                 "warning: %s is a loopback address, so other machines cannot join or "
                 "use this cluster\n",

@@ -1,0 +1,421 @@
+#!/usr/bin/python3
+"""kvd init and kvd join with --dir: the result, each refusal, and interruptions. Addresses,
+firewalls and the systemd unit are in test_setup_machine.py.
+
+RELEASED names the tree of a version without managed certificates.
+"""
+
+import contextlib
+import fcntl
+import http.client
+import itertools
+import os
+import pathlib
+import re
+import shutil
+import signal
+import socket
+import ssl
+import time
+import unittest
+from typing import Iterator, Optional
+
+import report
+import secure
+from cluster import ROOT, SERVER, eventually, is_kvd
+from drill import wait_for_backup_processes
+from support.managed import (BREAKABLE, SECONDS, ManagedCluster, ManagedMember, Result,
+                             User, run, tokens_in)
+from support.process import Running
+
+RENAMES = "?rename,?renameat,renameat2"
+
+
+def files(directory: str) -> dict[str, bytes]:
+    return {str(path.relative_to(directory)): path.read_bytes()
+            for path in pathlib.Path(directory).rglob("*") if path.is_file()}
+
+
+def names(members: ManagedCluster) -> list[str]:
+    """By peer URL, because a member is listed without a name until it starts."""
+    known = {member.peer_url: member.name for member in members.members}
+    listed = members.kvctl("member", "list").stdout
+    return sorted(known[line.split(", ")[3]] for line in listed.splitlines())
+
+
+def lose_data(member: ManagedMember) -> None:
+    member.kill()
+    wait_for_backup_processes(member.backup_dir)
+    shutil.rmtree(member.data_dir)
+
+
+def traced(member: ManagedMember, options: list[str], *arguments: str) -> Result:
+    return run(["strace", "-qq", "-o", member.log_path + ".trace", *options,
+                *member.setup_command(*arguments)], member.environment, check=False)
+
+
+def killed(member: ManagedMember, step: int, *arguments: str) -> bool:
+    """Kills the command before it replaces its nth file. False if it has fewer."""
+    result = traced(member, ["-e", "trace=" + RENAMES, "-e",
+                             "inject=%s:signal=KILL:when=%d" % (RENAMES, step)], *arguments)
+    assert result.returncode in (0, -signal.SIGKILL), result.stderr
+    return result.returncode != 0
+
+
+@unittest.skipUnless(is_kvd(), "these commands are kvd's")
+class Case(unittest.TestCase):
+    def cluster(self, size: int = 1, server: str = SERVER,
+                suffix: str = "") -> ManagedCluster:
+        return ManagedCluster(self.id().rpartition(".test_")[2] + suffix, size, server=server)
+
+    def fails(self, result: Result, text: str, code: int = 1) -> None:
+        self.assertEqual((result.returncode, result.stdout), (code, ""), result.stderr)
+        self.assertRegex(result.stderr.splitlines()[-1], r"^kvd (init|join): .*" + text)
+        self.assertNotRegex(result.stderr, r"kvdt1_[\w-]{20}", "a token is a secret")
+
+
+class Init(Case):
+    def test_members_may_join_before_any_of_them_starts(self) -> None:
+        with self.cluster(3) as members:
+            m1, m2, m3 = members.members
+            result = members.init()
+            for text in ("kvd --config-file " + m1.config_file, m1.trust_dir + "/ca.key",
+                         "export KVCTL_CONTEXTS_FILE=" + m1.contexts_file):
+                self.assertIn(text, result.stdout)
+            self.assertRegex(result.stderr, "loopback address.*\n.*backups .* are local")
+            self.assertEqual(len(set(members.tokens)), 2)
+            with open(m1.config_file, "a", encoding="ascii") as file:
+                file.write("max-txn-ops: 77\n")
+            members.start(m1)
+            path = pathlib.Path(members.folder, "token")
+            path.write_text(members.tokens[0] + "\n", encoding="ascii")
+            self.assertIn("two voters tolerate no failure", members.enroll(m2, str(path)).stderr)
+            third = run(m3.setup_command("join", "-"), m3.environment, stdin=members.tokens[1])
+            self.assertIn("member m2 is not running", third.stderr)
+            self.assertNotIn("two voters", third.stderr)
+            members.start(m2, m3)
+            for member in members.members:
+                members.wait_voter(member)
+                self.assertEqual(member.kvctl("put", "greeting", "hello").stdout, "OK\n")
+                self.assertIn("true", member.kvctl("auth", "status").stdout)
+                self.assertIn(b"\nmax-txn-ops: 77\n", secure.read(member.config_file))
+                eventually("it has a backup",
+                           lambda: list(pathlib.Path(member.backup_dir).glob("*/*.proof")))
+                for key in pathlib.Path(member.dir).rglob("*.key"):
+                    self.assertEqual(key.stat().st_mode & 0o077, 0, key)
+            m1.kill()
+            members.wait_writable(m3)
+
+    def test_a_directory_name_may_need_quotes(self) -> None:
+        with self.cluster() as members:
+            member = members.members[0]
+            output = member.set_up("init", "--dir", member.dir + "/it's a: #dir").stdout
+            script = "".join(re.findall(r"^  ((?:export|kvd --config).*\n)", output, re.MULTILINE))
+            result = run(["sh", "-ec", 'kvd() { "$0" --check-config "$@"; }\n%s'
+                          'ls "$KVCTL_CONTEXTS_FILE"' % script, SERVER], member.environment)
+            self.assertIn("the configuration is valid", result.stdout)
+
+    def test_invalid_command_lines_create_nothing(self) -> None:
+        with self.cluster() as members:
+            member = members.members[0]
+            for text, *arguments in (
+                    ("only options", "extra"), ("--adress", "--adress", "a"),
+                    ("--name must", "--name", "a b"), ("--name must", "--name", ""),
+                    ("--dir is empty", "--dir", ""), ("--listen needs", "--listen", "name"),
+                    ("must not be 0", "--client-port", "0"), ("65535", "--peer-port", "65536"),
+                    ("different", "--peer-port", str(member.client_port)),
+                    ("differ from --client-port", "--address", "127.0.0.1:1"),
+                    ("from 10s", "--cert-lifetime", "9s"), ("from 10s", "--cert-lifetime", "0"),
+                    *(("expected the IP address", "--address", address) for address in (
+                        "", "0.0.0.0", "::", "fe80::1", "10.0.0", "*.a", "https://a", "a b"))):
+                with self.subTest(arguments):
+                    self.fails(member.set_up("init", *arguments, check=False), text, 2)
+            self.fails(member.set_up("join", check=False), "expected one token", 2)
+            self.assertFalse(os.path.exists(member.dir))
+
+    def test_nothing_is_overwritten(self) -> None:
+        with self.cluster() as members:
+            member = members.members[0]
+            shipped = secure.read(os.path.join(ROOT, "deploy/system/kvd.yaml"))
+            for name, content, text in (("kvd.yaml", shipped + b"# mine\n", "has been modified"),
+                                        ("data/IDENTITY", b"", "not empty"),
+                                        ("data/member/wal", b"", "not empty"),
+                                        ("trust/ca.key", b"", "already holds a member's keys")):
+                path = pathlib.Path(member.dir, name)
+                path.parent.mkdir(parents=True)
+                path.write_bytes(content)
+                self.fails(member.set_up("init", check=False), text)
+                self.assertEqual(files(member.dir), {name: content})
+                shutil.rmtree(member.dir)
+            os.mkdir(member.dir)
+            pathlib.Path(member.config_file).write_bytes(shipped)
+            members.init()  # if this fails, add the file's hash to cli/setup/member_config.c
+            before = files(member.dir)
+            again = member.set_up("init")
+            self.assertIn("nothing was changed", again.stdout)
+            self.assertEqual(tokens_in(again.stdout), members.tokens)
+            self.fails(member.set_up("init", "--name", "m9", check=False), "belongs to member m1")
+            self.fails(members.enroll(member, members.tokens[0], check=False), "from kvd init")
+            self.assertEqual(files(member.dir), before)
+
+    def test_lost_disks_never_produce_an_empty_cluster(self) -> None:
+        with self.cluster() as members:
+            member = members.start_and_wait().members[0]
+            record = pathlib.Path(member.trust_dir, "setup")
+            lose_data(member)
+            members.start(member)
+            self.assertNotEqual(member.process.wait(SECONDS), 0)
+            self.fails(member.set_up("init", check=False), "never creates its cluster again")
+            # As if the first command had been killed while it waited for the member.
+            record.write_bytes(record.read_bytes().replace(b'"done": true', b'"done": false'))
+            self.fails(member.set_up("init", check=False), "never creates its cluster again")
+            os.rename(member.config_file, member.log_path + ".yaml")
+            self.fails(member.set_up("init", check=False), "has already run")
+            os.rename(member.log_path + ".yaml", member.config_file)
+            shutil.rmtree(member.trust_dir)
+            members.start(member)
+            self.assertNotEqual(member.process.wait(SECONDS), 0)
+            self.fails(member.set_up("init", check=False), "keys and data are missing")
+            self.assertFalse(os.path.exists(member.data_dir + "/IDENTITY"))
+
+    def test_concurrent_commands_set_up_one_member(self) -> None:
+        with self.cluster() as members, contextlib.ExitStack() as stack:
+            member = members.members[0]
+            os.makedirs(member.trust_dir)
+            lock = os.open(member.trust_dir, os.O_RDONLY)
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            both = [stack.enter_context(Running(member.setup_command("init"), member.environment))
+                    for _ in range(2)]
+            eventually("both wait", lambda: all(b"waiting for another" in one.err for one in both))
+            self.assertEqual(files(member.dir), {})
+            os.close(lock)
+            self.assertEqual([one.wait() for one in both], [0, 0])
+            self.assertEqual(sorted(b"already set up" in one.out for one in both), [False, True])
+            self.assertEqual(*(tokens_in(one.out.decode()) for one in both))
+
+    def test_the_first_start_admits_nobody_else(self) -> None:
+        """A slow Raft log prolongs the time before authentication is enabled."""
+        with self.cluster(server=BREAKABLE) as members:
+            member = members.members[0]
+            members.init()
+            stolen = os.path.join(members.folder, "stolen")
+            shutil.copytree(member.trust_dir, stolen)
+            secure.cert("client", stolen, "root")
+
+            def context(name: Optional[str]) -> ssl.SSLContext:
+                tls = ssl.create_default_context(cafile=stolen + "/ca.crt")
+                if name:
+                    tls.load_cert_chain(*("%s/%s.%s" % (stolen, name, end)
+                                          for end in ("crt", "key")))
+                return tls
+
+            def writes(tls: Optional[ssl.SSLContext]) -> bool:
+                connection = http.client.HTTPSConnection(member.endpoint, timeout=SECONDS,
+                                                         context=tls) if tls else \
+                    http.client.HTTPConnection(member.endpoint, timeout=SECONDS)
+                with contextlib.closing(connection), \
+                        contextlib.suppress(OSError, http.client.HTTPException):
+                    connection.request("POST", "/v3/kv/put", '{"key": "YQ=="}')
+                    return connection.getresponse().status == 200
+                return False
+
+            strangers = [None, context(None), context("root"), context("member")]
+            admitted: list[int] = []
+
+            def try_all() -> bool:
+                ready = '"event":"ready"' in member.log_text()
+                admitted.extend(i for i, tls in enumerate(strangers) if writes(tls))
+                return ready
+
+            member.arm("log-sync=delay:150@1+")
+            members.start(member)
+            eventually("it is ready", try_all, pause=0.005)
+            self.assertEqual(admitted, [])
+            self.assertEqual(member.kvctl("get", "a").stdout, "")
+            member.kvctl("auth", "disable")
+            self.assertTrue(writes(context("member")), "the attempts could have succeeded")
+
+
+class Join(Case):
+    @contextlib.contextmanager
+    def joining(self) -> Iterator[tuple[ManagedCluster, ManagedMember, str]]:
+        """Whatever fails in the block must leave no trace, and the token must still work."""
+        with self.cluster() as members:
+            members.start_and_wait()
+            member = members.new_member()
+            yield members, member, members.tokens[0]
+            self.assertEqual(names(members), ["m1"])
+            self.assertEqual(files(member.dir), {})
+            members.enroll(member, members.tokens[0])
+            members.start(member)
+            members.wait_voter(member)
+
+    def test_bad_tokens(self) -> None:
+        with self.joining() as (members, member, token):
+            expired = members.invite("--ttl", "1s")
+            expiry = time.time() + 1
+            revoked = members.invite()
+            members.kvctl("invite", "--revoke", revoked)
+            other = members.new_member()
+            other.client_port = members.members[0].client_port
+            members.members[0].terminate()
+            foreign = tokens_in(other.set_up("init").stdout)[0]
+            members.start(members.members[0])
+            members.wait_ready(members.members[0])
+            eventually("the token expires", lambda: time.time() > expiry)
+            typo = token[:50] + ("A" if token[50] != "A" else "B") + token[51:]
+            for wrong, text in ((token[:-9], "truncated"), (typo, "checksum|mistyped|damaged"),
+                                ("hello", "token"), (expired, "has expired"),
+                                (revoked, "revoked"), (foreign, "another CA|another cluster"),
+                                (members.invite("--user", "app"), "kvctl login")):
+                with self.subTest(text):
+                    self.fails(members.enroll(member, wrong, check=False), "(%s)" % text)
+
+    def test_bad_machines(self) -> None:
+        with self.joining() as (members, member, token):
+            def refused(text: str, *options: str) -> None:
+                self.fails(members.enroll(member, token, *options, check=False), text)
+
+            refused("another member has this name", "--name", "m1")
+            refused("cannot connect to the new member's peer URL", "--listen", "127.0.0.2")
+            refused("Not a directory", "--dir", members.members[0].config_file + "/m2")
+            for port, option in ((member.client_port, "--client-port"),
+                                 (member.peer_port, "--peer-port")):
+                with socket.create_server(("127.0.0.1", port)):
+                    refused("port %d .*already in use.*%s" % (port, option))
+            for days in (-1, 1):
+                environment = dict(secure.shifted(days), PATH=member.environment["PATH"])
+                self.fails(run(member.setup_command("join", token), environment, check=False),
+                           "clock")
+            members.members[0].terminate()
+            refused(members.members[0].endpoint, "--timeout", "1s")
+            members.start(members.members[0])
+            members.wait_ready(members.members[0])
+
+    def test_an_older_or_unmanaged_cluster(self) -> None:
+        servers = [SERVER]
+        if "RELEASED" in os.environ:
+            servers.append(os.environ["RELEASED"] + "/build/kvd")
+        for server in servers:
+            with self.cluster(2) as members, \
+                    secure.SecureCluster("setup-older", size=1, server=server) as older:
+                members.members[0].client_port = older.members[0].client_port
+                members.init()
+                older.start_and_wait()
+                self.fails(members.enroll(members.members[1], members.tokens[0], check=False),
+                           "older")
+                self.assertEqual(files(members.members[1].dir), {})
+
+    def test_a_token_adds_one_member_under_a_unique_name(self) -> None:
+        with self.cluster() as members:
+            members.start_and_wait()
+            m2, m3 = members.new_member(), members.new_member()
+
+            def join(member: ManagedMember, token: str) -> Result:
+                command = member.setup_command("join", token)
+                del command[command.index("--name"):command.index("--address")]
+                return run(command, member.environment, check=False)
+
+            self.assertEqual(join(m2, members.tokens[0]).returncode, 0)
+            before = files(m2.dir)
+            self.assertIn("nothing was changed", join(m2, members.tokens[0]).stdout)
+            self.fails(join(m2, members.tokens[1]), "this token was not used")
+            self.fails(m2.set_up("init", check=False), "already belongs")
+            self.assertEqual(files(m2.dir), before)
+            self.fails(join(m3, members.tokens[0]), "already been used")
+            self.assertEqual(join(m3, members.tokens[1]).returncode, 0)
+            first, second = (re.findall(r"\nname: (.*)", secure.read(one.config_file).decode())[0]
+                             for one in (m2, m3))
+            self.assertEqual(second, first + "-2")
+            self.assertTrue(socket.gethostname().startswith(first) or first == "member", first)
+
+    def test_rejoin_and_replace(self) -> None:
+        with self.cluster(3) as members:
+            m1, m2, m3 = members.start_and_wait().members
+            m1.kvctl("put", "a", "kept")
+            lose_data(m1)  # its kvd.yaml lists no other member
+            members.start(m1)
+            members.wait_voter(m1)
+            lose_data(m3)
+            shutil.rmtree(m3.trust_dir)
+            token = members.invite("--replace", "m3")
+            self.fails(members.enroll(m3, token, check=False), "keys and data are missing")
+            os.remove(m3.config_file)
+            self.assertIn("kvctl context use kvd-2", members.enroll(m3, token).stdout)
+            m3.kvctl("context", "use", "kvd-2")
+            members.start(m3)
+            members.wait_voter(m3)
+            self.assertEqual(names(members), ["m1", "m2", "m3"])
+            m2.kill()
+            members.wait_writable(m3)
+            self.assertEqual(m3.kvctl("get", "a").stdout, "a\nkept\n")
+
+
+@unittest.skipUnless(shutil.which("strace"), "strace is not installed")
+class Interruptions(Case):
+    def test_init_is_killed_at_each_step(self) -> None:
+        for step in itertools.count(1):
+            with self.cluster(2) as members:
+                m1, m2 = members.members
+                if not killed(m1, step, "init"):
+                    break
+                members.init()
+                members.start(m1)
+                members.enroll(m2, members.tokens[1])
+                m1.kvctl("put", "a", "b")
+        self.assertGreater(step, 10)
+
+    def test_join_is_killed_at_each_step(self) -> None:
+        for step in itertools.count(1):
+            with self.cluster() as members:
+                token = members.start_and_wait().tokens[0]
+                member = members.new_member()
+                if not killed(member, step, "join", token):
+                    break
+                if len(names(members)) == 2:
+                    self.assertEqual(members.enroll(member, members.tokens[1],
+                                                    check=False).returncode, 1)
+                    self.fails(members.enroll(member, token, "--name", "m9", check=False),
+                               "kvd join --name m2")
+                members.enroll(member, token)
+                self.assertEqual(names(members), ["m1", "m2"])
+                members.start(member)
+                members.wait_voter(member)
+        self.assertGreater(step, 10)
+
+    def test_an_interrupted_join_can_be_abandoned(self) -> None:
+        with self.cluster() as members:
+            token, other = members.start_and_wait().tokens
+            member = members.new_member()
+            self.assertTrue(killed(member, 6, "join", token))
+            listed = members.kvctl("member", "list").stdout
+            members.kvctl("member", "remove", re.findall(r"(\w+), unstarted", listed)[0])
+            for one in (token, other):
+                self.fails(members.enroll(member, one, check=False), "empty " + member.trust_dir)
+            shutil.rmtree(member.trust_dir)
+            members.enroll(member, other)
+            members.start(member)
+            members.wait_voter(member)
+
+    def test_a_power_cut_leaves_no_other_state_than_a_kill(self) -> None:
+        """Each file is synced before its rename, and its directory before the next step."""
+        def check(member: ManagedMember, *arguments: str) -> str:
+            result = traced(member, ["-e", "trace=fsync,fdatasync,?mkdir,mkdirat," + RENAMES],
+                            *arguments)
+            self.assertEqual(result.returncode, 0, result.stderr)
+            trace = secure.read(member.log_path + ".trace").decode()
+            calls = "".join(re.findall(r"^([frm])\w+\(.*= 0$", trace, re.MULTILINE))
+            self.assertRegex(calls, r"\A(frf|m+f|f)+\Z", trace)
+            self.assertGreater(calls.count("r"), 9)
+            return result.stdout
+
+        with self.cluster(2) as members:
+            m1, m2 = members.members
+            token = tokens_in(check(m1, "init"))[0]
+            members.start(m1)
+            check(m2, "join", token)
+
+
+if __name__ == "__main__":
+    User.timeout = "30s"
+    report.main()

@@ -1,0 +1,263 @@
+#!/usr/bin/python3
+"""kvd init and kvd join on a machine of their own: default addresses and ports, IPv6, names,
+firewalls, and the packaged unit with a simulated systemctl. The tests run in private network and
+mount namespaces. tests/deb/page uses the real systemd."""
+
+import contextlib
+import os
+import pathlib
+import pwd
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import unittest
+from typing import Iterator
+
+import names
+import report
+from cluster import ROOT, SERVER, environment, eventually, is_kvd
+from drill import wait_for_backup_processes
+from secure import KVCTL
+from support.managed import ManagedCluster, ManagedMember, Result, User, run, tokens_in
+
+# The unit's user is nobody, and its state is in files beside this script.
+SYSTEMCTL = r"""#!/bin/sh
+cd "$(dirname "$0")"
+echo "$1" >>verbs
+case "$1 $2" in
+"show --property=SubState")
+    if [ -e broken ]; then echo SubState=auto-restart; else echo SubState=running; fi ;;
+show*)
+    echo "ExecStart={ path=/usr/bin/kvd ; argv[]=/usr/bin/kvd --config-file $PWD/etc/kvd.yaml ; }"
+    echo User=nobody
+    if [ -e absent ]; then echo LoadState=not-found; else echo LoadState=loaded; fi ;;
+*start*)
+    [ -e broken ] || [ -e hangs ] || {
+        setpriv --reuid=nobody --regid=nogroup --clear-groups \
+            ./kvd --config-file etc/kvd.yaml >log 2>&1 &
+        echo $! >pid
+    } ;;
+esac
+"""
+
+
+def shell(script: str) -> None:
+    subprocess.run(["sh", "-ec", script], check=True)
+
+
+@contextlib.contextmanager
+def changed(change: str, undo: str) -> Iterator[None]:
+    try:
+        shell(change)
+        yield
+    finally:
+        shell(undo)
+
+
+def interface(*addresses: str) -> contextlib.AbstractContextManager[None]:
+    """A link whose other end is in this namespace too."""
+    return changed("ip link add lan type veth peer name far; ip link set far up;"
+                   "ip link set lan up;" +
+                   "".join("ip address add %s dev lan %s;" % (one, "nodad" * (":" in one))
+                           for one in addresses), "ip link delete lan")
+
+
+def blocked(port: int) -> contextlib.AbstractContextManager[None]:
+    """Only for new connections."""
+    return changed("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; };"
+                   "add rule ip t c tcp dport %d tcp flags syn reject with tcp reset'" % port,
+                   "nft delete table ip t")
+
+
+def bare(member: ManagedMember, *arguments: str, check: bool = True) -> Result:
+    """Without the options that the harness adds."""
+    member.client_port, member.peer_port = 2379, 2380
+    return run([SERVER, *arguments, "--dir", member.dir], member.environment, check)
+
+
+isolated = unittest.skipUnless(is_kvd() and names.may_run_isolated(), "needs kvd and namespaces")
+
+
+@isolated
+class Addresses(unittest.TestCase):
+    def setUp(self) -> None:
+        assert names.INSIDE in os.environ, "run this file as a program"
+
+    def test_ipv4_ipv6_and_names_on_the_default_ports(self) -> None:
+        with ManagedCluster("setup-addresses", size=4) as members, names.Names() as dns, \
+                interface("2001:db8::2/64"):
+            dns.hosts["m3.example"] = "127.0.0.3"
+            for member, host in zip(members.members,
+                                    ("127.0.0.1", "2001:db8::2", "m3.example", "::1")):
+                member.host = host
+            m1, m2, m3, m4 = members.members
+            bare(m1, "init", "--address", "127.0.0.1")
+            members.start(m1)
+            members.wait_ready(m1)
+            for member, address in ((m2, "2001:DB8:0::2"), (m3, "m3.example"), (m4, "[::1]:3379")):
+                bare(member, "join", members.invite(), "--address", address)
+                member.client_port = 3379 if member is m4 else 2379
+                members.start(member)
+                members.wait_voter(member)
+            self.assertEqual(
+                sorted(line.split(", ")[3] for line in m2.kvctl("member", "list").stdout.split("\n")
+                       if line),
+                ["https://127.0.0.1:2380", "https://[2001:db8::2]:2380", "https://[::1]:3380",
+                 "https://m3.example:2380"])
+
+    def test_the_default_and_wrong_addresses(self) -> None:
+        with ManagedCluster("setup-default", size=2) as members:
+            m1, m2 = members.members
+
+            def chosen(*options: str) -> str:
+                result = bare(m1, "init", *options, check=False)
+                shutil.rmtree(m1.dir)
+                return result.stdout.partition("\n")[0] + result.stderr
+
+            self.assertRegex(chosen(), r"https://127.0.0.1:2379\.warning: .* loopback")
+            with interface("2001:db8::2/64"):
+                self.assertIn("https://[2001:db8::2]:2379.warning: the backups", chosen())
+            with interface("10.0.0.1/24", "10.0.1.1/24"), names.Names():
+                self.assertIn("several addresses (10.0.0.1, 10.0.1.1); choose", chosen())
+                self.assertIn("not an address of this machine", chosen("--address", "10.0.0.9"))
+                self.assertIn("cannot resolve", chosen("--address", "none.example"))
+                self.assertIn("https://10.0.0.9:2379",
+                              chosen("--address", "10.0.0.9", "--listen", "10.0.0.1"))
+                shell("ip route add default via 10.0.1.254")
+                result = bare(m1, "init")
+                self.assertRegex(result.stderr, "several addresses .*; using 10.0.1.1,")
+                members.start(m1)
+                self.assertIn("https://10.0.1.1:3379", bare(
+                    m2, "join", tokens_in(result.stdout)[0], "--client-port", "3379").stdout)
+
+    @unittest.skipUnless(shutil.which("nft"), "nftables is not installed")
+    def test_a_blocked_port_adds_nobody(self) -> None:
+        with ManagedCluster("setup-blocked", size=2) as members:
+            m1, m2 = members.start_and_wait().members
+            m3 = members.new_member()
+            for port, text in (
+                    (m1.client_port, m1.endpoint),
+                    (m3.peer_port, "cannot connect to the new member's peer URL"),
+                    (m1.peer_port, "member m1 is running, but .* " + m1.peer_url),
+                    (m2.peer_port, "member m2 is running, but .* " + m2.peer_url)):
+                with blocked(port):
+                    result = members.enroll(m3, members.tokens[0], "--timeout",
+                                            "1s" if port == m1.client_port else "30s", check=False)
+                self.assertEqual(result.returncode, 1)
+                self.assertRegex(result.stderr, text)
+                self.assertEqual(m1.kvctl("member", "list").stdout.count("\n"), 2)
+            members.enroll(m3, members.tokens[0])
+
+
+@isolated
+class Packaged(unittest.TestCase):
+    def setUp(self) -> None:
+        """The unit's user must reach the programs, which it may not in the build tree."""
+        assert names.INSIDE in os.environ, "run this file as a program"
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(dir="/tmp")))
+        self.dir.chmod(0o755)
+        for name, program in (("kvd", SERVER), ("kvctl", KVCTL)):
+            os.chmod(shutil.copy(program, self.dir / name), 0o755)
+        (self.dir / "systemctl").write_text(SYSTEMCTL, encoding="ascii")
+        (self.dir / "systemctl").chmod(0o755)
+        (self.dir / "etc").mkdir(0o755)
+        shutil.copy(os.path.join(ROOT, "deploy/system/kvd.yaml"), self.dir / "etc")
+        for path in ("/var/lib", "/var/log", "/var/backups"):
+            if not os.path.isdir(path) or ROOT.startswith(path):
+                self.skipTest("cannot mount over " + path)
+            self.enterContext(changed("mount -t tmpfs -o mode=755 none " + path,
+                                      "umount -l " + path))
+        self.addCleanup(self.stop)
+        self.environment = dict(environment(), HOME=str(self.dir), XDG_CONFIG_HOME="",
+                                KVCTL_CONTEXTS_FILE="", KVCTL_DIAL_TIMEOUT=User.timeout,
+                                KVCTL_COMMAND_TIMEOUT=User.timeout,
+                                PATH="%s:%s" % (self.dir, os.environ["PATH"]))
+
+    def stop(self) -> None:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            pid = int((self.dir / "pid").read_text(encoding="ascii"))
+            (self.dir / "pid").unlink()
+            os.kill(pid, signal.SIGKILL)
+            eventually("it releases its ports", lambda: not run(
+                ["ss", "-Hltn", "sport = 2379 or sport = 2380"], self.environment).stdout)
+            wait_for_backup_processes("/var/backups/kvd")
+
+    def command(self, *words: str, check: bool = True) -> Result:
+        return run(list(words), self.environment, check)
+
+    def fails(self, text: str, *words: str) -> None:
+        result = self.command(*words, check=False)
+        self.assertEqual((result.returncode, result.stdout), (1, ""), result.stderr)
+        self.assertRegex(result.stderr, text)
+
+    @contextlib.contextmanager
+    def unit_is(self, state: str) -> Iterator[None]:
+        (self.dir / state).touch()
+        yield
+        (self.dir / state).unlink()
+
+    def verbs(self) -> list[str]:
+        verbs = (self.dir / "verbs").read_text(encoding="ascii").split()
+        (self.dir / "verbs").unlink()
+        return [verb for verb in verbs if verb in ("enable", "start", "restart")]
+
+    def test_init_succeeds_only_when_the_member_serves(self) -> None:
+        self.fails("needs root.*--dir", "setpriv", "--reuid=nobody", "kvd", "init")
+        with self.unit_is("absent"):
+            self.fails("kvd.service is missing.*--dir", "kvd", "init")
+        self.assertEqual(os.listdir("/var/lib"), [])
+        with self.unit_is("broken"):
+            self.fails("kvd.service failed; see journalctl", "env", "KVD_DATA_DIR=/var/lib/other",
+                       "kvd", "init")
+        with self.unit_is("hangs"):
+            self.fails("not ready yet", "kvd", "init", "--timeout", "1ms")
+        self.verbs()
+        output = self.command("env", "SUDO_USER=ada", "kvd", "init").stdout
+        self.assertEqual(self.verbs(), ["enable", "start"])
+        self.assertRegex(output, "is running at https://127.0.0.1:2379")
+        self.assertIn("belongs to root, not to ada", output)
+        self.assertEqual(len(tokens_in(output)), 2)
+        self.assertEqual(self.command("kvctl", "put", "greeting", "hello").stdout, "OK\n")
+        self.assertEqual(sorted(os.listdir("/var/lib")), ["kvd", "kvd-trust"])
+        self.assertEqual({path.stat().st_uid for path in pathlib.Path("/var/lib/kvd-trust").glob(
+            "*")} | {os.stat("/var/backups/kvd").st_uid}, {pwd.getpwnam("nobody").pw_uid})
+        self.stop()
+        self.assertIn("nothing was changed", self.command("kvd", "init").stdout)
+        self.assertEqual(self.verbs(), [])
+
+    def test_the_manual(self) -> None:
+        """A joined member votes when the command returns, and its machine can join again."""
+        def commands(page: str, heading: str) -> list[str]:
+            text = pathlib.Path(ROOT, "docs", page).read_text(encoding="utf-8")
+            return re.findall(r"^\w+\$ ([^#\n]*)",
+                              text.split("## %s\n" % heading)[1].split("\n## ")[0], re.MULTILINE)
+
+        with ManagedCluster("setup-packaged", size=1) as members:
+            m1 = members.start_and_wait().members[0]
+            members.add()
+            for invitation in ((), ("--replace", "m9")):
+                self.command("kvd", "join", members.invite(*invitation), "--name", "m9")
+                members.members[1].kill()
+                members.wait_writable(m1)
+                members.start(members.members[1])
+                members.wait_ready()
+                self.command("kvctl", "put", "a", "b")
+                self.stop()
+                for line in commands("membership.md", "Reuse a former member's machine"):
+                    self.command("sh", "-c", line.replace("/etc/kvd", str(self.dir / "etc")))
+
+            app, token = members.new_user(), ""
+            for line in commands("install.md", "3. Users and applications"):
+                user = app if token else m1
+                output = run(["sh", "-c", line.replace("TOKEN", token)], user.environment).stdout
+                token = output.strip() if "invite" in line else token
+            self.assertIn(app.credentials()["cert"], output)
+            self.assertIn("permission denied", app.kvctl("put", "b", "c", check=False).stderr)
+
+
+if __name__ == "__main__":
+    names.run_isolated()
+    User.timeout = "30s"
+    report.main()
