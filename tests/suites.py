@@ -206,7 +206,8 @@ def clusters(effort):
                  "HAND_OVERS": HAND_OVERS[effort]}
     limits = {name: max(limit, 900)
               for name in ("cluster/containers", "cluster/drills", "cluster/recovery",
-                           "cluster/rotation", "cluster/runbooks", "cluster/listed_peers")}
+                           "cluster/rotation", "cluster/runbooks", "cluster/listed_peers",
+                           "cluster/setup")}
     limits["cluster/store_life"] = 600 if effort == "check" else 7200
     found = [script(short(source), source, limits.get(short(source), limit), variables=variables,
                     alone=short(source) == "cluster/floods")
