@@ -143,6 +143,22 @@ static void on_message(struct stream *stream, struct slice bytes)
         &kvd__v1__enroll_response__descriptor, bytes, e->arena, NULL);
 }
 
+/* An isolated member answers renewals from its own state. */
+static bool is_outdated(const struct enrollment *e)
+{
+    const Kvd__V1__EnrollResponse *response = e->result->response;
+
+    return response != NULL && response->authority != NULL &&
+           response->authority->generation < e->call->min_generation;
+}
+
+static int64_t next_attempt_ms(const struct enrollment *e, const struct stream_end *end)
+{
+    return e->call->retry == ENROLL_RETRY_NONE
+               ? NEVER
+               : clock_after(i64_max(end->retry_ms, PAUSE_MS));
+}
+
 static void on_ended(struct stream *stream, const struct stream_end *end)
 {
     struct enrollment *e = container_of(stream, struct enrollment, stream);
@@ -156,6 +172,14 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
     }
     e->last = target;
     target->answered = true;
+    if (end->grpc_code == GRPC_OK && is_outdated(e)) {
+        e->result->response = NULL;
+        err_set(&target->failure, ERR_REFUSED,
+                "this member's state is older than the stored certificate's; wait until "
+                "it has caught up, or run kvctl login again");
+        target->due_ms = next_attempt_ms(e, end);
+        return;
+    }
     if (end->grpc_code == GRPC_OK) {
         e->final = true;
         e->result->refusal = API_OK;
@@ -168,9 +192,7 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
     e->final = !is_transient(end, e->result->refusal);
     note_doubt(e, leaves_doubt(end, e->result->refusal));
     refusal_explain(&target->failure, "Enroll", end->grpc_code, end->text);
-    target->due_ms = e->call->retry == ENROLL_RETRY_NONE
-                         ? NEVER
-                         : clock_after(i64_max(end->retry_ms, PAUSE_MS));
+    target->due_ms = next_attempt_ms(e, end);
 }
 
 static void ask(struct enrollment *e, struct target *target, int64_t now_ms)

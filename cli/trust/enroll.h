@@ -24,6 +24,7 @@ struct enroll_call {
     uint64_t timeout_ms;
     enum enroll_retry retry;
     const atomic_bool *canceled; /* may be NULL */
+    uint64_t min_generation;     /* a response with an older authority is not final */
 };
 
 struct enroll_result {

@@ -28,6 +28,7 @@ static int ask(const struct renewal_order *order, int64_t deadline_ms,
     int rc = credentials_load(order->dir, &stored, err);
 
     *result = (struct enroll_result){0};
+    call.min_generation = stored.state.generation;
     memcpy(issuer, stored.issuer, KEY_ID_SIZE);
     request.user_key = api_bytes(cert_public_key(key));
     if (memcmp(issuer, none, KEY_ID_SIZE) != 0) {

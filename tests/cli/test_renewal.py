@@ -91,6 +91,33 @@ class Renewal(unittest.TestCase):
         self.assertNotEqual(result.returncode, 0)
         self.assertIn("1 of 2", result.stderr)
 
+    def test_a_member_with_an_older_state_is_passed_over(self) -> None:
+        """A copy of the member from before a rotation stands in for an isolated member."""
+        cluster = self.start()
+        member, user = cluster.members[0], cluster.login("app")
+        member.terminate()
+        lagging = cluster.new_member()
+        for name in ("data", "trust"):
+            shutil.copytree(os.path.join(member.dir, name), os.path.join(lagging.dir, name))
+        config = read(member.config_file).decode().replace(member.dir + "/", lagging.dir + "/")
+        with open(lagging.config_file, "w", encoding="utf-8") as file:
+            file.write(config.replace(member.client_url + "\n", lagging.client_url + "\n")
+                       .replace(member.peer_url + "\n", lagging.peer_url + "\n"))
+        cluster.start(member, lagging)
+        cluster.wait_ready(member)
+        eventually("the copy answers", lambda: '"event":"ready"' in lagging.log_text())
+        member.kvctl("cert", "rotate-ca", *WAIT)
+        user.kvctl("cert", "renew")
+        renew = ("cert", "renew", "--endpoints", lagging.client_url)
+        shorten(user, member)
+        self.assertIn(": renewed", user.kvctl(*renew).stdout)
+        self.assertEqual(count_cas(user), 2)
+        member.kill()
+        shorten(user, member)
+        result = user.kvctl(*renew, "--command-timeout", "1s", check=False)
+        self.assertEqual(result.stdout, "")
+        self.assertNotEqual(result.returncode, 0)
+
     def test_a_rotation_waits_for_each_context(self) -> None:
         cluster = self.start()
         active, idle = cluster.login("active"), cluster.login("idle")
