@@ -118,6 +118,9 @@ static enum exit_code run_command(struct session *session, const struct command 
         session->printer.out = stdout;
     }
     secret_hide(session->settings.password, words, n); /* all of them were copied */
+    if (command == &command_login && n_args > 0) {
+        secret_hide(args[0], words, n);
+    }
     return dispatch(session, command, options, args, n_args, err);
 }
 

@@ -25,16 +25,8 @@
 
 static int read_file(const char *dir, const char *name, struct buf *out, struct err *err)
 {
-    char *path = mem_printf("%s/%s", dir, name);
-    int rc;
-
     *out = BUF_SECRET(LIMIT_TLS_FILE);
-    rc = small_file_read(path, out, err);
-    if (rc != 0 && access(path, F_OK) != 0 && errno == ENOENT) {
-        rc = err_set(err, ERR_NOT_FOUND, "%s does not exist", path);
-    }
-    free(path);
-    return rc;
+    return locked_dir_read(dir, name, out, err);
 }
 
 static int read_key(const char *dir, const char *name, struct cert **out, struct err *err)

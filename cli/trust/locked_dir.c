@@ -1,4 +1,6 @@
-/* Root may work in another user's directory, so no change follows a symbolic link. */
+/* Root may work in another user's directory. A symbolic link there could make it copy one
+ * of its own keys to that user, or change its own credentials, so it follows such a link
+ * only to something that the same user owns. */
 #include "cli/trust/locked_dir.h"
 
 #include <errno.h>
@@ -16,6 +18,8 @@
 #define PART          ".part"
 #define LOCK_TRIES    500
 #define LOCK_PAUSE_US 10000
+#define READ_BYTES    4096
+#define FOREIGN_LINK  (-EXDEV) /* openat never returns it */
 
 static int make_one(const char *path, struct err *err)
 {
@@ -53,11 +57,102 @@ int locked_dir_create(const char *path, struct err *err)
     return rc;
 }
 
+/* Returns a descriptor or a negative errno, which is FOREIGN_LINK for a refused link. */
+static int open_entry(int parent, const char *name, int flags)
+{
+    struct stat owner, target;
+    int fd = openat(parent, name, flags | O_CLOEXEC | O_NOFOLLOW);
+
+    if (fd >= 0 || (errno != ELOOP && errno != ENOTDIR)) {
+        return fd >= 0 ? fd : -errno;
+    }
+    fd = openat(parent, name, flags | O_CLOEXEC);
+    if (fd < 0) {
+        return -errno;
+    }
+    if (geteuid() == 0 && (fstat(parent, &owner) != 0 || fstat(fd, &target) != 0 ||
+                           (owner.st_uid != 0 && target.st_uid != owner.st_uid))) {
+        close(fd);
+        return FOREIGN_LINK;
+    }
+    return fd;
+}
+
+/* Like open_entry, for each component of a path. */
+static int open_path(const char *path, int flags)
+{
+    char *copy = mem_strdup(path);
+    char *rest = NULL;
+    const char *name = strtok_r(copy, "/", &rest);
+    int fd = open_entry(AT_FDCWD, path[0] == '/' ? "/" : ".",
+                        name != NULL ? O_PATH | O_DIRECTORY : flags);
+
+    while (fd >= 0 && name != NULL) {
+        const char *next = strtok_r(NULL, "/", &rest);
+        int parent = fd;
+
+        fd = open_entry(parent, name, next != NULL ? O_PATH | O_DIRECTORY : flags);
+        close(parent);
+        name = next;
+    }
+    free(copy);
+    return fd;
+}
+
+static int cannot_open(const char *path, int error, struct err *err)
+{
+    return err_set(err, ERR_IO, "cannot open %s: %s", path,
+                   error == FOREIGN_LINK
+                       ? "a symbolic link in another user's directory leads to a file "
+                         "that this user does not own"
+                       : strerror(-error));
+}
+
+static int read_regular(int fd, const char *path, struct buf *out, struct err *err)
+{
+    struct stat facts;
+    uint8_t *bytes;
+    ssize_t n;
+
+    if (fstat(fd, &facts) != 0 || !S_ISREG(facts.st_mode)) {
+        return err_set(err, ERR_INVALID, "%s is not a file", path);
+    }
+    do {
+        bytes = buf_reserve(out, READ_BYTES);
+        if (bytes == NULL) {
+            return err_set(err, ERR_TOO_BIG, "%s is too large", path);
+        }
+        n = read(fd, bytes, READ_BYTES);
+        buf_commit(out, n > 0 ? (size_t)n : 0);
+    } while (n > 0);
+    return n == 0 ? 0 : err_set(err, ERR_IO, "cannot read %s: %s", path, strerror(errno));
+}
+
+int locked_dir_read(const char *dir, const char *name, struct buf *out, struct err *err)
+{
+    char *path = mem_printf("%s/%s", dir, name);
+    int fd = open_path(path, O_RDONLY | O_NONBLOCK | O_NOCTTY);
+    int rc;
+
+    if (fd >= 0) {
+        rc = read_regular(fd, path, out, err);
+        close(fd);
+    } else if (fd == -ENOENT) {
+        rc = err_set(err, ERR_NOT_FOUND, "%s does not exist", path);
+    } else {
+        rc = cannot_open(path, fd, err);
+    }
+    free(path);
+    return rc;
+}
+
 int locked_dir_open(struct locked_dir *dir, const char *path, struct err *err)
 {
-    *dir = (struct locked_dir){path, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
-    if (dir->fd < 0) {
-        return err_set(err, ERR_IO, "cannot open %s: %s", path, strerror(errno));
+    int fd = open_path(path, O_RDONLY | O_DIRECTORY);
+
+    *dir = (struct locked_dir){path, fd >= 0 ? fd : -1};
+    if (fd < 0) {
+        return cannot_open(path, fd, err);
     }
     for (int i = 0; i < LOCK_TRIES; i++) {
         if (flock(dir->fd, LOCK_EX | LOCK_NB) == 0) {

@@ -3,6 +3,7 @@
 #ifndef KVD_CLI_TRUST_LOCKED_DIR_H
 #define KVD_CLI_TRUST_LOCKED_DIR_H
 
+#include "base/buf.h"
 #include "base/err.h"
 
 struct locked_dir {
@@ -16,6 +17,10 @@ int locked_dir_create(const char *path, struct err *err);
 /* Returns ERR_BUSY if another process, which may be stopped, keeps the lock. */
 int locked_dir_open(struct locked_dir *dir, const char *path, struct err *err);
 void locked_dir_close(struct locked_dir *dir);
+
+/* Appends a regular file to `out`, without the lock. Returns ERR_NOT_FOUND if there is
+ * none. */
+int locked_dir_read(const char *dir, const char *name, struct buf *out, struct err *err);
 
 /* Replaces a file durably, keeping its owner, group and mode. A new file has mode 0600
  * and, if root creates it, the directory's owner. */

@@ -182,6 +182,45 @@ class Login(unittest.TestCase):
             self.assertIn(cause, error)
         user.kvctl("login", token)
 
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_root_follows_no_link_of_an_application_to_other_files(self) -> None:
+        user = self.cluster.new_user()
+        home, private = os.path.join(user.dir, "home"), os.path.join(user.dir, "private.key")
+        files = os.path.join(home, "files")
+        os.makedirs(files)
+        for path in (home, files):
+            os.chown(path, 12345, -1)
+        openssl("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256",
+                "-out", private)
+        invite = json.loads(self.cluster.kvctl("invite", "--user", "linked", "-w", "json").stdout)
+        login = ("login", invite["token"], "--dir", files)
+        pending = os.path.join(files, ".login-%s.key" % invite["id"][:16])
+        os.symlink(private, pending)
+        self.assertIn("symbolic link", user.kvctl(*login, check=False).stderr)
+        self.assertEqual(os.listdir(files), [os.path.basename(pending)])
+        os.remove(pending)
+        user.kvctl(*login)
+
+        os.rename(files, files + "-moved")
+        os.symlink(files + "-moved", files)
+        user.kvctl("cert", "renew")  # the link leads to the application's own files
+        os.remove(files)
+        os.symlink(os.path.dirname(self.cluster.members[0].credentials()["key"]), files)
+        self.fails(user.kvctl("cert", "renew", check=False), 1, "symbolic link")
+
+    def test_a_token_leaves_the_process_list(self) -> None:
+        token = self.cluster.invite("--user", "hidden")
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            listener.settimeout(60)
+            url = "https://127.0.0.1:%d" % listener.getsockname()[1]
+            with subprocess.Popen([KVCTL, "login", token, "--endpoints", url],
+                                  env=self.cluster.new_user().environment) as login:
+                with listener.accept()[0]:
+                    arguments = read("/proc/%d/cmdline" % login.pid)
+                    login.kill()
+        self.assertIn(b"login", arguments)
+        self.assertNotIn(token[20:].encode(), arguments)
+
     def test_revoked_keys_stay_revoked(self) -> None:
         first, second = self.cluster.login("gone"), self.cluster.login("gone")
         unused = self.cluster.invite("--user", "gone")
