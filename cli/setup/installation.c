@@ -368,7 +368,8 @@ static int check_unused(struct installation *in, enum member_config_state config
                        "%s already holds a member's keys; nothing was changed",
                        in->trust_dir);
     }
-    if (!in->resumed && check_no_data(in, err) != 0) {
+    /* An interrupted command can have created data only after its trust file. */
+    if (!installation_has(in, in->trust_dir, TRUST_FILE) && check_no_data(in, err) != 0) {
         return err->code;
     }
     if (config == MEMBER_CONFIG_OURS) {

@@ -383,6 +383,13 @@ class Interruptions(Case):
                 members.wait_voter(member)
         self.assertGreater(step, 10)
 
+    def test_a_repeated_command_does_not_take_over_other_data(self) -> None:
+        with self.cluster() as members:
+            member = members.members[0]
+            self.assertTrue(killed(member, 2, "init"))
+            pathlib.Path(member.data_dir, "IDENTITY").write_bytes(b"")
+            self.fails(member.set_up("init", check=False), "not empty")
+
     def test_an_interrupted_join_can_be_abandoned(self) -> None:
         with self.cluster() as members:
             token, other = members.start_and_wait().tokens
