@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "api/shared_options.h"
 #include "base/check.h"
 #include "base/hex.h"
 #include "base/limits.h"
@@ -116,6 +117,20 @@ static void write_member(struct installation *in, FILE *out)
     write_url(in, out, "initial-advertise-peer-urls", r->address, r->peer_port);
 }
 
+/* Other options, such as backup-sync, would let a server run commands on this machine. */
+static void write_setting(struct installation *in, FILE *out,
+                          const Kvd__V1__Setting *setting)
+{
+    for (size_t i = 0; i < ARRAY_LEN(shared_options); i++) {
+        if (strcmp(setting->name, shared_options[i]) == 0) {
+            fprintf(out, "%s: %s\n", setting->name, scalar(in, setting->value));
+            return;
+        }
+    }
+    fprintf(stderr, "warning: the cluster's option %s was not copied\n",
+            scalar(in, setting->name));
+}
+
 static void write_cluster(struct installation *in, FILE *out,
                           const struct member_config_cluster *cluster)
 {
@@ -131,8 +146,7 @@ static void write_cluster(struct installation *in, FILE *out,
         fputs("\n# Copied from the cluster. Keep these equal on all members.\n", out);
     }
     for (size_t i = 0; i < cluster->n_settings; i++) {
-        fprintf(out, "%s: %s\n", scalar(in, cluster->settings[i]->name),
-                scalar(in, cluster->settings[i]->value));
+        write_setting(in, out, cluster->settings[i]);
     }
 }
 

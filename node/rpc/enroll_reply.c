@@ -3,23 +3,11 @@
 #include <string.h>
 
 #include "api/bytes.h"
+#include "api/shared_options.h"
 #include "kv/trust/trust.h"
 #include "node/config/settings.h"
 #include "node/node_parts.h"
 #include "node/pki/endorsement.h"
-
-/* Options that should be equal on all members. None holds a secret or a path. */
-static const char *const shared_options[] = {
-    "heartbeat-interval",    "election-timeout",
-    "quota-backend-bytes",   "auto-compaction-retention",
-    "auto-compaction-mode",  "max-txn-ops",
-    "max-request-bytes",     "etcd-api-version",
-    "initial-cluster-token", "upgrade-hold",
-    "strict-reconfig-check", "max-learners",
-    "tls-min-version",       "tls-max-version",
-    "cipher-suites",         "auth-token-ttl",
-    "bcrypt-cost",           "min-password-length",
-};
 
 /* ---- private keys ---- */
 
