@@ -118,9 +118,7 @@ static enum exit_code run_command(struct session *session, const struct command 
         session->printer.out = stdout;
     }
     secret_hide(session->settings.password, words, n); /* all of them were copied */
-    if (command == &command_login && n_args > 0) {
-        secret_hide(args[0], words, n);
-    }
+    secret_hide(command == &command_login && n_args > 0 ? args[0] : NULL, words, n);
     return dispatch(session, command, options, args, n_args, err);
 }
 
