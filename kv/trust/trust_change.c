@@ -128,11 +128,29 @@ static bool same_urls(const Kvd__Command__Member *a, const Kvd__Command__Member 
     return same;
 }
 
+/* Otherwise a member could keep its key by rejoining before its successor joins. */
+static void retarget_invitations(struct kv *kv, uint64_t id, uint64_t next_id)
+{
+    const struct trust_list *list = &kv->trust.lists[TRUST_INVITATION];
+
+    for (size_t i = 0; i < list->n; i++) {
+        Kvd__V1__Invitation invitation = *list->items[i].invitation;
+
+        if (invitation.replace == id && invitation.used_by.len == 0) {
+            invitation.replace = next_id;
+            trust_put(kv, TRUST_INVITATION, &invitation.base);
+        }
+    }
+}
+
 void trust_member_changes(struct kv *kv, uint64_t id, const Kvd__Command__Member *next)
 {
     const Kvd__V1__ListedKey *listed = kv_trust_member_key(kv, id);
     Kvd__V1__ListedKey key;
 
+    if (next->id != id) {
+        retarget_invitations(kv, id, next->id);
+    }
     if (listed == NULL) {
         return;
     }

@@ -200,6 +200,15 @@ Test(trust, a_successor_takes_the_name_and_address_of_its_own_inviter)
     cr_expect_eq(enroll(2, 1, 22, addition(5, 5)), API_KEY_IN_USE);
 }
 
+Test(trust, a_member_that_rejoins_is_still_replaced_by_its_successor)
+{
+    cr_assert_eq(invite(1, "", 3), API_OK);
+    cr_assert_eq(rejoin(3, 4), API_OK);
+    cr_assert_eq(enroll(1, 20, 21, addition(5, 5)), API_OK);
+    cr_expect_null(kv_member(fx.kv, 4));
+    cr_expect_null(listed(3));
+}
+
 Test(trust, invitations_and_keys_have_limits)
 {
     for (int i = 1; i <= LIMIT_INVITATIONS; i++) {

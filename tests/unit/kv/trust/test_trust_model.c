@@ -336,6 +336,11 @@ static void step_rejoin(void)
     size_t at = draw(m.n_members);
 
     expect_result(rejoin(m.members[at], ++m.last_member), true);
+    for (size_t i = 0; i < ARRAY_LEN(m.invitations); i++) {
+        if (m.invitations[i].replace == m.members[at] && m.invitations[i].used_by == 0) {
+            m.invitations[i].replace = m.last_member;
+        }
+    }
     renumber(at, m.last_member);
 }
 
