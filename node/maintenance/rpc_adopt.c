@@ -17,6 +17,7 @@
 #include "node/rpc/handlers.h"
 
 #define REPORTS_MS 20000
+#define USE_OWN_CA "; change to certificates from kvctl cert init first"
 
 /* A certificate of the request. */
 struct given {
@@ -77,6 +78,24 @@ static void warn(struct adoption *adoption, char *text)
 
 /* ---- parsing, on a worker ---- */
 
+static bool names_issuer(const struct cert *cert, const struct cert *ca)
+{
+    return X509_check_issued(cert_x509(ca), cert_x509(cert)) == X509_V_OK;
+}
+
+/* Clients keep the original CA certificate, and must accept what the members issue. */
+static int check_renewed(const struct cert *original, const struct cert *renewed,
+                         struct err *err)
+{
+    if (!names_issuer(renewed, original)) {
+        return err_set(err, ERR_INVALID, "kvd cannot keep its key identifier" USE_OWN_CA);
+    }
+    if (X509_get_ext_by_NID(cert_x509(original), NID_name_constraints, -1) >= 0) {
+        return err_set(err, ERR_INVALID, "it has name constraints" USE_OWN_CA);
+    }
+    return 0;
+}
+
 static int parse_ca(struct adoption *adoption, struct err *err)
 {
     const Kvd__V1__AdoptRequest *request = request_of(adoption->call);
@@ -88,6 +107,9 @@ static int parse_ca(struct adoption *adoption, struct err *err)
     }
     if (rc == 0) {
         rc = cert_renew(ca, NULL, 0, CERT_NO_EXPIRY_S, &adoption->ca, err);
+    }
+    if (rc == 0) {
+        rc = check_renewed(ca, adoption->ca, err);
     }
     cert_free(ca);
     return rc != 0 ? err_prefix(err, rc, "the CA") : 0;
@@ -133,6 +155,15 @@ static void parse(struct env_job *job)
         if (cert_parse_public(api_slice(request->certificates[i]), &cert, NULL) != 0) {
             err_set(&adoption->err, ERR_INVALID, "certificate %zu of %zu is malformed",
                     i + 1, n);
+            return;
+        }
+        /* The CA's certificate has a new serial number now, so TLS would reject it. */
+        if (cert_is_from(cert, adoption->ca) && !names_issuer(cert, adoption->ca)) {
+            err_set(&adoption->err, ERR_INVALID,
+                    "certificate %zu of %zu names the CA by its serial number or by "
+                    "another name" USE_OWN_CA,
+                    i + 1, n);
+            cert_free(cert);
             return;
         }
         describe(adoption, cert, &adoption->given[i]);

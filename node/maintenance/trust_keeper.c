@@ -208,9 +208,15 @@ void trust_keeper_follow(struct node *node)
         return;
     }
     authority = kv_trust_authority(node->kv);
-    if (authority == NULL || (keeper->file == NULL && !take_own_key(keeper))) {
+    if (authority == NULL) {
         return;
     }
+    if (keeper->file == NULL && !take_own_key(keeper)) {
+        /* A member that is catching up may not be in its own state yet. */
+        node->trust.lacks_key = kv_member(node->kv, node->members.self) != NULL;
+        return;
+    }
+    node->trust.lacks_key = false;
     if (keeper->file == NULL ||
         authority->generation > keeper->file->peers->authority->generation) {
         keeper_set_peers(keeper, kv_trust_peers(node->kv, &arena));

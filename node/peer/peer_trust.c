@@ -23,6 +23,11 @@ bool peer_trust_is_managed(const struct peer_trust *trust)
     return trust->view != NULL && trust->view->peers != NULL;
 }
 
+static bool lacks_key(const struct peer_trust *trust)
+{
+    return trust->view != NULL && trust->view->lacks_key;
+}
+
 bool peer_trust_is_at(const struct peer_trust *trust, const struct net_key *key,
                       const struct config_urls *urls)
 {
@@ -89,6 +94,12 @@ static enum standing standing_of(const struct peer_trust *trust,
 int peer_trust_check(const struct peer_trust *trust, const struct net_key *key,
                      const Kvd__Peer__Hello *hello, struct err *err)
 {
+    if (lacks_key(trust)) {
+        return err_set(err, ERR_REFUSED,
+                       "the cluster manages its certificates, but the member that checks "
+                       "this connection lacks its listed key; restore its trust "
+                       "directory, or replace it");
+    }
     if (!peer_trust_is_managed(trust)) {
         return 0;
     }
@@ -134,7 +145,7 @@ bool peer_trust_holds(const struct peer_trust *trust, const struct net_key *key,
     enum standing standing;
 
     if (!peer_trust_is_managed(trust)) {
-        return true;
+        return !lacks_key(trust);
     }
     standing = standing_of(trust, key, member);
     return standing == KEY_LISTED || standing == KEY_LEAVING ||

@@ -20,6 +20,9 @@ struct trust_view {
     /* The CAs of peers->authority with their private keys; NULL until a key is stored. */
     const struct cert *ca;
     const struct cert *next_ca;
+    /* The cluster is managed, but this member has neither a trust directory nor its
+     * listed key. It then accepts no peer. */
+    bool lacks_key;
     bool founding; /* the trust file still holds what `kvd init` left for the first start
                     */
 };

@@ -79,6 +79,19 @@ def write_crl(cluster: Any, name: str) -> str:
     return base + ".pem"
 
 
+def sign_again(cluster: Any, name: str, *extensions: str) -> bytes:
+    """A certificate with the same subject and key, as another tool could issue it."""
+    own, ca = os.path.join(cluster.pki, name), os.path.join(cluster.pki, "ca")
+    signer = ["-signkey", ca + ".key"]
+    if name != "ca":
+        signer = ["-CA", ca + ".crt", "-CAkey", ca + ".key", "-set_serial", "7"]
+    path = os.path.join(cluster.folder, "extensions.cnf")
+    with open(path, "w", encoding="ascii") as file:
+        file.write("\n".join(extensions) + "\n")
+    request = openssl("x509", "-x509toreq", "-in", own + ".crt", "-signkey", own + ".key")
+    return openssl("x509", "-req", *signer, "-extfile", path, data=request)
+
+
 class Adopt(unittest.TestCase):
     def test_members_switch_without_a_restart_and_only_listed_keys_remain(self) -> None:
         with new_cluster("adopt") as cluster:
@@ -162,6 +175,37 @@ class Adopt(unittest.TestCase):
             last.start(options)
             refuses("lists another CA")
             self.assertEqual([os.listdir(m.trust_dir) for m in cluster.members], [[], [], []])
+
+    def test_a_ca_is_refused_if_signing_it_again_would_invalidate_certificates(self) -> None:
+        with new_cluster("adopt-foreign", 1) as cluster:
+            cluster.start_and_wait()
+            wait_adoptable(cluster)
+            by_serial = sign_again(cluster, "m1", "authorityKeyIdentifier=keyid,issuer:always")
+            is_ca = "basicConstraints=critical,CA:TRUE"
+            own_id = sign_again(cluster, "ca", is_ca, "subjectKeyIdentifier=01:02:03")
+            limited = sign_again(cluster, "ca", is_ca, "nameConstraints=permitted;DNS:example.com")
+            self.assertIn("by its serial number", str(adopt(cluster, certificates=[by_serial])))
+            self.assertIn("key identifier", str(adopt(cluster, ca=own_id)))
+            self.assertIn("name constraints", str(adopt(cluster, ca=limited)))
+
+    def test_members_without_their_trust_directories_admit_no_unlisted_peer(self) -> None:
+        with new_cluster("adopt-lost", 2) as cluster:
+            cluster.start_and_wait()
+            wait_adoptable(cluster)
+            adopt(cluster, lifetime_s=86400)
+            eventually("all switch", lambda: all(map(has_switched, cluster.members)))
+            for member in cluster.members:
+                self.assertEqual(member.terminate(), 0)
+                shutil.rmtree(member.trust_dir)
+                cert("member", cluster.pki, "new-" + member.name)
+                member.take_certificate("new-" + member.name)
+            cluster.start(*cluster.members)
+            eventually("a peer is refused", lambda: any(
+                "lacks its listed key" in member.log_text() for member in cluster.members))
+
+            for member in cluster.members:  # the listed keys are accepted without a restart
+                member.take_certificate(member.name)
+            cluster.wait_ready()
 
     def test_a_member_that_is_killed_at_each_step_switches_all_the_same(self) -> None:
         for via in (0, 1):  # the victim fetches the CA's key, or has its only copy
