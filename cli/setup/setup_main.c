@@ -15,6 +15,7 @@
 #include "cli/setup/commands.h"
 #include "cli/setup/network.h"
 #include "cli/setup/service.h"
+#include "cli/setup/trust_owner.h"
 
 #define EXIT_USAGE 2 /* as kvd's for an invalid configuration */
 #define TIMEOUT_MS (INT64_C(5) * 60 * 1000)
@@ -245,6 +246,7 @@ int setup_main(const char **words, size_t n)
 
     umask(022); /* the member's user must be able to read kvd.yaml */
     signal(SIGCHLD, SIG_DFL);
+    trust_owner_keep();
     arena_init(&in.arena, 256 * MIB);
     code = run(&in, words + 2, n - 2, &err);
     if (code != EXIT_SUCCESS) {

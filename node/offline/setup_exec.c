@@ -26,7 +26,7 @@ void setup_exec(int argc, char **argv)
     if (self != NULL) {
         char *beside = mem_printf("%.*s/kvctl", (int)(strrchr(self, '/') - self), self);
 
-        execv(beside, words);
+        execve(beside, words, environ);
         free(beside);
     }
     execvp(name, words);

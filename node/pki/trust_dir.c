@@ -3,11 +3,8 @@
 #include "node/pki/trust_dir.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "api/bytes.h"
 #include "api/decode.h"
@@ -29,6 +26,12 @@ static const char *const key_files[] = {TRUST_CA_KEY, TRUST_NEXT_CA_KEY,
                                         TRUST_PROPOSED_CA_KEY};
 
 static struct disk *simulated;
+static int (*on_create)(const char *dir, const char *path);
+
+void trust_dir_on_create(int (*hook)(const char *dir, const char *path))
+{
+    on_create = hook;
+}
 
 void trust_dir_set_disk(struct disk *disk)
 {
@@ -51,31 +54,6 @@ static int failed(struct err *err, int error, const char *verb, const char *path
 
 /* ---- single files ---- */
 
-/* The directory's owner could replace the draft with a link to one of root's files. */
-static int give_to_owner(const char *dir, const char *path)
-{
-    struct stat owner, file;
-    int rc = 0;
-    int fd;
-
-    if (simulated != NULL || geteuid() != 0) {
-        return 0;
-    }
-    fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (fd < 0) {
-        return -errno;
-    }
-    if (stat(dir, &owner) != 0 || fstat(fd, &file) != 0) {
-        rc = -errno;
-    } else if (file.st_nlink != 1) {
-        rc = -EMLINK;
-    } else if (file.st_uid != owner.st_uid) {
-        rc = fchown(fd, owner.st_uid, owner.st_gid) == 0 && fsync(fd) == 0 ? 0 : -errno;
-    }
-    close(fd);
-    return rc;
-}
-
 static int write_draft(const char *dir, const char *draft, struct slice content)
 {
     struct disk *disk = get_disk();
@@ -90,7 +68,7 @@ static int write_draft(const char *dir, const char *draft, struct slice content)
     if (rc != 0) {
         return rc;
     }
-    rc = give_to_owner(dir, draft);
+    rc = on_create != NULL ? on_create(dir, draft) : 0;
     if (rc == 0) {
         rc = disk_write_all(disk, file, content.ptr, content.len, 0);
     }

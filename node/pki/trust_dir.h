@@ -26,8 +26,12 @@
 
 struct disk;
 
-/* Replaces one file, with mode 0600. If root calls it, the file gets the directory's
- * owner. */
+/* Sets a function that is called for each new file before it gets its content and name,
+ * and returns 0 or a negative errno. kvctl changes the owner there; kvd's sandbox forbids
+ * that system call. */
+void trust_dir_on_create(int (*hook)(const char *dir, const char *path));
+
+/* Replaces one file, with mode 0600. */
 int trust_dir_put(const char *dir, const char *name, struct slice content,
                   struct err *err);
 
