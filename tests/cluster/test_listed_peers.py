@@ -134,7 +134,7 @@ class Removal(unittest.TestCase):
     def check_impostors(self, cluster: ManagedCluster, removed: ManagedMember,
                         absent: ManagedMember) -> None:
         """An unmanaged kvd poses as the absent member, with and without a copy of its data."""
-        impostor = self.new_impostor(cluster, removed)
+        impostor, member = self.new_impostor(cluster, removed), cluster.members[0]
         for certificate, has_data, refusal in (
                 ("member", False, "key is no longer listed"),
                 ("fresh", False, "key is not listed for any member"),
@@ -145,12 +145,14 @@ class Removal(unittest.TestCase):
                 shutil.copytree(absent.data_dir, impostor.data_dir)
             impostor.take_certificate(certificate)
             options = impostor.options("%s=%s,m1=%s" % (
-                absent.name, impostor.peer_url, cluster.members[0].peer_url), cluster.token)
-            logged = len(impostor.log_text()) if impostor.process else 0
+                absent.name, impostor.peer_url, member.peer_url), cluster.token)
+            member.terminate()  # resets the rate limit of its log
+            logged = len(member.log_text())
+            cluster.start(member)
             impostor.start({**options, "--name": absent.name, "--rejoin": None})
-            wait_logged(impostor, refusal, logged)
+            wait_logged(member, refusal, logged)
             impostor.kill()
-            self.assertNotIn("peer-connected", impostor.log_text())
+            self.assertNotIn("peer-connected", impostor.log_text() + member.log_text()[logged:])
 
     def test_responses_from_an_unlisted_key_count_for_no_join_and_no_quorum(self) -> None:
         with ManagedCluster("listed-responses", size=2) as cluster:
