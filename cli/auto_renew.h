@@ -4,6 +4,8 @@
 #ifndef KVD_CLI_AUTO_RENEW_H
 #define KVD_CLI_AUTO_RENEW_H
 
+#include <stdbool.h>
+
 #include "base/err.h"
 
 struct session;
@@ -18,8 +20,10 @@ void auto_renew_stop(struct session *session);
 /* After a command that reached the cluster: follows a CA rotation and the member list. */
 void auto_renew_finish(struct session *session);
 
-/* After a failure: adds the remedy if the files have missed a CA rotation. */
-void auto_renew_explain(const struct session *session, const struct err *err);
+/* After a failure: adds the remedy if the files have missed a CA rotation, or if the
+ * cluster was unreachable without the current context's files. */
+void auto_renew_explain(const struct session *session, bool unreachable,
+                        const struct err *err);
 
 void auto_renew_close(struct session *session);
 

@@ -37,10 +37,11 @@ static enum exit_code run_help(const char **words, size_t n, struct err *err)
     return EXIT_OK;
 }
 
-static const char *fence_of(const struct command *command, const void *options)
+static const char *text_option(const struct command *command, const void *options,
+                               const char *name)
 {
     struct option_group group = {.specs = command->specs, .n = command->n_specs};
-    const struct option_spec *spec = option_find(&group, 1, "fence", strlen("fence"));
+    const struct option_spec *spec = option_find(&group, 1, name, strlen(name));
 
     return spec != NULL ? *(const char *const *)((const char *)options + spec->offset)
                         : NULL;
@@ -93,7 +94,7 @@ static enum exit_code run_command(struct session *session, const struct command 
     }
     session_put_typed_first(session, &usual);
     session->offline = command->offline;
-    session->fence = fence_of(command, options);
+    session->fence = text_option(command, options, "fence");
     code = etcd_name != NULL ? etcd_names_adapt(session, command, err) : EXIT_OK;
     if (code != EXIT_OK) {
         return code;
@@ -119,6 +120,9 @@ static enum exit_code run_command(struct session *session, const struct command 
     }
     secret_hide(session->settings.password, words, n); /* all of them were copied */
     secret_hide(command == &command_login && n_args > 0 ? args[0] : NULL, words, n);
+    if (command == &command_invite) {
+        secret_hide(text_option(command, options, "revoke"), words, n);
+    }
     return dispatch(session, command, options, args, n_args, err);
 }
 
@@ -194,7 +198,7 @@ int main(int argc, char **argv)
     if (has_reached_cluster(&session, code, &err)) {
         auto_renew_finish(&session);
     } else {
-        auto_renew_explain(&session, &err);
+        auto_renew_explain(&session, code == EXIT_CONNECTION, &err);
     }
     session_close(&session);
     if (fflush(stdout) != 0 || ferror(stdout) != 0) {

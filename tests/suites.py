@@ -141,7 +141,7 @@ SECOND_STAGE = (
     "cluster/adopt", "cluster/renewal", "cluster/rotation",
     "cluster/backup_space", "cluster/listed_peers",
     "cluster/ipv6", "cluster/memory_limit", "cluster/remedies", "cluster/slow_clients",
-    "cluster/setup", "cluster/setup_machine",
+    "cluster/setup", "cluster/setup_machine", "cluster/managed_remedies",
     "interop/mirror", "lib/go", "lib/python", "lint",
 )
 

@@ -287,8 +287,6 @@ static int finish(struct rotation *r, struct err *err)
                 was_running ? "The CA rotation is complete"
                             : "No CA rotation is in progress",
                 TRUST_SHORT_ID, trust_id_text(r->list->authority->ca_id, id));
-        fputs("After each rotation, save ca.key from a member's trust directory again.\n",
-              out);
     }
     return rc;
 }

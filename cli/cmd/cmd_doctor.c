@@ -90,7 +90,7 @@ static void print_text(struct printer *p, const struct sources *sources,
         const char *end = strchr(".?!", finding->text[strlen(finding->text) - 1]);
 
         fprintf(p->out, "%s%s%s %s\n", i < n_problems ? "" : "Warning: ", finding->text,
-                end != NULL ? "" : ".", finding_advice(finding->kind));
+                end != NULL ? "" : ".", finding->advice);
     }
     if (findings->n == 0 && sources->members != NULL) {
         fprintf(p->out, "No problems found: %zu of %zu members responded.\n",
@@ -115,7 +115,7 @@ static void write_findings(struct json *j, const char *name,
         json_name(j, "text");
         json_text(j, slice_str(findings->items[i].text));
         json_name(j, "advice");
-        json_text(j, slice_str(finding_advice(findings->items[i].kind)));
+        json_text(j, slice_str(findings->items[i].advice));
         json_close_object(j);
     }
     json_close_array(j);
@@ -159,7 +159,7 @@ static enum exit_code run_doctor(struct session *session, const void *values,
     }
     sources_open(&sources, session, checkup_collect, NULL);
     checkup_evaluate(&sources, wall_clock_ms(), &findings);
-    certificates_check(&sources, &findings);
+    certificates_check(&sources, session->renewal != NULL, &findings);
     if (releases_judge(&sources, &findings, &why) != 0 &&
         findings_count_problems(&findings) == 0) {
         fprintf(stderr, "not all configuration releases were checked: %s\n", why.text);

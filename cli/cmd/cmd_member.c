@@ -7,6 +7,7 @@
 #include "cli/admin/member.h"
 #include "cli/admin/trust.h"
 #include "cli/command.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/print_ops.h"
 #include "cli/requests.h"
 
@@ -166,6 +167,10 @@ static enum exit_code run_update(struct session *session, const void *values,
     if (rc == 0) {
         request.peerurls = member_urls(session, options->peer_urls, &request.n_peerurls);
         rc = session_call(session, &client_member_update, &request.base, &res, err);
+    }
+    if (rc == ERR_REFUSED && refusal_in(err->text) == REFUSAL_MEMBER_BAD_URLS &&
+        session->settings.cert != NULL && trust_caller(session) != NULL) {
+        err_prefix(err, rc, "this cluster needs peer URLs of the form https://HOST:PORT");
     }
     if (rc == 0) {
         print_change(session, "updated in", request.id, res);

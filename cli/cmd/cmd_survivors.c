@@ -7,7 +7,9 @@
 #include <string.h>
 
 #include "cli/admin/member.h"
+#include "cli/admin/trust.h"
 #include "cli/command.h"
+#include "cli/lib/refusal.h"
 #include "cli/print/print_ops.h"
 
 struct survivor {
@@ -101,7 +103,8 @@ static void print_position(FILE *out, const char *name,
 }
 
 static void advise(FILE *out, const char *best,
-                   const Etcdserverpb__MemberListResponse *list, size_t n_left)
+                   const Etcdserverpb__MemberListResponse *list, size_t n_left,
+                   bool managed)
 {
     size_t voters = list != NULL ? member_count_voters(list) : 0;
 
@@ -116,19 +119,50 @@ static void advise(FILE *out, const char *best,
             "better, and then the higher entry.\n",
             out);
     }
-    fprintf(
-        out,
-        "Only if the other members are permanently lost:\n"
-        "  1. on the machine of %s, as root, save a backup with kvctl snapshot save\n"
-        "  2. stop kvd on all survivors\n"
-        "  3. copy the data directory of %s to a safe place\n"
-        "  4. there, as kvd's user, run kvd once with its usual options and\n"
-        "     --force-new-cluster; it then exits. Start it normally\n"
-        "  5. empty the data directories of all other old members, which could "
-        "otherwise\n"
-        "     resume the old cluster\n"
-        "  6. add each with kvctl member add, and start it with the printed settings\n",
-        best, best);
+    fprintf(out,
+            "Only if the other members are permanently lost:\n"
+            "  1. on the machine of %s, as root, save a backup with kvctl snapshot save\n"
+            "  2. stop kvd on all survivors\n"
+            "  3. copy the data directory of %s to a safe place\n"
+            "  4. there, as kvd's user, run kvd once with its usual options and\n"
+            "     --force-new-cluster; it then exits. Start it normally\n"
+            "  5. empty the data directories of all other old members, which could "
+            "otherwise\n"
+            "     resume the old cluster\n",
+            best, best);
+    fputs(managed ? "  6. empty their trust directories too, delete their kvd.yaml, and "
+                    "add each\n"
+                    "     with kvctl invite and kvd join\n"
+                    "  7. repeat any revocations that the survivor missed, and replace "
+                    "the CA with\n"
+                    "     kvctl cert rotate-ca\n"
+                  : "  6. add each with kvctl member add, and start it with the printed "
+                    "settings\n",
+          out);
+}
+
+static bool is_managed(struct session *session)
+{
+    return session->renewal != NULL ||
+           (session->settings.cert != NULL && trust_caller(session) != NULL);
+}
+
+/* If a CA rotation skipped the caller and a member, only that member responds, although
+ * the others have a quorum. */
+static int check_same_ca(struct session *session, const struct survivor *all,
+                         struct err *err)
+{
+    for (size_t i = 0; i < session->n_endpoints; i++) {
+        if (all[i].status == NULL && strstr(all[i].why, TLS_TEXT_UNKNOWN_CA) != NULL &&
+            is_managed(session)) {
+            return err_set(
+                err, ERR_REFUSED,
+                "%s is running and may have a quorum, but " TLS_TEXT_UNKNOWN_CA
+                "; if that member missed a CA rotation, stop it and repeat this command",
+                all[i].endpoint->text);
+        }
+    }
+    return 0;
 }
 
 static enum exit_code run(struct session *session, const void *values, const char **args,
@@ -163,8 +197,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
         if (survivor->status->leader != 0) {
             fprintf(out,
                     "%s has a leader: the cluster has a quorum and no data is lost.\n"
-                    "Replace lost members with kvctl member replace or kvd --rejoin.\n",
-                    name_of(session, list, survivor));
+                    "Replace lost members with %s.\n",
+                    name_of(session, list, survivor),
+                    is_managed(session) ? "kvctl invite --replace and kvd join"
+                                        : "kvctl member replace or kvd --rejoin");
             return EXIT_OK;
         }
         if (find_duplicate(all, i) != NULL) {
@@ -183,7 +219,10 @@ static enum exit_code run(struct session *session, const void *values, const cha
                 "no endpoint responded; list all members in --endpoints");
         return EXIT_CONNECTION;
     }
-    advise(out, name_of(session, list, best), list, n_left);
+    if (check_same_ca(session, all, err) != 0) {
+        return EXIT_ERROR;
+    }
+    advise(out, name_of(session, list, best), list, n_left, is_managed(session));
     return EXIT_OK;
 }
 

@@ -1,8 +1,11 @@
 #include "cli/doctor/certificates.h"
 
+#include <string.h>
+
 #include "base/mem.h"
 #include "cli/admin/trust.h"
 #include "cli/doctor/checkup.h"
+#include "cli/lib/refusal.h"
 
 static void check_authority(const Kvd__V1__Authority *authority, struct findings *out)
 {
@@ -43,7 +46,8 @@ static void check_members(const struct sources *sources, struct source *source,
     }
 }
 
-void certificates_check(const struct sources *sources, struct findings *out)
+/* Returns whether a member with a leader reports a CA. */
+static bool check_cluster(const struct sources *sources, struct findings *out)
 {
     Kvd__V1__GetAuthorityRequest request = KVD__V1__GET_AUTHORITY_REQUEST__INIT;
     const Kvd__V1__GetAuthorityResponse *res;
@@ -63,6 +67,70 @@ void certificates_check(const struct sources *sources, struct findings *out)
             check_authority(res->authority, out);
             check_members(sources, source, out);
         }
-        return;
+        return res->authority != NULL;
+    }
+    return false;
+}
+
+static bool has_unknown_ca(const struct finding *finding)
+{
+    return finding->kind == FINDING_TLS &&
+           strstr(finding->text, TLS_TEXT_UNKNOWN_CA) != NULL;
+}
+
+/* `admitted`: a member with a leader accepts the caller, whose CA is therefore current.
+ */
+static const char *managed_advice(const struct finding *finding, bool admitted,
+                                  bool other_ca)
+{
+    if (has_unknown_ca(finding) && admitted) {
+        return "This member missed a CA rotation or lost its trust directory: stop and "
+               "erase it (docs/membership.md), and replace it with kvctl invite "
+               "--replace NAME and kvd join.";
+    }
+    if (has_unknown_ca(finding)) {
+        return "If the cluster's CA has been replaced, run kvctl login again: with a new "
+               "token or, as root on a member, without one.";
+    }
+    if (finding->kind == FINDING_NO_LEADER && other_ca) {
+        return "Other members are running with another CA, and may have a quorum. Run "
+               "kvctl login again, and repeat this command before any recovery.";
+    }
+    if (finding->kind == FINDING_LOGIN &&
+        refusal_in(finding->text) == REFUSAL_KEY_UNLISTED) {
+        return "As root on a member, kvctl login needs no token.";
+    }
+    switch (finding->kind) {
+    case FINDING_ENDPOINT:
+        return admitted ? "Correct --endpoints, or start the member at that address. If "
+                          "it was "
+                          "removed or replaced, kvctl cert renew updates the context's "
+                          "endpoints."
+                        : "Correct --endpoints, or start the member at that address. If "
+                          "all members "
+                          "have lost their data, restore a backup (docs/backup.md).";
+    case FINDING_OTHER_CLUSTER:
+        return "Remove it from --endpoints. If it should be a member, save its data, "
+               "which "
+               "the others lack, erase it (docs/membership.md), and add it with kvctl "
+               "invite and kvd join.";
+    case FINDING_TWO_VOTERS:
+        return "Add a third voter with kvctl invite and kvd join.";
+    default:
+        return finding->advice;
+    }
+}
+
+void certificates_check(const struct sources *sources, bool from_login,
+                        struct findings *out)
+{
+    bool admitted = check_cluster(sources, out);
+    bool other_ca = false;
+
+    for (size_t i = 0; i < out->n; i++) {
+        other_ca |= has_unknown_ca(&out->items[i]);
+    }
+    for (size_t i = 0; i < out->n && (admitted || from_login); i++) {
+        out->items[i].advice = managed_advice(&out->items[i], admitted, other_ca);
     }
 }

@@ -5,7 +5,10 @@
 #include "cli/doctor/findings.h"
 #include "cli/doctor/sources.h"
 
-/* Adds nothing for other clusters. Only root can check the members' keys. */
-void certificates_check(const struct sources *sources, struct findings *out);
+/* Adds nothing for other clusters. Only root can check the members' keys. Also replaces
+ * the advice of earlier findings where it does not apply to such a cluster. `from_login`
+ * identifies one even if no member responds. */
+void certificates_check(const struct sources *sources, bool from_login,
+                        struct findings *out);
 
 #endif

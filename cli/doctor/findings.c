@@ -146,7 +146,8 @@ void findings_add(struct findings *findings, enum finding_kind kind, char *text)
     }
     findings->items =
         mem_grow(findings->items, (findings->n + 1) * sizeof(findings->items[0]));
-    findings->items[findings->n++] = (struct finding){.kind = kind, .text = text};
+    findings->items[findings->n++] =
+        (struct finding){.kind = kind, .text = text, .advice = kinds[kind].advice};
 }
 
 static int compare(const void *a, const void *b)

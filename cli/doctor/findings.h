@@ -53,6 +53,7 @@ enum finding_kind {
 struct finding {
     enum finding_kind kind;
     char *text;
+    const char *advice; /* that of its kind, unless a check knows better */
 };
 
 struct findings {

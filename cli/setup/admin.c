@@ -1,17 +1,23 @@
 #include "cli/setup/admin.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/bytes.h"
+#include "base/hex.h"
+#include "cli/admin/trust.h"
 #include "cli/context_file.h"
 #include "cli/files/folder_swap.h"
 #include "cli/lib/client.h"
 #include "cli/lib/refusal.h"
 #include "cli/trust/credentials.h"
+#include "cli/trust/credentials_contexts.h"
+#include "cli/trust/locked_dir.h"
 #include "rpc.pb-c.h"
 
 #define CHECK_MS 2000
@@ -66,6 +72,23 @@ static int check_writable(struct installation *in, const char *file, struct err 
     return 0;
 }
 
+/* A new record means that the trust directory is empty, so an earlier owner is erased. */
+static bool is_available(struct installation *in, const struct contexts *contexts)
+{
+    const json_t *context = json_object_get(contexts->all, admin_context_name(in));
+    struct buf owner = BUF_INIT(PATH_MAX);
+    bool erased;
+
+    if (context != NULL && !credentials_context_uses(context, directory(in))) {
+        return false;
+    }
+    erased = locked_dir_read(directory(in), CREDENTIALS_OWNER, &owner,
+                             &(struct err){0}) == 0 &&
+             slice_eq(buf_slice(&owner), slice_str(in->trust_dir));
+    buf_close(&owner);
+    return erased || access(directory(in), F_OK) != 0;
+}
+
 int admin_open(struct installation *in, struct err *err)
 {
     struct contexts contexts;
@@ -87,28 +110,77 @@ int admin_open(struct installation *in, struct err *err)
     if (rc == 0 && !in->resumed) {
         do {
             in->record.context++;
-        } while (json_object_get(contexts.all, admin_context_name(in)) != NULL ||
-                 access(directory(in), F_OK) == 0);
+        } while (!is_available(in, &contexts));
     }
     contexts_close(&contexts);
     return rc;
 }
 
+/* Tells this setup's key from that of an earlier member. */
+static int find_tag(struct installation *in, char tag[TRUST_ID_TEXT], struct err *err)
+{
+    struct cert *member;
+    int rc = installation_key(in, &member, err);
+
+    if (rc == 0) {
+        hex_encode(cert_key_id(member), KEY_ID_SIZE, tag);
+        cert_free(member);
+    }
+    return rc;
+}
+
+static int write_owner(struct installation *in, struct err *err)
+{
+    struct locked_dir dir = {.fd = -1};
+    int rc = locked_dir_create(directory(in), err);
+
+    if (rc == 0) {
+        rc = locked_dir_open(&dir, directory(in), err);
+    }
+    if (rc == 0) {
+        rc = locked_dir_put(&dir, CREDENTIALS_OWNER, in->trust_dir, err);
+    }
+    locked_dir_close(&dir);
+    return rc;
+}
+
 int admin_key(struct installation *in, struct cert **out, struct err *err)
 {
-    return credentials_key(directory(in), out, err);
+    char tag[TRUST_ID_TEXT];
+
+    if (find_tag(in, tag, err) != 0 || write_owner(in, err) != 0) {
+        return err->code;
+    }
+    return credentials_login_key(directory(in), tag, out, err);
 }
 
 void admin_forget_key(struct installation *in)
 {
-    folder_remove(directory(in));
+    char tag[TRUST_ID_TEXT];
+
+    if (!installation_has(in, directory(in), CREDENTIALS_KEY)) {
+        folder_remove(directory(in));
+    } else if (find_tag(in, tag, &(struct err){0}) == 0) {
+        credentials_login_discard(directory(in), tag);
+    }
 }
 
 int admin_install(struct installation *in, const Kvd__V1__Authority *authority,
                   struct slice certificate, const char *endpoints, struct err *err)
 {
-    int rc = credentials_install(directory(in), authority, certificate, err);
+    Kvd__V1__EnrollResponse issued = KVD__V1__ENROLL_RESPONSE__INIT;
+    char tag[TRUST_ID_TEXT];
+    struct cert *key;
+    int rc;
 
+    if (find_tag(in, tag, err) != 0 ||
+        credentials_login_key(directory(in), tag, &key, err) != 0) {
+        return err->code;
+    }
+    issued.authority = (Kvd__V1__Authority *)authority;
+    issued.certificate = api_bytes(certificate);
+    rc = credentials_login(directory(in), tag, key, &issued, endpoints, err);
+    cert_free(key);
     if (rc != 0) {
         return rc;
     }

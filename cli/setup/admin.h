@@ -7,13 +7,15 @@
 #define ADMIN_USER "root"
 
 /* Selects the contexts file, and fails unless it is usable. For a new record, it also
- * chooses an unused context name. */
+ * chooses a context name that is unused, or is that of an erased member with the same
+ * trust directory. */
 int admin_open(struct installation *in, struct err *err);
 
 /* "kvd" if the record's context is 1, otherwise "kvd-2" and so on. */
 const char *admin_context_name(struct installation *in);
 
-/* Loads the private key, or creates it durably. */
+/* Loads this member's administrator key, or creates it durably. An erased member's files
+ * keep working until admin_install. */
 int admin_key(struct installation *in, struct cert **out, struct err *err);
 void admin_forget_key(struct installation *in);
 

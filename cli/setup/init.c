@@ -257,8 +257,8 @@ int setup_init_explain(struct installation *in, struct err *err)
         puts("\nTo add a member, get a token from kvctl invite.");
     }
     cert_free(member);
-    printf("\nSave a copy of the CA key %s/" TRUST_CA_KEY " in a safe place; backups do "
-           "not contain it.\n",
+    printf("\nEvery member holds the CA key, here in %s/" TRUST_CA_KEY
+           "; keep it secret.\n",
            in->trust_dir);
     if (!in->record.done) {
         fflush(stdout);

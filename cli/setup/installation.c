@@ -322,6 +322,14 @@ static int check_repetition(struct installation *in, struct err *err)
     }
     earlier = installation_printf(in, "kvd %s%s%s", in->record.command,
                                   option != NULL ? " " : "", option ? option : "");
+    if (in->configured && strcmp(in->command, "join") == 0) {
+        return err_set(err, ERR_EXISTS,
+                       "%s already belongs to member %s, from %s; nothing was changed. "
+                       "To discard that member and its data, stop it, empty that "
+                       "directory and %s, delete %s, and repeat this command",
+                       in->trust_dir, in->record.name, earlier, in->data_dir,
+                       in->config_file);
+    }
     if (in->configured) {
         return err_set(err, ERR_EXISTS,
                        "%s already belongs to member %s, from %s; nothing was changed",
@@ -376,7 +384,8 @@ static int check_unused(struct installation *in, enum member_config_state config
         return err_set(err, ERR_EXISTS,
                        "%s belongs to a member whose keys and data are missing; nothing "
                        "was changed. Mount its disk, or delete that file and run kvd "
-                       "join with a token from kvctl invite --replace NAME",
+                       "join with a token from kvctl invite (with --replace NAME if "
+                       "kvctl member list still shows the member)",
                        in->config_file);
     }
     if (config == MEMBER_CONFIG_OTHER) {

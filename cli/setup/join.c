@@ -230,8 +230,8 @@ static int enroll(struct joiner *j, struct err *err)
                           "the member may have been added; repeat this command");
     }
     if (!in->resumed) {
+        admin_forget_key(in); /* needs the member's key */
         installation_forget(in);
-        admin_forget_key(in);
     }
     return err->code;
 }
@@ -275,8 +275,10 @@ int setup_join_verify(struct installation *in, const struct token *token, struct
     if (strcmp(in->record.invitation, invitation_id(in, token)) != 0) {
         return err_set(err, ERR_EXISTS,
                        "%s already belongs to member %s, which joined with another "
-                       "token; nothing was changed, and this token was not used",
-                       in->trust_dir, in->record.name);
+                       "token; nothing was changed, and this token was not used. To "
+                       "discard that member and its data, stop it, empty that directory "
+                       "and %s, delete %s, and repeat this command",
+                       in->trust_dir, in->record.name, in->data_dir, in->config_file);
     }
     return 0;
 }

@@ -99,8 +99,14 @@ static int run(const struct installation *in, const char *const *argv, bool is_k
 int service_run_kvd(struct installation *in, const char *const *argv, struct err *err)
 {
     char output[OUTPUT_MAX];
+    int rc = run(in, argv, true, output, err);
+    const char *option = rc != 0 ? strstr(output, "choose another --data-dir") : NULL;
 
-    return run(in, argv, true, output, err);
+    if (option != NULL) { /* kvd init and kvd join do not have that option */
+        return err_set(err, rc, "%.*schoose another place with --dir",
+                       (int)(option - output), output);
+    }
+    return rc;
 }
 
 /* ---- systemd ---- */

@@ -15,7 +15,9 @@
 #include "base/small_file.h"
 #include "base/thread.h"
 #include "cli/admin/trust.h"
+#include "cli/context_file.h"
 #include "cli/lib/kvd_parts.h"
+#include "cli/lib/refusal.h"
 #include "cli/trust/credentials.h"
 #include "cli/trust/endpoint_list.h"
 #include "cli/trust/renewal.h"
@@ -288,12 +290,55 @@ void auto_renew_finish(struct session *session)
     }
 }
 
-void auto_renew_explain(const struct session *session, const struct err *err)
+/* The member without a leader may be one that a CA rotation skipped, like this context.
+ */
+static bool others_have_new_ca(const struct auto_renew *r)
 {
-    if (session->renewal != NULL && strstr(err->text, TLS_TEXT_UNKNOWN_CA) != NULL) {
-        fputs("If the cluster's CA has been replaced, run kvctl login again: with a new "
-              "token or, as root on a member, without one.\n",
-              stderr);
+    struct renewal_order order = {r->dir, r->endpoints,
+                                  i64_min(BACKGROUND_MS, r->timeout_ms),
+                                  ENROLL_RETRY_NONE, NULL};
+    struct err err;
+
+    return renewal_run(&order, &err) != 0 &&
+           strstr(err.text, ENROLL_TEXT_OTHER_CA) != NULL;
+}
+
+/* --endpoints replaces the current context, including its certificates. */
+static void suggest_context(const struct settings *set)
+{
+    struct contexts contexts;
+    const char *name = contexts_open(&contexts, &(struct err){0}) == 0
+                           ? contexts_current(&contexts)
+                           : NULL;
+    const json_t *context = name != NULL ? json_object_get(contexts.all, name) : NULL;
+    const char *endpoints = context_stored(context, "endpoints");
+    char *dir = credentials_dir_of(context_stored(context, "cert"));
+
+    if (dir != NULL && endpoints != NULL &&
+        endpoint_list_overlaps(set->endpoints, endpoints)) {
+        fprintf(stderr,
+                "With --endpoints, the current context is not used. To use its "
+                "certificates, add --context %s.\n",
+                name);
+    }
+    free(dir);
+    contexts_close(&contexts);
+}
+
+void auto_renew_explain(const struct session *session, bool unreachable,
+                        const struct err *err)
+{
+    const struct settings *set = &session->settings;
+
+    if (session->renewal != NULL) {
+        if (strstr(err->text, TLS_TEXT_UNKNOWN_CA) != NULL ||
+            (refusal_in(err->text) == REFUSAL_NO_LEADER &&
+             others_have_new_ca(session->renewal))) {
+            fputs(RENEWAL_TEXT_LOGIN_AGAIN "\n", stderr);
+        }
+    } else if (unreachable && !session->offline && !session->printer.etcd &&
+               set->context == NULL && set->cacert == NULL) {
+        suggest_context(set);
     }
 }
 

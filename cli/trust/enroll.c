@@ -198,8 +198,9 @@ static void on_ended(struct stream *stream, const struct stream_end *end)
 static void ask(struct enrollment *e, struct target *target, int64_t now_ms)
 {
     static const struct stream_events events = {on_message, on_ended};
-    bool needs_leader =
-        e->call->request->secret.len > 0 || e->call->retry == ENROLL_RETRY_NONE;
+    bool needs_leader = e->call->request->secret.len > 0 ||
+                        e->call->retry == ENROLL_RETRY_NONE ||
+                        e->call->retry == ENROLL_RETRY_LEADER;
 
     e->asked = target;
     e->asked_until_ms = i64_min(e->deadline_ms, now_ms + ATTEMPT_MS);
@@ -350,15 +351,32 @@ static int explain_unreachable(const struct enrollment *e, struct err *err)
     return err_set(err, rc, "%s", all.text);
 }
 
+/* A member that a CA rotation skipped keeps the old CA, and never has a leader again. The
+ * failure of the other members is then the real cause. */
+static const struct target *find_other_ca(const struct enrollment *e)
+{
+    for (size_t i = 0; i < e->n; i++) {
+        if (strstr(e->targets[i].failure.text, ENROLL_TEXT_OTHER_CA) != NULL) {
+            return &e->targets[i];
+        }
+    }
+    return NULL;
+}
+
 static int conclude(struct enrollment *e, struct err *err)
 {
     const Kvd__V1__EnrollResponse *response = e->result->response;
+    const struct target *other = find_other_ca(e);
 
     if (response != NULL) {
         bool skewed = e->call->request->check_only && e->last->pinned.outside_dates &&
                       llabs(skew_s(response)) > SKEW_NOISE_S;
 
         return skewed ? explain_skew(skew_s(response), err) : 0;
+    }
+    if (e->last != NULL && e->last->answered && !e->final && other != NULL) {
+        return err_set(err, e->last->failure.code, "%s: %s. %s: %s", other->ep.text,
+                       other->failure.text, e->last->ep.text, e->last->failure.text);
     }
     if (e->last != NULL && e->last->answered) {
         return err_set(err, e->last->failure.code, "%s: %s", e->last->ep.text,

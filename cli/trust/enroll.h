@@ -14,8 +14,12 @@
 enum enroll_retry {
     ENROLL_RETRY_ALL,       /* waits for members that are unreachable or busy */
     ENROLL_RETRY_REACHABLE, /* waits only for those that respond */
+    ENROLL_RETRY_LEADER,    /* likewise, until one that has a leader responds */
     ENROLL_RETRY_NONE,      /* one attempt per endpoint, which must have a leader */
 };
+
+/* In the error if an endpoint has none of the CAs. */
+#define ENROLL_TEXT_OTHER_CA "the server's certificate is from another CA"
 
 struct enroll_call {
     const struct token *token; /* only the endpoints and CA IDs are used */

@@ -229,6 +229,15 @@ static int prepare(const struct login_attempt *a, struct err *err)
     return rc == 0 ? check_conflicts(a, err) : rc;
 }
 
+/* kvd init and kvd join must not replace credentials that outlive the local member. */
+static void forget_owner(const char *dir)
+{
+    char *path = mem_printf("%s/" CREDENTIALS_OWNER, dir);
+
+    (void)unlink(path);
+    free(path);
+}
+
 static int complete(const struct login_attempt *a, struct err *err)
 {
     struct login_plan *plan = a->plan;
@@ -250,6 +259,9 @@ static int complete(const struct login_attempt *a, struct err *err)
     hex_encode(cert_key_id(a->key), KEY_ID_SIZE, id);
     if (plan->old_key != NULL && strcmp(plan->old_key, id) == 0) {
         plan->old_key = NULL;
+    }
+    if (a->member == NULL) {
+        forget_owner(plan->dir);
     }
     rc = credentials_login(plan->dir, a->tag, a->key, res, plan->endpoints, err);
     if (rc == 0 && plan->keep_settings) {

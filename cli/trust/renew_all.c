@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/local_time.h"
 #include "base/mem.h"
@@ -20,6 +21,19 @@ static bool is_typed(const struct session *session, const char *option)
     return (session->from_arguments & context_option_bit(option)) != 0;
 }
 
+/* A member without a leader cannot confirm that the cluster still accepts the key and the
+ * CA. Its certificate is still better than one that expires during an outage. */
+static void renew_unconfirmed(struct renewal_order order,
+                              const struct stored_credentials *stored)
+{
+    order.retry = ENROLL_RETRY_REACHABLE;
+    if (credentials_are_due(stored, time(NULL)) &&
+        renewal_run(&order, &(struct err){0}) == 0) {
+        fprintf(stderr, "%s: renewed, but not confirmed by a majority of the members\n",
+                order.dir);
+    }
+}
+
 static void renew_one(struct session *session, const char *dir, const char *endpoints,
                       struct tally *tally)
 {
@@ -28,7 +42,7 @@ static void renew_one(struct session *session, const char *dir, const char *endp
         .dir = dir,
         .endpoints = is_typed(session, "endpoints") ? set->endpoints : endpoints,
         .timeout_ms = set->command_timeout_ms,
-        .retry = ENROLL_RETRY_REACHABLE,
+        .retry = ENROLL_RETRY_LEADER,
     };
     struct stored_credentials before, after = {0};
     char until[LOCAL_TIME_TEXT] = "";
@@ -37,6 +51,9 @@ static void renew_one(struct session *session, const char *dir, const char *endp
 
     if (rc == 0) {
         rc = renewal_run(&order, &err);
+        if (rc == ERR_REFUSED || rc == ERR_NETWORK) {
+            renew_unconfirmed(order, &before);
+        }
     }
     if (rc == 0) {
         rc = credentials_load(dir, &after, &err);
@@ -54,6 +71,9 @@ static void renew_one(struct session *session, const char *dir, const char *endp
         fflush(session->printer.out);
     } else {
         fprintf(stderr, "%s: %s\n", dir, err.text);
+        if (strstr(err.text, ENROLL_TEXT_OTHER_CA) != NULL) {
+            fputs(RENEWAL_TEXT_LOGIN_AGAIN "\n", stderr);
+        }
         tally->n_failed++;
         tally->rc = rc;
     }

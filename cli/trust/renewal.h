@@ -4,6 +4,10 @@
 
 #include "cli/trust/enroll.h"
 
+#define RENEWAL_TEXT_LOGIN_AGAIN                                                         \
+    "If the cluster's CA has been replaced, run kvctl login again: with a new token "    \
+    "or, as root on a member, without one."
+
 struct renewal_order {
     const char *dir;
     const char *endpoints; /* tried before the directory's own; may be NULL */

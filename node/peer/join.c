@@ -270,11 +270,27 @@ static const char *advice_for_silence(const struct join *join)
                               : "";
 }
 
+/* Without a trust directory, a member cannot know whether its cluster is managed. The
+ * texts are OpenSSL's for a certificate from an unknown CA. */
+static const char *advice_for_other_ca(const struct join *join, const char *why)
+{
+    if (peer_trust_is_managed(&join->trust) || why == NULL ||
+        (strstr(why, "issuer certificate") == NULL &&
+         strstr(why, "certificate in certificate chain") == NULL &&
+         strstr(why, "unknown ca") == NULL)) {
+        return peer_trust_advice(&join->trust, why);
+    }
+    return "; check this member's peer certificate and CA file. If the cluster manages "
+           "its certificates, this member has lost its trust directory: stop it, run "
+           "kvctl invite --replace NAME, empty its data directory, move its "
+           "configuration file away, and run kvd join";
+}
+
 static int explain_silence(const struct join *join, struct err *err)
 {
     const char *url = url_of(join, join->next)->text;
     const char *why = net_trouble(join->env->net, join->stream);
-    const char *advice = peer_trust_advice(&join->trust, why);
+    const char *advice = advice_for_other_ca(join, why);
 
     if (advice[0] != '\0') {
         return err_set(err, ERR_REFUSED, "%s: %s%s", url, why, advice);

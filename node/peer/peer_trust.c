@@ -7,7 +7,8 @@
 
 #define NEEDS_INVITATION                                                                 \
     "needs a new invitation: run kvctl invite (with --replace NAME if kvctl member "     \
-    "list still shows it), empty its data and trust directories, and run kvd join"
+    "list still shows it), stop it, empty its data and trust directories, delete its "   \
+    "kvd.yaml, and run kvd join"
 
 enum standing {
     KEY_MISSING,

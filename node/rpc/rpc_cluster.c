@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "api/cluster_version.h"
+#include "kv/trust/trust.h"
 #include "node/config/config_url.h"
 #include "node/config/config_value.h"
 #include "node/datadir/identity.h"
@@ -213,6 +214,12 @@ void rpc_member_remove(struct call *call)
     }
 }
 
+static bool is_not_https(const struct config_url *url)
+{
+    return !url->tls || config_url_is_unix(url);
+}
+
+/* With managed certificates, members reject a peer connection that has none. */
 void rpc_member_update(struct call *call)
 {
     const Etcdserverpb__MemberUpdateRequest *req =
@@ -221,6 +228,9 @@ void rpc_member_update(struct call *call)
     struct config_urls urls = {0};
     bool valid = parse_urls(call, req->peerurls, req->n_peerurls, &urls);
 
+    if (valid && kv_trust_authority(call->node->kv) != NULL) {
+        valid = config_url_find(&urls, is_not_https) == NULL;
+    }
     kvd__command__member_update__init(command);
     command->id = req->id;
     command->n_peer_urls = urls.n;

@@ -1,10 +1,11 @@
 /* Trust.Enroll: redeems an invitation, or renews a certificate (proto/api/trust.proto).
  *
  * The caller has only proven that it owns a key. A listed user's renewal is answered from
- * the applied state, even without a quorum. Any other request waits for a ReadIndex, is
- * checked against the state, and only then causes a connection to the new member, a Raft
- * command or a signature. The state can change during each wait, so the checks are
- * repeated after it. Repeating a request with the same key returns the same result. */
+ * the applied state, even without a quorum, unless it requires a leader. Any other
+ * request waits for a ReadIndex, is checked against the state, and only then causes a
+ * connection to the new member, a Raft command or a signature. The state can change
+ * during each wait, so the checks are repeated after it. Repeating a request with the
+ * same key returns the same result. */
 #include <stdio.h>
 #include <string.h>
 
@@ -371,8 +372,8 @@ void rpc_trust_enroll(struct call *call)
     cert_hash(api_slice(req->secret), e->invitation);
     call->owner = e;
     call->events = &events;
-    if (rpc_trust_status(call->node) == API_OK && renewing_user(call) != NULL &&
-        enroll_reply_is_possible(call->node, false)) {
+    if (!call->has_leader && rpc_trust_status(call->node) == API_OK &&
+        renewing_user(call) != NULL && enroll_reply_is_possible(call->node, false)) {
         renew(call, renewing_user(call));
     } else {
         call_read_index(call, evaluate);

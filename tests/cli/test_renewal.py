@@ -130,7 +130,7 @@ class Renewal(unittest.TestCase):
         self.assertEqual(result.returncode, 1)
         self.assertEqual([line.split()[1] for line in result.stderr.splitlines()
                           if line.startswith("  user")], ["idle"])
-        self.assertIn("save ca.key",
+        self.assertIn("rotation is complete",
                       cluster.kvctl("cert", "rotate-ca", "--finish", "--force", *WAIT).stdout)
         cluster.kvctl("cert", "rotate-ca", "--finish")
         self.assertNotIn("rotation", cluster.kvctl("doctor", check=False).stdout)
