@@ -180,7 +180,8 @@ class ManagedRemedies(unittest.TestCase):
         other.init()
         m1, member, files = cluster.members[0], cluster.new_member(), other.members[0].trust_dir
         member.start({
-            "--name": member.name, "--data-dir": member.data_dir, "--rejoin": "true",
+            "--name": member.name, "--data-dir": member.data_dir,
+            "--initial-cluster-state": "existing",
             "--listen-client-urls": "http://" + member.endpoint,
             "--listen-peer-urls": member.peer_url,
             "--initial-advertise-peer-urls": member.peer_url,
