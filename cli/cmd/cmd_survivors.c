@@ -158,7 +158,8 @@ static int check_same_ca(struct session *session, const struct survivor *all,
             return err_set(
                 err, ERR_REFUSED,
                 "%s is running and may have a quorum, but " TLS_TEXT_UNKNOWN_CA
-                "; if that member missed a CA rotation, stop it and repeat this command",
+                "; if this context missed a CA rotation, run kvctl login again; if that "
+                "member missed one, stop it and repeat this command",
                 all[i].endpoint->text);
         }
     }

@@ -1,7 +1,6 @@
 #include "cli/setup/admin.h"
 
 #include <errno.h>
-#include <limits.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +9,7 @@
 
 #include "api/bytes.h"
 #include "base/hex.h"
+#include "base/limits.h"
 #include "cli/admin/trust.h"
 #include "cli/context_file.h"
 #include "cli/files/folder_swap.h"
@@ -76,7 +76,7 @@ static int check_writable(struct installation *in, const char *file, struct err 
 static bool is_available(struct installation *in, const struct contexts *contexts)
 {
     const json_t *context = json_object_get(contexts->all, admin_context_name(in));
-    struct buf owner = BUF_INIT(PATH_MAX);
+    struct buf owner = BUF_INIT(64 * KIB);
     bool erased;
 
     if (context != NULL && !credentials_context_uses(context, directory(in))) {

@@ -14,8 +14,7 @@
 #define CREDENTIALS_CERT  "client.crt"
 #define CREDENTIALS_CA    "ca.crt"
 #define CREDENTIALS_STATE "renewal.json" /* marks a directory that kvctl renews */
-#define CREDENTIALS_OWNER "member" /* the trust directory, for a member's administrator  \
-                                    */
+#define CREDENTIALS_OWNER "member"       /* names an administrator's trust directory */
 
 /* The default directory for a context, beside the contexts file. The caller frees it.
  * NULL if there is no home directory. */

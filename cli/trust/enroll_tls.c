@@ -49,9 +49,8 @@ static const char *find_fault(const SSL *ssl, X509 *leaf, X509 *ca)
         return ENROLL_TEXT_UNSUPPORTED;
     }
     if (ca == NULL || X509_verify(leaf, X509_get0_pubkey(ca)) != 1) {
-        return ENROLL_TEXT_OTHER_CA
-            ": this is a different "
-            "cluster, or its CA has been replaced; get a new token from kvctl invite";
+        return ENROLL_TEXT_OTHER_CA ": this is a different cluster, or its CA has been "
+                                    "replaced; get a new token from kvctl invite";
     }
     /* OpenSSL would accept a certificate without this extension for any purpose. */
     if ((X509_get_extension_flags(leaf) & EXFLAG_XKUSAGE) == 0 ||
