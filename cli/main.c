@@ -47,6 +47,16 @@ static const char *text_option(const struct command *command, const void *option
                         : NULL;
 }
 
+/* The word that may be an invitation's token, or NULL. */
+static const char *token_of(const struct command *command, const void *options,
+                            const char **args, size_t n_args)
+{
+    if (command == &command_invite) {
+        return text_option(command, options, "revoke");
+    }
+    return command == &command_login && n_args > 0 ? args[0] : NULL;
+}
+
 static enum exit_code dispatch(struct session *session, const struct command *command,
                                void *options, const char **args, size_t n_args,
                                struct err *err)
@@ -119,10 +129,7 @@ static enum exit_code run_command(struct session *session, const struct command 
         session->printer.out = stdout;
     }
     secret_hide(session->settings.password, words, n); /* all of them were copied */
-    secret_hide(command == &command_login && n_args > 0 ? args[0] : NULL, words, n);
-    if (command == &command_invite) {
-        secret_hide(text_option(command, options, "revoke"), words, n);
-    }
+    secret_hide(token_of(command, options, args, n_args), words, n);
     return dispatch(session, command, options, args, n_args, err);
 }
 
