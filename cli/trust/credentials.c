@@ -278,59 +278,30 @@ static int store(const struct locked_dir *dir, struct stored_credentials *stored
     return rc;
 }
 
-static bool shares_a_ca(const struct stored_credentials *stored,
-                        const Kvd__V1__Authority *authority)
-{
-    struct token theirs;
-
-    token_set_cas(&theirs, authority);
-    for (size_t i = 0; i < theirs.n_cas; i++) {
-        if (token_has_ca(&stored->trust, theirs.ca_ids[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Generations of unrelated clusters cannot be compared; `any_cluster` allows for those.
- */
-static int update(const char *path, const Kvd__V1__Authority *authority, struct slice der,
-                  bool any_cluster, struct err *err)
-{
-    struct stored_credentials stored = {0};
-    struct cert *key = NULL;
-    struct locked_dir dir;
-    int rc = locked_dir_open(&dir, path, err);
-
-    if (rc == 0) {
-        rc = credentials_load_key(path, &key, err);
-    }
-    if (rc == 0 && credentials_load(path, &stored, err) != 0 && !any_cluster) {
-        rc = ERR_INVALID;
-    }
-    if (rc == 0 &&
-        (authority == NULL || authority->generation >= stored.state.generation ||
-         (any_cluster &&
-          (!shares_a_ca(&stored, authority) || stored.cert == NULL ||
-           memcmp(cert_key_id(stored.cert), cert_key_id(key), KEY_ID_SIZE) != 0)))) {
-        rc = store(&dir, &stored, key, authority, der, err);
-    }
-    credentials_close(&stored);
-    cert_free(key);
-    locked_dir_close(&dir);
-    return rc;
-}
-
-int credentials_install(const char *dir, const Kvd__V1__Authority *authority,
-                        struct slice certificate_der, struct err *err)
-{
-    return update(dir, authority, certificate_der, true, err);
-}
-
 int credentials_renew(const char *dir, const Kvd__V1__EnrollResponse *response,
                       struct err *err)
 {
-    return update(dir, response->authority, api_slice(response->certificate), false, err);
+    const Kvd__V1__Authority *authority = response->authority;
+    struct stored_credentials stored = {0};
+    struct cert *key = NULL;
+    struct locked_dir locked;
+    int rc = locked_dir_open(&locked, dir, err);
+
+    if (rc == 0) {
+        rc = credentials_load_key(dir, &key, err);
+    }
+    if (rc == 0 && credentials_load(dir, &stored, err) != 0) {
+        rc = ERR_INVALID;
+    }
+    if (rc == 0 &&
+        (authority == NULL || authority->generation >= stored.state.generation)) {
+        rc = store(&locked, &stored, key, authority, api_slice(response->certificate),
+                   err);
+    }
+    credentials_close(&stored);
+    cert_free(key);
+    locked_dir_close(&locked);
+    return rc;
 }
 
 static int load_or_create_key(const char *path, const char *name, struct cert **out,
@@ -354,11 +325,6 @@ static int load_or_create_key(const char *path, const char *name, struct cert **
     }
     locked_dir_close(&dir);
     return rc;
-}
-
-int credentials_key(const char *dir, struct cert **out, struct err *err)
-{
-    return load_or_create_key(dir, CREDENTIALS_KEY, out, err);
 }
 
 /* ---- login ---- */

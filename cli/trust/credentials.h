@@ -23,13 +23,6 @@ char *credentials_dir(const char *context);
 /* Likewise for any name in the directory of the contexts file. */
 char *credentials_beside_contexts(const char *name);
 
-/* Loads the directory's private key, or creates the directory and a key durably. */
-int credentials_key(const char *dir, struct cert **out, struct err *err);
-
-/* Stores the CAs and the certificate, which must be for that key. */
-int credentials_install(const char *dir, const Kvd__V1__Authority *authority,
-                        struct slice certificate_der, struct err *err);
-
 /* Adds a context that renews these files, and selects it if there is no current one.
  * Returns ERR_EXISTS if a context of that name uses other files. */
 int credentials_add_context(const char *context, const char *dir, const char *endpoints,

@@ -18,7 +18,7 @@ static struct cert *cas[2];
 static void setup(void)
 {
     cr_assert_not_null(mkdtemp(dir));
-    cr_assert_eq(credentials_key(dir, &key, NULL), 0);
+    cr_assert_eq(cert_new_key(&key, NULL), 0);
     cr_assert(cert_new_ca(&cas[0], NULL) == 0 && cert_new_ca(&cas[1], NULL) == 0);
 }
 
@@ -63,7 +63,7 @@ static int deliver(Kvd__V1__Authority *authority, const struct cert *subject,
     response.authority = authority;
     response.certificate = api_bytes(cert_der(cert));
     rc = renewal ? credentials_renew(dir, &response, NULL)
-                 : credentials_install(dir, authority, cert_der(cert), NULL);
+                 : credentials_login(dir, NULL, key, &response, "", NULL);
     cert_free(cert);
     return rc;
 }
@@ -88,7 +88,7 @@ Test(credentials, a_late_response_never_restores_an_old_ca)
 
     cr_assert(deliver(&old, key, cas[0], false) == 0 && stores(&old));
     cr_assert(deliver(&both, key, cas[1], true) == 0 && stores(&both));
-    cr_assert(deliver(&old, key, cas[0], false) == 0 && stores(&both));
+    cr_assert(deliver(&old, key, cas[0], true) == 0 && stores(&both));
     cr_assert(deliver(&last, key, cas[1], true) == 0 && stores(&last));
     cr_assert(deliver(&both, key, cas[1], true) == 0 && stores(&last));
     cr_assert(deliver(&old, key, cas[0], true) == 0 && stores(&last));
